@@ -45,13 +45,15 @@ inline constexpr double kCgNegligible = 1e-14;
 struct SolveStep {
   const Buffer* ratings = nullptr;  ///< orientation whose rows are the rows of `target`
   const Buffer* fixed = nullptr;    ///< Y
-  const Buffer* gram = nullptr;     ///< Y^T Y (see gram()); required for implicit objectives, ignored for explicit
+  const Buffer* gram = nullptr;     ///< gram() of Y as it is now; for implicit objectives, else ignored
   Buffer* target = nullptr;
   RowRange rows;
   Objective objective;
   InnerSolver inner = InnerSolver::kCg;
   std::uint32_t cg_steps = 3;  ///< CG starts from the row's present value
   double momentum = 0.0;       ///< beta: x <- x* + beta (x* - x_previous); biases alike
+  /// A row takes no more steps once its residual is at most this share of the one that it started with.
+  double cg_tolerance = 0.0;
 };
 
 /// What entries add to a row's system, packed: the upper triangle of sum_k g_k y_k y_k^T row by row, the right side
@@ -88,6 +90,7 @@ struct SystemsStep {
   InnerSolver inner = InnerSolver::kCg;
   std::uint32_t cg_steps = 3;
   double momentum = 0.0;
+  double cg_tolerance = 0.0;
 };
 
 /// One subspace step (iALS++, Rendle et al. 2021): for each row, block coordinate descent over slices of `slice`

@@ -77,6 +77,8 @@ struct SolverConfig {
   std::string stop_metric;       ///< empty: the first of evaluate.metrics
   double value_scale = 1.0;      ///< sgd: learns as if values were divided by it
   bool refit = false;            ///< once more, on the validation part too, for the epochs found
+  double cg_tolerance = 0.0;     ///< of a row's first residual; 0: all of cg_steps
+  bool accelerate = false;
 };
 
 struct ComputeConfig {

@@ -40,6 +40,8 @@ struct TrainOptions {
   bool clip_to_range = false;
   double value_scale = 1.0;         ///< sgd: as in SgdStep
   std::uint32_t sampled_users = 0;  ///< between epochs rankings of the test part are of about so many; 0: of all
+  double cg_tolerance = 0.0;        ///< as in SolveStep
+  bool accelerate = false;          ///< als: momentum follows a schedule over the epochs; not with `momentum`
 };
 
 struct EpochRecord {
