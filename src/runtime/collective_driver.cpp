@@ -5,6 +5,7 @@
 #include <deque>
 #include <exception>
 #include <memory>
+#include <vector>
 
 #include <fmt/format.h>
 
@@ -191,8 +192,11 @@ void Driver::await(OperationHandle operation, std::function<void()> done) {
 
 /// Collectives complete in order, and so do the passes between two ranks; the first that failed ends them all.
 void Driver::look_at_exchanges() {
-  for (std::size_t next = 0; next < exchanges_.size();) {
-    const OperationState state = exchanges_[next].handle->state();
+  // Read from the last to the first: where two end meanwhile, the later is not seen without the earlier.
+  std::vector<OperationState> states(exchanges_.size());
+  for (std::size_t at = states.size(); at-- > 0;) states[at] = exchanges_[at].handle->state();
+  std::size_t next = 0;
+  for (const OperationState state : states) {
     if (state == OperationState::kPending) {
       ++next;
       continue;

@@ -6,6 +6,7 @@
 #include <exception>
 #include <iterator>
 #include <limits>
+#include <set>
 #include <string>
 #include <utility>
 
@@ -222,7 +223,14 @@ bool StagedCommunicator::take_begun() {
 }
 
 void StagedCommunicator::end_operations() {
-  std::erase_if(under_way_, [&](Work& work) { return end(work); });
+  // Two transfers may end below between a look at the first and a look at the second, which must not overtake it.
+  std::set<std::pair<OperationKind, Rank>> held;
+  std::erase_if(under_way_, [&](Work& work) {
+    const std::pair way(work.record->kind(), work.partner);
+    if (!held.contains(way) && end(work)) return true;
+    held.insert(way);
+    return false;
+  });
 }
 
 /// False: it is still under way.
