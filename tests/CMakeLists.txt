@@ -143,7 +143,8 @@ foreach(library fake_nccl fake_cudart)
   target_link_libraries(${library} PRIVATE concerto_flags Threads::Threads)
 endforeach()
 target_sources(fake_cudart PRIVATE ${PROJECT_SOURCE_DIR}/src/base/check.cpp)
-concerto_test(comm_nccl unit/comm_nccl concerto_comm_nccl concerto_comm)
+concerto_test(comm_nccl unit/comm_nccl concerto_comm_nccl concerto_comm_gloo concerto_comm)
+target_sources(comm_nccl_test PRIVATE support/thread_sanitizer_settings.cpp)
 
 # The program with the cuda backend on the host machine. The library of the app asks for the device's backend; naming its
 # file alone leaves that out.

@@ -1,6 +1,9 @@
 // One sweep an epoch, in which the parts of the items go round (node/rotation.hpp). A rank works on a part as soon as
 // it is here, and passes it on when done; those of the last stratum are exchanged among all instead, so that after the
 // epoch every rank has all items as they are.
+//
+// NCCL does the k-th send and the k-th receive of all ranks as one operation (NcclOptions::ring_purpose). So neither
+// may wait for the other: both are begun by step k, which needs earlier ones only, and before any exchange among all.
 #include <algorithm>
 
 #include <fmt/format.h>

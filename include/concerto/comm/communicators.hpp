@@ -5,6 +5,7 @@
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -82,11 +83,16 @@ struct NcclOptions {
   std::string prefix = "collectives/0";  ///< as in GlooOptions
   /// How long NCCL may take to give a communicator up before `on_hung_abort` is called, and to end one in order before
   /// it is given up.
-  std::chrono::milliseconds abort_limit{1'000};
+  std::chrono::milliseconds abort_limit{10'000};
   std::chrono::milliseconds finish_limit{10'000};
   /// What ends the process when NCCL hangs: a device that may still write to memory is no longer in our hands. Unset:
   /// the process ends with a message.
   std::function<void(const std::string& what)> on_hung_abort;
+  std::string address{};  ///< of the hosts' own connections, as in GlooOptions
+  /// Transfers of this purpose go round: every rank starts as many sends as receives, and the k-th send of one meets
+  /// the k-th receive of another. Both are one operation among all ranks, which begins when the later of them is
+  /// started.
+  std::optional<Purpose> ring_purpose{};
 };
 
 /// Where on its machine's bus the device is that a communicator with these options would use: "0000:17:00.0". Ranks
@@ -96,11 +102,11 @@ struct NcclOptions {
 /// Why make_nccl_communicator cannot be used on this machine; empty: it can, as far as libraries go.
 [[nodiscard]] std::string nccl_obstacle(const NcclOptions& options);
 
-/// As make_gloo_communicator, over devices: buffers are device memory. What a rank sends to several others goes, to
-/// some of them, in the order in which it is started, each only when the one before is done; so does what it receives
-/// from several. Nothing that is sent waits for what is received. Counters of bytes are what a ring would send. NCCL
-/// does not say who is to blame: suspects are known of transfers only. Error{kUnsupported} where NCCL, CUDA's runtime
-/// or the device is not there. One thread, besides NCCL's.
+/// As make_gloo_communicator, over devices: buffers are device memory. NCCL carries operations among all ranks and the
+/// transfers of `options.ring_purpose`, over one communicator and in one order; a Gloo communicator of the hosts
+/// carries their headers, and all other transfers. Counters of bytes are what a ring would send. NCCL does not say who
+/// is to blame: suspects are known of transfers and of hosts that are lost. Error{kUnsupported} where NCCL (2.26.2 or
+/// later), CUDA's runtime or the device is not there. One thread, besides NCCL's and Gloo's.
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_nccl_communicator(Store& store, Rank rank, Rank size,
                                                                            const NcclOptions& options,
                                                                            const CommLimits& limits);

@@ -67,9 +67,11 @@ class CudaDevice final : public NcclDevice {
     return name.data();
   }
 
+  void make_current() override { check(cuda_.set_device(device_), "use the device"); }
+
   [[nodiscard]] Stream open_stream() override {
     void* stream = nullptr;
-    use();
+    make_current();
     check(cuda_.stream_create(&stream, kNonBlocking), "create a stream");
     return stream;
   }
@@ -77,7 +79,7 @@ class CudaDevice final : public NcclDevice {
 
   [[nodiscard]] Mark mark(Stream stream) override {
     void* event = nullptr;
-    use();
+    make_current();
     check(cuda_.event_create(&event, kWithoutTiming), "create an event");
     if (const Status status = cuda_.event_record(event, stream); status != 0) {
       (void)cuda_.event_destroy(event);
@@ -98,25 +100,24 @@ class CudaDevice final : public NcclDevice {
 
   [[nodiscard]] std::byte* allocate(std::size_t bytes) override {
     void* memory = nullptr;
-    use();
+    make_current();
     check(cuda_.allocate(&memory, bytes), "allocate memory");
     return static_cast<std::byte*>(memory);
   }
   void free(std::byte* memory) noexcept override { (void)cuda_.free(memory); }
   [[nodiscard]] std::byte* allocate_on_host(std::size_t bytes) override {
     void* memory = nullptr;
-    use();
+    make_current();
     check(cuda_.allocate_host(&memory, bytes, 0), "allocate memory of the host");
     return static_cast<std::byte*>(memory);
   }
   void free_on_host(std::byte* memory) noexcept override { (void)cuda_.free_host(memory); }
   void copy(Stream stream, std::byte* to, const std::byte* from, std::size_t bytes) override {
+    make_current();
     check(cuda_.copy(to, from, bytes, kAnyDirection, stream), "copy");
   }
 
  private:
-  /// The runtime keeps a current device for each thread.
-  void use() { check(cuda_.set_device(device_), "use the device"); }
   void check(Status status, const char* action) const {
     if (status == 0) return;
     throw std::runtime_error(fmt::format("device {} cannot {}: {}", device_, action, cuda_.error_string(status)));

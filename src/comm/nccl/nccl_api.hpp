@@ -36,8 +36,8 @@ struct Config {
   const char* network = nullptr;
   int split_share = INT_MIN;
 };
-/// The oldest NCCL that this fits.
-inline constexpr int kOldestVersion = 21'800;
+/// The oldest NCCL that is used, 2.26.2: before it an abort can hang.
+inline constexpr int kOldestVersion = 22'602;
 
 /// ncclUint8.
 inline constexpr int kBytes = 1;

@@ -1,8 +1,8 @@
-// Operations become calls of NCCL on one of some lanes, which one thread drives.
+// Operations become turns of NCCL or transfers between hosts; the first failure gives both up.
 #include "nccl_communicator.hpp"
 
 #include <algorithm>
-#include <bit>
+#include <future>
 #include <limits>
 #include <numeric>
 #include <stdexcept>
@@ -50,37 +50,31 @@ std::vector<NcclCall> all_gather_calls(Rank rank, Rank size, std::span<std::byte
 
 }  // namespace
 
-std::size_t nccl_lanes(Rank size) noexcept {
-  return 1 + 2 * static_cast<std::size_t>(std::bit_width(size - Rank{1}));
-}
-
-std::size_t nccl_transfer_lane(Rank from, Rank to) noexcept {
-  return 2 * static_cast<std::size_t>(std::bit_width(from ^ to)) - (from < to ? 1 : 0);
-}
-
-NcclCommunicator::NcclCommunicator(NcclLibrary library, std::unique_ptr<NcclDevice> device, Rank rank, Rank size,
-                                   std::uint64_t group, const Ids& ids, const NcclOptions& options,
-                                   const CommLimits& limits)
+NcclCommunicator::NcclCommunicator(NcclLibrary library, std::unique_ptr<NcclDevice> device,
+                                   std::unique_ptr<Communicator> hosts, std::uint64_t group, const nccl::UniqueId& id,
+                                   const NcclOptions& options, const CommLimits& limits)
     : library_(std::move(library)),
       device_(std::move(device)),
-      rank_(rank),
-      size_(size),
+      rank_(hosts->rank()),
+      size_(hosts->size()),
       group_(group),
-      ids_(ids),
       options_(options),
-      book_(limits) {
-  CONCERTO_CHECK(ids_.size() == nccl_lanes(size), "a name for each lane");
-  for (std::size_t lane = 0; lane < ids_.size(); ++lane) {
-    lanes_.push_back(std::make_unique<NcclLane>(library_.api(), *device_, book_, rank, size));
-  }
-  thread_ = start_thread([this] { run(); });
+      book_(limits),
+      hosts_(std::move(hosts)),
+      lane_(library_.api(), *device_, *hosts_, book_),
+      transfers_(*device_, *hosts_, book_) {
+  hosts_->on_change([this] { ring(); });
+  thread_ = start_thread([this, id] {
+    lane_.connect(id);
+    run();
+  });
 }
 
 NcclCommunicator::~NcclCommunicator() {
   if (book_.has_pending()) abort("the communicator was destroyed with operations pending");
   {
     const std::lock_guard lock(mutex_);
-    is_stopping_ = true;
+    is_stopping_ = is_rung_ = true;
     changed_.notify_all();
   }
   thread_.join();
@@ -100,87 +94,67 @@ Result<void> NcclCommunicator::await_connected(Deadline deadline) {
   return book_.failure()->failure;
 }
 
+void NcclCommunicator::ring() {
+  const std::lock_guard lock(mutex_);
+  is_rung_ = true;
+  changed_.notify_all();
+}
+
 void NcclCommunicator::run() {
   for (;;) {
     const bool is_stopping = take_arrivals();
-    if (book_.failed()) {
-      give_up();
-      if (is_stopping) return;
-    } else {
-      advance();
-      if (is_stopping && (is_finishing_ || !is_busy())) finish_lanes();
-      if (is_finishing_ && std::ranges::all_of(lanes_, [](const auto& lane) { return lane->is_finished(); })) return;
-    }
+    if (is_stopping && !book_.failed()) finish();
+    advance();
+    if (book_.failed()) give_up();
     std::unique_lock lock(mutex_);
-    if (!arrivals_.empty() || (is_stopping_ && !is_stopping)) continue;
-    if (is_ended_) {
-      changed_.wait(lock, [&] { return is_stopping_ || !arrivals_.empty(); });
-    } else if (is_busy() || is_stopping) {
-      changed_.wait_for(lock, kBusyPause);
-    } else {
-      changed_.wait_for(lock, kIdlePause);
+    if (is_stopping && (is_ended_ || lane_.is_finished())) return;
+    if (!is_connected_ && !is_ended_ && lane_.is_idle()) {
+      is_connected_ = true;
+      changed_.notify_all();
     }
+    const bool is_idle = is_ended_ || (lane_.is_idle() && transfers_.is_idle());
+    changed_.wait_for(lock, is_idle ? kIdlePause : kBusyPause, [&] { return is_rung_; });
   }
 }
 
 /// True: the communicator is to end.
 bool NcclCommunicator::take_arrivals() {
-  const std::lock_guard lock(mutex_);
-  for (Arrival& arrival : arrivals_) lanes_[arrival.lane]->push(std::move(arrival.work));
-  arrivals_.clear();
-  return is_stopping_;
-}
-
-bool NcclCommunicator::is_busy() const {
-  return connected_lanes_ < lanes_.size() || is_finishing_ ||
-         !std::ranges::all_of(lanes_, [](const auto& lane) { return lane->is_idle(); });
-}
-
-/// One after another: ranks that connect several at a time could wait for each other.
-void NcclCommunicator::connect_lanes() {
-  if (connected_lanes_ == lanes_.size()) return;
-  NcclLane& lane = *lanes_[connected_lanes_];
-  if (!is_connecting_) {
-    is_connecting_ = true;
-    if (auto trouble = lane.connect(ids_[connected_lanes_])) fail(lane, std::move(*trouble));
-    return;
+  std::unique_lock lock(mutex_);
+  std::vector<NcclWork> arrivals = std::exchange(arrivals_, {});
+  const bool is_stopping = is_stopping_;
+  is_rung_ = false;
+  lock.unlock();  // the hosts may ring at once
+  for (NcclWork& work : arrivals) {
+    if (work.partner == kNoRank || work.header.tag.purpose == options_.ring_purpose) {
+      lane_.push(std::move(work));
+    } else {
+      transfers_.push(std::move(work));
+    }
   }
-  if (!lane.is_idle()) return;
-  is_connecting_ = false;
-  if (++connected_lanes_ < lanes_.size()) return;
-  const std::lock_guard lock(mutex_);
-  is_connected_ = true;
-  changed_.notify_all();
+  return is_stopping;
 }
 
 void NcclCommunicator::advance() {
+  const std::optional<CommFailure> of_hosts = hosts_->failure();  // what they did before it still counts
   book_.expire();
-  connect_lanes();
-  for (const auto& lane : lanes_) {
-    if (book_.failed()) return;
-    if (auto trouble = lane->poll()) fail(*lane, std::move(*trouble));
+  lane_.poll();
+  transfers_.poll();
+  if (!of_hosts) return;
+  if (of_hosts->kind == OperationKind::kAllGather) {
+    lane_.fail_as(*of_hosts);
+  } else {
+    (void)book_.fail(*of_hosts);
   }
 }
 
-void NcclCommunicator::finish_lanes() {
-  if (is_finishing_) {
-    if (std::chrono::steady_clock::now() < finish_deadline_) return;
+void NcclCommunicator::finish() {
+  const Deadline now = std::chrono::steady_clock::now();
+  if (finish_deadline_ && now >= *finish_deadline_) {
     (void)book_.fail(
         {{FailureKind::kAborted, "NCCL did not end a communicator in time"}, OperationKind::kBarrier, {}, {}});
-    return;
-  }
-  is_finishing_ = true;
-  finish_deadline_ = std::chrono::steady_clock::now() + options_.finish_limit;
-  for (const auto& lane : lanes_) {
-    if (auto trouble = lane->finish()) return fail(*lane, std::move(*trouble));
-  }
-}
-
-void NcclCommunicator::fail(const NcclLane& lane, NcclTrouble trouble) {
-  if (const OperationRecord* current = lane.current()) {
-    (void)book_.fail(*current, trouble.kind, trouble.what, std::move(trouble.suspects));
-  } else {
-    (void)book_.fail({{trouble.kind, std::move(trouble.what)}, OperationKind::kBarrier, {}, {}});
+  } else if (lane_.is_idle()) {
+    finish_deadline_ = now + options_.finish_limit;
+    lane_.finish();
   }
 }
 
@@ -188,70 +162,73 @@ void NcclCommunicator::abort(std::string_view reason) noexcept {
   (void)book_.fail({{FailureKind::kAborted, std::string(reason)}, OperationKind::kBarrier, {}, {}});
   if (std::this_thread::get_id() == thread_.get_id())
     return give_up();  // told of a change, who called asks for the end
+  ring();
   std::unique_lock lock(mutex_);
-  changed_.notify_all();
+  if (changed_.wait_for(lock, options_.abort_limit, [&] { return is_ended_; })) return;
+  lock.unlock();
+  tell_of_hung_abort();  // the thread may be held in another call, and no abort is allowed beside that
+  lock.lock();
   changed_.wait(lock, [&] { return is_ended_; });
 }
 
-/// NCCL first, so that the device stops using buffers; then the operations are told.
+/// The hosts first, by which the other ranks learn of it and abort too, as NCCL asks of all. Then NCCL, so that the
+/// device stops using buffers; then the operations are told.
 void NcclCommunicator::give_up() noexcept {
-  bool was_ended = false;
+  hosts_->abort(book_.failure()->failure.message);
+  if (const nccl::Comm comm = lane_.release(); comm != nullptr && !abort_in_time(comm)) tell_of_hung_abort();
   {
-    const std::lock_guard lock(mutex_);
-    was_ended = is_ended_;
-  }
-  if (!was_ended) {
-    std::vector<nccl::Comm> comms;
-    for (const auto& lane : lanes_) {
-      if (const nccl::Comm comm = lane->release(); comm != nullptr) comms.push_back(comm);
-    }
-    if (!abort_all(std::move(comms))) {
-      const std::string what = fmt::format("NCCL did not give up a communicator within {} ms after: {}",
-                                           options_.abort_limit.count(), book_.failure()->failure.message);
-      CONCERTO_CHECK(options_.on_hung_abort, what.c_str());
-      options_.on_hung_abort(what);
-    }
     const std::lock_guard lock(mutex_);
     is_ended_ = true;
     changed_.notify_all();
   }
-  for (const auto& lane : lanes_) lane->drop_all();
+  lane_.drop_all();
+  transfers_.drop_all();
 }
 
-/// In a thread of its own, which is left behind where NCCL does not come back. False then.
-bool NcclCommunicator::abort_all(std::vector<nccl::Comm> comms) const {
-  struct Progress {
-    std::mutex mutex;
-    std::condition_variable changed;
-    bool is_done = false;
-  };
-  if (comms.empty()) return true;
-  const auto progress = std::make_shared<Progress>();
-  start_thread([progress, comms = std::move(comms), abort_one = library_.api().comm_abort] {
-    for (const nccl::Comm comm : comms) (void)abort_one(comm);
-    const std::lock_guard lock(progress->mutex);
-    progress->is_done = true;
-    progress->changed.notify_all();
-  }).detach();
-  std::unique_lock lock(progress->mutex);
-  return progress->changed.wait_for(lock, options_.abort_limit, [&] { return progress->is_done; });
+/// In a thread of its own, which is left behind where NCCL does not come back. False then. The only other thread that
+/// calls NCCL waits here meanwhile.
+bool NcclCommunicator::abort_in_time(nccl::Comm comm) const {
+  const auto aborted = std::make_shared<std::promise<void>>();
+  const std::future<void> done = aborted->get_future();
+  std::thread aborting = start_thread([aborted, comm, device = device_, comm_abort = library_.api().comm_abort] {
+    try {
+      device->make_current();
+    } catch (const std::runtime_error&) {  // NOLINT(bugprone-empty-catch): a broken device is given up all the same
+    }
+    (void)comm_abort(comm);
+    aborted->set_value();
+  });
+  const bool is_in_time = done.wait_for(options_.abort_limit) == std::future_status::ready;
+  is_in_time ? aborting.join() : aborting.detach();
+  return is_in_time;
 }
 
-OperationHandle NcclCommunicator::start(std::size_t lane, OperationKind kind, NcclWork work, const Schedule& schedule) {
+void NcclCommunicator::tell_of_hung_abort() noexcept {
+  std::call_once(hung_abort_, [&] {
+    const std::string what = fmt::format("NCCL did not give up a communicator within {} ms after: {}",
+                                         options_.abort_limit.count(), book_.failure()->failure.message);
+    CONCERTO_CHECK(options_.on_hung_abort, what.c_str());
+    options_.on_hung_abort(what);
+  });
+}
+
+OperationHandle NcclCommunicator::start(OperationKind kind, NcclWork work, const Schedule& schedule) {
   work.record = book_.open(kind, work.header.tag);
   OperationHandle handle = work.record;
   if (work.record->state() != OperationState::kPending) return handle;
+  work.record->set_awaited(work.partner);
   work.header.sender = rank_;
   work.header.group = group_;
   work.sent = sum_of(schedule.sends);
   work.received = sum_of(schedule.receives);
   try {
-    if (!work.calls.empty()) work.ready = device_->mark(options_.stream);
+    if (!work.calls.empty()) work.ready = owned_mark(*device_, options_.stream);
   } catch (const std::runtime_error& error) {
     (void)book_.fail(*work.record, FailureKind::kLost, error.what(), {});  // the thread drops it
   }
   const std::lock_guard lock(mutex_);
-  arrivals_.push_back({lane, std::move(work)});
+  arrivals_.push_back(std::move(work));
+  is_rung_ = true;
   changed_.notify_all();
   return handle;
 }
@@ -262,7 +239,7 @@ OperationHandle NcclCommunicator::all_gather(const OperationTag& tag, std::span<
   NcclWork work;
   work.header = {OperationKind::kAllGather, 0, 0, tag, buffer.size(), layout_digest(buffer.size(), blocks), 0};
   work.calls = all_gather_calls(rank_, size_, buffer, blocks);
-  return start(0, OperationKind::kAllGather, std::move(work), all_gather_schedule(rank_, size_, blocks, kUncut));
+  return start(OperationKind::kAllGather, std::move(work), all_gather_schedule(rank_, size_, blocks, kUncut));
 }
 
 OperationHandle NcclCommunicator::gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
@@ -282,7 +259,7 @@ OperationHandle NcclCommunicator::gather(const OperationTag& tag, Rank root, std
     const std::size_t place = std::accumulate(sizes.begin(), sizes.begin() + root, std::size_t{0});
     work.calls.push_back({NcclCall::Kind::kCopy, root, mine.data(), received.data() + place, mine.size()});
   }
-  return start(0, OperationKind::kGather, std::move(work), schedule);
+  return start(OperationKind::kGather, std::move(work), schedule);
 }
 
 OperationHandle NcclCommunicator::broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) {
@@ -292,14 +269,14 @@ OperationHandle NcclCommunicator::broadcast(const OperationTag& tag, Rank root, 
   if (!buffer.empty()) {
     work.calls.push_back({NcclCall::Kind::kBroadcast, root, buffer.data(), buffer.data(), buffer.size()});
   }
-  return start(0, OperationKind::kBroadcast, std::move(work),
+  return start(OperationKind::kBroadcast, std::move(work),
                broadcast_schedule(rank_, size_, root, buffer.size(), kUncut));
 }
 
 OperationHandle NcclCommunicator::barrier(const OperationTag& tag) {
   NcclWork work;
   work.header = {OperationKind::kBarrier, 0, 0, tag, 0, 0, 0};
-  return start(0, OperationKind::kBarrier, std::move(work), {});
+  return start(OperationKind::kBarrier, std::move(work), {});
 }
 
 OperationHandle NcclCommunicator::send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) {
@@ -308,8 +285,7 @@ OperationHandle NcclCommunicator::send(const OperationTag& tag, Rank to, std::sp
   work.header = {OperationKind::kSend, rank_, 0, tag, buffer.size(), 0, 0};
   work.partner = to;
   if (!buffer.empty()) work.calls.push_back({NcclCall::Kind::kSend, to, buffer.data(), nullptr, buffer.size()});
-  return start(nccl_transfer_lane(rank_, to), OperationKind::kSend, std::move(work),
-               send_schedule(to, buffer.size(), kUncut));
+  return start(OperationKind::kSend, std::move(work), send_schedule(to, buffer.size(), kUncut));
 }
 
 OperationHandle NcclCommunicator::receive(const OperationTag& tag, Rank from, std::span<std::byte> buffer) {
@@ -318,8 +294,7 @@ OperationHandle NcclCommunicator::receive(const OperationTag& tag, Rank from, st
   work.header = {OperationKind::kSend, from, 0, tag, buffer.size(), 0, 0};
   work.partner = from;
   if (!buffer.empty()) work.calls.push_back({NcclCall::Kind::kReceive, from, nullptr, buffer.data(), buffer.size()});
-  return start(nccl_transfer_lane(from, rank_), OperationKind::kReceive, std::move(work),
-               receive_schedule(from, buffer.size(), kUncut));
+  return start(OperationKind::kReceive, std::move(work), receive_schedule(from, buffer.size(), kUncut));
 }
 
 }  // namespace concerto

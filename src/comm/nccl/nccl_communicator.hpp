@@ -1,4 +1,4 @@
-// The communicator of devices: a few NCCL communicators, and one thread in which all that NCCL is asked happens.
+// The communicator of devices: one NCCL communicator, one of the hosts beside it, and one thread that drives both.
 #pragma once
 
 #include <atomic>
@@ -13,6 +13,7 @@
 
 #include "concerto/comm/communicators.hpp"
 
+#include "host_transfers.hpp"
 #include "nccl_device.hpp"
 #include "nccl_lane.hpp"
 #include "nccl_library.hpp"
@@ -22,22 +23,11 @@
 
 namespace concerto {
 
-// A device works through one NCCL communicator in order, so that what must not wait needs one of its own. Lane 0 is for
-// operations among all ranks. A transfer's lane is named by the highest bit in which the two ranks differ, and by which
-// of them has it: so in any lane a rank either sends or receives, and nothing that it sends waits for what it receives.
-
-/// 1 + 2 ceil(log2(size)).
-[[nodiscard]] std::size_t nccl_lanes(Rank size) noexcept;
-[[nodiscard]] std::size_t nccl_transfer_lane(Rank from, Rank to) noexcept;
-
 class NcclCommunicator final : public Communicator {
  public:
-  /// One a lane.
-  using Ids = std::vector<nccl::UniqueId>;
-
-  /// Connects in its thread: see await_connected().
-  NcclCommunicator(NcclLibrary library, std::unique_ptr<NcclDevice> device, Rank rank, Rank size, std::uint64_t group,
-                   const Ids& ids, const NcclOptions& options, const CommLimits& limits);
+  /// Connects in its thread: see await_connected(). `hosts` has the same ranks, and a longer limit for operations.
+  NcclCommunicator(NcclLibrary library, std::unique_ptr<NcclDevice> device, std::unique_ptr<Communicator> hosts,
+                   std::uint64_t group, const nccl::UniqueId& id, const NcclOptions& options, const CommLimits& limits);
   ~NcclCommunicator() override;
   /// A failure is final.
   [[nodiscard]] Result<void> await_connected(Deadline deadline);
@@ -60,43 +50,38 @@ class NcclCommunicator final : public Communicator {
   [[nodiscard]] CommCounters counters() const noexcept override { return book_.counters(); }
 
  private:
-  struct Arrival {
-    std::size_t lane;
-    NcclWork work;
-  };
-  OperationHandle start(std::size_t lane, OperationKind kind, NcclWork work, const Schedule& schedule);
+  OperationHandle start(OperationKind kind, NcclWork work, const Schedule& schedule);
   void run();
   [[nodiscard]] bool take_arrivals();
-  void connect_lanes();
   void advance();
-  void finish_lanes();
-  void fail(const NcclLane& lane, NcclTrouble trouble);
+  void finish();
   void give_up() noexcept;
-  [[nodiscard]] bool abort_all(std::vector<nccl::Comm> comms) const;
-  [[nodiscard]] bool is_busy() const;
+  [[nodiscard]] bool abort_in_time(nccl::Comm comm) const;
+  void tell_of_hung_abort() noexcept;
+  void ring();
 
   const NcclLibrary library_;
-  const std::unique_ptr<NcclDevice> device_;
+  const std::shared_ptr<NcclDevice> device_;  ///< shared with an abort that hangs
   const Rank rank_;
   const Rank size_;
   const std::uint64_t group_;
-  const Ids ids_;
   const NcclOptions options_;
   OperationBook book_;
-
-  // Of the thread.
-  std::vector<std::unique_ptr<NcclLane>> lanes_;
-  std::size_t connected_lanes_ = 0;
-  bool is_connecting_ = false;
-  bool is_finishing_ = false;
-  Deadline finish_deadline_;
+  std::once_flag hung_abort_;
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  std::vector<Arrival> arrivals_;
+  std::vector<NcclWork> arrivals_;
+  bool is_rung_ = false;  ///< the thread has something to look at
   bool is_connected_ = false;
   bool is_stopping_ = false;
   bool is_ended_ = false;  ///< NCCL has nothing of ours any more
+
+  // Of the thread.
+  const std::unique_ptr<Communicator> hosts_;  ///< ends before what it rings
+  NcclLane lane_;
+  HostTransfers transfers_;
+  std::optional<Deadline> finish_deadline_;
   std::thread thread_;
 };
 

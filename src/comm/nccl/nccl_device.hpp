@@ -17,6 +17,8 @@ class NcclDevice {
 
   /// Where it is on its machine's bus: "0000:17:00.0".
   [[nodiscard]] virtual std::string place() = 0;
+  /// Makes it the calling thread's device: NCCL has no other way to be told of one.
+  virtual void make_current() = 0;
 
   [[nodiscard]] virtual Stream open_stream() = 0;
   virtual void close_stream(Stream stream) noexcept = 0;

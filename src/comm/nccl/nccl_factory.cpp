@@ -1,4 +1,5 @@
-// Ranks meet in the store, where the first has left the names of their NCCL communicators.
+// Ranks meet in the store, where the first has left the name of their NCCL communicator; then hosts connect, then
+// devices.
 #include "nccl_factory.hpp"
 
 #include <cstring>
@@ -21,46 +22,42 @@
 namespace concerto {
 namespace {
 
-using Ids = NcclCommunicator::Ids;
-
 [[noreturn]] void refuse_device(const NcclOptions& options, const std::runtime_error& error) {
   throw Error(ErrorCode::kUnsupported, fmt::format("device {} cannot be used", options.device), "", error.what());
 }
 
-/// What a rank has to tell the others: the first, the names; the rest, that they are here, each in words of its own, so
+/// What a rank has to tell the others: the first, the name; the rest, that they are here, each in words of its own, so
 /// that two processes of one rank are noticed.
-Result<std::string> announcement(const nccl::Api& api, Rank rank, Rank size) {
+Result<std::string> announcement(const nccl::Api& api, Rank rank) {
   if (rank != 0) {
     std::random_device random;
     return fmt::format("here {:08x}{:08x}", random(), random());
   }
-  Ids ids(nccl_lanes(size));
-  for (nccl::UniqueId& id : ids) {
-    if (const nccl::Status status = api.get_unique_id(&id); status != nccl::Status::kSuccess) {
-      return Failure{FailureKind::kUnreachable,
-                     fmt::format("NCCL cannot name a communicator: {}", api.error_string(status))};
-    }
+  nccl::UniqueId id{};
+  if (const nccl::Status status = api.get_unique_id(&id); status != nccl::Status::kSuccess) {
+    return Failure{FailureKind::kUnreachable,
+                   fmt::format("NCCL cannot name a communicator: {}", api.error_string(status))};
   }
-  return std::string(reinterpret_cast<const char*>(ids.data()), ids.size() * sizeof(nccl::UniqueId));
+  return std::string(id.bytes, sizeof id.bytes);
 }
 
-Result<Ids> meet(Store& store, const nccl::Api& api, Rank rank, Rank size, const std::string& prefix,
-                 Deadline deadline) {
+Result<nccl::UniqueId> meet(Store& store, const nccl::Api& api, Rank rank, Rank size, const std::string& prefix,
+                            Deadline deadline) {
   const std::string place = prefix + "/nccl";
-  const Result<std::string> mine = announcement(api, rank, size);
+  const Result<std::string> mine = announcement(api, rank);
   if (!mine) return mine.failure();
   if (const Result<void> announced = announce(store, rank, place, mine.value(), deadline); !announced) {
     return announced.failure();
   }
   const Result<std::vector<std::string>> all = await_announcements(store, size, place, deadline);
   if (!all) return all.failure();
-  Ids ids(nccl_lanes(size));
-  const std::string& names = all.value()[0];
-  if (names.size() != ids.size() * sizeof(nccl::UniqueId)) {
-    return Failure{FailureKind::kCorrupt, "what rank 0 announced does not name NCCL communicators"};
+  nccl::UniqueId id{};
+  const std::string& name = all.value()[0];
+  if (name.size() != sizeof id.bytes) {
+    return Failure{FailureKind::kCorrupt, "what rank 0 announced does not name an NCCL communicator"};
   }
-  std::memcpy(ids.data(), names.data(), names.size());
-  return ids;
+  std::memcpy(id.bytes, name.data(), name.size());
+  return id;
 }
 
 }  // namespace
@@ -70,13 +67,17 @@ Result<std::unique_ptr<Communicator>> connect_nccl(Store& store, NcclLibrary lib
                                                    const NcclOptions& options, const CommLimits& limits) {
   CONCERTO_CHECK(rank < size, "a rank outside its group");
   const Deadline deadline = std::chrono::steady_clock::now() + limits.connect;
-  const Result<Ids> ids = meet(store, library.api(), rank, size, options.prefix, deadline);
-  if (!ids) return ids.failure();
+  const Result<nccl::UniqueId> id = meet(store, library.api(), rank, size, options.prefix, deadline);
+  if (!id) return id.failure();
+  // An operation's own limit ends first: it knows which operation it is.
+  const CommLimits of_hosts{limits.operation + limits.connect, time_until(deadline)};
+  auto hosts = make_gloo_communicator(store, rank, size, {"", options.address, options.prefix + "/hosts"}, of_hosts);
+  if (!hosts) return hosts.failure();
   const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
   std::unique_ptr<NcclCommunicator> communicator;
   try {
-    communicator = std::make_unique<NcclCommunicator>(std::move(library), std::move(device), rank, size, group,
-                                                      ids.value(), options, limits);
+    communicator = std::make_unique<NcclCommunicator>(std::move(library), std::move(device), std::move(hosts).value(),
+                                                      group, id.value(), options, limits);
   } catch (const std::runtime_error& error) {
     refuse_device(options, error);
   }

@@ -1,7 +1,7 @@
-// Operations over one NCCL communicator, a phase at a time.
+// Turns over one NCCL communicator, a phase at a time.
 #include "nccl_lane.hpp"
 
-#include <cstring>
+#include <algorithm>
 #include <stdexcept>
 #include <utility>
 
@@ -13,128 +13,153 @@ namespace concerto {
 
 using nccl::Status;
 
-NcclLane::NcclLane(const nccl::Api& api, NcclDevice& device, OperationBook& book, Rank rank, Rank size)
-    : api_(api), device_(device), book_(book), rank_(rank), size_(size) {
-  const std::size_t bytes = (std::size_t{size} + 1) * kHeaderBytes;
-  stream_ = device_.open_stream();
-  device_headers_ = device_.allocate(bytes);
-  host_headers_ = device_.allocate_on_host(bytes);
-}
+NcclLane::NcclLane(const nccl::Api& api, NcclDevice& device, Communicator& hosts, OperationBook& book)
+    : api_(api), device_(device), hosts_(hosts), book_(book), stream_(device.open_stream()) {}
 
 NcclLane::~NcclLane() {
   CONCERTO_CHECK(comm_ == nullptr, "an NCCL communicator is neither finished nor aborted");
-  if (passed_ != nullptr) device_.release(passed_);
   device_.close_stream(stream_);
-  device_.free_on_host(host_headers_);
-  device_.free(device_headers_);
 }
 
-void NcclLane::call(Status status, const char* action) {
+void NcclLane::call(Status status, const char* action) const {
   if (status == Status::kSuccess || status == Status::kInProgress) return;
   throw std::runtime_error(fmt::format("NCCL cannot {}: {}", action, api_.error_string(status)));
 }
 
-std::optional<NcclTrouble> NcclLane::connect(const nccl::UniqueId& id) {
+void NcclLane::fail(FailureKind kind, const std::string& what, std::vector<Rank> suspects) {
+  if (turns_.empty()) {
+    (void)book_.fail({{kind, what}, OperationKind::kBarrier, {}, std::move(suspects)});
+  } else {
+    (void)book_.fail(*turns_.front().works.front().record, kind, what, std::move(suspects));
+  }
+}
+
+void NcclLane::fail(const std::exception& error) {
+  fail(phase_ == Phase::kConnecting ? FailureKind::kUnreachable : FailureKind::kLost, error.what(), {});
+}
+
+void NcclLane::fail_as(const CommFailure& of_hosts) {
+  std::string what = of_hosts.failure.message;
+  const std::string exchange = describe(of_hosts.kind, of_hosts.tag) + ": ";  // which no caller has asked for
+  if (what.starts_with(exchange)) what.erase(0, exchange.size());
+  fail(of_hosts.failure.kind, what, of_hosts.suspects);
+}
+
+void NcclLane::connect(const nccl::UniqueId& id) {
   nccl::Config config;
-  phase_ = Phase::kConnecting;
   try {
-    call(api_.comm_init(&comm_, static_cast<int>(size_), id, static_cast<int>(rank_), &config), "connect");
+    device_.make_current();
+    call(api_.comm_init(&comm_, static_cast<int>(hosts_.size()), id, static_cast<int>(hosts_.rank()), &config),
+         "connect");
   } catch (const std::exception& error) {
-    return NcclTrouble{FailureKind::kUnreachable, error.what(), {}};
-  }
-  return std::nullopt;
-}
-
-std::optional<NcclTrouble> NcclLane::poll() {
-  if (comm_ == nullptr || phase_ == Phase::kFinished) return std::nullopt;
-  try {
-    Status state = Status::kSuccess;
-    call(api_.get_async_error(comm_, &state), "say how it is");
-    if (state == Status::kInProgress) return std::nullopt;
-    call(state, phase_ == Phase::kConnecting ? "connect" : "go on");
-    return step();
-  } catch (const std::exception& error) {
-    std::vector<Rank> suspects;
-    if (!queue_.empty() && queue_.front().partner != kNoRank) suspects = {queue_.front().partner};
-    return NcclTrouble{phase_ == Phase::kConnecting ? FailureKind::kUnreachable : FailureKind::kLost, error.what(),
-                       std::move(suspects)};
+    fail(error);
   }
 }
 
-std::optional<NcclTrouble> NcclLane::step() {
-  if (phase_ == Phase::kConnecting) phase_ = Phase::kIdle;
-  if (phase_ == Phase::kFinishing) {
-    call(api_.comm_destroy(std::exchange(comm_, nullptr)), "end");
-    phase_ = Phase::kFinished;
-    return std::nullopt;
-  }
-  if (phase_ == Phase::kIdle) {
-    if (queue_.empty()) return std::nullopt;
-    phase_ = Phase::kHeaders;
-    queue_.front().record->set_awaited(queue_.front().partner);
-    exchange_headers(queue_.front());
-    return std::nullopt;  // what was called may be in progress: the state is asked first
-  }
-  NcclWork& work = queue_.front();
-  if (!is_begun_) {
-    // The calls have been taken: from here on the stream holds them.
-    if (phase_ == Phase::kHeaders) {
-      device_.copy(stream_, host_headers_ + kHeaderBytes, device_headers_ + kHeaderBytes, size_ * kHeaderBytes);
-    }
-    passed_ = device_.mark(stream_);
-    is_begun_ = true;
-  }
-  if (!device_.is_reached(passed_)) return std::nullopt;
-  device_.release(std::exchange(passed_, nullptr));
-  is_begun_ = false;
-  if (phase_ == Phase::kPayload || work.calls.empty()) {
-    std::optional<NcclTrouble> trouble;
-    if (phase_ == Phase::kHeaders) trouble = compare_headers(work);
-    if (!trouble) complete();
-    return trouble;
-  }
-  std::optional<NcclTrouble> trouble = compare_headers(work);
-  if (trouble) return trouble;
-  phase_ = Phase::kPayload;
-  move_payload(work);
-  return std::nullopt;
-}
-
-void NcclLane::exchange_headers(const NcclWork& work) {
-  const HeaderBytes mine = encode(work.header);
-  std::memcpy(host_headers_, mine.data(), mine.size());
-  device_.copy(stream_, device_headers_, host_headers_, kHeaderBytes);
-  std::byte* received = device_headers_ + kHeaderBytes;
-  if (work.partner == kNoRank) {
-    call(api_.all_gather(device_headers_, received, kHeaderBytes, nccl::kBytes, comm_, stream_), "exchange headers");
-    book_.count_header((size_ - 1) * kHeaderBytes);
+void NcclLane::push(NcclWork work) {
+  const bool is_half = work.partner != kNoRank;
+  if (is_half && (halves_.empty() || halves_.front().is_send() == work.is_send())) {
+    halves_.push_back(std::move(work));
     return;
   }
-  const int partner = static_cast<int>(work.partner);
-  received += work.partner * kHeaderBytes;
-  call(api_.group_start(), "begin a group");
-  call(api_.send(device_headers_, kHeaderBytes, nccl::kBytes, partner, comm_, stream_), "send a header");
-  call(api_.receive(received, kHeaderBytes, nccl::kBytes, partner, comm_, stream_), "receive a header");
-  call(api_.group_end(), "exchange headers");
-  book_.count_header(kHeaderBytes);
+  Turn& turn = turns_.emplace_back();
+  turn.works.push_back(std::move(work));
+  if (is_half) {
+    turn.works.insert(halves_.front().is_send() ? turn.works.begin() : turn.works.end(), std::move(halves_.front()));
+    halves_.pop_front();
+  }
+  announce(turn);
 }
 
-std::optional<NcclTrouble> NcclLane::compare_headers(const NcclWork& work) const {
-  for (Rank peer = 0; peer < size_; ++peer) {
-    if (peer == rank_ || (work.partner != kNoRank && work.partner != peer)) continue;
-    HeaderBytes received;
-    std::memcpy(received.data(), host_headers_ + (std::size_t{peer} + 1) * kHeaderBytes, kHeaderBytes);
-    if (std::optional<Failure> failure = disagreement(work.header, received, peer)) {
-      return NcclTrouble{failure->kind, std::move(failure->message), {peer}};
+/// To the hosts all turns look alike: it is the headers that tell where ranks differ.
+void NcclLane::announce(Turn& turn) {
+  constexpr std::size_t kShare = 2 * kHeaderBytes;
+  const std::size_t self = hosts_.rank();
+  const std::size_t size = hosts_.size();
+  turn.headers.resize(2 * size);
+  turn.headers[2 * self] = encode(turn.works.front().header);
+  turn.headers[2 * self + 1] = encode(turn.works.back().header);
+  std::vector<GatherBlock> blocks(size);
+  for (Rank rank = 0; rank < size; ++rank) blocks[rank] = {rank, rank * kShare, kShare};
+  turn.exchange = hosts_.all_gather({}, std::as_writable_bytes(std::span(turn.headers)), blocks);
+  book_.count_header((size - 1) * kShare);
+}
+
+void NcclLane::poll() {
+  try {
+    while (comm_ != nullptr && !book_.failed()) {
+      Status state = Status::kSuccess;
+      call(api_.get_async_error(comm_, &state), "say how it is");
+      call(state, phase_ == Phase::kConnecting ? "connect" : "go on");
+      if (state == Status::kInProgress || !step()) return;
+    }
+  } catch (const std::exception& error) {
+    fail(error);
+  }
+}
+
+/// With no call of NCCL in progress. False: there is nothing to do now.
+bool NcclLane::step() {
+  switch (phase_) {
+    case Phase::kConnecting:
+      phase_ = Phase::kIdle;
+      return true;
+    case Phase::kIdle:
+      if (turns_.empty() || !is_agreed(turns_.front())) return false;
+      if (std::ranges::all_of(turns_.front().works, [](const NcclWork& work) { return work.calls.empty(); })) {
+        complete();
+      } else {
+        launch(turns_.front());
+      }
+      return true;
+    case Phase::kLaunching:  // only now the stream holds the calls
+      passed_ = owned_mark(device_, stream_);
+      phase_ = Phase::kRunning;
+      return true;
+    case Phase::kRunning:
+      if (!device_.is_reached(passed_.get())) return false;
+      complete();
+      return true;
+    case Phase::kFinishing:
+      call(api_.comm_destroy(release()), "end");
+      phase_ = Phase::kFinished;
+      break;
+    case Phase::kFinished:
+      break;
+  }
+  return false;
+}
+
+/// False while the headers are on their way, and where they differ, which is a failure.
+bool NcclLane::is_agreed(const Turn& turn) {
+  if (turn.exchange->state() != OperationState::kDone) return false;
+  for (const NcclWork& work : turn.works) {
+    for (Rank peer = 0; peer < hosts_.size(); ++peer) {
+      if (peer == hosts_.rank() || (work.partner != kNoRank && work.partner != peer)) continue;
+      const HeaderBytes& theirs = turn.headers[2 * std::size_t{peer} + (work.is_send() ? 1 : 0)];
+      if (const std::optional<Failure> failure = disagreement(work.header, theirs, peer)) {
+        (void)book_.fail(*work.record, failure->kind, failure->message, {peer});
+        return false;
+      }
     }
   }
-  return std::nullopt;
+  return true;
 }
 
-void NcclLane::move_payload(const NcclWork& work) {
-  if (work.ready != nullptr) device_.follow(stream_, work.ready);
+void NcclLane::launch(const Turn& turn) {
+  phase_ = Phase::kLaunching;
+  for (const NcclWork& work : turn.works) {
+    if (work.ready) device_.follow(stream_, work.ready.get());
+  }
   call(api_.group_start(), "begin a group");
-  for (const NcclCall& one : work.calls) put(one);
+  try {
+    for (const NcclWork& work : turn.works) {
+      for (const NcclCall& one : work.calls) put(one);
+    }
+  } catch (const std::exception&) {
+    (void)api_.group_end();  // an open group would still hold the communicator when it is aborted
+    throw;
+  }
   call(api_.group_end(), "move what was asked");
 }
 
@@ -154,30 +179,21 @@ void NcclLane::put(const NcclCall& one) {
   }
 }
 
-void NcclLane::release_marks(NcclWork& work) noexcept {
-  if (work.ready != nullptr) device_.release(std::exchange(work.ready, nullptr));
-}
-
 void NcclLane::complete() {
   phase_ = Phase::kIdle;
-  NcclWork work = std::move(queue_.front());
-  queue_.pop_front();
-  release_marks(work);
-  book_.count_sent(work.sent);
-  book_.count_received(work.received);
-  work.record->add_moved(work.sent + work.received);
-  book_.complete(work.record);
+  const Turn turn = std::move(turns_.front());
+  turns_.pop_front();
+  for (const NcclWork& work : turn.works) work.complete(book_);
 }
 
-std::optional<NcclTrouble> NcclLane::finish() {
+void NcclLane::finish() {
   CONCERTO_CHECK(is_idle(), "a lane ends with work in it");
   phase_ = Phase::kFinishing;
   try {
     call(api_.comm_finalize(comm_), "finish");
   } catch (const std::exception& error) {
-    return NcclTrouble{FailureKind::kLost, error.what(), {}};
+    fail(error);
   }
-  return std::nullopt;
 }
 
 nccl::Comm NcclLane::release() noexcept {
@@ -185,12 +201,10 @@ nccl::Comm NcclLane::release() noexcept {
 }
 
 void NcclLane::drop_all() {
-  while (!queue_.empty()) {
-    NcclWork work = std::move(queue_.front());
-    queue_.pop_front();
-    release_marks(work);
-    book_.drop(work.record);
+  for (const Turn& turn : std::exchange(turns_, {})) {
+    for (const NcclWork& work : turn.works) book_.drop(work.record);
   }
+  for (const NcclWork& work : std::exchange(halves_, {})) book_.drop(work.record);
 }
 
 }  // namespace concerto

@@ -63,6 +63,10 @@ bool StagingPath::upload(std::byte* to, std::span<const std::byte> from, const G
   return true;
 }
 
+bool StagingPath::finish_uploads(const GivenUp& given_up) {
+  return std::ranges::all_of(pieces_, [&](Piece& one) { return await(one, given_up); });
+}
+
 bool StagingPath::download(std::span<std::byte> to, const std::byte* from, const GivenUp& given_up) {
   const std::size_t count = (to.size() + kPieceBytes - 1) / kPieceBytes;
   std::size_t begun = 0;

@@ -34,6 +34,8 @@ class StagingPath {
 
   /// Returns when `from` has been read; it is at `to` when stream() reaches this call. False: given up on the way.
   [[nodiscard]] bool upload(std::byte* to, std::span<const std::byte> from, const GivenUp& given_up);
+  /// Returns when all that was uploaded is on the device. False: given up on the way.
+  [[nodiscard]] bool finish_uploads(const GivenUp& given_up);
   /// Returns when `to` is filled from what is on the device at the time of the call. False: given up on the way.
   [[nodiscard]] bool download(std::span<std::byte> to, const std::byte* from, const GivenUp& given_up);
 

@@ -74,6 +74,8 @@ RankConnections::RankConnections(const JobEnvironment& job, const JobStore& meet
     if (links.collectives == "nccl") {
       NcclOptions options;
       options.prefix = prefix;
+      options.address = links.addresses.at(job.rank);
+      options.ring_purpose = Purpose::kItemParts;
       return make_staged_nccl_communicator(store, job.rank, job.world_size, options, limits);
     }
     GlooOptions options;

@@ -62,7 +62,7 @@ TEST_P(Communicators, AllGatherLeavesGapsAlone) {
   });
 }
 
-// Headers go to both neighbours; of devices to all ranks.
+// Headers go to both neighbours; of devices two to all ranks.
 TEST_P(Communicators, AnAllGatherSendsTheLeastPossibleBesidesHeaders) {
   const std::size_t share = 2'500'000;
   const Group group(GetParam(), patient());
@@ -75,7 +75,7 @@ TEST_P(Communicators, AnAllGatherSendsTheLeastPossibleBesidesHeaders) {
     EXPECT_EQ(counters.bytes_sent, share * (size() - 1));
     EXPECT_EQ(counters.bytes_received, share * (size() - 1));
     EXPECT_EQ(counters.header_bytes_sent,
-              kHeaderBytes * (is_nccl(GetParam().kind) ? size() - 1 : std::min<Rank>(size() - 1, 2)));
+              kHeaderBytes * (is_nccl(GetParam().kind) ? 2 * (size() - 1) : std::min<Rank>(size() - 1, 2)));
     EXPECT_EQ(counters.operations, 1U);
     EXPECT_EQ(operation->bytes_moved(), 2 * share * (size() - 1));
   });
@@ -153,13 +153,9 @@ TEST_P(Communicators, SendsAndReceivesCross) {
         operations.push_back(communicator.receive(tag(index), peer, received.back()));
       }
     };
-    // Every rank starts all sends, then all receives. Devices go by shifts: some of their transfers keep an order.
-    const bool is_by_shifts = is_nccl(GetParam().kind);
-    for (Rank shift = 1; shift < size(); ++shift) {
-      send_to((self + shift) % size());
-      if (is_by_shifts) receive_from((self + size() - shift) % size());
-    }
-    for (Rank shift = 1; shift < size() && !is_by_shifts; ++shift) receive_from((self + size() - shift) % size());
+    // Every rank starts all sends, then all receives.
+    for (Rank shift = 1; shift < size(); ++shift) send_to((self + shift) % size());
+    for (Rank shift = 1; shift < size(); ++shift) receive_from((self + size() - shift) % size());
     for (const OperationHandle& operation : operations) ASSERT_TRUE(communicator.wait(operation));
     for (Rank shift = 1; shift < size(); ++shift) {
       const Rank peer = (self + size() - shift) % size();
@@ -208,6 +204,36 @@ TEST_P(Communicators, AReceiveDoesNotHoldUpARoundThatComesBackToIt) {
     ASSERT_TRUE(communicator.wait(communicator.send(tag(self), to, given)));
     ASSERT_TRUE(communicator.wait(receiving));
     EXPECT_TRUE(taken == pattern(1000, from));
+  });
+}
+
+// As SGD passes its parts on. Ranks start sends and receives in different orders, and some parts are empty.
+TEST_P(Communicators, PartsGoRound) {
+  if (size() < 2) return;  // no round
+  constexpr std::uint64_t kPasses = 5;
+  const Group group(GetParam(), patient());
+  const auto part = [](Rank of, std::uint64_t pass) { return pattern((of + pass) % 3 * 1000, 8 * pass + of); };
+  group.each([&](Communicator& communicator) {
+    const Rank self = communicator.rank();
+    const Rank from = (self + size() - 1) % size();
+    std::vector<Bytes> given(kPasses);
+    std::vector<Bytes> taken(kPasses);
+    std::vector<OperationHandle> operations;
+    for (const bool sends : {self % 2 == 0, self % 2 != 0}) {
+      for (std::uint64_t pass = 0; pass < kPasses; ++pass) {
+        const OperationTag of_pass{1, Purpose::kItemParts, pass, sends ? self : from};
+        if (sends) {
+          given[pass] = part(self, pass);
+          operations.push_back(communicator.send(of_pass, (self + 1) % size(), given[pass]));
+        } else {
+          taken[pass].resize(part(from, pass).size());
+          operations.push_back(communicator.receive(of_pass, from, taken[pass]));
+        }
+      }
+    }
+    expect_all_gathered(communicator, even_layout(size(), 100), 0);
+    for (const OperationHandle& operation : operations) ASSERT_TRUE(communicator.wait(operation));
+    for (std::uint64_t pass = 0; pass < kPasses; ++pass) EXPECT_TRUE(taken[pass] == part(from, pass));
   });
 }
 

@@ -108,14 +108,17 @@ class Group {
       options.size = one.size;
       return make_channel_communicator(*networks_[rank], store, options, limits);
     }
+    NcclOptions of_devices;
+    of_devices.address = "127.0.0.1";
+    of_devices.ring_purpose = Purpose::kItemParts;
     if (one.kind == Kind::kNccl) {
-      return connect_nccl(store, NcclLibrary(CONCERTO_FAKE_NCCL), std::make_unique<FakeDevice>(), rank, one.size, {},
-                          limits);
+      return connect_nccl(store, NcclLibrary(CONCERTO_FAKE_NCCL), std::make_unique<FakeDevice>(), rank, one.size,
+                          of_devices, limits);
     }
     if (one.kind == Kind::kStagedNccl) {
       return connect_staged_nccl(store, NcclLibrary(CONCERTO_FAKE_NCCL), std::make_unique<FakeDevice>(),
-                                 std::make_unique<FakeDevice>(FakeDevice::Copies::kOwnMemory), rank, one.size, {},
-                                 limits);
+                                 std::make_unique<FakeDevice>(FakeDevice::Copies::kOwnMemory), rank, one.size,
+                                 of_devices, limits);
     }
     GlooOptions options;
     options.address = "127.0.0.1";

@@ -31,6 +31,9 @@ class FakeDevice final : public NcclDevice {
     CONCERTO_CHECK(on_device_.empty() && on_host_.empty(), "memory of the device is not given back");
   }
 
+  /// Whether the calling thread has been given a device.
+  static inline thread_local bool is_current = false;
+
   /// Bytes of allocate() in use.
   [[nodiscard]] std::size_t allocated() {
     const std::lock_guard lock(mutex_);
@@ -38,6 +41,7 @@ class FakeDevice final : public NcclDevice {
   }
 
   [[nodiscard]] std::string place() override { return "0000:00:00.0"; }
+  void make_current() override { is_current = true; }
   [[nodiscard]] Stream open_stream() override { return new FakeStream; }
   void close_stream(Stream stream) noexcept override { delete static_cast<FakeStream*>(stream); }
 

@@ -25,6 +25,7 @@ namespace concerto::nccl {
 struct Offer {
   const void* bytes = nullptr;
   std::size_t size = 0;
+  Comm sender = nullptr;  ///< in this process; its bytes are gone once it is aborted
   bool is_taken = false;
   ProcessLinks::Bytes stored{};         ///< from another process
   std::function<void()> tell_sender{};  ///< there
@@ -86,6 +87,10 @@ bool leaves_process(const Message& one) {
   return one.comm->links && one.from == one.comm->rank && one.to != one.comm->rank;
 }
 
+bool is_withdrawn(const Offer& offer) {
+  return offer.sender != nullptr && offer.sender->is_aborted;
+}
+
 /// All messages of a launch at once: offers first, then what is received, then the wait for what was sent.
 void carry_out(const std::vector<Message>& messages) {
   for (const Message& one : messages) {
@@ -96,7 +101,7 @@ void carry_out(const std::vector<Message>& messages) {
   std::vector<std::pair<Comm, std::shared_ptr<Offer>>> offered;
   for (const Message& one : messages) {
     if (one.from != one.comm->rank || leaves_process(one)) continue;
-    auto offer = std::make_shared<Offer>(Offer{one.give, one.size});
+    auto offer = std::make_shared<Offer>(Offer{one.give, one.size, one.comm});
     one.comm->clique->offers[{one.from, one.to}].push_back(offer);
     offered.emplace_back(one.comm, std::move(offer));
   }
@@ -104,7 +109,7 @@ void carry_out(const std::vector<Message>& messages) {
   for (const Message& one : messages) {
     if (one.to != one.comm->rank) continue;
     auto& queue = one.comm->clique->offers[{one.from, one.to}];
-    all.changed.wait(lock, [&] { return one.comm->is_aborted || !queue.empty(); });
+    all.changed.wait(lock, [&] { return one.comm->is_aborted || (!queue.empty() && !is_withdrawn(*queue.front())); });
     if (one.comm->is_aborted) return;
     const std::shared_ptr<Offer> offer = queue.front();
     queue.pop_front();
@@ -149,10 +154,18 @@ bool reached(const std::map<int, int>& limits, const CommunicatorObject& comm) {
   return limit != limits.end() && comm.launches > limit->second;
 }
 
+void note_device(World& all) {
+  if (all.orders.has_device != nullptr && !all.orders.has_device()) ++all.report.without_device;
+}
+
 Status launch(std::vector<Message> messages) {
   if (messages.empty()) return Status::kSuccess;
   World& all = world();
-  const std::lock_guard lock(all.mutex);
+  std::unique_lock lock(all.mutex);
+  ++all.report.launches;
+  if (messages.size() == 2 && (messages[0].give == nullptr) != (messages[1].give == nullptr))
+    ++all.report.two_way_launches;
+  all.changed.wait(lock, [&] { return !all.orders.hang_launch; });
   CommunicatorObject& comm = *messages.front().comm;
   if (comm.polls_left > 0 || !comm.is_connected || comm.is_finishing) ++all.report.misused;
   ++comm.launches;
@@ -202,6 +215,7 @@ Status ncclGetUniqueId(UniqueId* id) {
 Status ncclCommInitRankConfig(Comm* comm, int ranks, UniqueId id, int rank, Config* config) {
   World& all = world();
   const std::lock_guard lock(all.mutex);
+  note_device(all);
   if (config->magic != 0xcafebeef || config->blocking != 0 || rank == all.orders.refused_rank) {
     return Status::kInvalidArgument;
   }
@@ -254,6 +268,8 @@ Status ncclCommDestroy(Comm comm) {
 Status ncclCommAbort(Comm comm) {
   World& all = world();
   std::unique_lock lock(all.mutex);
+  note_device(all);
+  if (all.report.open_groups > 0) ++all.report.aborts_beside_groups;
   all.changed.wait(lock, [&] { return !all.orders.hang_abort; });
   comm->is_aborted = true;
   if (comm->links) comm->links->close();
@@ -269,14 +285,18 @@ const char* ncclGetErrorString(Status status) {
 }
 
 Status ncclGroupStart() {
-  ++group().depth;
+  const std::lock_guard lock(world().mutex);
+  if (++group().depth == 1) ++world().report.open_groups;
   return Status::kSuccess;
 }
 
 Status ncclGroupEnd() {
   Group& open = group();
   if (--open.depth > 0) return Status::kSuccess;
-  return launch(std::exchange(open.messages, {}));
+  const Status status = launch(std::exchange(open.messages, {}));
+  const std::lock_guard lock(world().mutex);
+  --world().report.open_groups;
+  return status;
 }
 
 Status ncclSend(const void* give, std::size_t count, int, int peer, Comm comm, DeviceStreamHandle stream) {
@@ -289,6 +309,7 @@ Status ncclRecv(void* take, std::size_t count, int, int peer, Comm comm, DeviceS
 
 Status ncclBroadcast(const void* give, void* take, std::size_t count, int, int root, Comm comm,
                      DeviceStreamHandle stream) {
+  if (const std::lock_guard lock(world().mutex); world().orders.refuse_broadcasts) return Status::kInvalidArgument;
   std::vector<Message> messages;
   for (int peer = 0; peer < comm->ranks; ++peer) {
     if (peer == root || (comm->rank != root && comm->rank != peer)) continue;

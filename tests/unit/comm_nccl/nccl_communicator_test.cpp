@@ -23,8 +23,8 @@ TEST_F(Nccl, EndsInOrderWhenNothingIsPending) {
   each([&](Rank rank) { EXPECT_TRUE(ranks[rank]->wait(ranks[rank]->barrier(tag(0)))); });
   ranks.clear();
   const FakeNcclReport seen = report();
-  EXPECT_EQ(seen.made, 15);
-  EXPECT_EQ(seen.destroyed, 15);
+  EXPECT_EQ(seen.made, 3);
+  EXPECT_EQ(seen.destroyed, 3);
   EXPECT_EQ(seen.aborted, 0);
   EXPECT_EQ(seen.misused, 0);
 }
@@ -42,7 +42,7 @@ TEST_F(Nccl, NothingIsCalledOnACommunicatorInProgress) {
   });
   ranks.clear();
   EXPECT_EQ(report().misused, 0);
-  EXPECT_EQ(report().destroyed, 6);
+  EXPECT_EQ(report().destroyed, 2);
 }
 
 TEST_F(Nccl, InputsAreTakenWhenTheirStreamHasMadeThem) {
@@ -56,6 +56,9 @@ TEST_F(Nccl, InputsAreTakenWhenTheirStreamHasMadeThem) {
     ready.wait();
     std::fill(given.begin(), given.end(), std::byte{7});
   });
+  Bytes spread(100, std::byte{0});
+  const auto from_root = ranks[0]->broadcast(tag(1), 0, given);
+  const auto to_other = ranks[1]->broadcast(tag(1), 0, spread);
   const auto sent = ranks[0]->send(tag(0), 1, given);
   const auto received = ranks[1]->receive(tag(0), 0, taken);
   EXPECT_EQ(received->state(), OperationState::kPending);
@@ -63,6 +66,9 @@ TEST_F(Nccl, InputsAreTakenWhenTheirStreamHasMadeThem) {
   EXPECT_TRUE(ranks[0]->wait(sent));
   EXPECT_TRUE(ranks[1]->wait(received));
   EXPECT_EQ(taken, Bytes(100, std::byte{7}));
+  EXPECT_TRUE(ranks[0]->wait(from_root));
+  EXPECT_TRUE(ranks[1]->wait(to_other));
+  EXPECT_EQ(spread, taken);
   ranks.clear();
 }
 
@@ -88,13 +94,13 @@ TEST_F(Nccl, AnErrorOfARemoteRankIsALossAndEverythingIsAborted) {
   EXPECT_EQ(kinds.at(0), FailureKind::kTimeout) << "NCCL told it nothing";
   EXPECT_EQ(kinds.at(2), FailureKind::kTimeout);
   ranks.clear();
-  EXPECT_EQ(report().aborted, 15);
+  EXPECT_EQ(report().aborted, 3);
 }
 
 TEST_F(Nccl, AnErrorIsNoticedWhileNothingIsPending) {
   make_all(2);
   each([&](Rank rank) { EXPECT_TRUE(ranks[rank]->wait(ranks[rank]->barrier(tag(0)))); });
-  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.error_after = {{0, 0}}; });
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.error_after = {{0, -1}}; });
   const auto operation = ranks[1]->barrier(tag(1));
   // Rank 0 has nothing to tell of; that it has failed shows when it is asked.
   while (!ranks[0]->failure()) std::this_thread::yield();
@@ -106,16 +112,98 @@ TEST_F(Nccl, AnErrorIsNoticedWhileNothingIsPending) {
 
 TEST_F(Nccl, WorkThatIsTakenAndNeverDoneIsATimeout) {
   limits.operation = milliseconds(200);
-  make_all(2);
+  make_all(1);
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.swallow_after = {{0, 0}}; });
+  Bytes buffer(10);
+  const auto result = ranks[0]->wait(gather_alone(*ranks[0], buffer));
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.failure().kind, FailureKind::kTimeout);
+}
+
+/// Sends 10 bytes to the next rank and receives from the one before; odd ranks start with the latter.
+bool pass_on(Communicator& communicator, std::uint64_t pass, std::size_t expected_bytes = 10) {
+  const Rank self = communicator.rank();
+  const Rank from = (self + communicator.size() - 1) % communicator.size();
+  const OperationTag of_pass{1, Purpose::kItemParts, pass, 0};
+  const Bytes given(10, static_cast<std::byte>(self + 1));
+  Bytes taken(expected_bytes);
+  OperationHandle received = self % 2 == 1 ? communicator.receive(of_pass, from, taken) : nullptr;
+  const OperationHandle sent = communicator.send(of_pass, (self + 1) % communicator.size(), given);
+  if (!received) received = communicator.receive(of_pass, from, taken);
+  const bool is_sent = static_cast<bool>(communicator.wait(sent));
+  return communicator.wait(received) && is_sent && taken == Bytes(10, static_cast<std::byte>(from + 1));
+}
+
+TEST_F(Nccl, APassOfTheRingIsOneGroupOnOneCommunicator) {
+  make_all(5);
   each([&](Rank rank) {
-    Bytes buffer(10);
-    const auto operation = rank == 0 ? ranks[0]->send(tag(0), 1, buffer) : ranks[1]->receive(tag(0), 0, buffer);
-    const auto result = ranks[rank]->wait(operation);
-    ASSERT_FALSE(result);
-    EXPECT_EQ(result.failure().kind, FailureKind::kTimeout);
-    EXPECT_EQ(ranks[rank]->failure()->suspects, std::vector<Rank>{1 - rank});
+    for (std::uint64_t pass = 0; pass < 4; ++pass) EXPECT_TRUE(pass_on(*ranks[rank], pass));
   });
+  EXPECT_EQ(report().made, 5);
+  EXPECT_EQ(report().launches, 20) << "headers go between the hosts";
+  EXPECT_EQ(report().two_way_launches, 20);
+  EXPECT_EQ(report().misused, 0);
+}
+
+TEST_F(Nccl, APassOfAnotherSizeNeverReachesTheDevice) {
+  make_all(2);
+  each([&](Rank rank) { EXPECT_FALSE(pass_on(*ranks[rank], 0, 10 - rank)); });
+  EXPECT_THAT(ranks[0]->failure()->failure.message + ranks[1]->failure()->failure.message, HasSubstr("the sizes are"));
+  EXPECT_EQ(report().launches, 0);
+}
+
+TEST_F(Nccl, HalfAPassIsGivenUpToo) {
+  make_all(2);
+  Bytes buffer(10);
+  const auto half = ranks[0]->receive({1, Purpose::kItemParts, 0, 0}, 1, buffer);
+  ranks[0]->abort("enough");
+  EXPECT_FALSE(ranks[0]->wait(half));
+}
+
+TEST_F(Nccl, WhenOneRankAbortsAllDo) {
+  make_all(4);
+  each([&](Rank rank) {
+    if (rank == 2) return ranks[rank]->abort("enough");
+    const auto result = ranks[rank]->wait(ranks[rank]->barrier(tag(3)));
+    ASSERT_FALSE(result);
+    EXPECT_EQ(result.failure().kind, FailureKind::kLost);
+    EXPECT_THAT(result.failure().message, HasSubstr("operation 3): the connection with rank"));
+  });
+  EXPECT_EQ(report().aborted, 4) << "one call a rank, so that none waits behind another";
+}
+
+TEST_F(Nccl, ThreadsHaveTheirDeviceBeforeTheyCall) {
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.has_device = [] { return FakeDevice::is_current; }; });
+  make_all(1);
+  ranks[0]->abort("enough");
+  EXPECT_EQ(report().aborted, 1);
+  EXPECT_EQ(report().without_device, 0);
+}
+
+TEST_F(Nccl, ACallThatIsRefusedLeavesNoGroupOpenForTheAbort) {
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.refuse_broadcasts = true; });
+  make_all(1);
+  Bytes buffer(10);
+  EXPECT_FALSE(ranks[0]->wait(ranks[0]->broadcast(tag(0), 0, buffer)));
+  EXPECT_EQ(report().aborted, 1);
+  EXPECT_EQ(report().aborts_beside_groups, 0);
+}
+
+TEST_F(Nccl, ACallThatHangsIsToldOfAndNoAbortIsMadeBesideIt) {
+  EXPECT_EQ(options.abort_limit, milliseconds(10'000));
+  options.abort_limit = milliseconds(50);
+  options.on_hung_abort = [](const std::string&) {
+    access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_launch = false; });
+  };
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_launch = true; });
+  make_all(1);
+  Bytes buffer(10);
+  (void)gather_alone(*ranks[0], buffer);
+  while (report().launches == 0) std::this_thread::yield();
+  ranks[0]->abort("enough");
+  while (report().aborted == 0) std::this_thread::yield();
+  EXPECT_EQ(report().aborts_beside_groups, 0);
+  ranks.clear();
 }
 
 TEST_F(Nccl, AnAbortThatHangsIsToldOnce) {
@@ -131,7 +219,7 @@ TEST_F(Nccl, AnAbortThatHangsIsToldOnce) {
   ASSERT_EQ(told.size(), 1U);
   EXPECT_EQ(told[0], "NCCL did not give up a communicator within 50 ms after: enough");
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_abort = false; });
-  while (report().aborted < 3) std::this_thread::yield();
+  while (report().aborted < 1) std::this_thread::yield();
 }
 
 using NcclDeathTest = Nccl;
@@ -153,7 +241,7 @@ TEST_F(Nccl, AnEndThatHangsIsAborted) {
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_finalize = true; });
   make_all(2);
   ranks.clear();
-  EXPECT_EQ(report().aborted, 6);
+  EXPECT_EQ(report().aborted, 2);
   EXPECT_EQ(report().destroyed, 0);
 }
 
@@ -168,14 +256,10 @@ TEST_F(Nccl, RanksThatDoNotComeAreNamed) {
 TEST_F(Nccl, ConnectingThatGoesOnForeverIsATimeoutAndAborted) {
   limits.connect = milliseconds(300);
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.never_connects = 0; });
-  ranks.resize(2);
-  each([&](Rank rank) {
-    const auto made = make(rank, 2);
-    ASSERT_FALSE(made);
-    EXPECT_EQ(made.failure().kind, FailureKind::kTimeout);
-  });
+  const auto made = make(0, 1);
+  ASSERT_FALSE(made);
+  EXPECT_EQ(made.failure().kind, FailureKind::kTimeout);
   EXPECT_EQ(report().made, report().aborted);
-  ranks.clear();
 }
 
 TEST_F(Nccl, AConnectionThatIsRefusedIsSaid) {
@@ -188,13 +272,13 @@ TEST_F(Nccl, AConnectionThatIsRefusedIsSaid) {
 }
 
 TEST_F(Nccl, AnOldVersionIsRefused) {
-  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.version = 21'403; });
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.version = 22'601; });
   try {
     const NcclLibrary library(CONCERTO_FAKE_NCCL);
     FAIL() << "it was taken";
   } catch (const Error& error) {
     EXPECT_EQ(error.code(), ErrorCode::kUnsupported);
-    EXPECT_EQ(error.message(), "NCCL is of version 21403: 21800 or later is needed");
+    EXPECT_EQ(error.message(), "NCCL is of version 22601: 22602 or later is needed");
   }
 }
 

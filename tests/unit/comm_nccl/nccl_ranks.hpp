@@ -31,6 +31,8 @@ inline void access(const std::function<void(FakeNcclOrders&, FakeNcclReport&)>& 
 class Nccl : public ::testing::Test {
  protected:
   Nccl() {
+    options.address = "127.0.0.1";
+    options.ring_purpose = Purpose::kItemParts;
     access([](FakeNcclOrders& orders, FakeNcclReport& report) {
       orders = {};
       report = {};
@@ -69,6 +71,11 @@ class Nccl : public ::testing::Test {
 
 inline OperationTag tag(std::uint64_t index) {
   return {1, Purpose::kUserRows, 0, index};
+}
+
+/// What even a group of one rank needs NCCL for.
+inline OperationHandle gather_alone(Communicator& alone, Bytes& buffer) {
+  return alone.all_gather(tag(0), buffer, std::vector<GatherBlock>{{0, 0, buffer.size()}});
 }
 
 }  // namespace concerto

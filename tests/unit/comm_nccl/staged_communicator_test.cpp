@@ -5,7 +5,6 @@
 
 #include <gmock/gmock.h>
 
-#include "nccl_communicator.hpp"
 #include "nccl_ranks.hpp"
 #include "staging.hpp"
 
@@ -74,7 +73,7 @@ TEST_F(Staged, ADeviceThatIsFullEndsTheRunWithItsWords) {
     EXPECT_FALSE(ranks[rank]->wait(ranks[rank]->barrier(tag(1))));
   });
   ranks.clear();
-  EXPECT_EQ(report().aborted, 6);
+  EXPECT_EQ(report().aborted, 2);
 }
 
 TEST_F(Staged, AFailureBelowIsTheFailure) {
@@ -91,48 +90,25 @@ TEST_F(Staged, AFailureBelowIsTheFailure) {
     EXPECT_THAT(failure.failure.message, HasSubstr("remote process"));
   });
   ranks.clear();
-  EXPECT_EQ(report().aborted, 6);
+  EXPECT_EQ(report().aborted, 2);
 }
 
 TEST_F(Staged, AFailureBelowIsNoticedWhileNothingIsPending) {
   make_all(1);
   ASSERT_TRUE(ranks[0]->wait(ranks[0]->barrier(tag(0))));
-  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.error_after = {{0, 0}}; });
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.error_after = {{0, -1}}; });
   while (!ranks[0]->failure()) std::this_thread::yield();
   EXPECT_EQ(ranks[0]->failure()->failure.kind, FailureKind::kLost);
 }
 
-TEST_F(Staged, WorkThatIsTakenAndNeverDoneIsATimeoutOfWhoIsWaitedFor) {
+TEST_F(Staged, WhatNeverComesIsATimeoutOfWhoIsWaitedFor) {
   limits.operation = milliseconds(200);
   make_all(2);
-  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.swallow_after = {{0, 0}}; });
-  each([&](Rank rank) {
-    Bytes buffer(10);
-    const auto operation = rank == 0 ? ranks[0]->send(tag(0), 1, buffer) : ranks[1]->receive(tag(0), 0, buffer);
-    const auto result = ranks[rank]->wait(operation);
-    ASSERT_FALSE(result);
-    EXPECT_EQ(result.failure().kind, FailureKind::kTimeout);
-    EXPECT_EQ(ranks[rank]->failure()->suspects, std::vector<Rank>{1 - rank});
-  });
-}
-
-TEST(NcclLanes, InALaneARankSendsOrReceives) {
-  for (const Rank size : {1U, 2U, 3U, 8U, 13U, 64U}) {
-    for (std::size_t lane = 1; lane < nccl_lanes(size); ++lane) {
-      for (Rank rank = 0; rank < size; ++rank) {
-        bool sends = false;
-        bool receives = false;
-        for (Rank peer = 0; peer < size; ++peer) {
-          if (peer == rank) continue;
-          ASSERT_LT(nccl_transfer_lane(rank, peer), nccl_lanes(size));
-          ASSERT_NE(nccl_transfer_lane(rank, peer), 0U);
-          sends = sends || nccl_transfer_lane(rank, peer) == lane;
-          receives = receives || nccl_transfer_lane(peer, rank) == lane;
-        }
-        EXPECT_FALSE(sends && receives) << "rank " << rank << " of " << size << ", lane " << lane;
-      }
-    }
-  }
+  Bytes buffer(10);
+  const auto result = ranks[1]->wait(ranks[1]->receive(tag(0), 0, buffer));
+  ASSERT_FALSE(result);
+  EXPECT_EQ(result.failure().kind, FailureKind::kTimeout);
+  EXPECT_EQ(ranks[1]->failure()->suspects, std::vector<Rank>{0});
 }
 
 TEST(StagingPath, CopiesWhatIsLongerThanAllItsPieces) {

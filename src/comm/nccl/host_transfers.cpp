@@ -1,0 +1,63 @@
+// The first transfer of each queue, a stage at a time.
+#include "host_transfers.hpp"
+
+#include <algorithm>
+#include <exception>
+
+namespace concerto {
+
+void HostTransfers::push(NcclWork work) {
+  std::deque<Passage>& queue = queues_[{work.partner, work.is_send()}];
+  queue.push_back({std::move(work), {}, nullptr});
+}
+
+bool HostTransfers::is_idle() const noexcept {
+  return std::ranges::all_of(queues_, [](const auto& way) { return way.second.empty(); });
+}
+
+void HostTransfers::poll() {
+  for (auto& [way, queue] : queues_) {
+    while (!queue.empty() && !book_->failed()) {
+      try {
+        if (!advance(queue.front())) break;
+      } catch (const std::exception& error) {
+        (void)book_->fail(*queue.front().work.record, FailureKind::kLost, error.what(), {});
+        return;
+      }
+      const NcclWork work = std::move(queue.front().work);
+      queue.pop_front();
+      work.complete(*book_);
+    }
+  }
+}
+
+/// True: it is done.
+bool HostTransfers::advance(Passage& passage) {
+  const GivenUp never = [] { return false; };
+  const NcclWork& work = passage.work;
+  std::vector<std::byte>& bytes = passage.bytes;
+  if (!passage.between_hosts) {
+    if (work.ready && !device_->is_reached(work.ready.get())) return false;
+    bytes.resize(work.header.bytes);
+    if (work.is_send() && !bytes.empty()) (void)path().download(bytes, work.calls.front().give, never);
+    passage.between_hosts = work.is_send() ? hosts_->send(work.header.tag, work.partner, bytes)
+                                           : hosts_->receive(work.header.tag, work.partner, bytes);
+    book_->count_header(kHeaderBytes);
+  }
+  if (passage.between_hosts->state() != OperationState::kDone) return false;
+  if (work.is_send() || bytes.empty()) return true;
+  return path().upload(work.calls.front().take, bytes, never) && path().finish_uploads(never);
+}
+
+StagingPath& HostTransfers::path() {
+  if (!path_) path_ = std::make_unique<StagingPath>(*device_);
+  return *path_;
+}
+
+void HostTransfers::drop_all() {
+  for (auto& [way, queue] : queues_) {
+    for (const Passage& passage : std::exchange(queue, {})) book_->drop(passage.work.record);
+  }
+}
+
+}  // namespace concerto
