@@ -1,5 +1,5 @@
-// One ALS step: rows of the target against the fixed side. Ranks up to 256 in one fused pass a row (row_solver.cuh),
-// larger ones in batches (als_large.cu).
+// One ALS step: rows of the target against the fixed side. Ranks whose systems fit shared memory in one fused pass a
+// row (row_solver.cuh), larger ones in batches (als_large.cu).
 #include <optional>
 
 #include "concerto/base/error.hpp"
@@ -25,7 +25,7 @@ void CudaBackend::solve_rows(const SolveStep& step) {
                     ": use inner = \"cg\" or the solver subspace",
                 "solver.inner");
   }
-  if (rank > kMostSystemWidth) {
+  if (rank > widest_system(facts_)) {
     solve_rows_large(pool_, stream_, dense_, step);
     return;
   }
@@ -36,6 +36,7 @@ void CudaBackend::solve_rows(const SolveStep& step) {
   std::optional<FailedRow> failed;
   if (exactly) a.failed_row = failed.emplace(pool_, stream_).device();
   a.cg_steps = step.cg_steps;
+  a.cg_tolerance = static_cast<float>(step.cg_tolerance);
   a.momentum = static_cast<float>(step.momentum);
   solve_planned_rows(stream_, pool_, a, !fixed.shadow.empty(), has_equal_weights(ratings, step.objective), plan,
                      partials_);

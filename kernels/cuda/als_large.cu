@@ -9,11 +9,13 @@
 #include "concerto/base/error.hpp"
 
 #include "als_large.hpp"
+#include "cg_floor.cuh"
 #include "device/launch.cuh"
 #include "failed_row.hpp"
 #include "large_batches.hpp"
 #include "large_sums.cuh"
 #include "row_terms.hpp"
+#include "row_windows.hpp"
 
 namespace concerto::cuda {
 namespace {
@@ -27,18 +29,25 @@ struct CgVectors {
   float* direction = nullptr;
   float* image = nullptr;
   const float* dense_product = nullptr;  ///< Y^T Y times what the image is of; null where base is 0
+  RowIndex window_begin = 0;             ///< dense_product goes by rows, from this one on
 };
+
+/// Puts each slot's vector at the place that its row has in the window.
+__global__ void place_in_window(LargeRows a, const float* vectors, RowIndex window_begin, float* window) {
+  float* to = window + (a.rows[blockIdx.x].row - window_begin) * a.stride;
+  for (std::uint64_t c = threadIdx.x; c < a.stride; c += blockDim.x) to[c] = vectors[blockIdx.x * a.stride + c];
+}
 
 /// Component c of A v without the bias's term, from the sums of `parts` parts, image first.
 __device__ __forceinline__ float image_at(const LargeRows& a, const CgVectors& cg, const LargeRow& row, unsigned parts,
                                           float penalty, const float* v, std::uint64_t c) {
   float value = total_at(a, row, parts, 0, c) + penalty * v[c];
-  if (cg.dense_product != nullptr) value += a.base * cg.dense_product[blockIdx.x * a.stride + c];
+  if (cg.dense_product != nullptr) value += a.base * cg.dense_product[(row.row - cg.window_begin) * a.stride + c];
   return value;
 }
 
 /// From image, right side (and s) of the present x: residual, first direction and the row's state.
-__global__ void start_rows(LargeRows a, CgVectors cg) {
+__global__ void start_rows(LargeRows a, CgVectors cg, float tolerance) {
   auto* scratch = reinterpret_cast<float*>(dynamic_shared());
   const LargeRow row = a.rows[blockIdx.x];
   const bool is_biased = a.bias_divisors != nullptr;
@@ -73,7 +82,7 @@ __global__ void start_rows(LargeRows a, CgVectors cg) {
   right_norm = block_sum(right_norm, scratch);
   norm = block_sum(norm, scratch);
   if (threadIdx.x == 0) {
-    const float floor = static_cast<float>(kCgNegligible) * right_norm;
+    const float floor = cg_floor(right_norm, norm, tolerance);
     a.states[blockIdx.x] = {norm, floor, residual_sum, norm > floor ? 1U : 0U};
   }
 }
@@ -166,33 +175,38 @@ LargeLimits limits_of(const SolveStep& step, std::uint64_t stride, std::uint32_t
   if (step.inner == InnerSolver::kCholesky) {
     limits.rows = std::min(limits.rows, at_least_one(scratch.matrix_bytes / LargeCholesky::matrix_bytes(rank)));
   }
+  limits.is_windowed = step.inner == InnerSolver::kCg && step.objective.base_weight() != 0.0;
   return limits;
 }
 
-void solve_by_cg(MemoryPool& pool, const Stream& stream, Dense& dense, const BatchMemory& memory, std::uint64_t stride,
-                 std::uint32_t steps) {
+void solve_by_cg(MemoryPool& pool, const Stream& stream, Dense& dense, const BatchMemory& memory, const LargeRows& rows,
+                 const RowWindows& windows, const SolveStep& step) {
   constexpr const char* kWhat = "vectors of conjugate gradient";
+  const std::uint64_t stride = rows.stride;
   const std::size_t size = memory.plan().most_rows * stride;
+  const std::size_t window_size = rows.gram != nullptr ? windows.of(0).size() * stride : 0;
   DeviceArray<float> residual(pool, size, kWhat);
   DeviceArray<float> direction(pool, size, kWhat);
-  DeviceArray<float> image(pool, size, kWhat);
-  DeviceArray<float> product;
+  // An image lives within one kernel: between two, its memory holds the window that is multiplied.
+  DeviceArray<float> image(pool, std::max(size, window_size), kWhat);
+  DeviceArray<float> product(pool, window_size, kWhat);
+  fill_zero(stream, image.data(), product.bytes());
   for (const LargeBatch& which : memory.plan().batches) {
     const LargeRows batch = memory.batch(which);
-    CgVectors cg{residual.data(), direction.data(), image.data(), nullptr};
+    const RowRange window = windows.of(memory.plan().rows[which.first_row].row);
+    const CgVectors cg{residual.data(), direction.data(), image.data(), product.data(), window.begin};
+    const LaunchShape shape{.grid_x = batch.row_count, .block = kBlock, .shared_bytes = kReductionBytes};
     const auto multiply = [&](const float* vectors) {
       if (batch.gram == nullptr) return;
-      if (product.empty()) product = DeviceArray<float>(pool, size, kWhat);
-      dense.product(batch.row_count, stride, stride, {vectors, Element::kFp32, stride},
+      launch(stream, "place_in_window", place_in_window, shape, batch, vectors, window.begin, image.data());
+      dense.product(window.size(), stride, stride, {image.data(), Element::kFp32, stride},
                     {batch.gram, Element::kFp32, stride}, product.data(), stride);
-      cg.dense_product = product.data();
     };
-    const LaunchShape shape{.grid_x = batch.row_count, .block = kBlock, .shared_bytes = kReductionBytes};
     load_large_rows(stream, batch);
     multiply(batch.x);
     sum_large_rows(stream, batch, kImage | kRight | (batch.bias_divisors != nullptr ? kSum : 0U), batch.x, false);
-    launch(stream, "start_rows", start_rows, shape, batch, cg);
-    for (std::uint32_t step = 0; step < steps; ++step) {
+    launch(stream, "start_rows", start_rows, shape, batch, cg, step.cg_tolerance);
+    for (std::uint32_t done = 0; done < step.cg_steps; ++done) {
       multiply(direction.data());
       sum_large_rows(stream, batch, kImage, direction.data(), true);
       launch(stream, "advance_rows", advance_rows, shape, batch, cg);
@@ -220,13 +234,14 @@ void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, cons
   check_step(step);
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
   LargeRows rows = describe(step, row_terms(pool, stream, ratings, step.objective));
-  const LargePlan plan = plan_large_rows(ratings.host_offsets, counted_entries(ratings, step.objective), step.rows,
-                                         limits_of(step, rows.stride, rows.rank, scratch));
+  const LargeLimits limits = limits_of(step, rows.stride, rows.rank, scratch);
+  const LargePlan plan =
+      plan_large_rows(ratings.host_offsets, counted_entries(ratings, step.objective), step.rows, limits);
   const DeviceArray<RowIndex> empty(pool, stream, plan.empty, "the rows of a step");
   clear_large_rows(stream, rows, empty.data(), empty.size());
   if (plan.batches.empty()) return;
   if (step.inner == InnerSolver::kCg) {
-    solve_by_cg(pool, stream, dense, BatchMemory(pool, stream, plan, rows), rows.stride, step.cg_steps);
+    solve_by_cg(pool, stream, dense, BatchMemory(pool, stream, plan, rows), rows, {ratings.rows, limits.rows}, step);
     return;
   }
   FailedRow failed(pool, stream);

@@ -1,6 +1,6 @@
 // ALS steps of ranks whose row systems do not fit into shared memory: conjugate gradient without a matrix at any rank,
 // Cholesky on matrices in device memory up to kMaxCholeskyRank. Private to kernels/cuda: CudaBackend::solve_rows calls
-// it above rank 256, where one fused kernel no longer holds a row.
+// it above widest_system(), where one fused kernel no longer holds a row.
 #pragma once
 
 #include <cstddef>

@@ -3,8 +3,7 @@
 // Source: Hestenes and Stiefel 1952; Takacs, Pilaszy and Tikk 2011 for its use here. Stops as compute/backend.hpp says.
 #pragma once
 
-#include "concerto/compute/backend.hpp"
-
+#include "cg_floor.cuh"
 #include "row_system.cuh"
 
 namespace concerto::cuda {
@@ -27,8 +26,9 @@ __device__ inline float packed_product(const float* matrix, const float* p, unsi
 /// Improves `x` (shared memory, width floats) by at most `steps` steps towards A x = right. `apply(p, out)` writes A p
 /// by the whole block and returns synchronized. residual, direction, image: shared memory, width floats each.
 template <class Apply>
-__device__ void solve_by_cg(const Apply& apply, const float* right, unsigned width, std::uint32_t steps, float* x,
-                            float* residual, float* direction, float* image, float* scratch) {
+__device__ void solve_by_cg(const Apply& apply, const float* right, unsigned width, std::uint32_t steps,
+                            float tolerance, float* x, float* residual, float* direction, float* image,
+                            float* scratch) {
   apply(x, image);
   float right_norm = 0.0F;
   float norm = 0.0F;
@@ -39,9 +39,10 @@ __device__ void solve_by_cg(const Apply& apply, const float* right, unsigned wid
     right_norm += right[c] * right[c];
     norm += value * value;
   }
-  const float negligible = static_cast<float>(kCgNegligible) * block_sum(right_norm, scratch);
+  right_norm = block_sum(right_norm, scratch);
   norm = block_sum(norm, scratch);
-  for (std::uint32_t step = 0; step < steps && norm > negligible; ++step) {
+  const float floor = cg_floor(right_norm, norm, tolerance);
+  for (std::uint32_t step = 0; step < steps && norm > floor; ++step) {
     __syncthreads();  // all of the direction is written
     apply(direction, image);
     float curvature = 0.0F;

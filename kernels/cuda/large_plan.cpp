@@ -40,7 +40,8 @@ LargePlan plan_large_rows(std::span<const EntryIndex> offsets, std::span<const E
     }
     const std::uint32_t pieces = pieces_of(entries);
     if (plan.batches.empty() || plan.batches.back().rows >= limits.rows ||
-        plan.batches.back().pieces + pieces > limits.pieces) {
+        plan.batches.back().pieces + pieces > limits.pieces ||
+        (limits.is_windowed && plan.rows.back().row / limits.rows != row / limits.rows)) {
       plan.batches.push_back({plan.rows.size(), plan.pieces.size(), plan.longs.size(), 0, 0, 0});
     }
     add_row(row, begin, entries, pieces, plan);

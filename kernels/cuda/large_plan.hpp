@@ -46,6 +46,7 @@ struct LargeBatch {
 struct LargeLimits {
   std::uint32_t rows = 1;
   std::uint32_t pieces = 1;
+  bool is_windowed = false;  ///< a batch lies in one window of `rows` rows (row_windows.hpp)
 };
 
 struct LargePlan {

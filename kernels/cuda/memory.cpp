@@ -1,6 +1,6 @@
 // Predicts what the cuda backend takes, on the device and on the host, so that a run that does not fit is refused
-// before it starts. It knows shapes, not the ratings: where the lengths of rows matter it takes the worst. It does not
-// ask the device what is free.
+// before it starts. It knows shapes, not the ratings: where the lengths of rows matter it takes the worst. It asks the
+// device which kernels fit it, not what is free.
 #include "memory.hpp"
 
 #include <algorithm>
@@ -68,9 +68,9 @@ std::uint64_t terms_bytes(const MemoryShape& shape, RowIndex rows) {
 }
 
 /// Are the systems of this training solved in one fused pass a row?
-bool is_fused(const MemoryShape& shape) {
+bool is_fused(const MemoryShape& shape, std::uint32_t widest) {
   return shape.solver == MemoryShape::Solver::kSubspace ||
-         (shape.solver != MemoryShape::Solver::kSgd && shape.rank <= kMostSystemWidth);
+         (shape.solver != MemoryShape::Solver::kSgd && shape.rank <= widest);
 }
 
 /// Segments of giant rows, as plan_rows cuts them: the fewest that hold all entries, and one more a row.
@@ -80,8 +80,8 @@ std::uint64_t most_segments(const MemoryShape& shape, RowIndex rows) {
 }
 
 /// A row is in one class of its plan, whose entries take 16 bytes at most; segments come on top.
-std::uint64_t plan_bytes(const MemoryShape& shape, RowIndex rows) {
-  if (is_fused(shape)) return array_bytes(rows + most_segments(shape, rows), sizeof(WorkItem));
+std::uint64_t plan_bytes(const MemoryShape& shape, RowIndex rows, std::uint32_t widest) {
+  if (is_fused(shape, widest)) return array_bytes(rows + most_segments(shape, rows), sizeof(WorkItem));
   if (shape.solver == MemoryShape::Solver::kSgd) return 0;
   const std::uint64_t full_pieces = shape.entries / kPieceEntries;
   return array_bytes(rows, sizeof(LargeRow)) + array_bytes(rows + full_pieces, sizeof(LargePiece)) +
@@ -96,27 +96,28 @@ std::uint64_t partial_bytes(const MemoryShape& shape, std::uint64_t width) {
 }
 
 /// A batch of summed systems, packed; with it the sums of their segments, or their matrices.
-std::uint64_t summing_bytes(const MemoryShape& shape) {
+std::uint64_t summing_bytes(const MemoryShape& shape, std::uint32_t widest) {
   const std::uint64_t rows = std::max(shape.users, shape.items);
-  const std::uint64_t systems = std::min<std::uint64_t>(rows, systems_at_a_time(shape.rank));
+  const std::uint64_t systems = std::min<std::uint64_t>(rows, systems_at_a_time(shape.rank, widest));
   const std::uint64_t packed = array_bytes(systems * SystemLayout{shape.rank, shape.biases}.floats(), sizeof(float));
-  if (!is_fused(shape)) {
+  if (!is_fused(shape, widest)) {
     const std::uint64_t vectors = 6 * stride_of(shape) * sizeof(float);  // of a row and its pieces
     return packed + systems * LargeCholesky::matrix_bytes(shape.rank) + (systems + kMostPieces) * vectors;
   }
   const std::uint64_t segments = rows + most_segments(shape, static_cast<RowIndex>(rows));
-  const std::uint64_t sums = std::min<std::uint64_t>(segments, systems_at_a_time(shape.rank));
+  const std::uint64_t sums = std::min<std::uint64_t>(segments, systems_at_a_time(shape.rank, widest));
   const std::uint64_t width = shape.rank;
   return packed + array_bytes(sums * (width * (width + 1) / 2 + 2 * width + 1), sizeof(float)) +
          array_bytes(segments, sizeof(WorkItem)) + array_bytes(rows, sizeof(GiantRow));
 }
 
-/// A batch of rows' scores, and two arrays of their slices.
+/// A batch of rows' scores, the changes of their slices, and the products of the windows that they lie in.
 std::uint64_t subspace_bytes(const MemoryShape& shape, std::uint64_t width) {
   const RowIndex rows = std::max(shape.users, shape.items);
   const std::uint64_t scores = std::min<std::uint64_t>(shape.entries, std::max<EntryIndex>(kBatchEntries, rows));
   const std::uint64_t values = std::min<std::uint64_t>(rows * width, std::max(kBatchValues, width));
-  return array_bytes(scores, sizeof(float)) + 2 * array_bytes(values, sizeof(float));
+  const std::uint64_t products = std::min<std::uint64_t>(rows * width, values + 2 * width * kSliceWindowRows);
+  return array_bytes(scores, sizeof(float)) + array_bytes(values, sizeof(float)) + array_bytes(products, sizeof(float));
 }
 
 /// Vectors of a batch's rows and of their pieces, and, for Cholesky, a matrix a row (als_large.cu). A row that needs
@@ -153,9 +154,9 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   return (1 + stack) * matrix + batch;
 }
 
-std::uint64_t solving_bytes(const MemoryShape& shape) {
+std::uint64_t solving_bytes(const MemoryShape& shape, std::uint32_t widest) {
   std::uint64_t bytes = shape.is_implicit ? gram_bytes(shape) : 0;
-  if (is_fused(shape)) {
+  if (is_fused(shape, widest)) {
     const bool is_subspace = shape.solver == MemoryShape::Solver::kSubspace;
     const std::uint64_t width = is_subspace ? std::min(shape.slice, shape.rank) : shape.rank;
     bytes += partial_bytes(shape, width);
@@ -163,7 +164,7 @@ std::uint64_t solving_bytes(const MemoryShape& shape) {
   } else if (shape.solver != MemoryShape::Solver::kSgd) {
     bytes += large_bytes(shape);
   }
-  if (shape.sums_systems && shape.rank <= kMaxCholeskyRank) bytes += summing_bytes(shape);
+  if (shape.sums_systems && shape.rank <= kMaxCholeskyRank) bytes += summing_bytes(shape, widest);
   return bytes;
 }
 
@@ -220,15 +221,17 @@ DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather) {
   // used.
   constexpr std::uint64_t kLibraryBytes = 64 * kMiB;
   const bool is_sgd = shape.solver == MemoryShape::Solver::kSgd;
+  const Availability device = find_device();
+  const std::uint32_t widest = device.usable ? widest_system(device.facts) : kMostSystemWidth;
   DeviceBytes bytes;
   for (const RowIndex rows : {shape.users, shape.items}) {
     if (!is_sgd) bytes.ratings += ratings_bytes(shape, rows);
     bytes.tables += table_bytes(shape, rows, gather);
-    bytes.rows += terms_bytes(shape, rows) + plan_bytes(shape, rows);
+    bytes.rows += terms_bytes(shape, rows) + plan_bytes(shape, rows, widest);
     if (is_sgd) bytes.rows += array_bytes(rows, kSgdWeightBytes) + array_bytes(rows, kSgdStateBytes);
   }
   if (is_sgd) bytes.ratings = sgd_grid_bytes(shape.entries, shape.users, shape.items);
-  bytes.solving = solving_bytes(shape);
+  bytes.solving = solving_bytes(shape, widest);
   bytes.measuring = std::max({loss_bytes(shape), errors_bytes(shape), ranking_bytes(shape)});
   bytes.libraries = kLibraryBytes;
   return bytes;

@@ -35,6 +35,13 @@ LaunchShape shape_of(const RowKernels& kernels, std::size_t rows) {
 
 }  // namespace
 
+std::uint32_t widest_system(const DeviceFacts& facts) {
+  std::uint32_t width = kMostSystemWidth;
+  // Of one width, the kernels that gather fp32 take the most.
+  while (width > 0 && kernels_for(width, false, false).shared_bytes > facts.shared_bytes_per_block) width -= 32;
+  return width;
+}
+
 std::uint32_t most_partial_sums(std::uint64_t width) noexcept {
   return static_cast<std::uint32_t>(
       std::max<std::size_t>(kMostSegments, kPartialBytes / (partial_floats(width) * sizeof(float))));

@@ -60,6 +60,7 @@ struct SystemArguments {
   bool by_cholesky = false;
   std::uint32_t* failed_row = nullptr;  ///< FailedRow::device(), of exact systems; null: nobody asks
   std::uint32_t cg_steps = 0;
+  float cg_tolerance = 0.0F;
   float momentum = 0.0F;
 };
 

@@ -85,12 +85,12 @@ class Event {
   void* native_ = nullptr;
 };
 
-/// Copies and fills in the order of the stream. Host memory may be pageable; it may be changed or freed on return of
-/// `to_device`, and is written when `wait` returns after `to_host`.
+/// Copies and fills in the order of the stream. These two take any host memory and return when the copy is done, so
+/// that it may be changed or freed at once: CUDA does not promise to have read or written it before.
 void copy_to_device(const Stream& stream, void* device, const void* host, std::size_t bytes);
 void copy_to_host(const Stream& stream, void* host, const void* device, std::size_t bytes);
-/// The same without the host ever waiting: `pinned` is of PinnedBytes, and nobody else's until an event that was
-/// recorded afterwards has been reached.
+/// The same without the wait: the memory is nobody else's until an event that was recorded afterwards has been
+/// reached. The host is sure to go on meanwhile only where it is of PinnedBytes.
 void copy_from_pinned(const Stream& stream, void* device, const void* pinned, std::size_t bytes);
 void copy_to_pinned(const Stream& stream, void* pinned, const void* device, std::size_t bytes);
 void copy_on_device(const Stream& stream, void* to, const void* from, std::size_t bytes);

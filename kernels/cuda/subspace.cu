@@ -2,7 +2,7 @@
 //
 // A slice's systems are those of ALS over a part of the columns, so row_solver.cuh solves them: its right side needs
 // each entry's present score x.y_k, kept for the step (4 bytes an entry) and moved by each slice's change, and the
-// dense part of the gradient, one product with the Gram matrix a slice for all rows. Rows are taken in batches that
+// dense part of the gradient, a product with the Gram matrix a slice and window of rows. Rows are taken in batches that
 // bound both. Per slice an entry's slice is gathered twice, once for the Gram matrix and once for the scores.
 //
 // Source: Rendle, Krichene, Zhang and Koren 2021, "iALS++", algorithm 1.
@@ -13,6 +13,7 @@
 #include "failed_row.hpp"
 #include "row_solver.cuh"
 #include "row_terms.hpp"
+#include "row_windows.hpp"
 #include "subspace_batch.hpp"
 
 namespace concerto::cuda {
@@ -123,6 +124,17 @@ void first_scores(const Stream& stream, ScoreArguments a, const SystemArguments&
   }
 }
 
+/// The rows of whole windows times the slice's columns of the Gram matrix, a.width floats a row.
+void multiply_windows(Dense& dense, const SystemArguments& a, std::uint32_t rank, const RowWindows& windows,
+                      RowRange rows, float* products) {
+  for (RowIndex row = rows.begin; row < rows.end; row = windows.of(row).end) {
+    dense.product(windows.of(row).size(), a.width, rank,
+                  {a.target + row * a.target_stride, Element::kFp32, a.target_stride},
+                  {a.gram + a.column_begin, Element::kFp32, a.gram_stride},
+                  products + std::uint64_t{row - rows.begin} * a.width, a.width);
+  }
+}
+
 }  // namespace
 
 void CudaBackend::solve_slices(const SubspaceStep& step) {
@@ -130,9 +142,9 @@ void CudaBackend::solve_slices(const SubspaceStep& step) {
   CONCERTO_CHECK(step.slice > 0, "an empty slice");
   CONCERTO_CHECK(step.rows.begin <= step.rows.end && step.rows.end <= ratings.rows, "rows outside the table");
   const std::uint32_t width = std::min(step.slice, buffer_as<TableBuffer>(step.target).shape.rank);
-  if (width > kMostSystemWidth) {
+  if (const std::uint32_t widest = widest_system(facts_); width > widest) {
     throw Error(ErrorCode::kUnsupported,
-                "not supported on cuda: slices of more than " + std::to_string(kMostSystemWidth) +
+                "not supported on cuda: slices of more than " + std::to_string(widest) +
                     " columns; lower it, or use compute.backend = \"cpu\"",
                 "solver.slice");
   }
@@ -152,7 +164,9 @@ void CudaBackend::solve_slice_batch(const SubspaceStep& step, RowRange rows, std
   SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
   const bool is_bf16 = !fixed.shadow.empty();
   const std::uint32_t rank = a.width;
-  const std::uint64_t slice_values = std::uint64_t{rows.size()} * std::min(step.slice, rank);
+  const std::uint64_t slice = std::min(step.slice, rank);
+  const RowWindows windows{target.shape.rows, kSliceWindowRows};
+  const RowRange multiplied = windows.around(rows);
   a.is_slice = true;
   a.by_cholesky = true;
   a.failed_row = failed_row;
@@ -160,10 +174,10 @@ void CudaBackend::solve_slice_batch(const SubspaceStep& step, RowRange rows, std
   a.first_entry = ratings.host_offsets[rows.begin];
   float* scores = scores_.at_least(pool_, ratings.host_offsets[rows.end] - a.first_entry, "scores of a subspace step");
   float* dense_products =
-      gram != nullptr ? slice_products_.at_least(pool_, slice_values, "products of a subspace step") : nullptr;
+      gram != nullptr ? slice_products_.at_least(pool_, multiplied.size() * slice, "products of a subspace step")
+                      : nullptr;
   a.scores = scores;
-  a.dense_product = dense_products;
-  a.changes = slice_changes_.at_least(pool_, slice_values, "changes of a subspace step");
+  a.changes = slice_changes_.at_least(pool_, rows.size() * slice, "changes of a subspace step");
 
   ScoreArguments s;
   s.columns = a.columns;
@@ -177,9 +191,8 @@ void CudaBackend::solve_slice_batch(const SubspaceStep& step, RowRange rows, std
     a.column_begin = begin;
     a.width = std::min(step.slice, rank - begin);
     if (gram != nullptr) {
-      dense_.product(rows.size(), a.width, rank,
-                     {a.target + rows.begin * a.target_stride, Element::kFp32, target.stride},
-                     {a.gram + begin, Element::kFp32, gram->stride}, dense_products, a.width);
+      multiply_windows(dense_, a, rank, windows, multiplied, dense_products);
+      a.dense_product = dense_products + std::uint64_t{rows.begin - multiplied.begin} * a.width;
     }
     solve_planned_rows(stream_, pool_, a, is_bf16, has_equal_weights(ratings, step.objective), plan, partials_);
     if (begin + a.width == rank && !step.objective.biases) break;  // nobody reads the last scores

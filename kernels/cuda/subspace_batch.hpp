@@ -12,6 +12,8 @@ namespace concerto::cuda {
 inline constexpr EntryIndex kBatchEntries = EntryIndex{1} << 26;
 /// Floats of a batch's slice: 128 MiB, twice.
 inline constexpr std::uint64_t kBatchValues = std::uint64_t{1} << 25;
+/// Rows of one product with the Gram matrix (row_windows.hpp). A batch multiplies less than twice as many in vain.
+inline constexpr RowIndex kSliceWindowRows = 4096;
 
 /// Ranges that cover `rows` in order, none empty, each of at most `most_entries` entries and `most_values` / width
 /// rows, or of one row.

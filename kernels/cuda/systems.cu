@@ -1,10 +1,10 @@
 // A row's system in two steps (SumStep, SystemsStep): what entries add to it, to host memory, and solving it from what
 // all of them add up to.
 //
-// Up to 256 columns the kernels of row_solver.cuh do both for giant rows already, whose segments are summed apart: here
-// every row is one. They keep lower triangles, systems travel as upper ones (SystemLayout): a kernel each way turns
-// them. Larger ranks go by the matrices of als_large_cholesky.cu (systems_large.cu). Systems are many times larger than
-// rows, so they pass through device memory in batches.
+// Up to widest_system() the kernels of row_solver.cuh do both for giant rows already, whose segments are summed apart:
+// here every row is one. They keep lower triangles, systems travel as upper ones (SystemLayout): a kernel each way
+// turns them. Larger ranks go by the matrices of als_large_cholesky.cu (systems_large.cu). Systems are many times
+// larger than rows, so they pass through device memory in batches.
 #include <optional>
 
 #include "concerto/base/error.hpp"
@@ -93,11 +93,12 @@ SystemArguments target_arguments(const SystemsStep& step, TableBuffer& target, c
   a.target_stride = target.stride;
   a.by_cholesky = step.inner == InnerSolver::kCholesky;
   a.cg_steps = step.cg_steps;
+  a.cg_tolerance = static_cast<float>(step.cg_tolerance);
   a.momentum = static_cast<float>(step.momentum);
   return a;
 }
 
-/// Solves the rows of a batch that have entries, up to 256 columns.
+/// Solves the rows of a batch that have entries, up to widest_system().
 void solve_batch(MemoryPool& pool, const Stream& stream, const SystemArguments& a, std::span<const EntryIndex> counts,
                  RowRange batch, const SystemLayout& layout, const float* systems, float* sums) {
   std::vector<GiantRow> rows;
@@ -112,8 +113,8 @@ void solve_batch(MemoryPool& pool, const Stream& stream, const SystemArguments& 
 
 }  // namespace
 
-std::uint32_t systems_at_a_time(std::uint32_t rank) noexcept {
-  return rank > kMostSystemWidth ? large_systems_at_a_time(rank) : most_partial_sums(rank);
+std::uint32_t systems_at_a_time(std::uint32_t rank, std::uint32_t widest) noexcept {
+  return rank > widest ? large_systems_at_a_time(rank) : most_partial_sums(rank);
 }
 
 void CudaBackend::sum_systems(const SumStep& step, std::span<float> systems) {
@@ -126,9 +127,10 @@ void CudaBackend::sum_systems(const SumStep& step, std::span<float> systems) {
   const auto send = [&](std::size_t first, const float* packed, std::size_t count) {
     copy_to_host(stream_, systems.data() + first * layout.floats(), packed, count * layout.floats() * sizeof(float));
   };
-  const std::uint32_t most = systems_at_a_time(layout.rank);
+  const std::uint32_t widest = widest_system(facts_);
+  const std::uint32_t most = systems_at_a_time(layout.rank, widest);
   float* packed = systems_.at_least(pool_, std::min(step.rows.size(), most) * layout.floats(), kWhat);
-  if (layout.rank > kMostSystemWidth) {
+  if (layout.rank > widest) {
     for (RowIndex done = 0; done < step.rows.size(); done += most) {
       const RowIndex count = std::min(step.rows.size() - done, most);
       const RowIndex begin = step.rows.begin + done;
@@ -168,15 +170,15 @@ void CudaBackend::solve_systems(const SystemsStep& step) {
   std::optional<FailedRow> failed;
   if (a.by_cholesky) a.failed_row = failed.emplace(pool_, stream_).device();
 
-  const std::uint32_t most = std::min(step.rows.size(), systems_at_a_time(layout.rank));
+  const std::uint32_t widest = widest_system(facts_);
+  const std::uint32_t most = std::min(step.rows.size(), systems_at_a_time(layout.rank, widest));
   float* systems = systems_.at_least(pool_, most * layout.floats(), kWhat);
-  float* sums =
-      layout.rank > kMostSystemWidth ? nullptr : partials_.at_least(pool_, most * partial_floats(a.width), kWhat);
+  float* sums = layout.rank > widest ? nullptr : partials_.at_least(pool_, most * partial_floats(a.width), kWhat);
   for (RowIndex done = 0; done < step.rows.size(); done += most) {
     const RowRange batch{done, std::min(step.rows.size(), done + most)};
     uploads_.copy(stream_, systems, step.systems.data() + done * layout.floats(),
                   batch.size() * layout.floats() * sizeof(float));
-    if (layout.rank > kMostSystemWidth) {
+    if (layout.rank > widest) {
       solve_large_systems(pool_, stream_, a, step.counts, batch, systems);
     } else {
       solve_batch(pool_, stream_, a, step.counts, batch, layout, systems, sums);

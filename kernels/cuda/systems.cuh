@@ -1,5 +1,5 @@
-// Row systems on their way to and from host memory (systems.cu): what their two halves, up to 256 columns and above,
-// share.
+// Row systems on their way to and from host memory (systems.cu): what their two halves, up to widest_system() and
+// above, share.
 #pragma once
 
 #include "concerto/compute/backend.hpp"
@@ -14,7 +14,7 @@ __host__ __device__ constexpr std::uint64_t upper_place(std::uint64_t rank, std:
   return row * (2 * rank + 1 - row) / 2 + column - row;
 }
 
-/// Above 256 columns (systems_large.cu): as many systems as there is scratch for matrices.
+/// Above widest_system() (systems_large.cu): as many systems as there is scratch for matrices.
 [[nodiscard]] std::uint32_t large_systems_at_a_time(std::uint32_t rank) noexcept;
 /// The systems of `rows`, packed, to `systems` in device memory.
 void sum_large_systems(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings, const TableBuffer& fixed,

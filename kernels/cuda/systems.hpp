@@ -5,6 +5,7 @@
 
 namespace concerto::cuda {
 
-[[nodiscard]] std::uint32_t systems_at_a_time(std::uint32_t rank) noexcept;
+/// `widest`: the device's widest_system().
+[[nodiscard]] std::uint32_t systems_at_a_time(std::uint32_t rank, std::uint32_t widest) noexcept;
 
 }  // namespace concerto::cuda

@@ -1,4 +1,4 @@
-// Row systems of ranks above 256 on their way to and from host memory, by the matrices of als_large_cholesky.cu.
+// Row systems beyond widest_system() on their way to and from host memory, by the matrices of als_large_cholesky.cu.
 //
 // Conjugate gradient, which knows the entries elsewhere and never forms a matrix at these ranks, has nothing else here:
 // it multiplies with the formed one, a block a row.
@@ -71,7 +71,8 @@ __global__ void finish_large_systems(LargeRows a, LargeMatrices m, RowIndex firs
 }
 
 /// From the present x. Shared memory: four vectors and room for reductions.
-__global__ void __launch_bounds__(kSolveBlock) solve_formed_by_cg(LargeRows a, LargeMatrices m, std::uint32_t steps) {
+__global__ void __launch_bounds__(kSolveBlock)
+    solve_formed_by_cg(LargeRows a, LargeMatrices m, std::uint32_t steps, float tolerance) {
   auto* x = reinterpret_cast<float*>(dynamic_shared());
   float* residual = x + a.rank;
   float* direction = residual + a.rank;
@@ -90,7 +91,7 @@ __global__ void __launch_bounds__(kSolveBlock) solve_formed_by_cg(LargeRows a, L
     }
     __syncthreads();
   };
-  solve_by_cg(apply, m.right + blockIdx.x * m.padded, a.rank, steps, x, residual, direction, image, scratch);
+  solve_by_cg(apply, m.right + blockIdx.x * m.padded, a.rank, steps, tolerance, x, residual, direction, image, scratch);
   for (unsigned c = threadIdx.x; c < a.rank; c += blockDim.x) present[c] = x[c];
 }
 
@@ -162,7 +163,7 @@ void solve_large_systems(MemoryPool& pool, const Stream& stream, const SystemArg
          {.grid_x = batch.row_count,
           .block = kSolveBlock,
           .shared_bytes = (4 * a.rank + kReductionFloats) * sizeof(float)},
-         batch, formed, arguments.cg_steps);
+         batch, formed, arguments.cg_steps, arguments.cg_tolerance);
   write_large_rows(stream, batch);
 }
 

@@ -123,7 +123,7 @@ class Ranker {
     }
   }
 
-  /// Starts copying the piece's lists of k to the host.
+  /// Copies the piece's lists of k to the host.
   void read(RowIndex* candidates, float* scores, std::size_t size) {
     copy_to_host(stream_, candidates, lists_data_, size * k_ * sizeof(RowIndex));
     copy_to_host(stream_, scores, list_scores_data_, size * k_ * sizeof(float));

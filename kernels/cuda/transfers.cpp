@@ -1,4 +1,5 @@
-// Pinned memory between the device and where bytes belong (see transfers.hpp).
+// Copies of ordinary host memory: those that are waited for (runtime.hpp), and those through pinned memory
+// (transfers.hpp).
 #include "transfers.hpp"
 
 #include <algorithm>
@@ -6,6 +7,18 @@
 #include <cstring>
 
 namespace concerto::cuda {
+
+void copy_to_device(const Stream& stream, void* device, const void* host, std::size_t bytes) {
+  if (bytes == 0) return;
+  copy_from_pinned(stream, device, host, bytes);
+  stream.wait();
+}
+
+void copy_to_host(const Stream& stream, void* host, const void* device, std::size_t bytes) {
+  if (bytes == 0) return;
+  copy_to_pinned(stream, host, device, bytes);
+  stream.wait();
+}
 
 // Pinned memory is freed only when nothing copies there any more. Errors of the device were met before, or do not
 // matter now.

@@ -118,12 +118,6 @@ void copy(const Stream& stream, void* to, const void* from, std::size_t bytes, c
 
 }  // namespace
 
-void copy_to_device(const Stream& stream, void* device, const void* host, std::size_t bytes) {
-  copy(stream, device, host, bytes, cudaMemcpyHostToDevice);
-}
-void copy_to_host(const Stream& stream, void* host, const void* device, std::size_t bytes) {
-  copy(stream, host, device, bytes, cudaMemcpyDeviceToHost);
-}
 void copy_from_pinned(const Stream& stream, void* device, const void* pinned, std::size_t bytes) {
   copy(stream, device, pinned, bytes, cudaMemcpyHostToDevice);
 }

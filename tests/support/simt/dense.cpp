@@ -1,9 +1,10 @@
-// Dense products of kernels/cuda/dense.hpp as plain loops, summed in fp32 in ascending order.
+// Dense products of kernels/cuda/dense.hpp as plain loops, summed in fp32 in ascending order (but see traits.hpp).
 #include "dense.hpp"
 
 #include <bit>
 
 #include "streams.hpp"
+#include "traits.hpp"
 
 namespace concerto::cuda {
 namespace {
@@ -36,7 +37,9 @@ void Dense::product(std::size_t rows, std::size_t columns, std::size_t inner, co
   simt::catch_up(stream_);
   for (std::size_t r = 0; r < rows; ++r) {
     for (std::size_t s = 0; s < columns; ++s) c[r * c_stride + s] = 0.0F;
-    for (std::size_t k = 0; k < inner; ++k) {
+    const std::size_t first = simt::traits().sums_by_shape ? rows + 2 * r : 0;
+    for (std::size_t term = 0; term < inner; ++term) {
+      const std::size_t k = (first + term) % inner;
       const float weight = element(a, r, k);
       for (std::size_t s = 0; s < columns; ++s) c[r * c_stride + s] += weight * element(b, k, s);
     }

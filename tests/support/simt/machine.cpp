@@ -16,6 +16,7 @@
 #include "concerto/base/rng.hpp"
 
 #include "sanitizer_fibers.hpp"
+#include "traits.hpp"
 
 namespace concerto::simt {
 namespace {
@@ -200,7 +201,8 @@ void run_grid(const char* name, Dim3 grid, unsigned block, std::size_t shared_by
   machine->block_size = {block, 1, 1};
   machine->threads = block;
   machine->shared_bytes = shared_bytes;
-  if (block == 0 || block > kMostThreads || grid.x == 0 || grid.y == 0 || shared_bytes + 1024 > kSharedBytes) {
+  if (block == 0 || block > kMostThreads || grid.x == 0 || grid.y == 0 ||
+      shared_bytes > std::min(kSharedBytes, traits().shared_bytes_per_block)) {
     std::fprintf(stderr, "kernel %s: no device runs a grid of %u x %u blocks of %u threads with %zu shared bytes\n",
                  name, grid.x, grid.y, block, shared_bytes);
     std::abort();

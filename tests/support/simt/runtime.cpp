@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "streams.hpp"
+#include "traits.hpp"
 
 namespace concerto::simt {
 namespace {
@@ -76,7 +77,8 @@ using simt::mark_in;
 Availability find_device() {
   Availability found;
   found.usable = true;
-  found.facts = {"host machine", 9, 0, 4, std::size_t{1} << 20, std::size_t{227} << 10, std::uint64_t{4} << 30, 0, 0};
+  found.facts = {"host machine",         9, 0, 4, std::size_t{1} << 20, simt::traits().shared_bytes_per_block,
+                 std::uint64_t{4} << 30, 0, 0};
   return found;
 }
 
@@ -110,14 +112,6 @@ double Event::milliseconds_since(const Event& begin) const {
   return std::chrono::duration<double, std::milli>(mark_in(native_).time - mark_in(begin.native_).time).count();
 }
 
-void copy_to_device(const Stream& stream, void* device, const void* host, std::size_t bytes) {
-  simt::catch_up(stream);
-  if (bytes > 0) std::memcpy(device, host, bytes);
-}
-void copy_to_host(const Stream& stream, void* host, const void* device, std::size_t bytes) {
-  simt::catch_up(stream);
-  if (bytes > 0) std::memcpy(host, device, bytes);
-}
 void copy_on_device(const Stream& stream, void* to, const void* from, std::size_t bytes) {
   if (bytes > 0) simt::put_work(stream, [=] { std::memcpy(to, from, bytes); });
 }

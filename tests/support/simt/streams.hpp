@@ -2,7 +2,7 @@
 //
 // Late streams are for tests of what goes in several streams: there a stream works only when somebody waits for it, or
 // for an event that was recorded in it, so that a wait that is missing shows as memory that holds something else. What
-// the host's thread does by itself (products, sorts, copies of ordinary memory) first catches up with its stream.
+// the host's thread does by itself (products, sorts) first catches up with its stream.
 #pragma once
 
 #include <functional>

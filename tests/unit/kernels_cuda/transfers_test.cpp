@@ -59,6 +59,17 @@ TEST(LateStreams, AWaitThatIsMissingShows) {
   EXPECT_THAT(device, Each(2.0F));
 }
 
+TEST(LateStreams, OrdinaryMemoryIsFreeWhenItsCopyReturns) {
+  const Late late;
+  const Stream stream;
+  MemoryPool pool;
+  std::vector<float> host(32, 1.0F);
+  const DeviceArray<float> device(pool, stream, host, "a copy");
+  std::ranges::fill(host, -1.0F);
+  copy_to_host(stream, host.data(), device.data(), device.bytes());
+  EXPECT_THAT(host, Each(1.0F));
+}
+
 TEST(Downloads, BringWhatWasComputedBesideLaterWork) {
   const Late late;
   const Stream work;
