@@ -42,6 +42,8 @@ struct BackendCase {
 std::vector<BackendCase> optimized_backends();
 /// Those whose SGD visits entries in the contract's order.
 std::vector<BackendCase> sgd_backends();
+/// Those whose SGD updates an item from several threads at once. They run once: their bytes depend on timing.
+std::vector<BackendCase> concurrent_sgd_backends();
 
 /// Whether what a merge need not wait for is left out (tests/CMakeLists.txt).
 inline bool tests_are_short() {

@@ -79,6 +79,16 @@ std::vector<BackendCase> sgd_backends() {
   return cases;
 }
 
+std::vector<BackendCase> concurrent_sgd_backends() {
+  if (!has_device()) return {};
+  const auto made = std::make_shared<std::unique_ptr<Backend>>();
+  const auto run = [made](const Computation& compute) {
+    if (!*made) *made = make_cuda_backend({.deterministic = false});
+    return compute(**made);
+  };
+  return {{.name = "CudaDefault", .backend = "cuda", .run = run}};
+}
+
 TEST(Device, HasBeenTested) {
   if (has_device()) return;
   const char* required = std::getenv("CONCERTO_REQUIRE_GPU");

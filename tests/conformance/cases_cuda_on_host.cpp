@@ -48,4 +48,14 @@ std::vector<BackendCase> sgd_backends() {
   return {host_case("CudaDeterministic", {.gather = Gather::kFp32, .deterministic = true}, {0, 20231})};
 }
 
+std::vector<BackendCase> concurrent_sgd_backends() {
+  const auto run = [](const Computation& compute) {
+    simt::set_schedule(20233);
+    Outcome outcome = compute(*make_cuda_backend({.deterministic = false}));
+    simt::set_schedule(0);
+    return outcome;
+  };
+  return {{.name = "CudaDefault", .backend = "cuda", .run = run, .is_slow = true}};
+}
+
 }  // namespace concerto::test

@@ -1,5 +1,5 @@
 // SGD epochs against the reference from equal factors, in the order of sgd_order.hpp, on grids of one and of many
-// blocks.
+// blocks; and, where a backend updates an item from several threads at once, what holds in any order.
 #include "concerto/compute/sgd_order.hpp"
 
 #include "training.hpp"
@@ -37,12 +37,18 @@ struct SgdSettings {
   bool nonnegative = false;
   std::uint32_t epochs = 1;
   double rate = 0.05;
+  bool starts_nonnegative = false;  ///< as a training of non-negative factors does
 };
 
 Outcome run_sgd(Backend& on, const Problem& problem, const Objective& objective, std::uint32_t rank,
                 const SgdSettings& settings) {
-  const FactorTable users = random_table({problem.by_user.rows, rank, objective.biases}, 31);
-  const FactorTable items = random_table({problem.by_item.rows, rank, objective.biases}, 32);
+  FactorTable users = random_table({problem.by_user.rows, rank, objective.biases}, 31);
+  FactorTable items = random_table({problem.by_item.rows, rank, objective.biases}, 32);
+  for (FactorTable* table : {&users, &items}) {
+    for (RowIndex r = 0; settings.starts_nonnegative && r < table->rows(); ++r) {
+      for (float& value : table->row(r)) value = std::abs(value);
+    }
+  }
   const auto user_buffer = upload(on, users);
   const auto item_buffer = upload(on, items);
   const auto grid = on.load_grid(problem.by_user.view(), problem.by_item.view());
@@ -191,6 +197,81 @@ TEST_P(Sgd, TheLossOfAGridAgrees) {
 
 INSTANTIATE_TEST_SUITE_P(Backends, Sgd,
                          ::testing::Combine(::testing::ValuesIn(sgd_backends()),
+                                            ::testing::ValuesIn(explicit_objectives())),
+                         objective_case_name);
+
+class SgdConcurrent : public Sgd {};
+
+// No two updates share an item, and those of a user keep their order: timing has nothing to change.
+TEST_P(SgdConcurrent, ItemsOfOneEntryAgree) {
+  std::vector<Entry> list;
+  for (RowIndex i = 0; i < 150; ++i) list.push_back({i * i % 13, i, 0.5F * static_cast<float>(1 + i % 9)});
+  const Problem problem = make_problem("distinct", 14, 151, list, true);
+  for (const std::uint32_t rank : {1U, 7U, 64U, 67U, 128U, 129U, 256U, 257U, 512U, 640U}) {
+    for (const bool nonnegative : {false, true}) compare(problem, rank, {.nonnegative = nonnegative, .epochs = 2});
+  }
+}
+
+// At a small rate the order of an item's updates hardly shows, but it moves by the sum of all of them.
+TEST_P(SgdConcurrent, NoUpdateOfAHotItemIsLost) {
+  const auto& [backend, named] = GetParam();
+  std::vector<Entry> list;
+  for (RowIndex u = 0; u < 700; ++u) {
+    list.push_back({u, 0, 5.0F});
+    list.push_back({u, 1 + u % 3, 1.0F});
+  }
+  const Problem problem = make_problem("hot", 700, 4, list, true);
+  for (const std::uint32_t rank : {8U, 80U, 520U}) {
+    if (!is_run(backend, named.name, rank)) continue;
+    const Computation movement = [&](Backend& on) {
+      FactorTable users({700, rank, named.objective.biases});  // all alike, so that all pull an item one way
+      for (RowIndex u = 0; u < users.rows(); ++u) std::ranges::fill(users.row(u), 0.01F);
+      const FactorTable zero({4, rank, named.objective.biases});
+      const auto x = upload(on, users);
+      const auto y = upload(on, zero);
+      const auto grid = on.load_grid(problem.by_user.view(), problem.by_item.view());
+      on.sgd_epoch(
+          {.grid = grid.get(), .users = x.get(), .items = y.get(), .objective = named.objective, .rate = 1e-4});
+      FactorTable moved = download(on, *y, zero.shape());
+      for (float& bias : moved.biases()) bias *= 0.01F;  // to the size of the factors, which it would hide
+      return Outcome{{std::move(moved)}, {}};
+    };
+    expect_rows_near(run_on(backend, movement).tables[0],
+                     movement(*make_reference_backend(limits_of(backend))).tables[0], 0.02);
+  }
+}
+
+// From values far below 0, which no training starts with, updates that project at the same time would overshoot.
+TEST_P(SgdConcurrent, EpochsOverManyBlocksReachTheLossOfTheSerialOrder) {
+  const auto& [backend, named] = GetParam();
+  if (!is_run_at_length(backend, named.name)) return;
+  const Problem problem = dense_problem(211, 197, 10000);
+  ASSERT_GE(sgd_blocks_per_side(10000, 211, 197, limits_of(backend)), 2U);
+  const auto reference = make_reference_backend(limits_of(backend));
+  const auto grid = reference->load_grid(problem.by_user.view(), problem.by_item.view());
+  const auto loss = [&](const Outcome& of) {
+    return reference->grid_loss(*grid, *upload(*reference, of.tables[0]), *upload(*reference, of.tables[1]),
+                                named.objective);
+  };
+  const double start =
+      loss(run_sgd(*reference, problem, named.objective, 16, {.epochs = 0, .starts_nonnegative = true}));
+  for (const bool nonnegative : {false, true}) {
+    const Computation compute = [&](Backend& on) {
+      return run_sgd(on, problem, named.objective, 16,
+                     {.nonnegative = nonnegative, .epochs = 3, .starts_nonnegative = true});
+    };
+    const double expected = loss(compute(*reference));
+    const Outcome actual = run_on(backend, compute);
+    EXPECT_NEAR(loss(actual), expected, 0.05 * (start - expected));
+    for (RowIndex i = 0; nonnegative && i < problem.by_item.rows; ++i) {
+      EXPECT_TRUE(problem.by_item.view().count(i) == 0 || std::ranges::min(actual.tables[1].row(i)) >= 0.0F) << i;
+    }
+  }
+}
+
+GTEST_ALLOW_UNINSTANTIATED_PARAMETERIZED_TEST(SgdConcurrent);  // where there is no GPU
+INSTANTIATE_TEST_SUITE_P(Backends, SgdConcurrent,
+                         ::testing::Combine(::testing::ValuesIn(concurrent_sgd_backends()),
                                             ::testing::ValuesIn(explicit_objectives())),
                          objective_case_name);
 
