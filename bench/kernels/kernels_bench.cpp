@@ -82,7 +82,7 @@ void weighted_gram(benchmark::State& state) {
 }
 BENCHMARK(weighted_gram)->ArgNames({"f", "n"})->ArgsProduct({{64, 128}, {64, 128}});
 
-/// A batch of systems, each copied to the working place as the Gram leaves it there, factored and solved.
+/// One system after the other, each copied to the working place as the Gram leaves it there, factored and solved.
 void cholesky(benchmark::State& state) {
   const std::size_t width = argument(state, 0);
   const std::size_t step = cpu::system_step(width);
@@ -108,15 +108,33 @@ void cholesky(benchmark::State& state) {
 }
 BENCHMARK(cholesky)->ArgName("f")->Arg(16)->Arg(32)->Arg(64)->Arg(96)->Arg(128)->Arg(256)->Arg(512)->Arg(1024);
 
+/// Small systems eight at a time, as exact ALS solves them: with the way into the lanes and back.
+void batched_cholesky(benchmark::State& state) {
+  const std::size_t width = argument(state, 0);
+  const std::size_t apart = (width + 2) * width + 16;
+  AlignedVector<float> systems = random_floats(8 * apart);
+  for (std::size_t k = 0; k < 8 * width; ++k)
+    systems[k / width * apart + k % width * (width + 1)] = static_cast<float>(width);
+  AlignedVector<float> memory(systems.size());
+  for (auto _ : state) {
+    for (std::size_t s = 0; s < 8; ++s) std::fill_n(&systems[s * apart + width * width], width, 1.0F);
+    solve_batch(systems.data(), width, apart, memory.data());
+  }
+  const auto f = static_cast<double>(width);
+  count_flops(state, 8.0 * (f * f * f / 3.0 + 2.0 * f * f));
+}
+BENCHMARK(batched_cholesky)->ArgName("f")->DenseRange(16, 96, 16);
+
 /// A later pass of CG over rows gathered before, in an L2 cache.
 void cg_pass_in_cache(benchmark::State& state) {
   const std::size_t width = argument(state, 0);
   const std::size_t rows = argument(state, 1);
   const AlignedVector<float> panel = random_floats(rows * width);
-  const AlignedVector<float> weights = random_floats(rows);
+  std::vector<std::uint32_t> indices(rows + kIndicesAhead);
+  for (std::size_t k = 0; k < indices.size(); ++k) indices[k] = static_cast<std::uint32_t>(k * 37 % rows);
   const AlignedVector<float> x = random_floats(width);
   AlignedVector<float> out(width, 0.0F);
-  for (auto _ : state) cg_pass(panel.data(), rows, width, weights.data(), x.data(), out.data());
+  for (auto _ : state) cg_pass(panel.data(), indices.data(), rows, width, x.data(), out.data());
   benchmark::DoNotOptimize(out.data());
   count_flops(state, 4.0 * static_cast<double>(rows * width));
   count_bytes(state, static_cast<double>(rows * width * sizeof(float)), "l2_read", ceilings().l2);
@@ -131,16 +149,13 @@ void cg_gathering_pass(benchmark::State& state, std::size_t table_bytes) {
   const std::size_t table_rows = table_bytes / (width * sizeof(float));
   const AlignedVector<float> table = random_floats(table_rows * width);
   std::mt19937_64 random(1);
-  std::vector<std::uint32_t> indices(kRows * kBatches);
+  std::vector<std::uint32_t> indices(kRows * kBatches + kIndicesAhead);
   for (std::uint32_t& index : indices) index = static_cast<std::uint32_t>(random() % table_rows);
-  const AlignedVector<float> weights = random_floats(kRows);
   const AlignedVector<float> x = random_floats(width);
   AlignedVector<float> out(width, 0.0F);
-  AlignedVector<float> panel(kRows * width);
   std::size_t batch = 0;
   for (auto _ : state) {
-    first_cg_pass(table.data(), indices.data() + batch * kRows, kRows, width, weights.data(), x.data(), out.data(),
-                  panel.data());
+    cg_pass(table.data(), indices.data() + batch * kRows, kRows, width, x.data(), out.data());
     batch = (batch + 1) % kBatches;
   }
   benchmark::DoNotOptimize(out.data());

@@ -6,7 +6,9 @@
 #include <hwy/foreach_target.h>
 #include <hwy/highway.h>
 
+#include "batched_cholesky-inl.h"
 #include "cholesky-inl.h"
+#include "entry_pass-inl.h"
 #include "row_system.hpp"
 
 HWY_BEFORE_NAMESPACE();
@@ -23,25 +25,28 @@ bool timed_cholesky(float* system, std::size_t width, std::size_t step, float* i
   return true;
 }
 
-void timed_pass(const float* panel, std::size_t rows, std::size_t width, const float* weights, const float* x,
-                float* out) {
-  panel_pass(panel, rows, width, weights, x, out);
+void timed_batch(float* systems, std::size_t width, std::size_t apart, float* memory) {
+  SystemBatch(memory, width, 1).solve(systems, apart);
 }
 
-void timed_first_pass(const float* table, const std::uint32_t* indices, std::size_t rows, std::size_t width,
-                      const float* weights, const float* x, float* out, float* panel) {
-  HWY_ALIGN float dots[kGroup];
-  const float* group[kGroup];
-  const float* ahead[kGroup];
-  for (std::size_t k = 0; k < rows; k += kGroup) {
-    for (std::size_t r = 0; r < kGroup; ++r) {
-      group[r] = table + indices[k + r] * width;
-      ahead[r] = table + indices[std::min(k + r + kCgDistance, rows - 1)] * width;
-    }
-    dot_group_gathered<true>(group, ahead, x, width, dots, panel + k * width);
-    for (std::size_t r = 0; r < kGroup; ++r) dots[r] *= weights[k + r];
-    add_group(group, dots, width, out);
+template <std::size_t kWidth>
+void pass_of_width(const float* table, const std::uint32_t* indices, std::size_t rows, std::size_t width,
+                   const float* x, float* out) {
+  HWY_ALIGN float dots[kMostBlockEntries];
+  for (std::size_t k = 0; k < rows; k += block_entries(width)) {
+    const EntryBlock<kWidth> block{table, width, indices + k, std::min(block_entries(width), rows - k)};
+    block_products<2>(block, x, dots);
+    add_block<2>(block, dots, out);
   }
+}
+
+void timed_pass(const float* table, const std::uint32_t* indices, std::size_t rows, std::size_t width, const float* x,
+                float* out) {
+  if constexpr (kLanes >= 8) {
+    if (width == 64) return pass_of_width<64>(table, indices, rows, width, x, out);
+    if (width == 128) return pass_of_width<128>(table, indices, rows, width, x, out);
+  }
+  pass_of_width<0>(table, indices, rows, width, x, out);
 }
 
 void timed_product(std::size_t count, const float* vectors, const float* matrix, std::size_t width, float* out) {
@@ -60,7 +65,7 @@ namespace {
 HWY_EXPORT(timed_gram);
 HWY_EXPORT(timed_cholesky);
 HWY_EXPORT(timed_pass);
-HWY_EXPORT(timed_first_pass);
+HWY_EXPORT(timed_batch);
 HWY_EXPORT(timed_product);
 }  // namespace
 }  // namespace concerto::cpu
@@ -78,13 +83,12 @@ void weighted_gram_of_panel(const float* left, const float* panel, std::size_t r
 bool factor_and_solve(float* system, std::size_t width, std::size_t step, float* inverses, float* x) {
   return HWY_DYNAMIC_DISPATCH(timed_cholesky)(system, width, step, inverses, x);
 }
-void cg_pass(const float* panel, std::size_t rows, std::size_t width, const float* weights, const float* x,
-             float* out) {
-  HWY_DYNAMIC_DISPATCH(timed_pass)(panel, rows, width, weights, x, out);
+void solve_batch(float* systems, std::size_t width, std::size_t apart, float* memory) {
+  HWY_DYNAMIC_DISPATCH(timed_batch)(systems, width, apart, memory);
 }
-void first_cg_pass(const float* table, const std::uint32_t* indices, std::size_t rows, std::size_t width,
-                   const float* weights, const float* x, float* out, float* panel) {
-  HWY_DYNAMIC_DISPATCH(timed_first_pass)(table, indices, rows, width, weights, x, out, panel);
+void cg_pass(const float* table, const std::uint32_t* indices, std::size_t rows, std::size_t width, const float* x,
+             float* out) {
+  HWY_DYNAMIC_DISPATCH(timed_pass)(table, indices, rows, width, x, out);
 }
 void multiply_vectors(std::size_t count, const float* vectors, const float* matrix, std::size_t width, float* out) {
   HWY_DYNAMIC_DISPATCH(timed_product)(count, vectors, matrix, width, out);

@@ -14,11 +14,14 @@ void weighted_gram_of_panel(const float* left, const float* panel, std::size_t r
                             std::size_t c_step);
 /// Factors `system` in place and solves for x. width^3 / 3 + 2 width^2 flops. False if not positive definite.
 bool factor_and_solve(float* system, std::size_t width, std::size_t step, float* inverses, float* x);
-/// out += sum over rows k of weights[k] * (panel_k . x) * panel_k; rows a multiple of 8. 4 * rows * width flops.
-void cg_pass(const float* panel, std::size_t rows, std::size_t width, const float* weights, const float* x, float* out);
-/// The same over rows named by index, which are copied to `panel` on the way.
-void first_cg_pass(const float* table, const std::uint32_t* indices, std::size_t rows, std::size_t width,
-                   const float* weights, const float* x, float* out, float* panel);
+/// The same for eight systems `apart` from each other, each with its right side behind it; their matrices stay as they
+/// are. `memory`: as large as they.
+void solve_batch(float* systems, std::size_t width, std::size_t apart, float* memory);
+/// A pass looks so many indices beyond its last row.
+inline constexpr std::size_t kIndicesAhead = 64;
+/// out += sum of (y . x) y over the rows y of the table that `indices` name. 4 * rows * width flops.
+void cg_pass(const float* table, const std::uint32_t* indices, std::size_t rows, std::size_t width, const float* x,
+             float* out);
 /// out = vectors * matrix for `count` vectors, matrix width x width. 2 * count * width^2 flops.
 void multiply_vectors(std::size_t count, const float* vectors, const float* matrix, std::size_t width, float* out);
 

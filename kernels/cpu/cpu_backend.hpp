@@ -7,6 +7,7 @@
 
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -17,6 +18,8 @@
 #include "concerto/compute/backend.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
+
+#include "turned_table.hpp"
 
 namespace concerto::cpu {
 
@@ -46,6 +49,7 @@ struct GramBuffer final : Buffer {
   std::uint32_t rank;
   std::size_t stride;
   AlignedVector<float> values;
+  mutable std::optional<TurnedTable> turned;  ///< Y, from the first step on that needs it so
 };
 
 /// The concrete buffer behind a reference or pointer that a caller passed; anything else is the caller's bug.

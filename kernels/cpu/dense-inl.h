@@ -36,6 +36,25 @@ inline constexpr std::size_t kTileVectors = kLanes == 1 ? 2 : 3;
 /// Rows that dot products and weighted sums take at a time.
 inline constexpr std::size_t kGroup = 8;
 
+/// Calls visit(tile[i][j], i, j) row by row, unrolled, so that the tile can stay in registers.
+template <class V, std::size_t kRows, std::size_t kColumns, class Visit>
+HWY_INLINE void for_each_of_tile(V (&tile)[kRows][kColumns], const Visit& visit) {
+#pragma GCC unroll 16
+  for (std::size_t i = 0; i < kRows; ++i) {
+#pragma GCC unroll 4
+    for (std::size_t j = 0; j < kColumns; ++j) visit(tile[i][j], i, j);
+  }
+}
+
+/// Keeps the compiler from loading a vector again for each use.
+template <class V>
+HWY_INLINE V in_register(V v) {
+#if HWY_ARCH_X86 && HWY_MAX_BYTES >= 32
+  asm("" : "+v"(v.raw));
+#endif
+  return v;
+}
+
 /// c[i][v] += scale * sum over k < depth of a[k * a_step + i] * b[k * b_step + v], for kRows rows i and kVectors
 /// vectors v. 2 * depth * kRows * kVectors * kLanes flops.
 template <std::size_t kRows, std::size_t kVectors>
@@ -114,8 +133,8 @@ HWY_INLINE void add_outer_products(std::size_t depth, const float* left, const f
   add_outer_products(depth, left, right, step, width, scale, c, c_step, [](std::size_t) {});
 }
 
-/// sums[u][v] += p_u[k] * m[k * m_step + v], summed over k < depth, for kRows vectors p_u = p + u * p_step. `m` may have
-/// any alignment.
+/// sums[u][v] += p_u[k] * m[k * m_step + v], summed over k < depth, for kRows vectors p_u = p + u * p_step. `m` may
+/// have any alignment.
 template <std::size_t kRows, std::size_t kVectors>
 HWY_INLINE void add_products(std::size_t depth, const float* HWY_RESTRICT p, std::size_t p_step,
                              const float* HWY_RESTRICT m, std::size_t m_step, Vec (&sums)[kRows][kVectors]) {
@@ -248,29 +267,6 @@ HWY_INLINE void dot_group(const float* const (&rows)[kGroup], const float* HWY_R
   sum_each(sums, dots);
 }
 
-/// dot_group on rows that are not in cache, eight of which are `ahead`: asks for those while it works and, if kCopy,
-/// leaves the rows in `panel`, one after the other.
-template <bool kCopy>
-HWY_INLINE void dot_group_gathered(const float* const (&rows)[kGroup], const float* const (&ahead)[kGroup],
-                                   const float* HWY_RESTRICT x, std::size_t width, float* HWY_RESTRICT dots,
-                                   float* HWY_RESTRICT panel) {
-  const Tag d;
-  Vec sums[kGroup];
-#pragma GCC unroll 8
-  for (std::size_t r = 0; r < kGroup; ++r) sums[r] = hn::Zero(d);
-  for (std::size_t j = 0; j < width; j += kLanes) {
-    const Vec part = hn::Load(d, x + j);
-#pragma GCC unroll 8
-    for (std::size_t r = 0; r < kGroup; ++r) {
-      if (j % 16 == 0) hwy::Prefetch(ahead[r] + j);
-      const Vec row = hn::Load(d, rows[r] + j);
-      if constexpr (kCopy) hn::Store(row, d, panel + r * width + j);
-      sums[r] = hn::MulAdd(row, part, sums[r]);
-    }
-  }
-  sum_each(sums, dots);
-}
-
 /// out += sum over eight rows of coefficients[r] * rows[r].
 HWY_INLINE void add_group(const float* const (&rows)[kGroup], const float* HWY_RESTRICT coefficients, std::size_t width,
                           float* HWY_RESTRICT out) {
@@ -289,86 +285,33 @@ HWY_INLINE void add_group(const float* const (&rows)[kGroup], const float* HWY_R
   }
 }
 
-#if HWY_MAX_BYTES >= 64
-/// The sums of the lanes of sixteen vectors, in their order.
-HWY_INLINE Vec sum_sixteen(const Vec (&v)[16]) {
-  const Tag d;
-  const hn::Repartition<double, Tag> d64;
-  Vec fours[4];  // four rows each: in every block of four lanes, a part of each row's sum
+/// to(c)[r] = from(r)[c] for eight rows of eight floats, which both functions give aligned.
+template <class From, class To>
+HWY_INLINE void transpose_eight(const From& from, const To& to) {
+#if HWY_MAX_BYTES >= 32
+  const Tag8 d;
+  const hn::Half<Tag8> d4;
+  const hn::Repartition<double, Tag8> d64;
+#pragma GCC unroll 2
+  for (std::size_t c = 0; c < kGroup; c += 4) {
+    Vec8 rows[4];
 #pragma GCC unroll 4
-  for (std::size_t q = 0; q < 4; ++q) {
-    const Vec* four = v + 4 * q;
-    const auto first = hn::BitCast(d64, hn::Add(hn::InterleaveLower(d, four[0], four[1]),
-                                                hn::InterleaveUpper(d, four[0], four[1])));
-    const auto second = hn::BitCast(d64, hn::Add(hn::InterleaveLower(d, four[2], four[3]),
-                                                 hn::InterleaveUpper(d, four[2], four[3])));
-    fours[q] = hn::Add(hn::BitCast(d, hn::InterleaveLower(d64, first, second)),
-                       hn::BitCast(d, hn::InterleaveUpper(d64, first, second)));
+    for (std::size_t r = 0; r < 4; ++r)
+      rows[r] = hn::Combine(d, hn::Load(d4, from(r + 4) + c), hn::Load(d4, from(r) + c));
+    const auto low01 = hn::BitCast(d64, hn::InterleaveLower(d, rows[0], rows[1]));
+    const auto low23 = hn::BitCast(d64, hn::InterleaveLower(d, rows[2], rows[3]));
+    const auto high01 = hn::BitCast(d64, hn::InterleaveUpper(d, rows[0], rows[1]));
+    const auto high23 = hn::BitCast(d64, hn::InterleaveUpper(d, rows[2], rows[3]));
+    hn::Store(hn::BitCast(d, hn::InterleaveLower(d64, low01, low23)), d, to(c));
+    hn::Store(hn::BitCast(d, hn::InterleaveUpper(d64, low01, low23)), d, to(c + 1));
+    hn::Store(hn::BitCast(d, hn::InterleaveLower(d64, high01, high23)), d, to(c + 2));
+    hn::Store(hn::BitCast(d, hn::InterleaveUpper(d64, high01, high23)), d, to(c + 3));
   }
-  // Blocks: rows 0-3, 0-3, 8-11, 8-11 in `even`, rows 4-7, 4-7, 12-15, 12-15 in `odd`.
-  Vec even = hn::Add(hn::ConcatLowerLower(d, fours[2], fours[0]), hn::ConcatUpperUpper(d, fours[2], fours[0]));
-  Vec odd = hn::Add(hn::ConcatLowerLower(d, fours[3], fours[1]), hn::ConcatUpperUpper(d, fours[3], fours[1]));
-  even = hn::Add(even, hn::SwapAdjacentBlocks(even));
-  odd = hn::Add(odd, hn::SwapAdjacentBlocks(odd));
-  return hn::OddEvenBlocks(odd, even);
-}
-
-/// out += sum over sixteen panel rows r of weights[r] * (row r . x) row r, for a width that is known to the compiler:
-/// sixteen at a time spend fewer instructions on sums and on `out` than two times eight.
-template <std::size_t kWidth>
-HWY_INLINE void panel_block(const float* HWY_RESTRICT panel, const float* HWY_RESTRICT weights,
-                            const float* HWY_RESTRICT x, float* HWY_RESTRICT out) {
-  constexpr std::size_t kRows = 16;
-  const Tag d;
-  Vec sums[kRows];
-#pragma GCC unroll 16
-  for (std::size_t r = 0; r < kRows; ++r) sums[r] = hn::Zero(d);
-  for (std::size_t j = 0; j < kWidth; j += kLanes) {
-    const Vec part = hn::Load(d, x + j);
-#pragma GCC unroll 16
-    for (std::size_t r = 0; r < kRows; ++r) sums[r] = hn::MulAdd(hn::Load(d, panel + r * kWidth + j), part, sums[r]);
-  }
-  HWY_ALIGN float coefficients[kRows];
-  hn::Store(hn::Mul(sum_sixteen(sums), hn::LoadU(d, weights)), d, coefficients);
-  Vec factors[kRows];
-#pragma GCC unroll 16
-  for (std::size_t r = 0; r < kRows; ++r) factors[r] = hn::Set(d, coefficients[r]);
-  for (std::size_t j = 0; j < kWidth; j += kLanes) {
-    Vec even = hn::Load(d, out + j);
-    Vec odd = hn::Mul(factors[1], hn::Load(d, panel + kWidth + j));
-#pragma GCC unroll 8
-    for (std::size_t r = 0; r < kRows; r += 2) {
-      even = hn::MulAdd(factors[r], hn::Load(d, panel + r * kWidth + j), even);
-    }
-#pragma GCC unroll 8
-    for (std::size_t r = 3; r < kRows; r += 2) {
-      odd = hn::MulAdd(factors[r], hn::Load(d, panel + r * kWidth + j), odd);
-    }
-    hn::Store(hn::Add(even, odd), d, out + j);
-  }
-}
-#endif
-
-/// out += sum over the panel's rows of weights[k] * (row k . x) row k. The panel has whole groups of rows; those behind
-/// the last one that counts have weight 0.
-HWY_INLINE void panel_pass(const float* panel, std::size_t count, std::size_t width, const float* weights,
-                           const float* x, float* out) {
-  HWY_ALIGN float dots[kGroup];
-  const float* rows[kGroup];
-  std::size_t k = 0;
-#if HWY_MAX_BYTES >= 64
-  if (width == 64) {
-    for (; k + kGroup < count; k += 2 * kGroup) panel_block<64>(panel + k * width, weights + k, x, out);
-  } else if (width == 128) {
-    for (; k + kGroup < count; k += 2 * kGroup) panel_block<128>(panel + k * width, weights + k, x, out);
+#else
+  for (std::size_t c = 0; c < kGroup; ++c) {
+    for (std::size_t r = 0; r < kGroup; ++r) to(c)[r] = from(r)[c];
   }
 #endif
-  for (; k < count; k += kGroup) {
-    for (std::size_t r = 0; r < kGroup; ++r) rows[r] = panel + (k + r) * width;
-    dot_group(rows, x, width, dots);
-    for (std::size_t r = 0; r < kGroup; ++r) dots[r] *= weights[k + r];
-    add_group(rows, dots, width, out);
-  }
 }
 
 /// a . b

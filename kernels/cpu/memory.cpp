@@ -5,6 +5,8 @@
 #include "concerto/compute/backends.hpp"
 #include "concerto/compute/sgd_order.hpp"
 
+#include "als_cg.hpp"
+#include "als_exact.hpp"
 #include "cpu_backend.hpp"
 #include "gram_tile.hpp"
 #include "row_system.hpp"
@@ -29,16 +31,28 @@ std::uint64_t system_bytes(std::uint64_t width) {
   return (width * system_step(width) + 16 * width + 2 * cpu::gram_panel_rows(width) * (width + 1)) * sizeof(float);
 }
 
+/// Beside that, a short row's panel, matrix and vectors, and three batches of eight: short, long, and being factored.
+std::uint64_t short_and_batched_bytes(std::uint64_t width) {
+  const std::uint64_t batched = std::min<std::uint64_t>(width, cpu::kMostBatchedSize);
+  return (2 * width * (width + 16) + 24 * batched * (batched + 3)) * sizeof(float);
+}
+
+/// The larger of the tables that exact implicit half-sweeps turn.
+std::uint64_t turned_bytes(const MemoryShape& shape, std::uint64_t width) {
+  const auto of = [&](RowIndex rows, RowIndex fixed_rows) -> std::uint64_t {
+    return cpu::is_worth_turning(rows, fixed_rows, width) ? cpu::TurnedTable::bytes(fixed_rows, width) : 0;
+  };
+  return std::max(of(shape.users, shape.items), of(shape.items, shape.users));
+}
+
 std::uint64_t scratch_bytes(const MemoryShape& shape, std::uint64_t width) {
   const std::uint64_t longest = std::min<std::uint64_t>(shape.entries, std::max(shape.users, shape.items));
   const std::uint64_t slice = FactorTable::padded(std::min(shape.slice, shape.rank));
   switch (shape.solver) {
     case MemoryShape::Solver::kCholesky:
-      return system_bytes(width);
+      return system_bytes(width) + short_and_batched_bytes(width);
     case MemoryShape::Solver::kCg:
-      return (std::max<std::uint64_t>(cpu::kCgPanelFloats, width) + 5 * cpu::kCgRows * width +
-              4 * cpu::kCgPanelFloats / width) *
-             sizeof(float);
+      return cpu::kCgVectors * cpu::most_cg_rows(width) * width * sizeof(float);
     case MemoryShape::Solver::kSubspace:
       return system_bytes(slice) + (std::max<std::uint64_t>(cpu::kSubspaceEntries, longest + 8) +
                                     cpu::kSubspaceRows * (slice + (shape.biases ? width : 0)) + width) *
@@ -55,11 +69,12 @@ std::uint64_t cpu_working_bytes(const MemoryShape& shape) {
   const std::uint64_t width = FactorTable::padded(shape.rank);
   std::uint64_t bytes = shape.threads * scratch_bytes(shape, width);
   if (shape.is_implicit) bytes += gram_bytes(width, shape.threads);
+  if (shape.is_implicit && shape.solver == MemoryShape::Solver::kCholesky) bytes += turned_bytes(shape, width);
   if (shape.solver == MemoryShape::Solver::kSgd) {
-    // The grid's entries, and runs of one user's entries in a block; during an epoch, states of rows.
-    const std::uint64_t runs =
-        std::uint64_t{shape.users} * sgd_blocks_per_side(shape.entries, shape.users, shape.items);
-    bytes += sizeof(cpu::SgdEntry) * shape.entries + sizeof(cpu::SgdRun) * std::min(shape.entries, runs);
+    // The grid's entries and waves, and the blocks that are being ordered; during an epoch, states of rows.
+    const std::uint64_t side = sgd_blocks_per_side(shape.entries, shape.users, shape.items);
+    bytes += (sizeof(cpu::SgdEntry) + 1) * shape.entries;
+    bytes += 24 * shape.entries / (side * side) * std::min<std::uint64_t>(shape.threads, side);
     bytes += sizeof(cpu::SgdRowState) * (std::uint64_t{shape.users} + shape.items);
   } else {
     bytes += 4096 * std::uint64_t{shape.threads} * sizeof(RowRange);

@@ -26,6 +26,7 @@ struct RowStep {
   std::size_t width = 0;
   std::uint32_t rank = 0;
   std::uint32_t cg_steps = 0;
+  double cg_tolerance = 0.0;
   float momentum = 0.0F;
 
   [[nodiscard]] float other_bias(RowIndex column) const noexcept {
@@ -65,22 +66,14 @@ struct RowScratch {
   AlignedVector<float> zero_row;  ///< stands in for missing rows of a group
 };
 
-/// Rows gathered at a time for a Gram matrix: 128 KB of them, at least 32, at most 256.
+/// Rows gathered at a time for a Gram matrix: 32 KB of narrow ones, else 128 KB; at least 32, at most 256.
 [[nodiscard]] constexpr std::size_t gram_panel_rows(std::size_t width) noexcept {
-  const std::size_t rows = 32768 / width / 8 * 8;
+  const std::size_t rows = (width <= 128 ? 8192 : 32768) / width / 8 * 8;
   return rows < 32 ? 32 : rows > 256 ? 256 : rows;
 }
 /// Rows of a system apart in memory: off powers of two, so that a column does not fall into one cache set.
 [[nodiscard]] constexpr std::size_t system_step(std::size_t width) noexcept {
   return width % 128 == 0 ? width + 16 : width;
 }
-/// CG solves this many rows side by side, so that one pass over the Gram serves all of them.
-inline constexpr std::size_t kCgRows = 8;
-/// Floats of gathered rows that CG keeps between its passes (512 KB: half an L2 cache); longer rows are gathered again
-/// in each pass.
-inline constexpr std::size_t kCgPanelFloats = 131072;
-
-/// CG asks for a row of the table this many entries before it is used.
-inline constexpr std::size_t kCgDistance = 16;
 
 }  // namespace concerto::cpu

@@ -2,6 +2,9 @@
 #include "row_work.hpp"
 
 #include <algorithm>
+#include <functional>
+#include <queue>
+#include <utility>
 
 namespace concerto::cpu {
 
@@ -41,6 +44,27 @@ std::vector<RowRange> schedule_rows(const CompressedRows& ratings, RowRange rows
   });
   heavy.insert(heavy.end(), runs.begin(), runs.end());
   return heavy;
+}
+
+std::vector<std::vector<RowIndex>> deal_long_rows(const CompressedRows& ratings, RowRange rows, EntryIndex longest,
+                                                  std::size_t most, unsigned threads) {
+  std::vector<RowIndex> long_rows;
+  for (RowIndex row = rows.begin; row < rows.end; ++row) {
+    if (ratings.count(row) > longest) long_rows.push_back(row);
+  }
+  std::ranges::sort(long_rows, std::greater(), [&](RowIndex row) { return ratings.count(row); });
+  const std::size_t each = (long_rows.size() + most * threads - 1) / (most * threads);
+  std::vector<std::vector<RowIndex>> teams(std::min(long_rows.size(), each * threads));
+  using Load = std::pair<EntryIndex, std::size_t>;  // entries of a team that has room, and its number
+  std::priority_queue<Load, std::vector<Load>, std::greater<>> lightest;
+  for (std::size_t team = 0; team < teams.size(); ++team) lightest.emplace(0, team);
+  for (const RowIndex row : long_rows) {
+    const auto [entries, team] = lightest.top();
+    lightest.pop();
+    teams[team].push_back(row);
+    if (teams[team].size() < most) lightest.emplace(entries + ratings.count(row), team);
+  }
+  return teams;
 }
 
 void allocate_system(RowScratch& scratch, const RowStep& step) {

@@ -16,6 +16,11 @@ namespace concerto::cpu {
 [[nodiscard]] std::vector<RowRange> schedule_rows(const CompressedRows& ratings, RowRange rows, const WorkModel& work,
                                                   unsigned threads);
 
+/// Those of `rows` with more than `longest` entries, in teams of up to `most` rows and of about equal numbers of
+/// entries: as few teams as give each thread the same number.
+[[nodiscard]] std::vector<std::vector<RowIndex>> deal_long_rows(const CompressedRows& ratings, RowRange rows,
+                                                                EntryIndex longest, std::size_t most, unsigned threads);
+
 /// The memory of forming and solving one system at a time.
 void allocate_system(RowScratch& scratch, const RowStep& step);
 

@@ -52,16 +52,42 @@ HWY_INLINE void bring_near(const RowStep& step, EntryIndex begin, EntryIndex end
   }
 }
 
+/// With the kind known to the compiler, the loop is one of vectors.
+template <ObjectiveKind kKind>
+HWY_INLINE void weigh_values(Objective objective, const float* values, std::size_t count, float* HWY_RESTRICT weights,
+                             float* HWY_RESTRICT rights) {
+  objective.kind = kKind;
+  for (std::size_t k = 0; k < count; ++k) {
+    const Objective::EntryWeights entry = objective.entry_weights(values[k], 0.0F);
+    weights[k] = entry.gram;
+    rights[k] = entry.right;
+  }
+}
+
+/// Weights of `count` entries from `begin`.
+static HWY_NOINLINE void weigh_entries(const RowStep& step, EntryIndex begin, std::size_t count, float* weights,
+                                       float* rights) {
+  const Objective& objective = step.objective;
+  const float* values = step.ratings.values.data();
+  if (step.ratings.values.empty()) {
+    const Objective::EntryWeights entry = objective.entry_weights(1.0F, 0.0F);
+    std::fill_n(weights, count, entry.gram);
+    std::fill_n(rights, count, entry.right);
+  } else if (objective.kind == ObjectiveKind::kImplicitAlpha) {
+    weigh_values<ObjectiveKind::kImplicitAlpha>(objective, values + begin, count, weights, rights);
+  } else if (objective.kind == ObjectiveKind::kImplicitUnobserved) {
+    weigh_values<ObjectiveKind::kImplicitUnobserved>(objective, values + begin, count, weights, rights);
+  } else {
+    weigh_values<ObjectiveKind::kExplicit>(objective, values + begin, count, weights, rights);
+  }
+  if (step.fixed_biases == nullptr) return;
+  for (std::size_t k = 0; k < count; ++k) rights[k] -= step.fixed_biases[step.ratings.columns[begin + k]];
+}
+
 /// Weights of entries [begin, end), and zeros up to a whole group behind them.
 HWY_INLINE void entry_weights(const RowStep& step, EntryIndex begin, EntryIndex end, float* weights, float* rights) {
-  std::size_t k = 0;
-  for (EntryIndex e = begin; e < end; ++e, ++k) {
-    const Objective::EntryWeights w =
-        step.objective.entry_weights(step.ratings.value(e), step.other_bias(step.ratings.columns[e]));
-    weights[k] = w.gram;
-    rights[k] = w.right;
-  }
-  for (; k % kGroup != 0; ++k) weights[k] = rights[k] = 0.0F;
+  weigh_entries(step, begin, end - begin, weights, rights);
+  for (std::size_t k = end - begin; k % kGroup != 0; ++k) weights[k] = rights[k] = 0.0F;
 }
 
 /// Points at rows [first, first + 8) of a panel of `count` rows; at `zero_row` past its end.

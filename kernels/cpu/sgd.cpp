@@ -15,6 +15,7 @@
 #include "row_kernel.hpp"
 #include "sgd_grid.hpp"
 #include "sgd_kernel.hpp"
+#include "sgd_waves.hpp"
 
 namespace concerto::cpu {
 namespace {
@@ -22,46 +23,19 @@ namespace {
 /// Rows that one task of a parallel loop over rows takes.
 constexpr std::size_t kRowGrain = 1024;
 
-/// Calls visit(q, begin, end) for each item block q with entries [begin, end) of a user; columns ascend within a row.
-template <class Visit>
-void for_each_segment(const CompressedRows& by_user, RowIndex user, std::span<const RowRange> item_blocks,
-                      Visit visit) {
-  EntryIndex begin = by_user.offsets[user];
-  const EntryIndex row_end = by_user.offsets[user + 1];
-  for (std::size_t q = 0; q < item_blocks.size() && begin < row_end; ++q) {
-    EntryIndex end = begin;
-    while (end < row_end && by_user.columns[end] < item_blocks[q].end) ++end;
-    if (end > begin) visit(q, begin, end);
-    begin = end;
-  }
-}
-
-/// Numbers of entries and runs of each block, at [number + 1], of one user block's row of blocks.
-void count_blocks(const CompressedRows& by_user, RowRange users, std::span<const RowRange> item_blocks,
-                  std::size_t first_block, GridBuffer& grid) {
-  for (RowIndex u = users.begin; u < users.end; ++u) {
-    for_each_segment(by_user, u, item_blocks, [&](std::size_t q, EntryIndex begin, EntryIndex end) {
-      grid.entry_offsets[first_block + q + 1] += end - begin;
-      grid.run_offsets[first_block + q + 1] += 1;
-    });
-  }
-}
-
-/// Copies one user block's entries to where count_blocks made room.
+/// Makes the blocks of one range of users. `block_of`: each item's column of blocks.
 void fill_blocks(const CompressedRows& by_user, RowRange users, std::span<const RowRange> item_blocks,
-                 std::size_t first_block, GridBuffer& grid) {
-  std::vector<EntryIndex> next_entry(item_blocks.size());
-  std::vector<EntryIndex> next_run(item_blocks.size());
-  for (std::size_t q = 0; q < item_blocks.size(); ++q) {
-    next_entry[q] = grid.entry_offsets[first_block + q];
-    next_run[q] = grid.run_offsets[first_block + q];
-  }
+                 std::span<const std::uint8_t> block_of, std::span<SgdBlock> blocks) {
+  std::vector<std::size_t> counts(blocks.size());
+  for (EntryIndex k = by_user.offsets[users.begin]; k < by_user.offsets[users.end]; ++k)
+    ++counts[block_of[by_user.columns[k]]];
+  for (std::size_t q = 0; q < blocks.size(); ++q) blocks[q].entries.reserve(counts[q]);
   for (RowIndex u = users.begin; u < users.end; ++u) {
-    for_each_segment(by_user, u, item_blocks, [&](std::size_t q, EntryIndex begin, EntryIndex end) {
-      grid.runs[next_run[q]++] = {u, static_cast<std::uint32_t>(end - begin)};
-      for (EntryIndex k = begin; k < end; ++k) grid.entries[next_entry[q]++] = {by_user.columns[k], by_user.value(k)};
-    });
+    for (EntryIndex k = by_user.offsets[u]; k < by_user.offsets[u + 1]; ++k) {
+      blocks[block_of[by_user.columns[k]]].entries.emplace_back() = {u, by_user.columns[k], by_user.value(k)};
+    }
   }
+  for (std::size_t q = 0; q < blocks.size(); ++q) blocks[q].waves = order_in_waves(blocks[q].entries, item_blocks[q]);
 }
 
 /// The state at the start of a pass of a table's rows that have entries in the grid.
@@ -150,22 +124,14 @@ std::unique_ptr<Buffer> CpuBackend::load_grid(const CompressedRows& by_user, con
   grid->side = sgd_blocks_per_side(by_user.entries(), by_user.rows, by_item.rows);
   const std::vector<RowRange> user_blocks = sgd_cut(by_user, grid->side);
   const std::vector<RowRange> item_blocks = sgd_cut(by_item, grid->side);
-  const std::size_t blocks = std::size_t{grid->side} * grid->side;
-  grid->entry_offsets.assign(blocks + 1, 0);
-  grid->run_offsets.assign(blocks + 1, 0);
-  const auto for_each_user_block = [&](auto work) {
-    pool_.parallel_for(grid->side, 1, [&](std::size_t begin, std::size_t end, unsigned) {
-      for (std::size_t p = begin; p < end; ++p) work(by_user, user_blocks[p], item_blocks, p * grid->side, *grid);
-    });
-  };
-  for_each_user_block(count_blocks);
-  for (std::size_t b = 0; b < blocks; ++b) {
-    grid->entry_offsets[b + 1] += grid->entry_offsets[b];
-    grid->run_offsets[b + 1] += grid->run_offsets[b];
-  }
-  grid->entries.resize(grid->entry_offsets[blocks]);
-  grid->runs.resize(grid->run_offsets[blocks]);
-  for_each_user_block(fill_blocks);
+  const std::size_t side = grid->side;
+  static_assert(SgdLimits().max_blocks_per_side <= 256);
+  std::vector<std::uint8_t> block_of;
+  for (std::size_t q = 0; q < side; ++q) block_of.resize(item_blocks[q].end, static_cast<std::uint8_t>(q));
+  grid->blocks.resize(side * side);
+  pool_.parallel_for(side, 1, [&](std::size_t p, std::size_t, unsigned) {
+    fill_blocks(by_user, user_blocks[p], item_blocks, block_of, std::span(grid->blocks).subspan(p * side, side));
+  });
   return grid;
 }
 
@@ -198,7 +164,7 @@ void CpuBackend::sgd_epoch(const SgdStep& step) {
   pass.nonnegative = step.nonnegative;
   BlockQueue queue(grid.side, sgd_strata(grid.side, step.seed, step.epoch));
   pool_.run_on_all([&](unsigned) {
-    queue.work([&](std::size_t block) { sgd_block(pass, grid.block_runs(block), grid.block_entries(block)); });
+    queue.work([&](std::size_t block) { sgd_block(pass, grid.blocks[block].waves, grid.blocks[block].entries); });
   });
   store_states(pool_, user_states, grid.by_user.view, users);
   store_states(pool_, item_states, grid.by_item.view, items);

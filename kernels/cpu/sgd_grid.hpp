@@ -1,4 +1,4 @@
-// The ratings as SGD walks them: B x B blocks (compute/sgd_order.hpp), each with its entries grouped by user.
+// The ratings as SGD walks them: B x B blocks (compute/sgd_order.hpp), each with its entries in waves.
 #pragma once
 
 #include <cstdint>
@@ -10,20 +10,19 @@
 
 namespace concerto::cpu {
 
-/// Block (p, q) of user block p and item block q is number p * side + q. Its entries are [entry_offsets[number],
-/// entry_offsets[number + 1]) of `entries`, its runs likewise. 8 bytes an entry and 8 a run. What it was made of stays
-/// in the caller's memory.
+struct SgdBlock {
+  std::vector<SgdEntry> entries;
+  std::vector<std::uint8_t> waves;  ///< their sizes
+};
+
+/// Block (p, q) of user block p and item block q is number p * side + q. 12 bytes an entry and one a wave. What it
+/// was made of stays in the caller's memory.
 struct GridBuffer final : Buffer {
   GridBuffer(const CompressedRows& users, const CompressedRows& items) : by_user(users), by_item(items) {}
   [[nodiscard]] std::uint64_t bytes() const noexcept override {
-    return entries.size() * sizeof(SgdEntry) + runs.size() * sizeof(SgdRun) +
-           (entry_offsets.size() + run_offsets.size()) * sizeof(EntryIndex);
-  }
-  [[nodiscard]] std::span<const SgdEntry> block_entries(std::size_t number) const noexcept {
-    return std::span(entries).subspan(entry_offsets[number], entry_offsets[number + 1] - entry_offsets[number]);
-  }
-  [[nodiscard]] std::span<const SgdRun> block_runs(std::size_t number) const noexcept {
-    return std::span(runs).subspan(run_offsets[number], run_offsets[number + 1] - run_offsets[number]);
+    std::uint64_t sum = 0;
+    for (const SgdBlock& block : blocks) sum += block.entries.size() * sizeof(SgdEntry) + block.waves.size();
+    return sum;
   }
 
   [[nodiscard]] const CompressedRows& orientation(Side which) const noexcept {
@@ -36,10 +35,7 @@ struct GridBuffer final : Buffer {
   }
 
   std::uint32_t side = 1;
-  std::vector<SgdEntry> entries;
-  std::vector<SgdRun> runs;
-  std::vector<EntryIndex> entry_offsets;
-  std::vector<EntryIndex> run_offsets;
+  std::vector<SgdBlock> blocks;
   RatingsBuffer by_user;
   RatingsBuffer by_item;
   RowCounts counts;  ///< n of each row, of the whole matrix; empty: as the orientations have it

@@ -2,194 +2,159 @@
 #include "sgd_kernel.hpp"
 
 #include <algorithm>
-#include <cmath>
-
-#include <hwy/cache_control.h>
 
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "sgd_kernel.cpp"
 #include <hwy/foreach_target.h>
 #include <hwy/highway.h>
 
+#include "dense-inl.h"
+
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
-namespace hn = hwy::HWY_NAMESPACE;
 
-using Tag = hn::ScalableTag<float>;
-using Vector = hn::Vec<Tag>;
-constexpr std::size_t kLanes = hn::MaxLanes(Tag());
-/// Entries ahead of the present one whose item rows are fetched into the cache.
-constexpr std::size_t kPrefetchDistance = 6;
+/// One lane for each of four updates.
+using Tag4 = hn::CappedTag<float, 4>;
+using Vec4 = hn::Vec<Tag4>;
+/// Entries ahead of the present one whose rows are fetched into the cache.
+constexpr std::size_t kPrefetchDistance = 12;
+static_assert(kSgdWave == kGroup && sizeof(SgdRowState) == 4 * sizeof(float));
 
-HWY_INLINE float sum_lanes(Vector v) {
-  return hn::GetLane(hn::SumOfLanes(Tag(), v));
-}
-
-HWY_INLINE float dot_product(const float* a, const float* b, std::size_t stride) {
-  constexpr Tag d;
-  Vector sum = hn::Zero(d);
-  for (std::size_t c = 0; c < stride; c += kLanes) sum = hn::MulAdd(hn::Load(d, a + c), hn::Load(d, b + c), sum);
-  return sum_lanes(sum);
-}
-
-/// One side's part in an update: new = keep * own + pull * other, and what that does to the row's state.
-struct Move {
-  float keep;
-  float pull;
+/// One side of a wave's updates. Each is: new = keep * own + pull * other.
+struct WaveSide {
+  HWY_ALIGN float states[kSgdWave * 4];  ///< of SgdRowState
+  HWY_ALIGN float keep[kSgdWave];
+  HWY_ALIGN float pull[kSgdWave];
 };
 
-/// The factors that move a row, given e, x.y and the other vector's norm; advances the row's state by the same step.
-HWY_INLINE Move advance(const SgdPass& pass, SgdRowState& state, float error, float dot, float other_norm) {
-  const float step = pass.rate / std::sqrt(state.accumulator);
-  const float decay = pass.regularization * state.weight;
-  const float own_gradient = decay * state.norm - error * dot;
-  const float square = error * (error * other_norm - decay * dot) + decay * own_gradient;
-  if (pass.biases)
-    state.bias += pass.bias_times * step * (error - pass.bias_regularization * state.weight * state.bias);
-  state.norm += step * (step * square - 2.0F * own_gradient);
-  state.accumulator += square * pass.inverse_rank;
-  return {1.0F - step * decay, step * error};
+/// SgdRowState of several rows.
+struct StateLanes {
+  Vec4 accumulator;
+  Vec4 bias;
+  Vec4 norm;
+  Vec4 weight;
+};
+
+HWY_INLINE StateLanes load_lanes(const WaveSide& side, std::size_t k) {
+  StateLanes lanes;
+  hn::LoadInterleaved4(Tag4(), side.states + 4 * k, lanes.accumulator, lanes.bias, lanes.norm, lanes.weight);
+  return lanes;
 }
 
-/// Asks for the item row of an entry to come.
-HWY_INLINE void prefetch_item(const SgdPass& pass, const SgdEntry& entry) {
-  const float* row = pass.items + std::size_t{entry.item} * pass.stride;
-  for (std::size_t c = 0; c < pass.stride; c += 16) hwy::Prefetch(row + c);
-}
-
-/// All runs, the user's vector in kVectors registers.
-template <std::size_t kVectors, bool kNonnegative>
-void block_in_registers(const SgdPass& pass, std::span<const SgdRun> runs, const SgdEntry* entry, const SgdEntry* end) {
-  constexpr Tag d;
-  constexpr std::size_t kStride = kVectors * kLanes;
-  const SgdEntry* const prefetch_end =
-      end - std::min<std::size_t>(kPrefetchDistance, static_cast<std::size_t>(end - entry));
-  for (const SgdRun& run : runs) {
-    float* const user = pass.users + std::size_t{run.user} * kStride;
-    SgdRowState user_state = pass.user_states[run.user];
-    Vector x[kVectors];
-#pragma GCC unroll 16
-    for (std::size_t v = 0; v < kVectors; ++v) x[v] = hn::Load(d, user + v * kLanes);
-    for (const SgdEntry* const run_end = entry + run.count; entry < run_end; ++entry) {
-      if (entry < prefetch_end) prefetch_item(pass, entry[kPrefetchDistance]);
-      float* const item = pass.items + std::size_t{entry->item} * kStride;
-      SgdRowState& item_state = pass.item_states[entry->item];
-      Vector y[kVectors];
-      Vector even = hn::Zero(d);
-      Vector odd = hn::Zero(d);
-#pragma GCC unroll 16
-      for (std::size_t v = 0; v < kVectors; ++v) {
-        y[v] = hn::Load(d, item + v * kLanes);
-        if (v % 2 == 0) {
-          even = hn::MulAdd(x[v], y[v], even);
-        } else {
-          odd = hn::MulAdd(x[v], y[v], odd);
-        }
-      }
-      const float dot = sum_lanes(hn::Add(even, odd));
-      const float error = entry->value - pass.mean - item_state.bias - user_state.bias - dot;
-      const float user_norm = user_state.norm;
-      const Move user_move = advance(pass, user_state, error, dot, item_state.norm);
-      const Move item_move = advance(pass, item_state, error, dot, user_norm);
-      const Vector user_keep = hn::Set(d, user_move.keep);
-      const Vector user_pull = hn::Set(d, user_move.pull);
-      const Vector item_keep = hn::Set(d, item_move.keep);
-      const Vector item_pull = hn::Set(d, item_move.pull);
-      Vector user_square = hn::Zero(d);
-      Vector item_square = hn::Zero(d);
-#pragma GCC unroll 16
-      for (std::size_t v = 0; v < kVectors; ++v) {
-        Vector moved = hn::MulAdd(item_pull, x[v], hn::Mul(item_keep, y[v]));
-        x[v] = hn::MulAdd(user_pull, y[v], hn::Mul(user_keep, x[v]));
-        if constexpr (kNonnegative) {
-          moved = hn::Max(moved, hn::Zero(d));
-          x[v] = hn::Max(x[v], hn::Zero(d));
-          item_square = hn::MulAdd(moved, moved, item_square);
-          user_square = hn::MulAdd(x[v], x[v], user_square);
-        }
-        hn::Store(moved, d, item + v * kLanes);
-      }
-      if constexpr (kNonnegative) {
-        user_state.norm = sum_lanes(user_square);
-        item_state.norm = sum_lanes(item_square);
-      }
-    }
-#pragma GCC unroll 16
-    for (std::size_t v = 0; v < kVectors; ++v) hn::Store(x[v], d, user + v * kLanes);
-    pass.user_states[run.user] = user_state;
+/// The factors that move rows, given e, x.y and the other vector's norm; advances their states by the same step.
+HWY_INLINE void advance(const SgdPass& pass, const StateLanes& state, Vec4 error, Vec4 dot, Vec4 other_norm,
+                        WaveSide& side, std::size_t k) {
+  const Tag4 d;
+  const Vec4 step = hn::Div(hn::Set(d, pass.rate), hn::Sqrt(state.accumulator));
+  const Vec4 decay = hn::Mul(hn::Set(d, pass.regularization), state.weight);
+  hn::Store(hn::NegMulAdd(step, decay, hn::Set(d, 1.0F)), d, side.keep + k);
+  hn::Store(hn::Mul(step, error), d, side.pull + k);
+  const Vec4 own_gradient = hn::MulSub(decay, state.norm, hn::Mul(error, dot));
+  const Vec4 square =
+      hn::MulAdd(error, hn::MulSub(error, other_norm, hn::Mul(decay, dot)), hn::Mul(decay, own_gradient));
+  Vec4 bias = state.bias;
+  if (pass.biases) {
+    const Vec4 descent = hn::NegMulAdd(hn::Mul(hn::Set(d, pass.bias_regularization), state.weight), bias, error);
+    bias = hn::MulAdd(hn::Mul(hn::Set(d, pass.bias_times), step), descent, bias);
   }
+  const Vec4 norm = hn::MulAdd(step, hn::MulSub(step, square, hn::Add(own_gradient, own_gradient)), state.norm);
+  hn::StoreInterleaved4(hn::MulAdd(square, hn::Set(d, pass.inverse_rank), state.accumulator), bias, norm, state.weight,
+                        d, side.states + 4 * k);
 }
 
-/// All runs, for any stride; both vectors stay in memory (the first-level cache).
+/// What the lanes of a . b add up from.
+HWY_INLINE Vec products(const float* a, const float* b, std::size_t stride) {
+  const Tag d;
+  Vec even = hn::Mul(hn::Load(d, a), hn::Load(d, b));
+  Vec odd = hn::Zero(d);
+  std::size_t c = kLanes;
+  for (; c + 2 * kLanes <= stride; c += 2 * kLanes) {
+    odd = hn::MulAdd(hn::Load(d, a + c), hn::Load(d, b + c), odd);
+    even = hn::MulAdd(hn::Load(d, a + c + kLanes), hn::Load(d, b + c + kLanes), even);
+  }
+  if (c < stride) odd = hn::MulAdd(hn::Load(d, a + c), hn::Load(d, b + c), odd);
+  return hn::Add(even, odd);
+}
+
 template <bool kNonnegative>
-void block_in_memory(const SgdPass& pass, std::span<const SgdRun> runs, const SgdEntry* entry) {
-  constexpr Tag d;
-  for (const SgdRun& run : runs) {
-    float* const user = pass.users + std::size_t{run.user} * pass.stride;
-    SgdRowState& user_state = pass.user_states[run.user];
-    for (const SgdEntry* const run_end = entry + run.count; entry < run_end; ++entry) {
-      float* const item = pass.items + std::size_t{entry->item} * pass.stride;
+HWY_INLINE void move_rows(const WaveSide& users, const WaveSide& items, std::size_t k, float* HWY_RESTRICT user,
+                          float* HWY_RESTRICT item, std::size_t stride) {
+  const Tag d;
+  const Vec user_keep = hn::Set(d, users.keep[k]);
+  const Vec user_pull = hn::Set(d, users.pull[k]);
+  const Vec item_keep = hn::Set(d, items.keep[k]);
+  const Vec item_pull = hn::Set(d, items.pull[k]);
+#pragma GCC unroll 8
+  for (std::size_t c = 0; c < stride; c += kLanes) {
+    const Vec x = in_register(hn::Load(d, user + c));
+    const Vec y = in_register(hn::Load(d, item + c));
+    const Vec x_moved = hn::MulAdd(user_pull, y, hn::Mul(user_keep, x));
+    const Vec y_moved = hn::MulAdd(item_pull, x, hn::Mul(item_keep, y));
+    hn::Store(kNonnegative ? hn::Max(x_moved, hn::Zero(d)) : x_moved, d, user + c);
+    hn::Store(kNonnegative ? hn::Max(y_moved, hn::Zero(d)) : y_moved, d, item + c);
+  }
+}
+
+/// kStride is the stride where the compiler knows it, else 0.
+template <std::size_t kStride, bool kNonnegative>
+HWY_NOINLINE void run_waves(const SgdPass pass, std::span<const std::uint8_t> waves, const SgdEntry* entry,
+                            const SgdEntry* end) {
+  const Tag4 d;
+  const std::size_t stride = kStride != 0 ? kStride : pass.stride;
+  for (const std::size_t count : waves) {
+    WaveSide users;
+    WaveSide items;
+    HWY_ALIGN float values[kSgdWave];
+    HWY_ALIGN float dots[kGroup];
+    Vec sums[kGroup];
+#pragma GCC unroll 8
+    for (std::size_t k = 0; k < kGroup; ++k) {
+      const SgdEntry& own = entry[k < count ? k : 0];  // lanes without an update repeat the first, to no effect
+      hwy::CopyBytes<sizeof(SgdRowState)>(pass.user_states + own.user, users.states + 4 * k);
+      hwy::CopyBytes<sizeof(SgdRowState)>(pass.item_states + own.item, items.states + 4 * k);
+      values[k] = own.value;
+      sums[k] = products(pass.users + own.user * stride, pass.items + own.item * stride, stride);
+    }
+    sum_each(sums, dots);
+#pragma GCC unroll 2
+    for (std::size_t k = 0; k < kSgdWave; k += hn::Lanes(d)) {
+      const StateLanes user = load_lanes(users, k);
+      const StateLanes item = load_lanes(items, k);
+      const Vec4 score = hn::Load(d, dots + k);
+      const Vec4 centered = hn::Sub(hn::Load(d, values + k), hn::Set(d, pass.mean));
+      const Vec4 error = hn::Sub(hn::Sub(hn::Sub(centered, item.bias), user.bias), score);
+      advance(pass, user, error, score, item.norm, users, k);
+      advance(pass, item, error, score, user.norm, items, k);
+    }
+    for (std::size_t k = 0; k < count; ++k, ++entry) {
+      if (static_cast<std::size_t>(end - entry) > kPrefetchDistance) {
+        prefetch_row(pass.users + entry[kPrefetchDistance].user * stride, stride);
+        prefetch_row(pass.items + entry[kPrefetchDistance].item * stride, stride);
+      }
+      float* user = pass.users + entry->user * stride;
+      float* item = pass.items + entry->item * stride;
+      SgdRowState& user_state = pass.user_states[entry->user];
       SgdRowState& item_state = pass.item_states[entry->item];
-      const float dot = dot_product(user, item, pass.stride);
-      const float error = entry->value - pass.mean - item_state.bias - user_state.bias - dot;
-      const float user_norm = user_state.norm;
-      const Move user_move = advance(pass, user_state, error, dot, item_state.norm);
-      const Move item_move = advance(pass, item_state, error, dot, user_norm);
-      const Vector zero = hn::Zero(d);
-      for (std::size_t c = 0; c < pass.stride; c += kLanes) {
-        const Vector x = hn::Load(d, user + c);
-        const Vector y = hn::Load(d, item + c);
-        Vector x_moved = hn::MulAdd(hn::Set(d, user_move.pull), y, hn::Mul(hn::Set(d, user_move.keep), x));
-        Vector y_moved = hn::MulAdd(hn::Set(d, item_move.pull), x, hn::Mul(hn::Set(d, item_move.keep), y));
-        if constexpr (kNonnegative) {
-          x_moved = hn::Max(x_moved, zero);
-          y_moved = hn::Max(y_moved, zero);
-        }
-        hn::Store(x_moved, d, user + c);
-        hn::Store(y_moved, d, item + c);
-      }
+      move_rows<kNonnegative>(users, items, k, user, item, stride);
+      hwy::CopyBytes<sizeof(SgdRowState)>(users.states + 4 * k, &user_state);
+      hwy::CopyBytes<sizeof(SgdRowState)>(items.states + 4 * k, &item_state);
       if constexpr (kNonnegative) {
-        user_state.norm = dot_product(user, user, pass.stride);
-        item_state.norm = dot_product(item, item, pass.stride);
+        user_state.norm = dot(user, user, stride);
+        item_state.norm = dot(item, item, stride);
       }
     }
   }
 }
 
-/// Picks the loop for this stride.
-template <bool kNonnegative>
-void run_block(const SgdPass& pass, std::span<const SgdRun> runs, const SgdEntry* entry, const SgdEntry* end) {
-  if (kLanes >= 8 && pass.stride % kLanes == 0) {
-    switch (pass.stride / kLanes) {
-      case 1:
-        return block_in_registers<1, kNonnegative>(pass, runs, entry, end);
-      case 2:
-        return block_in_registers<2, kNonnegative>(pass, runs, entry, end);
-      case 3:
-        return block_in_registers<3, kNonnegative>(pass, runs, entry, end);
-      case 4:
-        return block_in_registers<4, kNonnegative>(pass, runs, entry, end);
-      case 5:
-        return block_in_registers<5, kNonnegative>(pass, runs, entry, end);
-      case 6:
-        return block_in_registers<6, kNonnegative>(pass, runs, entry, end);
-      case 7:
-        return block_in_registers<7, kNonnegative>(pass, runs, entry, end);
-      case 8:
-        return block_in_registers<8, kNonnegative>(pass, runs, entry, end);
-      default:
-        break;
-    }
+void block(const SgdPass& pass, std::span<const std::uint8_t> waves, const SgdEntry* entry, const SgdEntry* end) {
+  if (pass.nonnegative) return run_waves<0, true>(pass, waves, entry, end);
+  if constexpr (kLanes >= 8) {
+    if (pass.stride == 16) return run_waves<16, false>(pass, waves, entry, end);
+    if (pass.stride == 32) return run_waves<32, false>(pass, waves, entry, end);
+    if (pass.stride == 64) return run_waves<64, false>(pass, waves, entry, end);
+    if (pass.stride == 128) return run_waves<128, false>(pass, waves, entry, end);
   }
-  block_in_memory<kNonnegative>(pass, runs, entry);
-}
-
-void block(const SgdPass& pass, std::span<const SgdRun> runs, const SgdEntry* entry, const SgdEntry* end) {
-  if (pass.nonnegative) {
-    run_block<true>(pass, runs, entry, end);
-  } else {
-    run_block<false>(pass, runs, entry, end);
-  }
+  run_waves<0, false>(pass, waves, entry, end);
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE
@@ -200,8 +165,8 @@ namespace concerto::cpu {
 
 HWY_EXPORT(block);
 
-void sgd_block(const SgdPass& pass, std::span<const SgdRun> runs, std::span<const SgdEntry> entries) {
-  HWY_DYNAMIC_DISPATCH(block)(pass, runs, entries.data(), entries.data() + entries.size());
+void sgd_block(const SgdPass& pass, std::span<const std::uint8_t> waves, std::span<const SgdEntry> entries) {
+  HWY_DYNAMIC_DISPATCH(block)(pass, waves, entries.data(), entries.data() + entries.size());
 }
 
 }  // namespace concerto::cpu

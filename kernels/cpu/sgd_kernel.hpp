@@ -1,7 +1,8 @@
 // The inner loop of SGD: all updates of one block of the grid, by one thread, with the vector instructions of the
 // processor at hand. Apart from sgd.cpp because it is compiled once for each instruction set.
 //
-// Entries stand grouped by user, so that a user's vector stays in registers over its run. The squared norms of both
+// One update is a long chain of operations that wait for each other, so entries stand in waves that share no row
+// (sgd_waves.hpp): their chains overlap, and their scalars are the lanes of a vector. The squared norms of both
 // vectors are carried along as scalars: with them the mean square of a gradient, which AdaGrad needs, follows from
 // scalars alone, |-e y + d x|^2 = e^2 |y|^2 - 2 e d x.y + d^2 |x|^2, and no gradient is ever formed.
 #pragma once
@@ -16,15 +17,13 @@ namespace concerto::cpu {
 
 /// An observed entry within a block.
 struct SgdEntry {
+  RowIndex user;
   RowIndex item;
   float value;
 };
 
-/// The consecutive entries of one user within a block.
-struct SgdRun {
-  RowIndex user;
-  std::uint32_t count;
-};
+/// The most entries of a wave.
+inline constexpr std::size_t kSgdWave = 8;
 
 /// What an update needs of a row beside its vector; together, so that it costs one cache line.
 struct SgdRowState {
@@ -51,7 +50,7 @@ struct SgdPass {
   bool nonnegative = false;
 };
 
-/// Applies the entries of one block in order. `entries` holds the runs' entries one run after the other.
-void sgd_block(const SgdPass& pass, std::span<const SgdRun> runs, std::span<const SgdEntry> entries);
+/// Applies the entries of one block in order. `waves`: how many of them each wave has.
+void sgd_block(const SgdPass& pass, std::span<const std::uint8_t> waves, std::span<const SgdEntry> entries);
 
 }  // namespace concerto::cpu

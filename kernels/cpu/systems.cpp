@@ -48,7 +48,8 @@ HWY_INLINE void solve_by_cg(const RowStep& step, const float* system, const floa
   scale_add(-1.0F, product, 1.0F, r, width);
   std::copy(r, r + width, p);
   auto squared = static_cast<double>(dot(r, r, width));
-  const double negligible = kCgNegligible * static_cast<double>(dot(right, right, width));
+  const double negligible = std::max(kCgNegligible * static_cast<double>(dot(right, right, width)),
+                                     step.cg_tolerance * step.cg_tolerance * squared);
   for (std::uint32_t s = 0; s < step.cg_steps && squared > negligible; ++s) {
     multiply_rows(1, p, width, width, system, apart, width, product, width);
     const auto curvature = static_cast<double>(dot(p, product, width));
@@ -173,6 +174,7 @@ void CpuBackend::solve_systems(const SystemsStep& step) {
   view.width = target.stride();
   view.rank = target.rank();
   view.cg_steps = step.cg_steps;
+  view.cg_tolerance = step.cg_tolerance;
   view.momentum = static_cast<float>(step.momentum);
   const SummedSystems summed{step.systems, step.counts, step.rows.begin,
                              SystemLayout{view.rank, step.objective.biases}.floats(),

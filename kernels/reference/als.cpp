@@ -40,7 +40,7 @@ void ReferenceBackend::solve_rows(const SolveStep& step) {
     const auto apply = [&](std::span<const double> x) { return system.apply(x); };
     std::vector<double> x = step.inner == InnerSolver::kCholesky
                                 ? solve_exactly(system)
-                                : solve_by_cg(apply, system.right(), previous, step.cg_steps);
+                                : solve_by_cg(apply, system.right(), previous, step.cg_steps, step.cg_tolerance);
     double bias = system.bias(x);
     for (std::size_t c = 0; c < x.size(); ++c) x[c] += step.momentum * (x[c] - previous[c]);
     bias += step.momentum * (bias - target.bias(r));

@@ -114,14 +114,15 @@ void solve_symmetric(std::vector<double>& a, std::vector<double>& b) {
 }
 
 std::vector<double> solve_by_cg(const LinearMap& apply, std::span<const double> right, std::vector<double> x,
-                                std::uint32_t steps) {
+                                std::uint32_t steps, double tolerance) {
   std::vector<double> residual(right.begin(), right.end());
   const double negligible = kCgNegligible * square(residual);
   const std::vector<double> start = apply(x);
   for (std::size_t c = 0; c < x.size(); ++c) residual[c] -= start[c];
   std::vector<double> direction = residual;
   double norm = square(residual);
-  for (std::uint32_t step = 0; step < steps && norm > negligible; ++step) {
+  const double small_enough = std::max(negligible, tolerance * tolerance * norm);
+  for (std::uint32_t step = 0; step < steps && norm > small_enough; ++step) {
     const std::vector<double> image = apply(direction);
     double curvature = 0.0;
     for (std::size_t c = 0; c < x.size(); ++c) curvature += direction[c] * image[c];

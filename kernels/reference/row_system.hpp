@@ -53,9 +53,10 @@ void solve_symmetric(std::vector<double>& a, std::vector<double>& b);
 
 using LinearMap = std::function<std::vector<double>(std::span<const double>)>;
 /// Hestenes and Stiefel's method from `x` for apply(x) = right: at most `steps` steps, none once |residual|^2 is
-/// negligible beside |right|^2 or the direction is not one of positive curvature.
+/// negligible beside |right|^2, |residual| is at most `tolerance` of the first one, or the direction is not one of
+/// positive curvature.
 [[nodiscard]] std::vector<double> solve_by_cg(const LinearMap& apply, std::span<const double> right,
-                                              std::vector<double> x, std::uint32_t steps);
+                                              std::vector<double> x, std::uint32_t steps, double tolerance);
 
 /// The row of `table` in double.
 [[nodiscard]] std::vector<double> row_as_double(const FactorTable& table, RowIndex row);

@@ -90,7 +90,7 @@ void ReferenceBackend::solve_systems(const SystemsStep& step) {
         }
         return image;
       };
-      x = solve_by_cg(apply, right, previous, step.cg_steps);
+      x = solve_by_cg(apply, right, previous, step.cg_steps, step.cg_tolerance);
     }
     double bias = residual;
     for (std::size_t c = 0; c < sum.size(); ++c) bias -= sum[c] * x[c];

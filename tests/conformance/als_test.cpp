@@ -64,6 +64,27 @@ TEST_P(Als, MomentumAgrees) {
   compare(problem, 16, {.inner = InnerSolver::kCg, .cg_steps = 2, .momentum = 0.3});
 }
 
+TEST_P(Als, CgStopsAtItsTolerance) {
+  const Problem problem = awkward_problem(31, 37, 300, objective().values, 5);
+  compare(problem, 16, {.inner = InnerSolver::kCg, .cg_steps = 4, .cg_tolerance = 0.3});
+}
+
+// Enough rows that a backend may turn the other side for them, of all lengths below the rank and beyond.
+TEST_P(Als, ManyShortRowsAgree) {
+  if (backend().is_slow) GTEST_SKIP() << "SKIPPED: hundreds of exact rows take too long where threads are fibers";
+  std::vector<Entry> entries;
+  Random random(4, 78);
+  for (RowIndex user = 0; user < 520; ++user) {
+    for (RowIndex item = 0; item < 211; ++item) {
+      if ((item * 37 + user * 11) % 211 < user % 130)
+        entries.push_back({user, item, draw_value(objective().values, random)});
+    }
+  }
+  const Problem problem = make_problem("short", 520, 211, entries, objective().values != Values::kNone);
+  for (const std::uint32_t rank : {19U, 64U, 117U})
+    compare(problem, rank, {.inner = InnerSolver::kCholesky}, {Side::kUsers});
+}
+
 TEST_P(Als, SingleRowsAndColumnsAgree) {
   for (const auto& [users, items] : {std::pair(1U, 1U), std::pair(1U, 257U), std::pair(257U, 1U), std::pair(2U, 3U)}) {
     const Problem problem = awkward_problem(users, items, 300, objective().values, 6);

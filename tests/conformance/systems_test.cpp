@@ -93,7 +93,8 @@ class Systems : public ::testing::TestWithParam<ObjectiveCase> {
                         .objective = objective,
                         .inner = settings.inner,
                         .cg_steps = settings.cg_steps,
-                        .momentum = settings.momentum});
+                        .momentum = settings.momentum,
+                        .cg_tolerance = settings.cg_tolerance});
     }
     return download(on, *target, shape);
   }
@@ -146,6 +147,7 @@ TEST_P(Systems, MomentumAgrees) {
   const Problem problem = awkward_problem(31, 37, 300, named().values, 5);
   compare(problem, 16, {.inner = InnerSolver::kCholesky, .momentum = 0.3});
   compare(problem, 16, {.inner = InnerSolver::kCg, .cg_steps = 2, .momentum = 0.3});
+  compare(problem, 16, {.inner = InnerSolver::kCg, .cg_steps = 4, .momentum = 0.3, .cg_tolerance = 0.3});
 }
 
 INSTANTIATE_TEST_SUITE_P(Backends, Systems,

@@ -21,10 +21,12 @@ struct SolverSettings {
   std::uint32_t cg_steps = 3;
   double momentum = 0.0;
   std::uint32_t slice = 0;  ///< 0: ALS; else subspace
+  double cg_tolerance = 0.0;
 
   [[nodiscard]] std::string name() const {
     if (slice > 0) return "slice " + std::to_string(slice);
-    const std::string plain = inner == InnerSolver::kCholesky ? "cholesky" : "cg " + std::to_string(cg_steps);
+    std::string plain = inner == InnerSolver::kCholesky ? "cholesky" : "cg " + std::to_string(cg_steps);
+    if (cg_tolerance > 0.0) plain += " to " + std::to_string(cg_tolerance);
     return momentum == 0.0 ? plain : plain + ", momentum " + std::to_string(momentum);
   }
 };
@@ -73,7 +75,8 @@ class Training {
                            .objective = objective_,
                            .inner = settings.inner,
                            .cg_steps = settings.cg_steps,
-                           .momentum = settings.momentum});
+                           .momentum = settings.momentum,
+                           .cg_tolerance = settings.cg_tolerance});
     }
   }
 

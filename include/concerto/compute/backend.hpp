@@ -196,9 +196,9 @@ class Backend {
   /// Makes one orientation usable. A backend may keep the view: the caller's memory must
   /// outlive the buffer.
   [[nodiscard]] virtual std::unique_ptr<Buffer> load_ratings(const CompressedRows& ratings) = 0;
-  /// Makes the 2-D blocks of SGD from the user orientation, cut at equal numbers of entries. Copies: 8 bytes an entry;
-  /// a backend may keep the views as well. Training by SGD needs nothing else of the ratings. A grid may hold a part of
-  /// the matrix, in the rows and columns of the whole: then `counts` are those of the whole rows.
+  /// Makes the 2-D blocks of SGD from the user orientation, cut at equal numbers of entries. Copies: 8 to 13 bytes an
+  /// entry; a backend may keep the views as well. Training by SGD needs nothing else of the ratings. A grid may hold a
+  /// part of the matrix, in the rows and columns of the whole: then `counts` are those of the whole rows.
   [[nodiscard]] virtual std::unique_ptr<Buffer> load_grid(const CompressedRows& by_user, const CompressedRows& by_item,
                                                           const RowCounts& counts) = 0;
   [[nodiscard]] std::unique_ptr<Buffer> load_grid(const CompressedRows& by_user, const CompressedRows& by_item) {

@@ -1,7 +1,9 @@
 // ALS of the cpu backend where it can break by itself: equal bytes for any thread count, rows that end a solve, every
 // instruction set on one problem. That it agrees with the reference is the conformance suite's.
+#include <algorithm>
 #include <cmath>
 #include <limits>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -41,6 +43,9 @@ struct Problem {
   std::uint32_t rank = 64;
   InnerSolver inner = InnerSolver::kCholesky;
   double momentum = 0.0;
+  std::uint32_t cg_steps = 3;
+  double cg_tolerance = 0.0;
+  RowIndex calls = 1;
 };
 
 FactorTable solve(const Problem& problem, unsigned threads) {
@@ -64,12 +69,16 @@ FactorTable solve(const Problem& problem, unsigned threads) {
   step.fixed = fixed_buffer.get();
   step.gram = gram.get();
   step.target = target_buffer.get();
-  step.rows = {0, target.rows()};
   step.objective = problem.objective;
   step.inner = problem.inner;
   step.momentum = problem.momentum;
-  backend->solve_rows(step);
-  backend->read_rows(*target_buffer, step.rows, target);
+  step.cg_steps = problem.cg_steps;
+  step.cg_tolerance = problem.cg_tolerance;
+  for (RowIndex call = 0; call < problem.calls; ++call) {
+    step.rows = {target.rows() * call / problem.calls, target.rows() * (call + 1) / problem.calls};
+    backend->solve_rows(step);
+  }
+  backend->read_rows(*target_buffer, {0, target.rows()}, target);
   return target;
 }
 
@@ -93,6 +102,56 @@ TEST(AlsRows, AnyThreadCountGivesTheSameBytes) {
       for (const unsigned threads : {2U, 5U}) EXPECT_TRUE(same_bytes(alone, solve(problem, threads)));
     }
   }
+}
+
+TEST(AlsRows, ARowHasTheSameBytesInAnyBatchOrTeam) {
+  for (Problem problem : {Problem{ragged_matrix(260, 150), {}, 64, InnerSolver::kCholesky},
+                          Problem{ragged_matrix(30, 2000), {}, 64, InnerSolver::kCg},
+                          Problem{ragged_matrix(16, 17000), {}, 64, InnerSolver::kCg}}) {
+    for (const bool implicit : {false, true}) {
+      problem.objective = implicit ? implicit_alpha() : Objective{.biases = true};
+      problem.calls = 1;
+      const FactorTable together = solve(problem, 1);
+      problem.calls = problem.matrix.rows;
+      EXPECT_TRUE(same_bytes(together, solve(problem, 2))) << problem.matrix.rows << " rows, implicit " << implicit;
+    }
+  }
+}
+
+TEST(AlsRows, ShortRowsAreExactWithAnyWeightsAndASingularGramMatrix) {
+  // Values of 1 weigh less than what is not observed, as much, or far more; 20 columns span no 32 dimensions.
+  for (const double alpha : {0.5, 1.0, 40.0}) {
+    for (const RowIndex columns : {20U, 90U}) {
+      Problem problem{ragged_matrix(130, columns), implicit_alpha(), 32};
+      problem.objective.confidence = Confidence::kProduct;
+      problem.objective.alpha = alpha;
+      const FactorTable exact = solve(problem, 2);
+      problem.inner = InnerSolver::kCg;
+      problem.cg_steps = 200;
+      const FactorTable converged = solve(problem, 2);
+      for (std::size_t k = 0; k < exact.rows() * exact.stride(); ++k) {
+        ASSERT_NEAR(exact.data()[k], converged.data()[k], 5e-4F) << "alpha " << alpha << ", columns " << columns;
+      }
+    }
+  }
+}
+
+TEST(AlsRows, WithAToleranceRowsTakeAsManyStepsAsEachNeeds) {
+  Problem problem{ragged_matrix(40, 300), implicit_alpha(), 32, InnerSolver::kCg};
+  problem.cg_steps = 50;
+  problem.cg_tolerance = 0.05;
+  const FactorTable adapted = solve(problem, 1);
+  problem.cg_tolerance = 0.0;
+  std::set<std::uint32_t> taken;
+  for (problem.cg_steps = 1; problem.cg_steps < 8; ++problem.cg_steps) {
+    const FactorTable fixed = solve(problem, 1);
+    for (RowIndex r = 0; r < fixed.rows(); ++r) {
+      const auto is_near = [](float a, float b) { return std::fabs(a - b) < 1e-5F; };
+      if (problem.matrix.view().count(r) != 0 && std::ranges::equal(fixed.row(r), adapted.row(r), is_near))
+        taken.insert(problem.cg_steps);
+    }
+  }
+  EXPECT_GE(taken.size(), 2U);
 }
 
 TEST(AlsRows, RowsWithoutCountedEntriesBecomeZero) {
