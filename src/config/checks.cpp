@@ -65,6 +65,12 @@ class Checker {
     if (solver.momentum > 0.0 && solver.kind != "als") {
       fail("solver.momentum", "solver.momentum needs solver.kind = \"als\"");
     }
+    if (solver.accelerate && solver.kind != "als") {
+      fail("solver.accelerate", "solver.accelerate needs solver.kind = \"als\"");
+    }
+    if (solver.accelerate && solver.momentum > 0.0) {
+      fail("solver.accelerate", "solver.accelerate chooses the momentum itself; leave out solver.momentum");
+    }
     if (solver.kind == "als" && solver.inner == "cholesky" && config_.model.rank > kHighestCholeskyRank) {
       fail("solver.inner", fmt::format("solver.inner = \"cholesky\" ends at rank {}, not {}; use solver.inner = \"cg\" "
                                        "or solver.kind = \"subspace\"",
@@ -117,6 +123,9 @@ class Checker {
            fmt::format("replication.level = \"{}\" depends on timing; compute.deterministic = true "
                        "needs strong",
                        level));
+    }
+    if (config_.solver.accelerate) {
+      fail("solver.accelerate", "solver.accelerate needs replication.level = \"strong\"");
     }
     if (config_.solver.momentum > 0.0) {
       fail("solver.momentum", "solver.momentum needs replication.level = \"strong\"");

@@ -30,9 +30,9 @@ constexpr std::array<std::string_view, 11> kFitted{
 };
 
 /// Who gives one of these wants rows solved, not single entries followed.
-constexpr std::array<std::string_view, 6> kOfSolvedRows{
-    "solver.inner",    "solver.cg_steps",        "solver.slice",
-    "solver.momentum", "replication.collective", "replication.rounds",
+constexpr std::array<std::string_view, 8> kOfSolvedRows{
+    "solver.inner",      "solver.cg_steps",     "solver.slice",           "solver.momentum",
+    "solver.accelerate", "solver.cg_tolerance", "replication.collective", "replication.rounds",
 };
 
 }  // namespace

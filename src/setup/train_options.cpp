@@ -52,6 +52,8 @@ TrainOptions train_options(const Config& given) {
   options.solver = solver_kind(config.solver.kind);
   options.inner = config.solver.inner == "cholesky" ? InnerSolver::kCholesky : InnerSolver::kCg;
   options.cg_steps = config.solver.cg_steps;
+  options.cg_tolerance = config.solver.cg_tolerance;
+  options.accelerate = config.solver.accelerate;
   options.slice = config.solver.slice;
   options.momentum = config.solver.momentum;
   options.epochs = config.solver.epochs;

@@ -1,6 +1,7 @@
 // Steps over all rows in one process (see local_way.hpp).
 #include "local_way.hpp"
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <vector>
@@ -11,16 +12,24 @@
 namespace concerto {
 namespace {
 
+/// Threads wait for each other after each step, so none is cut shorter than anybody would wait for a stop.
+std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) {
+  constexpr double kShortestSeconds = 0.25;
+  if (run.options.steps_per_half_sweep > 0) return run.options.steps_per_half_sweep;
+  const WorkModel model = work_of(run.options);
+  const double work = model.per_entry * static_cast<double>(entries.entries()) + model.per_row * entries.rows;
+  const double most = std::max(1.0, work / (kShortestSeconds * run.backend.work_per_second()));
+  return static_cast<std::uint32_t>(std::min<double>(most, run.backend.steps_per_half_sweep()));
+}
+
 /// als and subspace: a half-sweep is cut into steps of equal work, so that a stop request is met between two.
 class LocalSweeps final : public LocalWay {
  public:
   explicit LocalSweeps(TrainingRun& run) : LocalWay(run) {
-    const std::uint32_t count =
-        run.options.steps_per_half_sweep > 0 ? run.options.steps_per_half_sweep : run.backend.steps_per_half_sweep();
     for (const Side side : {Side::kUsers, Side::kItems}) {
       TrainedTable& mine = run.table(side);
       mine.ratings = run.backend.load_ratings(mine.entries);
-      steps_[index(side)] = cut_blocks(mine.entries, count, work_of(run.options));
+      steps_[index(side)] = cut_blocks(mine.entries, steps_over(run, mine.entries), work_of(run.options));
     }
   }
 

@@ -33,6 +33,14 @@ WorkModel work_of(const TrainOptions& options) {
   return {1.0, 1.0};  // a row's state is loaded and stored once a pass, about what an update costs
 }
 
+double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch) {
+  constexpr std::uint32_t kFewestEpochs = 4;  // shorter runs end before the first overshoot has paid
+  if (!options.accelerate || options.solver != SolverKind::kAls || options.epochs < kFewestEpochs) return 0.0;
+  // The error that is left after more epochs falls more slowly, and takes more. Toward the end, overshoots must die
+  // out.
+  return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options.epochs - epoch)});
+}
+
 void solve_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,
                 RowRange rows, double momentum) {
   if (options.solver == SolverKind::kSubspace) {
@@ -52,7 +60,8 @@ void solve_rows(Backend& backend, const TrainOptions& options, const Objective& 
                         .objective = objective,
                         .inner = options.inner,
                         .cg_steps = options.cg_steps,
-                        .momentum = momentum});
+                        .momentum = momentum,
+                        .cg_tolerance = options.cg_tolerance});
   }
 }
 

@@ -12,6 +12,11 @@ namespace concerto {
 /// The work of a row under the solver that the options name, for cutting rows into equal shares.
 [[nodiscard]] WorkModel work_of(const TrainOptions& options);
 
+/// The momentum that `accelerate` gives an epoch, from 1; none in the last. It needs no guard: the loss is a parabola
+/// on the line from a row to its solution, exact or by cg, so a step past it by less than the way there still lowers
+/// it.
+[[nodiscard]] double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch);
+
 /// What a half-sweep of als or subspace reads and writes.
 struct HalfSweep {
   const Buffer* ratings = nullptr;  ///< by the rows of `target`

@@ -116,7 +116,8 @@ class SummingWay final : public ShardedWay {
                                   .objective = run_.objective,
                                   .inner = run_.options.inner,
                                   .cg_steps = run_.options.cg_steps,
-                                  .momentum = run_.momentum});
+                                  .momentum = run_.momentum,
+                                  .cg_tolerance = run_.options.cg_tolerance});
       systems = systems.subspan(rows.size() * layout_.floats());
       run_.items.read_solved(run_.backend, rows);
       run_.items.packed.pack(run_.items.host, rows);

@@ -84,6 +84,7 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
     epoch_begin_ = Clock::now();
     has_backend_kept_ = false;
     run_.momentum = epoch < run_.options.epochs && !loss_rose_ ? run_.options.momentum : 0.0;
+    if (run_.options.accelerate) run_.momentum = accelerating_momentum(run_.options, epoch);
   }
   way_.begin_sweep(side);
 }
@@ -213,7 +214,8 @@ bool Training::restore_kept() {
   }
   // An epoch that was not the last one may have moved rows past their solutions: as after a last epoch, what is kept is
   // one.
-  const bool is_unsettled = run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs;
+  const bool is_unsettled = (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
+                            accelerating_momentum(run_.options, kept_.epoch) > 0.0;
   if (is_unsettled) {
     kept_.test.reset();
     kept_.validation.reset();

@@ -117,6 +117,10 @@ INSTANTIATE_TEST_SUITE_P(
              "run.toml:6: model.bias_regularization needs model.biases = true"},
         Case{"Nonnegative", "[model]\nnonnegative = true\n[solver]\nkind = \"als\"\n",
              "run.toml:6: model.nonnegative needs solver.kind = \"sgd\""},
+        Case{"AcceleratedSgd", "[solver]\nkind = \"sgd\"\naccelerate = true\n",
+             "run.toml:7: solver.accelerate needs solver.kind = \"als\""},
+        Case{"TwoMomenta", "[solver]\nmomentum = 0.3\naccelerate = true\n",
+             "run.toml:7: solver.accelerate chooses the momentum itself; leave out solver.momentum"},
         Case{"Momentum", "[solver]\nkind = \"sgd\"\nmomentum = 0.3\n",
              "run.toml:7: solver.momentum needs solver.kind = \"als\""},
         Case{"CholeskyRank", "[model]\nrank = 1025\n[solver]\ninner = \"cholesky\"\n",
@@ -192,6 +196,8 @@ TEST(ConfigErrors, LevelsButStrongExcludeWhatRestsOnAllDoingTheSame) {
   EXPECT_EQ(
       error_of(eventual, {"compute.deterministic=true"}),
       "run.toml:6: replication.level = \"eventual\" depends on timing; compute.deterministic = true needs strong");
+  EXPECT_EQ(error_of(eventual, {"solver.accelerate=true"}),
+            "--set solver.accelerate=true: solver.accelerate needs replication.level = \"strong\"");
   EXPECT_EQ(error_of(eventual, {"solver.momentum=0.2"}),
             "--set solver.momentum=0.2: solver.momentum needs replication.level = \"strong\"");
   EXPECT_EQ(error_of(eventual, {"replication.collective=grams"}),

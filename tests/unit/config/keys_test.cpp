@@ -37,7 +37,7 @@ TEST(ConfigKeys, AreDistinctAndExplained) {
     EXPECT_FALSE(one.help.empty()) << one.name;
     EXPECT_EQ(one.help.find('\n'), std::string::npos) << one.name;
   }
-  EXPECT_EQ(names.size(), 95U);
+  EXPECT_EQ(names.size(), 97U);
 }
 
 TEST(ConfigKeys, DefaultsShownAreThoseOfADefaultConfig) {
@@ -88,7 +88,8 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("regularization": 0.07, "regularization_exponent": 1.0, "values": "ignore", "unobserved_weight": null, )"
       R"("alpha": null, "confidence": "one_plus", "nonnegative": false, "seed": 1, "init_stddev": 0.1, )"
       R"("warm_start": null, "half_life": null}, )"
-      R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "slice": 128, "momentum": 0.0, "epochs": 15, )"
+      R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "cg_tolerance": 0.0, "slice": 128, )"
+      R"("momentum": 0.0, "accelerate": false, "epochs": 15, )"
       R"("learning_rate": 0.05, "decay": 0.0, "value_scale": 1.0, "stop_after": 0, "stop_metric": null, "refit": false}, )"
       R"("compute": {"backend": "auto", "threads": 0, "deterministic": false, "gather": "bf16", )"
       R"("memory_limit_bytes": 0}, )"

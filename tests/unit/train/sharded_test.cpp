@@ -211,6 +211,21 @@ TEST(Sharded, MomentumIsDecidedAlikeByAllRanks) {
   }
 }
 
+TEST(Sharded, AcceleratedShortRowsAreThoseOfOneProcess) {
+  const Dataset data = planted_data(200, 150, 0.1, false);
+  TrainOptions options = options_for(ObjectiveKind::kImplicitUnobserved, SolverKind::kAls);
+  options.inner = InnerSolver::kCholesky;
+  options.rank = 32;
+  options.accelerate = true;
+  ThreadPool pool(1);
+  const TrainResult alone = train(*make_cpu_backend(pool), data, nullptr, nullptr, options, std::nullopt, {}, {});
+  Ranks run({&data, nullptr, nullptr, options}, 3);
+  run.run();
+  const TrainResult result = run.member(2).trainer->finish();
+  EXPECT_TRUE(same_bytes(result.users, alone.users));
+  EXPECT_TRUE(same_bytes(result.items, alone.items));
+}
+
 TEST(Sharded, WhatIsKeptOfAnEpochWithMomentumIsSettledAndMeasuredAsInOneProcess) {
   const Dataset data = planted_data(150, 90);
   const HeldOut held_out = planted_test(data);

@@ -201,6 +201,21 @@ TEST_F(TrainerTest, BackendsReachTheSameMetrics) {
   }
 }
 
+TEST_F(TrainerTest, AccelerationLowersTheLossInEveryEpochAndEndsBelowThePlainRun) {
+  for (const ObjectiveKind kind : {ObjectiveKind::kExplicit, ObjectiveKind::kImplicitUnobserved}) {
+    const Dataset data = planted_data(150, 90, 0.2, kind == ObjectiveKind::kExplicit);
+    for (const InnerSolver inner : {InnerSolver::kCholesky, InnerSolver::kCg}) {
+      TrainOptions options = exact_options(kind, 10);
+      options.inner = inner;
+      const TrainResult plain = run(data, options);
+      options.accelerate = true;
+      const TrainResult fast = run(data, options);
+      for (std::size_t e = 1; e < fast.epochs.size(); ++e) EXPECT_LT(*fast.epochs[e].loss, *fast.epochs[e - 1].loss);
+      EXPECT_LT(*fast.epochs.back().loss, *plain.epochs.back().loss);
+    }
+  }
+}
+
 TEST_F(TrainerTest, AStoppedRunWithMomentumKeepsSolvedUsers) {
   const Dataset data = planted_data();
   std::stop_source source;
