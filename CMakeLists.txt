@@ -92,8 +92,8 @@ set(precompiled_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition
 target_precompile_headers(concerto_base PRIVATE ${precompiled_headers})
 concerto_layer(data src/data concerto_base fmt::fmt ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA Iconv::Iconv
   PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
-file(GLOB text_sources CONFIGURE_DEPENDS src/data/bytes/*.cpp src/data/text/*.cpp)
-target_sources(concerto_data PRIVATE ${text_sources})
+file(GLOB data_sources CONFIGURE_DEPENDS src/data/bytes/*.cpp src/data/text/*.cpp src/data/spill/*.cpp)
+target_sources(concerto_data PRIVATE ${data_sources})
 target_include_directories(concerto_data PRIVATE ${PROJECT_SOURCE_DIR}/src/data)
 concerto_layer(model src/model concerto_data concerto_base fmt::fmt nlohmann_json::nlohmann_json)
 concerto_layer(replication src/replication concerto_base)
@@ -178,8 +178,9 @@ target_include_directories(concerto_comm_tls PRIVATE ${PROJECT_SOURCE_DIR}/src/c
 # g++ warns of Asio's fences under ThreadSanitizer, which does not see them.
 target_compile_options(concerto_comm_tls PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>)
 concerto_layer(comm_embedded src/comm/embedded concerto_comm concerto_base fmt::fmt Threads::Threads)
-concerto_layer(comm_etcd src/comm/etcd concerto_base fmt::fmt nlohmann_json::nlohmann_json CURL::libcurl
+concerto_layer(comm_etcd src/comm/etcd concerto_base fmt::fmt nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS}
   OpenSSL::Crypto)
+target_include_directories(concerto_comm_etcd SYSTEM PRIVATE ${CURL_INCLUDE_DIRS})  # libcurl is loaded when it is needed
 
 concerto_layer(relay src/sweep/relay concerto_base fmt::fmt Threads::Threads)
 target_include_directories(concerto_relay PRIVATE ${PROJECT_SOURCE_DIR}/src)

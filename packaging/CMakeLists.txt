@@ -30,6 +30,7 @@ set(CPACK_STRIP_FILES ON)
 set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION science)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
+set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4 (>= 7.85.0)")  # loaded when etcd is used, which dpkg-shlibdeps cannot see
 set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "Learns from ratings and clicks what users and items have in common, and
 recommends from that; on all cores of a machine, or on several machines.")
 include(CPack)

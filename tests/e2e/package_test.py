@@ -41,7 +41,7 @@ class PackageTest(unittest.TestCase):
 
     def test_it_asks_for_the_libraries_that_it_needs(self):
         needed = run("dpkg-deb", "-f", self.package, "Depends")
-        for library in ("libc6", "libfmt9", "libssl3"):
+        for library in ("libc6", "libfmt9", "libssl3", "libcurl4"):
             self.assertIn(library, needed)
 
     def test_each_command_has_a_page(self):

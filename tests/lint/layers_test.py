@@ -38,6 +38,7 @@ VENDORS = [
     ("nanobind", r"nanobind/"),
     ("loader", r"dlfcn\.h"),
     ("posix", r"(sys|net|netinet|arpa|linux)/|(unistd|dirent|fcntl|sched|pthread|signal|termios|poll|time|netdb|ifaddrs)\.h"),
+    ("allocator", r"malloc\.h"),
 ]
 
 # The standard library: no slash, no extension.
@@ -46,14 +47,15 @@ STANDARD = re.compile(r"[a-z_0-9]+")
 # What each folder may use: contracts (besides its own) and vendors. "fmt" goes with base everywhere.
 EVERYTHING = "everything"
 FOLDERS = {
-    "src/base": (["base"], ["fmt", "xxhash", "posix", "loader"]),
+    "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator"]),
     "src/data": (["base", "data"], ["fmt", "zlib", "zstd", "xxhash", "posix", "loader"]),
     "src/data/bytes": (["base", "data"], ["fmt", "zlib", "zstd", "bzip2", "lzma", "iconv", "simdjson"]),
+    "src/data/spill": (["base", "data"], ["fmt", "posix"]),
     "src/data/text": (["base", "data"], ["fmt", "utf8proc"]),
     "src/model": (["base", "data", "model"], ["fmt", "nlohmann"]),
     "src/train": (["base", "data", "model", "compute", "comm", "replication", "node", "train"], ["fmt"]),
     "src/comm/embedded": (["base", "comm"], ["fmt"]),
-    "src/comm/etcd": (["base", "comm"], ["fmt", "nlohmann", "curl", "openssl", "posix"]),
+    "src/comm/etcd": (["base", "comm"], ["fmt", "nlohmann", "curl", "openssl", "posix", "loader"]),
     "src/replication": (["base", "comm", "replication"], []),
     "src/replication/sound": (["base"], []),
     "src/node": (["base", "comm", "replication", "node"], ["fmt"]),
@@ -92,6 +94,7 @@ FOLDERS = {
 # own in the library, the host machine's in tests: each has the same names.
 HEADER_FOLDERS = {
     "src/data/bytes": ["src/data"],
+    "src/data/spill": ["src/data"],
     "src/data/text": ["src/data"],
     "src/config/toml": ["src/config"],
     "src/replication": ["src/replication/sound"],

@@ -8,32 +8,32 @@
 #include <utility>
 #include <vector>
 
-#include <curl/curl.h>
+#include "curl_library.hpp"
 
 namespace concerto::etcd {
 namespace {
 
 struct EasyDeleter {
-  void operator()(CURL* handle) const noexcept { curl_easy_cleanup(handle); }
+  void operator()(CURL* handle) const noexcept { curl().easy_cleanup(handle); }
 };
 using Easy = std::unique_ptr<CURL, EasyDeleter>;
 struct MultiDeleter {
-  void operator()(CURLM* handle) const noexcept { curl_multi_cleanup(handle); }
+  void operator()(CURLM* handle) const noexcept { curl().multi_cleanup(handle); }
 };
 using Multi = std::unique_ptr<CURLM, MultiDeleter>;
 struct HeadersDeleter {
-  void operator()(curl_slist* list) const noexcept { curl_slist_free_all(list); }
+  void operator()(curl_slist* list) const noexcept { curl().slist_free_all(list); }
 };
 using Headers = std::unique_ptr<curl_slist, HeadersDeleter>;
 
 Easy make_easy() {
-  Easy easy(curl_easy_init());
+  Easy easy(curl().easy_init());
   if (!easy) throw std::bad_alloc();
   return easy;
 }
 
 void add_header(Headers& headers, const std::string& line) {
-  curl_slist* longer = curl_slist_append(headers.get(), line.c_str());
+  curl_slist* longer = curl().slist_append(headers.get(), line.c_str());
   if (longer == nullptr) throw std::bad_alloc();
   (void)headers.release();  // the list is the same one, at least from its second line on
   headers.reset(longer);
@@ -66,7 +66,7 @@ template <class Value>
 void set(CURL* handle, CURLoption option, Value value) {
   // Options fail for lack of memory, or where this libcurl was built without what they are for: both show when the
   // request is made, as an error of its own.
-  (void)curl_easy_setopt(handle, option, value);
+  (void)curl().easy_setopt(handle, option, value);
 }
 
 long milliseconds(std::chrono::milliseconds limit) {
@@ -88,7 +88,7 @@ void set_tls(CURL* handle, const TlsFiles& tls) {
 
 void set_up(CURL* handle, Transfer& transfer, const HttpRequest& request, const TlsFiles& tls,
             std::chrono::milliseconds connect_limit) {
-  curl_easy_reset(handle);
+  curl().easy_reset(handle);
   transfer.is_sent_once = request.is_sent_once;
   add_header(transfer.headers, "Content-Type: application/json");
   add_header(transfer.headers, "Expect:");  // no asking before large bodies
@@ -119,14 +119,14 @@ void set_up(CURL* handle, Transfer& transfer, const HttpRequest& request, const 
 bool is_first_on_its_connection(CURL* handle) {
   long connections = 0;
   curl_off_t handshake = 0;
-  (void)curl_easy_getinfo(handle, CURLINFO_NUM_CONNECTS, &connections);
-  (void)curl_easy_getinfo(handle, CURLINFO_APPCONNECT_TIME_T, &handshake);
+  (void)curl().easy_getinfo(handle, CURLINFO_NUM_CONNECTS, &connections);
+  (void)curl().easy_getinfo(handle, CURLINFO_APPCONNECT_TIME_T, &handshake);
   return connections > 0 && handshake > 0;
 }
 
 HttpFailure failure_of(CURL* handle, CURLcode code, const Transfer& transfer) {
   using Kind = HttpFailure::Kind;
-  const std::string message = transfer.error[0] != '\0' ? transfer.error.data() : curl_easy_strerror(code);
+  const std::string message = transfer.error[0] != '\0' ? transfer.error.data() : curl().easy_strerror(code);
   // The other side refuses our certificate by an alert, which in TLS 1.3 comes after the handshake.
   if (message.find("alert") != std::string::npos) return {Kind::kRefused, message};
   switch (code) {
@@ -166,6 +166,7 @@ struct HttpClient::State {
 };
 
 HttpClient::HttpClient(TlsFiles tls) : state_(std::make_unique<State>()) {
+  (void)curl();  // where it is missing, this thread is told
   state_->tls = std::move(tls);
 }
 HttpClient::~HttpClient() = default;
@@ -177,12 +178,12 @@ std::variant<HttpAnswer, HttpFailure> HttpClient::post(const HttpRequest& reques
   Easy easy = state_->take();
   set_up(easy.get(), transfer, request, state_->tls, connect_limit);
   set(easy.get(), CURLOPT_TIMEOUT_MS, milliseconds(limit));
-  const CURLcode code = curl_easy_perform(easy.get());
+  const CURLcode code = curl().easy_perform(easy.get());
   HttpAnswer answer;
-  (void)curl_easy_getinfo(easy.get(), CURLINFO_RESPONSE_CODE, &answer.status);
+  (void)curl().easy_getinfo(easy.get(), CURLINFO_RESPONSE_CODE, &answer.status);
   HttpFailure failure;
   if (code != CURLE_OK) failure = failure_of(easy.get(), code, transfer);
-  curl_easy_reset(easy.get());  // before what it points to is gone
+  curl().easy_reset(easy.get());  // before what it points to is gone
   state_->give_back(std::move(easy));
   if (code != CURLE_OK) return failure;
   answer.body = std::move(transfer.received);
@@ -192,7 +193,7 @@ std::variant<HttpAnswer, HttpFailure> HttpClient::post(const HttpRequest& reques
 struct HttpStream::State {
   // In the order in which they have to be destroyed, last first.
   Transfer transfer;
-  Multi multi{curl_multi_init()};
+  Multi multi{curl().multi_init()};
   Easy easy = make_easy();
   bool has_ended = false;
   HttpFailure failure;
@@ -202,20 +203,20 @@ HttpStream::HttpStream(HttpClient& client, const HttpRequest& request, std::chro
     : state_(std::make_unique<State>()) {
   if (!state_->multi) throw std::bad_alloc();
   set_up(state_->easy.get(), state_->transfer, request, client.state_->tls, connect_limit);
-  if (curl_multi_add_handle(state_->multi.get(), state_->easy.get()) != CURLM_OK) throw std::bad_alloc();
+  if (curl().multi_add_handle(state_->multi.get(), state_->easy.get()) != CURLM_OK) throw std::bad_alloc();
 }
 
 HttpStream::~HttpStream() {
-  (void)curl_multi_remove_handle(state_->multi.get(), state_->easy.get());
+  (void)curl().multi_remove_handle(state_->multi.get(), state_->easy.get());
 }
 
 HttpStream::Waited HttpStream::next_line(std::string& line, Clock::time_point deadline) {
   std::string& received = state_->transfer.received;
   while (true) {
     int running = 0;
-    if (!state_->has_ended) (void)curl_multi_perform(state_->multi.get(), &running);
+    if (!state_->has_ended) (void)curl().multi_perform(state_->multi.get(), &running);
     int queued = 0;
-    while (const CURLMsg* message = curl_multi_info_read(state_->multi.get(), &queued)) {
+    while (const CURLMsg* message = curl().multi_info_read(state_->multi.get(), &queued)) {
       if (message->msg != CURLMSG_DONE) continue;
       state_->has_ended = true;
       const CURLcode code = message->data.result;
@@ -231,7 +232,7 @@ HttpStream::Waited HttpStream::next_line(std::string& line, Clock::time_point de
     if (state_->has_ended) return Waited::kEnded;
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
     if (left.count() <= 0) return Waited::kTime;
-    (void)curl_multi_poll(state_->multi.get(), nullptr, 0, static_cast<int>(milliseconds(left)), nullptr);
+    (void)curl().multi_poll(state_->multi.get(), nullptr, 0, static_cast<int>(milliseconds(left)), nullptr);
   }
 }
 

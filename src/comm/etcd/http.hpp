@@ -50,6 +50,7 @@ struct HttpRequest {
 /// Thread-safe; keeps connections open between calls.
 class HttpClient {
  public:
+  /// Error{kUnsupported} where libcurl cannot be loaded.
   explicit HttpClient(TlsFiles tls);
   ~HttpClient();
   HttpClient(const HttpClient&) = delete;
