@@ -10,15 +10,10 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/large_array.hpp"
 
+#include "philox.hpp"
+
 namespace concerto {
 namespace {
-
-// The multipliers and Weyl increments of Philox4x32 (Salmon et al. 2011, table 2).
-constexpr std::uint32_t kMultiplier0 = 0xD2511F53U;
-constexpr std::uint32_t kMultiplier1 = 0xCD9E8D57U;
-constexpr std::uint32_t kWeyl0 = 0x9E3779B9U;
-constexpr std::uint32_t kWeyl1 = 0xBB67AE85U;
-constexpr int kRounds = 10;
 
 /// Two uniform words to one standard normal (Box and Muller 1958); the first is kept off zero.
 double box_muller(std::uint32_t a, std::uint32_t b) noexcept {
@@ -30,17 +25,7 @@ double box_muller(std::uint32_t a, std::uint32_t b) noexcept {
 }  // namespace
 
 std::array<std::uint32_t, 4> philox(std::array<std::uint32_t, 4> counter, std::uint64_t key) noexcept {
-  auto key0 = static_cast<std::uint32_t>(key);
-  auto key1 = static_cast<std::uint32_t>(key >> 32);
-  for (int round = 0; round < kRounds; ++round) {
-    const std::uint64_t product0 = std::uint64_t{kMultiplier0} * counter[0];
-    const std::uint64_t product1 = std::uint64_t{kMultiplier1} * counter[2];
-    counter = {static_cast<std::uint32_t>(product1 >> 32) ^ counter[1] ^ key0, static_cast<std::uint32_t>(product1),
-               static_cast<std::uint32_t>(product0 >> 32) ^ counter[3] ^ key1, static_cast<std::uint32_t>(product0)};
-    key0 += kWeyl0;
-    key1 += kWeyl1;
-  }
-  return counter;
+  return rng::philox_rounds(counter, key);
 }
 
 Random::result_type Random::operator()() noexcept {
@@ -78,9 +63,7 @@ double Random::normal() noexcept {
 }
 
 float normal_at(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std::uint32_t column) noexcept {
-  // One block serves two columns; the tag keeps these counters apart from those of Random.
-  constexpr std::uint32_t kTag = 0x6e6f726dU;
-  const auto block = philox({column / 2, row, table, kTag}, seed);
+  const auto block = rng::normal_block(seed, table, row, column / 2);
   const bool second = column % 2 != 0;
   return static_cast<float>(box_muller(block[second ? 2 : 0], block[second ? 3 : 1]));
 }

@@ -6,16 +6,19 @@
 #include <cmath>
 
 #include "concerto/base/check.hpp"
-#include "concerto/base/rng.hpp"
+#include "concerto/base/large_array.hpp"
+#include "concerto/base/normal_rows.hpp"
+#include "concerto/model/first_values.hpp"
 
 namespace concerto {
 
 FactorTable::FactorTable(const TableShape& shape)
-    : shape_(shape),
-      stride_(padded(shape.rank)),
-      values_(std::size_t{shape.rows} * stride_),
-      biases_(shape.biases ? shape.rows : 0) {
+    : shape_(shape), stride_(padded(shape.rank)), biases_(shape.biases ? shape.rows : 0) {
   CONCERTO_CHECK(shape.rank > 0, "a factor table has at least one column");
+  const std::size_t floats = std::size_t{shape.rows} * stride_;
+  values_.reserve(floats);
+  prefer_large_pages(values_.data(), floats * sizeof(float));  // solvers gather rows from all over it
+  values_.resize(floats);
 }
 
 std::uint64_t FactorTable::bytes(const TableShape& shape) noexcept {
@@ -24,14 +27,20 @@ std::uint64_t FactorTable::bytes(const TableShape& shape) noexcept {
 }
 
 void initialize(FactorTable& table, Side side, std::uint64_t seed, double stddev) {
+  ThreadPool alone(1);
+  initialize(table, side, seed, stddev, alone);
+}
+
+void initialize(FactorTable& table, Side side, std::uint64_t seed, double stddev, ThreadPool& pool) {
+  constexpr std::size_t kRowsOfATask = 256;
   const double scale = stddev / std::sqrt(static_cast<double>(std::max(1U, table.rank())));
   const auto table_key = static_cast<std::uint32_t>(side);
-  for (RowIndex r = 0; r < table.rows(); ++r) {
-    const std::span<float> row = table.row(r);
-    for (std::uint32_t column = 0; column < table.rank(); ++column) {
-      row[column] = static_cast<float>(scale * static_cast<double>(normal_at(seed, table_key, r, column)));
+  pool.parallel_for(table.rows(), kRowsOfATask, [&](std::size_t begin, std::size_t end, unsigned) {
+    for (auto r = static_cast<RowIndex>(begin); r < end; ++r) {
+      normal_row(seed, table_key, r, table.row(r));
+      for (float& value : table.row(r)) value = static_cast<float>(scale * static_cast<double>(value));
     }
-  }
+  });
   std::ranges::fill(table.biases(), 0.0F);
 }
 

@@ -10,6 +10,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
+#include "concerto/model/first_values.hpp"
 
 namespace concerto {
 
@@ -66,7 +67,10 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
     table = *warm;
   } else {
     table = FactorTable(shape);
-    initialize(table, side, options.seed, options.init_stddev);
+    constexpr std::uint64_t kBytesOfAThread = std::uint64_t{1} << 20U;  // drawn in far more time than it takes to start
+    ThreadPool pool(static_cast<unsigned>(
+        std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, usable_processors())));
+    initialize(table, side, options.seed, options.init_stddev, pool);
   }
   for (RowIndex r = 0; r < shape.rows; ++r) {
     const auto row = table.row(r);

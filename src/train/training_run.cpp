@@ -1,6 +1,8 @@
 // The beginning of a run (see training_run.hpp).
 #include "training_run.hpp"
 
+#include <future>
+
 #include "solver_steps.hpp"
 
 namespace concerto {
@@ -35,8 +37,12 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start) {
     const FactorTable* warm = nullptr;
     if (warm_start) warm = side == Side::kUsers ? warm_start->users : warm_start->items;
     TrainedTable& mine = table(side);
-    mine.host.factors = start_values(options, side, data.lengths(side), warm);
-    mine.table = backend.create_table(mine.host.factors.shape());
+    const RowLengths lengths = data.lengths(side);
+    // Beside the backend, which waits for fresh memory meanwhile. Where no thread can be had, afterwards.
+    auto values = std::async(std::launch::async | std::launch::deferred,
+                             [&] { return start_values(options, side, lengths, warm); });
+    mine.table = backend.create_table({lengths.rows, options.rank, options.objective.biases});
+    mine.host.factors = values.get();
     mine.write(backend, mine.all_rows());
   }
 }

@@ -1,0 +1,109 @@
+// Logarithm and cosine by series without branches, of which compilers make vector code. They differ from the C
+// library's in the last bits of a double. That shows in a float only next to the middle between two floats, and there,
+// for about one value in 5,000, normal_at is asked.
+#include "concerto/base/normal_rows.hpp"
+
+#include <algorithm>
+#include <array>
+#include <bit>
+#include <cmath>
+#include <numbers>
+
+#include "concerto/base/rng.hpp"
+
+#include "philox.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::size_t kTerms = 10;
+using Series = std::array<double, kTerms>;
+
+/// Of atanh(x) / x and sin(x) / x, in powers of x^2. What is left out is below 3e-16 where they are used.
+constexpr Series kAtanhSeries = [] {
+  Series series{};
+  for (std::size_t k = 0; k < kTerms; ++k) series[k] = 1.0 / static_cast<double>(2 * k + 1);
+  return series;
+}();
+constexpr Series kSineSeries = [] {
+  Series series{1.0};
+  for (std::size_t k = 1; k < kTerms; ++k) series[k] = -series[k - 1] / static_cast<double>(2 * k * (2 * k + 1));
+  return series;
+}();
+
+[[gnu::always_inline]] inline double odd_series(const Series& series, double x) noexcept {
+  double sum = series.back();
+#pragma GCC unroll 10
+  for (std::size_t k = kTerms - 1; k > 0; --k) sum = sum * (x * x) + series[k - 1];
+  return sum * x;
+}
+
+/// Exact below 2^52. Vector units before AVX-512 convert no unsigned numbers.
+[[gnu::always_inline]] inline double exactly(std::uint64_t number) noexcept {
+  return std::bit_cast<double>(number | std::bit_cast<std::uint64_t>(0x1p52)) - 0x1p52;
+}
+
+/// sqrt(-2 log u), with u = 2^e m, m within a factor sqrt(2) of 1, and log m = 2 atanh((m - 1) / (m + 1)).
+[[gnu::always_inline]] inline double radius_of(std::uint32_t word) noexcept {
+  constexpr auto kOne = std::bit_cast<std::uint64_t>(1.0);
+  constexpr auto kLowest = std::bit_cast<std::uint64_t>(std::numbers::sqrt2 / 2);
+  const auto u = std::bit_cast<std::uint64_t>((exactly(word) + 0.5) * 0x1p-32);
+  const std::uint64_t biased = (u + kOne - kLowest) >> 52U;
+  const auto m = std::bit_cast<double>(u + kOne - (biased << 52U));
+  return std::sqrt((1023.0 - exactly(biased)) * (2.0 * std::numbers::ln2) -
+                   4.0 * odd_series(kAtanhSeries, (m - 1.0) / (m + 1.0)));
+}
+
+/// cos(2 pi v) = sin(2 pi (|v - 1/2| - 1/4)).
+[[gnu::always_inline]] inline double cosine_of(std::uint32_t word) noexcept {
+  return odd_series(kSineSeries, 2.0 * std::numbers::pi * (std::fabs(exactly(word) * 0x1p-32 - 0.5) - 0.25));
+}
+
+[[gnu::always_inline]] inline void draw_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
+                                            std::span<float> values) noexcept {
+  constexpr std::size_t kColumns = 32;
+  constexpr double kDoubt = 1e-12;  // values are below 7, and both ways are within 2e-14 of the truth
+  std::array<std::uint32_t, kColumns> radii;
+  std::array<std::uint32_t, kColumns> angles;
+  std::array<float, kColumns> low;
+  std::array<float, kColumns> high;
+  for (std::uint32_t first = 0; first < values.size(); first += kColumns) {
+    for (std::uint32_t pair = 0; pair < kColumns / 2; ++pair) {
+      const auto block = rng::normal_block(seed, table, row, first / 2 + pair);
+      const std::size_t column = std::size_t{2} * pair;
+      radii[column] = block[0];
+      angles[column] = block[1];
+      radii[column + 1] = block[2];
+      angles[column + 1] = block[3];
+    }
+    const std::size_t count = std::min(kColumns, values.size() - first);
+    for (std::size_t k = 0; k < count; ++k) {
+      const double value = radius_of(radii[k]) * cosine_of(angles[k]);
+      low[k] = static_cast<float>(value - kDoubt);
+      high[k] = static_cast<float>(value + kDoubt);
+    }
+    for (std::uint32_t k = 0; k < count; ++k)
+      values[first + k] = low[k] == high[k] ? low[k] : normal_at(seed, table, row, first + k);
+  }
+}
+
+#ifdef __x86_64__
+[[gnu::target("avx2,fma")]] void draw_row_with_avx2(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
+                                                    std::span<float> values) noexcept {
+  draw_row(seed, table, row, values);
+}
+#endif
+
+}  // namespace
+
+void normal_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std::span<float> values) noexcept {
+#ifdef __x86_64__
+  if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma")) {
+    draw_row_with_avx2(seed, table, row, values);
+    return;
+  }
+#endif
+  draw_row(seed, table, row, values);
+}
+
+}  // namespace concerto

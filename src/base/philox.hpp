@@ -1,0 +1,40 @@
+// The rounds of Philox4x32-10, inline: compilers make vector code of a loop over counters.
+#pragma once
+
+#include <array>
+#include <cstdint>
+
+namespace concerto::rng {
+
+// The multipliers and Weyl increments of Philox4x32 (Salmon et al. 2011, table 2).
+inline constexpr std::uint32_t kMultiplier0 = 0xD2511F53U;
+inline constexpr std::uint32_t kMultiplier1 = 0xCD9E8D57U;
+inline constexpr std::uint32_t kWeyl0 = 0x9E3779B9U;
+inline constexpr std::uint32_t kWeyl1 = 0xBB67AE85U;
+inline constexpr int kRounds = 10;
+
+[[gnu::always_inline]] inline std::array<std::uint32_t, 4> philox_rounds(std::array<std::uint32_t, 4> counter,
+                                                                         std::uint64_t key) noexcept {
+  auto key0 = static_cast<std::uint32_t>(key);
+  auto key1 = static_cast<std::uint32_t>(key >> 32);
+#pragma GCC unroll 10
+  for (int round = 0; round < kRounds; ++round) {
+    const std::uint64_t product0 = std::uint64_t{kMultiplier0} * counter[0];
+    const std::uint64_t product1 = std::uint64_t{kMultiplier1} * counter[2];
+    counter = {static_cast<std::uint32_t>(product1 >> 32) ^ counter[1] ^ key0, static_cast<std::uint32_t>(product1),
+               static_cast<std::uint32_t>(product0 >> 32) ^ counter[3] ^ key1, static_cast<std::uint32_t>(product0)};
+    key0 += kWeyl0;
+    key1 += kWeyl1;
+  }
+  return counter;
+}
+
+/// The words of normal_at for a pair of columns, two each. The tag keeps these counters apart from those of Random.
+[[gnu::always_inline]] inline std::array<std::uint32_t, 4> normal_block(std::uint64_t seed, std::uint32_t table,
+                                                                        std::uint32_t row,
+                                                                        std::uint32_t pair) noexcept {
+  constexpr std::uint32_t kTag = 0x6e6f726dU;
+  return philox_rounds({pair, row, table, kTag}, seed);
+}
+
+}  // namespace concerto::rng
