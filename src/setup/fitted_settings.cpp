@@ -23,7 +23,7 @@ RowRange sample_of(const RowLengths& users) {
 
 }  // namespace
 
-DataShape shape_of(const Dataset& train) {
+DataShape shape_of(const Dataset& train, std::span<const float> values) {
   DataShape shape;
   const RowLengths users = train.lengths(Side::kUsers);
   shape.users = users.rows_with_entries();
@@ -31,17 +31,18 @@ DataShape shape_of(const Dataset& train) {
   shape.entries = train.entries();
   if (!train.has_values() || shape.entries == 0) return shape;
   const std::vector<RowRange> sample = {sample_of(users)};
-  const CompressedMatrix entries = train.rows(Side::kUsers, sample);
-  const auto count = static_cast<double>(entries.values.size());
+  const CompressedMatrix read = values.empty() ? train.rows(Side::kUsers, sample) : CompressedMatrix{};
+  values = values.empty() ? std::span(read.values) : values.first(users.offsets[sample.front().end]);
+  const auto count = static_cast<double>(values.size());
   double sum = 0.0;
   double sizes = 0.0;
-  for (const float value : entries.values) {
+  for (const float value : values) {
     sum += value;
     sizes += std::fabs(value);
   }
   const double mean = sum / count;
   double squares = 0.0;
-  for (const float value : entries.values) squares += (value - mean) * (value - mean);
+  for (const float value : values) squares += (value - mean) * (value - mean);
   shape.value_size = sizes / count;
   shape.value_stddev = std::sqrt(squares / count);
   return shape;
@@ -58,8 +59,8 @@ Config with_warm_shape(Config config) {
   return config;
 }
 
-Config fit_settings(Config config, const Dataset& train) {
-  return fit_to_data(with_warm_shape(std::move(config)), shape_of(train));
+Config fit_settings(Config config, const Dataset& train, std::span<const float> values) {
+  return fit_to_data(with_warm_shape(std::move(config)), shape_of(train, values));
 }
 
 }  // namespace concerto

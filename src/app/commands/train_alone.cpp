@@ -87,7 +87,7 @@ int train_alone(TrainRun& run) {
   run.kept.data = remembered_reading(run.kept.data, data->format, data->read_as);
   TrainReport report;
   report.load_seconds = run.seconds();
-  run.settle(data->train, log);
+  run.settle(data->train, log, data->train.by_user().values);
   const Config& config = run.config;
   require_test_part(config, data->test.has_value());
   if (!data->test && !data->validation) {

@@ -9,8 +9,8 @@
 
 namespace concerto {
 
-void TrainRun::settle(const Dataset& train, const Log& log) {
-  config = fit_settings(std::move(config), train);
+void TrainRun::settle(const Dataset& train, const Log& log, std::span<const float> values) {
+  config = fit_settings(std::move(config), train, values);
   kept.model = config.model;
   kept.solver = config.solver;
   options = train_options(config);

@@ -37,8 +37,8 @@ struct TrainRun {
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }
   [[nodiscard]] MemoryBudget budget() const { return {config.compute.memory_limit_bytes}; }
 
-  /// Chooses what nobody has named, now that the data is there, and says what.
-  void settle(const Dataset& train, const Log& log);
+  /// Chooses what nobody has named, now that the data is there, and says what. `values` as at shape_of.
+  void settle(const Dataset& train, const Log& log, std::span<const float> values = {});
 
   /// Shows progress where `shows`, and says once there is something to keep what a stop `leaves`.
   [[nodiscard]] TrainObserver observer(Progress& progress, bool shows, const char* leaves = kLeavesLastEpoch);
