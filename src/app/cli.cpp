@@ -279,7 +279,9 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
           "--split-seed", [split](std::uint64_t seed) { split().seed = seed; }, "seed of the split")
       ->needs(share)
       ->check(whole(0, kMost64));
-  command.add_option("--memory-limit", arguments.compute.memory_limit_bytes, "bytes; 0: what the machine has")
+  command
+      .add_option("--memory-limit", arguments.compute.memory_limit_bytes,
+                  "bytes; 0: what the machine has. Larger text goes through the disk")
       ->check(whole(0, kMost64));
   add_threads(command, arguments.compute);
 }

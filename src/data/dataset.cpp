@@ -5,119 +5,18 @@
 #include <algorithm>
 #include <utility>
 
-#include <fmt/format.h>
-
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/large_array.hpp"
 
 #include "age_weights.hpp"
 #include "grouping.hpp"
 #include "held_out.hpp"
-#include "id_ranks.hpp"
 #include "repeats.hpp"
+#include "row_assignment.hpp"
 #include "split.hpp"
 
 namespace concerto {
 namespace {
-
-constexpr std::size_t kGrain = std::size_t{1} << 16;
-
-/// What differs between the two columns of ids.
-struct ColumnRole {
-  const char* name;        // in messages
-  const char* key;         // the configuration key that declares the count
-  std::uint64_t declared;  // by the configuration; 0: not declared
-  RowIndex shape;          // by the file's header; 0: not declared
-  std::uint64_t stream;    // of the row order
-};
-
-struct AssignedRows {
-  IdMap map;
-  RowLookup lookup;
-};
-
-/// An index or a size far above the number of entries is more likely a hash, a database key or a mistake than a count,
-/// and its table would not fit any memory.
-void refuse_runaway_count(std::uint64_t count, std::size_t entries, const ColumnRole& role) {
-  constexpr std::uint64_t kAlwaysAllowed = std::uint64_t{1} << 24;
-  constexpr std::uint64_t kRowsPerEntry = 64;
-  if (count <= kAlwaysAllowed || count / kRowsPerEntry <= entries) return;
-  const std::string reason = role.shape != 0 ? fmt::format("the file declares {} {}s", count, role.name)
-                                             : fmt::format("{} ids count from 0 up to {}", role.name, count - 1);
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("{}, so that the table needs {} rows for {} entries, above the limit of {} rows an entry; "
-                          "number them densely, or declare the count in {} if this is meant",
-                          reason, count, entries, kRowsPerEntry, role.key));
-}
-
-[[nodiscard]] AssignedRows assign_indices(std::uint64_t count, std::uint32_t first, const ColumnRole& role) {
-  if (count > kMaxRows) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} {}s are more than {}", count, role.name, kMaxRows), role.key);
-  }
-  AssignedRows result;
-  result.map = IdMap::indices(static_cast<RowIndex>(count), kRowOrderSeed, role.stream, first);
-  result.lookup.ranks = IdRanks::all_below(static_cast<RowIndex>(count));
-  return result;
-}
-
-/// Takes the labels of the column away where `may_take_labels` and all of them are used.
-[[nodiscard]] AssignedRows assign_labels(IdColumn& column, bool may_take_labels, const ColumnRole& role,
-                                         ThreadPool& pool) {
-  if (role.declared != 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("declares a count, but {} ids are not all numbers", role.name),
-                role.key);
-  }
-  AssignedRows result;
-  result.lookup.ranks = IdRanks::of(column.values, pool);
-  if (result.lookup.ranks.size() == column.labels.size()) {
-    result.lookup.ranks = IdRanks::all_below(result.lookup.ranks.size());
-    result.map = IdMap::labels(may_take_labels ? std::move(column.labels) : column.labels, kRowOrderSeed, role.stream);
-    return result;
-  }
-  std::vector<std::string> labels;
-  labels.reserve(result.lookup.ranks.size());
-  for (const std::uint32_t place : result.lookup.ranks.ids()) labels.push_back(column.labels[place]);
-  result.map = IdMap::labels(std::move(labels), kRowOrderSeed, role.stream);
-  return result;
-}
-
-/// Decides the kind of ids on the training entries and gives each id its row.
-[[nodiscard]] AssignedRows assign_rows(IdColumn& column, bool may_take_labels, const ColumnRole& role,
-                                       ThreadPool& pool) {
-  AssignedRows result;
-  const std::uint64_t declared = role.declared != 0 ? role.declared : role.shape;
-  const std::uint32_t first = column.first_index.value_or(0);
-  if (column.is_label) {
-    result = assign_labels(column, may_take_labels, role, pool);
-  } else {
-    const IdRange range = id_range(column.values, pool);
-    if (declared != 0 && range.largest >= declared) {
-      throw Error(ErrorCode::kBadInput,
-                  fmt::format("{} id {} is not below the declared count {}", role.name, range.largest, declared),
-                  role.key);
-    }
-    if (declared != 0 || range.smallest == 0) {
-      const std::uint64_t count = declared != 0 ? declared : std::uint64_t{range.largest} + 1;
-      if (role.declared == 0) refuse_runaway_count(count, column.values.size(), role);
-      result = assign_indices(count, first, role);
-    } else {
-      result.lookup.ranks = IdRanks::of(column.values, pool);
-      const std::vector<std::uint32_t> ids = result.lookup.ranks.ids();
-      result.map = IdMap::integers({ids.begin(), ids.end()}, kRowOrderSeed, role.stream);
-    }
-  }
-  const std::span<const RowIndex> order = result.map.row_order();
-  reserve_large(result.lookup.rows, order.size());
-  result.lookup.rows.assign(order.begin(), order.end());
-  return result;
-}
-
-void replace_by_rows(std::vector<std::uint32_t>& ids, const RowLookup& lookup, ThreadPool& pool) {
-  pool.parallel_for(ids.size(), kGrain, [&](std::size_t begin, std::size_t end, unsigned) {
-    for (std::size_t i = begin; i < end; ++i) ids[i] = lookup.row(ids[i]);
-  });
-}
 
 /// Moves the entries of `part` to the front of `values` and drops the others.
 template <class T>
@@ -131,17 +30,6 @@ void keep_part(std::vector<T>& values, const std::vector<Part>& parts, Part part
   values.shrink_to_fit();
 }
 
-template <class T>
-[[nodiscard]] std::vector<T> copy_part(const std::vector<T>& values, const std::vector<Part>& parts, Part part) {
-  std::vector<T> copy;
-  if (values.empty()) return copy;
-  copy.reserve(static_cast<std::size_t>(std::ranges::count(parts, part)));
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] == part) copy.push_back(values[i]);
-  }
-  return copy;
-}
-
 [[nodiscard]] HeldOutSource take_part(const RawRatings& raw, const std::vector<Part>& parts, Part part,
                                       bool use_values) {
   HeldOutSource source;
@@ -149,15 +37,6 @@ template <class T>
   source.items = copy_part(raw.items.values, parts, part);
   if (use_values) source.values = copy_part(raw.values, parts, part);
   return source;
-}
-
-/// Entries that are kept and count as 1, although their values say that there was nothing.
-[[nodiscard]] EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options) {
-  if (options.use_values) return 0;
-  const auto is_meant = [&](float value) {
-    return value <= 0.0F && !(options.min_value && static_cast<double>(value) < *options.min_value);
-  };
-  return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
 }
 
 /// The entries of each part, still in the ids of the file; what is left of `raw` is the training part.
@@ -193,21 +72,9 @@ struct SplitRatings {
   if (result.test) result.counts.held_out += result.test->users.size();
   if (result.validation) result.counts.held_out += result.validation->users.size();
 
-  if (result.counts.below_min_value + result.counts.merged_duplicates == result.counts.read) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("all {} entries are below the minimum", result.counts.below_min_value), "data.min_value");
-  }
-  if (result.counts.of_rare_items > 0 && raw.size() + result.counts.held_out == 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("no item has {} entries", options.min_item_entries),
-                "data.min_count");
-  }
-  if (raw.size() == 0) throw Error(ErrorCode::kBadInput, "nothing is left to train on", "data.split");
-  if (result.test && result.test->users.empty()) {
-    throw Error(ErrorCode::kBadInput, "the share is so small that the test part is empty", "data.split");
-  }
-  if (result.validation && result.validation->users.empty()) {
-    throw Error(ErrorCode::kBadInput, "the share is so small that the validation part is empty", "data.validation");
-  }
+  require_training_part(raw.size(), result.counts, options);
+  if (result.test) require_held_out_part(result.test->users.size(), Part::kTest);
+  if (result.validation) require_held_out_part(result.validation->users.size(), Part::kValidation);
   return result;
 }
 
@@ -241,11 +108,9 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
                            const std::optional<SplitOptions>& validation, ThreadPool& pool) {
   SplitRatings split = filter_and_split(raw, options, test, validation, pool);
   const bool is_split = split.test || split.validation;  // messages about held-out entries name their ids
-  AssignedRows users =
-      assign_rows(raw.users, !is_split, {"user", "data.users", options.declared_users, raw.shape_users, 0}, pool);
+  AssignedRows users = assign_rows(raw.users, raw.size(), !is_split, role_of(Side::kUsers, raw, options), pool);
   replace_by_rows(raw.users.values, users.lookup, pool);
-  AssignedRows items =
-      assign_rows(raw.items, !is_split, {"item", "data.items", options.declared_items, raw.shape_items, 1}, pool);
+  AssignedRows items = assign_rows(raw.items, raw.size(), !is_split, role_of(Side::kItems, raw, options), pool);
   replace_by_rows(raw.items.values, items.lookup, pool);
 
   const MergeRule rule{options.duplicates, options.use_values, [&](RowIndex user, RowIndex item) {
@@ -278,14 +143,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
     if (options.duplicates != Duplicates::kKeep) {
       const EntryIndex dropped = drop_known_pairs(part, by_user.view());
       split.counts.held_out_known += dropped;
-      if (dropped > 0 && options.duplicates == Duplicates::kError) {
-        throw Error(ErrorCode::kBadInput,
-                    fmt::format("{} pairs occur more than once: in the training part and held out", dropped),
-                    "data.duplicates");
-      }
-      if (dropped > 0 && part.entries() == 0) {
-        throw Error(ErrorCode::kBadInput, "every held-out pair is in the training part too", key);
-      }
+      check_dropped_pairs(dropped, part.entries(), options.duplicates, key);
     }
     return part;
   };

@@ -1,5 +1,5 @@
 // Grouping entries by row: a stable parallel counting sort where entries carry values or times, a partition in place
-// where they do not, so that neither needs a second copy of all entries.
+// where many do not, so that neither needs a second copy of all entries.
 #include "grouping.hpp"
 
 #include <algorithm>
@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "concerto/base/check.hpp"
-#include "concerto/base/large_array.hpp"
+#include "concerto/base/pages.hpp"
 
 namespace concerto {
 namespace {
@@ -17,13 +17,11 @@ void free_vector(std::vector<T>& values) {
   std::vector<T>().swap(values);
 }
 
-struct Piece {
-  std::size_t begin;
-  std::size_t end;
-};
-[[nodiscard]] Piece piece_of(std::size_t count, std::size_t parts, std::size_t part) {
-  return {count / parts * part + std::min(part, count % parts),
-          count / parts * (part + 1) + std::min(part + 1, count % parts)};
+/// Of a counting sort in so many parts: does it go by `take_by_key`? One thread with keys in its cache has no use for
+/// that.
+bool goes_by_key(std::size_t parts, std::size_t key_count, const ThreadPool& pool) {
+  constexpr std::size_t kCachedKeys = std::size_t{1} << 16U;
+  return parts == 1 && (pool.size() > 1 || key_count > kCachedKeys);
 }
 
 /// Where there are so many keys that parts of the entries cannot have counts of their own, each thread has a range of
@@ -33,7 +31,7 @@ template <class Take>
 void take_by_key(std::span<const RowIndex> keys, RowIndex key_count, ThreadPool& pool, const Take& take) {
   constexpr std::size_t kAtATime = 1024;
   pool.parallel_for(pool.size(), 1, [&](std::size_t range, std::size_t, unsigned) {
-    const Piece own = piece_of(key_count, pool.size(), range);
+    const KeyPiece own = piece_of(key_count, pool.size(), range);
     const std::size_t own_count = own.end - own.begin;
     std::array<std::size_t, kAtATime> positions{};
     for (std::size_t begin = 0; begin < keys.size(); begin += kAtATime) {
@@ -53,8 +51,8 @@ void take_by_key(std::span<const RowIndex> keys, RowIndex key_count, ThreadPool&
 template <class T>
 [[nodiscard]] std::vector<T> scatter(std::span<const RowIndex> rows, const std::vector<T>& source,
                                      std::vector<std::vector<EntryIndex>>& cursors, ThreadPool& pool) {
-  std::vector<T> target = large_array<T>(source.size());
-  if (cursors.size() == 1) {
+  std::vector<T> target = large_array<T>(source.size(), pool);
+  if (goes_by_key(cursors.size(), cursors.front().size(), pool)) {
     EntryIndex* const cursor = cursors.front().data();
     T* const places = target.data();
     take_by_key(rows, static_cast<RowIndex>(cursors.front().size()), pool, [&](std::span<const std::size_t> own) {
@@ -65,19 +63,10 @@ template <class T>
     return target;
   }
   pool.parallel_for(cursors.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
-    std::vector<EntryIndex>& cursor = cursors[part];
-    const Piece piece = piece_of(rows.size(), cursors.size(), part);
-    for (std::size_t i = piece.begin; i < piece.end; ++i) target[cursor[rows[i]]++] = source[i];
+    const KeyPiece piece = piece_of(rows.size(), cursors.size(), part);
+    deal_out(rows, piece, cursors[part], target.data(), [from = source.data()](std::size_t i) { return from[i]; });
   });
   return target;
-}
-
-/// Turns counts into the first places: those of part p follow those of part p - 1 within each row.
-void counts_to_cursors(std::vector<std::vector<EntryIndex>>& counts, std::span<const EntryIndex> offsets) {
-  for (std::size_t row = 0; row + 1 < offsets.size(); ++row) {
-    EntryIndex next = offsets[row];
-    for (std::vector<EntryIndex>& part : counts) next += std::exchange(part[row], next);
-  }
 }
 
 void group_in_order(RowEntries& entries, GroupedEntries& grouped, ThreadPool& pool) {
@@ -177,7 +166,7 @@ std::size_t counting_parts(std::size_t keys, RowIndex key_count, const ThreadPoo
 std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, RowIndex key_count, std::size_t parts,
                                                 ThreadPool& pool) {
   std::vector<std::vector<EntryIndex>> counts(parts);
-  if (parts == 1) {
+  if (goes_by_key(parts, key_count, pool)) {
     counts.front() = large_array<EntryIndex>(key_count);
     EntryIndex* const count = counts.front().data();
     take_by_key(keys, key_count, pool, [&](std::span<const std::size_t> own) {
@@ -188,7 +177,7 @@ std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, 
   }
   pool.parallel_for(parts, 1, [&](std::size_t part, std::size_t, unsigned) {
     std::vector<EntryIndex> count(key_count);
-    const Piece piece = piece_of(keys.size(), parts, part);
+    const KeyPiece piece = piece_of(keys.size(), parts, part);
     for (std::size_t i = piece.begin; i < piece.end; ++i) ++count[keys[i]];
     counts[part] = std::move(count);
   });
@@ -211,12 +200,26 @@ GroupedEntries group_by_row(RowEntries entries, RowIndex rows, RowIndex column_c
   GroupedEntries grouped;
   grouped.matrix.rows = rows;
   grouped.matrix.column_count = column_count;
-  if (entries.values.empty() && entries.times.empty()) {
+  constexpr std::size_t kWorthSaving = std::size_t{1} << 24U;  // in place is the work of one thread
+  if (entries.values.empty() && entries.times.empty() && entries.rows.size() > kWorthSaving) {
     group_in_place(entries, grouped.matrix, pool);
   } else {
     group_in_order(entries, grouped, pool);
   }
   return grouped;
+}
+
+GroupedEntries group_stably(RowEntries entries, RowIndex rows, RowIndex column_count, ThreadPool& pool) {
+  GroupedEntries grouped{{rows, column_count, {}, {}, {}}, {}};
+  group_in_order(entries, grouped, pool);
+  return grouped;
+}
+
+void counts_to_cursors(std::vector<std::vector<EntryIndex>>& counts, std::span<const EntryIndex> offsets) {
+  for (std::size_t row = 0; row + 1 < offsets.size(); ++row) {
+    EntryIndex next = offsets[row];
+    for (std::vector<EntryIndex>& part : counts) next += std::exchange(part[row], next);
+  }
 }
 
 }  // namespace concerto

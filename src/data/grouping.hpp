@@ -2,6 +2,7 @@
 // longer known here: everything is rows.
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <functional>
 #include <span>
@@ -39,8 +40,11 @@ struct MergeRule {
 
 /// Groups entries by row. Within a row, entries with values or times keep the order of the input (without either the
 /// order does not matter: equal ones cannot be told apart). Consumes `entries` array by array: peak memory is theirs
-/// plus 4 bytes an entry with values, 8 with times, about 1 % without either.
+/// plus 4 bytes an entry with values, 8 with times, and without either 64 MiB or about 1 %.
 [[nodiscard]] GroupedEntries group_by_row(RowEntries entries, RowIndex rows, RowIndex column_count, ThreadPool& pool);
+
+/// The same, and all entries of a row keep their order: 4 bytes an entry more.
+[[nodiscard]] GroupedEntries group_stably(RowEntries entries, RowIndex rows, RowIndex column_count, ThreadPool& pool);
 
 /// Sorts every row by column, equal columns by time where there are times (stable), and merges duplicates; what is
 /// merged has the latest time. Returns how many entries were merged away.
@@ -54,5 +58,27 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
 /// Offsets (key_count + 1) of the counts summed over the pieces.
 [[nodiscard]] std::vector<EntryIndex> offsets_of(const std::vector<std::vector<EntryIndex>>& counts,
                                                  RowIndex key_count);
+
+/// Turns counts into the first places: those of part p follow those of part p - 1 within each row.
+void counts_to_cursors(std::vector<std::vector<EntryIndex>>& counts, std::span<const EntryIndex> offsets);
+
+/// The part-th of those pieces.
+struct KeyPiece {
+  std::size_t begin;
+  std::size_t end;
+};
+[[nodiscard]] inline KeyPiece piece_of(std::size_t count, std::size_t parts, std::size_t part) {
+  return {count / parts * part + std::min(part, count % parts),
+          count / parts * (part + 1) + std::min(part + 1, count % parts)};
+}
+
+/// Puts `value_of(i)` at the cursor of keys[i] and moves that on, for each i of the piece in order.
+template <class T, class ValueOf>
+void deal_out(std::span<const RowIndex> keys, KeyPiece piece, std::span<EntryIndex> cursors, T* target,
+              ValueOf value_of) {
+  for (std::size_t i = piece.begin; i < piece.end; ++i) {
+    target[cursors[keys[i]]++] = value_of(i);
+  }
+}
 
 }  // namespace concerto

@@ -6,6 +6,8 @@
 #include <numeric>
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "concerto/base/error.hpp"
 
 #include "age_weights.hpp"
@@ -76,8 +78,9 @@ namespace {
   return rows;
 }
 
-/// The rows of ids that another file names: each distinct one is looked up once.
-[[nodiscard]] RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool) {
+}  // namespace
+
+RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool) {
   RowLookup lookup;
   if (column.is_label) {
     lookup.ranks = IdRanks::all_below(static_cast<RowIndex>(column.labels.size()));
@@ -90,12 +93,10 @@ namespace {
   return lookup;
 }
 
-[[nodiscard]] IdMatch match_of(const RowLookup& lookup, const IdMap& map) {
+IdMatch match_of(const RowLookup& lookup, const IdMap& map) {
   const auto is_unknown = [&map](RowIndex row) { return row == kNoRow || !map.is_used(row); };
   return {lookup.rows.size(), static_cast<std::uint64_t>(std::ranges::count_if(lookup.rows, is_unknown))};
 }
-
-}  // namespace
 
 std::string raw_pair_text(const IdColumn& users, const IdColumn& items, std::uint32_t user, std::uint32_t item) {
   return "user " + users.text(user) + ", item " + items.text(item);
@@ -187,6 +188,17 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   result.merged += static_cast<EntryIndex>(std::ranges::count(is_older, 1));
   result.not_positive = not_positive;
   return result;
+}
+
+void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplicates, const char* key) {
+  if (dropped > 0 && duplicates == Duplicates::kError) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} pairs occur more than once: in the training part and held out", dropped),
+                "data.duplicates");
+  }
+  if (dropped > 0 && left == 0) {
+    throw Error(ErrorCode::kBadInput, "every held-out pair is in the training part too", key);
+  }
 }
 
 }  // namespace concerto

@@ -32,6 +32,13 @@ struct HeldOutSource {
 /// Leaves out the entries whose pair `train` has too (rows sorted by column in both); returns how many.
 EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train);
 
+/// Error{kBadInput} where such pairs are refused as duplicates, or nothing is `left` of the part that `key` asks for.
+void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplicates, const char* key);
+
+/// The rows of ids that another file names: each distinct one is looked up once.
+[[nodiscard]] RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool);
+[[nodiscard]] IdMatch match_of(const RowLookup& lookup, const IdMap& map);
+
 /// "user U, item I" in the file's own ids.
 [[nodiscard]] std::string raw_pair_text(const IdColumn& users, const IdColumn& items, std::uint32_t user,
                                         std::uint32_t item);

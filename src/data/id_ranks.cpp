@@ -8,18 +8,18 @@
 namespace concerto {
 namespace {
 
-constexpr std::size_t kPiece = std::size_t{1} << 20;
+constexpr std::size_t kPiece = std::size_t{1} << 18;
+constexpr std::uint32_t kSmallId = std::uint32_t{1} << 26;
 
 /// Bits for every id up to `largest` are worth it where they stay small beside the ids themselves or in absolute terms.
 [[nodiscard]] bool are_dense(std::uint32_t largest, std::size_t count) {
-  constexpr std::uint32_t kSmall = std::uint32_t{1} << 26;
-  return largest < kSmall || largest / 8 < count;
+  return largest < kSmallId || largest / 8 < count;
 }
 
 [[nodiscard]] std::vector<std::uint32_t> sorted_distinct(std::span<const std::uint32_t> ids, ThreadPool& pool) {
   std::vector<std::uint32_t> all;
   std::mutex mutex;
-  pool.parallel_for(ids.size(), kPiece, [&](std::size_t begin, std::size_t end, unsigned) {
+  pool.parallel_for(ids.size(), 4 * kPiece, [&](std::size_t begin, std::size_t end, unsigned) {
     std::vector<std::uint32_t> piece(ids.begin() + begin, ids.begin() + end);
     std::ranges::sort(piece);
     piece.erase(std::unique(piece.begin(), piece.end()), piece.end());
@@ -38,7 +38,12 @@ IdRange id_range(std::span<const std::uint32_t> ids, ThreadPool& pool) {
   IdRange range{ids[0], ids[0]};
   std::mutex mutex;
   pool.parallel_for(ids.size(), kPiece, [&](std::size_t begin, std::size_t end, unsigned) {
-    const auto [smallest, largest] = std::ranges::minmax(ids.subspan(begin, end - begin));
+    std::uint32_t smallest = ids[begin];
+    std::uint32_t largest = ids[begin];
+    for (const std::uint32_t id : ids.subspan(begin, end - begin)) {  // std::minmax branches; this is vector code
+      smallest = std::min(smallest, id);
+      largest = std::max(largest, id);
+    }
     const std::lock_guard lock(mutex);
     range = {std::min(range.smallest, smallest), std::max(range.largest, largest)};
   });
@@ -49,6 +54,10 @@ IdRanks IdRanks::all_below(RowIndex count) {
   IdRanks ranks;
   ranks.size_ = count;
   return ranks;
+}
+
+std::uint64_t IdRanks::most_bytes_of_bits(std::uint32_t largest) noexcept {
+  return std::min(largest, kSmallId) / 64 * (sizeof(std::uint64_t) + sizeof(RowIndex));
 }
 
 IdRanks IdRanks::of(std::span<const std::uint32_t> ids, ThreadPool& pool) {

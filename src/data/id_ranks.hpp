@@ -20,8 +20,11 @@ class IdRanks {
   [[nodiscard]] static IdRanks of(std::span<const std::uint32_t> ids, ThreadPool& pool);
   /// All of 0..count-1: a place is the id itself.
   [[nodiscard]] static IdRanks all_below(RowIndex count);
+  /// What a set of ids up to `largest` may take, however few they are.
+  [[nodiscard]] static std::uint64_t most_bytes_of_bits(std::uint32_t largest) noexcept;
 
   [[nodiscard]] RowIndex size() const noexcept { return size_; }
+  [[nodiscard]] bool are_ids_ranks() const noexcept { return form_ == Form::kAll; }
   /// The place of `id` in ascending order, kNoRow if it is not in the set.
   [[nodiscard]] RowIndex rank(std::uint32_t id) const noexcept {
     if (form_ == Form::kAll) return id < size_ ? id : kNoRow;

@@ -116,7 +116,7 @@ TextLayout matrix_market_layout(std::string_view sample, const std::string& file
   throw Error(ErrorCode::kBadInput, "has no size line (rows, columns, entries)", file);
 }
 
-void add_mirror_images(RawRatings& triangle, int sign, const std::string& file) {
+void add_mirror_images(RawRatings& triangle, int sign, SeenTriangles& seen, const std::string& file) {
   std::vector<std::uint32_t>& rows = triangle.users.values;
   std::vector<std::uint32_t>& columns = triangle.items.values;
   const std::size_t stored = rows.size();
@@ -126,7 +126,8 @@ void add_mirror_images(RawRatings& triangle, int sign, const std::string& file) 
     below += rows[index] > columns[index] ? 1 : 0;
     above += rows[index] < columns[index] ? 1 : 0;
   }
-  if (below != 0 && above != 0) {
+  seen = {seen.lower || below != 0, seen.upper || above != 0};
+  if (seen.lower && seen.upper) {
     throw Error(
         ErrorCode::kBadInput,
         "is declared symmetric, of which one triangle is stored, but has entries on both sides of the diagonal; "

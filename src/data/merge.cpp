@@ -2,13 +2,13 @@
 #include <algorithm>
 #include <atomic>
 #include <cmath>
-#include <limits>
-#include <numeric>
+#include <utility>
 
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
 #include "grouping.hpp"
+#include "row_sorter.hpp"
 
 namespace concerto {
 namespace {
@@ -17,9 +17,8 @@ constexpr std::size_t kRowsAtATime = 256;
 
 /// Reusable memory of one worker.
 struct Scratch {
-  std::vector<std::uint64_t> keys;
+  RowSorter sorter;
   std::vector<float> values;
-  std::vector<std::uint32_t> order;
   std::vector<RowIndex> columns;
   std::vector<std::int64_t> times;
 };
@@ -43,45 +42,33 @@ struct RowSpans {
 }
 
 template <class T>
-void reorder(std::span<T> row, const std::vector<std::uint32_t>& order, std::vector<T>& copy) {
+void reorder(std::span<T> row, std::span<const std::uint32_t> order, std::vector<T>& copy) {
   copy.assign(row.begin(), row.end());
   for (std::size_t i = 0; i < row.size(); ++i) row[i] = copy[order[i]];
 }
 
-/// Sorts one row by column and time; what is equal in both keeps its order.
-void sort_dated_row(const RowSpans& row, Scratch& scratch) {
-  const auto is_before = [&row](std::uint32_t a, std::uint32_t b) {
-    if (row.columns[a] != row.columns[b]) return row.columns[a] < row.columns[b];
-    return row.times[a] != row.times[b] ? row.times[a] < row.times[b] : a < b;
-  };
-  scratch.order.resize(row.columns.size());
-  std::iota(scratch.order.begin(), scratch.order.end(), 0U);
-  const bool is_sorted = std::ranges::is_sorted(scratch.order, is_before);
-  if (!is_sorted) std::ranges::sort(scratch.order, is_before);
-  if (!row.places.empty()) std::ranges::copy(scratch.order, row.places.begin());
-  if (is_sorted) return;
-  reorder(row.columns, scratch.order, scratch.columns);
-  if (!row.values.empty()) reorder(row.values, scratch.order, scratch.values);
-  reorder(row.times, scratch.order, scratch.times);
+/// Of an order by column, puts each run of one column in the order of times.
+void order_repeats_by_time(std::span<std::uint32_t> order, const RowSpans& row) {
+  for (auto first = order.begin(); first != order.end();) {
+    const auto last =
+        std::find_if(first + 1, order.end(), [&](std::uint32_t k) { return row.columns[k] != row.columns[*first]; });
+    if (last - first > 1)
+      std::ranges::sort(first, last, {}, [&](std::uint32_t k) { return std::pair(row.times[k], k); });
+    first = last;
+  }
 }
 
-/// Sorts one row by column; equal columns keep their order.
+/// Sorts one row by column, and by time where it has times; what is equal keeps its order.
 void sort_row(const RowSpans& row, Scratch& scratch) {
-  const std::span<RowIndex> columns = row.columns;
-  const std::span<float> values = row.values;
-  if (std::ranges::is_sorted(columns)) return;
-  if (values.empty()) {
-    std::ranges::sort(columns);
-    return;
+  if (row.times.empty() && std::ranges::is_sorted(row.columns)) return;
+  const std::span<std::uint32_t> order = scratch.sorter.order(row.columns);
+  if (!row.times.empty()) {
+    order_repeats_by_time(order, row);
+    reorder(row.times, order, scratch.times);
   }
-  scratch.keys.resize(columns.size());
-  for (std::size_t i = 0; i < columns.size(); ++i) scratch.keys[i] = std::uint64_t{columns[i]} << 32 | i;
-  std::ranges::sort(scratch.keys);
-  scratch.values.assign(values.begin(), values.end());
-  for (std::size_t i = 0; i < columns.size(); ++i) {
-    columns[i] = static_cast<RowIndex>(scratch.keys[i] >> 32);
-    values[i] = scratch.values[scratch.keys[i] & 0xffffffffU];
-  }
+  if (!row.places.empty()) std::ranges::copy(order, row.places.begin());
+  if (!row.values.empty()) reorder(row.values, order, scratch.values);
+  reorder(row.columns, order, scratch.columns);
 }
 
 [[nodiscard]] EntryIndex count_repeats(std::span<const RowIndex> columns) {
@@ -98,12 +85,7 @@ void sort_row(const RowSpans& row, Scratch& scratch) {
     EntryIndex found = 0;
     for (std::size_t row = begin; row < end; ++row) {
       const RowSpans own = row_of(entries, row);
-      CONCERTO_CHECK(own.columns.size() <= std::numeric_limits<std::uint32_t>::max(), "entries fit 32-bit positions");
-      if (own.times.empty()) {
-        sort_row(own, scratches[worker]);
-      } else {
-        sort_dated_row(own, scratches[worker]);
-      }
+      sort_row(own, scratches[worker]);
       found += count_repeats(own.columns);
     }
     repeats.fetch_add(found, std::memory_order_relaxed);

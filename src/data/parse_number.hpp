@@ -26,7 +26,7 @@ struct ShortDigits {
   unsigned count;
 };
 
-[[nodiscard]] inline ShortDigits read_short_digits(const char* text) noexcept {
+[[nodiscard, gnu::always_inline]] inline ShortDigits read_short_digits(const char* text) noexcept {
   std::uint64_t word = 0;
   std::memcpy(&word, text, sizeof(word));
   word ^= 0x3030303030303030U;  // digits become 0..9, everything else 10 or more
@@ -42,7 +42,7 @@ struct ShortDigits {
 
 /// A run of 1 to `kMost` digits, from 8 to 19.
 template <int kMost>
-[[nodiscard]] inline bool read_run(const char*& text, std::uint64_t& value) noexcept {
+[[nodiscard, gnu::always_inline]] inline bool read_run(const char*& text, std::uint64_t& value) noexcept {
   const ShortDigits head = read_short_digits(text);
   if (head.count == 0) return false;
   value = head.value;
@@ -58,13 +58,28 @@ template <int kMost>
 }
 
 /// A run of 1 to 10 digits.
-[[nodiscard]] inline bool read_digits(const char*& text, std::uint64_t& value) noexcept {
+[[nodiscard, gnu::always_inline]] inline bool read_digits(const char*& text, std::uint64_t& value) noexcept {
   return read_run<10>(text, value);
 }
 
 /// A run of 1 to 18 digits: times may be in microseconds.
 [[nodiscard]] inline bool read_long_digits(const char*& text, std::uint64_t& value) noexcept {
   return read_run<18>(text, value);
+}
+
+/// What most ratings are: one digit, with one decimal or none.
+[[nodiscard, gnu::always_inline]] inline bool read_stars(const char*& text, float& value, char point) noexcept {
+  const auto digit = [text](int place) -> int { return static_cast<unsigned char>(text[place] - '0'); };
+  if (digit(0) > 9 || digit(1) <= 9) return false;
+  if (text[1] != point) {
+    value = static_cast<float>(digit(0));
+    text += 1;
+    return true;
+  }
+  if (digit(2) > 9 || digit(3) <= 9) return false;
+  value = static_cast<float>(10 * digit(0) + digit(2)) / 10.0F;
+  text += 3;
+  return true;
 }
 
 /// A decimal number `[-]digits[.digits]`, with `point` for the point, whose digits, read as one integer, are below

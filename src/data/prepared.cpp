@@ -1,15 +1,14 @@
 // Data sets to and from prepared directories: writing one, mapping it whole, opening it for shares of it. What is in
 // the files is said in prepared_header.hpp.
-#include <future>
 #include <optional>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/partition.hpp"
 
 #include "prepared_directory.hpp"
 #include "prepared_header.hpp"
+#include "prepared_writer.hpp"
 
 namespace concerto {
 
@@ -46,56 +45,7 @@ namespace {
 
 namespace fs = std::filesystem;
 
-using prepared::FileRecord;
 using prepared::Header;
-
-static_assert(sizeof(UnknownEntry) == 12 && std::is_trivially_copyable_v<UnknownEntry>, "stored as it is");
-
-/// Writes files into a directory and remembers what it wrote. While it makes one, those before reach the disk.
-class Writer {
- public:
-  explicit Writer(fs::path directory) : directory_(std::move(directory)) {}
-
-  void write_file_to(const fs::path& path, std::span<const std::byte> bytes) {
-    OutputFile file(path);
-    file.write(bytes);
-    // Both policies: where no thread can be had, `finish` does it.
-    stored_.push_back(
-        std::async(std::launch::async | std::launch::deferred, [file = std::move(file)]() mutable { file.finish(); }));
-  }
-  /// Returns when everything is stored.
-  void finish() {
-    for (std::future<void>& file : stored_) file.get();
-  }
-  void write(const std::string& name, std::span<const std::byte> bytes) {
-    write_file_to(directory_ / name, bytes);
-    files_.push_back({name, bytes.size(), {checksum(bytes)}});
-  }
-  void write_matrix(const std::string& name, const CompressedRows& matrix) {
-    write(name + ".offsets", std::as_bytes(matrix.offsets));
-    write_entries<RowIndex>(name + ".columns", matrix.columns, matrix);
-    if (!matrix.values.empty()) write_entries<float>(name + ".values", matrix.values, matrix);
-  }
-  /// A number for each entry, a piece a chunk of rows.
-  template <class T>
-  void write_entries(const std::string& name, std::span<const T> numbers, const RowLengths& lengths) {
-    const std::span<const std::byte> bytes = std::as_bytes(numbers);
-    write_file_to(directory_ / name, bytes);
-    FileRecord record{name, bytes.size(), {}};
-    for (RowIndex chunk = 0; chunk < chunk_count(lengths.rows); ++chunk) {
-      const RowRange rows = chunk_range(lengths.rows, chunk);
-      const EntryIndex from = lengths.offsets[rows.begin];
-      record.checksums.push_back(checksum(std::as_bytes(numbers.subspan(from, lengths.offsets[rows.end] - from))));
-    }
-    files_.push_back(std::move(record));
-  }
-  [[nodiscard]] std::vector<FileRecord> release() noexcept { return std::move(files_); }
-
- private:
-  fs::path directory_;
-  std::vector<FileRecord> files_;
-  std::vector<std::future<void>> stored_;
-};
 
 /// The held-out part of an opened directory.
 class PreparedHeldOut : public SharedHeldOut::Source {
@@ -128,36 +78,14 @@ class PreparedHeldOut : public SharedHeldOut::Source {
 }  // namespace
 
 void Dataset::write(const fs::path& directory, const HeldOut* held_out, const MergeFacts& merging) const {
-  StagedDirectory staged(directory, prepared::kFileNames);
-  Writer writer(staged.path());
-  Header header;
-  header.users = users().size();
-  header.items = items().size();
-  header.entries = entries();
-  header.has_values = has_values();
-  header.merging = merging;
-  writer.write("users.ids", users().serialize(false));  // lengths of rows say which are used
-  writer.write("items.ids", items().serialize(false));
-  writer.write_matrix("by_user", by_user());
-  if (!times_.empty()) {
-    header.has_times = true;
-    writer.write_entries<std::int64_t>("by_user.times", times_.times, by_user());
-    writer.write_entries<std::uint32_t>("by_user.places", times_.places, by_user());
-  }
-  writer.write_matrix("by_item", by_item());
+  prepared::Writer writer(directory, users(), items());
+  writer.by_user().append(0, by_user(), times_);
+  writer.by_item().append(0, by_item());
   if (held_out != nullptr) {
-    header.has_test = true;
-    header.test_entries = held_out->known.columns.size();
-    header.test_has_values = !held_out->known.values.empty();
-    header.test_unknown = held_out->unknown.size();
-    header.test_unknown_users = held_out->unknown_users;
-    writer.write_matrix("test", held_out->known.view());
-    writer.write("test.unknown", std::as_bytes(std::span(held_out->unknown)));
+    writer.test().append(0, held_out->known.view());
+    writer.append_unknown(held_out->unknown, held_out->unknown_users);
   }
-  header.files = writer.release();
-  writer.write_file_to(staged.path() / prepared::kHeaderName, prepared::header_image(header));
-  writer.finish();
-  staged.commit();
+  writer.commit(merging);
 }
 
 void Dataset::check_target(const fs::path& directory) {

@@ -5,7 +5,9 @@
 #include <string_view>
 
 #include "concerto/base/error.hpp"
+#include "concerto/data/spill.hpp"
 
+#include "array_sink.hpp"
 #include "input_file.hpp"
 #include "npz_reader.hpp"
 #include "text/foreign.hpp"
@@ -43,7 +45,9 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     if (wants_npz || (path.extension() == ".npz" && !std::filesystem::is_directory(path))) {
       throw Error(ErrorCode::kCorrupt, "is not a whole .npz file: it does not begin as a zip archive does", name);
     }
-    RawRatings raw = data::read_text(path, options, pool);
+    data::ArraySink entries(pool);
+    RawRatings raw = data::read_text(path, options, entries, pool);
+    entries.move_into(raw);
     data::settle_times(raw.times, name);
     return raw;
   } catch (const std::bad_alloc&) {
@@ -54,6 +58,10 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
 ReadAs recognize(const std::filesystem::path& path, const ReadOptions& options) {
   const bool is_text = options.format != FileFormat::kNpz && !is_zip(head_of(path));
   return is_text ? data::recognize_text(path, options) : ReadAs{};
+}
+
+bool can_be_spilled(const std::filesystem::path& path, FileFormat format) {
+  return format != FileFormat::kNpz && path.extension() != ".npz" && !is_zip(head_of(path));
 }
 
 std::string IdColumn::text(std::uint32_t value) const {

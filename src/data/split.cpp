@@ -7,10 +7,9 @@
 #include <numeric>
 #include <span>
 
-#include "concerto/base/error.hpp"
+#include <fmt/format.h>
 
-#include "id_ranks.hpp"
-#include "pair_hash.hpp"
+#include "concerto/base/error.hpp"
 
 namespace concerto {
 namespace {
@@ -21,14 +20,11 @@ constexpr std::size_t kUsersOfATask = 256;
 /// A drawn number for each entry, the same for all entries of a pair. Parts draw different numbers from one seed.
 class Draws {
  public:
-  Draws(const RawRatings& raw, std::uint64_t seed, Part part)
-      : raw_(raw),
-        users_(raw.users),
-        items_(raw.items),
-        key_(data::mix_bits(data::mix_bits(seed) + static_cast<std::uint64_t>(part))) {}
+  Draws(const RawRatings& raw, const IdHashes& hashes, std::uint64_t seed, Part part)
+      : raw_(raw), hashes_(hashes), key_(data::mix_bits(data::mix_bits(seed) + static_cast<std::uint64_t>(part))) {}
   [[nodiscard]] std::uint64_t bits(EntryIndex entry) const noexcept {
-    return data::mix_bits(key_ ^
-                          data::hash_of_pair(users_(raw_.users.values[entry]), items_(raw_.items.values[entry])));
+    return data::mix_bits(
+        key_ ^ data::hash_of_pair(hashes_.users(raw_.users.values[entry]), hashes_.items(raw_.items.values[entry])));
   }
   /// Uniform on [0, 1).
   [[nodiscard]] double uniform(EntryIndex entry) const noexcept {
@@ -37,8 +33,7 @@ class Draws {
 
  private:
   const RawRatings& raw_;
-  data::ColumnHashes users_;
-  data::ColumnHashes items_;
+  const IdHashes& hashes_;
   std::uint64_t key_;
 };
 
@@ -127,14 +122,16 @@ void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, co
   });
 }
 
-void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const SplitOptions& options,
-               ThreadPool& pool) {
+}  // namespace
+
+void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
+               const SplitOptions& options, ThreadPool& pool) {
   const char* const key = target == Part::kTest ? "data.split" : "data.validation";
   if (!(options.share > 0.0)) {
     throw Error(ErrorCode::kBadInput, "the share must be above 0, not " + std::to_string(options.share), key);
   }
   if (options.share >= 1.0) throw Error(ErrorCode::kBadInput, "a share of 1 or more leaves nothing to train on", key);
-  const Draws draws(raw, options.seed, target);
+  const Draws draws(raw, hashes, options.seed, target);
   switch (options.by) {
     case SplitBy::kRandom:
       split_at_random(parts, target, draws, options.share, pool);
@@ -148,50 +145,86 @@ void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, con
   }
 }
 
-/// Drops the entries of items that fewer than `least` users have.
-EntryIndex drop_rare_items(std::vector<Part>& parts, const RawRatings& raw, std::uint32_t least, ThreadPool& pool) {
-  const IdRanks items = IdRanks::of(raw.items.values, pool);
-  std::vector<std::uint64_t> pairs;  // whoever comes again counts once
-  pairs.reserve(parts.size());
-  for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] == Part::kTrain) {
-      pairs.push_back(std::uint64_t{items.rank(raw.items.values[i])} << 32U | raw.users.values[i]);
-    }
-  }
-  std::ranges::sort(pairs);
-  pairs.erase(std::unique(pairs.begin(), pairs.end()), pairs.end());
-  std::vector<std::uint32_t> counts(items.size());
-  for (const std::uint64_t pair : pairs) ++counts[pair >> 32U];
+EntryIndex drop_below(std::vector<Part>& parts, const RawRatings& raw, double least) {
   EntryIndex dropped = 0;
   for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] != Part::kTrain || counts[items.rank(raw.items.values[i])] >= least) continue;
+    const double value = raw.values.empty() ? 1.0 : static_cast<double>(raw.values[i]);
+    if (value >= least) continue;
     parts[i] = Part::kDropped;
     ++dropped;
   }
   return dropped;
 }
 
-}  // namespace
+void ItemAudiences::add(const std::vector<Part>& parts, const RawRatings& raw) {
+  std::vector<std::uint64_t> pairs;  // whoever comes again counts once
+  pairs.reserve(parts.size());
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) {
+      pairs.push_back(std::uint64_t{items_.rank(raw.items.values[i])} << 32U | raw.users.values[i]);
+    }
+  }
+  std::ranges::sort(pairs);
+  pairs.erase(std::unique(pairs.begin(), pairs.end()), pairs.end());
+  for (const std::uint64_t pair : pairs) ++users_[pair >> 32U];
+}
+
+EntryIndex ItemAudiences::drop_rare(std::vector<Part>& parts, const RawRatings& raw, std::uint32_t least) const {
+  EntryIndex dropped = 0;
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] != Part::kTrain || users_[items_.rank(raw.items.values[i])] >= least) continue;
+    parts[i] = Part::kDropped;
+    ++dropped;
+  }
+  return dropped;
+}
 
 std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts,
                                const std::optional<SplitOptions>& test, const std::optional<SplitOptions>& validation,
                                ThreadPool& pool) {
   std::vector<Part> parts(raw.size(), Part::kTrain);
-  if (options.min_value) {
-    for (std::size_t i = 0; i < parts.size(); ++i) {
-      const double value = raw.values.empty() ? 1.0 : static_cast<double>(raw.values[i]);
-      if (value >= *options.min_value) continue;
-      parts[i] = Part::kDropped;
-      ++counts.below_min_value;
-    }
+  if (options.min_value) counts.below_min_value = drop_below(parts, raw, *options.min_value);
+  if (options.min_item_entries > 1) {
+    ItemAudiences audiences(IdRanks::of(raw.items.values, pool));
+    audiences.add(parts, raw);
+    counts.of_rare_items = audiences.drop_rare(parts, raw, options.min_item_entries);
   }
-  if (options.min_item_entries > 1) counts.of_rare_items = drop_rare_items(parts, raw, options.min_item_entries, pool);
+  if (!test && !validation) return parts;
+  const IdHashes hashes(raw);
   const auto first = parts.begin() + static_cast<std::ptrdiff_t>(std::min(raw.first_never_held_out, raw.size()));
   std::replace(first, parts.end(), Part::kTrain, Part::kNeverHeldOut);
-  if (test) split_off(parts, Part::kTest, raw, *test, pool);
-  if (validation) split_off(parts, Part::kValidation, raw, *validation, pool);
+  if (test) split_off(parts, Part::kTest, raw, hashes, *test, pool);
+  if (validation) split_off(parts, Part::kValidation, raw, hashes, *validation, pool);
   std::replace(first, parts.end(), Part::kNeverHeldOut, Part::kTrain);
   return parts;
+}
+
+EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options) {
+  if (options.use_values) return 0;
+  const auto is_meant = [&](float value) {
+    return value <= 0.0F && !(options.min_value && static_cast<double>(value) < *options.min_value);
+  };
+  return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
+}
+
+void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options) {
+  if (counts.below_min_value + counts.merged_duplicates == counts.read) {
+    throw Error(ErrorCode::kBadInput, fmt::format("all {} entries are below the minimum", counts.below_min_value),
+                "data.min_value");
+  }
+  if (counts.of_rare_items > 0 && entries + counts.held_out == 0) {
+    throw Error(ErrorCode::kBadInput, fmt::format("no item has {} entries", options.min_item_entries),
+                "data.min_count");
+  }
+  if (entries == 0) throw Error(ErrorCode::kBadInput, "nothing is left to train on", "data.split");
+}
+
+void require_held_out_part(EntryIndex entries, Part part) {
+  if (entries > 0) return;
+  const bool is_test = part == Part::kTest;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("the share is so small that the {} part is empty", is_test ? "test" : "validation"),
+              is_test ? "data.split" : "data.validation");
 }
 
 }  // namespace concerto

@@ -55,7 +55,12 @@ struct TextLayout {
 /// The MatrixMarket banner, comments and size line.
 [[nodiscard]] TextLayout matrix_market_layout(std::string_view sample, const std::string& file);
 [[nodiscard]] bool is_matrix_market(std::string_view sample) noexcept;
+/// Where the entries of a matrix that comes in pieces have been so far.
+struct SeenTriangles {
+  bool lower = false;
+  bool upper = false;
+};
 /// Adds the other triangle to one: (i, j, v) becomes (j, i, sign * v) too. Error{kBadInput} where both are there.
-void add_mirror_images(RawRatings& triangle, int sign, const std::string& file);
+void add_mirror_images(RawRatings& triangle, int sign, SeenTriangles& seen, const std::string& file);
 
 }  // namespace concerto::data

@@ -39,7 +39,7 @@ bool skip_delimiter(const char*& at, char delimiter) noexcept {
 }
 
 /// A whole number as an id, without the ".0" of programs that hold it as a decimal. "007" is none.
-bool read_id(const char*& text, std::uint64_t& id) noexcept {
+[[gnu::always_inline]] inline bool read_id(const char*& text, std::uint64_t& id) noexcept {
   const char* const begin = text;
   if (!read_digits(text, id) || (*begin == '0' && text - begin > 1)) return false;
   if (*text != '.') return true;
@@ -91,8 +91,12 @@ char point_of(const TextLayout& layout) noexcept {
   return layout.decimal_mark == DecimalMark::kComma && layout.delimiter != Delimiter::kComma ? ',' : '.';
 }
 
-bool read_value(const char*& text, const char* end, char point, float& value) noexcept {
-  return read_short_decimal(text, value, point) || (point == '.' && read_decimal(text, end, value));
+[[gnu::always_inline]] inline bool read_value(const char*& text, const char* end, char point, float& value) noexcept {
+  if (read_stars(text, value, point)) return true;
+  const char* rest = text;  // `text` stays in a register
+  const bool is_read = read_short_decimal(rest, value, point) || (point == '.' && read_decimal(rest, end, value));
+  text = rest;
+  return is_read;
 }
 
 /// Is it the text at `at`, where a line begins?

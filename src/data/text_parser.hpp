@@ -51,6 +51,10 @@ class TextParser {
   [[nodiscard]] std::uint64_t lines() const noexcept { return lines_; }
   /// Numbers; in a column of labels they mean something after `number_labels`.
   [[nodiscard]] const std::uint32_t* ids(std::size_t side) const noexcept { return ids_[side].get(); }
+  /// The ids of a column of labels.
+  [[nodiscard]] std::span<const std::string_view> labels(std::size_t side) const noexcept {
+    return labels_[side].texts();
+  }
   [[nodiscard]] const float* values() const noexcept { return values_.get(); }
   [[nodiscard]] const std::int64_t* times() const noexcept { return times_.get(); }
 

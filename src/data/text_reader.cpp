@@ -1,10 +1,8 @@
 // The pipeline: threads take chunks in turn, parse them at the same time, and append their entries in file order.
 //
 // Order makes everything deterministic: whatever a chunk has to say (entries, a bad line, an id that turns a column
-// into labels) counts only when all chunks before it are in. Entries go straight into the final arrays, whose
-// capacity is reserved from the share of the file read so far; memory that is reserved but never written costs
-// nothing, and so the peak is the arrays themselves and one chunk a thread. An id that no number column can hold makes
-// the file be read again with that column as labels, because what was read before may be text too ("007").
+// into labels) counts only when all chunks before it are in. An id that no number column can hold makes the file be
+// read again with that column as labels, because what was read before may be text too ("007").
 #include "text_reader.hpp"
 
 #include <algorithm>
@@ -20,7 +18,6 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/large_array.hpp"
 
 #include "bytes/encoding.hpp"
 #include "bytes/input_layout.hpp"
@@ -67,8 +64,9 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
 // One reading of the file under fixed rules.
 class TextPass {
  public:
-  TextPass(TextInput& input, const ParseRules& rules, std::size_t chunk_bytes)
+  TextPass(TextInput& input, const ParseRules& rules, std::size_t chunk_bytes, EntrySink& sink)
       : input_(input),
+        sink_(sink),
         file_(input.file().string()),
         rules_(rules),
         chunks_(input.open(), file_, chunk_bytes, rules.layout.skip_bytes,
@@ -76,6 +74,7 @@ class TextPass {
         lines_(rules.layout.skip_lines),
         skipped_(rules.layout.skipped_lines) {
     chunks_.look_ahead_with([&input] { return input.open_ahead(); });
+    sink_.begin(rules);
   }
 
   /// True when the file was read; false when it must be read again under the rules that `widen` gives.
@@ -98,7 +97,7 @@ class TextPass {
   }
 
   /// Entries, with those that were left out.
-  [[nodiscard]] std::uint64_t size() const noexcept { return ratings_.size() + skipped_; }
+  [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + skipped_; }
 
   RawRatings finish(ThreadPool& pool);
 
@@ -115,6 +114,7 @@ class TextPass {
   }
 
   const TextInput& input_;
+  EntrySink& sink_;
   const std::string file_;
   const ParseRules& rules_;
 
@@ -135,7 +135,7 @@ class TextPass {
   bool needs_line_breaks_ = false;
   std::uint64_t lines_;
   std::uint64_t skipped_;
-  RawRatings ratings_;
+  EntryIndex entries_ = 0;
   std::array<bool, 2> saw_text_ = {false, false};
   std::array<bool, 2> saw_decimal_ = {false, false};
   std::array<std::optional<LineProblem>, 2> no_number_;
@@ -159,7 +159,7 @@ bool TextPass::take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::except
 
 void TextPass::parse(TextParser& parser, const TextChunk& chunk) {
   parser.parse(chunk);
-  if (parser.problem()) return;
+  if (parser.problem() || !sink_.admits(parser)) return;
   for (std::size_t side = 0; side < 2; ++side) {
     if (rules_.is_label[side]) parser.number_labels(side, labels_[side]);
   }
@@ -187,20 +187,10 @@ void TextPass::work() {
       is_stopped_ = true;
     }
     ++appended_;
+    lock.unlock();
     turn_.notify_all();
+    sink_.look_ahead();
   }
-}
-
-// Makes room for `count` more entries; a first or a too small guess is replaced by one from the share read so far.
-template <class T>
-void append_array(std::vector<T>& all, const T* more, std::size_t count, double progress) {
-  if (all.size() + count > all.capacity()) {
-    constexpr double kMargin = 1.1;
-    const auto size = static_cast<double>(all.size() + count);
-    const double guess = kMargin * size / std::max(progress, 1e-6);
-    reserve_large(all, std::max(all.size() + count, static_cast<std::size_t>(std::min(guess, 1e4 * size))));
-  }
-  all.insert(all.end(), more, more + count);
 }
 
 void TextPass::note_labels(const TextParser& parser, std::size_t side) {
@@ -221,20 +211,15 @@ void TextPass::append(const TextParser& parser, double progress) {
     is_stopped_ = true;
     return;
   }
-  const std::size_t count = parser.size();
-  const std::array<std::vector<std::uint32_t>*, 2> columns = {&ratings_.users.values, &ratings_.items.values};
-  for (std::size_t side = 0; side < 2; ++side) {
-    append_array(*columns[side], parser.ids(side), count, progress);
-    note_labels(parser, side);
-  }
-  if (rules_.layout.has_values()) append_array(ratings_.values, parser.values(), count, progress);
-  if (rules_.keep_times) append_array(ratings_.times, parser.times(), count, progress);
+  sink_.append(parser, progress);
+  for (std::size_t side = 0; side < 2; ++side) note_labels(parser, side);
+  entries_ += parser.size();
   lines_ += parser.lines();
   skipped_ += parser.skipped();
 }
 
 void TextPass::refuse_busiest_word(const IdColumn& column, std::size_t side) const {
-  const std::string_view word = busiest_missing_word(column);
+  const std::string_view word = busiest_missing_word(column, [&] { return sink_.count(side, column.labels.size()); });
   if (word.empty()) return;
   const char* name = side == 0 ? "user" : "item";
   throw Error(
@@ -263,48 +248,47 @@ RawRatings TextPass::finish(ThreadPool& pool) {
     const LineProblem& problem = *no_number_[side];
     throw Error(ErrorCode::kBadInput, problem.message, input_.place_of(problem.line, problem.field));
   }
-  if (layout.declared_entries && *layout.declared_entries != ratings_.size()) {
-    const bool is_short = ratings_.size() < *layout.declared_entries;
+  if (layout.declared_entries && *layout.declared_entries != entries_) {
+    const bool is_short = entries_ < *layout.declared_entries;
     throw Error(is_short ? ErrorCode::kCorrupt : ErrorCode::kBadInput,
                 "the size line declares " + std::to_string(*layout.declared_entries) + " entries, but there are " +
-                    std::to_string(ratings_.size()),
+                    std::to_string(entries_),
                 file_);
   }
-  if (ratings_.size() == 0) throw Error(ErrorCode::kBadInput, "has no entries", file_);
-  const std::array<IdColumn*, 2> columns = {&ratings_.users, &ratings_.items};
+  if (entries_ == 0) throw Error(ErrorCode::kBadInput, "has no entries", file_);
+  sink_.end();
+  RawRatings ratings;
+  const std::array<IdColumn*, 2> columns = {&ratings.users, &ratings.items};
   for (std::size_t side = 0; side < 2; ++side) {
     if (!rules_.is_label[side]) continue;
     IdColumn& column = *columns[side];
     column.is_label = true;
-    std::vector<std::uint32_t> ranks;
-    column.labels = labels_[side].take_sorted(ranks, pool);
-    pool.parallel_for(column.values.size(), 1U << 16U, [&](std::size_t begin, std::size_t end, unsigned) {
-      for (std::size_t index = begin; index < end; ++index) column.values[index] = ranks[column.values[index]];
-    });
+    column.labels = labels_[side].take_sorted(column.values, pool);  // for now a value for each number of the table
     refuse_cut_numbers(column);
     if (saw_decimal_[side]) fold_whole_numbers(column);
+    sink_.renumber(side, std::exchange(column.values, {}));
     if (no_number_[side] && rules_.missing == MissingEntries::kError) refuse_busiest_word(column, side);
   }
-  if (layout.is_index) ratings_.users.first_index = ratings_.items.first_index = layout.index_base;
-  if (layout.mirror_sign != 0) add_mirror_images(ratings_, layout.mirror_sign, file_);
-  ratings_.shape_users = layout.shape_users;
-  ratings_.shape_items = layout.shape_items;
-  ratings_.lines = lines_;
-  ratings_.bytes = chunks_.bytes();
-  ratings_.format = input_.is_json() ? FileFormat::kJsonLines : layout.format;
-  ratings_.read_as = layout.read_as;
-  ratings_.read_as.skipped_lines = skipped_;
-  return std::move(ratings_);
+  if (layout.is_index) ratings.users.first_index = ratings.items.first_index = layout.index_base;
+  if (layout.mirror_sign != 0) sink_.mirror(layout.mirror_sign, file_);
+  ratings.shape_users = layout.shape_users;
+  ratings.shape_items = layout.shape_items;
+  ratings.lines = lines_;
+  ratings.bytes = chunks_.bytes();
+  ratings.format = input_.is_json() ? FileFormat::kJsonLines : layout.format;
+  ratings.read_as = layout.read_as;
+  ratings.read_as.skipped_lines = skipped_;
+  return ratings;
 }
 
-RawRatings read_input(TextInput& input, const ReadOptions& options, ThreadPool& pool) {
+RawRatings read_input(TextInput& input, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
   const TextLayout layout = layout_of(input, options);
   check_columns(layout, options, input.file().string());
   ParseRules rules = rules_of(layout, options);
   for (;;) {
     ParseRules wider = rules;
     {
-      TextPass pass(input, rules, options.chunk_bytes);
+      TextPass pass(input, rules, options.chunk_bytes, sink);
       const bool is_read = pass.run(pool);
       const auto presumed = rules.layout.presumed_entries;
       if (is_read && (!presumed || *presumed == pass.size())) return pass.finish(pool);
@@ -333,8 +317,8 @@ ReadAs recognize_text(const std::filesystem::path& path, const ReadOptions& opti
   return in_one_encoding(path, options, [&](TextInput& input) { return layout_of(input, options); }).read_as;
 }
 
-RawRatings read_text(const std::filesystem::path& path, const ReadOptions& options, ThreadPool& pool) {
-  return in_one_encoding(path, options, [&](TextInput& input) { return read_input(input, options, pool); });
+RawRatings read_text(const std::filesystem::path& path, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
+  return in_one_encoding(path, options, [&](TextInput& input) { return read_input(input, options, sink, pool); });
 }
 
 }  // namespace concerto::data

@@ -1,7 +1,8 @@
-// The other orientation of a matrix, by a counting sort whose workers own ranges of columns.
+// The other orientation of a matrix, by a counting sort whose workers own pieces of the entries, or ranges of columns
+// where these are too many for each worker to count all.
 #include <algorithm>
 
-#include "concerto/base/large_array.hpp"
+#include "concerto/base/pages.hpp"
 #include "concerto/data/dataset.hpp"
 
 #include "grouping.hpp"
@@ -22,19 +23,10 @@ namespace {
   return bounds;
 }
 
-}  // namespace
-
-CompressedMatrix transpose(const CompressedRows& matrix, ThreadPool& pool) {
-  CompressedMatrix result;
-  result.rows = matrix.column_count;
-  result.column_count = matrix.rows;
-  const std::size_t parts = counting_parts(matrix.columns.size(), result.rows, pool);
-  result.offsets = offsets_of(count_keys(matrix.columns, result.rows, parts, pool), result.rows);
-  result.columns = large_array<RowIndex>(matrix.columns.size());
-  result.values = large_array<float>(matrix.values.size());
-  // A worker visits, in every row, the entries of its own range of columns, found by search as columns ascend. Rows are
-  // visited in order, so that columns of the result ascend too.
-  const std::size_t ranges = pool.size() == 1 ? 1 : std::size_t{2} * pool.size();
+/// A worker visits, in every row, the entries of its own range of columns, found by search as columns ascend. Rows are
+/// visited in order, so that columns of the result ascend too.
+void transpose_by_columns(const CompressedRows& matrix, CompressedMatrix& result, ThreadPool& pool) {
+  const std::size_t ranges = std::size_t{2} * pool.size();
   const std::vector<RowIndex> bounds = cut_columns(result.offsets, ranges);
   pool.parallel_for(ranges, 1, [&](std::size_t range, std::size_t, unsigned) {
     const RowIndex first = bounds[range];
@@ -54,6 +46,44 @@ CompressedMatrix transpose(const CompressedRows& matrix, ThreadPool& pool) {
       }
     }
   });
+}
+
+/// Values and rows go one after the other, so that half as many places are written to at a time.
+void transpose_by_pieces(const CompressedRows& matrix, std::vector<std::vector<EntryIndex>>& counts,
+                         CompressedMatrix& result, ThreadPool& pool) {
+  counts_to_cursors(counts, result.offsets);
+  pool.parallel_for(counts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
+    const KeyPiece piece = piece_of(matrix.entries(), counts.size(), part);
+    if (!matrix.values.empty()) {
+      std::vector<EntryIndex> cursors = counts[part];
+      deal_out(matrix.columns, piece, cursors, result.values.data(),
+               [values = matrix.values](std::size_t i) { return values[i]; });
+    }
+    const auto row_of_entry = [offsets = matrix.offsets, row = RowIndex{0}](std::size_t i) mutable {
+      while (offsets[std::size_t{row} + 1] <= i) ++row;
+      return row;
+    };
+    deal_out(matrix.columns, piece, counts[part], result.columns.data(), row_of_entry);
+  });
+}
+
+}  // namespace
+
+CompressedMatrix transpose(const CompressedRows& matrix, ThreadPool& pool) {
+  CompressedMatrix result;
+  result.rows = matrix.column_count;
+  result.column_count = matrix.rows;
+  const std::size_t parts = counting_parts(matrix.columns.size(), result.rows, pool);
+  std::vector<std::vector<EntryIndex>> counts = count_keys(matrix.columns, result.rows, parts, pool);
+  result.offsets = offsets_of(counts, result.rows);
+  result.columns = large_array<RowIndex>(matrix.columns.size(), pool);
+  result.values = large_array<float>(matrix.values.size(), pool);
+  if (parts == pool.size()) {
+    transpose_by_pieces(matrix, counts, result, pool);
+  } else {
+    counts.clear();
+    transpose_by_columns(matrix, result, pool);
+  }
   return result;
 }
 

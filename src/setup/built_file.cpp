@@ -11,9 +11,12 @@ namespace concerto {
 namespace {
 
 /// Would times, which were not read, decide which of several equal pairs is kept?
+bool may_need_times(const ReadAs& read_as, const DatasetOptions& building) {
+  return building.by_time && building.duplicates == Duplicates::kLast && building.use_values &&
+         !read_as.columns.time.empty();
+}
 bool may_need_times(const RawRatings& raw, const DatasetOptions& building) {
-  return building.by_time && building.duplicates == Duplicates::kLast && building.use_values && !raw.values.empty() &&
-         !raw.read_as.columns.time.empty();
+  return !raw.values.empty() && may_need_times(raw.read_as, building);
 }
 
 /// Entries below a minimum are gone once data is built: that a newer one of a pair was there is to be seen before.
@@ -26,7 +29,8 @@ bool met_repeats(const BuildCounts& counts) {
 }
 
 /// What `read` gives with times; without them where one cannot be read, which only matters because pairs repeat.
-RawRatings with_times(const std::function<RawRatings(bool keeps_times)>& read, const Log& log) {
+template <class Read>
+auto with_times(const Read& read, const Log& log) {
   try {
     return read(true);
   } catch (const Error& error) {
@@ -35,6 +39,18 @@ RawRatings with_times(const std::function<RawRatings(bool keeps_times)>& read, c
                          error.message()));
   }
   return read(false);
+}
+
+using Input = SpilledPreparation::Input;
+
+void spill_with_times(SpilledPreparation& work, Input input, const std::filesystem::path& path, ReadOptions reading,
+                      const Log& log) {
+  reading.may_lack_times = true;
+  const auto read = [&](bool keeps_times) {
+    reading.keep_times = keeps_times;
+    work.read(input, path, reading);
+  };
+  with_times(read, log);
 }
 
 }  // namespace
@@ -102,6 +118,35 @@ HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const I
     return read_entries(path, again, pool);
   };
   return build_held_out(with_times(read, rules.log), users, items, building, pool);
+}
+
+PreparedFacts spill_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules,
+                         const std::optional<SplitOptions>& split,
+                         const std::function<void(const RawRatings&)>& after_reading,
+                         const std::function<void()>& add_test) {
+  ReadOptions reading = rules.reading;
+  reading.keep_times = rules.building.keep_times || (split && split->by == SplitBy::kLast);
+  const RawRatings& about = work.read(Input::kTraining, path, reading);
+  after_reading(about);
+  const bool may_read_again = !rules.building.keep_times && may_need_times(about.read_as, rules.building);
+  if (!may_read_again || !rules.building.min_value || !work.has_repeats(Input::kTraining)) {
+    add_test();
+    if (auto facts = work.write(rules.building, split, may_read_again)) return std::move(*facts);
+  }
+  spill_with_times(work, Input::kTraining, path, reading, rules.log);
+  add_test();
+  return work.write(rules.building, split, false).value();
+}
+
+void spill_test_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules) {
+  ReadOptions reading = rules.reading;
+  reading.declared_users = 0;  // ids beyond the training's are unknown, not errors
+  reading.declared_items = 0;
+  reading = rules.layouts.fit(reading, path);
+  const ReadAs read_as = work.read(Input::kTest, path, reading).read_as;
+  log_read_as(path, read_as, rules.log);
+  if (may_need_times(read_as, rules.building) && work.has_repeats(Input::kTest))
+    spill_with_times(work, Input::kTest, path, reading, rules.log);
 }
 
 }  // namespace concerto

@@ -8,6 +8,7 @@
 
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
+#include "concerto/data/spill.hpp"
 
 #include "setup/entry_files.hpp"
 
@@ -35,5 +36,15 @@ struct Splits {
 /// `min_value`.
 [[nodiscard]] HeldOut build_in_rows(const std::filesystem::path& path, RawRatings raw, const IdMap& users,
                                     const IdMap& items, const FileRules& rules, ThreadPool& pool);
+
+/// What build_file does, for text that is spilled and written as it is built. `add_test` is called before each
+/// attempt to write.
+[[nodiscard]] PreparedFacts spill_file(SpilledPreparation& work, const std::filesystem::path& path,
+                                       const FileRules& rules, const std::optional<SplitOptions>& split,
+                                       const std::function<void(const RawRatings&)>& after_reading,
+                                       const std::function<void()>& add_test);
+
+/// Reads its test file, as load_into_rows does.
+void spill_test_file(SpilledPreparation& work, const std::filesystem::path& path, const FileRules& rules);
 
 }  // namespace concerto

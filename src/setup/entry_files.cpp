@@ -53,11 +53,15 @@ void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, co
   is_one_side_lost ? log.warn(line) : log.info(line);
 }
 
+void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const Log& log) {
+  if (const std::string text = describe(read_as); !text.empty()) {
+    log.info(fmt::format("{} is read as: {}", path.string(), text));
+  }
+}
+
 RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {
   RawRatings raw = read_ratings(path, rules.layouts.fit(rules.reading, path), pool);
-  if (const std::string text = describe(raw.read_as); !text.empty()) {
-    rules.log.info(fmt::format("{} is read as: {}", path.string(), text));
-  }
+  log_read_as(path, raw.read_as, rules.log);
   if (raw.users.first_index && rules.first_user) raw.users.first_index = rules.first_user;
   return raw;
 }

@@ -25,6 +25,9 @@ struct FileRules {
   std::filesystem::path also = {};  ///< a second file whose entries are added; empty: none
 };
 
+/// One line on how such a file was read, if it is text.
+void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
+
 /// Reads a file that is no prepared directory.
 [[nodiscard]] RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool);
 

@@ -1,6 +1,7 @@
 // Prediction of memory from entries and shapes.
 #include "setup/memory.hpp"
 
+#include <algorithm>
 #include <array>
 
 #include <fmt/format.h>
@@ -56,22 +57,30 @@ std::uint64_t predict_training_bytes(const MemoryShape& shape, unsigned copies, 
 
 void require_memory(std::uint64_t more_bytes, const MemoryBudget& budget, const std::string& what,
                     const std::string& remedy) {
-  const bool is_limited = budget.configured_bytes > 0;
-  std::uint64_t have = 0;
-  if (is_limited) {
-    const std::uint64_t held = resident_bytes();
-    have = budget.configured_bytes > held ? budget.configured_bytes - held : 0;
-  } else {
-    have = available_memory_bytes();
+  const std::uint64_t left = memory_left(budget);
+  if (more_bytes > left) throw memory_error(more_bytes, left, budget, what, remedy);
+}
+
+std::uint64_t memory_left(const MemoryBudget& budget) {
+  if (budget.configured_bytes == 0) return available_memory_bytes();
+  return budget.configured_bytes - std::min(budget.configured_bytes, resident_bytes());
+}
+
+Error memory_error(std::uint64_t more_bytes, std::uint64_t left_bytes, const MemoryBudget& budget,
+                   const std::string& what, const std::string& remedy) {
+  std::string source = "are available";
+  std::string more = fmt::format("use a machine with {} more memory", bytes_text(more_bytes - left_bytes));
+  if (budget.configured_bytes > 0) {
+    constexpr std::uint64_t kMegabyte = 1'000'000;
+    const std::uint64_t held = left_bytes > 0 ? budget.configured_bytes - left_bytes : resident_bytes();
+    const std::uint64_t enough = (held + held / 50 + more_bytes) / kMegabyte + 3;  // no two runs hold quite the same
+    source = fmt::format("are left of {} = {}", budget.setting, budget.configured_bytes);
+    more = fmt::format("raise {} to at least {}", budget.setting, enough * kMegabyte);
   }
-  if (more_bytes <= have) return;
-  const std::string source =
-      is_limited ? fmt::format("are left of {} = {}", budget.setting, budget.configured_bytes) : "are available";
-  const std::string more = is_limited ? fmt::format("raise {}", budget.setting) : "use a machine with more memory";
-  throw Error(ErrorCode::kOutOfMemory,
-              fmt::format("{} needs about {} more, {} {}; {}{}{}", what, bytes_text(more_bytes), bytes_text(have),
-                          source, remedy, remedy.empty() ? "" : " or ", more),
-              "memory");
+  return {ErrorCode::kOutOfMemory,
+          fmt::format("{} needs about {} more, {} {}; {}{}{}", what, bytes_text(more_bytes), bytes_text(left_bytes),
+                      source, remedy, remedy.empty() ? "" : " or ", more),
+          "memory"};
 }
 
 std::string device_shortage(std::uint64_t need_bytes, std::uint64_t free_bytes, const std::string& what) {

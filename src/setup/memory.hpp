@@ -9,6 +9,7 @@
 #include <string>
 #include <string_view>
 
+#include "concerto/base/error.hpp"
 #include "concerto/compute/backend.hpp"
 
 namespace concerto {
@@ -36,6 +37,12 @@ struct MemoryBudget {
 /// `remedy`: "lower model.rank", where something besides more memory would help.
 void require_memory(std::uint64_t more_bytes, const MemoryBudget& budget, const std::string& what,
                     const std::string& remedy);
+
+/// What the process may take beyond what it holds now.
+[[nodiscard]] std::uint64_t memory_left(const MemoryBudget& budget);
+/// That error, where `left_bytes` were left. It names the limit, or the memory, that would do.
+[[nodiscard]] Error memory_error(std::uint64_t more_bytes, std::uint64_t left_bytes, const MemoryBudget& budget,
+                                 const std::string& what, const std::string& remedy);
 
 /// "" where `need_bytes` fit in what a GPU has free; else one sentence saying need, have and what is too much.
 [[nodiscard]] std::string device_shortage(std::uint64_t need_bytes, std::uint64_t free_bytes, const std::string& what);

@@ -44,11 +44,15 @@ EntryIndex count_common(const CompressedRows& entries, const CompressedRows& oth
 }
 
 void log_match(const std::filesystem::path& path, const HeldOut& entries, const std::string& whose, const FitLog& log) {
-  const EntryIndex known = entries.known.columns.size();
-  const auto share = static_cast<double>(known) / static_cast<double>(std::max<EntryIndex>(entries.entries(), 1));
   log_unknown_ids(path, entries.user_ids, entries.item_ids, log.log());
-  const std::string line = fmt::format("{}: {} of {} entries are of users and items that {} has", path.string(), known,
-                                       entries.entries(), whose);
+  log_match(path, entries.known.columns.size(), entries.entries(), whose, log);
+}
+
+void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex entries, const std::string& whose,
+               const FitLog& log) {
+  const auto share = static_cast<double>(known) / static_cast<double>(std::max<EntryIndex>(entries, 1));
+  const std::string line =
+      fmt::format("{}: {} of {} entries are of users and items that {} has", path.string(), known, entries, whose);
   if (share < kNextToNothing) {
     log.misfit(line + "; are these the same ids, in the right columns?", true);
   } else {
@@ -56,14 +60,12 @@ void log_match(const std::filesystem::path& path, const HeldOut& entries, const 
   }
 }
 
-void warn_of_known_answers(const std::string& part, const CompressedRows& held_out, const CompressedRows& train,
-                           const Log& log) {
-  const EntryIndex common = count_common(held_out, train);
+void warn_of_known_answers(const std::string& part, EntryIndex common, EntryIndex entries, const Log& log) {
   if (common == 0) return;
   log.warn(
       fmt::format("{} of {} entries of {} are in the training data too: errors look smaller than they are, and "
                   "rankings leave these entries out; take them out of one of the files",
-                  common, held_out.entries(), part));
+                  common, entries, part));
 }
 
 void warn_of_trained_entries(const std::string& part, const CompressedRows& held_out, const IdMap& users,

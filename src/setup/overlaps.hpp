@@ -32,10 +32,12 @@ class FitLog {
 /// Says how many entries of a file are of users and items that `whose` has ("the model", "the training data"), with a
 /// warning where next to nothing is, and what log_unknown_ids says.
 void log_match(const std::filesystem::path& path, const HeldOut& entries, const std::string& whose, const FitLog& log);
+/// What it says of entries, of which so many are `known`.
+void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex entries, const std::string& whose,
+               const FitLog& log);
 
-/// Warns where held-out entries are among the training entries, in the same rows.
-void warn_of_known_answers(const std::string& part, const CompressedRows& held_out, const CompressedRows& train,
-                           const Log& log);
+/// Warns where some held-out `entries` are `common` with the training entries.
+void warn_of_known_answers(const std::string& part, EntryIndex common, EntryIndex entries, const Log& log);
 
 /// Warns where the model has seen some of these held-out entries, as far as its sample of pairs shows. `who`: "the
 /// model", "the model of model.warm_start".

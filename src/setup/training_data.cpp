@@ -10,6 +10,7 @@
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
 
 #include "setup/built_file.hpp"
 #include "setup/entry_files.hpp"
@@ -21,7 +22,14 @@ namespace {
 
 namespace fs = std::filesystem;
 
-constexpr const char* kLessData = "use less data";
+void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, const std::string& file) {
+  const std::uint64_t have = memory_left(budget);
+  if (bytes <= have) return;
+  const auto percent = static_cast<unsigned>(100.0 * static_cast<double>(have) / static_cast<double>(bytes));
+  throw memory_error(
+      bytes, have, budget, "loading " + file,
+      percent == 0 ? "use less data" : fmt::format("use less data (at most {} % of it would fit)", percent));
+}
 
 SplitBy parse_split_by(const std::string& name) {
   if (name == "random") return SplitBy::kRandom;
@@ -178,13 +186,6 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
           std::move(file.read_as)};
 }
 
-/// How a file beside the training data is read, whose format is `format`.
-FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format, const Log& log) {
-  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, FileLayouts(data), log};
-  beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
-  return beside;
-}
-
 /// Of everything that ranks must have alike: entries of training and of both held-out parts.
 class EntriesDigest {
  public:
@@ -249,19 +250,7 @@ void log_loaded(const Dataset& train, const SharedHeldOut& test, const SharedHel
   log.info(fmt::format("{} users, {} items, {} training entries{}{}", train.lengths(Side::kUsers).rows_with_entries(),
                        train.lengths(Side::kItems).rows_with_entries(), train.entries(), entries_of(test, "test"),
                        entries_of(validation, "validation")));
-  if (counts.merged_duplicates > 0) {
-    log.info(fmt::format("{} entries were duplicates and were merged", counts.merged_duplicates));
-  }
-  if (counts.held_out_known > 0) {
-    log.info(fmt::format("{} held-out pairs are in the training part too and were left out", counts.held_out_known));
-  }
-  if (counts.of_rare_items > 0) {
-    log.info(
-        fmt::format("{} entries were of items with fewer than data.min_count and were left out", counts.of_rare_items));
-  }
-  if (counts.below_min_value > 0) {
-    log.info(fmt::format("{} entries were below data.min_value and were left out", counts.below_min_value));
-  }
+  log_counts(counts, log);
 }
 
 LoadedData load(const DataConfig& data, const std::string& also, const ReadingRules& rules, const MemoryBudget& budget,
@@ -270,19 +259,20 @@ LoadedData load(const DataConfig& data, const std::string& also, const ReadingRu
   const bool has_ages = rules.half_life_seconds > 0.0 && !Dataset::is_prepared(data.train);
   const std::uint64_t ages = has_ages ? kBytesOfAge * estimate_entries(data.train) : 0;
   const std::uint64_t added = also.empty() ? 0 : predict_loading_bytes(also, rules.use_values, 0);
-  require_memory(predict_loading_bytes(data.train, rules.use_values, data.users + data.items) + added + ages, budget,
-                 "loading " + data.train, kLessData);
+  require_loading_memory(predict_loading_bytes(data.train, rules.use_values, data.users + data.items) + added + ages,
+                         budget, data.train);
 
   log.info("reading " + data.train);
   LoadedData loaded = Dataset::is_prepared(data.train) ? map_prepared(data, rules, pool)
                                                        : read_and_build(data, also, rules, pool, log, stop);
   end_if_stopped(stop);
   const auto read_part = [&](const std::string& file) {
-    require_memory(predict_part_bytes(file, rules.use_values), budget, "loading " + file, kLessData);
+    require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
     HeldOut part = load_into_rows(file, loaded.train.users(), loaded.train.items(),
                                   held_out_rules(data, rules, loaded.format, log), PreparedPart::kTest, pool);
     if (!Dataset::is_prepared(file)) log_match(file, part, "the training data", FitLog(log));
-    warn_of_known_answers(file, part.known.view(), loaded.train.by_user(), log);
+    warn_of_known_answers(file, count_common(part.known.view(), loaded.train.by_user()), part.known.columns.size(),
+                          log);
     log_not_positive(part.not_positive, file, log);
     return part;
   };
@@ -290,14 +280,15 @@ LoadedData load(const DataConfig& data, const std::string& also, const ReadingRu
   if (!data.test.empty() && !has_it) loaded.test = read_part(data.test);
   if (!data.validation_file.empty()) loaded.validation = read_part(data.validation_file);
   end_if_stopped(stop);
+  release_freed_memory();
   log_loaded(loaded.train, loaded.test ? &*loaded.test : nullptr, loaded.validation ? &*loaded.validation : nullptr,
              loaded.counts, log);
   log_not_positive(loaded.counts.not_positive, data.train, log);
-  log_equal_values(loaded.train.by_user(), rules, log);
-  log_large_values(loaded.train.by_user(), rules, log);
+  log_equal_values(loaded.train.by_user().values, rules, log);
+  log_large_values(loaded.train.by_user().values, rules, log);
   if (rules.is_implicit) {
-    if (loaded.test) log_dislikes(*loaded.test, "test", log);
-    if (loaded.validation) log_dislikes(*loaded.validation, "validation", log);
+    if (loaded.test) log_dislikes(count_not_positive(loaded.test->known.view()), "test", log);
+    if (loaded.validation) log_dislikes(count_not_positive(loaded.validation->known.view()), "validation", log);
   }
   return loaded;
 }
@@ -312,6 +303,28 @@ Splits held_out_splits(const DataConfig& data) {
     splits.validation = SplitOptions{data.validation_share, parse_split_by(manner.by), manner.seed};
   }
   return splits;
+}
+
+FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format, const Log& log) {
+  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, FileLayouts(data), log};
+  beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
+  return beside;
+}
+
+void log_counts(const BuildCounts& counts, const Log& log) {
+  if (counts.merged_duplicates > 0) {
+    log.info(fmt::format("{} entries were duplicates and were merged", counts.merged_duplicates));
+  }
+  if (counts.held_out_known > 0) {
+    log.info(fmt::format("{} held-out pairs are in the training part too and were left out", counts.held_out_known));
+  }
+  if (counts.of_rare_items > 0) {
+    log.info(
+        fmt::format("{} entries were of items with fewer than data.min_count and were left out", counts.of_rare_items));
+  }
+  if (counts.below_min_value > 0) {
+    log.info(fmt::format("{} entries were below data.min_value and were left out", counts.below_min_value));
+  }
 }
 
 void log_reading(const ReadAs& read_as, const Log& log) {

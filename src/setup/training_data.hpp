@@ -32,6 +32,13 @@ struct LoadedData {
   ReadAs read_as = {};                    ///< how that file was read
 };
 
+/// How a file beside the training data is read, whose format is `format`.
+[[nodiscard]] FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format,
+                                       const Log& log);
+
+/// A line for each reason that entries were merged or left out.
+void log_counts(const BuildCounts& counts, const Log& log);
+
 /// One line on how a file of text was read, so that columns taken for others are seen before anything is trained.
 void log_reading(const ReadAs& read_as, const Log& log);
 

@@ -23,10 +23,20 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, std::uint64_t rank_bytes) {
   engine.settle_for(shape, fmt::format("training {} users and {} items with {} entries at rank {}", shape.users,
                                        shape.items, shape.entries, shape.rank));
-  require_memory(predict_host_bytes(config, shape, engine.backend().name()) + rank_bytes,
-                 {config.compute.memory_limit_bytes},
-                 fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),
-                 "lower model.rank");
+  const auto need_at = [&](std::uint32_t rank) {
+    MemoryShape other = shape;
+    other.rank = rank;
+    return predict_host_bytes(config, other, engine.backend().name()) + rank_bytes;
+  };
+  const MemoryBudget budget{config.compute.memory_limit_bytes};
+  const std::uint64_t left = memory_left(budget);
+  if (need_at(shape.rank) <= left) return;
+  std::uint32_t fitting = shape.rank - 1;
+  while (fitting > 0 && need_at(fitting) > left - left / 50) --fitting;  // the next run may have a little less
+  throw memory_error(
+      need_at(shape.rank), left, budget,
+      fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),
+      fitting > 0 ? fmt::format("lower model.rank to {}", fitting) : "lower model.rank and use less data,");
 }
 
 }  // namespace concerto

@@ -11,8 +11,7 @@
 
 namespace concerto {
 
-void log_equal_values(const CompressedRows& train, const ReadingRules& rules, const Log& log) {
-  const std::span<const float> values = train.values;
+void log_equal_values(std::span<const float> values, const ReadingRules& rules, const Log& log) {
   const bool is_weighted = rules.is_implicit && rules.need_values;  // with model.alpha equal values have a meaning
   if (values.size() < 2 || (rules.is_implicit && !is_weighted)) return;
   if (std::ranges::adjacent_find(values, std::ranges::not_equal_to()) != values.end()) return;
@@ -26,11 +25,11 @@ void log_equal_values(const CompressedRows& train, const ReadingRules& rules, co
                   values.front()));
 }
 
-void log_large_values(const CompressedRows& train, const ReadingRules& rules, const Log& log) {
+void log_large_values(std::span<const float> values, const ReadingRules& rules, const Log& log) {
   constexpr float kLargeValue = 1e6F;  // ratings and counts are below; ids and times are not
-  if (rules.is_implicit || train.values.empty()) return;
-  const float largest = std::ranges::max(train.values);
-  if (largest <= kLargeValue) return;
+  const auto is_large = [](float value) { return value > kLargeValue; };
+  if (rules.is_implicit || std::ranges::count_if(values, is_large) == 0) return;  // counting is vector code
+  const float largest = std::ranges::max(values);
   log.warn(fmt::format(
       "ratings reach {:g}, as times and ids do; name another column in data.columns, or set model.objective "
       "= \"implicit\" if they are counts",
@@ -45,8 +44,7 @@ void log_not_positive(EntryIndex count, const std::string& file, const Log& log)
                   file, count));
 }
 
-void log_dislikes(const HeldOut& part, const std::string& name, const Log& log) {
-  const EntryIndex count = count_not_positive(part.known.view());
+void log_dislikes(EntryIndex count, const std::string& name, const Log& log) {
   if (count == 0) return;
   log.warn(
       fmt::format("{} entries of the {} part have a value of 0 or less, and rankings count them as hits", count, name));

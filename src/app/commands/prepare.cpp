@@ -4,10 +4,10 @@
 #include "concerto/base/error.hpp"
 
 #include "app/commands/commands.hpp"
-#include "setup/engine.hpp"
+#include "app/signals.hpp"
 #include "setup/paths.hpp"
+#include "setup/preparing.hpp"
 #include "setup/reading_rules.hpp"
-#include "setup/training_data.hpp"
 
 namespace concerto {
 
@@ -26,15 +26,17 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   if (Dataset::is_prepared(arguments.data.train)) {
     throw Error(ErrorCode::kBadInput, "is prepared already", arguments.data.train);
   }
+  StopSignals signals(console.err);
   ThreadPool pool(arguments.compute.threads);
   ReadingRules rules = reading_rules(arguments.is_implicit ? "implicit" : "explicit", arguments.values, false);
   rules.keep_times = arguments.keep_times;
-  const LoadedData loaded =
-      load_data(arguments.data, rules, {arguments.compute.memory_limit_bytes, "--memory-limit"}, pool, console.log);
-  loaded.train.write(arguments.out, loaded.test ? &*loaded.test : nullptr, loaded.merging);
-  console.out << fmt::format("prepared {} users, {} items, {} entries{} in {}\n", loaded.train.users().used(),
-                             loaded.train.items().used(), loaded.train.entries(),
-                             loaded.test ? fmt::format(", {} held out", loaded.test->entries()) : "", arguments.out)
+  const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};
+  const auto on_last_step = [&signals] { signals.leaves("the directory is written to its end"); };
+  const PreparedSizes sizes =
+      prepare({arguments.data, rules, budget, arguments.out, signals.token(), on_last_step}, pool, console.log);
+  console.out << fmt::format("prepared {} users, {} items, {} entries{} in {}\n", sizes.users, sizes.items,
+                             sizes.entries, sizes.held_out > 0 ? fmt::format(", {} held out", sizes.held_out) : "",
+                             arguments.out)
               << std::flush;
 }
 

@@ -46,7 +46,8 @@ CellKind cell_kind(std::string_view text) noexcept {
   return is_word ? CellKind::kMissingOfNumbers : CellKind::kData;
 }
 
-std::string_view busiest_missing_word(const IdColumn& column) {
+std::string_view busiest_missing_word(const IdColumn& column,
+                                      const std::function<std::vector<EntryIndex>()>& count_entries) {
   const auto place_of = [&](std::string_view word) {
     const auto found = std::ranges::lower_bound(column.labels, word);
     return found != column.labels.end() && *found == word ? static_cast<std::size_t>(found - column.labels.begin())
@@ -54,8 +55,7 @@ std::string_view busiest_missing_word(const IdColumn& column) {
   };
   const auto is_there = [&](std::string_view word) { return place_of(word) < column.labels.size(); };
   if (std::ranges::none_of(kMissingOfNumbers, is_there) && std::ranges::none_of(kTotals, is_there)) return {};
-  std::vector<std::uint64_t> entries(column.labels.size());
-  for (const std::uint32_t value : column.values) ++entries[value];
+  const std::vector<EntryIndex> entries = count_entries();
   const auto most = std::ranges::max_element(entries);
   const std::string_view busiest = column.labels[static_cast<std::size_t>(most - entries.begin())];
   const bool is_alone = std::ranges::count(entries, *most) == 1;

@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string_view>
+#include <vector>
 
 #include "concerto/data/reader.hpp"
 
@@ -22,7 +24,8 @@ enum class CellKind : std::uint8_t {
 [[nodiscard]] bool is_total(std::string_view text) noexcept;
 
 /// The id among words, such as "None", that has more entries than any other one, as missing ids have; empty if there is
-/// none. Looks at all entries only where there is such a word.
-[[nodiscard]] std::string_view busiest_missing_word(const IdColumn& column);
+/// none. Asks for the entries of each label only where there is such a word.
+[[nodiscard]] std::string_view busiest_missing_word(const IdColumn& column,
+                                                    const std::function<std::vector<EntryIndex>()>& count_entries);
 
 }  // namespace concerto::data

@@ -213,21 +213,26 @@ std::optional<std::int64_t> read_worded_date(std::string_view text) noexcept {
   return begin && time ? std::optional(*begin + *time) : std::nullopt;
 }
 
+template <class Visit>
+void for_each_time(const TimePieces& pieces, const Visit& visit) {
+  pieces([&](std::span<std::int64_t> times) { std::ranges::for_each(times, visit); });
+}
+
 /// Decides where the day stands in dates with the year last.
-void settle_days(std::vector<std::int64_t>& times, const std::string& file) {
+void settle_days(const TimePieces& pieces, const std::string& file) {
   std::optional<YearLast> with_day_first;
   std::optional<YearLast> with_month_first;
   std::optional<YearLast> unclear;
   bool has_any = false;
-  for (const std::int64_t time : times) {
-    if (time < YearLast::kBegin) continue;
+  for_each_time(pieces, [&](std::int64_t time) {
+    if (time < YearLast::kBegin) return;
     has_any = true;
     const YearLast date = YearLast::of(time);
     if (date.first > kMostMonths) with_day_first = date;
     if (date.second > kMostMonths) with_month_first = date;
     const bool is_clear = date.first > kMostMonths || date.second > kMostMonths || date.first == date.second;
     if (!is_clear && !unclear) unclear = date;
-  }
+  });
   if (!has_any) return;
   constexpr const char* kRemedy = "write dates as 2021-01-31";
   if (with_day_first && with_month_first) {
@@ -242,9 +247,9 @@ void settle_days(std::vector<std::int64_t>& times, const std::string& file) {
                             unclear->text(), kRemedy),
                 file);
   }
-  for (std::int64_t& time : times) {
+  for_each_time(pieces, [&](std::int64_t& time) {
     if (time >= YearLast::kBegin) time = *YearLast::of(time).time(!with_month_first);
-  }
+  });
 }
 
 }  // namespace
@@ -277,13 +282,16 @@ std::optional<std::int64_t> read_time(std::string_view text) {
 }
 
 void settle_times(std::vector<std::int64_t>& times, const std::string& file) {
-  settle_days(times, file);
+  settle_times([&times](const auto& visit) { visit(times); }, file);
+}
+
+void settle_times(const TimePieces& pieces, const std::string& file) {
+  settle_days(pieces, file);
   std::int64_t unit = kTicksPerSecond;
-  for (const std::int64_t time : times) {
-    while (time % unit != 0) unit /= 1000;
-    if (unit == 1) return;
-  }
-  for (std::int64_t& time : times) time /= unit;
+  for_each_time(pieces, [&unit](std::int64_t time) {
+    while (unit > 1 && time % unit != 0) unit /= 1000;
+  });
+  if (unit > 1) for_each_time(pieces, [unit](std::int64_t& time) { time /= unit; });
 }
 
 bool is_unix_time(std::string_view text) noexcept {

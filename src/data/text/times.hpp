@@ -2,7 +2,9 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -31,6 +33,11 @@ inline constexpr std::int64_t kMissingTime = -9'000'000'000'000 * kTicksPerSecon
 /// Error{kBadInput} naming `file` where dates such as 03/04/2021 may mean two days and no date of the column says
 /// which.
 void settle_times(std::vector<std::int64_t>& times, const std::string& file);
+
+/// Shows all of a column, piece by piece and in order, to a function that may change it.
+using TimePieces = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
+/// The same for a column that is not in memory.
+void settle_times(const TimePieces& pieces, const std::string& file);
 
 /// A number that stands for a moment between 1985 and 2128, in seconds, with decimals or not, or in a finer unit.
 [[nodiscard]] bool is_unix_time(std::string_view text) noexcept;

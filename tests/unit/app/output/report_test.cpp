@@ -147,8 +147,10 @@ TEST(Memory, ALowLimitIsToBeRaisedNotTheMachine) {
     require_memory(1000, {1, "--memory-limit"}, "loading", "use less data");
     FAIL() << "no error";
   } catch (const Error& error) {
-    EXPECT_THAT(error.what(), testing::EndsWith("0 bytes are left of --memory-limit = 1; use less data or raise "
-                                                "--memory-limit"));
+    EXPECT_THAT(
+        error.what(),
+        testing::ContainsRegex(
+            "0 bytes are left of --memory-limit = 1; use less data or raise --memory-limit to at least [0-9]+$"));
   }
 }
 

@@ -1,0 +1,36 @@
+// MADV_POPULATE_WRITE, which Linux has from 5.14 on, and glibc's malloc_trim.
+#include "concerto/base/pages.hpp"
+
+#include <algorithm>
+#include <cstdint>
+
+#include <malloc.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+namespace concerto {
+
+void fetch_pages(void* begin, std::size_t bytes) noexcept {
+  constexpr int kPopulateWrite = 23;  // older headers have no name for it
+  const auto page = static_cast<std::size_t>(::sysconf(_SC_PAGESIZE));
+  const std::size_t before = (page - reinterpret_cast<std::uintptr_t>(begin) % page) % page;
+  if (bytes > before) (void)::madvise(static_cast<char*>(begin) + before, bytes - before, kPopulateWrite);
+}
+
+void fetch_pages(void* begin, std::size_t bytes, ThreadPool& pool) {
+  constexpr std::size_t kLargePage = std::size_t{1} << 21U;
+  if (bytes < kLargePage) return;
+  const std::size_t into_page = reinterpret_cast<std::uintptr_t>(begin) % kLargePage;  // no two threads share one
+  pool.parallel_for(into_page + bytes, kLargePage, [&](std::size_t first, std::size_t last, unsigned) {
+    first = std::max(first, into_page);
+    fetch_pages(static_cast<char*>(begin) + (first - into_page), last - first);
+  });
+}
+
+void release_freed_memory() noexcept {
+#ifdef __GLIBC__
+  (void)::malloc_trim(0);
+#endif
+}
+
+}  // namespace concerto

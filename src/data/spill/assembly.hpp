@@ -1,0 +1,58 @@
+// From selected entries to a prepared directory. Ids get rows; entries are dealt to buckets of users' rows; each bucket
+// is sorted, merged and written, and dealt on to buckets of items' rows, in which users then ascend by themselves.
+#pragma once
+
+#include <filesystem>
+#include <optional>
+#include <vector>
+
+#include "grouping.hpp"
+#include "prepared_writer.hpp"
+#include "row_assignment.hpp"
+#include "spill/buckets.hpp"
+#include "spill/selection.hpp"
+
+namespace concerto::spill {
+
+class Assembly {
+ public:
+  /// `about`: the file that `training` was selected of, whose held-out entries are the test part if there are any.
+  Assembly(const std::filesystem::path& directory, RawRatings about, Selection training, const DatasetOptions& options,
+           const Workspace& space);
+
+  /// A test part of another file, or one that is made in memory.
+  void add_test(SpilledRatings file);
+  void add_test(const SpilledPreparation::MakeTest& make);
+
+  /// See SpilledPreparation::write. Once.
+  [[nodiscard]] std::optional<PreparedFacts> write(bool stops_at_repeat);
+
+ private:
+  /// The rows of one side, and their training entries before merging.
+  struct Rows : AssignedRows {
+    std::vector<EntryIndex> counts;
+  };
+  [[nodiscard]] Rows assign(Side side, RawRatings& about) const;
+  void take_test(EntryFile entries, const RawRatings& about, const RowLookup& users, const RowLookup& items);
+  void write_unknown(const EntryFile& entries, const RawRatings& about, const RowLookup& users, const RowLookup& items);
+  [[nodiscard]] GroupedEntries merge(const Buckets& users, std::size_t bucket, ThreadPool& pool) const;
+  [[nodiscard]] bool write_users(Buckets& items, bool stops_at_repeat);
+  void write_test(CompressedMatrix test, RowIndex first, EntryIndex unmerged, const CompressedRows& train);
+  void note_test(const CompressedRows& test, const CompressedRows& train);
+  void write_items(const Buckets& items);
+
+  const Workspace* space_;
+  DatasetOptions options_;
+  bool is_split_;
+  EntryFile train_;  ///< in the ids of the file
+  Rows users_;
+  Rows items_;
+  prepared::Writer writer_;
+  EntryFile test_;                       ///< its known entries, in rows
+  std::vector<EntryIndex> test_counts_;  ///< of these, by user; empty: no test part is spilled
+  CompressedMatrix made_test_;           ///< or those of one that was made in memory
+  PreparedFacts facts_;
+  PreparedTestFacts test_facts_;
+};
+
+}  // namespace concerto::spill

@@ -1,0 +1,59 @@
+// Sorting on a disk by distribution: keys are counted, cut into ranges of a batch each, and every entry is written once
+// to the bucket of its range. As counts are known, buckets lie one behind the other in one file.
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "spill/entry_file.hpp"
+#include "spill/workspace.hpp"
+
+namespace concerto::spill {
+
+/// The distinct ids of a column, ascending, and how many entries each has.
+struct Census {
+  std::vector<std::uint32_t> ids;
+  std::vector<EntryIndex> counts;
+};
+[[nodiscard]] Census take_census(const Column<std::uint32_t>& column, EntryIndex entries, const Workspace& space);
+
+/// Ranges that cover all keys, each a single key or with at most `batch` keys and entries together.
+[[nodiscard]] std::vector<RowRange> cut_keys(std::span<const EntryIndex> counts, EntryIndex batch);
+
+class Buckets {
+ public:
+  /// Key k will have at most counts[k] entries. Keeps 4 bytes a key.
+  Buckets(std::vector<RowRange> ranges, std::span<const EntryIndex> counts, const Workspace& space);
+
+  /// A batch in the order of buckets, and where each bucket's part of it ends.
+  struct Dealt {
+    Triples entries;
+    std::vector<std::uint32_t> ends;
+  };
+  /// `keys`: one for each entry. From several threads.
+  [[nodiscard]] Dealt deal(const Triples& entries, std::span<const RowIndex> keys) const;
+  /// Entries of a bucket stay in the order in which they are added.
+  void add(const Dealt& batch);
+  /// Both for a whole file. `keys_of(batch, pool)` is called from several threads, and may change the batch.
+  void add_all(const EntryFile& entries, const std::function<std::vector<RowIndex>(Triples&, ThreadPool&)>& keys_of);
+
+  [[nodiscard]] std::size_t size() const noexcept { return ranges_.size(); }
+  [[nodiscard]] RowRange keys(std::size_t bucket) const noexcept { return ranges_[bucket]; }
+  [[nodiscard]] EntryIndex entries(std::size_t bucket) const noexcept { return ends_[bucket] - begins_[bucket]; }
+  [[nodiscard]] Triples read(std::size_t bucket) const { return read(bucket, 0, entries(bucket)); }
+  [[nodiscard]] Triples read(std::size_t bucket, EntryIndex begin, EntryIndex end) const;
+
+ private:
+  const Workspace* space_;
+  std::vector<RowRange> ranges_;
+  std::vector<std::uint32_t> bucket_of_;  ///< by key
+  std::vector<EntryIndex> begins_;        ///< in the file; one more than buckets
+  std::vector<EntryIndex> ends_;
+  EntryFile file_;
+};
+
+/// All entries of a user in one bucket, buckets in the order of the file's ids.
+[[nodiscard]] Buckets gather_users(const EntryFile& entries, const Workspace& space);
+
+}  // namespace concerto::spill

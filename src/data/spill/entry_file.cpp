@@ -1,0 +1,100 @@
+// O_TMPFILE, or where a file system has none, a name that is removed at once.
+#include "spill/entry_file.hpp"
+
+#include <cerrno>
+#include <cstdlib>
+#include <string>
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto::spill {
+
+NamelessFile::NamelessFile(NamelessFile&& other) noexcept
+    : folder_(std::move(other.folder_)), descriptor_(std::exchange(other.descriptor_, -1)) {}
+
+NamelessFile& NamelessFile::operator=(NamelessFile&& other) noexcept {
+  discard();
+  folder_ = std::move(other.folder_);
+  descriptor_ = std::exchange(other.descriptor_, -1);
+  return *this;
+}
+
+void NamelessFile::discard() noexcept {
+  if (is_there()) ::close(std::exchange(descriptor_, -1));
+}
+
+void NamelessFile::fail(const char* action) const {
+  const bool is_full = errno == ENOSPC || errno == EDQUOT || errno == EFBIG;
+  const Error error = io_error(std::string(action) + " the entries that do not fit into memory", folder_.string());
+  throw Error(ErrorCode::kIo, error.message() + (is_full ? "; make room there, or write to another disk" : ""),
+              error.where(), error.cause());
+}
+
+void NamelessFile::create() {
+  descriptor_ = ::open(folder_.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+  if (is_there()) return;
+  std::string name = (folder_ / ".concerto-spill-").string() + std::string(6, 'X');
+  descriptor_ = ::mkostemp(name.data(), O_CLOEXEC);
+  if (!is_there() || ::unlink(name.c_str()) != 0) fail("make a file for");
+}
+
+void NamelessFile::write_at(std::uint64_t offset, std::span<const std::byte> bytes) {
+  if (!bytes.empty() && !is_there()) create();
+  while (!bytes.empty()) {
+    const ssize_t count = ::pwrite(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
+    if (count < 0 && errno == EINTR) continue;
+    if (count < 0) fail("write");
+    bytes = bytes.subspan(static_cast<std::size_t>(count));
+    offset += static_cast<std::uint64_t>(count);
+  }
+}
+
+void NamelessFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) const {
+  while (!bytes.empty()) {
+    const ssize_t count = ::pread(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
+    if (count < 0 && errno == EINTR) continue;
+    if (count == 0) errno = EIO;  // it has lost what was written
+    if (count <= 0) fail("read");
+    bytes = bytes.subspan(static_cast<std::size_t>(count));
+    offset += static_cast<std::uint64_t>(count);
+  }
+}
+
+void EntryFile::append(const Triples& entries) {
+  users.write(size, entries.users);
+  items.write(size, entries.items);
+  values.write(size, entries.values);
+  times.write(size, entries.times);
+  size += entries.size();
+}
+
+Triples EntryFile::read(EntryIndex begin, EntryIndex end) const {
+  Triples entries;
+  entries.users = users.read(begin, end);
+  entries.items = items.read(begin, end);
+  entries.values = values.read(begin, end);
+  entries.times = times.read(begin, end);
+  return entries;
+}
+
+void EntryFile::clear() noexcept {
+  users.discard();
+  items.discard();
+  values.discard();
+  times.discard();
+  size = 0;
+}
+
+RawRatings as_ratings(Triples entries) {
+  RawRatings raw;
+  raw.users.values = std::move(entries.users);
+  raw.items.values = std::move(entries.items);
+  raw.values = std::move(entries.values);
+  raw.times = std::move(entries.times);
+  return raw;
+}
+
+}  // namespace concerto::spill

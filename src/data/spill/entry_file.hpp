@@ -1,0 +1,73 @@
+// Entries on a disk, a file for each column. The files have no names, so the system takes them away when they are
+// closed or the process ends. They are read by position and never mapped: they do not count as its memory.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "concerto/data/reader.hpp"
+
+namespace concerto::spill {
+
+/// Made by the first write. Error{kIo} naming the folder. Move-only.
+class NamelessFile {
+ public:
+  explicit NamelessFile(std::filesystem::path folder) : folder_(std::move(folder)) {}
+  ~NamelessFile() { discard(); }
+  NamelessFile(NamelessFile&& other) noexcept;
+  NamelessFile& operator=(NamelessFile&& other) noexcept;
+
+  [[nodiscard]] bool is_there() const noexcept { return descriptor_ >= 0; }
+  void write_at(std::uint64_t offset, std::span<const std::byte> bytes);
+  void read_at(std::uint64_t offset, std::span<std::byte> bytes) const;
+  void discard() noexcept;
+
+ private:
+  void create();
+  [[noreturn]] void fail(const char* action) const;
+
+  std::filesystem::path folder_;
+  int descriptor_ = -1;
+};
+
+/// An array in such a file. One that was never written is a column that entries do not have.
+template <class T>
+class Column : private NamelessFile {
+ public:
+  using NamelessFile::discard;
+  using NamelessFile::is_there;
+  using NamelessFile::NamelessFile;
+
+  void write(EntryIndex first, std::span<const T> numbers) { write_at(first * sizeof(T), std::as_bytes(numbers)); }
+  /// Empty where the column is not there.
+  [[nodiscard]] std::vector<T> read(EntryIndex begin, EntryIndex end) const {
+    std::vector<T> numbers(is_there() ? end - begin : 0);
+    read_at(begin * sizeof(T), std::as_writable_bytes(std::span(numbers)));
+    return numbers;
+  }
+};
+
+struct EntryFile {
+  explicit EntryFile(const std::filesystem::path& folder)
+      : users(folder), items(folder), values(folder), times(folder) {}
+
+  void append(const Triples& entries);
+  [[nodiscard]] Triples read(EntryIndex begin, EntryIndex end) const;
+  /// Gives the room on the disk back.
+  void clear() noexcept;
+
+  Column<std::uint32_t> users;
+  Column<std::uint32_t> items;
+  Column<float> values;
+  Column<std::int64_t> times;
+  EntryIndex size = 0;
+};
+
+/// A batch as a file of its own, for the steps that files in memory take. It has no labels.
+[[nodiscard]] RawRatings as_ratings(Triples entries);
+
+}  // namespace concerto::spill

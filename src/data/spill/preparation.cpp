@@ -1,0 +1,87 @@
+// The steps of a spilled preparation in their order: reading, selection, assembly.
+#include <utility>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/pages.hpp"
+#include "concerto/data/spill.hpp"
+
+#include "spill/assembly.hpp"
+#include "split.hpp"
+
+namespace concerto {
+namespace {
+
+/// Where links lead: that is the disk with room for it.
+std::filesystem::path folder_around(const std::filesystem::path& directory) {
+  const std::filesystem::path real = std::filesystem::weakly_canonical(std::filesystem::absolute(directory));
+  return (real.has_filename() ? real : real.parent_path()).parent_path();
+}
+
+}  // namespace
+
+struct SpilledPreparation::State {
+  std::filesystem::path directory;
+  spill::Workspace space;
+  std::unique_ptr<spill::SpilledRatings> training;
+  std::unique_ptr<spill::SpilledRatings> test;
+  MakeTest make_test;
+};
+
+SpilledPreparation::SpilledPreparation(const std::filesystem::path& directory, const SpillOptions& options,
+                                       ThreadPool& pool)
+    : state_(std::make_unique<State>(State{directory, {folder_around(directory), options, pool}, {}, {}, {}})) {
+  (void)remove_abandoned(directory);  // its room may be needed
+}
+
+SpilledPreparation::~SpilledPreparation() = default;
+
+const RawRatings& SpilledPreparation::read(Input input, const std::filesystem::path& path, const ReadOptions& options) {
+  auto& own = input == Input::kTraining ? state_->training : state_->test;
+  const auto& other = input == Input::kTraining ? state_->test : state_->training;
+  own.reset();
+  release_freed_memory();
+  own = std::make_unique<spill::SpilledRatings>(spill::read_spilled(path, options, other.get(), state_->space));
+  release_freed_memory();
+  return own->about;
+}
+
+bool SpilledPreparation::has_repeats(Input input) {
+  const auto& own = input == Input::kTraining ? state_->training : state_->test;
+  CONCERTO_CHECK(own != nullptr, "the input was read");
+  const spill::Buckets users = spill::gather_users(own->entries, state_->space);
+  for (std::size_t bucket = 0; bucket < users.size(); ++bucket) {
+    if (concerto::has_repeats(spill::as_ratings(users.read(bucket)), state_->space.pool())) return true;
+  }
+  return false;
+}
+
+void SpilledPreparation::take_test_from(MakeTest make) {
+  state_->make_test = std::move(make);
+}
+
+std::optional<PreparedFacts> SpilledPreparation::write(const DatasetOptions& options,
+                                                       const std::optional<SplitOptions>& split, bool stops_at_repeat) {
+  const auto training = std::move(state_->training);
+  const auto test = std::move(state_->test);
+  CONCERTO_CHECK(training != nullptr, "the input was read");
+  CONCERTO_CHECK(options.half_life_seconds == 0.0, "weights of age are not prepared");
+  CONCERTO_CHECK(!split || (!test && !state_->make_test), "one test part");
+  for (const spill::SpilledRatings* input : {training.get(), test.get()}) {
+    CONCERTO_CHECK(input == nullptr || !options.use_values || input->entries.values.is_there(), "values to use");
+  }
+  DatasetOptions selecting = options;
+  selecting.by_time = options.by_time && !stops_at_repeat;
+  spill::Selection selected = spill::select_entries(*training, selecting, split, state_->space);
+  require_training_part(selected.kept.size, selected.counts, options);
+  if (split) require_held_out_part(selected.held_out.size, Part::kTest);
+
+  spill::Assembly assembly(state_->directory, std::move(training->about), std::move(selected), options, state_->space);
+  if (test) {
+    assembly.add_test(std::move(*test));
+  } else if (state_->make_test) {
+    assembly.add_test(state_->make_test);
+  }
+  return assembly.write(stops_at_repeat);
+}
+
+}  // namespace concerto

@@ -1,0 +1,82 @@
+// Entries are gathered by user only where something depends on a user's other entries.
+#include "spill/selection.hpp"
+
+#include <utility>
+
+#include "repeats.hpp"
+#include "spill/buckets.hpp"
+#include "split.hpp"
+
+namespace concerto::spill {
+namespace {
+
+/// Takes out what newer entries replace, and drops what is below the minimum.
+std::vector<Part> filter(RawRatings& batch, const DatasetOptions& options, BuildCounts& counts, ThreadPool& pool) {
+  if (is_newest_kept(batch, options)) counts.merged_duplicates += keep_newest(batch, pool);
+  std::vector<Part> parts(batch.size(), Part::kTrain);
+  if (options.min_value) counts.below_min_value += drop_below(parts, batch, *options.min_value);
+  return parts;
+}
+
+Triples entries_of(const RawRatings& batch, const std::vector<Part>& parts, Part part, const DatasetOptions& options) {
+  Triples entries;
+  entries.users = copy_part(batch.users.values, parts, part);
+  entries.items = copy_part(batch.items.values, parts, part);
+  if (options.use_values) entries.values = copy_part(batch.values, parts, part);
+  if (options.keep_times && part == Part::kTrain) entries.times = copy_part(batch.times, parts, part);
+  return entries;
+}
+
+}  // namespace
+
+Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
+                         const std::optional<SplitOptions>& split, const Workspace& space) {
+  EntryFile all = std::move(ratings.entries);
+  Selection result{EntryFile(space.folder()), EntryFile(space.folder()), {}};
+  BuildCounts& counts = result.counts;
+  counts.read = all.size;
+  if (!options.use_values) {
+    space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
+      counts.not_positive += count_not_positive(all.values.read(begin, end), options);
+    });
+    if (!options.min_value) all.values.discard();
+  }
+  const bool needs_users = is_newest_kept(as_ratings(all.read(0, 1)), options) || options.min_item_entries > 1 ||
+                           (split && split->by != SplitBy::kRandom);
+  if (!needs_users && !split && !options.min_value) {
+    if (!options.keep_times) all.times.discard();
+    result.kept = std::move(all);
+    return result;
+  }
+
+  std::optional<ItemAudiences> audiences;
+  if (options.min_item_entries > 1)
+    audiences.emplace(IdRanks::of(take_census(all.items, all.size, space).ids, space.pool()));
+  const IdHashes hashes(ratings.about);
+  const auto select = [&](Triples entries) {
+    RawRatings batch = as_ratings(std::move(entries));
+    std::vector<Part> parts = filter(batch, options, counts, space.pool());
+    if (audiences) counts.of_rare_items += audiences->drop_rare(parts, batch, options.min_item_entries);
+    if (split) {
+      split_off(parts, Part::kTest, batch, hashes, *split, space.pool());
+      result.held_out.append(entries_of(batch, parts, Part::kTest, options));
+    }
+    result.kept.append(entries_of(batch, parts, Part::kTrain, options));
+  };
+  if (needs_users) {
+    const Buckets users = gather_users(all, space);
+    all.clear();
+    for (std::size_t bucket = 0; audiences && bucket < users.size(); ++bucket) {
+      RawRatings batch = as_ratings(users.read(bucket));
+      BuildCounts counted_later;
+      audiences->add(filter(batch, options, counted_later, space.pool()), batch);
+    }
+    for (std::size_t bucket = 0; bucket < users.size(); ++bucket) select(users.read(bucket));
+  } else {
+    space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) { select(all.read(begin, end)); });
+  }
+  counts.held_out = result.held_out.size;
+  return result;
+}
+
+}  // namespace concerto::spill

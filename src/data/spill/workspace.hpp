@@ -1,0 +1,70 @@
+// What all steps of a spilled preparation share: where files go, threads, and how memory is divided between tables of
+// ids and the batch of entries that is worked on.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <filesystem>
+#include <functional>
+#include <string>
+
+#include "concerto/data/spill.hpp"
+
+namespace concerto::spill {
+
+/// What the users and items of a file take, in all tables that there are of them at a time.
+struct IdTables {
+  std::uint64_t ids = 0;
+  std::uint64_t bytes = 0;
+  IdTables operator+(const IdTables& more) const noexcept { return {ids + more.ids, bytes + more.bytes}; }
+};
+
+class Workspace {
+ public:
+  Workspace(std::filesystem::path folder, SpillOptions options, ThreadPool& pool);
+
+  [[nodiscard]] const std::filesystem::path& folder() const noexcept { return folder_; }
+  [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
+  /// How much text a thread parses at a time.
+  [[nodiscard]] std::size_t chunk_bytes() const noexcept { return chunk_bytes_; }
+  /// How many entries are worked on at a time, by the last plan.
+  [[nodiscard]] EntryIndex batch() const noexcept { return batch_; }
+
+  [[nodiscard]] bool has_room_for(const IdTables& tables) const noexcept;
+  /// Gives batches what the tables leave. MemoryShortage where that is too little for so many entries.
+  void plan(const IdTables& tables, EntryIndex entries);
+  /// The entries of a user are in one batch, however many they are: MemoryShortage where they are too many.
+  void require_user(EntryIndex entries) const;
+  void end_if_stopped() const;
+
+  /// Calls `visit(begin, end)` for each batch of so many entries, in order.
+  template <class Visit>
+  void for_each_batch(EntryIndex entries, const Visit& visit) const {
+    for (EntryIndex begin = 0; begin < entries; begin += batch_) {
+      end_if_stopped();
+      visit(begin, std::min(entries, begin + batch_));
+    }
+  }
+
+  /// What is left to do for a batch when its turn has come; false: no others are wanted.
+  using InTurn = std::function<bool()>;
+  /// Works on `count` batches of at most `entries`, as many at a time as there are threads and memory for.
+  /// `work(batch, pool)` has the pool to itself; what it returns is called, or what it throws is thrown, in the order
+  /// of batches and for one at a time. False where one of those calls said so.
+  bool in_lanes(std::size_t count, EntryIndex entries,
+                const std::function<InTurn(std::size_t, ThreadPool&)>& work) const;
+
+ private:
+  [[nodiscard]] std::uint64_t bytes_for(const IdTables& tables, EntryIndex batch) const noexcept;
+  void require_batch(EntryIndex batch, const std::string& what) const;
+
+  std::filesystem::path folder_;
+  SpillOptions options_;
+  ThreadPool* pool_;
+  std::size_t chunk_bytes_;
+  IdTables tables_;
+  EntryIndex batch_ = 1;
+  EntryIndex most_entries_ = 1;  ///< in all batches at a time
+};
+
+}  // namespace concerto::spill
