@@ -32,9 +32,12 @@ constexpr Series kSineSeries = [] {
 }();
 
 [[gnu::always_inline]] inline double odd_series(const Series& series, double x) noexcept {
-  double sum = series.back();
+  const double square = x * x;
+  double sum = series[kTerms - 1] * square + series[kTerms - 2];
 #pragma GCC unroll 10
-  for (std::size_t k = kTerms - 1; k > 0; --k) sum = sum * (x * x) + series[k - 1];
+  for (std::size_t k = kTerms - 2; k > 0; k -= 2) {  // two terms a step: half as many wait for each other
+    sum = sum * (square * square) + (series[k - 1] * square + series[k - 2]);
+  }
   return sum * x;
 }
 
@@ -77,13 +80,17 @@ constexpr Series kSineSeries = [] {
       angles[column + 1] = block[3];
     }
     const std::size_t count = std::min(kColumns, values.size() - first);
+    std::uint32_t doubts = 0;
     for (std::size_t k = 0; k < count; ++k) {
       const double value = radius_of(radii[k]) * cosine_of(angles[k]);
       low[k] = static_cast<float>(value - kDoubt);
       high[k] = static_cast<float>(value + kDoubt);
+      doubts += low[k] != high[k] ? 1 : 0;
     }
-    for (std::uint32_t k = 0; k < count; ++k)
-      values[first + k] = low[k] == high[k] ? low[k] : normal_at(seed, table, row, first + k);
+    std::copy_n(low.begin(), count, values.begin() + first);
+    for (std::uint32_t k = 0; doubts > 0 && k < count; ++k) {
+      if (low[k] != high[k]) values[first + k] = normal_at(seed, table, row, first + k);
+    }
   }
 }
 

@@ -128,6 +128,8 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   split.counts.merged_duplicates += sort_and_merge(grouped, training_rule, pool);
   CompressedMatrix by_user = std::move(grouped.matrix);
   if (!options.keep_times) grouped.times = {};
+  // Held-out parts are built in their room; where entries were taken out, they are larger than they seem.
+  if (is_split || split.counts.merged_duplicates > 0) grouped.spare = {};
 
   const auto finish_held_out = [&](std::optional<HeldOutSource>& source, const char* key) -> std::optional<HeldOut> {
     if (!source) return std::nullopt;
@@ -149,7 +151,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   };
   std::optional<HeldOut> test_part = finish_held_out(split.test, "data.split");
   std::optional<HeldOut> validation_part = finish_held_out(split.validation, "data.validation");
-  CompressedMatrix by_item = transpose(by_user.view(), pool);
+  CompressedMatrix by_item = transpose(by_user.view(), std::move(grouped.spare), pool);
   return {Dataset(std::move(users.map), std::move(items.map), std::move(by_user), std::move(by_item),
                   std::move(grouped.times)),
           std::move(test_part), std::move(validation_part), split.counts};

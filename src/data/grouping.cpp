@@ -85,9 +85,9 @@ void group_in_order(RowEntries& entries, GroupedEntries& grouped, ThreadPool& po
   if (!entries.values.empty()) {
     move_cursors_back();
     matrix.values = scatter(entries.rows, entries.values, cursors, pool);
-    free_vector(entries.values);
   }
   if (!entries.times.empty()) {
+    free_vector(entries.values);
     move_cursors_back();
     grouped.times.times = scatter(entries.rows, entries.times, cursors, pool);
   }
@@ -178,7 +178,11 @@ std::vector<std::vector<EntryIndex>> count_keys(std::span<const RowIndex> keys, 
   pool.parallel_for(parts, 1, [&](std::size_t part, std::size_t, unsigned) {
     std::vector<EntryIndex> count(key_count);
     const KeyPiece piece = piece_of(keys.size(), parts, part);
-    for (std::size_t i = piece.begin; i < piece.end; ++i) ++count[keys[i]];
+    for (std::size_t i = piece.begin; i < piece.end;) {
+      const std::size_t first = i++;
+      while (i < piece.end && keys[i] == keys[first]) ++i;
+      count[keys[first]] += i - first;
+    }
     counts[part] = std::move(count);
   });
   return counts;
@@ -206,6 +210,7 @@ GroupedEntries group_by_row(RowEntries entries, RowIndex rows, RowIndex column_c
   } else {
     group_in_order(entries, grouped, pool);
   }
+  if (entries.times.empty()) grouped.spare = {std::move(entries.rows), std::move(entries.values)};
   return grouped;
 }
 

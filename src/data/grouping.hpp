@@ -24,11 +24,18 @@ struct RowEntries {
   std::vector<std::int64_t> times;
 };
 
+/// Arrays with a number for each entry that are of no more use. Fresh ones would have to be cleared first.
+struct SpareArrays {
+  std::vector<RowIndex> columns;
+  std::vector<float> values;
+};
+
 /// Entries grouped by row; times stay beside them where there are any. Their places in a row are filled in by sorting,
 /// if there is room for them.
 struct GroupedEntries {
   CompressedMatrix matrix;
   EntryTimes times;
+  SpareArrays spare = {};  ///< what group_by_row may leave of its input; merging frees it
 };
 
 /// What to do with equal pairs. `pair_text(row, column)` names a pair for an error.
@@ -76,9 +83,16 @@ struct KeyPiece {
 template <class T, class ValueOf>
 void deal_out(std::span<const RowIndex> keys, KeyPiece piece, std::span<EntryIndex> cursors, T* target,
               ValueOf value_of) {
-  for (std::size_t i = piece.begin; i < piece.end; ++i) {
-    target[cursors[keys[i]]++] = value_of(i);
+  for (std::size_t i = piece.begin; i < piece.end;) {
+    const RowIndex key = keys[i];
+    EntryIndex place = cursors[key];  // in a register for as long as the key repeats, as users do in most files
+    target[place++] = value_of(i++);
+    for (; i < piece.end && keys[i] == key; ++i) target[place++] = value_of(i);
+    cursors[key] = place;
   }
 }
+
+/// transpose(matrix, pool), into `spare` arrays where they have the size.
+[[nodiscard]] CompressedMatrix transpose(const CompressedRows& matrix, SpareArrays spare, ThreadPool& pool);
 
 }  // namespace concerto

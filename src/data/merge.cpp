@@ -172,6 +172,7 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
   CompressedMatrix& matrix = entries.matrix;
   const EntryIndex repeats = sort_rows(entries, pool);
   if (repeats == 0 || rule.duplicates == Duplicates::kKeep) return 0;
+  entries.spare = {};
   if (rule.duplicates == Duplicates::kError) refuse_first_repeat(matrix, rule);
   if (rule.duplicates == Duplicates::kSum && rule.use_values && matrix.values.empty()) {
     matrix.values.assign(matrix.columns.size(), 1.0F);  // from here on they count

@@ -18,7 +18,9 @@ class alignas(kCacheLine) RowSorter {
 
  private:
   void order_by_counting(std::span<const std::uint32_t> keys);
-  void order_by_digits(std::span<const std::uint32_t> keys);
+  /// No key has more than so many `bits`. False where that way does not serve.
+  [[nodiscard]] bool order_by_marks(std::span<const std::uint32_t> keys, unsigned bits);
+  void order_by_digits(std::span<const std::uint32_t> keys, unsigned bits);
 
   std::vector<std::uint32_t> order_;
   std::vector<std::uint32_t> before_;

@@ -70,14 +70,21 @@ void transpose_by_pieces(const CompressedRows& matrix, std::vector<std::vector<E
 }  // namespace
 
 CompressedMatrix transpose(const CompressedRows& matrix, ThreadPool& pool) {
+  return transpose(matrix, {}, pool);
+}
+
+CompressedMatrix transpose(const CompressedRows& matrix, SpareArrays spare, ThreadPool& pool) {
   CompressedMatrix result;
   result.rows = matrix.column_count;
   result.column_count = matrix.rows;
   const std::size_t parts = counting_parts(matrix.columns.size(), result.rows, pool);
   std::vector<std::vector<EntryIndex>> counts = count_keys(matrix.columns, result.rows, parts, pool);
   result.offsets = offsets_of(counts, result.rows);
-  result.columns = large_array<RowIndex>(matrix.columns.size(), pool);
-  result.values = large_array<float>(matrix.values.size(), pool);
+  const auto array_of = [&pool]<class T>(std::size_t count, std::vector<T> old) {
+    return old.size() == count ? std::move(old) : large_array<T>(count, pool);
+  };
+  result.columns = array_of(matrix.columns.size(), std::move(spare.columns));
+  result.values = array_of(matrix.values.size(), std::move(spare.values));
   if (parts == pool.size()) {
     transpose_by_pieces(matrix, counts, result, pool);
   } else {
