@@ -86,10 +86,10 @@ PreparedSizes prepare(const Preparation& task, ThreadPool& pool, const Log& log)
   try {
     return prepare_spilled(task, left - std::min(left, of_test), pool, log);
   } catch (const MemoryShortage& shortage) {
-    // That figure errs on the high side, to keep a limit. Without one, what may well fit is not refused.
+    // That figure errs on the high side: what may well fit is not refused.
     const std::uint64_t least =
         predict_loading_bytes(data.train, task.rules.use_values, 0) + shortage.needed_bytes() / 2;
-    if (task.budget.configured_bytes == 0 && least <= left) return prepare_in_memory(task, pool, log);
+    if (least <= left) return prepare_in_memory(task, pool, log);
     // A test file that is still to be read may have as many ids again.
     const std::uint64_t needed = shortage.needed_bytes() * (spills_test ? 2 : 1) + of_test;
     throw memory_error(needed, left, task.budget, fmt::format("preparing {}, with {},", data.train, shortage.message()),

@@ -97,11 +97,18 @@ class SpillTest(ProgramTest):
         process = self.start(*command, limit)
         process.stderr.readline()
         peak = 0  # what wait4 tells has the memory of this process in it
+        deadline = time.monotonic() + SECONDS
         while found := re.search(r"VmHWM:\s*(\d+)", pathlib.Path(f"/proc/{process.pid}/status").read_text()):
             peak = int(found[1]) * 1024
+            self.assertLess(time.monotonic(), deadline)
             time.sleep(0.01)
         self.assertEqual(process.wait(SECONDS), 0, process.stderr.read())
-        self.assertLessEqual(peak, limit)
+        self.assertTrue(0 < peak <= limit, peak)
+
+    @unsanitized
+    def test_many_declared_rows_that_fit_are_not_refused(self):
+        self.write("train.csv", self.HEADER + lines(2_000, 1))
+        self.run_well("prepare", "train.csv", "--items", 2_000_000, "--memory-limit", 150_000_000, "--out", "out")
 
     @unsanitized
     def test_training_names_the_rank_and_the_limit_that_fit(self):
