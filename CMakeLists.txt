@@ -172,7 +172,7 @@ foreach(kind inproc gloo nccl)
   target_include_directories(concerto_comm_${kind} PRIVATE ${PROJECT_SOURCE_DIR}/src/comm)
 endforeach()
 target_link_libraries(concerto_comm_gloo PRIVATE gloo)
-target_link_libraries(concerto_comm_nccl PRIVATE ${CMAKE_DL_LIBS})
+target_link_libraries(concerto_comm_nccl PRIVATE concerto_comm_gloo ${CMAKE_DL_LIBS})
 concerto_layer(comm_tls src/comm/tls concerto_comm concerto_base fmt::fmt OpenSSL::SSL Threads::Threads)
 target_include_directories(concerto_comm_tls PRIVATE ${PROJECT_SOURCE_DIR}/src/comm)
 # g++ warns of Asio's fences under ThreadSanitizer, which does not see them.

@@ -13,7 +13,8 @@ namespace {
 
 /// The fixed side as short rows need it, or null. It is made once a half-sweep, and kept with its Gram matrix.
 const TurnedTable* turned_table(ThreadPool& pool, const SolveStep& step, const RowStep& view) {
-  if (view.gram == nullptr || !is_worth_turning(view.ratings.rows, view.fixed_rows, view.width)) return nullptr;
+  if (view.gram == nullptr || !step.is_of_half_sweep) return nullptr;
+  if (!is_worth_turning(view.ratings.rows, view.fixed_rows, view.width)) return nullptr;
   RowIndex row = step.rows.begin;
   while (row < step.rows.end && (view.ratings.count(row) == 0 || view.ratings.count(row) >= view.rank)) ++row;
   if (row == step.rows.end) return nullptr;

@@ -14,6 +14,7 @@
 #endif
 
 #include <algorithm>
+#include <cmath>
 #include <numeric>
 #include <span>
 
@@ -55,8 +56,9 @@ class ShortRows {
     return has_negative ? 0 : size;
   }
 
-  /// The upper triangle of a row's matrix and then its right sides, in rows system_step(size) apart.
-  HWY_NOINLINE void form(RowIndex row, std::size_t size, float* system) {
+  /// The upper triangle of a row's matrix and then its right sides, in rows system_step(size) apart. `place`: among the
+  /// rows that are finished together.
+  HWY_NOINLINE void form(std::size_t place, RowIndex row, std::size_t size, float* system) {
     constexpr float kLeastWeight = 1e-12F;  // for none at all: float cannot tell their solutions apart
     constexpr std::size_t kDepth = 128;
     const std::size_t apart = system_step(size);
@@ -71,17 +73,22 @@ class ShortRows {
     float* right = system + size * apart;
     float* weights = weights_.data();
     weigh_entries(step_, step_.ratings.offsets[row], count, weights, right);
+    float largest_score = 0.0F;
+    float largest_product = 0.0F;
     for (std::size_t k = 0; k < count; ++k) {
       const float inverse = 1.0F / std::max(weights[k], kLeastWeight);
+      largest_score = std::max(largest_score, std::fabs(right[k]) * std::min(inverse, 1.0F));
+      largest_product = std::max(largest_product, system[k * apart + k]);
       right[k] *= inverse;
       system[k * apart + k] += inverse;
     }
+    largest_z_[place] = kMostCancellation * largest_score / largest_product;
     for (std::size_t k = count; k < size; ++k) system[k * apart + k] = 1.0F;
     if (sides() == 2) fill(right + apart, count, 1.0F);
   }
 
   /// Factors, one row after the other, and biases of up to kGroup rows from their solved systems, `apart` from each
-  /// other.
+  /// other. NaN for a row that float cannot solve this way.
   HWY_NOINLINE const float* finish(std::span<const RowIndex> rows, std::size_t size, float* systems, std::size_t apart,
                                    float* biases) {
     const std::size_t width = step_.width;
@@ -90,6 +97,7 @@ class ShortRows {
     for (std::size_t u = 0; u < rows.size(); ++u) {
       const std::span<const RowIndex> columns = step_.ratings.row_columns(rows[u]);
       const std::span<float> z(systems + u * apart + size * system_step(size), columns.size());
+      if (std::ranges::any_of(z, [&](float value) { return std::fabs(value) > largest_z_[u]; })) z[0] = NAN;
       biases[u] = sides() == 2 ? take_out_bias(z, z.data() + system_step(size)) : 0.0F;
       if (turned_ == nullptr) {
         const float scale = inverse_penalty(rows[u]);
@@ -104,6 +112,10 @@ class ShortRows {
   }
 
  private:
+  /// Scores are Y B^-1 Y^T z. Where a row's y nearly depend on each other and the penalty is weak, their terms are far
+  /// larger than they, and so is their rounding.
+  static constexpr float kMostCancellation = 512.0F;
+
   [[nodiscard]] std::size_t counted(RowIndex row) const { return static_cast<std::size_t>(step_.counted(row)); }
   [[nodiscard]] float inverse_penalty(RowIndex row) const {
     return static_cast<float>(1.0 / step_.objective.penalty(step_.counted(row), step_.fixed_rows));
@@ -177,6 +189,7 @@ class ShortRows {
   const RowStep& step_;
   const TurnedTable* turned_;
   const float* table_;
+  float largest_z_[kGroup] = {};
   AlignedVector<float> weights_;
   AlignedVector<float> zero_row_;
   AlignedVector<float> vectors_;

@@ -54,6 +54,7 @@ TrainOptions train_options(const Config& given) {
   options.cg_steps = config.solver.cg_steps;
   options.cg_tolerance = config.solver.cg_tolerance;
   options.accelerate = config.solver.accelerate;
+  options.threads = config.compute.threads;
   options.slice = config.solver.slice;
   options.momentum = config.solver.momentum;
   options.epochs = config.solver.epochs;

@@ -314,7 +314,7 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
     // Neighbours in one call.
     while (++i < end && plan_.rows[step.blocks[i]].begin == rows.end) rows.end = plan_.rows[step.blocks[i]].end;
     solve_rows(backend_, options_, options_.objective,
-               {mine.ratings.get(), other.table.get(), gram.get(), mine.table.get()}, rows, 0.0);
+               {mine.ratings.get(), other.table.get(), gram.get(), mine.table.get(), false}, rows, 0.0);
     begin_read(mine, rows);
   }
   backend_.finish_reads();

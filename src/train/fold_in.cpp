@@ -53,6 +53,7 @@ FactorTable fold_in_users(Backend& backend, const FactorTable& items, const Comp
   step.rows = {0, histories.rows};
   step.objective = objective;
   step.inner = items.rank() <= kMaxCholeskyRank ? InnerSolver::kCholesky : InnerSolver::kCg;
+  step.is_of_half_sweep = false;  // a user's factors do not depend on who else is folded in
   step.cg_steps = kCgStepsPerRound;
   backend.solve_rows(step);
   backend.read_rows(*target, step.rows, users);

@@ -34,8 +34,8 @@ WorkModel work_of(const TrainOptions& options) {
 }
 
 double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch) {
-  constexpr std::uint32_t kFewestEpochs = 4;  // shorter runs end before the first overshoot has paid
-  if (!options.accelerate || options.solver != SolverKind::kAls || options.epochs < kFewestEpochs) return 0.0;
+  // The first epoch leaves drawn values behind: its step has no direction worth following.
+  if (!options.accelerate || options.solver != SolverKind::kAls || epoch == 1) return 0.0;
   // The error that is left after more epochs falls more slowly, and takes more. Toward the end, overshoots must die
   // out.
   return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options.epochs - epoch)});
@@ -61,7 +61,8 @@ void solve_rows(Backend& backend, const TrainOptions& options, const Objective& 
                         .inner = options.inner,
                         .cg_steps = options.cg_steps,
                         .momentum = momentum,
-                        .cg_tolerance = options.cg_tolerance});
+                        .cg_tolerance = options.cg_tolerance,
+                        .is_of_half_sweep = sweep.has_one_gram});
   }
 }
 

@@ -12,9 +12,9 @@ namespace concerto {
 /// The work of a row under the solver that the options name, for cutting rows into equal shares.
 [[nodiscard]] WorkModel work_of(const TrainOptions& options);
 
-/// The momentum that `accelerate` gives an epoch, from 1; none in the last. It needs no guard: the loss is a parabola
-/// on the line from a row to its solution, exact or by cg, so a step past it by less than the way there still lowers
-/// it.
+/// The momentum that `accelerate` gives an epoch, from 1; none in the first and the last. It needs no guard: the loss
+/// is a parabola on the line from a row to its solution, exact or by cg, so a step past it by less than the way there
+/// still lowers it.
 [[nodiscard]] double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch);
 
 /// What a half-sweep of als or subspace reads and writes.
@@ -23,6 +23,7 @@ struct HalfSweep {
   const Buffer* fixed = nullptr;
   const Buffer* gram = nullptr;  ///< of `fixed`; implicit objectives only
   Buffer* target = nullptr;
+  bool has_one_gram = true;  ///< else each step makes its own
 };
 /// Solves these rows of the target.
 void solve_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,

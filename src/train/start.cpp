@@ -68,8 +68,9 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
   } else {
     table = FactorTable(shape);
     constexpr std::uint64_t kBytesOfAThread = std::uint64_t{1} << 20U;  // drawn in far more time than it takes to start
-    ThreadPool pool(static_cast<unsigned>(
-        std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, usable_processors())));
+    const unsigned most = options.threads > 0 ? options.threads : usable_processors();
+    ThreadPool pool(
+        static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, most)));
     initialize(table, side, options.seed, options.init_stddev, pool);
   }
   for (RowIndex r = 0; r < shape.rows; ++r) {

@@ -46,11 +46,15 @@ Exchange Training::facts() {
   for (Rank r = 0; r < run_.sharding.ranks; ++r) {
     exchange.blocks.push_back({r, (chunks + 2 * std::size_t{r}) * sizeof(double), 2 * sizeof(double)});
   }
-  const auto [low, high] = std::ranges::minmax_element(entries.values);
+  float low = std::numeric_limits<float>::infinity();
+  float high = -low;
+  for (const float value : entries.values) {  // without the branches of minmax_element, which values make unpredictable
+    low = std::min(low, value);
+    high = std::max(high, value);
+  }
   const std::size_t mine = (chunks + 2 * std::size_t{run_.sharding.rank}) * sizeof(double);
-  constexpr double kNone = std::numeric_limits<double>::infinity();
-  put_double(facts_, mine, entries.values.empty() ? kNone : *low);
-  put_double(facts_, mine + sizeof(double), entries.values.empty() ? -kNone : *high);
+  put_double(facts_, mine, low);
+  put_double(facts_, mine + sizeof(double), high);
   return exchange;
 }
 

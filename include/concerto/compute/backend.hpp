@@ -37,8 +37,8 @@ enum class InnerSolver : std::uint8_t { kCholesky, kCg };
 /// Exact row systems are limited to this rank; above, `cg` or `subspace`.
 inline constexpr std::uint32_t kMaxCholeskyRank = 1024;
 
-/// Conjugate gradient stops when |residual|^2 <= kCgNegligible * |right side|^2, or when a direction's curvature is not
-/// positive; otherwise after `cg_steps` steps. It is not preconditioned.
+/// Conjugate gradient stops when |residual|^2 <= kCgNegligible * |right side|^2 (or the first residual's), or when a
+/// direction's curvature is not positive; otherwise after `cg_steps` steps. It is not preconditioned.
 inline constexpr double kCgNegligible = 1e-14;
 
 /// One ALS step: solve rows [rows.begin, rows.end) of `target` against `fixed`.
@@ -54,6 +54,9 @@ struct SolveStep {
   double momentum = 0.0;       ///< beta: x <- x* + beta (x* - x_previous); biases alike
   /// A row takes no more steps once its residual is at most this share of the one that it started with.
   double cg_tolerance = 0.0;
+  /// One `gram` serves a whole half-sweep over `target`, so that it may pay to prepare `fixed` for all rows. Last bits
+  /// then depend on how many rows the tables have.
+  bool is_of_half_sweep = true;
 };
 
 /// What entries add to a row's system, packed: the upper triangle of sum_k g_k y_k y_k^T row by row, the right side

@@ -42,6 +42,7 @@ struct TrainOptions {
   std::uint32_t sampled_users = 0;  ///< between epochs rankings of the test part are of about so many; 0: of all
   double cg_tolerance = 0.0;        ///< as in SolveStep
   bool accelerate = false;          ///< als: momentum follows a schedule over the epochs; not with `momentum`
+  std::uint32_t threads = 0;        ///< the most that draw first values; 0: one a processor
 };
 
 struct EpochRecord {

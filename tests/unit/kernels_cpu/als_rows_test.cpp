@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <numeric>
 #include <set>
 #include <string>
 #include <vector>
@@ -133,6 +134,21 @@ TEST(AlsRows, ShortRowsAreExactWithAnyWeightsAndASingularGramMatrix) {
         ASSERT_NEAR(exact.data()[k], converged.data()[k], 5e-4F) << "alpha " << alpha << ", columns " << columns;
       }
     }
+  }
+}
+
+TEST(AlsRows, RepeatedEntriesUnderAWeakPenaltyAreScoredByTheirMean) {
+  Problem problem{{}, {.regularization = 1e-5, .regularization_exponent = 0.0}, 32};
+  problem.matrix.rows = 1;
+  problem.matrix.column_count = 3;
+  problem.matrix.offsets = {0, 6};
+  problem.matrix.columns = {0, 0, 1, 1, 2, 2};
+  problem.matrix.values = {-9.0F, 9.0F, 7.0F, -7.0F, 8.0F, -8.0F};
+  const FactorTable solved = solve(problem, 1);
+  FactorTable fixed({3, 32, false});
+  initialize(fixed, Side::kItems, 3, 0.5);
+  for (RowIndex item = 0; item < 3; ++item) {
+    EXPECT_NEAR(std::inner_product(solved.data(), solved.data() + 32, fixed.row(item).begin(), 0.0), 0.0, 1e-4);
   }
 }
 
