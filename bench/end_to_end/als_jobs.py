@@ -115,12 +115,27 @@ def alpha_loss(data: str, cache: str, factors: str, regularization: float, alpha
     x = np.load(pathlib.Path(factors) / "users.npy").astype(np.float64)
     y = np.load(pathlib.Path(factors) / "items.npy").astype(np.float64)
     loss = float(np.sum((x.T @ x) * (y.T @ y)))
-    for begin in range(0, len(users), 200_000):
-        part = slice(begin, begin + 200_000)
+    for begin in range(0, len(users), 1_000):
+        part = slice(begin, begin + 1_000)
         score = np.einsum("ij,ij->i", x[users[part]], y[items[part]])
         loss += float(np.sum(alpha * (1.0 - score) ** 2 - score**2))
     return {"loss": loss + regularization * float(np.sum(x**2) + np.sum(y**2))}
 
 
+def ndcg_at_20(data: str, held_out: str, factors: str) -> dict[str, Any]:
+    """The mean over users with held-out clicks; clicks of `data` are not ranked. All scores are in memory at once."""
+    scores = np.load(pathlib.Path(factors) / "users.npy") @ np.load(pathlib.Path(factors) / "items.npy").T
+    scores[read_pairs(data, "")] = -np.inf
+    users, items = read_pairs(held_out, "")
+    wanted = np.zeros((len(scores), max(scores.shape[1], int(items.max()) + 1)), dtype=bool)
+    wanted[users, items] = True
+    best = np.argpartition(-scores, 20)[:, :20]
+    best = np.take_along_axis(best, np.argsort(-np.take_along_axis(scores, best, 1)), 1)
+    gains = 1.0 / np.log2(np.arange(2, 22))
+    counts = np.minimum(wanted.sum(axis=1), 20)
+    shares = np.take_along_axis(wanted, best, 1) @ gains / np.cumsum(gains)[counts - 1]
+    return {"ndcg": float(shares[counts > 0].mean())}
+
+
 if __name__ == "__main__":
-    run_job(implicit_als, irspack_als, buffalo_als, alpha_loss)
+    run_job(implicit_als, irspack_als, buffalo_als, alpha_loss, ndcg_at_20)

@@ -1,4 +1,4 @@
-"""The suite `als`: seconds of an ALS epoch on clicks beside libraries from PyPI, and the losses that both reach."""
+"""The suites `als` and `speed`: seconds of an ALS epoch on clicks beside libraries from PyPI, and the losses that both reach."""
 import dataclasses
 import pathlib
 from collections.abc import Iterator
@@ -78,6 +78,17 @@ def als(bench: Bench) -> Iterator[Row]:
                     yield from als_pair(bench, jobs, peer, clicks, solver, rank)
 
 
+def speed(bench: Bench) -> Iterator[Row]:
+    """Of the same, each solver's nearest peers; and 90 million entries."""
+    implicit, irspack = PEERS[:2]
+    movies, large = data_sets(bench)
+    for peer, solver in ((implicit, "cg"), (irspack, "cg"), (irspack, "cholesky")):
+        for rank in (64, 128):
+            yield from als_pair(bench, bench.peer_jobs(peer.name, "als_jobs.py"), peer, movies, solver, rank)
+    for clicks in (large, Clicks("synthetic 90M", bench.netflix_shaped(implicit=True), True)):
+        yield from als_pair(bench, bench.peer_jobs(implicit.name, "als_jobs.py"), implicit, clicks, "cg", 64)
+
+
 def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver: str, rank: int) -> list[Row]:
     """Both programs on one data set, one solver and one rank: a row of seconds and a row of losses."""
     ours_folder, theirs_folder = bench.work / "als-ours", bench.work / "als-theirs"
@@ -89,20 +100,20 @@ def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver:
     def loss(factors: pathlib.Path) -> float:
         return float(jobs.run("alpha_loss", factors=str(factors), **data)["loss"])
 
-    def ours() -> tuple[float, float]:
+    def ours() -> float:
         _, report = bench.concerto.train(ours_folder, settings)
-        return steady_median(epoch_seconds(report)), loss(bench.concerto.export_npy(ours_folder))
+        return steady_median(epoch_seconds(report))
 
-    def theirs() -> tuple[float, float]:
+    def theirs() -> float:
         run = jobs.run(f"{peer.name}_als", rank=rank, solver=solver, iterations=epochs, threads=bench.threads, seed=1,
                        out=str(theirs_folder), **options, **data)
-        return steady_median(run["seconds"]), loss(theirs_folder)
+        return steady_median(run["seconds"])
 
     a, b = in_turn(clicks.rounds(bench), ours, theirs)
     name = f"ALS epoch, {solver}, f={rank}, {clicks.name}, against {peer.name}"
     notes: dict[str, Any] = {"settings": {key: value for key, value in settings.items() if not key.startswith("data.")}}
     if peer.made_equal:
         notes["made_equal"] = peer.made_equal
-    return [comparison(name, "seconds", [s for s, _ in a], [s for s, _ in b], True, **notes),
-            comparison(f"loss after {epochs} epochs of: {name}", "objective", [loss for _, loss in a],
-                       [loss for _, loss in b], True)]
+    return [comparison(name, "seconds", a, b, True, **notes),
+            comparison(f"loss after {epochs} epochs of: {name}", "objective",  # seeds make it that of each round
+                       [loss(bench.concerto.export_npy(ours_folder))], [loss(theirs_folder)], True)]

@@ -14,11 +14,11 @@ def read_columns(path: str, columns: int) -> npt.NDArray[np.float64]:
 
 
 def read_pairs(path: str, cache: str) -> tuple[npt.NDArray[np.int32], npt.NDArray[np.int32]]:
-    """Users and items of a file of positives `user item`, kept as .npy in `cache` for the next time."""
+    """Users and items of a file of positives `user item`, kept as .npy in `cache` for the next time; "": nowhere."""
     kept = pathlib.Path(cache) / (pathlib.Path(path).resolve().as_posix().replace("/", "_") + ".npy")
-    if not kept.exists():
-        np.save(kept, read_columns(path, 2).astype(np.int32))
-    pairs = np.load(kept)
+    pairs = np.load(kept) if cache and kept.exists() else np.loadtxt(path, dtype=np.int32, ndmin=2)
+    if cache and not kept.exists():
+        np.save(kept, pairs)
     return pairs[:, 0], pairs[:, 1]
 
 

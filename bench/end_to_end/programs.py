@@ -150,7 +150,7 @@ class PythonJobs:
         environment = {"OPENBLAS_NUM_THREADS": "1", "OMP_NUM_THREADS": str(self.threads)}
         finished = run_process([self.python, self.script, job, json.dumps(arguments)], environment, cores)
         result: dict[str, Any] = json.loads(finished.output.split("\n")[-1])
-        return result
+        return {**result, "process_seconds": finished.seconds}
 
     def has(self, *modules: str) -> bool:
         try:

@@ -51,7 +51,7 @@ def start(bench: Bench) -> list[Row]:
     """From text to the first epoch, against the program of --baseline if there is one. Short runs get more rounds."""
     movies = bench.plain("ml-1m/train.txt.gz")
     return [start_row(bench, "ml-1m", movies, "explicit", 3 * bench.rounds),
-            start_row(bench, "ml-1m as clicks", movies, "implicit", 3 * bench.rounds),
+            start_row(bench, "ml-1m-rank", bench.plain("ml-1m-rank/train.txt.gz"), "implicit", 3 * bench.rounds),
             start_row(bench, "synthetic 9M", bench.synthetic(implicit=False), "explicit", bench.rounds)]
 
 

@@ -5,12 +5,14 @@ says what is missing; the runner prints it and goes on.
 """
 import json
 
-from als_suite import als
+from als_suite import als, speed
 from cluster_suites import channel, network, ranks
+from convergence_suites import acceleration, ndcg
 from measure import comparison, in_turn, single, steady_median
 from package_suite import python
 from programs import epoch_seconds, run_process
 from skip import Skip
+from start_suites import spill, start
 
 
 # LIBMF's best settings on ml-1m by a grid picked on the test split, which favours LIBMF.
@@ -81,7 +83,15 @@ def target(bench):
 
 def memory(bench):
     """Peak memory of training on 9 M entries, f = 64, as a multiple of both orientations and factors."""
-    path = bench.synthetic(implicit=False)
+    return memory_rows(bench, bench.synthetic(implicit=False), "9M")
+
+
+def large_memory(bench):
+    """The same on 90 M entries."""
+    return memory_rows(bench, bench.netflix_shaped(implicit=False), "90M")
+
+
+def memory_rows(bench, path, size):
     prepared = path.parent / "prepared"
     bench.concerto.run("prepare", path, "--out", prepared)  # anew: its format is that of this program
     rows = []
@@ -92,7 +102,8 @@ def memory(bench):
         shape = report["data"]
         floor = (2 * shape["train_entries"] * 8 + 8 * (shape["users"] + shape["items"] + 2)
                  + 64 * 4 * (shape["users"] + shape["items"]))
-        rows.append(single(f"peak memory of train from {origin}, 9M entries, f=64", "times (both orientations + factors)",
+        rows.append(single(f"peak memory of train from {origin}, {size} entries, f=64",
+                           "times (both orientations + factors)",
                            finished.peak_bytes / floor, True, peak_bytes=finished.peak_bytes, floor_bytes=floor,
                            limit=2 + 64 * 2**20 / floor))
     return rows
@@ -135,4 +146,5 @@ def pandas(bench):
 
 
 SUITES = {suite.__name__: suite
-          for suite in (als, python, sgd, target, memory, reader, pandas, ranks, network, channel)}
+          for suite in (speed, als, ndcg, acceleration, python, sgd, target, start, spill, memory, large_memory,
+                        reader, pandas, ranks, network, channel)}

@@ -23,6 +23,7 @@ class Bench:
     rounds: int
     threads: int
     scale: float
+    baseline: Concerto | None = None
     skipped: list[dict[str, str]] = dataclasses.field(default_factory=list)
 
     def skip(self, suite: str, reason: Skip) -> None:
@@ -62,12 +63,19 @@ class Bench:
 
     def synthetic(self, implicit: bool) -> pathlib.Path:
         """About 9 million training entries, 100,000 x 10,000, Zipf popularity; made once."""
+        return self.generated("synthetic", 100_000, 10_000, 10_060_000, implicit)
+
+    def netflix_shaped(self, implicit: bool) -> pathlib.Path:
+        """The same with 90 million, and as many users and items as the Netflix Prize had."""
+        return self.generated("netflix", 480_189, 17_770, 100_000_000, implicit)
+
+    def generated(self, name: str, users: int, items: int, entries: int, implicit: bool) -> pathlib.Path:
         kind = "implicit" if implicit else "explicit"
-        folder = self.work / f"synthetic-{kind}-{self.scale:g}"
+        folder = self.work / f"{name}-{kind}-{self.scale:g}"
         if not (folder / "train.txt").exists():
             shutil.rmtree(folder, ignore_errors=True)
-            counts = {"--users": int(100_000 * self.scale), "--items": int(10_000 * self.scale**0.5),
-                      "--entries": int(10_060_000 * self.scale), "--rank": 16, "--seed": 1}
+            counts = {"--users": int(users * self.scale), "--items": int(items * self.scale**0.5),
+                      "--entries": int(entries * self.scale), "--rank": 16, "--seed": 1}
             words = [word for pair in counts.items() for word in pair]
             self.concerto.run("synth", *words, *(["--implicit"] if implicit else []), "--out", folder)
         return folder / "train.txt"

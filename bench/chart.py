@@ -1,0 +1,71 @@
+#!/usr/bin/env python3
+"""Draws a result of `bench/run speed sgd` as the README's chart: each peer's time of an epoch beside Concerto's.
+
+    bench/chart.py RESULT.json > docs/speed.svg
+"""
+import argparse
+import html
+import json
+import pathlib
+import re
+import sys
+from typing import Any
+
+ROW = re.compile(r"(ALS epoch, cg|ALS epoch, cholesky|SGD updates), [fk]=(\d+), (.+), against (\w+)")
+SOLVERS = {"ALS epoch, cg": "ALS, conjugate gradient", "ALS epoch, cholesky": "ALS, exact", "SGD updates": "SGD"}
+DATA = {"ml-1m-rank": "MovieLens 1M clicks", "ml-1m": "MovieLens 1M", "synthetic 9M": "9 M entries",
+        "synthetic 90M": "90 M entries"}
+WIDTH, LEFT, LONGEST, BAR = 760, 230, 410, 15
+
+Cases = dict[str, dict[str, dict[str, float]]]  # by solver, data and program
+
+
+def cases_of(rows: list[dict[str, Any]]) -> Cases:
+    cases: Cases = {}
+    for row in rows:
+        if match := ROW.fullmatch(row["name"]):
+            solver, rank, data, peer = match.groups()
+            of_solver = cases.setdefault(SOLVERS[solver], {})
+            of_solver.setdefault(f"{DATA.get(data, data)}, rank {rank}", {"Concerto": 1.0})[peer] = row["times_better"]
+    return cases
+
+
+def text(x: float, y: float, words: str, weight: str = "normal") -> str:
+    return f'<text x="{x:.0f}" y="{y:.0f}" font-weight="{weight}">{html.escape(words)}</text>'
+
+
+def chart(cases: Cases, threads: int) -> str:
+    scale = LONGEST / max(max(times.values()) for of_solver in cases.values() for times in of_solver.values())
+    parts = [text(16, 26, f"Time of an epoch, Concerto = 1 ({threads} threads; shorter is better)", "bold")]
+    y = 36
+    for solver, of_solver in cases.items():
+        parts.append(text(16, y + 16, solver, "bold"))
+        y += 24
+        for case, times in of_solver.items():
+            parts.append(text(16, y + 11, case))
+            for program, time in sorted(times.items(), key=lambda pair: pair[1]):
+                color = "#0b62c4" if program == "Concerto" else "#a9b1ba"
+                parts.append(f'<rect x="{LEFT}" y="{y}" width="{time * scale:.0f}" height="{BAR - 2}" fill="{color}"/>')
+                parts.append(text(LEFT + time * scale + 6, y + 11, f"{program} {time:.1f}"))
+                y += BAR
+            y += 8
+    return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y + 6}" '
+                      'font-family="sans-serif" font-size="12" fill="#1f2328">',
+                      '<rect width="100%" height="100%" fill="#fff"/>', *parts, "</svg>"])
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("result", type=pathlib.Path)
+    path = parser.parse_args().result
+    try:
+        result = json.loads(path.read_text())
+        print(chart(cases_of(result["rows"]), result["threads"]))
+    except OSError as error:
+        sys.exit(f"bench/chart.py: {error}")
+    except (ValueError, KeyError, TypeError):
+        sys.exit(f"bench/chart.py: {path} has no epochs beside a peer; make it by `bench/run speed --out FILE`")
+
+
+if __name__ == "__main__":
+    main()
