@@ -92,12 +92,13 @@ class CgSolver {
   }
 
   /// As add, but first solves the others where they would not stay in the L2 cache between passes. Without Y^T Y they
-  /// share nothing; where it is larger than that cache, sharing it matters more.
+  /// share nothing; the wider it is, the more it matters that they fill the tiles of its product.
   void add_while_cached(RowIndex row) {
-    const std::size_t cached = std::max(65'536 / width_, 4 * width_);
+    const std::size_t cached = std::max(65'536 / width_, 2 * kTileRows * width_);
+    const std::size_t sharing = width_ <= 128 ? kTileRows : kGroup;
     EntryIndex entries = step_.ratings.count(row);
     for (const CgRow& other : rows_) entries += step_.ratings.count(other.row);
-    if (size() == (step_.gram == nullptr ? 2 : kGroup) || entries > cached) solve();
+    if (size() == (step_.gram == nullptr ? 2 : sharing) || entries > cached) solve();
     add(row);
   }
 
@@ -290,7 +291,7 @@ void solve_rows_by_cg(ThreadPool& pool, const RowStep& step, RowRange rows) {
   // the L2 cache, and a larger one in the L3 cache.
   const bool is_cached = step.fixed_rows * step.width <= 1'048'576;
   const EntryIndex longest = (is_cached ? 32'768 : 262'144) / step.width;
-  const std::size_t window = std::max<std::size_t>(1, (is_cached ? 16'384 : 524'288) / step.width);
+  const std::size_t window = std::max<std::size_t>(1, (is_cached ? 65'536 : 524'288) / step.width);
   const auto teams = deal_long_rows(step.ratings, rows, longest, most_cg_rows(step.width), pool.size());
   const double per_row = step.gram == nullptr ? 8.0 : 8.0 + static_cast<double>(step.width) / 3.0;  // in entries
   const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, {1.0, per_row}, pool.size());
