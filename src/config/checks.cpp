@@ -65,6 +65,9 @@ class Checker {
     if (solver.momentum > 0.0 && solver.kind != "als") {
       fail("solver.momentum", "solver.momentum needs solver.kind = \"als\"");
     }
+    if (solver.cg_tolerance > 0.0 && (solver.kind != "als" || solver.inner != "cg")) {
+      fail("solver.cg_tolerance", R"(solver.cg_tolerance needs solver.kind = "als" and solver.inner = "cg")");
+    }
     if (solver.accelerate && solver.kind != "als") {
       fail("solver.accelerate", "solver.accelerate needs solver.kind = \"als\"");
     }

@@ -30,9 +30,9 @@ constexpr std::array<std::string_view, 11> kFitted{
 };
 
 /// Who gives one of these wants rows solved, not single entries followed.
-constexpr std::array<std::string_view, 8> kOfSolvedRows{
-    "solver.inner",      "solver.cg_steps",     "solver.slice",           "solver.momentum",
-    "solver.accelerate", "solver.cg_tolerance", "replication.collective", "replication.rounds",
+constexpr std::array<std::string_view, 7> kOfSolvedRows{
+    "solver.inner",        "solver.cg_steps",        "solver.slice",       "solver.momentum",
+    "solver.cg_tolerance", "replication.collective", "replication.rounds",
 };
 
 }  // namespace
@@ -50,7 +50,8 @@ void note_unnamed(Config& config, const Places& places) {
   }
   if (config.model.objective != "explicit") return;
   if (!is_named("model.biases")) config.model.biases = !config.model.nonnegative;
-  if (!is_named("solver.kind") && std::ranges::none_of(kOfSolvedRows, is_named)) config.solver.kind = "sgd";
+  const bool solves_rows = config.solver.accelerate || std::ranges::any_of(kOfSolvedRows, is_named);
+  if (!is_named("solver.kind") && !solves_rows) config.solver.kind = "sgd";
 }
 
 }  // namespace config

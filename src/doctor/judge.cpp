@@ -280,7 +280,8 @@ class Judge {
     const std::string need = fmt::format("{} takes about {} more", facts.memory_of, bytes_text(facts.memory_needed));
     if (limit > 0 && of_rank > limit) {
       found_.problem("memory", facts.rank, fmt::format("{}, beyond compute.memory_limit_bytes = {}", need, limit),
-                     fmt::format("compute.memory_limit_bytes of at least {}, or a lower model.rank", of_rank));
+                     fmt::format("compute.memory_limit_bytes of at least {}, or a lower model.rank",
+                                 limit_that_fits(facts.memory_held, facts.memory_needed)));
     } else if (of_machine > facts.memory_available) {
       found_.problem("memory", facts.rank,
                      fmt::format("{}{}, and {} are available", need,

@@ -71,11 +71,9 @@ Error memory_error(std::uint64_t more_bytes, std::uint64_t left_bytes, const Mem
   std::string source = "are available";
   std::string more = fmt::format("use a machine with {} more memory", bytes_text(more_bytes - left_bytes));
   if (budget.configured_bytes > 0) {
-    constexpr std::uint64_t kMegabyte = 1'000'000;
     const std::uint64_t held = left_bytes > 0 ? budget.configured_bytes - left_bytes : resident_bytes();
-    const std::uint64_t enough = (held + held / 50 + more_bytes) / kMegabyte + 3;  // no two runs hold quite the same
     source = fmt::format("are left of {} = {}", budget.setting, budget.configured_bytes);
-    more = fmt::format("raise {} to at least {}", budget.setting, enough * kMegabyte);
+    more = fmt::format("raise {} to at least {}", budget.setting, limit_that_fits(held, more_bytes));
   }
   return {ErrorCode::kOutOfMemory,
           fmt::format("{} needs about {} more, {} {}; {}{}{}", what, bytes_text(more_bytes), bytes_text(left_bytes),

@@ -19,6 +19,12 @@ struct MemoryBudget {
   const char* setting = "compute.memory_limit_bytes";  ///< that says so, for messages
 };
 
+/// A limit to advise to a process that holds some bytes and needs more; no two runs hold quite the same.
+[[nodiscard]] constexpr std::uint64_t limit_that_fits(std::uint64_t held_bytes, std::uint64_t more_bytes) noexcept {
+  constexpr std::uint64_t kMegabyte = 1'000'000;
+  return ((held_bytes + held_bytes / 50 + more_bytes) / kMegabyte + 3) * kMegabyte;
+}
+
 /// The least memory that reading this file and building its data set takes, from its size and its first lines.
 [[nodiscard]] std::uint64_t predict_loading_bytes(const std::filesystem::path& file, bool use_values,
                                                   std::uint64_t declared_rows);

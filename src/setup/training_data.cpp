@@ -26,9 +26,9 @@ void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, con
   const std::uint64_t have = memory_left(budget);
   if (bytes <= have) return;
   const auto percent = static_cast<unsigned>(100.0 * static_cast<double>(have) / static_cast<double>(bytes));
-  throw memory_error(
-      bytes, have, budget, "loading " + file,
-      percent == 0 ? "use less data" : fmt::format("use less data (at most {} % of it would fit)", percent));
+  const std::string share = percent == 0 ? "" : fmt::format(" (at most {} % of it would fit)", percent);
+  throw memory_error(bytes, have, budget, "loading " + file,
+                     "training takes more again; for loading alone, use less data" + share);
 }
 
 SplitBy parse_split_by(const std::string& name) {

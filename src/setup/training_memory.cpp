@@ -33,10 +33,17 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
   if (need_at(shape.rank) <= left) return;
   std::uint32_t fitting = shape.rank - 1;
   while (fitting > 0 && need_at(fitting) > left - left / 50) --fitting;  // the next run may have a little less
-  throw memory_error(
-      need_at(shape.rank), left, budget,
-      fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),
-      fitting > 0 ? fmt::format("lower model.rank to {}", fitting) : "lower model.rank and use less data,");
+  std::string remedy =
+      fitting > 0 ? fmt::format("lower model.rank to {}", fitting) : "lower model.rank and use less data,";
+  if (shape.solver == MemoryShape::Solver::kSgd && !config.model.nonnegative) {
+    MemoryShape by_als = shape;  // which makes no copy of the entries
+    by_als.solver = MemoryShape::Solver::kCg;
+    if (predict_host_bytes(config, by_als, engine.backend().name()) + rank_bytes <= left - left / 50)
+      remedy = "set solver.kind = \"als\", or " + remedy;
+  }
+  throw memory_error(need_at(shape.rank), left, budget,
+                     fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),
+                     remedy);
 }
 
 }  // namespace concerto

@@ -52,6 +52,8 @@ TEST(FitToData, SolverFollowsFromObjectiveAndItsKeys) {
   EXPECT_TRUE(parse("").model.biases);
   EXPECT_EQ(parse("[model]\nobjective = \"implicit\"\n").solver.kind, "als");
   EXPECT_EQ(parse("[solver]\ninner = \"cholesky\"\n").solver.kind, "als");
+  EXPECT_EQ(parse("[solver]\naccelerate = true\n").solver.kind, "als");
+  EXPECT_EQ(parse("[solver]\naccelerate = false\n").solver.kind, "sgd");
   EXPECT_EQ(parse("[solver]\nmomentum = 0.2\n").solver.kind, "als");
   const Config nonnegative = parse("[model]\nnonnegative = true\n");
   EXPECT_EQ(nonnegative.solver.kind, "sgd");

@@ -199,7 +199,7 @@ TEST(Doctor, MemoryOfARankAndOfItsMachine) {
   expected.config.compute.memory_limit_bytes = std::uint64_t{1} << 30;  // what is held already is too much
   EXPECT_THAT(trouble(expected, {healthy()}),
               ElementsAre(finding(Level::kProblem, "memory", {0}, "beyond compute.memory_limit_bytes = 1073741824",
-                                  "compute.memory_limit_bytes of at least 1084227584")));
+                                  "compute.memory_limit_bytes of at least 1087000000")));
   Facts crowded = healthy();
   crowded.local_size = 9;
   EXPECT_THAT(trouble(expecting(), {crowded}),
