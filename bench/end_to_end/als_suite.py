@@ -1,4 +1,4 @@
-"""The suites `als` and `speed`: seconds of an ALS epoch on clicks beside libraries from PyPI, and the losses that both reach."""
+"""The suites `als` and `speed`: seconds of an ALS epoch on clicks beside libraries from PyPI, and both losses."""
 import dataclasses
 import pathlib
 from collections.abc import Iterator

@@ -95,9 +95,10 @@ def acceleration(bench: Bench) -> Iterator[Row]:
                            {"solver.cg_tolerance": 0.1})
         yield time_to_loss(bench, f"{file}, 3 steps, tolerance 0.1", plain, {"solver.cg_tolerance": 0.1})
     ratios = {}
-    for (name, model), inner, rank, epochs in itertools.product(MODELS.items(), ("cg", "cholesky"), (8, 128), (3, 7, 15)):
-        settings = {"data.train": str(bench.plain("ml-100k/u.data.gz")), "solver.inner": inner, "model.rank": rank, **model}
+    small = str(bench.plain("ml-100k/u.data.gz"))
+    for name, inner, rank, epochs in itertools.product(MODELS, ("cg", "cholesky"), (8, 128), (3, 7, 15)):
+        settings = {"data.train": small, "solver.inner": inner, "model.rank": rank, **MODELS[name]}
         ratios[f"{name}, {inner}, f={rank}, {epochs} epochs"] = (trained(bench, settings | fast, epochs)[1]
                                                                  / trained(bench, settings, epochs)[1])
-    yield single(f"last loss with acceleration over that without, the highest of {len(ratios)} runs on ml-100k", "times",
+    yield single(f"last loss with acceleration over that without, highest of {len(ratios)} runs on ml-100k", "times",
                  max(ratios.values()), True, samples=ratios)
