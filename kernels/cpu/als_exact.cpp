@@ -83,7 +83,7 @@ class ExactSolver {
     float* systems = grown(short_systems_, at_a_time(size) * floats(size));
     for (std::size_t u = 0; u < rows.size(); ++u) short_rows_.form(u, rows[u], size, systems + u * floats(size));
     solve(systems, size, short_rows_.sides());
-    float biases[kGroup];
+    float biases[kGroup] = {};
     const float* x = short_rows_.finish(rows, size, systems, floats(size), biases);
     for (std::size_t u = 0; u < rows.size(); ++u, x += step_.width) {
       is_finite(x) ? store_row(step_, rows[u], x, biases[u]) : form(rows[u]);

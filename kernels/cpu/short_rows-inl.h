@@ -167,12 +167,13 @@ class ShortRows {
     const std::size_t width = step_.width;
     const float* below[kGroup];
     const float* scales[kGroup];
-    for (std::size_t u = 0; u < rows.size(); ++u) {
+    const std::size_t count = rows.size();
+    for (std::size_t u = 0; u < count; ++u) {
       below[u] = turned_->below(counted(rows[u]));
       scales[u] = turned_->scales(counted(rows[u]));
     }
     const auto eliminate = [&](std::size_t from, std::size_t to) HWY_ATTR {
-      for (std::size_t u = 0; u < rows.size(); ++u) {
+      for (std::size_t u = 0; u < count; ++u) {
         float* own = x + u * width;
         hn::Store(
             hn::NegMulAdd(hn::Load(d, below[u] + std::max(from, to)), hn::Load(d, own + from), hn::Load(d, own + to)),
@@ -180,7 +181,7 @@ class ShortRows {
       }
     };
     for (std::size_t j = 1; j < width; ++j) eliminate(j - 1, j);
-    for (std::size_t u = 0; u < rows.size(); ++u) {
+    for (std::size_t u = 0; u < count; ++u) {
       for (std::size_t j = 0; j < width; ++j) x[u * width + j] *= scales[u][j] * scales[u][j];
     }
     for (std::size_t j = width - 1; j != 0; --j) eliminate(j, j - 1);

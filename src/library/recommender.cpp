@@ -5,6 +5,8 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/error.hpp"
+
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
 #include "results/explained_score.hpp"

@@ -2,6 +2,9 @@
 #include <algorithm>
 #include <utility>
 
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
 #include "concerto/train/explain.hpp"
 
 #include "library/entries.hpp"

@@ -6,6 +6,7 @@
 #include <deque>
 #include <utility>
 
+#include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/train/trainer.hpp"
 
