@@ -165,24 +165,22 @@ class ShortRows {
   HWY_INLINE void solve_base(std::span<const RowIndex> rows, float* HWY_RESTRICT x) const {
     const hn::CappedTag<float, 1> d;  // fused or not, but alike for all u
     const std::size_t width = step_.width;
-    const float* below[kGroup];
-    const float* scales[kGroup];
+    const TurnedTable& turned = *turned_;
     const std::size_t count = rows.size();
-    for (std::size_t u = 0; u < count; ++u) {
-      below[u] = turned_->below(counted(rows[u]));
-      scales[u] = turned_->scales(counted(rows[u]));
-    }
+    std::size_t lengths[kGroup] = {};
+    for (std::size_t u = 0; u < count; ++u) lengths[u] = counted(rows[u]);
     const auto eliminate = [&](std::size_t from, std::size_t to) HWY_ATTR {
       for (std::size_t u = 0; u < count; ++u) {
         float* own = x + u * width;
-        hn::Store(
-            hn::NegMulAdd(hn::Load(d, below[u] + std::max(from, to)), hn::Load(d, own + from), hn::Load(d, own + to)),
-            d, own + to);
+        hn::Store(hn::NegMulAdd(hn::Load(d, turned.below(lengths[u]) + std::max(from, to)), hn::Load(d, own + from),
+                                hn::Load(d, own + to)),
+                  d, own + to);
       }
     };
     for (std::size_t j = 1; j < width; ++j) eliminate(j - 1, j);
     for (std::size_t u = 0; u < count; ++u) {
-      for (std::size_t j = 0; j < width; ++j) x[u * width + j] *= scales[u][j] * scales[u][j];
+      const float* scales = turned.scales(lengths[u]);
+      for (std::size_t j = 0; j < width; ++j) x[u * width + j] *= scales[j] * scales[j];
     }
     for (std::size_t j = width - 1; j != 0; --j) eliminate(j, j - 1);
   }
