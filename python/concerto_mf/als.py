@@ -53,7 +53,7 @@ class AlternatingLeastSquares:
         use_gpu: has to be False.
         iterations: how often all users and all items are solved.
         calculate_training_loss: measure the loss after each iteration.
-        num_threads: 0 for every processor that this process may use.
+        num_threads: 0 for every processor that this process may use, within its CPU quota.
         random_state: a seed, or a generator of NumPy, for the first factors.
 
     Attributes:

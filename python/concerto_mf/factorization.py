@@ -40,7 +40,7 @@ class Factorization:
         alpha: implicit only: entries weigh 1 + alpha * value, others 1.
         unobserved_weight: implicit only, in place of alpha: entries weigh 1, others this.
         seed: of the first factors, and of what is drawn.
-        threads: 0 for every processor that this process may use.
+        threads: 0 for every processor that this process may use, within its CPU quota.
         columns: names of the columns by role ("user", "item", "value", "time"), where they are not found by themselves.
         settings: any other key of the configuration, such as {"solver.cg_steps": 5}.
         progress: show a bar by tqdm, where that is installed.

@@ -93,7 +93,7 @@ void add_layout(CLI::App& command, const char* format_option, DataConfig& files)
 }
 
 void add_threads(CLI::App& command, ComputeConfig& compute) {
-  command.add_option("--threads", compute.threads, "threads; 0: every processor this process may use")
+  command.add_option("--threads", compute.threads, "threads; 0: as many as processors and CPU quota allow")
       ->check(whole(0, kMost32));
 }
 

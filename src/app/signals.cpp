@@ -68,7 +68,13 @@ void StopSignals::watch() {
   StopWishes wishes;
   for (;;) {
     std::array<pollfd, 2> waits = {pollfd{signal_descriptor_, POLLIN, 0}, pollfd{end_descriptor_, POLLIN, 0}};
-    if (poll(waits.data(), waits.size(), -1) < 0) continue;
+    const int ready =
+        poll(waits.data(), waits.size(), source_.stop_requested() ? static_cast<int>(kPatience.count()) : -1);
+    if (const char* const error = cut_short_; ready == 0 && error != nullptr) {
+      err_ << "concerto: error: " << error << std::endl;
+      _exit(kInterrupted);
+    }
+    if (ready <= 0) continue;
     if (waits[1].revents != 0) return;
     signalfd_siginfo info{};
     if (read(signal_descriptor_, &info, sizeof info) != sizeof info) continue;

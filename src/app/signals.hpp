@@ -40,6 +40,12 @@ class StopSignals {
   StopSignals& operator=(const StopSignals&) = delete;
   /// What a stop leaves from now on; at first "nothing is kept". `left` must outlive this object.
   void leaves(const char* left) { left_ = left; }
+  /// For work that leaves nothing and does not look at the token, such as parsing or waiting for other ranks: if it
+  /// still goes on kPatience after a stop was requested, the process ends with this error and status 130. Null: that
+  /// work is over. `error` must outlive this object.
+  void cuts_short(const char* error) { cut_short_ = error; }
+  /// Time to end by itself, for a rank that is about to say what is wrong.
+  static constexpr std::chrono::milliseconds kPatience{1000};
   [[nodiscard]] std::stop_token token() const { return source_.get_token(); }
   /// Was it SIGTERM that requested the stop: a service's end, not a person's wish?
   [[nodiscard]] bool was_terminated() const noexcept { return was_terminated_; }
@@ -50,6 +56,7 @@ class StopSignals {
   std::ostream& err_;
   std::atomic<bool> was_terminated_ = false;
   std::atomic<const char*> left_ = "nothing is kept";
+  std::atomic<const char*> cut_short_ = nullptr;
   std::stop_source source_;
   int signal_descriptor_ = -1;
   int end_descriptor_ = -1;

@@ -17,6 +17,7 @@
 
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
 
 namespace concerto {
 namespace {
@@ -93,7 +94,7 @@ std::unique_ptr<ThreadPool::State> ThreadPool::start(unsigned threads) {
   return state;
 }
 
-ThreadPool::ThreadPool(unsigned threads) : state_(start(threads == 0 ? usable_processors() : threads)) {}
+ThreadPool::ThreadPool(unsigned threads) : state_(start(threads == 0 ? default_threads() : threads)) {}
 
 ThreadPool::~ThreadPool() {
   if (state_->born == count_forks()) {

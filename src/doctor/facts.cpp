@@ -7,7 +7,10 @@
 
 namespace concerto {
 
-NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RankPlace, host, network, address, why)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(RankPlace, host, network, address, why, store_at)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(DataPart, key, digest, words)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ModelSize, rank, column_bytes, other_bytes)
+NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(ModelDisk, folder, is_known, free_bytes, may_compress, has_old_model)
 
 }  // namespace concerto
 
@@ -19,7 +22,8 @@ NLOHMANN_DEFINE_TYPE_NON_INTRUSIVE(Facts, rank, local_size, place, interfaces, n
                                    open_files_most, memory_available, memory_held, memory_needed, memory_of, driver,
                                    cuda_driver, cuda_runtime, nccl, cuda_obstacle, nccl_obstacle, store, store_problem,
                                    store_ms, certificates, data_problem, output_problem, is_output_shared, has_clock,
-                                   clock_offset_ms, clock_uncertainty_ms, links, links_problem)
+                                   clock_offset_ms, clock_uncertainty_ms, links, links_problem, meeting_problem, ports,
+                                   ports_lacking, threads, threads_reason, memory_limit, data_parts, model_size, disk)
 
 std::string to_json(const Facts& facts) {
   return nlohmann::json(facts).dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);

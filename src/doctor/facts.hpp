@@ -8,6 +8,8 @@
 #include "concerto/base/ids.hpp"
 
 #include "runtime/cluster/fabric.hpp"
+#include "setup/disk_space.hpp"
+#include "setup/training_data.hpp"
 
 namespace concerto::doctor {
 
@@ -18,8 +20,10 @@ struct LinkFacts {
   double megabytes_per_second = 0.0;
 };
 
+inline constexpr const char* kRanksCertificate = "the certificate of a rank";
+
 struct CertificateFacts {
-  std::string what;                ///< "of this rank", or a file
+  std::string what;                ///< kRanksCertificate, or a file
   double hours_until_begin = 0.0;  ///< negative: it has begun
   double hours_left = 0.0;
   std::string problem;  ///< why it is none
@@ -33,6 +37,11 @@ struct Facts {
   std::vector<std::string> name_addresses;  ///< to which the machine's name leads
   std::uint64_t open_files = 0;             ///< limit of this process, and what it may be raised to
   std::uint64_t open_files_most = 0;
+  std::string ports;                ///< cluster.ports, which may differ from machine to machine
+  std::uint32_t ports_lacking = 0;  ///< of those that the ranks of the machine may take; its first rank counts
+  unsigned threads = 1;             ///< unless compute.threads names a number, and why so many
+  std::string threads_reason;
+  std::uint64_t memory_limit = 0;      ///< of a container or other control group, in bytes; 0: none
   std::uint64_t memory_available = 0;  ///< bytes
   std::uint64_t memory_held = 0;       ///< by this process now
   std::uint64_t memory_needed = 0;     ///< more, predicted; 0: not known
@@ -48,13 +57,17 @@ struct Facts {
   double store_ms = 0.0;  ///< median of an answer
   std::vector<CertificateFacts> certificates;
   std::string data_problem;
-  std::string output_problem;
+  std::vector<DataPart> data_parts;  ///< of a rank that could read them
+  std::string output_problem;        ///< this and the next two of rank 0 alone: no other needs the folder
+  ModelSize model_size;              ///< no bytes: not known
+  ModelDisk disk;
   bool is_output_shared = true;  ///< what rank 0 wrote beside output.model is seen here
   bool has_clock = false;        ///< measured against rank 0
   double clock_offset_ms = 0.0;
   double clock_uncertainty_ms = 0.0;
   std::vector<LinkFacts> links;
   std::string links_problem;
+  std::string meeting_problem;  ///< ranks are missing or not alike; links were not tried
 };
 
 [[nodiscard]] std::string to_json(const Facts& facts);

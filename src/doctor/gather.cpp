@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <array>
 #include <fstream>
+#include <list>
 #include <memory>
 
 #include <dlfcn.h>
@@ -15,13 +16,17 @@
 #include <sys/socket.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/comm/communicators.hpp"
+#include "concerto/comm/ports.hpp"
 #include "concerto/comm/trust.hpp"
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "runtime/cluster/connections.hpp"
 #include "runtime/rank_memory.hpp"
+#include "setup/disk_space.hpp"
 #include "setup/fitted_settings.hpp"
 #include "setup/machine.hpp"
 #include "setup/memory.hpp"
@@ -69,6 +74,17 @@ std::vector<std::string> addresses_of(const std::string& name) {
   return found;
 }
 
+/// Takes ports as ranks would, and gives them back. No rank of the job holds one before all have met.
+std::uint32_t ports_lacking(const std::string& range, std::uint32_t needed) {
+  std::list<ReservedPort> taken;
+  try {
+    while (taken.size() < needed) taken.emplace_back("0.0.0.0", parse_port_range(range));
+  } catch (const Error&) {
+    return needed - static_cast<std::uint32_t>(taken.size());
+  }
+  return 0;
+}
+
 /// What a library says of its version by a function that writes it as one number; nothing where it is not there.
 std::optional<int> version_of(const char* library, const char* function) {
   void* const handle = dlopen(library, RTLD_LAZY | RTLD_LOCAL);
@@ -99,9 +115,9 @@ void look_for_gpu(Facts& facts) {
   facts.nccl_obstacle = nccl_obstacle({});
 }
 
-/// What training takes, by the code that `train` refuses it with: once the data is there, so text is read for it,
-/// unless reading alone does not fit. `ranks`: 0 for one process.
-void predict_memory(const Config& config, Rank ranks, Facts& facts) {
+/// What memory and disk training takes, by the code that `train` refuses it with: once the data is there, so text is
+/// read for it, unless reading alone does not fit. `ranks`: 0 for one process.
+void predict_needs(const Config& config, Rank ranks, Facts& facts) {
   const ReadingRules rules = reading_rules(config.model);
   const std::uint64_t loading =
       predict_loading_bytes(config.data.train, rules.use_values, config.data.users + config.data.items);
@@ -109,9 +125,10 @@ void predict_memory(const Config& config, Rank ranks, Facts& facts) {
   facts.memory_of = "reading " + config.data.train;
   const std::uint64_t limit = config.compute.memory_limit_bytes;
   const bool is_prepared = Dataset::is_prepared(config.data.train);
-  const bool is_too_much = loading > available_memory_bytes() || (limit > 0 && loading + resident_bytes() > limit);
+  const MemoryBudget of_machine{.ranks = facts.local_size};
+  const bool is_too_much = loading > memory_left(of_machine) || (limit > 0 && loading + resident_bytes() > limit);
   if (is_too_much && !is_prepared) return;
-  ThreadPool pool(config.compute.threads);
+  ThreadPool pool(config.compute.threads > 0 ? config.compute.threads : facts.threads);
   const std::uint64_t before = resident_bytes();
   const auto take = [&](const Dataset& train, std::uint64_t data_bytes) {
     const Config fitted = fit_settings(config, train);
@@ -119,13 +136,15 @@ void predict_memory(const Config& config, Rank ranks, Facts& facts) {
     facts.memory_needed =
         data_bytes + predict_host_bytes(fitted, shape, "cpu") + predict_rank_bytes(fitted, shape, ranks);
     facts.memory_of = fmt::format("training at rank {}", fitted.model.rank);
+    if (facts.rank == 0) facts.model_size = predict_model_size(train, train_options(fitted));
   };
-  if (is_prepared) {
-    take(Dataset::open(config.data.train, pool).dataset, ranks == 0 ? loading : 0);  // a rank's share is in the rest
+  if (is_prepared && ranks == 0) {
+    take(Dataset::open(config.data.train, pool).dataset, loading);
     return;
   }
-  const LoadedData data = load_data(config.data, rules, {limit}, pool, {});
+  const SharedData data = load_shared_data(config.data, rules, {limit}, pool, {});
   const std::uint64_t after = resident_bytes();
+  facts.data_parts = data.parts;
   take(data.train, after > before ? after - before : 0);
 }
 
@@ -145,11 +164,13 @@ void look_at_files(const Config& config, Rank ranks, Facts& facts) {
     require_data(config.data.train, "data.train");
     if (!config.data.test.empty()) require_data(config.data.test, "data.test");
     if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
-    predict_memory(config, ranks, facts);
+    predict_needs(config, ranks, facts);
   });
+  if (facts.rank != 0) return;
   facts.output_problem = problem_of([&] {
     require_model_target(config.output.model, "output.model");
     if (!config.output.report.empty()) require_file_target(config.output.report, "output.report");
+    facts.disk = disk_of_model(config.output.model);
   });
 }
 
@@ -176,6 +197,10 @@ Facts gather(const Config& config, bool has_config, const std::optional<JobEnvir
     facts.local_size = job->local_size;
   }
   facts.place = place_of_this_process(config.cluster);
+  if (job) find_way_to_store(facts.place, config.cluster, job->store);
+  facts.ports = config.cluster.ports;
+  if (!job || job->local_rank == 0)
+    facts.ports_lacking = ports_lacking(facts.ports, facts.local_size * ports_of_rank(config));
   facts.interfaces = interfaces_up();
   facts.name_addresses = addresses_of(facts.place.host);
   rlimit files{};
@@ -183,6 +208,11 @@ Facts gather(const Config& config, bool has_config, const std::optional<JobEnvir
     facts.open_files = files.rlim_cur;
     facts.open_files_most = files.rlim_max;
   }
+  const ThreadChoice choice = choose_threads(processors_of_this_process(), facts.local_size);
+  facts.threads = choice.threads;
+  facts.threads_reason = choice.reason;
+  if (const std::uint64_t capacity = memory_capacity_bytes(); capacity < physical_memory_bytes())
+    facts.memory_limit = capacity;
   facts.memory_available = available_memory_bytes();
   facts.memory_held = resident_bytes();
   look_for_gpu(facts);

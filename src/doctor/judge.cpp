@@ -10,7 +10,10 @@
 #include <fmt/ranges.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
 
+#include "runtime/cluster/connections.hpp"
+#include "setup/disk_space.hpp"
 #include "setup/memory.hpp"
 
 namespace concerto::doctor {
@@ -30,9 +33,9 @@ class Findings {
   }
 
   std::vector<Finding> take() {
-    constexpr std::array<std::string_view, 14> kOrder{"ranks",  "interfaces", "name",       "store", "certificates",
-                                                      "links",  "clock",      "encryption", "gpu",   "nccl",
-                                                      "memory", "open files", "data",       "output"};
+    constexpr std::array<std::string_view, 17> kOrder{
+        "ranks", "interfaces", "name",    "store",  "certificates", "ports", "links",  "clock", "encryption",
+        "gpu",   "nccl",       "threads", "memory", "open files",   "data",  "output", "disk"};
     const auto place_of = [&](const Finding& finding) { return std::ranges::find(kOrder, finding.check); };
     std::ranges::stable_sort(all_, [&](const Finding& a, const Finding& b) {
       return place_of(a) != place_of(b) ? place_of(a) < place_of(b) : a.level > b.level;
@@ -42,10 +45,10 @@ class Findings {
 
  private:
   void add(Level level, std::string check, Rank rank, std::string what, std::string mend = "") {
-    // Where all is well the words of the first do for all.
+    // Where all is well the words of the first do for all, unless they say what each will do.
+    const bool is_any_word_good = level == Level::kOk && check != "name" && check != "ports" && check != "threads";
     const auto same = std::ranges::find_if(all_, [&](const Finding& one) {
-      return one.level == level && one.check == check &&
-             (level == Level::kOk || (one.what == what && one.mend == mend));
+      return one.level == level && one.check == check && (is_any_word_good || (one.what == what && one.mend == mend));
     });
     if (same != all_.end()) {
       if (same->ranks.back() != rank) same->ranks.push_back(rank);
@@ -72,14 +75,17 @@ class Judge {
       name(facts);
       store(facts);
       certificates(facts);
+      ports(facts);
       links(facts);
       clock(facts);
       gpu(facts);
       nccl(facts);
+      threads(facts);
       memory(facts);
       open_files(facts);
-      if (expected_.has_config) files(facts);
+      if (expected_.has_config) data(facts);
     }
+    if (expected_.has_config) output();
     all_links();
     encryption();
     return found_.take();
@@ -91,7 +97,15 @@ class Judge {
     for (Rank rank = 0; rank < expected_.ranks; ++rank) {
       const bool is_here = std::ranges::any_of(ranks_, [rank](const Facts& facts) { return facts.rank == rank; });
       if (!is_here) found_.problem("ranks", rank, "did not come", "see what it said");
-      if (is_here) found_.ok("ranks", rank, fmt::format("all {} are here", expected_.ranks));
+    }
+    if (!is_whole()) return;
+    for (const Facts& facts : ranks_) {
+      if (facts.meeting_problem.empty()) {
+        found_.ok("ranks", facts.rank, fmt::format("all {} are here", expected_.ranks));
+      } else {
+        found_.problem("ranks", facts.rank, facts.meeting_problem,
+                       "the same program, configuration and options on every machine");
+      }
     }
   }
 
@@ -109,28 +123,49 @@ class Judge {
     }
   }
 
+  /// Where other machines reach a rank; empty: nowhere.
+  std::string reached_at(const RankPlace& place) const {
+    if (!place.address.empty() && !is_loopback(place.address)) return place.address;
+    const auto guest = std::ranges::find_if(places_, [](const RankPlace& one) { return !one.store_at.empty(); });
+    return guest != places_.end() && place.network == places_.front().network ? guest->store_at : "";
+  }
+
   void name(const Facts& facts) {
-    const RankPlace& place = facts.place;
-    const bool matters = !is_one_network_ && expected_.config.cluster.network_interface.empty();
-    const std::string all = fmt::format("{}", fmt::join(facts.name_addresses, ", "));
-    const bool leads_out =
-        std::ranges::any_of(facts.name_addresses, [](const std::string& address) { return !is_loopback(address); });
-    const std::string mend = "cluster.network_interface, or the machine's line in /etc/hosts";
-    if (leads_out && (!matters || !place.address.empty())) {
-      found_.ok("name", facts.rank, fmt::format("{} is {}", place.host, all));
+    const std::vector<std::string>& addresses = facts.name_addresses;
+    const std::string leads = addresses.empty()
+                                  ? facts.place.host + " leads nowhere"
+                                  : fmt::format("{} leads to {}", facts.place.host, fmt::join(addresses, ", "));
+    if (!expected_.config.cluster.network_interface.empty()) {
+      found_.ok("name", facts.rank, leads + "; cluster.network_interface is used instead");
+    } else if (is_one_network_) {
+      const bool leads_out = !std::ranges::all_of(addresses, is_loopback);
+      found_.ok("name", facts.rank,
+                leads + (leads_out ? "" : "; between machines the address towards the store is used"));
+    } else if (const std::string address = reached_at(facts.place); !address.empty()) {
+      found_.ok("name", facts.rank, fmt::format("{}; other machines are given {}", leads, address));
+    } else {
+      found_.problem("name", facts.rank, leads + (addresses.empty() ? "" : ", where other machines cannot reach it"),
+                     "cluster.network_interface, or the machine's line in /etc/hosts");
+    }
+  }
+
+  void ports(const Facts& facts) {
+    const std::uint32_t each = ports_of_rank(expected_.config);
+    const std::uint32_t all = each * facts.local_size;
+    const std::string need = facts.local_size > 1 ? fmt::format("{} ranks take up to {}", facts.local_size, all)
+                                                  : fmt::format("a rank takes up to {}", each);
+    if (facts.ports.empty()) {
+      found_.ok("ports", facts.rank, need + ", chosen by the system; cluster.ports names a range for a firewall");
       return;
     }
-    const std::string what = facts.name_addresses.empty()
-                                 ? fmt::format("{} leads nowhere", place.host)
-                                 : fmt::format("{} leads to {}, where other machines cannot reach it", place.host, all);
-    if (matters) {
-      found_.problem("name", facts.rank, what, mend);
-    } else if (!expected_.config.cluster.network_interface.empty()) {
-      found_.ok("name", facts.rank, what + "; cluster.network_interface is used instead");
-    } else if (expected_.ranks > 1) {
-      found_.ok("name", facts.rank, what + "; all ranks are on this one");
+    const auto counted = std::ranges::find_if(
+        ranks_, [&](const Facts& one) { return one.ports_lacking > 0 && one.place.network == facts.place.network; });
+    if (counted == ranks_.end()) {
+      found_.ok("ports", facts.rank, fmt::format("{} of {}, and so many are free", need, facts.ports));
     } else {
-      found_.warn("name", facts.rank, what + "; it matters with several machines", mend);
+      found_.problem("ports", facts.rank,
+                     fmt::format("{} of {}, which has {} free", need, facts.ports, all - counted->ports_lacking),
+                     "a wider range in cluster.ports");
     }
   }
 
@@ -152,7 +187,7 @@ class Judge {
 
   void certificates(const Facts& facts) {
     for (const CertificateFacts& one : facts.certificates) {
-      const std::string mend = one.what.starts_with('/') ? "a new certificate" : "the clocks of the machines";
+      const std::string mend = one.what == kRanksCertificate ? "the clocks of the machines" : "a new certificate";
       if (!one.problem.empty()) {
         found_.problem("certificates", facts.rank, fmt::format("{}: {}", one.what, one.problem), "security");
       } else if (one.hours_left <= 0.0) {
@@ -170,21 +205,28 @@ class Judge {
     }
   }
 
+  std::string way_to_connect() const {
+    if (std::ranges::any_of(ranks_, [](const Facts& one) { return one.ports_lacking > 0; })) return "see ports";
+    if (is_one_network_) return "cluster.network_interface, or the limits of this machine";
+    return "a range in cluster.ports that every firewall lets through, or another cluster.network_interface";
+  }
+
   void links(const Facts& facts) {
     if (!facts.links_problem.empty()) {
-      found_.problem("links", facts.rank, facts.links_problem, "cluster.network_interface, or a firewall between");
+      found_.problem("links", facts.rank, facts.links_problem, way_to_connect());
     }
     for (const LinkFacts& link : facts.links) {
       constexpr double kShare = 0.25;  // of the usual speed
-      if (link.megabytes_per_second >= kShare * usual_speed(facts, link)) continue;
-      found_.warn("links", facts.rank,
-                  fmt::format("with rank {}: {}, where others reach {:.0f} MB/s", link.peer, text_of(link),
-                              usual_speed(facts, link)),
-                  "the cable, switch or interface of one of the two");
+      // Within a machine the speed tells only how busy its processors were.
+      if (!leaves(facts, link) || link.megabytes_per_second >= kShare * usual_speed()) continue;
+      found_.warn(
+          "links", facts.rank,
+          fmt::format("with rank {}: {}, where others reach {:.0f} MB/s", link.peer, text_of(link), usual_speed()),
+          "the cable, switch or interface of one of the two");
     }
   }
 
-  /// That they are there, and the slowest of them.
+  /// That they are there, and the slowest of them: of those between machines, where there are several.
   void all_links() {
     const Facts* of = nullptr;
     const LinkFacts* slowest = nullptr;
@@ -192,6 +234,7 @@ class Judge {
     for (const Facts& facts : ranks_) {
       for (const LinkFacts& link : facts.links) {
         ++count;
+        if (!is_one_network_ && !leaves(facts, link)) continue;
         if (slowest != nullptr && slowest->megabytes_per_second <= link.megabytes_per_second) continue;
         of = &facts;
         slowest = &link;
@@ -206,12 +249,12 @@ class Judge {
     return fmt::format("{:.2f} ms, {:.0f} MB/s", link.round_trip_ms, link.megabytes_per_second);
   }
 
-  /// The median of the links that, as this one, stay in a machine or leave it.
-  double usual_speed(const Facts& facts, const LinkFacts& link) const {
+  /// The median of the links between machines, of which there is one at least.
+  double usual_speed() const {
     std::vector<double> speeds;
     for (const Facts& one : ranks_) {
       for (const LinkFacts& other : one.links) {
-        if (leaves(one, other) == leaves(facts, link)) speeds.push_back(other.megabytes_per_second);
+        if (leaves(one, other)) speeds.push_back(other.megabytes_per_second);
       }
     }
     const auto middle = speeds.begin() + static_cast<std::ptrdiff_t>(speeds.size() / 2);
@@ -265,15 +308,28 @@ class Judge {
     } else if (is_there) {
       found_.ok("nccl", facts.rank, version);
     } else {
-      found_.ok("nccl", facts.rank, fmt::format("{}; {}; ranks use gloo", version, facts.nccl_obstacle));
+      found_.ok("nccl", facts.rank, fmt::format("{}; {}; ranks do without it", version, facts.nccl_obstacle));
+    }
+  }
+
+  void threads(const Facts& facts) {
+    const unsigned named = expected_.config.compute.threads;
+    const std::string fitting = describe(ThreadChoice{facts.threads, facts.threads_reason});
+    if (named > facts.threads) {
+      found_.warn("threads", facts.rank, fmt::format("compute.threads = {}, but there is time for {}", named, fitting),
+                  "compute.threads = 0");
+    } else {
+      found_.ok("threads", facts.rank, named == 0 ? fitting : describe(ThreadChoice{named, "compute.threads says so"}));
     }
   }
 
   void memory(const Facts& facts) {
+    const std::string within = facts.memory_limit > 0 ? " within a limit of " + bytes_text(facts.memory_limit) : "";
     if (facts.memory_needed == 0) {
-      found_.ok("memory", facts.rank, bytes_text(facts.memory_available) + " are available");
+      found_.ok("memory", facts.rank, bytes_text(facts.memory_available) + " are available" + within);
       return;
     }
+    const std::string each = facts.local_size > 1 ? fmt::format(" on each of {} ranks", facts.local_size) : "";
     const std::uint64_t limit = expected_.config.compute.memory_limit_bytes;
     const std::uint64_t of_rank = facts.memory_held + facts.memory_needed;
     const std::uint64_t of_machine = facts.memory_needed * facts.local_size;
@@ -283,13 +339,14 @@ class Judge {
                      fmt::format("compute.memory_limit_bytes of at least {}, or a lower model.rank",
                                  limit_that_fits(facts.memory_held, facts.memory_needed)));
     } else if (of_machine > facts.memory_available) {
-      found_.problem("memory", facts.rank,
-                     fmt::format("{}{}, and {} are available", need,
-                                 facts.local_size > 1 ? fmt::format(" on each of {} ranks", facts.local_size) : "",
-                                 bytes_text(facts.memory_available)),
-                     "a lower model.rank, fewer ranks a machine, or a machine with more memory");
+      found_.problem(
+          "memory", facts.rank,
+          fmt::format("{}{}, and {} are available{}", need, each, bytes_text(facts.memory_available), within),
+          fmt::format("a lower model.rank, {}or {}", each.empty() ? "" : "fewer ranks a machine, ",
+                      within.empty() ? "a machine with more memory" : "a higher limit for the container or job"));
     } else {
-      found_.ok("memory", facts.rank, fmt::format("{}, of {}", need, bytes_text(facts.memory_available)));
+      found_.ok("memory", facts.rank,
+                fmt::format("{}{}, of {}{}", need, each, bytes_text(facts.memory_available), within));
     }
   }
 
@@ -306,20 +363,56 @@ class Judge {
     }
   }
 
-  void files(const Facts& facts) {
-    if (facts.data_problem.empty()) {
+  void data(const Facts& facts) {
+    const Facts& first = ranks_.front();
+    const auto [mine, firsts] = std::ranges::mismatch(facts.data_parts, first.data_parts);
+    if (!facts.data_problem.empty()) {
+      found_.problem("data", facts.rank, facts.data_problem,
+                     "the path, the rights or the content of the file on " + facts.place.host);
+    } else if (facts.meeting_problem.empty() && mine != facts.data_parts.end() && firsts != first.data_parts.end()) {
+      found_.problem("data", facts.rank,
+                     fmt::format("{} on {} ({}) is not the same as on {} ({})", mine->key, facts.place.host,
+                                 mine->words, first.place.host, firsts->words),
+                     "the same file on every machine");
+    } else {
       found_.ok("data", facts.rank, expected_.config.data.train + " is there");
-    } else {
-      found_.problem("data", facts.rank, facts.data_problem, "the path, or the file's rights, on this machine");
     }
-    const std::string& model = expected_.config.output.model;
-    if (!facts.output_problem.empty()) {
-      found_.problem("output", facts.rank, facts.output_problem, "output.model");
-    } else if (!facts.is_output_shared) {
-      found_.warn("output", facts.rank, fmt::format("{} lies on another file system than rank 0's", model),
-                  "output.model on one that all ranks share");
+  }
+
+  /// One finding for all ranks: the folder is rank 0's, and the others only see it or not.
+  void output() {
+    const Facts& first = ranks_.front();
+    if (first.rank != 0) return;
+    if (!first.output_problem.empty()) {
+      found_.problem("output", 0, first.output_problem,
+                     first.output_problem.starts_with("output.report") ? "output.report" : "output.model");
+      return;
+    }
+    const bool is_seen = std::ranges::all_of(ranks_, &Facts::is_output_shared);
+    const bool have_looked = is_whole() && first.meeting_problem.empty();
+    for (const Facts& facts : ranks_) {
+      if (is_seen) {
+        found_.ok("output", facts.rank,
+                  expected_.config.output.model + " can be written" + (have_looked ? ", and is shared" : ""));
+      } else if (!facts.is_output_shared) {
+        found_.warn(
+            "output", facts.rank,
+            fmt::format("cannot see {} of {}; rank 0 will write the model there", first.disk.folder, first.place.host),
+            "none is needed; to have the model on every machine, output.model in a folder that all share");
+      }
+    }
+    disk(first);
+  }
+
+  void disk(const Facts& facts) {
+    if (facts.model_size.bytes() == 0) return;
+    const DiskVerdict verdict = judge_disk(facts.model_size, facts.disk);
+    if (verdict.remedy.empty()) {
+      found_.ok("disk", facts.rank, verdict.what);
+    } else if (facts.disk.may_compress) {
+      found_.warn("disk", facts.rank, verdict.what + "; the file system may compress it", verdict.remedy);
     } else {
-      found_.ok("output", facts.rank, model + " can be written" + (ranks_.size() > 1 ? ", and is shared" : ""));
+      found_.problem("disk", facts.rank, verdict.what, verdict.remedy);
     }
   }
 
@@ -331,8 +424,8 @@ class Judge {
     } catch (const Error&) {
       return;  // an address is wrong: "links" says so
     }
+    const bool has_certificates = ranks_.front().store.starts_with("embedded");
     try {
-      const bool has_certificates = ranks_.front().store.starts_with("embedded");
       const RankLinks links = choose_links(places_, without_nccl(expected_.config), has_certificates);
       const std::string over = fmt::format("{} link{}", between, between == 1 ? "" : "s");
       found_.ok("encryption", 0,
@@ -341,9 +434,25 @@ class Judge {
                     ? fmt::format("factors go encrypted over {}, by {}", over, links.collectives)
                     : fmt::format("factors go in the clear over {}, which is allowed", over));
     } catch (const Error& error) {
-      found_.problem("encryption", 0, error.message(), error.where());
+      const std::string without_advice = error.message().substr(0, error.message().find(';'));
+      found_.problem("encryption", 0, fmt::format("{}: {}", error.where(), without_advice),
+                     way_to_encrypt(has_certificates));
     }
   }
+
+  /// All that stands between this job and encrypted channels.
+  std::string way_to_encrypt(bool has_certificates) const {
+    const Config& config = expected_.config;
+    std::vector<std::string_view> steps;
+    if (!has_certificates)
+      steps.emplace_back("concerto-launch --rendezvous HOST:PORT, whose store issues certificates");
+    if (config.security.plain_channel) steps.emplace_back("security.plain_channel = false");
+    if (config.cluster.collectives == "gloo" || config.cluster.collectives == "nccl") {
+      steps.emplace_back(R"(cluster.collectives = "channel")");
+    }
+    return fmt::format("{}", fmt::join(steps, ", and "));
+  }
+
   bool is_whole() const { return ranks_.size() == expected_.ranks && expected_.ranks > 1; }
 
   const Expectations& expected_;

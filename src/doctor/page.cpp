@@ -2,7 +2,7 @@
 #include "doctor/page.hpp"
 
 #include <algorithm>
-#include <set>
+#include <map>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
@@ -14,6 +14,21 @@ constexpr int kSchemaVersion = 1;
 
 std::string counted(std::size_t count, const char* what) {
   return fmt::format("{} {}{}", count, what, count == 1 ? "" : "s");
+}
+
+/// Findings name ranks: this says where to look for them.
+void print_machines(std::ostream& out, const Expectations& expected, const std::vector<Facts>& ranks) {
+  std::map<std::string, std::vector<Rank>> machines;
+  for (const Facts& facts : ranks) machines[facts.place.network].push_back(facts.rank);
+  const std::string come = ranks.size() < expected.ranks ? fmt::format("{} of ", ranks.size()) : "";
+  out << fmt::format("{}{} on {}\n", come, counted(expected.ranks, "rank"), counted(machines.size(), "machine"));
+  if (machines.size() == 1) return;
+  for (const Facts& facts : ranks) {
+    const RankPlace& place = facts.place;
+    const std::vector<Rank>& there = machines[place.network];
+    if (there.front() != facts.rank) continue;
+    out << fmt::format("  {} on {}\n", ranks_text(there), place.host);
+  }
 }
 
 }  // namespace
@@ -35,13 +50,12 @@ std::string ranks_text(const std::vector<Rank>& ranks) {
 
 void print_page(std::ostream& out, const Expectations& expected, const std::vector<Facts>& ranks,
                 const std::vector<Finding>& findings) {
-  std::set<std::string> machines;
-  for (const Facts& facts : ranks) machines.insert(facts.place.network);
-  if (expected.ranks > 1) {
-    out << fmt::format("{} on {}\n", counted(expected.ranks, "rank"), counted(machines.size(), "machine"));
-  }
+  if (expected.ranks > 1) print_machines(out, expected, ranks);
   for (const Finding& finding : findings) {
-    const bool names_ranks = expected.ranks > 1 && finding.level != Level::kOk;
+    // Beside another line of its check, "ok" is not true of all. That of links names its ranks itself.
+    const bool is_of_some =
+        finding.check != "links" && std::ranges::count(findings, finding.check, &Finding::check) > 1;
+    const bool names_ranks = expected.ranks > 1 && (finding.level != Level::kOk || is_of_some);
     out << fmt::format("{:<8} {:<13} {}{}\n", to_string(finding.level), finding.check,
                        names_ranks ? ranks_text(finding.ranks) + ": " : "", finding.what);
     if (!finding.mend.empty()) out << fmt::format("{:<8} {:<13} mend: {}\n", "", "", finding.mend);

@@ -15,6 +15,7 @@
 #include "runtime/cluster/connections.hpp"
 #include "runtime/cluster/rendezvous.hpp"
 #include "runtime/rank_steps.hpp"
+#include "setup/paths.hpp"
 
 namespace concerto::doctor {
 namespace {
@@ -131,7 +132,7 @@ void show_clock(Line& line) {
 class Marker {
  public:
   Marker(const std::string& model, const std::string& job, bool is_mine)
-      : path_(std::filesystem::absolute(model).parent_path() / (".concerto-doctor-" + job)), is_mine_(is_mine) {
+      : path_(absolute_place(model).parent_path() / (".concerto-doctor-" + job)), is_mine_(is_mine) {
     if (is_mine_) std::ofstream(path_) << "of concerto doctor\n";
   }
   ~Marker() {
@@ -256,12 +257,13 @@ std::vector<Facts> probe_together(const JobEnvironment& job, const JobStore& mee
   me.config_json = comparable_config(config_to_json(config));
   me.place = mine.place;
   me.incarnation = job.incarnation;
+  std::vector<RankFacts> ranks;
   try {
-    const std::vector<RankFacts> ranks = meet(store, job, me, limit);
+    ranks = meet(store, job, me, limit);
     if (marker) mine.is_output_shared = marker->is_seen();
     connect_and_measure(job, meeting_place, config, ranks, mine);
   } catch (const Error& error) {
-    mine.links_problem = error.what();
+    (ranks.empty() ? mine.meeting_problem : mine.links_problem) = error.what();
   }
   const auto told = store.put(key_of(job.rank), to_json(mine));
   if (!told) mine.store_problem = told.failure().message;

@@ -58,6 +58,7 @@ class Writing {
   [[nodiscard]] Rank writers() const {
     return 1 + static_cast<Rank>(std::count(sees_.begin() + 1, sees_.end(), std::uint8_t{1}));
   }
+  [[nodiscard]] bool is_seen_here() const { return files_.has_value(); }
 
  private:
   /// Who writes the blocks of a rank.
@@ -161,7 +162,7 @@ WritingFacts write_model_together(const Model& model, const fs::path& target, co
   steps.work_together([&] {
     if (is_first) writing.commit();
   });
-  return {writing.writers()};
+  return {writing.writers(), writing.is_seen_here()};
 }
 
 }  // namespace concerto

@@ -28,7 +28,8 @@ namespace concerto {
 
 /// How a model was written.
 struct WritingFacts {
-  Rank writers = 1;  ///< ranks that wrote rows
+  Rank writers = 1;          ///< ranks that wrote rows
+  bool is_seen_here = true;  ///< this rank is one of them
 };
 
 /// Called by every rank, which all have the same tables; objective, id maps and the rest of `model` are rank 0's. Waits

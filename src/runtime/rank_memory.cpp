@@ -50,10 +50,10 @@ std::uint64_t predict_rank_bytes(const Config& config, const MemoryShape& shape,
 }
 
 void require_rank_memory(const Config& config, const TrainOptions& options, const Dataset& data, Engine& engine,
-                         Rank ranks) {
+                         Rank ranks, unsigned local_ranks) {
   MemoryShape shape = memory_shape(options, data, engine.pool().size());
   shape.sums_systems = ranks > 1 && options.solver == SolverKind::kAls && config.replication.collective != "factors";
-  require_training_memory(config, shape, engine, predict_rank_bytes(config, shape, ranks));
+  require_training_memory(config, shape, engine, predict_rank_bytes(config, shape, ranks), local_ranks);
 }
 
 }  // namespace concerto

@@ -16,9 +16,9 @@ namespace concerto {
 /// All of it that follows, at most. `ranks`: 0 for a run by one process, which takes nothing more.
 [[nodiscard]] std::uint64_t predict_rank_bytes(const Config& config, const MemoryShape& shape, Rank ranks);
 
-/// require_training_memory for one rank of so many. Error{kOutOfMemory}.
+/// require_training_memory for one rank of so many, of which `local_ranks` share its machine. Error{kOutOfMemory}.
 void require_rank_memory(const Config& config, const TrainOptions& options, const Dataset& data, Engine& engine,
-                         Rank ranks);
+                         Rank ranks, unsigned local_ranks);
 
 /// A rank's share of the entries of both orientations, if shares are equal, with offsets of all rows, and the rows of
 /// both tables on their way; for sgd the entries once more, by parts of the items (train/sharded.hpp).

@@ -57,12 +57,17 @@ ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool) {
               fmt::format(R"(compute.backend = "{}")", compute.backend));
 }
 
-Engine::Engine(ComputeConfig compute, const Log& log)
-    : compute_(std::move(compute)), log_(log), pool_(compute_.threads) {
+Engine::Engine(ComputeConfig compute, const Log& log, unsigned local_ranks)
+    : compute_(std::move(compute)),
+      log_(log),
+      pool_(compute_.threads > 0 ? compute_.threads : choose_threads(processors_, local_ranks).threads) {
   ChosenBackend chosen = choose_backend(compute_, pool_);
   backend_ = std::move(chosen.backend);
   const std::string why = chosen.reason.empty() ? "" : fmt::format(" ({})", chosen.reason);
   log_.info("runs on " + backend_->description() + why);
+  if (compute_.threads == 0 && (processors_.quota || pool_.size() < processors_.present)) {
+    log_.info(describe(choose_threads(processors_, local_ranks)));
+  }
 }
 
 void Engine::settle_for(const MemoryShape& shape, const std::string& what) {

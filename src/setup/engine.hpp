@@ -6,6 +6,7 @@
 #include <string>
 
 #include "concerto/base/log.hpp"
+#include "concerto/base/processors.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/compute/backend.hpp"
 #include "concerto/config/config.hpp"
@@ -16,7 +17,9 @@ class Engine {
  public:
   /// Starts the threads and says in one log line what runs, and, with "auto", why the GPU does or does not. A backend
   /// that was asked for by its name and cannot run is Error{kUnsupported} with the reason; nothing else runs instead.
-  Engine(ComputeConfig compute, const Log& log);
+  /// Unless `compute` names a number, the threads are those of one of `local_ranks` on this machine (choose_threads);
+  /// where there is a quota, or they are fewer than the machine's processors, a second line says why.
+  Engine(ComputeConfig compute, const Log& log, unsigned local_ranks = 1);
   [[nodiscard]] ThreadPool& pool() noexcept { return pool_; }
   [[nodiscard]] Backend& backend() noexcept { return *backend_; }
 
@@ -28,6 +31,7 @@ class Engine {
  private:
   ComputeConfig compute_;
   const Log& log_;
+  Processors processors_ = processors_of_this_process();
   ThreadPool pool_;
   std::unique_ptr<Backend> backend_;
 };

@@ -2,6 +2,7 @@
 #include "setup/machine.hpp"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <ctime>
 #include <filesystem>
@@ -12,6 +13,8 @@
 #include <string_view>
 
 #include <unistd.h>
+
+#include "concerto/base/control_groups.hpp"
 
 namespace concerto {
 namespace {
@@ -43,45 +46,37 @@ std::optional<std::uint64_t> number(const std::string& text) {
   return value;
 }
 
-/// What a control group leaves, kNoLimit where it sets none. Pages that the kernel can drop count as free.
-std::uint64_t group_headroom(const std::filesystem::path& group, const char* limit_file, const char* usage_file) {
-  const auto limit = number(file_text(group / limit_file));
-  const auto usage = number(file_text(group / usage_file));
-  if (!limit || !usage) return kNoLimit;
-  const std::uint64_t droppable = number(value_of(file_text(group / "memory.stat"), "inactive_file")).value_or(0);
-  const std::uint64_t used = *usage - std::min(*usage, droppable);
-  return *limit > used ? *limit - used : 0;
+/// kNoLimit where a group sets none. Version 1 tells of groups above it too, which a container does not see.
+std::uint64_t group_limit(const ControlGroup& group) {
+  if (group.is_unified) return number(file_text(group.folder / "memory.max")).value_or(kNoLimit);
+  const auto inherited = number(value_of(file_text(group.folder / "memory.stat"), "hierarchical_memory_limit"));
+  return std::min(number(file_text(group.folder / "memory.limit_in_bytes")).value_or(kNoLimit),
+                  inherited.value_or(kNoLimit));
 }
 
-/// The tightest limit over this process's control groups, of either version, and their parents.
-std::uint64_t all_groups_headroom() {
-  std::uint64_t headroom = kNoLimit;
-  const std::filesystem::path mount = "/sys/fs/cgroup";
-  std::istringstream lines(file_text("/proc/self/cgroup"));
-  for (std::string line; std::getline(lines, line);) {
-    const std::size_t first = line.find(':');
-    const std::size_t second = line.find(':', first + 1);
-    if (second == std::string::npos) continue;
-    const bool is_unified = line.starts_with("0::");
-    const bool is_memory = line.substr(first + 1, second - first - 1).find("memory") != std::string::npos;
-    if (!is_unified && !is_memory) continue;
-    const std::filesystem::path root = is_unified ? mount : mount / "memory";
-    for (std::filesystem::path group = line.substr(second + 1);; group = group.parent_path()) {
-      const std::filesystem::path place = root / group.relative_path();
-      headroom =
-          std::min(headroom, is_unified ? group_headroom(place, "memory.max", "memory.current")
-                                        : group_headroom(place, "memory.limit_in_bytes", "memory.usage_in_bytes"));
-      if (!group.has_relative_path()) break;
-    }
+/// What a group leaves. Cached files count as free, also those that are "active" because two ranks have read them.
+std::uint64_t group_headroom(const ControlGroup& group) {
+  const char* const usage_file = group.is_unified ? "memory.current" : "memory.usage_in_bytes";
+  std::uint64_t used = number(file_text(group.folder / usage_file)).value_or(0);
+  const std::string statistics = file_text(group.folder / "memory.stat");
+  const std::string with_children = group.is_unified ? "" : "total_";
+  for (const char* cached : {"inactive_file", "active_file"}) {
+    used -= std::min(used, number(value_of(statistics, with_children + cached)).value_or(0));
   }
-  return headroom;
+  const std::uint64_t limit = group_limit(group);
+  return limit - std::min(limit, used);
 }
 
-std::uint64_t kibibytes(const char* file, std::string_view key) {
+std::uint64_t kibibytes(const std::filesystem::path& file, std::string_view key) {
   return number(value_of(file_text(file), key)).value_or(0) * 1024;
 }
 
 }  // namespace
+
+std::string machine_name() {
+  std::array<char, 256> name{};
+  return gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "an unnamed machine";
+}
 
 std::string cpu_model() {
   const std::string name = value_of(file_text("/proc/cpuinfo"), "model name");
@@ -92,8 +87,20 @@ std::uint64_t physical_memory_bytes() {
   return kibibytes("/proc/meminfo", "MemTotal");
 }
 
-std::uint64_t available_memory_bytes() {
-  return std::min(kibibytes("/proc/meminfo", "MemAvailable"), all_groups_headroom());
+std::uint64_t available_memory_bytes(const std::filesystem::path& root) {
+  std::uint64_t bytes = kibibytes(root / "proc/meminfo", "MemAvailable");
+  for (const ControlGroup& group : control_groups("memory", root)) bytes = std::min(bytes, group_headroom(group));
+  return bytes;
+}
+
+std::uint64_t memory_capacity_bytes(const std::filesystem::path& root) {
+  std::uint64_t bytes = kibibytes(root / "proc/meminfo", "MemTotal");
+  for (const ControlGroup& group : control_groups("memory", root)) bytes = std::min(bytes, group_limit(group));
+  return bytes;
+}
+
+std::uint64_t private_bytes() {
+  return kibibytes("/proc/self/status", "RssAnon");
 }
 
 std::uint64_t resident_bytes() {

@@ -2,16 +2,25 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <string>
 
 namespace concerto {
 
+/// The host name; a container has its own.
+[[nodiscard]] std::string machine_name();
 /// The processor's name as the system gives it; "unknown" where it gives none.
 [[nodiscard]] std::string cpu_model();
 /// Physical memory in bytes.
 [[nodiscard]] std::uint64_t physical_memory_bytes();
 /// Bytes that this process may still take: what the system says is available, less where a control group is tighter.
-[[nodiscard]] std::uint64_t available_memory_bytes();
+/// `root` as at control_groups.
+[[nodiscard]] std::uint64_t available_memory_bytes(const std::filesystem::path& root = "/");
+/// Bytes that this process and those beside it have together, used or not: the least limit of its control groups, at
+/// most the physical memory.
+[[nodiscard]] std::uint64_t memory_capacity_bytes(const std::filesystem::path& root = "/");
+/// Resident memory that is this process's alone: without programs and mapped files.
+[[nodiscard]] std::uint64_t private_bytes();
 /// This process's resident memory now, and at its highest.
 [[nodiscard]] std::uint64_t resident_bytes();
 [[nodiscard]] std::uint64_t peak_resident_bytes();

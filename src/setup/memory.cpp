@@ -62,8 +62,11 @@ void require_memory(std::uint64_t more_bytes, const MemoryBudget& budget, const 
 }
 
 std::uint64_t memory_left(const MemoryBudget& budget) {
-  if (budget.configured_bytes == 0) return available_memory_bytes();
-  return budget.configured_bytes - std::min(budget.configured_bytes, resident_bytes());
+  if (budget.configured_bytes > 0) return budget.configured_bytes - std::min(budget.configured_bytes, resident_bytes());
+  if (budget.ranks <= 1) return available_memory_bytes();
+  // A share of the whole, not of what is available: a rank that is ahead has taken its own part of that already.
+  const std::uint64_t share = memory_capacity_bytes() / budget.ranks;
+  return std::min(available_memory_bytes(), share - std::min(share, private_bytes()));
 }
 
 Error memory_error(std::uint64_t more_bytes, std::uint64_t left_bytes, const MemoryBudget& budget,
@@ -74,6 +77,16 @@ Error memory_error(std::uint64_t more_bytes, std::uint64_t left_bytes, const Mem
     const std::uint64_t held = left_bytes > 0 ? budget.configured_bytes - left_bytes : resident_bytes();
     source = fmt::format("are left of {} = {}", budget.setting, budget.configured_bytes);
     more = fmt::format("raise {} to at least {}", budget.setting, limit_that_fits(held, more_bytes));
+  } else if (const std::uint64_t capacity = memory_capacity_bytes();
+             budget.ranks > 1 || capacity < physical_memory_bytes()) {
+    const bool is_limit = capacity < physical_memory_bytes();
+    const std::string whole =
+        fmt::format("the {}{} on {}", is_limit ? "memory limit of " : "", bytes_text(capacity), machine_name());
+    source +=
+        budget.ranks > 1 ? fmt::format(" to each of {} ranks that share {}", budget.ranks, whole) : " within " + whole;
+    const std::string lacking = bytes_text((more_bytes - left_bytes) * budget.ranks);
+    more = is_limit ? "raise that limit by more than " + lacking
+                    : fmt::format("use a machine with {} more memory", lacking);
   }
   return {ErrorCode::kOutOfMemory,
           fmt::format("{} needs about {} more, {} {}; {}{}{}", what, bytes_text(more_bytes), bytes_text(left_bytes),

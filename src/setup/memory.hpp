@@ -17,6 +17,7 @@ namespace concerto {
 struct MemoryBudget {
   std::uint64_t configured_bytes = 0;                  ///< 0: what the machine has
   const char* setting = "compute.memory_limit_bytes";  ///< that says so, for messages
+  unsigned ranks = 1;                                  ///< that share what the machine has, and need as much each
 };
 
 /// A limit to advise to a process that holds some bytes and needs more; no two runs hold quite the same.

@@ -90,12 +90,13 @@ void clear_abandoned(const fs::path& target, const Log& log) {
   }
 }
 
+fs::path absolute_place(const fs::path& path) {
+  const fs::path normal = fs::absolute(path).lexically_normal();
+  return normal.has_filename() ? normal : normal.parent_path();
+}
+
 bool is_same_place(const fs::path& one, const fs::path& other) {
-  const auto plain = [](const fs::path& path) {
-    const fs::path normal = fs::absolute(path).lexically_normal();
-    return normal.has_filename() ? normal : normal.parent_path();
-  };
-  return plain(one) == plain(other);
+  return absolute_place(one) == absolute_place(other);
 }
 
 void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs) {

@@ -34,6 +34,9 @@ struct NamedPath {
   std::filesystem::path path;
 };
 
+/// Absolute, without dots and without a slash at its end. Nothing has to be there.
+[[nodiscard]] std::filesystem::path absolute_place(const std::filesystem::path& path);
+
 /// Do both name the same place, whatever slashes and dots they have? Nothing has to be there.
 [[nodiscard]] bool is_same_place(const std::filesystem::path& one, const std::filesystem::path& other);
 

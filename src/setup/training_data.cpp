@@ -186,32 +186,43 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
           std::move(file.read_as)};
 }
 
-/// Of everything that ranks must have alike: entries of training and of both held-out parts.
-class EntriesDigest {
- public:
-  void add(const CompressedRows& rows) {
-    digest_.update(std::as_bytes(rows.offsets));
-    digest_.update(std::as_bytes(rows.columns));
-    digest_.update(std::as_bytes(rows.values));
-  }
-  [[nodiscard]] std::uint64_t value() const { return digest_.digest(); }
-
- private:
-  ChecksumStream digest_;
-};
-
-std::uint64_t digest_of(const LoadedData& data) {
-  EntriesDigest digest;
-  digest.add(data.train.by_user());
-  for (const auto* part : {&data.test, &data.validation}) {
-    if (*part) digest.add((*part)->known.view());
-  }
-  return digest.value();
+std::uint64_t digest_of(const CompressedRows& rows) {
+  ChecksumStream stream;
+  stream.update(std::as_bytes(rows.offsets));
+  stream.update(std::as_bytes(rows.columns));
+  stream.update(std::as_bytes(rows.values));
+  return stream.digest();
 }
 
 std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
   const std::array<std::uint64_t, 2> both = {first, second};
   return checksum(std::as_bytes(std::span(both)));
+}
+
+DataPart training_part(const Dataset& train, std::uint64_t digest) {
+  return {"data.train", digest,
+          fmt::format("{} users, {} items, {} entries", train.lengths(Side::kUsers).rows,
+                      train.lengths(Side::kItems).rows, train.entries())};
+}
+
+/// `entries` counts those of unknown users and items too, which `digest` has not seen.
+DataPart held_out_part(const char* key, std::uint64_t digest, EntryIndex entries) {
+  return {key, combined(digest, entries), fmt::format("{} entries", entries)};
+}
+
+std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& data) {
+  std::vector<DataPart> parts = {training_part(loaded.train, digest_of(loaded.train.by_user()))};
+  const auto add = [&](const char* key, const std::string& file, const HeldOut& part) {
+    const std::uint64_t digest = digest_of(part.known.view());
+    if (file.empty()) {
+      parts.front().digest = combined(parts.front().digest, digest);
+    } else {
+      parts.push_back(held_out_part(key, digest, part.entries()));
+    }
+  };
+  if (loaded.test) add("data.test", data.test, *loaded.test);
+  if (loaded.validation) add("data.validation", data.validation_file, *loaded.validation);
+  return parts;
 }
 
 bool is_same_directory(const fs::path& one, const fs::path& other) {
@@ -231,9 +242,8 @@ SharedPart open_part(const fs::path& file, std::uint64_t train_digest, const Dat
     HeldOut part = load_into_rows(file, train.users(), train.items(),
                                   held_out_rules(data, rules, FileFormat::kAuto, log), PreparedPart::kTest, pool);
     log_match(file, part, "the training data", FitLog(log));
-    EntriesDigest digest;
-    digest.add(part.known.view());
-    return {SharedHeldOut(std::move(part)), digest.value()};
+    const std::uint64_t digest = digest_of(part.known.view());
+    return {SharedHeldOut(std::move(part)), digest};
   }
   Dataset::Opened opened = Dataset::open(file, pool);
   if (opened.digest != train_digest) require_same_ids(opened.dataset, train.users(), train.items(), file);
@@ -375,8 +385,9 @@ SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, c
                             ThreadPool& pool, const Log& log, const std::stop_token& stop) {
   if (!Dataset::is_prepared(data.train) || is_built_again(data, rules)) {
     LoadedData whole = load_data(data, rules, budget, pool, log, stop);
-    const std::uint64_t digest = digest_of(whole);
-    SharedData shared{std::move(whole.train), {}, {}, whole.counts, digest, whole.format, std::move(whole.read_as)};
+    std::vector<DataPart> parts = data_parts(whole, data);
+    SharedData shared{std::move(whole.train),  {}, {}, whole.counts, std::move(parts), whole.format,
+                      std::move(whole.read_as)};
     if (whole.test) shared.test = SharedHeldOut(std::move(*whole.test));
     if (whole.validation) shared.validation = SharedHeldOut(std::move(*whole.validation));
     return shared;
@@ -385,19 +396,20 @@ SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, c
   refuse_reading_options(data);
   Dataset::Opened opened = Dataset::open(data.train, pool);
   refuse_other_preparation(opened.dataset, opened.merging, data, rules);
-  SharedData shared{std::move(opened.dataset), std::move(opened.held_out), {}, {}, opened.digest};
+  SharedData shared{std::move(opened.dataset), std::move(opened.held_out), {}, {}, {}};
   if (!rules.use_values) {
     shared.train.ignore_values();
     shared.test.ignore_values();
   }
   shared.counts.read = shared.train.entries();
-  const auto share_part = [&](const std::string& file) {
+  shared.parts = {training_part(shared.train, opened.digest)};
+  const auto share_part = [&](const char* key, const std::string& file) {
     const SharedPart part = open_part(file, opened.digest, shared.train, data, rules, pool, log);
-    shared.digest = combined(shared.digest, part.digest);
+    shared.parts.push_back(held_out_part(key, part.digest, part.held_out.facts().entries()));
     return part.held_out;
   };
-  if (!data.test.empty()) shared.test = share_part(data.test);
-  if (!data.validation_file.empty()) shared.validation = share_part(data.validation_file);
+  if (!data.test.empty()) shared.test = share_part("data.test", data.test);
+  if (!data.validation_file.empty()) shared.validation = share_part("data.validation", data.validation_file);
   end_if_stopped(stop);
   log_loaded(shared.train, shared.test, shared.validation, shared.counts, log);
   return shared;

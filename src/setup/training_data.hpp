@@ -5,6 +5,7 @@
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <vector>
 
 #include "concerto/base/log.hpp"
 #include "concerto/base/thread_pool.hpp"
@@ -55,6 +56,14 @@ void log_reading(const ReadAs& read_as, const Log& log);
 /// That error, before anything is read.
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
+/// What one file of the configuration gave a rank.
+struct DataPart {
+  std::string key;           ///< that names the file: "data.train", "data.test", "data.validation"
+  std::uint64_t digest = 0;  ///< the same on ranks whose files are alike, if their training data is
+  std::string words;         ///< "1000 entries"
+  friend bool operator==(const DataPart&, const DataPart&) = default;
+};
+
 /// The data of a run as one of its ranks has it. Prepared data is opened, and only the rank's own rows are ever read of
 /// it; other files are read whole.
 struct SharedData {
@@ -62,7 +71,7 @@ struct SharedData {
   SharedHeldOut test;
   SharedHeldOut validation;
   BuildCounts counts;
-  std::uint64_t digest = 0;               ///< the same on ranks whose data are alike
+  std::vector<DataPart> parts;            ///< data.train first, with what is split off it
   FileFormat format = FileFormat::kAuto;  ///< this and the next as at LoadedData
   ReadAs read_as = {};
 };

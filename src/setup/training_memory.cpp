@@ -20,7 +20,8 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
   return compares ? bytes + shape.entries * (shape.values ? 8 : 4) : bytes;
 }
 
-void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, std::uint64_t rank_bytes) {
+void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, std::uint64_t rank_bytes,
+                             unsigned local_ranks) {
   engine.settle_for(shape, fmt::format("training {} users and {} items with {} entries at rank {}", shape.users,
                                        shape.items, shape.entries, shape.rank));
   const auto need_at = [&](std::uint32_t rank) {
@@ -28,7 +29,7 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
     other.rank = rank;
     return predict_host_bytes(config, other, engine.backend().name()) + rank_bytes;
   };
-  const MemoryBudget budget{config.compute.memory_limit_bytes};
+  const MemoryBudget budget{.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
   const std::uint64_t left = memory_left(budget);
   if (need_at(shape.rank) <= left) return;
   std::uint32_t fitting = shape.rank - 1;

@@ -17,9 +17,9 @@ namespace concerto {
                                                std::string_view backend);
 
 /// Refuses training that does not fit: by the GPU's memory first, since it may leave the work to the cpu; then by the
-/// host's. `rank_bytes`: what a rank of several takes of that beyond one process. Error{kOutOfMemory}, which names
-/// the rank and the memory that would do.
+/// host's. `rank_bytes`: what a rank of several takes of that beyond one process; `local_ranks`: how many such
+/// share the host. Error{kOutOfMemory}, which names the rank and the memory that would do.
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine,
-                             std::uint64_t rank_bytes = 0);
+                             std::uint64_t rank_bytes = 0, unsigned local_ranks = 1);
 
 }  // namespace concerto

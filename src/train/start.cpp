@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/model/first_values.hpp"
 
@@ -68,7 +69,7 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
   } else {
     table = FactorTable(shape);
     constexpr std::uint64_t kBytesOfAThread = std::uint64_t{1} << 20U;  // drawn in far more time than it takes to start
-    const unsigned most = options.threads > 0 ? options.threads : usable_processors();
+    const unsigned most = options.threads > 0 ? options.threads : default_threads();
     ThreadPool pool(
         static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, most)));
     initialize(table, side, options.seed, options.init_stddev, pool);

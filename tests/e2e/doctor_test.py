@@ -57,9 +57,9 @@ class DoctorTest(LaunchingTest):
 
     def test_alone(self):
         page = self.doctor()
-        for check in ("interfaces", "store", "gpu", "memory", "open files", "data", "output"):
+        for check in ("interfaces", "name", "store", "ports", "gpu", "threads", "memory", "open files", "data",
+                      "output", "disk"):
             self.assertRegex(page, rf"(?m)^ok       {check:<13} \S")
-        self.assertRegex(page, r"(?m)^(ok|warning)  *name ")
         self.assertRegex(page, r"\n0 problems, \d warnings?\n\Z")
         bare = self.call("doctor")
         self.assertEqual(bare.returncode, 0, bare.stderr)
@@ -78,7 +78,7 @@ class DoctorTest(LaunchingTest):
         self.assertIn("[rank 0] 3 ranks on 1 machine\n", page)
         self.assertRegex(page, r"ok       ranks         all 3 are here\n")
         self.assertRegex(page, r"ok       store         embedded at 127.0.0.1:\d+ answers in \d+\.\d ms\n")
-        self.assertRegex(page, r"ok       certificates  the certificate of a rank is good for 6 days\n")
+        self.assertRegex(page, r"ok       certificates  the certificate of a rank is good for \d+ days\n")
         self.assertRegex(page, r"links         3 measured; the slowest, ranks \d and \d: \d+\.\d\d ms, \d+ MB/s\n")
         self.assertRegex(page, r"ok       clock         [-+]\d+\.\d ms from rank 0's, give or take \d+\.\d\n")
         self.assertRegex(page, r"ok       output        models/model can be written, and is shared\n")

@@ -53,7 +53,7 @@ std::vector<Facts> ask_as_rank(const JobEnvironment& job, const Config& config, 
     const JobStore store(job, config);
     if (store.credentials()) {
       const std::string& certificate = store.credentials()->certificate;
-      mine.certificates.push_back(doctor::look_at_certificate(certificate, "the certificate of a rank"));
+      mine.certificates.push_back(doctor::look_at_certificate(certificate, doctor::kRanksCertificate));
     }
     doctor::probe_store(store.store(), mine);
     if (job.world_size > 1 && mine.store_problem.empty()) {
@@ -83,7 +83,11 @@ int run_doctor(const DoctorArguments& arguments, Console& console) {
     ask_configured_store(expected.config, mine);
     ranks.push_back(std::move(mine));
   }
-  if (job && job->rank != 0) return 0;  // the first rank tells what all have found
+  if (job && job->rank != 0) {  // the first rank tells what all have found, if the store brings it there
+    const std::string& unheard = ranks.front().store_problem;
+    if (!unheard.empty()) console.log.warn("rank 0 cannot be told what was found here: " + unheard);
+    return 0;
+  }
   const std::vector<doctor::Finding> findings = doctor::judge(expected, ranks);
   if (arguments.is_json) {
     console.out << doctor::page_to_json(ranks, findings) << std::endl;

@@ -1,15 +1,13 @@
 // `concerto train CONFIG.toml`: data in, model and report out.
 //
-// Everything that can be refused is refused before training: configuration, paths, memory, data. The model is written
-// before the report, so a report tells of a model that is there.
+// Everything that can be refused is refused before training: configuration, paths, memory, disk, data. The model is
+// written before the report, so a report tells of a model that is there.
 #include <filesystem>
 #include <optional>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include "concerto/comm/job_environment.hpp"
 
@@ -17,7 +15,7 @@
 #include "app/commands/train_checks.hpp"
 #include "app/commands/train_run.hpp"
 #include "app/signals.hpp"
-#include "runtime/ranked_training.hpp"
+#include "runtime/cluster/job_store.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
 #include "setup/paths.hpp"
@@ -55,11 +53,8 @@ int run_train(const TrainArguments& arguments, Console& console) {
   const Config kept = config;
   const TrainOptions options = train_options(config);  // what is wrong with them is said before data is read
   check_paths(config, arguments.config, !job || job->rank == 0);
-  if (job) {
-    config.compute.threads = threads_of_rank(*job, config.compute.threads, std::thread::hardware_concurrency(),
-                                             static_cast<unsigned>(sysconf(_SC_NPROCESSORS_ONLN)));
-  }
-  Engine engine(config.compute, console.log);
+  Engine engine(config.compute, console.log, job ? job->local_size : 1);
+  if (job) config.compute.threads = engine.pool().size();
   check_abilities(config, options, job.has_value(), engine);
   if (!job || job->rank == 0) {
     clear_abandoned(config.output.model, console.log);

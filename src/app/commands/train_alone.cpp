@@ -13,6 +13,7 @@
 #include "app/commands/train_run.hpp"
 #include "results/item_to_item.hpp"
 #include "results/local_training.hpp"
+#include "setup/disk_space.hpp"
 #include "setup/file_layout.hpp"
 #include "setup/training_data.hpp"
 
@@ -26,6 +27,7 @@ Trained train_on(TrainRun& run, const LoadedData& data, const TrainOptions& opti
   const LocalTraining training({run.config, options, data.train, data.test ? &*data.test : nullptr,
                                 data.validation ? &*data.validation : nullptr},
                                run.engine, run.console.log);
+  require_disk(predict_model_size(data.train, options), disk_of_model(run.config.output.model), run.console.log);
   Progress progress(run.console, options.epochs, data.train.entries());
   return training.train(run.observer(progress, true, leaves), run.signals.token(), run.source, run.kept);
 }
@@ -82,8 +84,10 @@ Publication judge_first(const TrainRun& run, const LoadedData& data, const Measu
 
 int train_alone(TrainRun& run) {
   const Log& log = run.console.log;
+  run.signals.cuts_short("stopped while data was loaded; nothing is kept");
   std::optional<LoadedData> data =
       load_data(run.config.data, run.rules, run.budget(), run.engine.pool(), log, run.signals.token());
+  run.signals.cuts_short(nullptr);
   run.kept.data = remembered_reading(run.kept.data, data->format, data->read_as);
   TrainReport report;
   report.load_seconds = run.seconds();

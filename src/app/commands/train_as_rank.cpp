@@ -5,6 +5,7 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "concerto/model/model.hpp"
 
@@ -15,24 +16,68 @@
 #include "runtime/cluster/job_store.hpp"
 #include "runtime/rank_memory.hpp"
 #include "runtime/ranked_training.hpp"
+#include "setup/disk_space.hpp"
 #include "setup/file_layout.hpp"
+#include "setup/machine.hpp"
 #include "setup/model_files.hpp"
+#include "setup/paths.hpp"
 #include "setup/training_data.hpp"
 
 namespace concerto {
+namespace {
+
+/// A rank cannot tell a user's signal from that of a launcher which ends a failed run.
+constexpr const char* kLeavesEpochOfAll = "unless a rank has failed, the last complete epoch is kept";
+
+/// What rank 0 has to say of the model to other machines, where its paths may mean nothing.
+std::string whereabouts(const std::string& target, const Publication& publication) {
+  const auto placed = [](const std::string& path) { return machine_name() + ":" + absolute_place(path).string(); };
+  if (publication.fate == Fate::kRefused) {
+    return fmt::format("nothing is written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
+  }
+  if (publication.fate == Fate::kPublished) return "the model is at " + placed(publication.model);
+  return "the old model is left; the last complete epoch is at " + placed(publication.model);
+}
+
+/// All ranks write the model unless it is refused, and the first of each machine says where. `publication` is known to
+/// rank 0 alone, `fate` to all.
+void publish_together(const TrainRun& run, const JobEnvironment& job, RankedTraining& training, const Model& model,
+                      const Publication& publication, Fate fate) {
+  const Log& log = run.console.log;
+  const std::string& target = run.config.output.model;
+  // Before the writing, so that no exchange can fail a run whose model is in its place.
+  std::string word = training.word_of_first(job.rank == 0 ? whereabouts(target, publication) : "");
+  std::string writers;
+  if (fate != Fate::kRefused) {
+    const WritingFacts written = training.write_model(model, publication.model);
+    writers = fmt::format(", its rows by {} of {} ranks", written.writers, job.world_size);
+    if (!written.is_seen_here) word += ", in a folder that this machine does not share";
+  }
+  if (job.rank == 0) tell_of_publication(target, publication, log, writers);
+  if (job.local_rank != 0 || job.local_size == job.world_size) return;
+  if (fate == Fate::kPublished || job.rank == 0) {  // which has warned already
+    log.info(word);
+  } else {
+    log.warn(word);
+  }
+}
+
+}  // namespace
 
 int train_as_rank(TrainRun& run, const JobEnvironment& job) {
   const Log& log = run.console.log;
   const bool is_first = job.rank == 0;
-  const SharedData data =
-      load_shared_data(run.config.data, run.rules, run.budget(), run.engine.pool(), log, run.signals.token());
+  run.signals.cuts_short("stopped before the ranks had met; nothing is kept");
+  const SharedData data = load_shared_data(run.config.data, run.rules, run.budget(job.local_size), run.engine.pool(),
+                                           log, run.signals.token());
   run.kept.data = remembered_reading(run.kept.data, data.format, data.read_as);
   TrainReport report;
   report.load_seconds = run.seconds();
   run.settle(data.train, is_first ? log : Log{});
   const Config& config = run.config;
   require_test_part(config, data.test.is_there());
-  require_rank_memory(config, run.options, data.train, run.engine, job.world_size);
+  require_rank_memory(config, run.options, data.train, run.engine, job.world_size, job.local_size);
+  if (is_first) require_disk(predict_model_size(data.train, run.options), disk_of_model(config.output.model), log);
   const std::optional<WarmTables> warm =
       load_warm_start(config.model.warm_start, data.train, run.options, is_first ? log : Log{});
   if (is_first && warm) {
@@ -48,11 +93,13 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
   const std::optional<WarmStart> warm_start = start_from(warm);
   JobStore meeting_place(job, config);
   RankedTraining training(job, meeting_place, {config, data, run.options, warm_start}, run.engine.backend(), log);
+  run.signals.cuts_short(nullptr);
   report.load_seconds += training.load_seconds();
   TrainResult result;
   {
     Progress progress(run.console, run.options.epochs, data.train.entries());
-    result = training.train(run.observer(progress, is_first), run.signals.token(), report.replication.emplace());
+    result = training.train(run.observer(progress, is_first, kLeavesEpochOfAll), run.signals.token(),
+                            report.replication.emplace());
   }
   Model model = trained_model(result, run.options, data.train, run.kept);
   model.trained_pairs = training.sample_pairs(run.engine.pool());
@@ -68,14 +115,9 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
     report.publication = judge(run, model, result.epochs, result, report.popularity, measured, was_terminated, log);
     return static_cast<std::uint8_t>(report.publication.fate);
   }));
-  std::string writers;
-  if (fate != Fate::kRefused) {
-    const WritingFacts written = training.write_model(model, report.publication.model);
-    writers = fmt::format(", its rows by {} of {} ranks", written.writers, job.world_size);
-  }
+  publish_together(run, job, training, model, report.publication, fate);
   if (!is_first)
     return 0;  // the launcher ends a run at the first rank that fails, and the first one has still to report
-  tell_of_publication(config.output.model, report.publication, log, writers);
   report.trained_json = model.trained_json;
   report.data = data_facts(data.train, data.test, data.validation, data.counts);
   return report_run(run, result, report);

@@ -35,7 +35,9 @@ struct TrainRun {
   Clock::time_point begin = Clock::now();
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }
-  [[nodiscard]] MemoryBudget budget() const { return {config.compute.memory_limit_bytes}; }
+  [[nodiscard]] MemoryBudget budget(unsigned local_ranks = 1) const {
+    return {.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
+  }
 
   /// Chooses what nobody has named, now that the data is there, and says what. `values` as at shape_of.
   void settle(const Dataset& train, const Log& log, std::span<const float> values = {});

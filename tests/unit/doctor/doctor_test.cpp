@@ -1,5 +1,6 @@
 // From facts to findings, each problem with what mends it; and who measures with whom.
 #include <set>
+#include <sstream>
 #include <thread>
 
 #include <gmock/gmock.h>
@@ -77,10 +78,10 @@ TEST(Doctor, ChecksComeInOrderAndWhatIsCommonOnce) {
   std::vector<std::string> checks;
   for (const Finding& one : found) {
     checks.push_back(one.check);
-    EXPECT_EQ(one.ranks.size(), one.check == "encryption" ? 1U : 2U) << one.check;
+    EXPECT_EQ(one.ranks.size(), one.check == "encryption" || one.check == "name" ? 1U : 2U) << one.check;
   }
-  EXPECT_THAT(checks, ElementsAre("ranks", "interfaces", "name", "store", "encryption", "gpu", "nccl", "memory",
-                                  "open files", "data", "output"));
+  EXPECT_THAT(checks, ElementsAre("ranks", "interfaces", "name", "name", "store", "ports", "encryption", "gpu", "nccl",
+                                  "threads", "memory", "open files", "data", "output"));
 }
 
 TEST(Doctor, AnInterfaceThatIsNotThere) {
@@ -102,11 +103,26 @@ TEST(Doctor, ANameThatOthersCannotUseMattersBetweenMachines) {
               ElementsAre(finding(Level::kProblem, "name", {1}, "h1 leads to 127.0.1.1, where other machines cannot",
                                   "cluster.network_interface, or the machine's line in /etc/hosts")));
   looped.rank = 0;
-  EXPECT_THAT(trouble(expecting(), {looped}),
-              ElementsAre(finding(Level::kWarning, "name", {0}, "it matters with", "")));
+  EXPECT_THAT(trouble(expecting(), {looped}), IsEmpty());
+  Facts guest = healthy(1);
+  guest.place.store_at = "10.0.0.9";
+  EXPECT_THAT(judge(expecting(2), {looped, guest}), Contains(finding(Level::kOk, "name", {0}, "given 10.0.0.9", "")));
   Facts beside = looped;
   beside.rank = 1;
   EXPECT_THAT(trouble(expecting(2), {looped, beside}), IsEmpty());  // one machine
+}
+
+TEST(Doctor, PortsOfAllRanksOfAMachine) {
+  std::vector<Facts> ranks{healthy(0), healthy(1)};
+  for (Facts& facts : ranks) {
+    facts.place = healthy(0).place;
+    facts.local_size = 2;
+    facts.ports = "7000-7003";
+  }
+  EXPECT_THAT(judge(expecting(2), ranks), Contains(finding(Level::kOk, "ports", {0, 1}, "up to 4 of 7000-7003", "")));
+  ranks[0].ports_lacking = 1;
+  EXPECT_THAT(trouble(expecting(2), ranks),
+              ElementsAre(finding(Level::kProblem, "ports", {0, 1}, "has 3 free", "cluster.ports")));
 }
 
 TEST(Doctor, TheStore) {
@@ -185,7 +201,7 @@ TEST(Doctor, NcclMattersWhereItIsAskedFor) {
   facts.nccl = "2.28.9";
   facts.nccl_obstacle = "device 0: no device";
   EXPECT_THAT(judge(expected, {facts}),
-              Contains(finding(Level::kOk, "nccl", {0}, "2.28.9; device 0: no device; ranks use gloo", "")));
+              Contains(finding(Level::kOk, "nccl", {0}, "2.28.9; device 0: no device; ranks do without it", "")));
   expected.config.cluster.collectives = "nccl";
   EXPECT_THAT(trouble(expected, {facts}),
               ElementsAre(finding(Level::kProblem, "nccl", {0}, "2.28.9; device 0: no device",
@@ -224,10 +240,80 @@ TEST(Doctor, DataAndOutput) {
   facts.is_output_shared = false;
   EXPECT_THAT(trouble(expecting(2), {healthy(0), facts}),
               ElementsAre(finding(Level::kProblem, "data", {1}, "train does not exist", "path"),
-                          finding(Level::kWarning, "output", {1}, "another file system than rank 0's", "share")));
-  facts.output_problem = "output.model: there is no folder";
-  EXPECT_THAT(trouble(expecting(2), {healthy(0), facts}),
-              Contains(finding(Level::kProblem, "output", {1}, "there is no folder", "output.model")));
+                          finding(Level::kWarning, "output", {1}, "rank 0 will write the model there", "share")));
+  EXPECT_EQ(std::ranges::count(judge(expecting(2), {healthy(0), facts}), "output", &Finding::check), 1);
+  Facts first = healthy(0);
+  first.output_problem = "output.model: there is no folder";
+  facts.data_problem = "";
+  EXPECT_THAT(trouble(expecting(2), {first, facts}),
+              ElementsAre(finding(Level::kProblem, "output", {0}, "there is no folder", "output.model")));
+}
+
+TEST(Doctor, TheFileThatDiffersIsNamed) {
+  std::vector<Facts> ranks{healthy(0), healthy(1), healthy(2)};
+  for (Facts& facts : ranks) facts.data_parts = {{"data.train", 1, "90 entries"}, {"data.test", 2, "10 entries"}};
+  ranks[2].data_parts[1] = {"data.test", 3, "9 entries"};
+  EXPECT_THAT(trouble(expecting(3), ranks),
+              ElementsAre(finding(Level::kProblem, "data", {2},
+                                  "data.test on h2 (9 entries) is not the same as on h0 (10 entries)", "same file")));
+  std::ostringstream page;
+  print_page(page, expecting(3), ranks, judge(expecting(3), ranks));
+  EXPECT_THAT(page.str(), AllOf(HasSubstr("  rank 2 on h2\n"), HasSubstr("ranks 0-1: train is there\n")));
+}
+
+TEST(Doctor, ADiskThatIsTooSmall) {
+  Facts facts = healthy();
+  facts.model_size = {8, 1024, 0};
+  facts.disk = {"/data", true, 8192};
+  EXPECT_THAT(judge(expecting(), {facts}), Contains(finding(Level::kOk, "disk", {0}, "takes 8.0 KiB", "")));
+  facts.disk.free_bytes = 4096;
+  EXPECT_THAT(trouble(expecting(), {facts}),
+              ElementsAre(finding(Level::kProblem, "disk", {0}, "4.0 KiB are free in /data", "another disk")));
+  facts.disk.may_compress = true;
+  EXPECT_THAT(trouble(expecting(), {facts}), ElementsAre(finding(Level::kWarning, "disk", {0}, "compress", "")));
+}
+
+TEST(Doctor, ThreadsOfEachMachineWithTheirReason) {
+  std::vector<Facts> ranks{healthy(0), healthy(1)};
+  ranks[0].threads = 8;
+  ranks[1].threads_reason = "a CPU quota of 0.5";
+  Expectations expected = expecting(2);
+  EXPECT_THAT(judge(expected, ranks), Contains(finding(Level::kOk, "threads", {1}, "1 thread: a CPU quota", "")));
+  expected.config.compute.threads = 8;
+  EXPECT_THAT(trouble(expected, ranks),
+              ElementsAre(finding(Level::kWarning, "threads", {1}, "a CPU quota of 0.5", "compute.threads = 0")));
+}
+
+TEST(Doctor, NoCableIsBlamedWithinAMachine) {
+  std::vector<Facts> ranks{healthy(0), healthy(1), healthy(2)};
+  for (Facts& facts : ranks) facts.place = healthy(0).place;
+  ranks[0].links = {{1, 0.1, 1000.0}, {2, 0.1, 10.0}};
+  ranks[1].links = {{2, 0.1, 1100.0}};
+  EXPECT_THAT(trouble(expecting(3), ranks), IsEmpty());
+}
+
+TEST(Doctor, RanksThatDifferAreNoMatterOfFirewalls) {
+  std::vector<Facts> ranks{healthy(0), healthy(1)};
+  for (Facts& facts : ranks) facts.meeting_problem = "model.rank differs";
+  EXPECT_THAT(trouble(expecting(2), ranks),
+              ElementsAre(finding(Level::kProblem, "ranks", {0, 1}, "model.rank", "the same program")));
+  EXPECT_THAT(judge(expecting(2), ranks), Not(Contains(Field(&Finding::what, HasSubstr("is shared")))));
+}
+
+TEST(Doctor, AdviceLeadsToEncryptionAndNeverAwayFromIt) {
+  Expectations expected = expecting(2);
+  expected.config.security.require_encryption = true;
+  expected.config.security.plain_channel = true;
+  expected.config.cluster.collectives = "gloo";
+  std::vector<Facts> ranks{healthy(0), healthy(1)};
+  for (Facts& facts : ranks) facts.store = "embedded at 10.0.0.1:1";
+  const std::vector<Finding> found = trouble(expected, ranks);
+  ASSERT_EQ(found.size(), 1U);
+  EXPECT_THAT(found[0].what, Not(HasSubstr("trusted_fabric")));
+  EXPECT_EQ(found[0].mend, R"(security.plain_channel = false, and cluster.collectives = "channel")");
+  expected.config.security.plain_channel = false;
+  expected.config.cluster.collectives = "channel";
+  EXPECT_THAT(trouble(expected, ranks), IsEmpty());
 }
 
 TEST(Doctor, EncryptionThatIsRequiredAndRanksThatDidNotCome) {
@@ -235,7 +321,7 @@ TEST(Doctor, EncryptionThatIsRequiredAndRanksThatDidNotCome) {
   expected.config.security.require_encryption = true;
   EXPECT_THAT(trouble(expected, {healthy(0), healthy(1)}),
               ElementsAre(finding(Level::kProblem, "encryption", {0}, "in the clear over 10.0.0.1 - 10.0.0.2",
-                                  "security.require_encryption")));
+                                  "--rendezvous HOST:PORT")));
   std::vector<Facts> certified{healthy(0), healthy(1)};
   for (Facts& facts : certified) facts.store = "embedded at 10.0.0.1:1";
   EXPECT_THAT(judge(expected, certified),

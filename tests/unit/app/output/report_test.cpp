@@ -137,7 +137,7 @@ TEST(Memory, TooLittleIsAnErrorThatSaysNeedHaveAndRemedy) {
     FAIL() << "no error";
   } catch (const Error& error) {
     EXPECT_EQ(error.code(), ErrorCode::kOutOfMemory);
-    EXPECT_THAT(error.what(), testing::ContainsRegex("needs about .* TiB more, .* are available; lower model.rank"));
+    EXPECT_THAT(error.what(), testing::ContainsRegex("needs about .* TiB more, .* are available.*; lower model.rank"));
   }
   EXPECT_NO_THROW(require_memory(1000, {}, "this", "that"));
 }

@@ -1,0 +1,103 @@
+// /proc/self/cgroup names a group within its hierarchy, and /proc/self/mountinfo says which part of the hierarchy is
+// mounted where: a container without a cgroup namespace has the machine's name for its group, and sees only that group.
+#include "concerto/base/control_groups.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <fstream>
+#include <optional>
+#include <sstream>
+#include <string>
+#include <system_error>
+#include <utility>
+
+namespace concerto {
+namespace {
+
+/// `list`: "cpu,cpuacct".
+bool lists_controller(const std::string& list, std::string_view controller) {
+  return ("," + list + ",").find("," + std::string(controller) + ",") != std::string::npos;
+}
+
+struct NamedGroup {
+  std::filesystem::path name;
+  bool is_unified = false;
+};
+
+/// From lines "ID:CONTROLLERS:NAME". Where both versions are mounted, version 2 has what version 1 has not.
+std::optional<NamedGroup> own_group(std::string_view controller, const std::filesystem::path& root) {
+  std::optional<NamedGroup> unified;
+  std::ifstream lines(root / "proc/self/cgroup");
+  for (std::string line; std::getline(lines, line);) {
+    const std::size_t first = line.find(':');
+    const std::size_t second = line.find(':', first + 1);
+    if (second == std::string::npos) continue;
+    NamedGroup group{line.substr(second + 1), line.starts_with("0::")};
+    if (lists_controller(line.substr(first + 1, second - first - 1), controller)) return group;
+    if (group.is_unified) unified = std::move(group);
+  }
+  return unified;
+}
+
+/// Blanks and backslashes stand in mountinfo as a backslash and three octal digits.
+std::filesystem::path mounted_path(std::string_view field) {
+  std::string plain;
+  while (!field.empty()) {
+    unsigned char code = 0;
+    const bool is_escape = field.size() >= 4 && field.front() == '\\' &&
+                           std::from_chars(field.data() + 1, field.data() + 4, code, 8).ptr == field.data() + 4;
+    plain += is_escape ? static_cast<char>(code) : field.front();
+    field.remove_prefix(is_escape ? 4 : 1);
+  }
+  return plain;
+}
+
+struct GroupMount {
+  std::filesystem::path top;  ///< the name of the group that is mounted
+  std::filesystem::path point;
+};
+
+/// From a line "ID PARENT DEVICE TOP POINT OPTIONS... - TYPE SOURCE OPTIONS"; nothing where it mounts something else.
+std::optional<GroupMount> group_mount(const std::string& line, std::string_view controller, bool is_unified) {
+  if (line.find(is_unified ? " - cgroup2 " : " - cgroup ") == std::string::npos) return std::nullopt;
+  if (!is_unified && !lists_controller(line.substr(line.rfind(' ') + 1), controller)) return std::nullopt;
+  std::istringstream fields(line);
+  std::string skipped, top, point;
+  if (!(fields >> skipped >> skipped >> skipped >> top >> point)) return std::nullopt;
+  return GroupMount{mounted_path(top), mounted_path(point)};
+}
+
+/// What a mount shows of a group and those above it.
+std::vector<ControlGroup> groups_shown(const GroupMount& mount, const NamedGroup& group,
+                                       const std::filesystem::path& root) {
+  const std::filesystem::path below = group.name.lexically_relative(mount.top);
+  if (below.empty() || *below.begin() == "..") return {};
+  std::vector<ControlGroup> groups = {{root / mount.point.relative_path(), group.is_unified}};
+  for (const std::filesystem::path& step : below) {
+    if (step != ".") groups.push_back({groups.back().folder / step, group.is_unified});
+  }
+  std::erase_if(groups, [](const ControlGroup& one) {  // another mount may cover this one
+    std::error_code ignored;
+    return !std::filesystem::is_directory(one.folder, ignored);
+  });
+  std::ranges::reverse(groups);
+  return groups;
+}
+
+}  // namespace
+
+std::vector<ControlGroup> control_groups(std::string_view controller, const std::filesystem::path& root) {
+  const std::optional<NamedGroup> group = own_group(controller, root);
+  if (!group) return {};
+  std::vector<ControlGroup> most;
+  std::ifstream lines(root / "proc/self/mountinfo");
+  for (std::string line; std::getline(lines, line);) {
+    const std::optional<GroupMount> mount = group_mount(line, controller, group->is_unified);
+    if (!mount) continue;
+    std::vector<ControlGroup> shown = groups_shown(*mount, *group, root);
+    if (shown.size() > most.size()) most = std::move(shown);
+  }
+  return most;
+}
+
+}  // namespace concerto

@@ -1,0 +1,68 @@
+// Sizes as src/model/model_writer.cpp writes them, and room as statfs tells it.
+#include "setup/disk_space.hpp"
+
+#include <algorithm>
+#include <system_error>
+
+#include <fmt/format.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/model.hpp"
+
+#include "setup/memory.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+
+ModelSize predict_model_size(const Dataset& train, const TrainOptions& options) {
+  const std::uint64_t items = train.items().size();
+  ModelSize size{options.rank, (train.users().size() + items) * sizeof(float), items * sizeof(std::uint32_t)};
+  if (options.objective.biases) size.other_bytes += size.column_bytes;
+  for (const IdMap* ids : {&train.users(), &train.items()}) size.other_bytes += ids->serialize().size();
+  size.other_bytes += std::min<std::uint64_t>(train.entries(), PairSample::kMost) * sizeof(std::uint64_t);
+  return size;
+}
+
+ModelDisk disk_of_model(const std::filesystem::path& model) {
+  constexpr std::int64_t kBtrfs = 0x9123683e;
+  constexpr std::int64_t kZfs = 0x2fc12fc1;
+  const std::filesystem::path named = absolute_place(model);
+  std::error_code error;
+  const std::filesystem::path real = std::filesystem::weakly_canonical(named, error);
+  ModelDisk disk;
+  disk.folder = (error ? named : real).parent_path().string();
+  disk.has_old_model = is_model(model);
+  struct statfs told {};
+  if (::statfs(disk.folder.c_str(), &told) != 0 || told.f_blocks == 0) return disk;
+  const std::uint64_t blocks = geteuid() == 0 ? told.f_bfree : told.f_bavail;  // root may use the reserve
+  disk.is_known = !__builtin_mul_overflow(blocks, told.f_frsize, &disk.free_bytes);
+  disk.may_compress = told.f_type == kBtrfs || told.f_type == kZfs;
+  return disk;
+}
+
+DiskVerdict judge_disk(const ModelSize& size, const ModelDisk& disk) {
+  const std::string need = "the model takes " + bytes_text(size.bytes());
+  if (!disk.is_known) return {fmt::format("{}; how much is free in {} is not known", need, disk.folder), ""};
+  DiskVerdict verdict{fmt::format("{}, and {} are free in {}", need, bytes_text(disk.free_bytes), disk.folder), ""};
+  if (size.bytes() <= disk.free_bytes) return verdict;
+  if (disk.has_old_model) verdict.what += " (the old model stays until the new one is whole)";
+  // Advice errs the other way: it leaves room for the manifest, and for files that end within a block.
+  const std::uint64_t spare = (std::uint64_t{64} << 10U) + size.column_bytes / 64;
+  const std::uint64_t for_factors = disk.free_bytes - std::min(disk.free_bytes, size.other_bytes + spare);
+  const std::uint64_t fitting = for_factors / std::max<std::uint64_t>(size.column_bytes, 1);
+  verdict.remedy = fmt::format("free {} there, {}or put output.model on another disk",
+                               bytes_text(size.bytes() + spare - disk.free_bytes),
+                               fitting > 0 ? fmt::format("lower model.rank to {}, ", fitting) : "");
+  return verdict;
+}
+
+void require_disk(const ModelSize& size, const ModelDisk& disk, const Log& log) {
+  const DiskVerdict verdict = judge_disk(size, disk);
+  if (verdict.remedy.empty()) return;
+  if (!disk.may_compress) throw Error(ErrorCode::kBadInput, verdict.what + "; " + verdict.remedy, "output.model");
+  log.warn(fmt::format("{}; unless the file system compresses it enough, {}", verdict.what, verdict.remedy));
+}
+
+}  // namespace concerto
