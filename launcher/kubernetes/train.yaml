@@ -1,14 +1,13 @@
 # A Concerto run on Kubernetes: an Indexed Job, one pod a node with a launcher in it, and a headless Service that gives
-# pod 0 a name before it is ready. Change: image, command, completions = parallelism = CONCERTO_NNODES, resources, the
-# claim of the volume (ReadWriteMany).
+# pod 0 a name before it is ready. It is the base of kustomization.yaml, which adds the token as a Secret, and retries.
 #
-#   kubectl apply -f launcher/kubernetes/train.yaml && kubectl logs -f -l job-name=concerto-train --prefix
+# By itself it needs a volume (ReadWriteMany) that keeps modes and owners, for the join file, and where a pod fails the
+# job fails. Change: image, command, completions = parallelism = CONCERTO_NNODES, resources, the claim of the volume.
+#
+#   kubectl apply -f launcher/kubernetes/train.yaml
 #
 # Kubernetes sets JOB_COMPLETION_INDEX; the launcher takes its node rank from it, and the rest from the variables below.
-# Where a pod fails the job fails: ranks know each other by incarnation, and a pod that came back alone would not help.
-#
-# What has been run: a test parses this file, holds its parts against each other, and gives its environment to
-# concerto-launch --dry-run. Not run: on a cluster.
+# docs/clusters.md says how logs are read, and what has been run.
 apiVersion: v1
 kind: Service
 metadata:
@@ -35,11 +34,20 @@ spec:
     spec:
       subdomain: concerto-train
       restartPolicy: Never
-      # Longer than --grace: first the launcher asks its ranks, then it kills them, then Kubernetes would.
+      # After SIGTERM the last complete epoch must be written within this time. Longer than --grace.
       terminationGracePeriodSeconds: 120
+      automountServiceAccountToken: false
+      # A Service named concerto-... would set variables that begin as Concerto's own do.
+      enableServiceLinks: false
+      securityContext:
+        # Lets the image's user write to the volume, where its driver follows this.
+        fsGroup: 65532
+        fsGroupChangePolicy: OnRootMismatch
       containers:
         - name: launcher
           image: concerto:latest
+          workingDir: /data
+          terminationMessagePolicy: FallbackToLogsOnError
           command: ["concerto-launch", "--nproc-per-node", "8", "--grace", "60", "--", "concerto", "train", "/data/run.toml"]
           env:
             - name: CONCERTO_JOB
@@ -59,7 +67,13 @@ spec:
           volumeMounts:
             - name: data
               mountPath: /data
+            - name: shm
+              mountPath: /dev/shm
       volumes:
         - name: data
           persistentVolumeClaim:
             claimName: concerto-data
+        # NCCL needs more than a container's 64 MiB. What is used of it counts as the container's memory.
+        - name: shm
+          emptyDir:
+            medium: Memory

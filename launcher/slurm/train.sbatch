@@ -1,7 +1,10 @@
 #!/usr/bin/env bash
 # A Concerto run under Slurm: one launcher on each node, as many ranks on each as RANKS_PER_NODE says.
 #
-#   RANKS_PER_NODE=8 sbatch --gpus-per-node=8 launcher/slurm/train.sbatch concerto train run.toml
+#   RANKS_PER_NODE=8 sbatch --nodes=2 --cpus-per-task=32 launcher/slurm/train.sbatch concerto train run.toml
+#
+# A task is a launcher, so --cpus-per-task is what the ranks of one node share; --exclusive gives them the whole node.
+# For GPUs add --gpus-per-node, as many as ranks.
 #
 # Options of sbatch win over the lines below. concerto-launch reads node, rank and host list from what srun sets in the
 # environment; it needs neither MPI nor PMI. Log files: one for the job, and logs/JOB/rank-R.log for each rank.
@@ -14,15 +17,26 @@
 #SBATCH --job-name=concerto
 #SBATCH --nodes=1
 #SBATCH --ntasks-per-node=1
+# The least; as --cpus-per-task it would also be the most, against --exclusive and --cpus-per-gpu.
+#SBATCH --mincpus=2
 #SBATCH --output=%x-%j.log
+# A job that is requeued begins anew, and keeps the log of its earlier lives.
+#SBATCH --open-mode=append
 # Two minutes before the time limit, the launcher gets SIGTERM and passes it on: training keeps its last epoch.
 #SBATCH --signal=TERM@120
 set -euo pipefail
 
 [ "$#" -gt 0 ] || { echo "usage: sbatch $(basename "$0") PROGRAM [ARGUMENTS]" >&2; exit 2; }
 
+ranks=${RANKS_PER_NODE:-1}
+if [ "${SLURM_CPUS_PER_TASK:-$SLURM_CPUS_ON_NODE}" -lt "$ranks" ]; then
+  echo "warning: a node has fewer CPUs than its $ranks ranks: give sbatch --cpus-per-task=$ranks or more" >&2
+fi
+
+# --cpus-per-task: since Slurm 22.05 srun does not take it from the job, and may bind a launcher to one CPU.
+# --join-file: one for each life of the job, since a node that failed leaves its own behind.
 # --kill-on-bad-exit: when the launcher of one node fails, Slurm ends the others, whatever state they are in.
 # The status of srun, and so of the job, is the highest of the launchers.
-exec srun --ntasks-per-node=1 --kill-on-bad-exit=1 \
-  concerto-launch --nproc-per-node "${RANKS_PER_NODE:-1}" --log-dir "logs/$SLURM_JOB_ID" \
-  --join-file "$SLURM_SUBMIT_DIR/.concerto-join-$SLURM_JOB_ID" -- "$@"
+exec srun --ntasks-per-node=1 --kill-on-bad-exit=1 ${SLURM_CPUS_PER_TASK:+"--cpus-per-task=$SLURM_CPUS_PER_TASK"} \
+  concerto-launch --nproc-per-node "$ranks" --log-dir "logs/$SLURM_JOB_ID" \
+  --join-file "$SLURM_SUBMIT_DIR/.concerto-join-$SLURM_JOB_ID-${SLURM_RESTART_COUNT:-0}" -- "$@"
