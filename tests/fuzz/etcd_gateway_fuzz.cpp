@@ -16,6 +16,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   (void)parse_keep_alive(text);
   (void)parse_token(text);
   (void)parse_error(text);
+  for (const long status : {200, 500, 503}) {
+    if (const auto error = error_in(status, text)) (void)setback_of(*error);
+  }
   (void)parse_watch(text);
   if (const auto bytes = base64_decode(text); bytes && base64_encode(*bytes) != text) std::abort();
   if (base64_decode(base64_encode(text)) != text) std::abort();

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <cstdlib>
 
+#include "paged_listing.hpp"
 #include "store_service.hpp"
 #include "wire.hpp"
 
@@ -33,6 +34,7 @@ std::optional<concerto::Message> next_message(const std::uint8_t*& data, std::si
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   MachineLimits limits;
   limits.history_events = 4;
+  limits.page_bytes = 300;
   StoreService service("job", "store", limits);
   StoreTime now{0};
   for (const ClientId client : {1U, 2U}) {
@@ -40,9 +42,14 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     must(service.handle(client, {0, Hello{}}, now).size() == 1);
   }
   ClientId client = 1;
+  PagedListing listing("");
   while (const auto message = next_message(data, size)) {
     const auto answer = parse_answer(*message);
     if (answer) must(encode(*answer).payload == message->payload && encode(*answer).type == message->type);
+    if (const auto* page = answer ? std::get_if<Page>(&answer->body) : nullptr) {
+      listing.add(*page);
+      must(parse_request(encode(Request{1, listing.request()})).has_value());
+    }
     const auto request = parse_request(*message);
     if (!request) continue;
     must(!answer && encode(*request).payload == message->payload && encode(*request).type == message->type);

@@ -202,6 +202,13 @@ void EtcdProcess::kill() {
   pid_ = -1;
 }
 
+void EtcdProcess::stop() {
+  if (pid_ < 0) return;
+  ::kill(pid_, SIGTERM);
+  ::waitpid(pid_, nullptr, 0);
+  pid_ = -1;
+}
+
 void EtcdProcess::start() {
   run();
   must(answers(), "it does not start again");

@@ -41,8 +41,10 @@ class EtcdProcess {
   [[nodiscard]] std::string peer_endpoint() const;
   [[nodiscard]] const TestCertificates& certificates() const noexcept { return certificates_; }
   [[nodiscard]] const std::filesystem::path& folder() const noexcept { return folder_; }
+  [[nodiscard]] pid_t process() const noexcept { return pid_; }
 
   void kill();    ///< as the power does
+  void stop();    ///< as an operator does
   void start();   ///< again, with the same data; returns when it answers
   void freeze();  ///< it holds its connections, but does nothing
   void thaw();

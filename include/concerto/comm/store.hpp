@@ -29,7 +29,7 @@ using LeaseId = std::uint64_t;
 inline constexpr std::size_t kMaxStoreKey = 512;
 inline constexpr std::size_t kMaxStoreValue = std::size_t{1} << 20;
 /// About the most bytes (keys, values, some for each entry) that one list() gives; a prefix that holds more is refused.
-inline constexpr std::size_t kMaxStoreListing = std::size_t{16} << 20;
+inline constexpr std::size_t kMaxStoreListing = std::size_t{1} << 30;
 
 struct StoreEntry {
   std::string key;
@@ -68,7 +68,7 @@ class StoreWatch {
   virtual ~StoreWatch() = default;
   /// Waits up to `limit` for changes. A store that cannot be reached for a while is no failure: the time passes without
   /// events. kRefused, or kLost when the store is gone for good: it has lost its contents, or the client is closed.
-  /// From one thread at a time.
+  /// A reset may take the time of a list() more. From one thread at a time.
   [[nodiscard]] virtual Result<Batch> next(std::chrono::milliseconds limit) = 0;
   /// The next() that waits, or else the one to come, returns soon and without events. From any thread.
   virtual void interrupt() noexcept = 0;
@@ -89,10 +89,14 @@ class Store {
   virtual ~Store() = default;
   /// "embedded at 10.0.0.1:4711", "etcd at https://..."
   [[nodiscard]] virtual std::string description() const = 0;
+  /// For a process that is ending: calls that wait now, and all later ones, take at most `limit` from their beginning.
+  /// It never raises a limit, nor shortens what was given to lock() or a watch. From any thread.
+  virtual void limit_calls([[maybe_unused]] std::chrono::milliseconds limit) noexcept {}
 
   [[nodiscard]] virtual Result<Revision> put(std::string_view key, std::string_view value, LeaseId lease = 0) = 0;
   [[nodiscard]] virtual Result<std::optional<StoreEntry>> get(std::string_view key) = 0;
-  /// All keys that begin with `prefix`, in the order of keys, and the revision at which they were read.
+  /// All keys that begin with `prefix`, in the order of keys, and the revision at which they were read. Many
+  /// come in pages, each with the time of a call, and are those of one revision all the same.
   struct Listing {
     Revision revision = 0;
     std::vector<StoreEntry> entries;
@@ -107,7 +111,8 @@ class Store {
   /// A lease ends `time_to_live` after it was granted or last kept alive, or a little later (a store may round up, to
   /// its own least time); its keys are then deleted. Writing with a lease that has ended is kLost.
   [[nodiscard]] virtual Result<LeaseId> grant_lease(std::chrono::milliseconds time_to_live) = 0;
-  /// What is left of it from now on; kLost if it has ended.
+  /// What is left of it from now on; kLost if it has ended. A store that is silent or starts again is kTimeout or
+  /// kUnreachable, as for get() and list().
   [[nodiscard]] virtual Result<std::chrono::milliseconds> keep_alive(LeaseId lease) = 0;
   /// Ends the lease now. One that has ended already is no failure.
   [[nodiscard]] virtual Result<void> revoke(LeaseId lease) = 0;

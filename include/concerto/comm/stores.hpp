@@ -25,8 +25,8 @@ struct StoreLimits {
 
 /// Of the embedded store's server. All of it is held in memory.
 struct StoreServerLimits {
-  std::size_t stored_bytes = std::size_t{256} << 20;  ///< keys and values together; writes beyond are refused
-  std::size_t history_events = 65'536;                ///< changes kept for watches that resume
+  std::size_t stored_bytes = std::size_t{1} << 30;  ///< keys and values together; writes beyond are refused
+  std::size_t history_events = 65'536;              ///< the most changes kept for watches that resume
   std::size_t history_bytes = std::size_t{64} << 20;
 };
 

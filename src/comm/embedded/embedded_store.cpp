@@ -14,11 +14,6 @@ namespace {
 
 using namespace embedded;  // NOLINT: requests and answers by their names
 
-Clock::time_point after(std::chrono::milliseconds limit) {
-  // Far enough, and no overflow for "for ever".
-  return Clock::now() + std::min<std::chrono::milliseconds>(limit, std::chrono::hours{24 * 365});
-}
-
 class EmbeddedWatch final : public StoreWatch {
  public:
   EmbeddedWatch(std::shared_ptr<StoreClient> client, std::string_view prefix, Revision from)
@@ -28,7 +23,7 @@ class EmbeddedWatch final : public StoreWatch {
   EmbeddedWatch& operator=(const EmbeddedWatch&) = delete;
 
   [[nodiscard]] Result<Batch> next(std::chrono::milliseconds limit) override {
-    auto changed = client_->poll(cursor_, after(limit));
+    auto changed = client_->poll(cursor_, limit);
     if (!changed)
       return Failure{changed.failure().kind,
                      fmt::format("watch of '{}': {}", cursor_.prefix, changed.failure().message)};
@@ -47,7 +42,7 @@ class EmbeddedLock final : public StoreLock {
   EmbeddedLock(std::shared_ptr<StoreClient> client, Unlock unlock, Revision fencing)
       : client_(std::move(client)), unlock_(std::move(unlock)), fencing_(fencing) {}
   ~EmbeddedLock() override {
-    const auto gone = client_->call(unlock_, after(client_->limits().call), Repeat::kSafe, "unlock");
+    const auto gone = client_->call(unlock_, client_->call_deadline(), Repeat::kSafe, "unlock");
     if (!gone) client_->release(unlock_);
   }
   EmbeddedLock(const EmbeddedLock&) = delete;
@@ -69,6 +64,7 @@ class EmbeddedStore final : public Store {
   EmbeddedStore& operator=(const EmbeddedStore&) = delete;
 
   [[nodiscard]] std::string description() const override { return "embedded at " + client_->address(); }
+  void limit_calls(std::chrono::milliseconds limit) noexcept override { client_->limit_calls(limit); }
 
   [[nodiscard]] Result<Revision> put(std::string_view key, std::string_view value, LeaseId lease) override {
     if (auto refusal = refused_entry(key, value)) return *refusal;
@@ -86,9 +82,7 @@ class EmbeddedStore final : public Store {
 
   [[nodiscard]] Result<Listing> list(std::string_view prefix) override {
     if (auto refusal = refused_prefix(prefix)) return *refusal;
-    auto answer = ask<Listed>(List{std::string(prefix)}, Repeat::kSafe, "list", prefix);
-    if (!answer) return answer.failure();
-    return Listing{answer.value().revision, std::move(answer.value().entries)};
+    return client_->list(std::string(prefix));
   }
 
   [[nodiscard]] Result<SwapOutcome> compare_and_swap(std::string_view key, Revision expected, std::string_view value,
@@ -138,7 +132,8 @@ class EmbeddedStore final : public Store {
     if (auto refusal = refused_key(name)) return *refusal;
     Unlock unlock{std::string(name), client_->next_token()};
     const auto what = fmt::format("lock '{}'", name);
-    const auto answer = client_->call(Lock{unlock.name, unlock.token, lease}, after(limit), Repeat::kSafe, what, true);
+    const auto answer =
+        client_->call(Lock{unlock.name, unlock.token, lease}, StoreDeadline(limit), Repeat::kSafe, what, true);
     if (!answer) {
       client_->release(unlock);  // it may be in the queue
       return answer.failure();
@@ -153,7 +148,7 @@ class EmbeddedStore final : public Store {
   template <class Answered>
   Result<Answered> ask(const RequestBody& body, Repeat repeat, const char* what, std::string_view key) {
     const auto name = key.empty() ? std::string(what) : fmt::format("{} '{}'", what, key);
-    Result<AnswerBody> answer = client_->call(body, after(client_->limits().call), repeat, name);
+    Result<AnswerBody> answer = client_->call(body, client_->call_deadline(), repeat, name);
     if (!answer) return answer.failure();
     auto* answered = std::get_if<Answered>(&answer.value());
     if (answered == nullptr) return Failure{FailureKind::kCorrupt, name + ": the store answered something else"};

@@ -7,6 +7,7 @@
 
 #include "concerto/base/check.hpp"
 
+#include "paged_listing.hpp"
 #include "random_token.hpp"
 
 namespace concerto::embedded {
@@ -15,10 +16,6 @@ namespace {
 /// Between attempts to connect, growing.
 constexpr std::chrono::milliseconds kShortestPause{20};
 constexpr std::chrono::milliseconds kLongestPause{500};
-
-std::chrono::milliseconds left_until(Clock::time_point deadline) {
-  return std::max(std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()), std::chrono::milliseconds{0});
-}
 
 }  // namespace
 
@@ -48,13 +45,14 @@ Failure StoreClient::unreachable(const Failure& last) const {
                                                  address_, last.message.empty() ? "" : ": ", last.message)};
 }
 
-Result<StoreClient::Generation> StoreClient::connected(Lock& lock, Clock::time_point deadline) {
+Result<StoreClient::Generation> StoreClient::connected(Lock& lock, const StoreDeadline& deadline) {
   auto pause = kShortestPause;
   while (true) {
     if (gone_) return *gone_;
     if (channel_) return generation_;
     if (is_connecting_) {
-      if (changed_.wait_until(lock, deadline) == std::cv_status::timeout) return unreachable(last_failure_);
+      if (deadline.has_passed()) return unreachable(last_failure_);
+      changed_.wait_until(lock, deadline.at());
       continue;
     }
     is_connecting_ = true;
@@ -66,17 +64,43 @@ Result<StoreClient::Generation> StoreClient::connected(Lock& lock, Clock::time_p
     // A certificate that is refused now is refused in a second, and so is a version.
     if (last_failure_.kind == FailureKind::kRefused || last_failure_.kind == FailureKind::kMismatch)
       return last_failure_;
-    if (Clock::now() >= deadline) return unreachable(last_failure_);
-    changed_.wait_until(lock, std::min(deadline, Clock::now() + pause));
+    if (deadline.has_passed()) return unreachable(last_failure_);
+    changed_.wait_until(lock, deadline.within(pause));
     pause = std::min(2 * pause, kLongestPause);
   }
 }
 
-Result<StoreClient::Generation> StoreClient::connect_once(Lock& lock, Clock::time_point deadline) {
-  const Generation generation = ++last_generation_;
+Result<std::shared_ptr<Channel>> StoreClient::dial(Lock& lock, Generation generation, const StoreDeadline& deadline) {
+  using Dialled = Result<std::shared_ptr<Channel>>;
+  // A channel that comes when nobody waits for it any more ends with this.
+  const auto outcome = std::make_shared<std::optional<Dialled>>();
+  const auto planned = deadline.at();
+  const auto limit = deadline.left();
   lock.unlock();
-  auto channel = network_.connect(address_, server_, events_of(generation), left_until(deadline));
+  network_.start_connect(address_, server_, events_of(generation), limit,
+                         [client = weak_from_this(), outcome](Dialled dialled) {
+                           const auto here = client.lock();
+                           if (!here) return;
+                           const std::lock_guard guard(here->mutex_);
+                           outcome->emplace(std::move(dialled));
+                           here->changed_.notify_all();
+                         });
   lock.lock();
+  while (!*outcome && !gone_) {
+    // The network keeps to the limit that it was given, and says better what was missing.
+    if (deadline.at() >= planned) {
+      changed_.wait(lock);
+    } else if (changed_.wait_until(lock, deadline.at()) == std::cv_status::timeout) {
+      break;
+    }
+  }
+  if (*outcome) return std::move(**outcome);
+  return Failure{FailureKind::kTimeout, "connecting was given up"};
+}
+
+Result<StoreClient::Generation> StoreClient::connect_once(Lock& lock, const StoreDeadline& deadline) {
+  const Generation generation = ++last_generation_;
+  auto channel = dial(lock, generation, deadline);
   if (!channel) return channel.failure();
   const Result<void> greeted = greet(lock, channel.value(), generation, deadline);
   if (!greeted || gone_) {
@@ -96,11 +120,11 @@ Result<StoreClient::Generation> StoreClient::connect_once(Lock& lock, Clock::tim
 }
 
 Result<void> StoreClient::greet(Lock& lock, const std::shared_ptr<Channel>& channel, Generation generation,
-                                Clock::time_point deadline) {
+                                const StoreDeadline& deadline) {
   const std::uint64_t id = ++last_id_;
   if (!send(lock, channel, generation, id, Hello{})) return Failure{FailureKind::kLost, "the connection was lost"};
   // A server that takes connections and says nothing is left for a new attempt, long before a patient caller gives up.
-  const Waited waited = wait_for(lock, id, std::min(deadline, Clock::now() + limits_.idle));
+  const Waited waited = wait_for(lock, id, deadline, Clock::now() + limits_.idle);
   if (waited != Waited::kAnswered) {
     pending_.erase(id);
     if (waited == Waited::kTimeout) return Failure{FailureKind::kTimeout, "connected, but not greeted"};
@@ -131,8 +155,8 @@ bool StoreClient::send(Lock& lock, std::shared_ptr<Channel> channel, Generation 
   return sent.ok();
 }
 
-StoreClient::Waited StoreClient::wait_for(Lock& lock, std::uint64_t id, Clock::time_point deadline,
-                                          const bool* is_interrupted) {
+StoreClient::Waited StoreClient::wait_for(Lock& lock, std::uint64_t id, const StoreDeadline& deadline,
+                                          Clock::time_point latest) {
   const auto began = Clock::now();
   while (true) {
     const auto found = pending_.find(id);
@@ -140,8 +164,8 @@ StoreClient::Waited StoreClient::wait_for(Lock& lock, std::uint64_t id, Clock::t
     if (found->second.body) return Waited::kAnswered;
     if (found->second.is_lost || gone_) return Waited::kLost;
     const auto now = Clock::now();
-    if (now >= deadline || (is_interrupted != nullptr && *is_interrupted)) return Waited::kTimeout;
-    changed_.wait_until(lock, std::min(deadline, now + limits_.idle / 4));
+    if (now >= std::min(deadline.at(), latest)) return Waited::kTimeout;
+    changed_.wait_until(lock, std::min(deadline.within(limits_.idle / 4), latest));
     check_connection(lock, began);
   }
 }
@@ -167,7 +191,7 @@ AnswerBody StoreClient::take(std::uint64_t id) {
   return std::move(*node.mapped().body);
 }
 
-Result<AnswerBody> StoreClient::call(const RequestBody& body, Clock::time_point deadline, Repeat repeat,
+Result<AnswerBody> StoreClient::call(const RequestBody& body, const StoreDeadline& deadline, Repeat repeat,
                                      const std::string& what, bool is_awaited) {
   Lock lock(mutex_);
   while (true) {
@@ -178,9 +202,9 @@ Result<AnswerBody> StoreClient::call(const RequestBody& body, Clock::time_point 
     const auto began = Clock::now();
     if (!send(lock, channel_, generation.value(), id, body)) {
       // Lost, or its queue is full: the latter passes, or the time does.
-      if (Clock::now() >= deadline)
+      if (deadline.has_passed())
         return Failure{FailureKind::kTimeout, fmt::format("{}: could not be sent to {}", what, address_)};
-      changed_.wait_until(lock, std::min(deadline, Clock::now() + kShortestPause));
+      changed_.wait_until(lock, deadline.within(kShortestPause));
       continue;
     }
     const Waited waited = wait_for(lock, id, deadline);
@@ -205,32 +229,69 @@ Result<AnswerBody> StoreClient::call(const RequestBody& body, Clock::time_point 
   }
 }
 
-Result<std::optional<Changed>> StoreClient::poll(Cursor& cursor, Clock::time_point deadline) {
+Result<Store::Listing> StoreClient::list(const std::string& prefix, std::optional<Page> first,
+                                         const std::atomic<bool>* is_interrupted) {
+  constexpr int kMostBeginnings = 8;
+  const std::string what = fmt::format("list '{}'", prefix);
+  PagedListing listing(prefix);
+  if (first) listing.add(std::move(*first));
+  for (int beginnings = 1; !listing.is_whole();) {
+    auto answer = call(listing.request(), StoreDeadline(call_limit_, is_interrupted), Repeat::kSafe, what);
+    if (!answer) {
+      if (answer.failure().kind != FailureKind::kConflict) return answer.failure();
+      if (++beginnings > kMostBeginnings) return Failure{FailureKind::kTimeout, answer.failure().message};
+      listing = PagedListing(prefix);
+    } else if (auto* whole = std::get_if<Listed>(&answer.value())) {
+      return Store::Listing{whole->revision, std::move(whole->entries)};
+    } else if (auto* page = std::get_if<Page>(&answer.value())) {
+      listing.add(std::move(*page));
+    } else {
+      return Failure{FailureKind::kCorrupt, what + ": the store answered something else"};
+    }
+  }
+  return std::move(listing).take();
+}
+
+Result<std::optional<Changed>> StoreClient::reset(Cursor& cursor, Page first) {
+  auto listing = list(cursor.prefix, std::move(first), &cursor.is_interrupted);
+  if (listing) {
+    cursor.after = listing.value().revision;
+    return std::optional(reset_to(std::move(listing).value()));
+  }
+  const FailureKind kind = listing.failure().kind;
+  if (kind != FailureKind::kTimeout && kind != FailureKind::kUnreachable) return listing.failure();
+  cursor.is_interrupted = false;
+  return std::optional<Changed>{};  // the next poll is reset again
+}
+
+Result<std::optional<Changed>> StoreClient::poll(Cursor& cursor, std::chrono::milliseconds limit) {
+  const StoreDeadline deadline(limit, &cursor.is_interrupted);
+  const auto nothing = [&] {
+    cursor.is_interrupted = false;
+    return std::optional<Changed>{};
+  };
   Lock lock(mutex_);
   while (true) {
     if (gone_) return *gone_;
-    if (std::exchange(cursor.is_interrupted, false)) return std::optional<Changed>{};
+    if (cursor.is_interrupted) return nothing();
     if (cursor.request == 0) {
       const Result<Generation> generation = connected(lock, deadline);
       if (!generation) {
-        if (generation.failure().kind == FailureKind::kUnreachable) return std::optional<Changed>{};
+        if (generation.failure().kind == FailureKind::kUnreachable) return nothing();
         return generation.failure();
       }
       const std::uint64_t id = ++last_id_;
       if (send(lock, channel_, generation.value(), id, Poll{cursor.prefix, cursor.after})) {
         cursor.request = id;
-      } else if (Clock::now() >= deadline) {
-        return std::optional<Changed>{};
+      } else if (deadline.has_passed()) {
+        return nothing();
       } else {
-        changed_.wait_until(lock, std::min(deadline, Clock::now() + kShortestPause));
+        changed_.wait_until(lock, deadline.within(kShortestPause));
         continue;
       }
     }
-    const Waited waited = wait_for(lock, cursor.request, deadline, &cursor.is_interrupted);
-    if (waited == Waited::kTimeout) {
-      cursor.is_interrupted = false;
-      return std::optional<Changed>{};  // asked for still
-    }
+    const Waited waited = wait_for(lock, cursor.request, deadline);
+    if (waited == Waited::kTimeout) return nothing();  // asked for still
     const std::uint64_t id = std::exchange(cursor.request, 0);
     if (waited == Waited::kLost) {
       pending_.erase(id);
@@ -238,11 +299,21 @@ Result<std::optional<Changed>> StoreClient::poll(Cursor& cursor, Clock::time_poi
     }
     AnswerBody body = take(id);
     if (const auto* failed = std::get_if<Failed>(&body)) return Failure{failed->kind, failed->message};
+    if (auto* page = std::get_if<Page>(&body)) {
+      lock.unlock();
+      return reset(cursor, std::move(*page));
+    }
     auto* changed = std::get_if<Changed>(&body);
     if (changed == nullptr) return Failure{FailureKind::kCorrupt, "the store answered something else"};
     cursor.after = changed->through;
     if (changed->is_reset || !changed->events.empty()) return std::optional<Changed>(std::move(*changed));
   }
+}
+
+void StoreClient::limit_calls(std::chrono::milliseconds limit) noexcept {
+  const Lock lock(mutex_);
+  call_limit_.lower(limit);
+  changed_.notify_all();
 }
 
 void StoreClient::interrupt(Cursor& cursor) noexcept {

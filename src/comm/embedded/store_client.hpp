@@ -5,6 +5,7 @@
 // do again by itself (Repeat) is decided by what it asks.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <cstdint>
@@ -16,6 +17,7 @@
 #include <utility>
 
 #include "concerto/comm/channel.hpp"
+#include "concerto/comm/store_deadline.hpp"
 #include "concerto/comm/stores.hpp"
 
 #include "wire.hpp"
@@ -33,18 +35,22 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
 
   /// What the server answers, other than a Failure. Waits until `deadline`; `what` is for messages ("put 'a'"). An
   /// answer that the server gives only when something happens `is_awaited`: its absence says nothing of the connection.
-  [[nodiscard]] Result<AnswerBody> call(const RequestBody& body, Clock::time_point deadline, Repeat repeat,
+  [[nodiscard]] Result<AnswerBody> call(const RequestBody& body, const StoreDeadline& deadline, Repeat repeat,
                                         const std::string& what, bool is_awaited = false);
+
+  /// Page by page, each with the time of a call; `first`: one that has come already.
+  [[nodiscard]] Result<Store::Listing> list(const std::string& prefix, std::optional<Page> first = {},
+                                            const std::atomic<bool>* is_interrupted = nullptr);
 
   /// A watch's place, and its request that is under way.
   struct Cursor {
     std::string prefix;
     Revision after = 0;
     std::uint64_t request = 0;  ///< 0: none
-    bool is_interrupted = false;
+    std::atomic<bool> is_interrupted = false;
   };
   /// Nothing: the time passed, or it was interrupted.
-  [[nodiscard]] Result<std::optional<Changed>> poll(Cursor& cursor, Clock::time_point deadline);
+  [[nodiscard]] Result<std::optional<Changed>> poll(Cursor& cursor, std::chrono::milliseconds limit);
   void interrupt(Cursor& cursor) noexcept;
   void cancel(const Cursor& cursor) noexcept;
 
@@ -56,7 +62,9 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
   void close();
 
   [[nodiscard]] const std::string& address() const noexcept { return address_; }
-  [[nodiscard]] const StoreLimits& limits() const noexcept { return limits_; }
+  /// Of a call that begins now.
+  [[nodiscard]] StoreDeadline call_deadline() const noexcept { return StoreDeadline(call_limit_); }
+  void limit_calls(std::chrono::milliseconds limit) noexcept;
 
  private:
   using Lock = std::unique_lock<std::mutex>;
@@ -69,17 +77,18 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
   };
   enum class Waited : std::uint8_t { kAnswered, kLost, kTimeout };
 
-  [[nodiscard]] Result<Generation> connected(Lock& lock, Clock::time_point deadline);
-  [[nodiscard]] Result<Generation> connect_once(Lock& lock, Clock::time_point deadline);
+  [[nodiscard]] Result<Generation> connected(Lock& lock, const StoreDeadline& deadline);
+  [[nodiscard]] Result<Generation> connect_once(Lock& lock, const StoreDeadline& deadline);
+  [[nodiscard]] Result<std::shared_ptr<Channel>> dial(Lock& lock, Generation generation, const StoreDeadline& deadline);
+  [[nodiscard]] Result<std::optional<Changed>> reset(Cursor& cursor, Page first);
   [[nodiscard]] Result<void> greet(Lock& lock, const std::shared_ptr<Channel>& channel, Generation generation,
-                                   Clock::time_point deadline);
+                                   const StoreDeadline& deadline);
   [[nodiscard]] Failure unreachable(const Failure& last) const;
   /// Registers and sends; false: it was not sent, and is not registered.
   [[nodiscard]] bool send(Lock& lock, std::shared_ptr<Channel> channel, Generation generation, std::uint64_t id,
                           const RequestBody& body);
-  /// Interrupted by `*is_interrupted`, where given, it is over in time.
-  [[nodiscard]] Waited wait_for(Lock& lock, std::uint64_t id, Clock::time_point deadline,
-                                const bool* is_interrupted = nullptr);
+  [[nodiscard]] Waited wait_for(Lock& lock, std::uint64_t id, const StoreDeadline& deadline,
+                                Clock::time_point latest = Clock::time_point::max());
   void check_connection(Lock& lock, Clock::time_point began);
   [[nodiscard]] AnswerBody take(std::uint64_t id);
   void drop(Lock& lock, Generation generation);
@@ -92,6 +101,7 @@ class StoreClient : public std::enable_shared_from_this<StoreClient> {
   const Identity server_;
   const StoreLimits limits_;
   const std::string nonce_;
+  StoreCallLimit call_limit_{limits_.call};
 
   std::mutex mutex_;
   std::condition_variable changed_;

@@ -44,13 +44,20 @@ std::optional<StoreTime> StoreMachine::next_end() const {
   return ends_.begin()->first;
 }
 
+std::size_t StoreMachine::reach() const noexcept {
+  return std::max(history_.size(), std::min(limits_.least_history, limits_.history_events));
+}
+
 void StoreMachine::record(StoreEvent event) {
   history_bytes_ += size_of(event.entry);
   history_.push_back(std::move(event));
-  while (!history_.empty() && (history_.size() > limits_.history_events || history_bytes_ > limits_.history_bytes)) {
+  history_times_.push_back(now_);
+  while (history_.size() > limits_.history_events || history_bytes_ > limits_.history_bytes ||
+         (history_.size() > limits_.least_history && now_ - history_times_.front() > limits_.history_age)) {
     compacted_ = history_.front().entry.modified;
     history_bytes_ -= size_of(history_.front().entry);
     history_.pop_front();
+    history_times_.pop_front();
   }
 }
 
@@ -88,18 +95,17 @@ std::optional<StoreEntry> StoreMachine::get(std::string_view key) const {
   return found->second;
 }
 
-Result<Store::Listing> StoreMachine::list(std::string_view prefix) const {
-  Store::Listing listing;
-  listing.revision = revision_;
+StoreMachine::Keys StoreMachine::list(std::string_view prefix, std::string_view last_key) const {
+  Keys keys;
   std::size_t bytes = 0;
-  for (auto at = entries_.lower_bound(prefix); at != entries_.end() && at->first.starts_with(prefix); ++at) {
+  auto at = last_key < prefix ? entries_.lower_bound(prefix) : entries_.upper_bound(last_key);
+  for (; at != entries_.end() && at->first.starts_with(prefix); ++at) {
     bytes += size_of(at->second);
-    if (bytes > kMaxStoreListing)
-      return Failure{FailureKind::kRefused,
-                     fmt::format("the keys under '{}' hold more than {} bytes", prefix, kMaxStoreListing)};
-    listing.entries.push_back(at->second);
+    keys.has_more = bytes > limits_.page_bytes && !keys.entries.empty();
+    if (keys.has_more) break;
+    keys.entries.push_back(at->second);
   }
-  return listing;
+  return keys;
 }
 
 Result<SwapOutcome> StoreMachine::compare_and_swap(std::string_view key, Revision expected, std::string_view value,
@@ -168,7 +174,7 @@ void StoreMachine::end_lease(LeaseId lease) {
 }
 
 std::optional<StoreMachine::Changes> StoreMachine::changes(std::string_view prefix, Revision after,
-                                                           std::size_t max_bytes) const {
+                                                           std::size_t max_bytes, std::string_view last_key) const {
   if (after < compacted_) return std::nullopt;
   Changes found;
   found.through = std::max(after, revision_);
@@ -176,7 +182,7 @@ std::optional<StoreMachine::Changes> StoreMachine::changes(std::string_view pref
       std::ranges::upper_bound(history_, after, {}, [](const StoreEvent& e) { return e.entry.modified; });
   std::size_t bytes = 0;
   for (auto event = begin; event != history_.end(); ++event) {
-    if (!event->entry.key.starts_with(prefix)) continue;
+    if (!event->entry.key.starts_with(prefix) || (!last_key.empty() && event->entry.key > last_key)) continue;
     bytes += size_of(event->entry);
     if (bytes > max_bytes && !found.events.empty()) {
       found.through = found.events.back().entry.modified;

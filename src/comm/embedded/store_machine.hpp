@@ -25,9 +25,13 @@ namespace concerto::embedded {
 using StoreTime = std::chrono::milliseconds;
 
 struct MachineLimits {
-  std::size_t stored_bytes = std::size_t{256} << 20;
+  std::size_t stored_bytes = std::size_t{1} << 30;
   std::size_t history_events = 65'536;
   std::size_t history_bytes = std::size_t{64} << 20;
+  /// Older changes go too, but for the last `least_history`: the memory of a small job is level within minutes.
+  StoreTime history_age{120'000};
+  std::size_t least_history = 1'024;
+  std::size_t page_bytes = std::size_t{1} << 20;  ///< of entries or changes in one answer; a single one may be larger
   std::size_t leases = 65'536;
   std::size_t waiting_for_locks = 65'536;  ///< holders included
   /// Whoever calls advance() at least this often: a longer gap means that the process stood still, so that nobody could
@@ -49,13 +53,19 @@ class StoreMachine {
   [[nodiscard]] Revision revision() const noexcept { return revision_; }
   /// Changes up to this revision are no longer in the history.
   [[nodiscard]] Revision compacted() const noexcept { return compacted_; }
+  /// How many changes the history reaches back, or will once there were so many.
+  [[nodiscard]] std::size_t reach() const noexcept;
 
   // Operations, at the time of the latest advance(). Keys and values have been checked.
 
   [[nodiscard]] Result<Revision> put(std::string_view key, std::string_view value, LeaseId lease);
   [[nodiscard]] std::optional<StoreEntry> get(std::string_view key) const;
-  /// kRefused for more than kMaxStoreListing bytes.
-  [[nodiscard]] Result<Store::Listing> list(std::string_view prefix) const;
+  /// The keys with `prefix` after `last_key` (empty: from the first), up to `page_bytes`; at least one if there is one.
+  struct Keys {
+    std::vector<StoreEntry> entries;
+    bool has_more = false;
+  };
+  [[nodiscard]] Keys list(std::string_view prefix, std::string_view last_key = {}) const;
   [[nodiscard]] Result<SwapOutcome> compare_and_swap(std::string_view key, Revision expected, std::string_view value,
                                                      LeaseId lease);
   bool erase(std::string_view key);
@@ -65,14 +75,17 @@ class StoreMachine {
   /// True if there was such a lease.
   bool revoke(LeaseId lease);
   [[nodiscard]] bool has_lease(LeaseId lease) const { return leases_.contains(lease); }
+  [[nodiscard]] std::size_t leases() const noexcept { return leases_.size(); }
 
   /// Changes of keys with `prefix` after revision `after`, in their order: at least one, if there is one, and no more
   /// than about `max_bytes` of them. They are all there were up to `through`. Nothing: they are compacted.
+  /// Keys after `last_key` are left out, unless that is empty.
   struct Changes {
     Revision through = 0;
     std::vector<StoreEvent> events;
   };
-  [[nodiscard]] std::optional<Changes> changes(std::string_view prefix, Revision after, std::size_t max_bytes) const;
+  [[nodiscard]] std::optional<Changes> changes(std::string_view prefix, Revision after, std::size_t max_bytes,
+                                               std::string_view last_key = {}) const;
 
   /// Takes a place in the queue of the lock and tells its revision, which is the fencing of whoever comes to hold it;
   /// the place that (name, token) has already, if it has one. A token stands for one attempt.
@@ -111,6 +124,7 @@ class StoreMachine {
   std::map<std::string, StoreEntry, std::less<>> entries_;
   std::size_t stored_bytes_ = 0;
   std::deque<StoreEvent> history_;
+  std::deque<StoreTime> history_times_;  ///< of each of these
   std::size_t history_bytes_ = 0;
   LeaseId last_lease_ = 0;
   std::map<LeaseId, Lease> leases_;

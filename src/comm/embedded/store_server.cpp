@@ -73,7 +73,7 @@ class ServerState {
     while (!is_stopping_) {
       StoreTime wake = now() + kLongestTick;
       if (const auto end = service_.next_end()) wake = std::min(wake, *end);
-      changed_.wait_until(lock, Clock::time_point(wake));  // woken early where the next end has changed
+      changed_.wait_until(lock, Clock::time_point(wake));  // woken early where the next end is sooner
       lock.unlock();
       act([&] { return service_.tick(now()); });
       lock.lock();
@@ -101,14 +101,14 @@ class ServerState {
     {
       const std::lock_guard guard(mutex_);
       if (is_stopping_) return;
-      const std::optional<StoreTime> end_before = service_.next_end();
+      const StoreTime end_before = service_.next_end().value_or(StoreTime::max());
       for (const Outgoing& out : body()) send(out);
       for (const ClientId client : to_close_) {
         const auto found = channels_.find(client);
         if (found != channels_.end()) closing.push_back(found->second);
       }
       to_close_.clear();
-      if (service_.next_end() != end_before) changed_.notify_all();
+      if (service_.next_end().value_or(StoreTime::max()) < end_before) changed_.notify_all();
     }
     for (const auto& channel : closing) channel->close();
   }

@@ -2,19 +2,20 @@
 #include "store_service.hpp"
 
 #include <algorithm>
+#include <limits>
 #include <utility>
 
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
 
+#include "paged_listing.hpp"
+
 namespace concerto::embedded {
 namespace {
 
 /// Requests of one connection that may wait at a time.
 constexpr std::size_t kMaxWaiting = 1024;
-/// Of an answer to a Poll; a single change may be larger.
-constexpr std::size_t kChangesBytes = std::size_t{1} << 20;
 /// Longer leases make no sense in a job, and their ends would overflow.
 constexpr std::uint64_t kLongestLeaseMs = std::uint64_t{7} * 24 * 3600 * 1000;
 
@@ -28,15 +29,17 @@ AnswerBody failed(FailureKind kind, std::string message) {
 }  // namespace
 
 StoreService::StoreService(std::string job, std::string store, const MachineLimits& limits)
-    : job_(std::move(job)), store_(std::move(store)), history_events_(limits.history_events), machine_(limits) {}
+    : job_(std::move(job)), store_(std::move(store)), page_bytes_(limits.page_bytes), machine_(limits) {}
 
 void StoreService::connect(ClientId client, const Identity& identity) {
   clients_[client].identity = identity;
 }
 
 void StoreService::disconnect(ClientId client) {
-  clients_.erase(client);
-  std::erase_if(polls_, [&](const WaitingPoll& poll) { return poll.client == client; });
+  const auto found = clients_.find(client);
+  if (found == clients_.end()) return;
+  while (!found->second.polls.empty()) forget_poll(*found->second.polls.begin());
+  clients_.erase(found);
   std::erase_if(locks_, [&](const WaitingLock& lock) { return lock.client == client; });
 }
 
@@ -57,12 +60,13 @@ std::vector<Outgoing> StoreService::tick(StoreTime now) {
 }
 
 void StoreService::forget_ended_leases() {
+  if (lease_owners_.size() <= 2 * machine_.leases()) return;  // so that a pass is paid for by those it removes
   std::erase_if(lease_owners_, [&](const auto& owned) { return !machine_.has_lease(owned.first); });
 }
 
 std::optional<Failure> StoreService::may_use(const Client& client, LeaseId lease) const {
   const auto owner = lease_owners_.find(lease);
-  if (lease == 0 || owner == lease_owners_.end()) return std::nullopt;  // the machine says that there is no such lease
+  if (!machine_.has_lease(lease)) return std::nullopt;  // the machine says that there is no such lease
   if (client.identity.role == Role::kLauncher || owner->second == client.identity) return std::nullopt;
   return Failure{FailureKind::kRefused, fmt::format("{} may not use lease {}, which {} was granted",
                                                     to_string(client.identity), lease, to_string(owner->second))};
@@ -98,9 +102,17 @@ StoreService::Reply StoreService::reply(const Caller&, Get& get) {
 }
 
 StoreService::Reply StoreService::reply(const Caller&, List& list) {
-  auto listing = machine_.list(list.prefix);
-  if (!listing) return failed(listing.failure());
-  return Listed{listing.value().revision, std::move(listing.value().entries)};
+  StoreMachine::Keys keys = machine_.list(list.prefix);
+  if (keys.has_more) return Page{machine_.revision(), {}, std::move(keys.entries), true};
+  return Listed{machine_.revision(), std::move(keys.entries)};
+}
+
+StoreService::Reply StoreService::reply(const Caller&, ListMore& more) {
+  auto changes = machine_.changes(more.prefix, more.revision, page_bytes_, more.last_key);
+  if (!changes) return failed(FailureKind::kConflict, "the keys change faster than they are listed");
+  if (changes->through < machine_.revision()) return Page{changes->through, std::move(changes->events), {}, true};
+  StoreMachine::Keys keys = machine_.list(more.prefix, more.last_key);
+  return Page{machine_.revision(), std::move(changes->events), std::move(keys.entries), keys.has_more};
 }
 
 StoreService::Reply StoreService::reply(const Caller& caller, Swap& swap) {
@@ -144,33 +156,50 @@ bool StoreService::may_wait(Client& client) {
   return true;
 }
 
-StoreService::Reply StoreService::changes_of(WaitingPoll& poll) const {
-  auto changes = machine_.changes(poll.prefix, poll.checked, kChangesBytes);
+bool StoreService::is_falling_behind(Revision after) const {
+  return after < machine_.revision() && machine_.revision() - after > machine_.reach() / 2;
+}
+
+StoreService::Reply StoreService::changes_of(const WaitingPoll& poll, Revision checked) const {
+  auto changes = machine_.changes(poll.prefix, std::max(poll.after, checked), page_bytes_);
   if (!changes) {
-    auto listing = machine_.list(poll.prefix);
-    if (!listing) return failed(listing.failure());
-    Changed reset{true, listing.value().revision, {}};
-    for (StoreEntry& entry : listing.value().entries) reset.events.push_back({false, std::move(entry)});
-    std::ranges::sort(reset.events, {}, [](const StoreEvent& event) { return event.entry.modified; });
-    return reset;
+    StoreMachine::Keys keys = machine_.list(poll.prefix);
+    if (keys.has_more) return Page{machine_.revision(), {}, std::move(keys.entries), true};
+    return reset_to({machine_.revision(), std::move(keys.entries)});
   }
-  poll.checked = changes->through;
   // Without events too, before the history has moved past the revision that a new connection would ask from.
-  if (changes->events.empty() && changes->through - poll.after <= history_events_ / 2) return std::nullopt;
+  if (changes->events.empty() && !is_falling_behind(poll.after)) return std::nullopt;
   return Changed{false, changes->through, std::move(changes->events)};
 }
 
 StoreService::Reply StoreService::reply(const Caller& caller, Poll& poll) {
-  WaitingPoll waiting{caller.id, caller.request, std::move(poll.prefix), poll.after, poll.after};
-  if (auto changed = changes_of(waiting)) return changed;
+  WaitingPoll waiting{caller.id, caller.request, std::move(poll.prefix), poll.after};
+  if (auto changed = changes_of(waiting, 0)) return changed;
   if (!may_wait(caller.client)) return failed(FailureKind::kRefused, "too many requests of one client wait");
-  polls_.push_back(std::move(waiting));
+  const PollId id = ++last_poll_;
+  caller.client.polls.insert(id);
+  polls_by_prefix_[waiting.prefix].insert(id);
+  polls_by_revision_.emplace(waiting.after, id);
+  polls_.emplace(id, std::move(waiting));
   return std::nullopt;
 }
 
+void StoreService::forget_poll(PollId id) {
+  const auto node = polls_.extract(id);
+  const WaitingPoll& poll = node.mapped();
+  Client& client = clients_.at(poll.client);
+  --client.waiting;
+  client.polls.erase(id);
+  const auto alike = polls_by_prefix_.find(poll.prefix);
+  alike->second.erase(id);
+  if (alike->second.empty()) polls_by_prefix_.erase(alike);
+  polls_by_revision_.erase({poll.after, id});
+}
+
 StoreService::Reply StoreService::reply(const Caller& caller, Cancel& cancel) {
-  caller.client.waiting -= std::erase_if(
-      polls_, [&](const WaitingPoll& poll) { return poll.client == caller.id && poll.request == cancel.request; });
+  const std::set<PollId>& polls = caller.client.polls;
+  const auto found = std::ranges::find(polls, cancel.request, [&](PollId id) { return polls_.at(id).request; });
+  if (found != polls.end()) forget_poll(*found);
   return Done{};
 }
 
@@ -215,24 +244,41 @@ StoreService::Reply StoreService::answer(ClientId id, Request& request) {
   return std::visit([&](auto& body) { return reply(Caller{id, request.id, client}, body); }, request.body);
 }
 
-template <class Waiting, class Turn>
-void StoreService::serve(std::vector<Waiting>& list, std::vector<Outgoing>& out, const Turn& turn) {
-  std::size_t kept = 0;
-  for (std::size_t i = 0; i < list.size(); ++i) {
-    if (auto body = turn(list[i])) {
-      --clients_.at(list[i].client).waiting;
-      out.push_back({list[i].client, {list[i].request, std::move(*body)}});
-    } else if (kept++ != i) {
-      list[kept - 1] = std::move(list[i]);
+std::set<StoreService::PollId> StoreService::polls_concerned() const {
+  std::set<PollId> concerned;
+  if (polls_.empty() || served_ == machine_.revision()) return concerned;
+  const auto changes = machine_.changes("", served_, std::numeric_limits<std::size_t>::max());
+  for (const auto& [after, id] : polls_by_revision_) {
+    if (changes && !is_falling_behind(after)) break;
+    concerned.insert(id);
+  }
+  if (!changes) return concerned;
+  for (const StoreEvent& event : changes->events) {
+    const std::string_view key = event.entry.key;
+    for (std::size_t size = 0; size <= key.size(); ++size) {
+      const auto found = polls_by_prefix_.find(key.substr(0, size));
+      if (found != polls_by_prefix_.end()) concerned.insert(found->second.begin(), found->second.end());
     }
   }
-  list.resize(kept);
+  return concerned;
 }
 
 void StoreService::serve_waiting(std::vector<Outgoing>& out) {
-  serve(locks_, out, [&](const WaitingLock& lock) { return turn_of(lock); });
-  serve(polls_, out,
-        [&](WaitingPoll& poll) { return poll.checked < machine_.revision() ? changes_of(poll) : std::nullopt; });
+  std::erase_if(locks_, [&](const WaitingLock& lock) {
+    Reply body = turn_of(lock);
+    if (!body) return false;
+    --clients_.at(lock.client).waiting;
+    out.push_back({lock.client, {lock.request, std::move(*body)}});
+    return true;
+  });
+  for (const PollId id : polls_concerned()) {
+    const WaitingPoll& poll = polls_.at(id);
+    Reply body = changes_of(poll, served_);
+    if (!body) continue;
+    out.push_back({poll.client, {poll.request, std::move(*body)}});
+    forget_poll(id);
+  }
+  served_ = machine_.revision();
 }
 
 }  // namespace concerto::embedded

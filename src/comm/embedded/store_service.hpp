@@ -7,8 +7,10 @@
 #include <cstdint>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "concerto/comm/identity.hpp"
@@ -44,17 +46,19 @@ class StoreService {
   [[nodiscard]] std::optional<StoreTime> next_end() const { return machine_.next_end(); }
 
  private:
+  /// Of a poll that waits, in the order of their coming.
+  using PollId = std::uint64_t;
   struct Client {
     Identity identity;
     bool is_greeted = false;
     std::size_t waiting = 0;
+    std::set<PollId> polls;
   };
   struct WaitingPoll {
     ClientId client = 0;
     std::uint64_t request = 0;
     std::string prefix;
-    Revision after = 0;    ///< as asked
-    Revision checked = 0;  ///< no change up to here
+    Revision after = 0;
   };
   struct WaitingLock {
     ClientId client = 0;
@@ -86,25 +90,33 @@ class StoreService {
   [[nodiscard]] Reply reply(const Caller& caller, Lock& lock);
   [[nodiscard]] Reply reply(const Caller& caller, Unlock& unlock);
   [[nodiscard]] Reply reply(const Caller& caller, Cancel& cancel);
+  [[nodiscard]] Reply reply(const Caller& caller, ListMore& more);
 
   [[nodiscard]] std::optional<Failure> may_write_with(const Client& client, std::string_view key, LeaseId lease) const;
   [[nodiscard]] std::optional<Failure> may_use(const Client& client, LeaseId lease) const;
-  [[nodiscard]] Reply changes_of(WaitingPoll& poll) const;
+  /// Up to `checked` there is known to be no change for it.
+  [[nodiscard]] Reply changes_of(const WaitingPoll& poll, Revision checked) const;
+  [[nodiscard]] bool is_falling_behind(Revision after) const;
+  /// Those that may have an answer now, at a cost that does not grow with the others.
+  [[nodiscard]] std::set<PollId> polls_concerned() const;
+  void forget_poll(PollId id);
   [[nodiscard]] Reply turn_of(const WaitingLock& lock) const;
   [[nodiscard]] bool may_wait(Client& client);
   /// Answers those for whom something has changed since the last call.
   void serve_waiting(std::vector<Outgoing>& out);
-  template <class Waiting, class Turn>
-  void serve(std::vector<Waiting>& list, std::vector<Outgoing>& out, const Turn& turn);
   void forget_ended_leases();
 
   std::string job_;
   std::string store_;
-  std::size_t history_events_;
+  std::size_t page_bytes_;
   StoreMachine machine_;
   std::map<ClientId, Client> clients_;
   std::map<LeaseId, Identity> lease_owners_;
-  std::vector<WaitingPoll> polls_;
+  std::map<PollId, WaitingPoll> polls_;
+  std::map<std::string, std::set<PollId>, std::less<>> polls_by_prefix_;
+  std::set<std::pair<Revision, PollId>> polls_by_revision_;
+  PollId last_poll_ = 0;
+  Revision served_ = 0;  ///< no poll waits for which there was a change up to here
   std::vector<WaitingLock> locks_;
 };
 

@@ -135,6 +135,8 @@ void fields(Stream& stream, Body& body) {
     key(stream, body.name), token(stream, body.token);
   } else if constexpr (Is<Body, Cancel>) {
     number(stream, body.request);
+  } else if constexpr (Is<Body, ListMore>) {
+    prefix(stream, body.prefix), key(stream, body.last_key), number(stream, body.revision);
   } else if constexpr (Is<Body, Failed>) {
     number(stream, body.kind), text(stream, body.message, 0, kMaxFailureMessage);
   } else if constexpr (Is<Body, Welcome>) {
@@ -157,6 +159,11 @@ void fields(Stream& stream, Body& body) {
     items(stream, body.events, kLeastEvent, [](auto& s, auto& event) { event_fields(s, event); });
   } else if constexpr (Is<Body, Locked>) {
     number(stream, body.fencing);
+  } else if constexpr (Is<Body, Page>) {
+    number(stream, body.revision);
+    items(stream, body.changes, kLeastEvent, [](auto& s, auto& event) { event_fields(s, event); });
+    items(stream, body.entries, kLeastEntry, [](auto& s, auto& entry) { entry_fields(s, entry); });
+    flag(stream, body.has_more);
   } else {
     static_assert(Is<Body, Ping> || Is<Body, Done>, "a struct without its fields");
   }

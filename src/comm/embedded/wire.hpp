@@ -52,7 +52,7 @@ struct Get {
   std::string key;
   friend bool operator==(const Get&, const Get&) = default;
 };
-/// Answered by Listed.
+/// Answered by Listed, or by the first Page of many keys.
 struct List {
   std::string prefix;
   friend bool operator==(const List&, const List&) = default;
@@ -87,7 +87,8 @@ struct Revoke {
 };
 /// Answered by Changed once there is a change after that revision: possibly much later, possibly without events, so
 /// that the client goes on from a newer revision. Asking again after each answer makes a watch whose place only the
-/// client knows: nothing piles up for a slow one, and a new connection changes nothing.
+/// client knows: nothing piles up for a slow one, and a new connection changes nothing. A reset of many keys is their
+/// first Page.
 struct Poll {
   std::string prefix;
   Revision after = 0;
@@ -112,9 +113,17 @@ struct Cancel {
   std::uint64_t request = 0;
   friend bool operator==(const Cancel&, const Cancel&) = default;
 };
+/// Of a client that has the keys up to `last_key` as they were at `revision`. Answered by Page, or by kConflict where
+/// the changes since then are no longer known.
+struct ListMore {
+  std::string prefix;
+  std::string last_key;
+  Revision revision = 0;
+  friend bool operator==(const ListMore&, const ListMore&) = default;
+};
 
-using RequestBody =
-    std::variant<Hello, Ping, Put, Get, List, Swap, Erase, Grant, KeepAlive, Revoke, Poll, Lock, Unlock, Cancel>;
+using RequestBody = std::variant<Hello, Ping, Put, Get, List, Swap, Erase, Grant, KeepAlive, Revoke, Poll, Lock, Unlock,
+                                 Cancel, ListMore>;
 struct Request {
   std::uint64_t id = 0;
   RequestBody body;
@@ -177,9 +186,18 @@ struct Locked {
   Revision fencing = 0;
   friend bool operator==(const Locked&, const Locked&) = default;
 };
+/// A part of a listing. It brings the parts before it up to its own revision, so that the whole is of one revision and
+/// the server keeps nothing for those who list.
+struct Page {
+  Revision revision = 0;
+  std::vector<StoreEvent> changes;  ///< of the keys of earlier pages
+  std::vector<StoreEntry> entries;  ///< the next keys
+  bool has_more = false;
+  friend bool operator==(const Page&, const Page&) = default;
+};
 
 using AnswerBody =
-    std::variant<Failed, Done, Welcome, Written, Found, Listed, Swapped, Erased, Granted, Kept, Changed, Locked>;
+    std::variant<Failed, Done, Welcome, Written, Found, Listed, Swapped, Erased, Granted, Kept, Changed, Locked, Page>;
 struct Answer {
   std::uint64_t id = 0;
   AnswerBody body;

@@ -2,7 +2,6 @@
 #include "cluster.hpp"
 
 #include <algorithm>
-#include <array>
 #include <utility>
 
 #include <fmt/format.h>
@@ -65,14 +64,6 @@ std::string first_words(const std::string& body) {
   return words;
 }
 
-/// Was it refused before anything was proposed to the cluster?
-bool was_not_executed(const ErrorAnswer& error) {
-  constexpr std::array<std::string_view, 4> kWords{"no leader", "connection refused", "TransientFailure",
-                                                   "not capable"};
-  return std::ranges::any_of(kWords,
-                             [&](std::string_view words) { return error.message.find(words) != std::string::npos; });
-}
-
 }  // namespace
 
 bool is_this_machine(std::string_view endpoint) {
@@ -83,19 +74,11 @@ bool is_this_machine(std::string_view endpoint) {
          (host.starts_with("127.") && host.find_first_not_of("0123456789.") == std::string_view::npos);
 }
 
-Clock::time_point deadline_after(std::chrono::milliseconds limit) {
-  return Clock::now() + std::min<std::chrono::milliseconds>(limit, std::chrono::hours{24 * 365});
-}
-
-std::chrono::milliseconds left_until(Clock::time_point deadline) {
-  return std::max(std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now()), std::chrono::milliseconds{0});
-}
-
 Cluster::Cluster(const EtcdConfig& config)
     : endpoints_(checked_endpoints(config)),
       login_(config.credentials.empty() ? Login{} : read_login(config.credentials)),
       token_renewal_(config.token_renewal),
-      limits_(config.limits),
+      call_limit_(config.limits.call),
       http_(checked_tls(config)) {}
 
 std::string Cluster::description() const {
@@ -110,7 +93,7 @@ bool Cluster::is_refused(HttpFailure::Kind kind, std::size_t& in_a_row) const {
   constexpr std::size_t kRefusal = 3;  // as many cut connections count as one refusal
   if (kind == HttpFailure::Kind::kRefused) {
     in_a_row += kRefusal;
-  } else if (kind == HttpFailure::Kind::kCutOff) {
+  } else if (kind == HttpFailure::Kind::kCutOff && !has_answered_) {
     ++in_a_row;
   } else {
     in_a_row = 0;
@@ -118,9 +101,11 @@ bool Cluster::is_refused(HttpFailure::Kind kind, std::size_t& in_a_row) const {
   return in_a_row >= kRefusal * endpoints_.size();
 }
 
-void Cluster::pause(std::chrono::milliseconds duration, Clock::time_point deadline) {
+void Cluster::pause(std::chrono::milliseconds duration, const StoreDeadline& deadline) {
   std::unique_lock lock(mutex_);
-  changed_.wait_until(lock, std::min(deadline, Clock::now() + duration), [&] { return is_closed_.load(); });
+  const auto end = Clock::now() + duration;
+  while (!is_closed_ && Clock::now() < end && !deadline.has_passed())
+    changed_.wait_until(lock, std::min(end, deadline.within(kSlice)));
 }
 
 void Cluster::close() {
@@ -137,17 +122,49 @@ struct Cluster::Attempt {
   std::size_t failures = 0;  ///< in this round
   std::chrono::milliseconds next_pause = kShortestPause;
   Failure last{FailureKind::kTimeout, "there was no time"};
+  ErrorAnswer error;  ///< the last that etcd told
+  bool was_repeated = false;
 };
 
+/// Asks what tells nothing of the job, and sends no token.
+bool Cluster::answers_in_the_clear(const std::string& endpoint, const StoreDeadline& deadline) {
+  const std::string url = fmt::format("http:{}/v3/maintenance/status", endpoint.substr(endpoint.find("//")));
+  const auto share = deadline.left() / static_cast<std::int64_t>(endpoints_.size());
+  const auto result = http_.post({url, "{}", {}, false}, share, share, deadline);
+  const auto* answer = std::get_if<HttpAnswer>(&result);
+  return answer != nullptr && (parse_revision(answer->body) || parse_error(answer->body));
+}
+
+/// Notes an attempt that brought no answer. True if there is to be no other.
+bool Cluster::ends_call(const HttpFailure& failure, const std::string& endpoint, const StoreDeadline& deadline,
+                        Repeat repeat, Attempt& met) {
+  using Kind = HttpFailure::Kind;
+  if (failure.kind == Kind::kNoSession && !has_answered_ && answers_in_the_clear(endpoint, deadline)) {
+    met.last = {FailureKind::kMismatch, fmt::format("{} {}", endpoint, kHasNoTls)};
+    return is_refused(Kind::kRefused, met.refusals);
+  }
+  met.last.message = fmt::format("{}: {}", endpoint, failure.message);
+  met.last.kind = failure.kind == Kind::kRefused    ? FailureKind::kRefused
+                  : failure.kind == Kind::kTimeout  ? FailureKind::kTimeout
+                  : failure.kind == Kind::kLost     ? FailureKind::kLost
+                  : failure.kind == Kind::kTooLarge ? FailureKind::kCorrupt
+                                                    : FailureKind::kUnreachable;
+  const bool may_be_done = failure.kind == Kind::kTimeout || failure.kind == Kind::kLost;
+  if (failure.kind == Kind::kTooLarge || (may_be_done && repeat == Repeat::kNever)) return true;
+  if (!is_refused(failure.kind, met.refusals)) return false;
+  met.last.kind = FailureKind::kRefused;
+  return true;
+}
+
 Result<std::string> Cluster::exchange(std::string_view path, const std::string& body, const std::string& token,
-                                      Clock::time_point deadline, Repeat repeat, ErrorAnswer& error) {
-  Attempt met;
+                                      const StoreDeadline& deadline, Repeat repeat, Attempt& met) {
   while (true) {
     if (is_closed_) return Failure{FailureKind::kAborted, "the client is closed"};
-    const auto left = left_until(deadline);
+    const auto left = deadline.left();
     if (left.count() == 0) {
       // That a connection was lost says nothing when the request was sent again since.
-      if (met.last.kind == FailureKind::kLost) met.last.kind = FailureKind::kTimeout;
+      if (met.last.kind == FailureKind::kLost || (met.was_repeated && repeat == Repeat::kNever))
+        met.last.kind = FailureKind::kTimeout;
       return met.last;
     }
     // An endpoint that is silent leaves time for the others; what must not be repeated waits for its answer.
@@ -155,38 +172,31 @@ Result<std::string> Cluster::exchange(std::string_view path, const std::string& 
     const std::size_t chosen = endpoint_;
     const std::string& endpoint = endpoints_[chosen % endpoints_.size()];
     const auto result = http_.post({fmt::format("{}{}", endpoint, path), body, token, repeat == Repeat::kNever}, share,
-                                   repeat == Repeat::kSafe ? share : left);
+                                   repeat == Repeat::kSafe ? share : left, deadline);
+    bool is_last = false;
     if (const auto* answer = std::get_if<HttpAnswer>(&result)) {
-      if (answer->status == 200) return answer->body;
-      const auto told = parse_error(answer->body);
-      if (!told)
+      const auto told = error_in(answer->status, answer->body);
+      if (!told && answer->status != 200)
         return Failure{FailureKind::kMismatch, fmt::format("{} answers with status {}: {}", endpoint, answer->status,
                                                            first_words(answer->body))};
-      error = *told;
-      const bool passes = error.is(Code::kUnavailable) || error.is(Code::kDeadlineExceeded);
-      met.last = {passes ? FailureKind::kTimeout : FailureKind::kRefused,
-                  fmt::format("{}: {}", endpoint, error.message)};
-      if (!passes || (repeat == Repeat::kNever && !was_not_executed(error))) return met.last;
+      if (!told) {
+        has_answered_ = true;
+        if (was_silent_.exchange(false)) ++recoveries_;
+        return answer->body;
+      }
+      met.error = *told;
+      met.last = {FailureKind::kTimeout, fmt::format("{}: {}", endpoint, told->message)};
+      const Setback setback = setback_of(*told);
+      if (setback == Setback::kFinal) return Failure{FailureKind::kRefused, met.last.message};
+      met.was_repeated |= setback == Setback::kClosing;
+      is_last = setback == Setback::kUncertain && repeat == Repeat::kNever;
     } else {
-      const auto& failure = std::get<HttpFailure>(result);
-      using Kind = HttpFailure::Kind;
-      met.last.message = fmt::format("{}: {}", endpoint, failure.message);
-      met.last.kind = failure.kind == Kind::kRefused   ? FailureKind::kRefused
-                      : failure.kind == Kind::kTimeout ? FailureKind::kTimeout
-                      : failure.kind == Kind::kLost    ? FailureKind::kLost
-                                                       : FailureKind::kUnreachable;
-      const bool may_be_done = failure.kind == Kind::kTimeout || failure.kind == Kind::kLost;
-      if (may_be_done && repeat == Repeat::kNever) {
-        if (chosen == endpoint_) leave_endpoint();
-        return met.last;
-      }
-      if (is_refused(failure.kind, met.refusals)) {
-        met.last.kind = FailureKind::kRefused;
-        return met.last;
-      }
+      was_silent_ = true;
+      is_last = ends_call(std::get<HttpFailure>(result), endpoint, deadline, repeat, met);
     }
     std::size_t expected = chosen;
     (void)endpoint_.compare_exchange_strong(expected, chosen + 1);  // another call may have left it already
+    if (is_last) return met.last;
     if (++met.failures < endpoints_.size()) continue;
     met.failures = 0;
     pause(met.next_pause, deadline);
@@ -194,19 +204,21 @@ Result<std::string> Cluster::exchange(std::string_view path, const std::string& 
   }
 }
 
-Result<std::string> Cluster::call(std::string_view path, const std::string& body, Clock::time_point deadline,
-                                  Repeat repeat, std::string_view what) {
+Result<std::string> Cluster::call(std::string_view path, const std::string& body, const StoreDeadline& deadline,
+                                  Repeat repeat, std::string_view what, bool* was_repeated) {
   const auto named = [&](const Failure& failure) {
     return Failure{failure.kind, fmt::format("{}: {}", what, failure.message)};
   };
-  // Twice: a token may have ended since it was last used.
+  // A token may have ended since it was last used, and the next one with a restart of etcd.
   for (int round = 0;; ++round) {
     const Result<Token> with = token(deadline);
     if (!with) return named(with.failure());
-    ErrorAnswer error;
-    auto answer = exchange(path, body, with.value().text, deadline, repeat, error);
+    Attempt met;
+    auto answer = exchange(path, body, with.value().text, deadline, repeat, met);
+    if (met.was_repeated && was_repeated != nullptr) *was_repeated = true;
     if (answer) return answer;
-    if ((error.is(Code::kUnauthenticated) || is_about_a_token(error.message)) && has_login() && round == 0) {
+    const ErrorAnswer& error = met.error;
+    if ((error.is(Code::kUnauthenticated) || is_about_a_token(error.message)) && has_login() && round < 2) {
       forget(with.value().number);
       continue;
     }
@@ -218,13 +230,13 @@ Result<std::string> Cluster::call(std::string_view path, const std::string& body
 
 // ---- Tokens ---------------------------------------------------------------------------------------------------------
 
-Result<std::string> Cluster::authenticate(Clock::time_point deadline) {
-  ErrorAnswer error;
+Result<std::string> Cluster::authenticate(const StoreDeadline& deadline) {
+  Attempt met;
   const auto answer = exchange("/v3/auth/authenticate", authenticate_body(login_.user, login_.password), {}, deadline,
-                               Repeat::kSafe, error);
+                               Repeat::kSafe, met);
   if (!answer) {
     // Then everybody may do everything: no token is asked for, and none is needed.
-    if (error.message.find("authentication is not enabled") != std::string::npos) return std::string{};
+    if (met.error.message.find("authentication is not enabled") != std::string::npos) return std::string{};
     return Failure{answer.failure().kind, "authentication: " + answer.failure().message};
   }
   auto text = parse_token(answer.value());
@@ -233,14 +245,14 @@ Result<std::string> Cluster::authenticate(Clock::time_point deadline) {
   return std::move(*text);
 }
 
-Result<Cluster::Token> Cluster::token(Clock::time_point deadline) {
+Result<Cluster::Token> Cluster::token(const StoreDeadline& deadline) {
   if (!has_login()) return Token{};
   std::unique_lock lock(mutex_);
   while (true) {
     if (token_.number != 0 && Clock::now() - token_made_ < token_renewal_) return token_;
     if (!is_authenticating_) break;
-    if (changed_.wait_until(lock, deadline) == std::cv_status::timeout)
-      return Failure{FailureKind::kTimeout, "authentication: no answer within the time limit"};
+    if (deadline.has_passed()) return Failure{FailureKind::kTimeout, "authentication: no answer within the time limit"};
+    changed_.wait_until(lock, deadline.within(kSlice));
   }
   is_authenticating_ = true;
   lock.unlock();
@@ -267,12 +279,12 @@ bool Cluster::forget_token() {
 }
 
 Result<std::unique_ptr<HttpStream>> Cluster::open_stream(std::string_view path, const std::string& body,
-                                                         Clock::time_point deadline) {
+                                                         const StoreDeadline& deadline) {
   const Result<Token> with = token(deadline);
   if (!with) return with.failure();
   const std::string& endpoint = endpoints_[endpoint_ % endpoints_.size()];
   return std::make_unique<HttpStream>(
-      http_, HttpRequest{fmt::format("{}{}", endpoint, path), body, with.value().text, false}, limits_.call);
+      http_, HttpRequest{fmt::format("{}{}", endpoint, path), body, with.value().text, false}, call_limit_.get());
 }
 
 }  // namespace concerto::etcd

@@ -32,7 +32,6 @@ CurlLibrary load_curl(const char* name) {
   resolve("curl_easy_cleanup", library.easy_cleanup);
   resolve("curl_easy_getinfo", library.easy_getinfo);
   resolve("curl_easy_init", library.easy_init);
-  resolve("curl_easy_perform", library.easy_perform);
   resolve("curl_easy_reset", library.easy_reset);
   resolve("curl_easy_setopt", library.easy_setopt);
   resolve("curl_easy_strerror", library.easy_strerror);

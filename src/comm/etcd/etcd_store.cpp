@@ -85,7 +85,7 @@ class Place {
       : cluster_(std::move(cluster)), leftovers_(std::move(leftovers)), key_(std::move(key)), lease_(lease) {}
   ~Place() {
     if (key_.empty()) return;
-    const auto gone = cluster_->call(kErase, erase_body(key_), deadline_after(cluster_->limits().call), Repeat::kSafe,
+    const auto gone = cluster_->call(kErase, erase_body(key_), StoreDeadline(cluster_->call_limit()), Repeat::kSafe,
                                      "give a lock up");
     if (!gone) leftovers_->add(lease_, std::move(key_));
   }
@@ -127,6 +127,7 @@ class EtcdStore final : public Store {
   EtcdStore& operator=(const EtcdStore&) = delete;
 
   [[nodiscard]] std::string description() const override { return cluster_->description(); }
+  void limit_calls(std::chrono::milliseconds limit) noexcept override { cluster_->call_limit().lower(limit); }
 
   [[nodiscard]] Result<Revision> put(std::string_view key, std::string_view value, LeaseId lease) override {
     if (auto refusal = refused_entry(key, value)) return *refusal;
@@ -151,7 +152,7 @@ class EtcdStore final : public Store {
 
   [[nodiscard]] Result<Listing> list(std::string_view prefix) override {
     if (auto refusal = refused_prefix(prefix)) return *refusal;
-    auto listing = list_keys(*cluster_, full(prefix), deadline_after(cluster_->limits().call));
+    auto listing = list_keys(*cluster_, full(prefix));
     if (listing) {
       for (StoreEntry& entry : listing.value().entries) entry.key.erase(0, keys_.size());
     }
@@ -162,11 +163,14 @@ class EtcdStore final : public Store {
                                                      LeaseId lease) override {
     if (auto refusal = refused_entry(key, value)) return *refusal;
     const auto what = fmt::format("compare and swap '{}'", key);
-    const auto body =
-        call(kTransaction, put_if_body(full(key), Compared::kModified, expected, value, lease), Repeat::kNever, what);
+    bool was_repeated = false;
+    const auto body = call(kTransaction, put_if_body(full(key), Compared::kModified, expected, value, lease),
+                           Repeat::kNever, what, &was_repeated);
     if (!body) return body.failure();
     auto answer = parse_transaction(body.value());
     if (!answer) return not_an_answer(what);
+    if (was_repeated && !answer->succeeded)
+      return Failure{FailureKind::kTimeout, what + ": etcd shut down meanwhile, and may have written it"};
     SwapOutcome outcome;
     outcome.swapped = answer->succeeded;
     if (outcome.swapped) outcome.revision = answer->revision;
@@ -226,7 +230,7 @@ class EtcdStore final : public Store {
     if (auto refusal = refused_key(name)) return *refusal;
     const auto what = fmt::format("lock '{}'", name);
     if (lease == 0) return Failure{FailureKind::kLost, what + ": there is no lease 0"};
-    const auto deadline = deadline_after(limit);
+    const StoreDeadline deadline(limit);
     const std::string queue = locks_ + escaped(name) + "/";
     Place place(cluster_, leftovers_, fmt::format("{}{}-{}", queue, nonce_, ++places_), lease);
     const auto fencing = enqueue(place.key(), lease, deadline, what);
@@ -243,8 +247,9 @@ class EtcdStore final : public Store {
     return entry;
   }
 
-  Result<std::string> call(std::string_view path, const std::string& body, Repeat repeat, const std::string& what) {
-    return cluster_->call(path, body, deadline_after(cluster_->limits().call), repeat, what);
+  Result<std::string> call(std::string_view path, const std::string& body, Repeat repeat, const std::string& what,
+                           bool* was_repeated = nullptr) {
+    return cluster_->call(path, body, StoreDeadline(cluster_->call_limit()), repeat, what, was_repeated);
   }
 
   void give_up_leftovers(LeaseId lease) {
@@ -254,7 +259,8 @@ class EtcdStore final : public Store {
   }
 
   /// Writes the place's key, which may be done again: it is nobody else's. Its create revision.
-  Result<Revision> enqueue(const std::string& key, LeaseId lease, Clock::time_point deadline, const std::string& what) {
+  Result<Revision> enqueue(const std::string& key, LeaseId lease, const StoreDeadline& deadline,
+                           const std::string& what) {
     const auto body =
         cluster_->call(kTransaction, put_if_body(key, Compared::kCreated, 0, {}, lease), deadline, Repeat::kSafe, what);
     if (!body) return body.failure();
@@ -265,7 +271,7 @@ class EtcdStore final : public Store {
 
   /// Until no place in the queue is older than `mine`.
   Result<void> wait_for_turn(const std::string& queue, const std::string& key, Revision mine,
-                             Clock::time_point deadline, const std::string& what) {
+                             const StoreDeadline& deadline, const std::string& what) {
     // A waiter looks again at least this often: its own lease may have ended.
     constexpr std::chrono::milliseconds kLookAgain{1'000};
     const std::string body = range_if_body(key, mine, {queue, prefix_end(queue), 1, 0, mine});
@@ -281,10 +287,9 @@ class EtcdStore final : public Store {
       const std::string& before = answer->entries.front().key;
       if (watched != before) watch = std::make_unique<EtcdWatch>(cluster_, before, before.size(), answer->revision);
       watched = before;
-      const auto changed = watch->next(std::min(left_until(deadline), kLookAgain));
+      const auto changed = watch->next(std::min(deadline.left(), kLookAgain));
       if (!changed) return Failure{changed.failure().kind, fmt::format("{}: {}", what, changed.failure().message)};
-      if (left_until(deadline).count() == 0)
-        return Failure{FailureKind::kTimeout, what + ": held by others until the time limit"};
+      if (deadline.has_passed()) return Failure{FailureKind::kTimeout, what + ": held by others until the time limit"};
     }
   }
 

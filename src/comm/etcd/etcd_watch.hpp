@@ -11,8 +11,10 @@
 
 namespace concerto::etcd {
 
-/// All keys that begin with `prefix` (not empty), whole, as of one revision. kRefused beyond kMaxStoreListing.
-[[nodiscard]] Result<Store::Listing> list_keys(Cluster& cluster, const std::string& prefix, Clock::time_point deadline);
+/// All keys that begin with `prefix` (not empty), whole, as of one revision. kRefused beyond kMaxStoreListing. Each
+/// page has the time of a call.
+[[nodiscard]] Result<Store::Listing> list_keys(Cluster& cluster, const std::string& prefix,
+                                               const std::atomic<bool>* is_interrupted = nullptr);
 
 class EtcdWatch final : public StoreWatch {
  public:
@@ -23,12 +25,12 @@ class EtcdWatch final : public StoreWatch {
 
  private:
   /// Reads a line into the batch. A failure ends the watch.
-  [[nodiscard]] Result<void> take(const std::string& line, Batch& batch, Clock::time_point deadline);
-  [[nodiscard]] Result<void> take_cancellation(const WatchAnswer& answer, Batch& batch, Clock::time_point deadline);
+  [[nodiscard]] Result<void> take(const std::string& line, Batch& batch, const StoreDeadline& deadline);
+  [[nodiscard]] Result<void> take_cancellation(const WatchAnswer& answer, Batch& batch, const StoreDeadline& deadline);
   [[nodiscard]] Result<void> take_refusal(const std::string& reason);
-  [[nodiscard]] Result<void> open(Clock::time_point deadline);
-  [[nodiscard]] Result<void> reset(Batch& batch, Clock::time_point deadline);
-  void lose_stream(Clock::time_point deadline);
+  [[nodiscard]] Result<void> open(const StoreDeadline& deadline);
+  [[nodiscard]] Result<void> reset(Batch& batch);
+  void lose_stream(const StoreDeadline& deadline);
 
   std::shared_ptr<Cluster> cluster_;
   std::string prefix_;
@@ -40,6 +42,7 @@ class EtcdWatch final : public StoreWatch {
   bool was_refused_ = false;  ///< for its token, and nothing has been told since
   std::chrono::milliseconds next_pause_;
   std::unique_ptr<HttpStream> stream_;
+  std::uint64_t recoveries_ = 0;  ///< of the cluster, when the stream was opened
 };
 
 }  // namespace concerto::etcd

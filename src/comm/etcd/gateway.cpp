@@ -278,6 +278,31 @@ std::optional<ErrorAnswer> parse_error(std::string_view body) {
   return parse(body, [](const Json& json) { return error_of(json); });
 }
 
+Setback setback_of(const ErrorAnswer& error) noexcept {
+  const auto says = [&](std::string_view words) { return error.message.find(words) != std::string::npos; };
+  if (error.is(Code::kResourceExhausted) && says("too many requests")) return Setback::kNotExecuted;
+  constexpr std::array kPassing{Code::kCancelled, Code::kUnknown, Code::kDeadlineExceeded, Code::kInternal,
+                                Code::kUnavailable};
+  if (std::ranges::none_of(kPassing, [&](Code code) { return error.is(code); })) return Setback::kFinal;
+  // Some refusals have no code of their own.
+  if (is_about_a_token(error.message) || says("permission denied") || error.message.starts_with("auth: "))
+    return Setback::kFinal;
+  if (says("client connection is closing")) return Setback::kClosing;
+  constexpr std::array<std::string_view, 4> kEarly{"no leader", "connection refused", "TransientFailure",
+                                                   "not capable"};
+  return std::ranges::any_of(kEarly, says) ? Setback::kNotExecuted : Setback::kUncertain;
+}
+
+std::optional<ErrorAnswer> error_in(long status, std::string_view body) {
+  // A stream, as that of keeping a lease alive, has told its status before it fails.
+  const bool is_cut_short = status == 200 && (body.empty() || body.starts_with(R"({"error")"));
+  if (status == 200 && !is_cut_short) return std::nullopt;
+  auto told = parse_error(body.substr(0, body.find('\n')));
+  const bool is_of_a_proxy = status >= 502 && status <= 504;
+  if (told || !(is_cut_short || is_of_a_proxy)) return told;
+  return ErrorAnswer{static_cast<int>(Code::kUnavailable), "no answer but status " + std::to_string(status)};
+}
+
 bool is_about_a_token(std::string_view message) noexcept {
   constexpr std::array<std::string_view, 4> kWords{"invalid auth token", "user name is empty", "auth store is old",
                                                    "revision in header is old"};

@@ -73,6 +73,7 @@ struct LeaseAnswer {
 /// etcd's numbers of errors are gRPC's.
 enum class Code : std::uint8_t {
   kCancelled = 1,
+  kUnknown = 2,
   kInvalidArgument = 3,
   kDeadlineExceeded = 4,
   kNotFound = 5,
@@ -80,6 +81,7 @@ enum class Code : std::uint8_t {
   kResourceExhausted = 8,
   kFailedPrecondition = 9,
   kOutOfRange = 11,
+  kInternal = 13,
   kUnavailable = 14,
   kUnauthenticated = 16,
 };
@@ -89,6 +91,18 @@ struct ErrorAnswer {
   [[nodiscard]] bool is(Code wanted) const noexcept { return code == static_cast<int>(wanted); }
 };
 [[nodiscard]] std::optional<ErrorAnswer> parse_error(std::string_view body);
+
+/// What an answer other than the one asked for says of the request.
+enum class Setback : std::uint8_t {
+  kFinal,        ///< asking again gives the same
+  kNotExecuted,  ///< refused for now, before anything was proposed to the cluster
+  kClosing,      ///< the member is shutting down; executed only if it was under way at that moment
+  kUncertain,    ///< it passes, and the request may have been executed
+};
+[[nodiscard]] Setback setback_of(const ErrorAnswer& error) noexcept;
+/// The error that an answer with this status of HTTP stands for. Nothing with 200: it is a result; nothing with
+/// another status: it is not etcd's.
+[[nodiscard]] std::optional<ErrorAnswer> error_in(long status, std::string_view body);
 
 /// Is the token missing, unknown or too old? Then nothing was executed.
 [[nodiscard]] bool is_about_a_token(std::string_view message) noexcept;

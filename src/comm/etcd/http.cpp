@@ -1,10 +1,11 @@
-// libcurl: an easy handle for each call under way, kept for its connection; a multi handle for each stream.
+// libcurl: a pair of handles for each stream and each call under way; those of calls are kept for their connections.
 #include "http.hpp"
 
 #include <algorithm>
 #include <array>
 #include <mutex>
 #include <new>
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -138,6 +139,10 @@ HttpFailure failure_of(CURL* handle, CURLcode code, const Transfer& transfer) {
     case CURLE_SSL_CERTPROBLEM:
     case CURLE_SSL_ISSUER_ERROR:
       return {Kind::kRefused, message};
+    case CURLE_SSL_CONNECT_ERROR:
+      return {transfer.times_sent > 0 ? Kind::kLost : Kind::kNoSession, message};
+    case CURLE_WRITE_ERROR:
+      return {Kind::kTooLarge, "the answer is too large"};
     case CURLE_OPERATION_TIMEDOUT:
       return {transfer.times_sent > 0 ? Kind::kTimeout : Kind::kNotSent, message};
     default:
@@ -145,23 +150,49 @@ HttpFailure failure_of(CURL* handle, CURLcode code, const Transfer& transfer) {
   }
 }
 
+/// One request at a time, done in steps between which its caller may give up.
+class Handles {
+ public:
+  [[nodiscard]] CURL* easy() const noexcept { return easy_.get(); }
+  void begin() {
+    if (!multi_ || curl().multi_add_handle(multi_.get(), easy()) != CURLM_OK) throw std::bad_alloc();
+  }
+  /// Does what can be done now. How the request has ended, once.
+  [[nodiscard]] std::optional<CURLcode> step() {
+    int count = 0;
+    (void)curl().multi_perform(multi_.get(), &count);
+    while (const CURLMsg* message = curl().multi_info_read(multi_.get(), &count)) {
+      if (message->msg == CURLMSG_DONE) return message->data.result;
+    }
+    return std::nullopt;
+  }
+  void wait(std::chrono::milliseconds limit) {
+    (void)curl().multi_poll(multi_.get(), nullptr, 0, static_cast<int>(milliseconds(limit)), nullptr);
+  }
+  void end() { (void)curl().multi_remove_handle(multi_.get(), easy()); }
+
+ private:
+  Multi multi_{curl().multi_init()};
+  Easy easy_ = make_easy();
+};
+
 }  // namespace
 
 struct HttpClient::State {
   TlsFiles tls;
   std::mutex mutex;
-  std::vector<Easy> idle;
+  std::vector<Handles> idle;
 
-  Easy take() {
+  Handles take() {
     const std::lock_guard guard(mutex);
-    if (idle.empty()) return make_easy();
-    Easy easy = std::move(idle.back());
+    if (idle.empty()) return {};
+    Handles handles = std::move(idle.back());
     idle.pop_back();
-    return easy;
+    return handles;
   }
-  void give_back(Easy easy) {
+  void give_back(Handles handles) {
     const std::lock_guard guard(mutex);
-    idle.push_back(std::move(easy));
+    idle.push_back(std::move(handles));
   }
 };
 
@@ -173,18 +204,25 @@ HttpClient::~HttpClient() = default;
 
 std::variant<HttpAnswer, HttpFailure> HttpClient::post(const HttpRequest& request,
                                                        std::chrono::milliseconds connect_limit,
-                                                       std::chrono::milliseconds limit) {
+                                                       std::chrono::milliseconds limit, const StoreDeadline& deadline) {
   Transfer transfer;
-  Easy easy = state_->take();
-  set_up(easy.get(), transfer, request, state_->tls, connect_limit);
-  set(easy.get(), CURLOPT_TIMEOUT_MS, milliseconds(limit));
-  const CURLcode code = curl().easy_perform(easy.get());
+  Handles handles = state_->take();
+  set_up(handles.easy(), transfer, request, state_->tls, connect_limit);
+  set(handles.easy(), CURLOPT_TIMEOUT_MS, milliseconds(limit));
+  handles.begin();
+  std::optional<CURLcode> ended = handles.step();
+  while (!ended && !deadline.has_passed()) {
+    handles.wait(std::min(deadline.left(), kSlice));
+    ended = handles.step();
+  }
+  handles.end();
+  const CURLcode code = ended.value_or(CURLE_OPERATION_TIMEDOUT);
   HttpAnswer answer;
-  (void)curl().easy_getinfo(easy.get(), CURLINFO_RESPONSE_CODE, &answer.status);
+  (void)curl().easy_getinfo(handles.easy(), CURLINFO_RESPONSE_CODE, &answer.status);
   HttpFailure failure;
-  if (code != CURLE_OK) failure = failure_of(easy.get(), code, transfer);
-  curl().easy_reset(easy.get());  // before what it points to is gone
-  state_->give_back(std::move(easy));
+  if (code != CURLE_OK) failure = failure_of(handles.easy(), code, transfer);
+  curl().easy_reset(handles.easy());  // before what it points to is gone
+  state_->give_back(std::move(handles));
   if (code != CURLE_OK) return failure;
   answer.body = std::move(transfer.received);
   return answer;
@@ -193,35 +231,31 @@ std::variant<HttpAnswer, HttpFailure> HttpClient::post(const HttpRequest& reques
 struct HttpStream::State {
   // In the order in which they have to be destroyed, last first.
   Transfer transfer;
-  Multi multi{curl().multi_init()};
-  Easy easy = make_easy();
+  Handles handles;
   bool has_ended = false;
   HttpFailure failure;
 };
 
 HttpStream::HttpStream(HttpClient& client, const HttpRequest& request, std::chrono::milliseconds connect_limit)
     : state_(std::make_unique<State>()) {
-  if (!state_->multi) throw std::bad_alloc();
-  set_up(state_->easy.get(), state_->transfer, request, client.state_->tls, connect_limit);
-  if (curl().multi_add_handle(state_->multi.get(), state_->easy.get()) != CURLM_OK) throw std::bad_alloc();
+  set_up(state_->handles.easy(), state_->transfer, request, client.state_->tls, connect_limit);
+  state_->handles.begin();
 }
 
 HttpStream::~HttpStream() {
-  (void)curl().multi_remove_handle(state_->multi.get(), state_->easy.get());
+  state_->handles.end();
 }
 
 HttpStream::Waited HttpStream::next_line(std::string& line, Clock::time_point deadline) {
   std::string& received = state_->transfer.received;
   while (true) {
-    int running = 0;
-    if (!state_->has_ended) (void)curl().multi_perform(state_->multi.get(), &running);
-    int queued = 0;
-    while (const CURLMsg* message = curl().multi_info_read(state_->multi.get(), &queued)) {
-      if (message->msg != CURLMSG_DONE) continue;
+    if (const auto code = state_->has_ended ? std::nullopt : state_->handles.step()) {
       state_->has_ended = true;
-      const CURLcode code = message->data.result;
-      state_->failure = code == CURLE_OK ? HttpFailure{HttpFailure::Kind::kLost, "the stream has ended"}
-                                         : failure_of(state_->easy.get(), code, state_->transfer);
+      state_->failure = {HttpFailure::Kind::kLost, "the stream has ended"};
+      if (*code != CURLE_OK) {
+        state_->failure = failure_of(state_->handles.easy(), *code, state_->transfer);
+        received.erase(received.rfind('\n') + 1);  // a line that was broken off is none
+      }
     }
     const std::size_t end = received.find('\n');
     if (end != std::string::npos || (state_->has_ended && !received.empty())) {
@@ -232,7 +266,7 @@ HttpStream::Waited HttpStream::next_line(std::string& line, Clock::time_point de
     if (state_->has_ended) return Waited::kEnded;
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - Clock::now());
     if (left.count() <= 0) return Waited::kTime;
-    (void)curl().multi_poll(state_->multi.get(), nullptr, 0, static_cast<int>(milliseconds(left)), nullptr);
+    state_->handles.wait(left);
   }
 }
 

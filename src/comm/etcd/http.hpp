@@ -11,9 +11,14 @@
 #include <string>
 #include <variant>
 
+#include "concerto/comm/store_deadline.hpp"
+
 namespace concerto::etcd {
 
 using Clock = std::chrono::steady_clock;
+
+/// How soon whoever waits learns that its deadline was brought forward.
+inline constexpr std::chrono::milliseconds kSlice{100};
 
 /// PEM files; empty paths are left to the system's defaults, or out.
 struct TlsFiles {
@@ -28,11 +33,13 @@ struct HttpAnswer {
 };
 struct HttpFailure {
   enum class Kind : std::uint8_t {
-    kNotSent,  ///< no connection
-    kRefused,  ///< a certificate, on either side
-    kCutOff,   ///< the server ended the connection between the handshake and the request, which it does not have whole
-    kTimeout,  ///< sent, perhaps
-    kLost,     ///< sent, perhaps
+    kNotSent,    ///< no connection
+    kNoSession,  ///< a connection, but the handshake of TLS came to nothing
+    kRefused,    ///< a certificate, on either side
+    kCutOff,     ///< the server ended the connection after the handshake, before it had the whole request
+    kTimeout,    ///< sent, perhaps
+    kLost,       ///< sent, perhaps
+    kTooLarge,   ///< the answer has more than HttpClient::kMaxAnswer bytes
   };
   Kind kind = Kind::kNotSent;
   std::string message;  ///< without the token
@@ -56,10 +63,11 @@ class HttpClient {
   HttpClient(const HttpClient&) = delete;
   HttpClient& operator=(const HttpClient&) = delete;
 
-  /// Answers of more than kMaxAnswer bytes are kLost. Both limits count from now.
+  /// Both limits count from now; the deadline ends it sooner.
   [[nodiscard]] std::variant<HttpAnswer, HttpFailure> post(const HttpRequest& request,
                                                            std::chrono::milliseconds connect_limit,
-                                                           std::chrono::milliseconds limit);
+                                                           std::chrono::milliseconds limit,
+                                                           const StoreDeadline& deadline);
   static constexpr std::size_t kMaxAnswer = std::size_t{64} << 20;
 
  private:

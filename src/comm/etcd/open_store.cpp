@@ -29,10 +29,23 @@ bool says(const Failure& failure, std::string_view words) {
   return failure.message.find(words) != std::string::npos;
 }
 
+Error without_tls(const EtcdConfig& config, const StorePlaces& places) {
+  std::vector<std::string> hosts;
+  for (const std::string& endpoint : config.endpoints) hosts.push_back(endpoint.substr(endpoint.find("//") + 2));
+  const bool has_files = !config.authority.empty() || !config.certificate.empty() || !config.credentials.empty();
+  return Error(
+      ErrorCode::kIo,
+      fmt::format("etcd at {} has no TLS: give it a certificate, or, if nobody listens on this network, {}allow "
+                  "that with --trusted-fabric for launchers and security.trusted_fabric = true for ranks",
+                  fmt::join(hosts, ", "), has_files ? "name no certificate or password for it and " : ""),
+      places.address);
+}
+
 Error explained(const Failure& failure, const EtcdConfig& config, const StorePlaces& places) {
   const auto error = [&](ErrorCode code, const std::string& what, const std::string& where) {
     return Error(code, fmt::format("{}: {}", what, failure.message), where);
   };
+  if (says(failure, etcd::kHasNoTls)) return without_tls(config, places);
   if (config.credentials.empty() && says(failure, "user name is empty")) {
     return error(ErrorCode::kBadInput, "etcd asks for a user and a password, and no file is named", places.credentials);
   }

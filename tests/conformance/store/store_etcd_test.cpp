@@ -1,5 +1,6 @@
 // What only a store on etcd promises: several endpoints, certificates, users and tokens, on real etcds.
 #include <fstream>
+#include <thread>
 
 #include <gtest/gtest.h>
 
@@ -41,6 +42,8 @@ TEST(EtcdStore, EndpointsAreTriedInTurn) {
   first.freeze();
   EXPECT_TRUE(store->get("a").ok()) << "an endpoint that is silent leaves time for the others";
   EXPECT_TRUE(store->put("b", "2").ok()) << "the one that answered last comes first";
+  EXPECT_TRUE(store->put("b", "3").ok());
+  EXPECT_EQ(watch->next(kPatience).value().events.size(), 1U) << "a watch leaves the silent one too";
   first.thaw();
   first.kill();
   EXPECT_TRUE(store->put("c", "3").ok());
@@ -55,6 +58,45 @@ TEST(EtcdStore, AnotherServerThanEtcdIsAMismatch) {
   const auto store = make_etcd_store(config_for({process.peer_endpoint()}));
   EXPECT_EQ(store->get("a").failure().kind, FailureKind::kMismatch);
   EXPECT_EQ(store->watch("a", 0).value()->next(kPatience).failure().kind, FailureKind::kMismatch);
+}
+
+/// Stops etcd and starts it again under calls that never pause, so that they meet each stage of both.
+void expect_to_outlast_a_restart(EtcdProcess& process, const EtcdConfig& config) {
+  const auto store = make_etcd_store(config);
+  const LeaseId lease = store->grant_lease(600s).value();
+  const auto watch = store->watch("", store->put("a", "0", lease).value()).value();
+  ASSERT_TRUE(store->put("a", "1", lease).ok());
+  ASSERT_EQ(watch->next(kPatience).value().events.size(), 1U);
+  const auto again_and_again = [](auto call) {
+    return std::jthread([call](const std::stop_token& stop) {
+      while (!stop.stop_requested()) {
+        const auto result = call();
+        if (result) continue;
+        const FailureKind kind = result.failure().kind;
+        ASSERT_TRUE(kind == FailureKind::kTimeout || kind == FailureKind::kUnreachable) << result.failure().message;
+      }
+    });
+  };
+  {
+    const auto keeping = again_and_again([&] { return store->keep_alive(lease); });
+    const auto listing = again_and_again([&] { return store->list(""); });
+    const auto watching = again_and_again([&] { return watch->next(50ms); });
+    EXPECT_TRUE(store->get("a").ok());
+    process.stop();
+    process.start();
+  }
+  EXPECT_TRUE(store->keep_alive(lease).ok());
+  ASSERT_TRUE(store->put("a", "2", lease).ok());
+  const auto seen = watch->next(kPatience).value().events;
+  ASSERT_EQ(seen.size(), 1U);
+  EXPECT_EQ(seen[0].entry.value, "2");
+}
+
+TEST(EtcdStore, LeasesAndWatchesOutlastARestart) {
+  const std::string reason = EtcdProcess::why_not({});
+  if (!reason.empty()) GTEST_SKIP() << reason;
+  EtcdProcess process({});
+  expect_to_outlast_a_restart(process, config_for({process.endpoint()}));
 }
 
 class SecureEtcd : public ::testing::Test {
@@ -150,6 +192,10 @@ TEST_F(SecureEtcd, TokensThatEndAreReplaced) {
   for (int i = 0; i < 20 && seen.empty(); ++i) seen = watch->next(1'000ms).value().events;
   ASSERT_EQ(seen.size(), 1U);
   EXPECT_EQ(seen[0].entry.value, "1");
+}
+
+TEST_F(SecureEtcd, LeasesWatchesAndLoginsOutlastARestart) {
+  expect_to_outlast_a_restart(*process_, config());
 }
 
 TEST_F(SecureEtcd, TokensAreReplacedByAge) {

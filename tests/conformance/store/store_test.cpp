@@ -120,6 +120,49 @@ TEST_P(StoreTest, ManyKeysAreListedWhole) {
   for (int i = 0; i < 270; ++i) EXPECT_EQ(listing.entries[i].value, std::to_string(i));
 }
 
+TEST_P(StoreTest, TheFactsOf4096RanksAreListedAtOneRevisionAndResetAWatch) {
+  if (GetParam().name == "EtcdSecure") GTEST_SKIP() << "it lists as the plain one does";
+  constexpr std::size_t kRanks = 4'096;
+  constexpr std::size_t kWriters = 32;  // etcd syncs its disk once for all who wait
+  // More than 16 MiB together; fewer of etcd's JSON, which is slow to read with a sanitizer.
+  const std::string facts(GetParam().name == "Embedded" ? 4'200 : 400, 'f');
+  std::vector<std::future<void>> writers;
+  for (std::size_t first = 0; first < kWriters; ++first) {
+    writers.push_back(std::async(std::launch::async, [&, first] {
+      for (auto rank = first; rank < kRanks; rank += kWriters) must(store_->put("r/" + std::to_string(rank), facts));
+    }));
+  }
+  for (auto& writer : writers) writer.get();
+  // Keys of the first and of the last page change meanwhile.
+  const auto write_both = [&] {
+    must(store_->put("r/0", facts));
+    return must(store_->put("r/999", facts));
+  };
+  const Revision before = write_both();
+  auto writing = std::async(std::launch::async, [&] {
+    for (int i = 0; i < 50; ++i) write_both();
+  });
+  const auto listing = must(store_->list("r/"));
+  writing.get();
+  ASSERT_EQ(listing.entries.size(), kRanks);
+  EXPECT_TRUE(std::ranges::is_sorted(listing.entries, {}, &StoreEntry::key));
+  EXPECT_TRUE(std::ranges::all_of(listing.entries, [&](const StoreEntry& entry) { return entry.value == facts; }));
+  std::map<std::string, Revision> written{{"r/0", 0}, {"r/999", before}};
+  for (const StoreEvent& event : collect(*watch("r/", before), 100)) {
+    if (event.entry.modified <= listing.revision) written[event.entry.key] = event.entry.modified;
+  }
+  EXPECT_EQ(std::max(listing.entries.front().modified, before), std::max(written["r/0"], before));
+  EXPECT_EQ(listing.entries.back().modified, written["r/999"]);
+
+  site_->compact();
+  const auto watching = watch("r/", before);
+  const auto batch = must(watching->next(kPatience));
+  EXPECT_TRUE(batch.is_reset);
+  EXPECT_EQ(batch.events.size(), kRanks);
+  must(store_->put("r/new", ""));
+  EXPECT_EQ(keys_of(collect(*watching, 1)), (std::vector<std::string>{"r/new"}));
+}
+
 TEST_P(StoreTest, KeysAndValuesAreAnyBytes) {
   std::string all;
   for (int byte = 0; byte < 256; ++byte) all += static_cast<char>(byte);
@@ -538,6 +581,27 @@ TEST_P(StoreTest, WhoDoesNotAnswerIsATimeout) {
   EXPECT_TRUE(value == "1" || value == "2") << "it may have had its effect";
   const auto patient = site_->client();
   EXPECT_TRUE(patient->put("a", "3").ok());
+}
+
+TEST_P(StoreTest, AProcessThatEndsDoesNotWaitForASilentStore) {
+  const auto connected = site_->client({1h, 1h});
+  const auto fresh = site_->client({1h, 1h});
+  must(connected->put("a", "1"));
+  site_->freeze();
+  for (Store* store : {connected.get(), fresh.get()}) {
+    const auto watching = must(store->watch("w/", 0));
+    auto call = std::async(std::launch::async, [&] { return store->get("a"); });
+    auto next = std::async(std::launch::async, [&] { return watching->next(1h); });
+    EXPECT_EQ(call.wait_for(50ms), std::future_status::timeout);
+    store->limit_calls(10ms);
+    store->limit_calls(1h);
+    watching->interrupt();
+    EXPECT_TRUE(next.get().ok());
+    for (const Failure& failure : {call.get().failure(), store->keep_alive(1).failure(), store->list("").failure()})
+      EXPECT_TRUE(failure.kind == FailureKind::kTimeout || failure.kind == FailureKind::kUnreachable)
+          << failure.message;
+  }
+  site_->thaw();
 }
 
 INSTANTIATE_TEST_SUITE_P(Stores, StoreTest, ::testing::ValuesIn(store_cases()),

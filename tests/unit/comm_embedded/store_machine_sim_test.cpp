@@ -261,10 +261,10 @@ class Simulation {
     EXPECT_EQ(changes.has_value(), watcher.after >= machine_.compacted());
     if (!changes) {
       ++resets_;
-      const auto listing = machine_.list(watcher.prefix).value();
+      const auto listing = machine_.list(watcher.prefix);
       watcher.seen.clear();
       for (const StoreEntry& entry : listing.entries) watcher.seen[entry.key] = entry;
-      watcher.after = listing.revision;
+      watcher.after = machine_.revision();
       check_contents(watcher);
       return true;
     }

@@ -30,23 +30,41 @@ TEST(StoreMachine, EveryChangeGetsTheNextRevision) {
 TEST(StoreMachine, ListingIsByKeyAndByPrefix) {
   StoreMachine machine;
   for (const char* key : {"b", "a/2", "a/1", "a", "ab", "a/\xff"}) ASSERT_TRUE(machine.put(key, key, 0).ok());
-  const auto listing = machine.list("a/").value();
+  const auto listing = machine.list("a/");
   ASSERT_EQ(listing.entries.size(), 3U);
   EXPECT_EQ(listing.entries[0].key, "a/1");
   EXPECT_EQ(listing.entries[1].key, "a/2");
   EXPECT_EQ(listing.entries[2].key, "a/\xff");
-  EXPECT_EQ(listing.revision, 6U);
-  EXPECT_EQ(machine.list("").value().entries.size(), 6U);
+  EXPECT_FALSE(listing.has_more);
+  EXPECT_EQ(machine.list("").entries.size(), 6U);
 }
 
-TEST(StoreMachine, AListingThatNoMessageHoldsIsRefused) {
+TEST(StoreMachine, APageHasAtLeastOneKeyAndGoesOnAfterTheLast) {
   StoreMachine machine;
-  const std::string value(kMaxStoreValue, 'x');
-  for (int i = 0; i < 15; ++i) ASSERT_TRUE(machine.put("k" + std::to_string(i), value, 0).ok());
-  EXPECT_TRUE(machine.list("k").ok());
-  ASSERT_TRUE(machine.put("k15", value, 0).ok());
-  EXPECT_EQ(machine.list("k").failure().kind, FailureKind::kRefused);
-  EXPECT_EQ(machine.list("k1").value().entries.size(), 7U);
+  for (const char* key : {"j", "k", "k1", "l"}) ASSERT_TRUE(machine.put(key, std::string(kMaxStoreValue, 'x'), 0).ok());
+  const auto first = machine.list("k");
+  ASSERT_EQ(first.entries.size(), 1U);
+  EXPECT_EQ(first.entries[0].key, "k");
+  EXPECT_TRUE(first.has_more);
+  const auto second = machine.list("k", "k");
+  ASSERT_EQ(second.entries.size(), 1U);
+  EXPECT_EQ(second.entries[0].key, "k1");
+  EXPECT_FALSE(second.has_more);
+}
+
+TEST(StoreMachine, OldChangesGoButForTheLastFew) {
+  MachineLimits limits;
+  limits.history_age = StoreTime{100};
+  limits.least_history = 5;
+  StoreMachine machine(limits);
+  for (int now = 1; now <= 1'000; ++now) {
+    machine.advance(StoreTime{now});
+    ASSERT_TRUE(machine.put("heartbeat", "", 0).ok());
+  }
+  EXPECT_EQ(machine.compacted(), 899U);
+  machine.advance(StoreTime{9'000});
+  ASSERT_TRUE(machine.put("heartbeat", "", 0).ok());
+  EXPECT_EQ(machine.compacted(), 996U);
 }
 
 TEST(StoreMachine, CompareAndSwapLooksAtTheLastWrite) {
@@ -80,7 +98,7 @@ TEST(StoreMachine, ALeaseEndsAndTakesItsKeysAlongInOrder) {
   machine.advance(ms(1'999));
   EXPECT_FALSE(machine.has_lease(lease));
   EXPECT_EQ(machine.next_end(), std::nullopt);
-  EXPECT_EQ(machine.list("").value().entries.size(), 2U);
+  EXPECT_EQ(machine.list("").entries.size(), 2U);
   const auto changes = machine.changes("", before, kAllBytes);
   ASSERT_TRUE(changes && changes->events.size() == 2);
   EXPECT_EQ(changes->events[0], (StoreEvent{true, {"b", "", 0, before + 1, 0}}));

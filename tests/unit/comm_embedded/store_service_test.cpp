@@ -3,6 +3,10 @@
 
 #include <gtest/gtest.h>
 
+#include "concerto/base/rng.hpp"
+
+#include "paged_listing.hpp"
+
 namespace concerto::embedded {
 namespace {
 
@@ -51,6 +55,7 @@ class StoreServiceTest : public ::testing::Test {
   static MachineLimits limits() {
     MachineLimits limits;
     limits.history_events = 8;
+    limits.page_bytes = 600;  // four small entries
     return limits;
   }
 
@@ -137,6 +142,56 @@ TEST_F(StoreServiceTest, APollFromBeforeTheHistoryIsReset) {
   ASSERT_EQ(changed.events.size(), 3U);
   EXPECT_EQ(changed.events[0].entry.key, "a") << "in the order of revisions";
   EXPECT_EQ(changed.events[2].entry, (StoreEntry{"b", "kept", 1, 23, 0}));
+}
+
+TEST_F(StoreServiceTest, PagesAreOfOneRevisionWhateverIsWrittenBetweenThem) {
+  Random random(1, 0);
+  std::map<std::string, StoreEntry> present;
+  Revision revision = 0;
+  const auto change = [&] {
+    const std::string key = "k/" + std::to_string(random.below(40));
+    if (random.below(3) == 0) {
+      (void)ask(kLauncher, Erase{key});
+      revision += present.erase(key);
+    } else {
+      revision = std::get<Written>(ask(kLauncher, Put{key, std::to_string(revision), 0})).revision;
+      present[key] = std::get<Found>(ask(kLauncher, Get{key})).entry.value();
+    }
+  };
+  while (present.size() < 25) change();
+  int only_changes = 0;
+  int begun_again = 0;
+  for (int round = 0; round < 100; ++round) {
+    PagedListing listing("k/");
+    while (!listing.is_whole()) {
+      for (auto count = random.below(9); count > 0; --count) change();
+      const AnswerBody answer = ask(kRank3, listing.request());
+      if (failure(answer) == FailureKind::kConflict) {
+        listing = PagedListing("k/");
+        ++begun_again;
+        continue;
+      }
+      only_changes += std::get<Page>(answer).revision < revision ? 1 : 0;
+      listing.add(std::get<Page>(answer));
+    }
+    std::vector<StoreEntry> expected;
+    for (const auto& [key, entry] : present) expected.push_back(entry);
+    const Store::Listing whole = std::move(listing).take();
+    ASSERT_EQ(whole.revision, revision);
+    ASSERT_EQ(whole.entries, expected);
+  }
+  EXPECT_GT(only_changes, 0);
+  EXPECT_GT(begun_again, 0);
+}
+
+TEST_F(StoreServiceTest, AChangeAnswersThePollsOfAllItsPrefixesAndNoOthers) {
+  std::uint64_t id = 0;
+  for (const char* prefix : {"a/b", "", "a/bc", "a/", "b", "a/b"})
+    ASSERT_EQ(send(kRank3, id++, Poll{prefix, 0}), std::nullopt);
+  (void)ask(kLauncher, Put{"a/b", "", 0});
+  std::vector<std::uint64_t> answered;
+  for (const Outgoing& out : others_) answered.push_back(out.answer.id);
+  EXPECT_EQ(answered, (std::vector<std::uint64_t>{0, 1, 3, 5}));
 }
 
 TEST_F(StoreServiceTest, CancelledAndDisconnectedPollsAreForgotten) {

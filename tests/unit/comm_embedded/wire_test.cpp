@@ -29,6 +29,7 @@ std::vector<Request> requests() {
           {11, Poll{"ranks/", 12}},
           {12, Lock{"coordinator", "token-1", 5}},
           {13, Unlock{"coordinator", "token-1"}},
+          {14, ListMore{"ranks/", "ranks/7/facts", 12}},
           {~std::uint64_t{0}, Cancel{11}}};
 }
 
@@ -48,7 +49,8 @@ std::vector<Answer> answers() {
           {9, Granted{4}},
           {10, Kept{1'500}},
           {11, Changed{true, 12, {{false, one}, {true, {"gone", "", 0, 12, 0}}}}},
-          {12, Locked{13}}};
+          {12, Locked{13}},
+          {13, Page{14, {{false, one}, {true, {"gone", "", 0, 12, 0}}}, {one}, true}}};
 }
 
 TEST(Wire, RequestsComeBack) {
@@ -91,7 +93,7 @@ TEST(Wire, RequestsAreNoAnswersAndUnknownTypesAreNeither) {
   for (const Request& request : requests()) EXPECT_EQ(parse_answer(encode(request)), std::nullopt);
   for (const Answer& answer : answers()) EXPECT_EQ(parse_request(encode(answer)), std::nullopt);
   Message message = encode(Request{1, Ping{}});
-  for (const unsigned type : {0U, 1U, unsigned{kFirstRequest} + 14U, unsigned{kFirstAnswer} + 12U, 0xffffU}) {
+  for (const unsigned type : {0U, 1U, unsigned{kFirstRequest} + 15U, unsigned{kFirstAnswer} + 13U, 0xffffU}) {
     message.type = static_cast<std::uint16_t>(type);
     EXPECT_EQ(parse_request(message), std::nullopt) << type;
     EXPECT_EQ(parse_answer(message), std::nullopt) << type;

@@ -127,6 +127,27 @@ TEST(Gateway, WatchLines) {
   EXPECT_EQ(line->error->message, "no leader");
 }
 
+TEST(Gateway, WhatAMemberSaysWhileItComesOrGoesIsNotFinal) {
+  for (const int code : {1, 2})
+    EXPECT_EQ(setback_of({code, "grpc: the client connection is closing"}), Setback::kClosing);
+  EXPECT_EQ(setback_of({1, "context canceled"}), Setback::kUncertain);
+  EXPECT_EQ(setback_of({14, "transport is closing"}), Setback::kUncertain);
+  EXPECT_EQ(setback_of({14, "etcdserver: no leader"}), Setback::kNotExecuted);
+  EXPECT_EQ(setback_of({8, "etcdserver: too many requests"}), Setback::kNotExecuted);
+  EXPECT_EQ(setback_of({8, "etcdserver: mvcc: database space exceeded"}), Setback::kFinal);
+  EXPECT_EQ(setback_of({2, "auth: invalid auth token"}), Setback::kFinal);
+  EXPECT_EQ(setback_of({5, "etcdserver: requested lease not found"}), Setback::kFinal);
+}
+
+TEST(Gateway, AnErrorMayComeWithAnyStatus) {
+  EXPECT_FALSE(error_in(200, with_header("")));
+  EXPECT_FALSE(error_in(404, "page not found"));
+  EXPECT_EQ(error_in(408, R"({"error":"closing","code":1})").value().code, 1);
+  EXPECT_EQ(error_in(200, R"({"error":{"grpc_code":2,"message":"closing"}})").value().code, 2);
+  EXPECT_TRUE(error_in(200, "").value().is(Code::kUnavailable));
+  EXPECT_TRUE(error_in(502, "<html>Bad Gateway").value().is(Code::kUnavailable));
+}
+
 TEST(Gateway, WhatIsNoAnswerIsRefused) {
   for (const char* body :
        {"", "null", "[]", "{", "7", "\"x\"", "{}", R"({"header":7})", R"({"header":{"revision":"x"}})",
