@@ -21,6 +21,11 @@ namespace {
 
 constexpr double kHoursOfADay = 24.0;
 
+/// Errors end with their remedy; the page has a line of its own for that.
+std::string without_advice(const std::string& error) {
+  return error.substr(0, error.find(';'));
+}
+
 /// Collects findings; equal ones of several ranks become one.
 class Findings {
  public:
@@ -207,13 +212,15 @@ class Judge {
 
   std::string way_to_connect() const {
     if (std::ranges::any_of(ranks_, [](const Facts& one) { return one.ports_lacking > 0; })) return "see ports";
+    const bool lacks_address = std::ranges::any_of(places_, [](const RankPlace& one) { return one.address.empty(); });
+    if (lacks_address && !expected_.config.cluster.network_interface.empty()) return "see interfaces";
     if (is_one_network_) return "cluster.network_interface, or the limits of this machine";
     return "a range in cluster.ports that every firewall lets through, or another cluster.network_interface";
   }
 
   void links(const Facts& facts) {
     if (!facts.links_problem.empty()) {
-      found_.problem("links", facts.rank, facts.links_problem, way_to_connect());
+      found_.problem("links", facts.rank, without_advice(facts.links_problem), way_to_connect());
     }
     for (const LinkFacts& link : facts.links) {
       constexpr double kShare = 0.25;  // of the usual speed
@@ -277,7 +284,7 @@ class Judge {
       found_.problem("clock", facts.rank, what + "; certificates are refused beyond an hour", "NTP");
     } else if (least >= kLogs_ms) {
       found_.warn("clock", facts.rank, what + "; times in logs do not compare", "NTP");
-    } else {
+    } else if (is_one_network_ || facts.place.network != places_.front().network) {  // else it is rank 0's own
       found_.ok("clock", facts.rank, what);
     }
   }
@@ -434,8 +441,7 @@ class Judge {
                     ? fmt::format("factors go encrypted over {}, by {}", over, links.collectives)
                     : fmt::format("factors go in the clear over {}, which is allowed", over));
     } catch (const Error& error) {
-      const std::string without_advice = error.message().substr(0, error.message().find(';'));
-      found_.problem("encryption", 0, fmt::format("{}: {}", error.where(), without_advice),
+      found_.problem("encryption", 0, fmt::format("{}: {}", error.where(), without_advice(error.message())),
                      way_to_encrypt(has_certificates));
     }
   }

@@ -162,7 +162,15 @@ void connect_and_measure(const JobEnvironment& job, const JobStore& meeting_plac
     // What is not allowed is told as that; whether the links are there is measured all the same.
     links = {"gloo", addresses_used(places, config.cluster), {}, ""};
   }
-  RankConnections connections(job, meeting_place, config, links, "collectives/doctor");
+  // All are ready now, and no launcher ends the wait of a rank whose callers a firewall has kept out.
+  constexpr std::uint32_t kConnecting_ms = 8'000;
+  constexpr std::uint32_t kForEachRank_ms = 100;
+  Config brief = config;
+  if (!links_between_machines(places, links.addresses).empty()) {
+    brief.cluster.meet_limit_ms =
+        std::min(config.cluster.meet_limit_ms, kConnecting_ms + kForEachRank_ms * job.world_size);
+  }
+  RankConnections connections(job, meeting_place, brief, links, "collectives/doctor");
   probe_links(connections.communicator(), mine);
 }
 

@@ -148,7 +148,8 @@ class OneMachineTest(SurroundingsTest):
         nameless = ("setpriv", "--reuid", "54321", "--regid", "54321", "--clear-groups")
         if subprocess.run(["unshare", "--mount", *closed, *nameless, "test", "-x", "/proc/self/fd/3"]).returncode != 0:
             self.skip("the program cannot be run by another user on a read-only root")
-        page = self.call("unshare", "--mount", *closed, *nameless, "env", "-i", "/proc/self/fd/3", "doctor")
+        bare = ("env", "-i", "ASAN_OPTIONS=detect_leaks=0")  # the search for leaks needs the right to trace
+        page = self.call("unshare", "--mount", *closed, *nameless, *bare, "/proc/self/fd/3", "doctor")
         self.assertIn("\n0 problems, 0 warnings\n", page)
 
     def test_a_rank_that_waits_for_the_others_ends_when_it_is_asked_to(self):
@@ -237,6 +238,14 @@ class NothingSharedTest(SurroundingsTest):
                                "--set", "cluster.collectives=gloo", status=1)
         self.assertRegex(page, r'problem +encryption .* in the clear .*\n.* mend: cluster.collectives = "channel"\n')
         self.assertNotIn("trusted_fabric", page)
+
+    def test_doctor_names_the_port_behind_a_firewall(self):
+        rules = ("add table inet wall; add chain inet wall in { type filter hook input priority 0; }; "
+                 "add rule inet wall in tcp dport 4712-4719 drop")
+        if subprocess.run([*self.machines.within(0), "nft", rules]).returncode != 0:
+            self.skip("a firewall needs nft (nftables)")
+        page, _ = self.on_both(*DOCTOR, "--set", "cluster.ports=4712-4719", status=1)
+        self.assertRegex(page, r"problem +links .*first.*471[2-9].*\n.* mend: .*firewall")
 
     def test_doctor_counts_free_ports(self):
         page = self.call(*self.machines.within(0), *DOCTOR, "--set", "cluster.ports=4712-4712", status=1)

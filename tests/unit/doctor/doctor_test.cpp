@@ -105,6 +105,7 @@ TEST(Doctor, ANameThatOthersCannotUseMattersBetweenMachines) {
   looped.rank = 0;
   EXPECT_THAT(trouble(expecting(), {looped}), IsEmpty());
   Facts guest = healthy(1);
+  guest.place.network = "another";
   guest.place.store_at = "10.0.0.9";
   EXPECT_THAT(judge(expecting(2), {looped, guest}), Contains(finding(Level::kOk, "name", {0}, "given 10.0.0.9", "")));
   Facts beside = looped;

@@ -53,8 +53,10 @@ TEST(MemoryRoom, RanksOfAMachineAreJudgedTogether) {
 /// Trains on ids that begin so, and compares the files of the model with what was predicted.
 void expect_predicted_size(const std::string& objective, const std::string& id_prefix) {
   const TemporaryFolder folder;
-  Config config = make_config(
-      {{"model.objective", objective}, {"model.rank", "5"}, {"solver.epochs", "1"}, {"compute.backend", "cpu"}});
+  Config config = make_config({{"model.objective", objective}});
+  config.model.rank = 5;
+  config.solver.epochs = 1;
+  config.compute.backend = "cpu";
   config.data.train = folder / "ratings.txt";
   {
     std::ofstream file(config.data.train);
