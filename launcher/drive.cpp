@@ -7,9 +7,7 @@
 #include <chrono>
 #include <csignal>
 #include <cstring>
-#include <memory>
 
-#include <fcntl.h>
 #include <fmt/format.h>
 #include <poll.h>
 #include <sys/signalfd.h>
@@ -18,8 +16,11 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "error_lines.hpp"
 #include "line_buffer.hpp"
+#include "memory_kills.hpp"
 #include "output_sink.hpp"
+#include "rank_log.hpp"
 
 namespace concerto {
 namespace {
@@ -75,7 +76,7 @@ class Loop {
   }
 
   int run() {
-    supervisor_.start(now());
+    supervisor_.gather(now());
     perform();
     while (!finish_) {
       wait();
@@ -89,12 +90,7 @@ class Loop {
  private:
   void open_log(Rank rank) {
     const std::filesystem::path path = options_.log_folder / fmt::format("rank-{}.log", rank);
-    Descriptor file(::open(path.c_str(), O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0666));
-    if (!file) throw io_error("write", path.string());
-    Log& log = logs_[rank];
-    log.sink = std::make_unique<OutputSink>(file.get());
-    log.file = std::move(file);
-    log.path = path.string();
+    logs_.emplace(rank, Log{RankLog(path, options_.log_bytes)});
   }
 
   OutputSink& sink_of(OutputStream stream) { return stream == OutputStream::kErr && !is_one_sink_ ? err_ : out_; }
@@ -108,6 +104,7 @@ class Loop {
         std::visit([this](auto& what) { perform(what); }, effect);
       }
     }
+    if (const auto due = errors_.deadline(); due && (processes_.empty() || finish_ || now() >= *due)) show_errors();
     pump();
   }
 
@@ -136,8 +133,8 @@ class Loop {
     process.streams[0] = {std::move(started.out), {}, &sink_of(OutputStream::kOut)};
     process.streams[1] = {std::move(started.err), {}, &sink_of(OutputStream::kErr)};
     if (const auto log = logs_.find(rank); log != logs_.end()) {
-      log->second.sink->write_line(
-          "", fmt::format("=== rank {}, node {}, process {}", rank, options_.supervisor.node, started.id));
+      log->second.file.write_line(
+          fmt::format("=== rank {}, node {}, process {}", rank, options_.supervisor.node, started.id));
     }
     supervisor_.started(rank, started.id, now());
   }
@@ -148,16 +145,28 @@ class Loop {
     }
   }
   void perform(const PrintLine& effect) {
-    sink_of(effect.stream).write_line(fmt::format("[rank {}] ", effect.rank), effect.text);
-    if (const auto log = logs_.find(effect.rank); log != logs_.end()) log->second.sink->write_line("", effect.text);
+    if (!errors_.holds(effect, now())) show(effect);
+    if (const auto log = logs_.find(effect.rank); log != logs_.end()) log->second.file.write_line(effect.text);
   }
   void perform(const Notice& effect) { say(effect.text); }
   void perform(const PublishFailure& effect) { services_.publish_failure(effect.failure); }
+  void perform(const PublishStopping& effect) { services_.publish_stopping(effect.signal); }
   void perform(const PublishEnded& /*effect*/) { services_.publish_ended(); }
   void perform(const PublishLeft& /*effect*/) { services_.publish_left(); }
   void perform(const Finish& effect) { finish_ = effect; }
 
   void say(std::string_view text) { notices().write_line(options_.name + ": ", text); }
+  void show(const PrintLine& line) { sink_of(line.stream).write_line(fmt::format("[rank {}] ", line.rank), line.text); }
+
+  void show_errors() {
+    for (ErrorLines::Held& held : errors_.release()) {
+      std::ranges::sort(held.ranks);
+      show({held.ranks.front(), OutputStream::kErr, held.text});
+      if (held.ranks.size() == 1) continue;
+      say(fmt::format("{}: the same error as rank {}", numbered("rank", {held.ranks.begin() + 1, held.ranks.end()}),
+                      held.ranks.front()));
+    }
+  }
 
   // -- events --
 
@@ -201,12 +210,11 @@ class Loop {
 
   void wait() {
     Waits waiting = waits();
-    int patience_ms = -1;
-    if (const auto deadline = supervisor_.next_deadline()) {
-      constexpr Tick kLongest{60'000};
-      patience_ms = static_cast<int>(std::clamp(*deadline - now(), Tick{0}, kLongest).count());
+    Tick patience{60'000};
+    for (const auto& deadline : {supervisor_.next_deadline(), errors_.deadline()}) {
+      if (deadline) patience = std::clamp(*deadline - now(), Tick{0}, patience);
     }
-    const int count = poll(waiting.descriptors.data(), waiting.descriptors.size(), patience_ms);
+    const int count = poll(waiting.descriptors.data(), waiting.descriptors.size(), static_cast<int>(patience.count()));
     CONCERTO_CHECK(count >= 0 || errno == EINTR, "poll refuses the launcher's descriptors");
     for (std::size_t i = 0; count > 0 && i < waiting.descriptors.size(); ++i) {
       if (waiting.descriptors[i].revents != 0) waiting.actions[i]();
@@ -216,12 +224,20 @@ class Loop {
 
   void take_peer_events() {
     for (const PeerEvent& event : services_.take_events()) {
-      const Tick when = now();
-      if (const auto* ended = std::get_if<PeerEnded>(&event)) supervisor_.node_ended(ended->node, when);
-      if (const auto* left = std::get_if<PeerLeft>(&event)) supervisor_.node_left(left->node, when);
-      if (const auto* lost = std::get_if<PeerLost>(&event)) supervisor_.node_lost(lost->node, lost->evidence, when);
-      if (const auto* failed = std::get_if<JobFailed>(&event)) supervisor_.job_failed(failed->failure, when);
+      std::visit([this](const auto& what) { take(what); }, event);
     }
+  }
+  void take(const PeerJoined& event) { supervisor_.node_joined(event.node, event.host, now()); }
+  void take(const PeerStopping& event) { supervisor_.node_stopping(event.node, event.signal); }
+  void take(const PeerHeard& event) { supervisor_.node_heard(event.node, now()); }
+  void take(const PeerEnded& event) { supervisor_.node_ended(event.node, now()); }
+  void take(const PeerLeft& event) { supervisor_.node_left(event.node, now()); }
+  void take(const PeerLost& event) { supervisor_.node_lost(event.node, event.evidence, now()); }
+  void take(const JobFailed& event) { supervisor_.job_failed(event.failure, now()); }
+  void take(const StoreGone& event) { supervisor_.store_gone(event.is_first_launcher, event.evidence, now()); }
+  void take(const StoreWavers& event) {
+    say(event.words);
+    supervisor_.store_wavers(event.is_silent, now());
   }
 
   /// Returns whether there may be more.
@@ -264,7 +280,9 @@ class Loop {
       drain(found->first, found->second);
       const Rank rank = found->first;
       processes_.erase(found);
-      supervisor_.exited(rank, dead.status, now());
+      // Also as the status of a shell around the program.
+      const bool is_killed = dead.status.code() == ExitStatus{true, SIGKILL}.code();
+      supervisor_.exited(rank, dead.status, now(), is_killed ? memory_kills_.explain_kill() : "");
     }
   }
 
@@ -285,10 +303,11 @@ class Loop {
     out_.pump();
     err_.pump();
     for (auto& [rank, log] : logs_) {
-      log.sink->pump();
-      if (log.sink->is_broken() && !log.is_reported) {
+      log.file.pump();
+      if (log.file.error() != 0 && !log.is_reported) {
         log.is_reported = true;
-        say(fmt::format("{}: cannot be written: {}; it is not whole", log.path, std::strerror(log.sink->error())));
+        say(fmt::format("{}: cannot be written: {}; it is not whole", log.file.path(),
+                        std::strerror(log.file.error())));
       }
     }
   }
@@ -297,12 +316,15 @@ class Loop {
     if (out_.is_broken()) {
       say(fmt::format("error: standard output: cannot be written: {}; it is not whole", std::strerror(out_.error())));
     }
-    if (!finish_->failure) return;
-    const JobFailure& failure = *finish_->failure;
-    const std::string where = options_.supervisor.nodes > 1 ? fmt::format("node {}: ", failure.node) : "";
-    const char* const end = failure.last_lines.empty() ? "" : "; its last lines:";
-    say(fmt::format("error: {}{}{}", where, failure.message, end));
-    for (const std::string& line : failure.last_lines) say("  | " + line);
+    if (finish_->failure) say_failure(*finish_->failure);
+    for (const JobFailure& loss : finish_->losses) say_failure(loss);
+  }
+
+  void say_failure(const JobFailure& failure) {
+    const std::string where = options_.supervisor.nodes > 1 ? supervisor_.name_of(failure.node) + ": " : "";
+    const std::vector<std::string> lines = errors_.to_quote(failure, failure.node == options_.supervisor.node);
+    say(fmt::format("error: {}{}{}", where, failure.message, lines.empty() ? "" : "; its last lines:"));
+    for (const std::string& line : lines) say("  | " + line);
   }
 
   /// Returns whether everything could be written.
@@ -324,9 +346,7 @@ class Loop {
   }
 
   struct Log {
-    std::string path;
-    Descriptor file;
-    std::unique_ptr<OutputSink> sink;
+    RankLog file;
     bool is_reported = false;
   };
 
@@ -338,6 +358,8 @@ class Loop {
   OutputSink out_;
   OutputSink err_;
   bool is_one_sink_;
+  ErrorLines errors_;
+  MemoryKills memory_kills_{control_groups("memory")};
   std::map<Rank, Log> logs_;
   std::map<Rank, Process> processes_;
   std::optional<Tick> last_signal_;

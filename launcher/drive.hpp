@@ -18,6 +18,7 @@ struct DriveOptions {
   /// What to start for a rank; the credentials of its grant are filled in.
   std::function<ProcessSpec(Rank, const RankGrant&)> process_of;
   std::filesystem::path log_folder;  ///< empty: no files
+  std::uint64_t log_bytes = 0;       ///< of one file; 0: any
   std::string name = "concerto-launch";
 };
 

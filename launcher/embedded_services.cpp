@@ -1,6 +1,8 @@
 // The first launcher's own store, its authority, and the way to them for the others.
 #include <algorithm>
 #include <map>
+#include <mutex>
+#include <optional>
 
 #include <fmt/format.h>
 
@@ -11,12 +13,12 @@
 #include "concerto/comm/trust.hpp"
 
 #include "join_file.hpp"
+#include "joining.hpp"
+#include "lookout.hpp"
 #include "store_services.hpp"
 
 namespace concerto {
 namespace {
-
-using Clock = std::chrono::steady_clock;
 
 /// Serves where the rendezvous leads, without looking its name up: in a cluster a name may appear later than the
 /// process that it names. So the store listens at every interface; but where only this machine is meant, nowhere else.
@@ -45,26 +47,49 @@ std::string local_address(const std::string& address) {
   return host == "0.0.0.0" || host == "[::]" ? "127.0.0.1" + address.substr(colon) : address;
 }
 
-JoinShape shape_of(const Assignment& assignment) {
-  return {assignment.nodes, assignment.ranks_per_node};
+/// The token made in advance that launcher 0 is given; nothing where it is to write one of its own.
+std::optional<AdvanceToken> advance_token_of(const ServiceOptions& options) {
+  if (options.assignment.nodes == 1) return std::nullopt;
+  if (is_advance_token(options.join_token) || options.join_file.empty()) {
+    return parse_advance_token(options.join_token, kJoinTokenVariable);
+  }
+  if (!is_given_join_file(options.join_file)) return std::nullopt;
+  const Result<AnyToken> given = read_join_file(options.join_file);
+  if (!given) throw Error(ErrorCode::kBadInput, given.failure().message, "--join-file");
+  const auto* token = std::get_if<AdvanceToken>(&given.value());
+  return token != nullptr ? std::optional(*token) : std::nullopt;
+}
+
+/// Whether the join file names this rendezvous already: left over, or that of a launcher 0 that lives.
+bool is_announced(const ServiceOptions& options) {
+  const Result<AnyToken> present = read_join_file(options.join_file);
+  const auto* token = present ? std::get_if<JoinToken>(&present.value()) : nullptr;
+  return token != nullptr && token->address == options.assignment.rendezvous;
+}
+
+/// All may connect at once; and a machine that is gone does not hold up the launcher's end.
+NetworkLimits limits_for(const Assignment& assignment) {
+  NetworkLimits limits;
+  limits.handshake = store_patience(assignment.nodes + assignment.world_size());
+  limits.linger = std::chrono::seconds(1);
+  return limits;
 }
 
 class EmbeddedServices : public StoreServices {
  public:
+  ~EmbeddedServices() override { leave(); }  // the client stands on the network
   [[nodiscard]] std::string store() const final { return "embedded://" + address_; }
 
  protected:
-  /// A call takes no longer than it takes to give a launcher up: so long may it hide that the store is gone.
   void connect(const ServiceOptions& options, const Credentials& credentials, const std::string& address,
                const std::string& job) {
     job_ = job;
     address_ = address;
-    network_ = make_tls_network(credentials);
+    network_ = make_tls_network(credentials, limits_for(options.assignment));
     StoreLimits limits;
-    limits.call = std::min(limits.call, options.lost_after);
+    limits.call = store_patience(options.assignment.nodes);
     client_ = make_embedded_store(*network_, address, Identity{job, Role::kLauncher, 0, 0}, limits);
   }
-  void meet_peers(const ServiceOptions& options) { StoreServices::meet_peers(options, "in launcher 0"); }
 
   std::string address_;
   std::unique_ptr<Network> network_;
@@ -72,52 +97,99 @@ class EmbeddedServices : public StoreServices {
 
 class FirstServices final : public EmbeddedServices {
  public:
-  explicit FirstServices(const ServiceOptions& options)
-      : authority_(options.assignment.job),
-        desk_(authority_, token_for(options, authority_), shape_of(options.assignment)),
-        join_file_(options.assignment.nodes > 1 ? options.join_file : std::filesystem::path()) {
+  FirstServices(const ServiceOptions& options, const std::optional<AdvanceToken>& advance)
+      : authority_(options.assignment.job, advance ? advance->secret : ""),
+        desk_(authority_, token_for(options, advance), {options.assignment.nodes, options.assignment.ranks_per_node},
+              [this](const std::string& what) { refuse_job(ErrorCode::kBadInput, what); }) {
     const Assignment& assignment = options.assignment;
+    const bool writes_token = assignment.nodes > 1 && !advance;
+    if (writes_token && is_announced(options)) require_to_be_the_only(assignment);
     const Credentials own = authority_.issue({assignment.job, Role::kLauncher, 0, 0});
-    StrangerHandler strangers;
-    if (assignment.nodes > 1) {
-      strangers = [this](std::shared_ptr<Channel> channel) { return desk_.accept(std::move(channel)); };
+    listen(assignment, own);
+    try {
+      connect(options, own, local_address(server_->address()), assignment.job);
+      meet_peers(options);
+      if (assignment.nodes == 1) return;
+      set_linked(true);
+      options.done_waiting();
+      if (writes_token) {
+        write_join_file(options.join_file, desk_.token());
+        join_file_ = options.join_file;
+      }
+      lookout_.emplace(assignment.rendezvous, authority_.fingerprint(), options.look_every,
+                       [this](const std::string& what) { refuse_job(ErrorCode::kIo, what); });
+    } catch (...) {
+      close();
+      throw;
     }
-    serving_ = make_tls_network(own, {}, std::move(strangers));
-    server_ = serve(*serving_, assignment.rendezvous.empty() ? "127.0.0.1:0" : assignment.rendezvous, assignment.job);
-    connect(options, own, local_address(server_->address()), assignment.job);
-    meet_peers(options);
-    if (!join_file_.empty()) write_join_file(join_file_, desk_.token());
   }
-  ~FirstServices() override {
-    leave();
-    remove_join_file();
-  }
+  ~FirstServices() override { close(); }
   FirstServices(const FirstServices&) = delete;
   FirstServices& operator=(const FirstServices&) = delete;
 
  private:
   /// Nobody who comes later is waited for.
-  static JoinToken token_for(const ServiceOptions& options, const JobAuthority& authority) {
+  [[nodiscard]] JoinToken token_for(const ServiceOptions& options, const std::optional<AdvanceToken>& advance) const {
     const auto expires = std::chrono::system_clock::now() + options.join_limit;
-    return {options.assignment.job, options.assignment.rendezvous, authority.fingerprint(), draw_join_secret(),
+    return {options.assignment.job, options.assignment.rendezvous, authority_.fingerprint(),
+            advance ? job_secret(*advance, authority_.fingerprint()) : draw_join_secret(),
             std::chrono::ceil<std::chrono::seconds>(expires.time_since_epoch()).count()};
+  }
+
+  void require_to_be_the_only(const Assignment& assignment) const {
+    const auto other = other_first_launcher(assignment.rendezvous, authority_.fingerprint(), std::chrono::seconds(5));
+    if (other) throw Error(ErrorCode::kIo, *other, "--rendezvous");
+  }
+
+  void listen(const Assignment& assignment, const Credentials& own) {
+    StrangerHandler strangers;
+    if (assignment.nodes > 1) {
+      strangers = [this](std::shared_ptr<Channel> channel) { return desk_.accept(std::move(channel)); };
+    }
+    serving_ = make_tls_network(own, limits_for(assignment), std::move(strangers));
+    try {
+      server_ = serve(*serving_, assignment.rendezvous.empty() ? "127.0.0.1:0" : assignment.rendezvous, assignment.job);
+    } catch (const Error&) {
+      if (assignment.nodes > 1) require_to_be_the_only(assignment);  // the better answer to a port that is taken
+      throw;
+    }
   }
 
   Descriptor credentials_of(Rank rank, Incarnation incarnation) override {
     return in_memory(to_text(authority_.issue({job_, Role::kRank, rank, incarnation})));
   }
 
-  void on_all_joined() override { remove_join_file(); }
-  void remove_join_file() noexcept {
-    if (join_file_.empty()) return;
-    std::error_code ignored;
-    std::filesystem::remove(join_file_, ignored);
-    join_file_.clear();
+  /// The job cannot come together. From any thread, also before there is a link to say it by.
+  void refuse_job(ErrorCode code, const std::string& why) {
+    const std::lock_guard lock(mutex_);
+    refusal_ = JobFailure{0, kNoRank, exit_status(code), why, {}};
+    if (is_linked_) peers_->publish_failure(*refusal_);
+  }
+  void set_linked(bool is_linked) {
+    const std::lock_guard lock(mutex_);
+    is_linked_ = is_linked;
+    if (is_linked_ && refusal_) peers_->publish_failure(*refusal_);
   }
 
+  void stop_inviting() override {
+    if (lookout_) lookout_->stop();
+    if (!join_file_.empty()) remove_join_file(std::exchange(join_file_, {}), desk_.token());
+  }
+  /// While the store still serves.
+  void close() {
+    stop_inviting();
+    set_linked(false);
+    publish_left();
+    leave();
+  }
+
+  std::mutex mutex_;
+  bool is_linked_ = false;
+  std::optional<JobFailure> refusal_;
+  std::optional<Lookout> lookout_;  ///< is waited for only when the port is free again
   JobAuthority authority_;
-  JoinDesk desk_;  ///< outlives the network, whose strangers come to it
-  std::filesystem::path join_file_;
+  JoinDesk desk_;                    ///< outlives the network, whose strangers come to it
+  std::filesystem::path join_file_;  ///< while it is to be removed
   std::unique_ptr<Network> serving_;
   std::unique_ptr<StoreServer> server_;
 };
@@ -130,9 +202,6 @@ class JoinedServices final : public EmbeddedServices {
     connect(options, credentials.launcher, credentials.address, job);
     meet_peers(options);
   }
-  ~JoinedServices() override { leave(); }
-  JoinedServices(const JoinedServices&) = delete;
-  JoinedServices& operator=(const JoinedServices&) = delete;
 
  private:
   Descriptor credentials_of(Rank rank, Incarnation /*first*/) override { return in_memory(to_text(ranks_.at(rank))); }
@@ -140,110 +209,12 @@ class JoinedServices final : public EmbeddedServices {
   std::map<Rank, Credentials> ranks_;
 };
 
-/// What came of a try to join.
-struct Attempt {
-  std::unique_ptr<JobServices> services;
-  std::string reason;
-  const char* where = "--join-file";
-  enum class Outlook : std::uint8_t {
-    kOpen,   ///< another try may do better
-    kStale,  ///< not with this token
-    kNone,
-  } outlook = Outlook::kOpen;
-};
-
-/// `end` is that of all tries; the last one still gets the time to find out what is wrong.
-void try_token(const ServiceOptions& options, const JoinToken& token, Clock::time_point end, Attempt& attempt) {
-  constexpr std::chrono::milliseconds kShortestTry{1'000};
-  constexpr std::chrono::milliseconds kLongestTry{10'000};
-  const auto left = std::chrono::ceil<std::chrono::milliseconds>(end - Clock::now());
-  const Assignment& assignment = options.assignment;
-  if (!assignment.job.empty() && assignment.job != token.job) {
-    attempt.reason = fmt::format("the join token is of job {}, not {}", token.job, assignment.job);
-    attempt.outlook = Attempt::Outlook::kStale;
-    return;
-  }
-  Result<JoinedCredentials> joined =
-      join(token, assignment.node_rank, shape_of(assignment), std::clamp(left, kShortestTry, kLongestTry));
-  if (joined.ok()) {
-    attempt.services = std::make_unique<JoinedServices>(options, token.job, std::move(joined).value());
-    return;
-  }
-  attempt.reason = joined.failure().message;
-  switch (joined.failure().kind) {
-    case FailureKind::kConflict:
-      attempt.where = "--nnodes";
-      attempt.outlook = Attempt::Outlook::kNone;
-      break;
-    case FailureKind::kRefused:
-      attempt.outlook = Attempt::Outlook::kNone;
-      break;
-    case FailureKind::kMismatch:
-      attempt.outlook = Attempt::Outlook::kStale;
-      break;
-    default:
-      break;
-  }
-}
-
-/// A token of the environment stays what it is.
-Attempt try_environment(const ServiceOptions& options, Clock::time_point end) {
-  Attempt attempt;
-  attempt.where = kJoinTokenVariable;
-  try_token(options, parse_join_token(options.join_token, kJoinTokenVariable), end, attempt);
-  if (attempt.outlook == Attempt::Outlook::kStale) attempt.outlook = Attempt::Outlook::kNone;
-  return attempt;
-}
-
-/// A file may be left over from a job that has died, and this job may listen where that one did: then its own file is
-/// still to come, soon.
-class FileReader {
- public:
-  Attempt attempt(const ServiceOptions& options, Clock::time_point end) {
-    constexpr std::chrono::seconds kSoon{10};
-    Attempt attempt;
-    const Result<JoinToken> token = read_join_file(options.join_file);
-    if (!token.ok()) {
-      attempt.reason = token.failure().message;
-      if (token.failure().kind == FailureKind::kRefused) attempt.outlook = Attempt::Outlook::kNone;
-      return attempt;
-    }
-    if (token.value() != seen_) first_tried_ = Clock::now();
-    seen_ = token.value();
-    try_token(options, token.value(), end, attempt);
-    if (attempt.outlook == Attempt::Outlook::kStale && Clock::now() - first_tried_ > kSoon) {
-      attempt.outlook = Attempt::Outlook::kNone;
-    }
-    return attempt;
-  }
-
- private:
-  std::optional<JoinToken> seen_;
-  Clock::time_point first_tried_;
-};
-
-std::unique_ptr<JobServices> join_job(const ServiceOptions& options) {
-  const Clock::time_point end = Clock::now() + options.join_limit;
-  FileReader file;
-  for (;;) {
-    Attempt attempt = options.join_token.empty() ? file.attempt(options, end) : try_environment(options, end);
-    if (attempt.services) return std::move(attempt.services);
-    if (attempt.outlook == Attempt::Outlook::kNone) throw Error(ErrorCode::kBadInput, attempt.reason, attempt.where);
-    if (Clock::now() >= end) {
-      throw Error(ErrorCode::kIo,
-                  fmt::format("launcher 0 was not found within {} s: {}",
-                              std::chrono::duration<double>(options.join_limit).count(), attempt.reason),
-                  attempt.where);
-    }
-    options.pause();
-  }
-}
-
 }  // namespace
 
 std::unique_ptr<JobServices> make_embedded_services(const ServiceOptions& options) {
-  if (options.assignment.node_rank == 0) return std::make_unique<FirstServices>(options);
-  return join_job(options);
+  if (options.assignment.node_rank == 0) return std::make_unique<FirstServices>(options, advance_token_of(options));
+  JoinedJob joined = join_job(options);
+  return std::make_unique<JoinedServices>(options, joined.job, std::move(joined.credentials));
 }
 
 }  // namespace concerto

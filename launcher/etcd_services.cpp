@@ -19,12 +19,13 @@ class EtcdServices final : public StoreServices {
       ClaimLimits limits;
       limits.time_to_live = options.lost_after;
       limits.patience = 2 * options.lost_after;
+      limits.store_silence = options.store_silence;
       limits.pause = options.pause;
       claim_ = std::make_unique<JobClaim>(*client_, assignment, limits);
     } else {
       await_claim(*client_, assignment, options.join_limit, options.pause);
     }
-    meet_peers(options, client_->description());
+    meet_peers(options);
   }
   ~EtcdServices() override {
     peers_.reset();
@@ -39,7 +40,7 @@ class EtcdServices final : public StoreServices {
  private:
   /// Ranks show etcd what the configuration or the launcher's options name.
   Descriptor credentials_of(Rank /*rank*/, Incarnation /*incarnation*/) override { return {}; }
-  void on_all_joined() override {
+  void stop_inviting() override {
     if (claim_) claim_->stop_announcing();
   }
 

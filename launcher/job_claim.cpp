@@ -1,10 +1,20 @@
 // A lease, two keys, and a thread that keeps them.
 #include "job_claim.hpp"
 
+#include <algorithm>
+#include <future>
+#include <random>
+#include <sstream>
+#include <vector>
+
 #include <fmt/format.h>
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/join.hpp"
+
+#include "peer_link.hpp"
+#include "process_posix.hpp"
 
 namespace concerto {
 namespace {
@@ -14,20 +24,26 @@ using Clock = std::chrono::steady_clock;
 constexpr const char* kHolder = "job/holder";
 constexpr const char* kOpen = "job/open";
 
-template <class T>
-T required(Result<T> result, const char* doing) {
-  if (!result.ok()) throw Error(ErrorCode::kIo, result.failure().message, std::string("the store, ") + doing);
-  return std::move(result).value();
-}
-
 std::string shape_of(const Assignment& assignment) {
   return fmt::format("{} launchers and {} ranks", assignment.nodes, assignment.world_size());
 }
 
+/// The second line tells apart containers of one name, whose processes have the same numbers.
 std::string this_process() {
-  char host[256] = {};
-  if (::gethostname(host, sizeof host - 1) != 0) return fmt::format("process {}", ::getpid());
-  return fmt::format("process {} on {}", ::getpid(), host);
+  return fmt::format("process {} on {}\n{}", ::getpid(), host_name(), std::random_device()());
+}
+
+/// Throws, and ends the job, where `announced` is not what shape_of() says of this launcher.
+void require_shape(Store& store, const std::string& announced, const Assignment& assignment) {
+  std::uint32_t nodes = 0;
+  std::uint32_t ranks = 0;
+  std::string word;
+  std::istringstream(announced) >> nodes >> word >> word >> ranks;
+  const auto conflict = shape_conflict({nodes, ranks / std::max(nodes, 1U)}, assignment.node_rank,
+                                       {assignment.nodes, assignment.ranks_per_node});
+  if (!conflict) return;
+  fail_job(store, {0, kNoRank, exit_status(ErrorCode::kBadInput), *conflict, {}});
+  throw Error(ErrorCode::kBadInput, *conflict);
 }
 
 double seconds(std::chrono::milliseconds time) {
@@ -38,47 +54,88 @@ double seconds(std::chrono::milliseconds time) {
 
 JobClaim::JobClaim(Store& store, const Assignment& assignment, const ClaimLimits& limits)
     : store_(store), limits_(limits), shape_(shape_of(assignment)), holder_(this_process()) {
-  lease_ = required(store_.grant_lease(limits_.time_to_live), "granting a lease");
   take_name(assignment);
-  for (const StoreEntry& entry : required(store_.list(""), "listing what an earlier run has left").entries) {
-    if (entry.key != kHolder) (void)required(store_.erase(entry.key), "erasing what an earlier run has left");
-  }
-  is_announcing_ = assignment.nodes > 1;
-  if (is_announcing_) (void)required(store_.put(kOpen, shape_, lease_), "announcing the job");
   keeper_ = std::jthread([this](const std::stop_token& stop) { keep(stop); });
+  patiently("erasing what an earlier run has left", limits_.store_silence, limits_.pause,
+            [this] { return erase_all(); });
+  if (assignment.nodes == 1) return;
+  patiently("announcing the job", limits_.store_silence, limits_.pause,
+            [this] { return store_.put(kOpen, shape_, lease_); });
+  const std::lock_guard lock(mutex_);
+  is_announcing_ = true;
 }
 
 JobClaim::~JobClaim() {
   keeper_.request_stop();
+  // A store that is silent is not waited for: the lease ends by itself, and the next run of this name clears up.
+  auto asked = std::async(std::launch::async, [this] { return store_.get(kHolder); });
+  if (asked.wait_for(std::chrono::seconds(3)) == std::future_status::timeout)
+    store_.limit_calls(std::chrono::milliseconds(1));
+  const auto present = asked.get();
   keeper_.join();
-  const auto present = store_.get(kHolder);
+  if (!present) return;
   // Whoever slept through the end of its lease has nothing to clear away any more.
-  if (present.ok() && present.value() && present.value()->lease == lease_) erase_all();
+  if (present.value() && present.value()->value == holder_ && !erase_all()) return;
   (void)store_.revoke(lease_);
+}
+
+/// Keeps the name or takes it, also anew after a silence of the store has ended the lease. Returns who has it.
+Result<std::string> JobClaim::hold() {
+  if (lease_ != 0) {
+    const auto left = store_.keep_alive(lease_);
+    if (!left && left.failure().kind != FailureKind::kLost) return left.failure();
+    if (left && has_name_) return holder_;
+    if (!left) lease_ = 0;
+  }
+  has_name_ = false;
+  if (lease_ == 0) {
+    const auto granted = store_.grant_lease(limits_.time_to_live);
+    if (!granted) return granted.failure();
+    lease_ = granted.value();
+  }
+  const auto outcome = store_.compare_and_swap(kHolder, 0, holder_, lease_);
+  if (!outcome) return outcome.failure();
+  const std::optional<StoreEntry>& present = outcome.value().present;
+  has_name_ = outcome.value().swapped || (present && present->lease == lease_);
+  if (has_name_) return holder_;
+  return present ? present->value.substr(0, present->value.find('\n')) : std::string("another process");
 }
 
 void JobClaim::take_name(const Assignment& assignment) {
   const Clock::time_point end = Clock::now() + limits_.patience;
   for (;;) {
-    const SwapOutcome outcome = required(store_.compare_and_swap(kHolder, 0, holder_, lease_), "taking the job's name");
-    if (outcome.swapped) return;
+    const std::string holder =
+        patiently("taking the job's name", limits_.store_silence, limits_.pause, [this] { return hold(); });
+    if (has_name_) return;
     if (Clock::now() >= end) {
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("job {} is running already: {} has the name; give this run another one", assignment.job,
-                              outcome.present ? outcome.present->value : "another process"),
+                  fmt::format("job {} is running already: {} has the name; give this run another one{}", assignment.job,
+                              holder, assignment.nodes > 1 ? ", or this launcher a --node-rank of its own" : ""),
                   "--job");
     }
-    limits_.pause();
-    (void)required(store_.keep_alive(lease_), "keeping a lease alive");
+    limits_.pause(fmt::format("the name {}, which {} has as launcher 0", assignment.job, holder));
   }
 }
 
-void JobClaim::erase_all() {
+/// Returns how many keys there were. A large job has thousands, and etcd writes those together that come together.
+Result<std::size_t> JobClaim::erase_all() {
   const auto left = store_.list("");
-  if (!left.ok()) return;
-  for (const StoreEntry& entry : left.value().entries) {
-    if (entry.key != kHolder && !store_.erase(entry.key).ok()) return;  // the next run of this name clears it
+  if (!left) return left.failure();
+  const std::vector<StoreEntry>& entries = left.value().entries;
+  const std::size_t hands = std::clamp<std::size_t>(entries.size() / 16, 1, 16);
+  const auto erase_share = [&](std::size_t first) -> Result<void> {
+    for (std::size_t i = first; i < entries.size(); i += hands) {
+      if (entries[i].key == kHolder) continue;
+      if (const auto erased = store_.erase(entries[i].key); !erased) return erased.failure();
+    }
+    return {};
+  };
+  std::vector<std::future<Result<void>>> shares;
+  for (std::size_t i = 0; i < hands; ++i) shares.push_back(std::async(std::launch::async, erase_share, i));
+  for (auto& share : shares) {
+    if (const Result<void> done = share.get(); !done) return done.failure();
   }
+  return entries.size();
 }
 
 void JobClaim::stop_announcing() {
@@ -93,21 +150,18 @@ bool JobClaim::is_announcing() {
 
 void JobClaim::keep(const std::stop_token& stop) {
   for (;;) {
-    const auto pause =
-        is_announcing() ? std::min(limits_.announce_every, limits_.time_to_live / 3) : limits_.time_to_live / 3;
+    const auto pause = std::min(limits_.announce_every, limits_.time_to_live / 3);
     {
       std::unique_lock lock(mutex_);
       changed_.wait_for(lock, stop, pause, [] { return false; });
     }
     if (stop.stop_requested()) return;
-    // What the store does not take is not repeated here: ranks and launchers notice for themselves that it is gone.
-    (void)store_.keep_alive(lease_);
-    if (is_announcing()) (void)store_.put(kOpen, shape_, lease_);
+    // Ranks and launchers notice for themselves that the store is gone.
+    if (hold() && has_name_ && is_announcing()) (void)store_.put(kOpen, shape_, lease_);
   }
 }
 
-void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit,
-                 const std::function<void()>& pause) {
+void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit, const Pause& pause) {
   const Clock::time_point end = Clock::now() + limit;
   std::optional<Revision> first_seen;
   for (;;) {
@@ -118,20 +172,19 @@ void await_claim(Store& store, const Assignment& assignment, std::chrono::millis
     } else {
       const Revision written = found.value() ? found.value()->modified : 0;
       if (!first_seen) first_seen = written;
-      if (written != 0 && written != *first_seen) {
-        if (found.value()->value == shape_of(assignment)) return;
-        throw Error(ErrorCode::kBadInput,
-                    fmt::format("launcher 0 was told of {}, launcher {} of {}", found.value()->value,
-                                assignment.node_rank, shape_of(assignment)),
-                    "--nnodes");
+      if (written != 0 && written != *first_seen) return require_shape(store, found.value()->value, assignment);
+      if (written != 0) {
+        const auto twin = host_of_launcher(store, assignment.node_rank);
+        reason = twin ? fmt::format("job {} is running already, with --node-rank {} on {}", assignment.job,
+                                    assignment.node_rank, *twin)
+                      : fmt::format("what is there of job {} may be left over", assignment.job);
       }
-      if (written != 0) reason = fmt::format("what is there of job {} may be left over", assignment.job);
     }
     if (Clock::now() >= end) {
       throw Error(ErrorCode::kIo, fmt::format("launcher 0 was not found within {} s: {}", seconds(limit), reason),
                   "--rendezvous");
     }
-    pause();
+    pause("launcher 0: " + reason);
   }
 }
 

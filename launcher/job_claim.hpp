@@ -4,9 +4,9 @@
 // come, so that a launcher that joins knows a living job from what one that died has left.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
-#include <functional>
 #include <mutex>
 #include <string>
 #include <thread>
@@ -14,6 +14,7 @@
 #include "concerto/comm/store.hpp"
 
 #include "assignment.hpp"
+#include "patience.hpp"
 
 namespace concerto {
 
@@ -22,7 +23,8 @@ struct ClaimLimits {
   std::chrono::milliseconds time_to_live{10'000};  ///< the name is free so long after its holder has died
   std::chrono::milliseconds patience{20'000};      ///< with another holder, who may be dead
   std::chrono::milliseconds announce_every{500};
-  std::function<void()> pause;
+  std::chrono::milliseconds store_silence{60'000};  ///< with a store that does not answer
+  Pause pause;
 };
 
 /// The first launcher's.
@@ -40,7 +42,8 @@ class JobClaim {
 
  private:
   void take_name(const Assignment& assignment);
-  void erase_all();
+  [[nodiscard]] Result<std::string> hold();
+  [[nodiscard]] Result<std::size_t> erase_all();
   void keep(const std::stop_token& stop);
   [[nodiscard]] bool is_announcing();
 
@@ -48,7 +51,8 @@ class JobClaim {
   ClaimLimits limits_;
   std::string shape_;
   std::string holder_;
-  LeaseId lease_ = 0;
+  std::atomic<LeaseId> lease_ = 0;
+  bool has_name_ = false;  ///< the keeper's, once it runs
   std::mutex mutex_;
   std::condition_variable_any changed_;
   bool is_announcing_ = false;
@@ -56,8 +60,7 @@ class JobClaim {
 };
 
 /// Another launcher's: returns when the first one is seen to live. Error{kIo} after `limit`, Error{kBadInput} where it
-/// was told of another number of launchers or ranks.
-void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit,
-                 const std::function<void()>& pause);
+/// was told of another number of launchers or ranks, which ends the job for the others too.
+void await_claim(Store& store, const Assignment& assignment, std::chrono::milliseconds limit, const Pause& pause);
 
 }  // namespace concerto

@@ -21,6 +21,18 @@ struct RankGrant {
 };
 
 // -- what other launchers have done, in the order of the store --
+struct PeerJoined {
+  std::uint32_t node = 0;
+  std::string host;
+};
+struct PeerStopping {
+  std::uint32_t node = 0;
+  int signal = 0;
+};
+/// It knows of the job's failure, so it has outlived it.
+struct PeerHeard {
+  std::uint32_t node = 0;
+};
 struct PeerEnded {
   std::uint32_t node = 0;
 };
@@ -35,7 +47,18 @@ struct PeerLost {
 struct JobFailed {
   JobFailure failure;
 };
-using PeerEvent = std::variant<PeerEnded, PeerLeft, PeerLost, JobFailed>;
+/// Etcd has fallen silent, or answers again.
+struct StoreWavers {
+  bool is_silent = false;
+  std::string words;
+};
+/// For good: nothing follows.
+struct StoreGone {
+  bool is_first_launcher = false;  ///< the store was in it, and this is another
+  std::string evidence;
+};
+using PeerEvent =
+    std::variant<PeerJoined, PeerStopping, PeerHeard, PeerEnded, PeerLeft, PeerLost, JobFailed, StoreWavers, StoreGone>;
 
 class JobServices {
  public:
@@ -43,11 +66,12 @@ class JobServices {
   [[nodiscard]] virtual std::string job() const = 0;
   /// Value of CONCERTO_STORE.
   [[nodiscard]] virtual std::string store() const = 0;
-  /// Before each start of a rank. Error{kIo} where the store gives none.
+  /// Before each start of a rank. Error{kIo} where its credentials cannot be handed over.
   [[nodiscard]] virtual RankGrant admit(Rank rank) = 0;
 
   // Publishing never waits; what cannot be published is lost, and others see this launcher's lease end.
   virtual void publish_failure(const JobFailure& failure) = 0;
+  virtual void publish_stopping(int signal) = 0;
   virtual void publish_ended() = 0;
   virtual void publish_left() = 0;
 

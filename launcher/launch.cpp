@@ -2,7 +2,7 @@
 #include "launch.hpp"
 
 #include <algorithm>
-#include <csignal>
+#include <chrono>
 #include <filesystem>
 #include <iostream>
 #include <memory>
@@ -11,16 +11,17 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <poll.h>
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
 #include "concerto/comm/join.hpp"
 
 #include "drive.hpp"
 #include "guard.hpp"
 #include "plan.hpp"
 #include "services.hpp"
+#include "stop_watcher.hpp"
 
 namespace concerto {
 namespace {
@@ -97,27 +98,19 @@ std::string join_token(const Machine& machine) {
 void check_joining(const LaunchPlan& plan, const Machine& machine) {
   const Assignment& assignment = plan.assignment;
   if (assignment.nodes == 1 || is_etcd(assignment.rendezvous) || !plan.options.join_file.empty()) return;
-  if (assignment.node_rank > 0 && !join_token(machine).empty()) return;
+  if (!join_token(machine).empty()) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("is needed with {} launchers: the file with the token by which they join{}", assignment.nodes,
-                          assignment.node_rank > 0 ? fmt::format("; or its line in {}", kJoinTokenVariable) : ""),
+              fmt::format("is needed with {} launchers: the file with the token by which they join; or give each the "
+                          "same token of --new-join-token in {}",
+                          assignment.nodes, kJoinTokenVariable),
               "--join-file");
 }
 
-/// Between two attempts to join. Signals are blocked: without this Ctrl-C would wait for the time limit.
-void pause_unless_stopped(const Descriptor& guard) {
-  sigset_t set;
-  sigemptyset(&set);
-  for (const int number : {SIGINT, SIGTERM, SIGHUP}) sigaddset(&set, number);
-  const timespec pause{0, 100'000'000};
-  const int number = sigtimedwait(&set, nullptr, &pause);
-  pollfd hang_up{guard.get(), POLLIN, 0};
-  if (number > 0 || poll(&hang_up, 1, 0) > 0) {
-    throw Error(ErrorCode::kCancelled, "stopped while waiting for the other launchers", "signal");
-  }
-}
-
-int run_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
+/// Finds the job. Says what it waits for when that takes long, and ends at once on a signal.
+std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
+  constexpr const char* kStopped = "stopped while waiting for the other launchers";
+  StopWatcher watcher(guard,
+                      {exit_status(ErrorCode::kCancelled), fmt::format("{}: error: signal: {}\n", kName, kStopped)});
   ServiceOptions serving;
   serving.assignment = plan.assignment;
   serving.join_file = plan.options.join_file;
@@ -126,11 +119,42 @@ int run_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& gu
   serving.is_trusted_fabric = plan.options.is_trusted_fabric;
   serving.join_limit = plan.options.join_limit;
   serving.lost_after = plan.options.lost_after;
-  serving.pause = [&guard] { pause_unless_stopped(guard); };
-  const std::unique_ptr<JobServices> services = make_job_services(serving);
+  serving.store_silence = plan.options.store_silence;
+  serving.host = host_name();
+  auto remind_at = std::chrono::steady_clock::now() + kFirstReminder;
+  serving.pause = [&](const std::string& awaited) {
+    if (const auto time = std::chrono::steady_clock::now(); time >= remind_at) {
+      std::cerr << fmt::format("{}: waiting for {}\n", kName, one_line(awaited));
+      remind_at = time + kNextReminder;
+    }
+    // All launchers together try at most about a thousand times a second.
+    const Tick pause(std::clamp(plan.assignment.nodes, 100U, 2'000U));
+    if (watcher.is_stopped_within(pause)) throw Error(ErrorCode::kCancelled, kStopped, "signal");
+  };
+  serving.done_waiting = [&] { watcher.dismiss(); };
+  return make_job_services(serving);
+}
+
+/// Launcher 0 has a connection for each launcher and rank, and ranks, which inherit the limit, some for each other.
+void allow_connections(const Assignment& assignment) {
+  if (assignment.nodes == 1) return;
+  const std::uint64_t needed = std::uint64_t{assignment.nodes} + assignment.world_size() + 32;
+  const std::uint64_t allowed = raise_descriptor_limit(8 * needed);
+  if (allowed >= needed || assignment.node_rank > 0 || is_etcd(assignment.rendezvous)) return;
+  throw Error(ErrorCode::kIo,
+              fmt::format("{} launchers and {} ranks need {} in launcher 0, and {} are allowed; raise ulimit -Hn",
+                          assignment.nodes, assignment.world_size(), needed, allowed),
+              "open files");
+}
+
+int run_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
+  allow_connections(plan.assignment);
+  std::unique_ptr<JobServices> services = find_job(plan, machine, guard);
   DriveOptions options;
   options.name = kName;
   options.log_folder = plan.options.log_folder;
+  options.log_bytes = std::uint64_t{plan.options.log_size_mib} << 20U;
+  options.supervisor.rendezvous = plan.assignment.rendezvous;
   options.supervisor.node = plan.assignment.node_rank;
   options.supervisor.nodes = plan.assignment.nodes;
   options.supervisor.grace = plan.options.grace;
@@ -139,13 +163,18 @@ int run_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& gu
   options.process_of = [&](Rank rank, const RankGrant& grant) {
     return process_of(plan, plan.ranks[rank - plan.assignment.first_rank()], machine, *services, grant);
   };
-  return drive(options, *services, guard);
+  const int status = drive(options, *services, guard);
+  // What is left to do may wait for a store or a name server. After a failure only etcd's keys are worth that.
+  const StopWatcher watcher(guard, {status, "", Tick{1'500}, status != 0 && !is_etcd(plan.assignment.rendezvous)});
+  services.reset();
+  return status;
 }
 
 int launch(const std::vector<std::string>& arguments) {
   const std::optional<LauncherOptions> options = parse_options(arguments, std::cout);
   if (!options) return 0;
-  const Machine machine{own_environment(), allowed_processors(), machine_processors(), installed_devices()};
+  const Machine machine{own_environment(), allowed_processors(), machine_processors(), installed_devices(),
+                        processor_quota()};
   const LaunchPlan plan = make_plan(*options, machine, random_job_name(), found_program(*options, machine));
   for (const std::string& notice : plan.notices) std::cerr << kName << ": " << notice << std::endl;
   if (options->is_dry_run) {

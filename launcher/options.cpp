@@ -11,6 +11,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/join.hpp"
 
 #include "variables.hpp"
 
@@ -30,8 +31,9 @@ constexpr const char* kFooter = R"(Examples:
   concerto-launch --dry-run --nproc-per-node 2 -- concerto train run.toml
 
 Under Slurm (srun) and in a Kubernetes Indexed Job, nodes, node rank and rendezvous come from the environment;
-options win over it. Launchers of one job also need --join-file, or with etcd --job. Rank r of a machine gets the r-th
-visible GPU and an equal share of the processors. Each rank finds in its environment who it is: CONCERTO_JOB,
+options win over it. Launchers of one job also need --join-file or CONCERTO_JOIN_TOKEN, or with etcd --job.
+Rank r of a machine gets the r-th visible GPU and an equal share of the processors.
+Each rank finds in its environment who it is: CONCERTO_JOB,
 CONCERTO_RANK, CONCERTO_WORLD_SIZE, CONCERTO_LOCAL_RANK, CONCERTO_LOCAL_SIZE, CONCERTO_NODE_RANK, CONCERTO_INCARNATION,
 CONCERTO_STORE, CONCERTO_CREDENTIALS; with etcd the files that were named here, as CONCERTO_STORE_AUTHORITY,
 CONCERTO_STORE_CERTIFICATE, CONCERTO_STORE_KEY, CONCERTO_STORE_CREDENTIALS.
@@ -122,24 +124,35 @@ void declare(CLI::App& program, LauncherOptions& options) {
       .add_option(
           "--join-file", options.join_file,
           "holds the token by which launchers join: launcher 0 writes it, for its user alone, the others read it, "
-          "or its line from CONCERTO_JOIN_TOKEN")
+          "or its line from CONCERTO_JOIN_TOKEN; one with a token of --new-join-token is only read")
       ->type_name("FILE")
       ->envname("CONCERTO_JOIN_FILE");
+  program.add_flag("--new-join-token")
+      ->description("print a token to give to every launcher, the first too, in CONCERTO_JOIN_TOKEN or as --join-file");
   add_store_files(program, options);
   add_seconds(program, "--join-limit", options.join_limit, "until every launcher must have come (default 300)");
   add_seconds(program, "--lost-after", options.lost_after,
-              "until a launcher that is not heard of counts as lost (default 10)");
+              "until a launcher that is not heard of counts as lost (default 5)");
+  add_seconds(program, "--store-silence", options.store_silence,
+              "until an etcd that does not answer counts as lost (default 60)");
   program.add_option("--job", options.job, "name of the job: letters, digits, '-' and '_'")->type_name("NAME");
   program
       .add_option(
           "--devices", options.devices,
           "GPUs: auto (the visible ones), none, or a list such as 0,1,4,5: rank r of this machine gets the r-th")
       ->type_name("LIST");
-  program.add_option("--bind", options.bind, "processors: auto (an equal share for each rank), or none")
+  program
+      .add_option("--bind", options.bind,
+                  "processors: auto (an equal share for each rank, unless a CPU quota is set), or none")
       ->type_name("HOW")
       ->check(CLI::IsMember({"auto", "none"}));
   program.add_option("--log-dir", options.log_folder, "also append each rank's output to DIR/rank-R.log")
       ->type_name("DIR");
+  program
+      .add_option("--log-size", options.log_size_mib,
+                  "at which a log becomes rank-R.log.1; three older ones are kept; 0: never (default 64)")
+      ->type_name("MIB")
+      ->check(whole(0, 1U << 20U));
   add_seconds(program, "--grace", options.grace, "after SIGTERM, when a rank has failed, before SIGKILL (default 10)");
   add_seconds(program, "--time-limit", options.time_limit, "for the whole job; 0: none (default)");
   program.add_flag("--dry-run", options.is_dry_run, "say what would be started, start nothing");
@@ -165,6 +178,12 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
     throw Error(ErrorCode::kBadInput, one_line(error.what()) + " (see --help; the program to run comes behind --)",
                 "command line");
   }
+  if (program.count("--new-join-token") > 0) {
+    if (words.size() > 1) throw Error(ErrorCode::kBadInput, "only prints a token: give it alone", "--new-join-token");
+    out << format_advance_token({draw_join_secret()}) << '\n';
+    if (!out.flush()) throw Error(ErrorCode::kIo, "cannot be written", "standard output");
+    return std::nullopt;
+  }
   if (dashes != words.end()) options.command.assign(dashes + 1, words.end());
   if (options.command.empty()) {
     throw Error(ErrorCode::kBadInput, "no program to run: concerto-launch [OPTIONS] -- PROGRAM [ARGUMENTS]",
@@ -176,6 +195,9 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
   }
   if (options.lost_after < std::chrono::seconds(1)) {
     throw Error(ErrorCode::kBadInput, "must be at least 1 second", "--lost-after");
+  }
+  if (options.store_silence < std::chrono::seconds(1)) {
+    throw Error(ErrorCode::kBadInput, "must be at least 1 second", "--store-silence");
   }
   if (options.rendezvous) options.rendezvous = checked_rendezvous(*options.rendezvous);
   if (options.store_files.certificate.empty() != options.store_files.private_key.empty()) {

@@ -23,9 +23,11 @@ struct LauncherOptions {
   std::string devices = "auto";  ///< "auto", "none" or a list
   std::string bind = "auto";     ///< "auto", "none"
   std::string log_folder;
+  std::uint32_t log_size_mib = 64;  ///< 0: any
   std::string join_file;
   std::chrono::milliseconds join_limit{300'000};
-  std::chrono::milliseconds lost_after{10'000};
+  std::chrono::milliseconds lost_after{5'000};
+  std::chrono::milliseconds store_silence{60'000};
   std::chrono::milliseconds grace{10'000};
   std::chrono::milliseconds time_limit{0};
   bool is_dry_run = false;
@@ -37,8 +39,8 @@ struct LauncherOptions {
   return rendezvous.starts_with("etcd://");
 }
 
-/// Nothing where help or the version was asked for, which is then written to `out`. Error{kBadInput} with one line for
-/// what is wrong.
+/// Nothing where help, the version or a token was asked for, which is then written to `out`. Error{kBadInput} with one
+/// line for what is wrong.
 [[nodiscard]] std::optional<LauncherOptions> parse_options(const std::vector<std::string>& words, std::ostream& out);
 
 }  // namespace concerto

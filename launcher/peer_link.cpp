@@ -5,8 +5,8 @@
 #include <atomic>
 #include <condition_variable>
 #include <deque>
-#include <functional>
 #include <mutex>
+#include <random>
 #include <set>
 #include <thread>
 
@@ -18,26 +18,30 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "peer_judge.hpp"
 #include "variables.hpp"
 
 namespace concerto {
 namespace {
 
-using Clock = std::chrono::steady_clock;
-
 constexpr std::string_view kPrefix = "launchers/";
 constexpr const char* kFailureKey = "launchers/failure";
 /// How often a watching thread looks whether launchers are late.
 constexpr std::chrono::milliseconds kWatchStep{200};
+constexpr std::chrono::milliseconds kBetweenTries{100};
+/// For the last words of a job that has failed: those who miss them see the lease end.
+constexpr std::chrono::milliseconds kLastWords{1'000};
 
 std::string key_of(std::uint32_t node, std::string_view what) {
   return fmt::format("{}{}/{}", kPrefix, node, what);
 }
 
-template <class T>
-T required(Result<T> result, const char* doing) {
-  if (!result.ok()) throw Error(ErrorCode::kIo, result.failure().message, std::string("the store, ") + doing);
-  return std::move(result).value();
+Tick link_time() {
+  return std::chrono::duration_cast<Tick>(std::chrono::steady_clock::now().time_since_epoch());
+}
+
+double in_seconds(Tick time) {
+  return std::chrono::duration<double>(time).count();
 }
 
 }  // namespace
@@ -62,68 +66,75 @@ JobFailure parse_job_failure(const std::string& text) {
   }
 }
 
+void fail_job(Store& store, const JobFailure& failure) {
+  (void)store.compare_and_swap(kFailureKey, 0, to_json(failure));
+}
+
+std::optional<std::string> host_of_launcher(Store& store, std::uint32_t node) {
+  const auto found = store.get(key_of(node, "alive"));
+  return found && found.value() ? std::optional(found.value()->value) : std::nullopt;
+}
+
 class PeerLink::Impl {
  public:
   Impl(Store& store, const PeerLinkOptions& options)
-      : store_(store), options_(options), wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)) {
+      : store_(store),
+        options_(options),
+        wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
+        seat_(fmt::format("seats/{}", options.node)),
+        // Numbers of processes repeat in containers.
+        occupant_(fmt::format("process {} on {}\n{}", ::getpid(), options.host, std::random_device()())),
+        judge_(options.lost_after, options.store_silence, link_time()) {
     CONCERTO_CHECK(static_cast<bool>(wake_), "no descriptor for events");
-    lease_ = required(store_.grant_lease(options_.lost_after), "granting a lease");
-    const auto written = required(store_.compare_and_swap(key_of(options_.node, "alive"), 0, "1", lease_),
-                                  "saying that this launcher is there");
-    if (!written.swapped) {
-      throw Error(ErrorCode::kBadInput, fmt::format("another process is launcher {} of this job", options_.node),
+    const Tick patience = options_.store_silence.value_or(options_.lost_after);
+    const auto required = [&](const char* doing, const auto& call) {
+      return patiently(doing, patience, options_.pause, call);
+    };
+    const SwapOutcome seat = required("taking a seat", [&] { return store_.compare_and_swap(seat_, 0, occupant_); });
+    if (!seat.swapped && seat.present && seat.present->value != occupant_) {
+      const std::string& other = seat.present->value;
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("{} is launcher {} of this job already; each launcher needs a number of its own",
+                              other.substr(0, other.find('\n')), options_.node),
                   "--node-rank");
     }
-    const Store::Listing listing = required(store_.list(kPrefix), "listing launchers");
+    take_presence(options_.node, &options_.host);
+    Store::Listing listing = required("listing launchers", [&] { return store_.list(kPrefix); });
+    std::ranges::sort(listing.entries, {}, &StoreEntry::modified);
     for (const StoreEntry& entry : listing.entries) take(entry.key, &entry.value);
-    watch_ = required(store_.watch(kPrefix, listing.revision), "watching launchers");
-    renewed_ = Clock::now();
+    seen_ = listing.revision;
+    watch_ = required("watching launchers", [&] { return store_.watch(kPrefix, seen_); });
+    required("saying that this launcher is there", [&] { return take_lease(); });
+    judge_.answered(link_time());
     writer_ = std::thread([this] { write(); });
     watcher_ = std::thread([this] { watch(); });
   }
 
   ~Impl() {
     {
-      const std::lock_guard lock(mutex_);
+      std::unique_lock lock(mutex_);
       is_ending_ = true;
+      changed_.notify_all();
+      if (has_failed_ && !changed_.wait_for(lock, kLastWords, [this] { return is_gone_.load(); })) give_store_up();
     }
-    changed_.notify_all();
-    watch_->interrupt();
     writer_.join();
+    {
+      const std::lock_guard lock(mutex_);
+      watch_->interrupt();
+    }
     watcher_.join();
-    if (!is_gone_) (void)store_.revoke(lease_);  // else it ends by itself
   }
   Impl(const Impl&) = delete;
   Impl& operator=(const Impl&) = delete;
 
-  void enqueue(std::function<void()> task) {
-    {
-      const std::lock_guard lock(mutex_);
-      tasks_.push_back(std::move(task));
-    }
+  void publish(std::string key, std::string value) {
+    const std::lock_guard lock(mutex_);
+    if (key == kFailureKey) has_failed_ = true;
+    words_.emplace_back(std::move(key), std::move(value));
     changed_.notify_all();
   }
+  void say(std::string_view word, int value = 1) { publish(key_of(options_.node, word), std::to_string(value)); }
 
-  void publish(std::string key, std::string value, bool is_first_only) {
-    enqueue([this, key = std::move(key), value = std::move(value), is_first_only] {
-      // What the store does not take here is not repeated: then it is gone, and the watch says so.
-      if (is_first_only) {
-        (void)store_.compare_and_swap(key, 0, value);
-      } else {
-        (void)store_.put(key, value);
-      }
-    });
-  }
-
-  /// The last word. Then the first launcher may end, and its store with it: nothing more is asked of that.
-  void leave() {
-    enqueue([this] {
-      (void)store_.put(key_of(options_.node, "left"), "1");
-      is_gone_ = true;
-    });
-  }
-
-  [[nodiscard]] const PeerLinkOptions& options() const noexcept { return options_; }
   [[nodiscard]] int wake_descriptor() const noexcept { return wake_.get(); }
   [[nodiscard]] bool have_all_joined() const noexcept { return have_all_joined_.load(); }
 
@@ -136,83 +147,195 @@ class PeerLink::Impl {
 
  private:
   void tell(PeerEvent event) {
-    {
-      const std::lock_guard lock(mutex_);
-      events_.push_back(std::move(event));
-    }
-    const std::uint64_t one = 1;
-    [[maybe_unused]] const ssize_t bytes = ::write(wake_.get(), &one, sizeof one);
+    const std::lock_guard lock(mutex_);
+    if (events_.empty()) eventfd_write(wake_.get(), 1);
+    events_.push_back(std::move(event));
+  }
+
+  [[nodiscard]] bool is_embedded() const { return !options_.store_silence; }
+
+  /// Each call would take its time limit to say so again. With the mutex held.
+  void give_store_up() {
+    is_gone_ = true;
+    store_.limit_calls(Tick{1});
+    changed_.notify_all();
   }
 
   void store_is_gone(const std::string& evidence) {
-    if (is_gone_.exchange(true)) return;
-    tell(JobFailed{{0, kNoRank, 1, fmt::format("the job's store, {}, is lost: {}", options_.store, evidence), {}}});
+    {
+      const std::lock_guard lock(mutex_);
+      if (is_gone_) return;
+      give_store_up();
+    }
+    const bool is_peer = is_embedded() && options_.node > 0;
+    tell(StoreGone{
+        is_peer, is_peer ? evidence : fmt::format("the job's store, {}, is lost: {}", store_.description(), evidence)});
+  }
+
+  [[nodiscard]] std::string unheard() const {
+    return fmt::format("nothing was heard of it for {} s (killed, out of memory, or cut off)",
+                       in_seconds(options_.lost_after));
+  }
+
+  // -- the writing thread: the lease in time, and words until the store has taken them --
+
+  void write() {
+    std::unique_lock lock(mutex_);
+    Tick renew_at = link_time() + judge_.renewal();
+    while (!is_gone_ && !(is_ending_ && words_.empty())) {
+      const bool is_due = link_time() >= renew_at;
+      if (!is_due && words_.empty()) {
+        changed_.wait_for(lock, renew_at - link_time());
+        continue;
+      }
+      const Word word = is_due ? Word() : words_.front();
+      lock.unlock();
+      const Result<void> done = is_due ? renew() : put(word);
+      if (!done && !may_pass(done.failure())) store_is_gone(done.failure().message);
+      lock.lock();
+      if (!done) {
+        renew_at = link_time();
+        changed_.wait_for(lock, kBetweenTries, [this] { return is_gone_.load(); });
+      } else if (is_due) {
+        judge_.answered(link_time());
+        renew_at = link_time() + judge_.renewal();
+      } else {
+        words_.pop_front();
+      }
+    }
+    lock.unlock();
+    if (!is_gone_ && lease_ != 0) (void)store_.revoke(lease_);  // else it ends by itself
+    lock.lock();
+    is_gone_ = true;
+    changed_.notify_all();
+  }
+
+  using Word = std::pair<std::string, std::string>;
+
+  /// Each key is written once, so a repetition does no harm, and the first failure stays.
+  Result<void> put(const Word& word) {
+    const auto written = store_.compare_and_swap(word.first, 0, word.second);
+    // The first launcher may end on this word, and its store with it: nothing more is asked of that.
+    if (word.first == key_of(options_.node, "left")) is_gone_ = true;
+    return written ? Result<void>() : written.failure();
+  }
+
+  Result<LeaseId> take_lease() {
+    const Result<LeaseId> lease = store_.grant_lease(options_.lost_after);
+    if (!lease) return lease.failure();
+    const auto written = store_.put(key_of(options_.node, "alive"), options_.host, lease.value());
+    if (!written) return written.failure();
+    return lease_ = lease.value();
+  }
+
+  Result<void> renew() {
+    if (lease_ != 0) {
+      const auto left = store_.keep_alive(lease_);
+      if (left) return {};
+      if (left.failure().kind != FailureKind::kLost || is_embedded()) return left.failure();
+      lease_ = 0;
+    }
+    // The job may have ended meanwhile, and another may have its name.
+    const auto seat = store_.get(seat_);
+    if (!seat) return seat.failure();
+    if (!seat.value() || seat.value()->value != occupant_) {
+      return Failure{FailureKind::kConflict,
+                     "it has lost its contents, or the job has ended while this launcher was cut off"};
+    }
+    const auto lease = take_lease();
+    return lease ? Result<void>() : lease.failure();
+  }
+
+  // -- the watching thread --
+
+  void watch() {
+    const Tick late_at = link_time() + options_.join_limit;
+    while (!is_gone_) {
+      const auto batch = watch_->next(kWatchStep);
+      if (!batch.ok()) return store_is_gone(batch.failure().message);
+      if (batch.value().is_reset) {
+        for (const std::uint32_t node : joined_) take_presence(node, nullptr);
+      }
+      for (const StoreEvent& event : batch.value().events) {
+        take(event.entry.key, event.is_deletion ? nullptr : &event.entry.value);
+        seen_ = std::max(seen_, event.entry.modified);
+      }
+      judge_store();
+      judge_peers();
+      if (!have_all_joined_ && !is_late_ && link_time() > late_at) report_late();
+      if (is_embedded() && !batch.value().events.empty()) {
+        // Changes gather meanwhile: else launcher 0 would send each of N words in N messages.
+        std::unique_lock lock(mutex_);
+        changed_.wait_for(lock, Tick{std::min(options_.nodes / 2, 500U)}, [this] { return is_gone_.load(); });
+      }
+    }
   }
 
   /// A key that has this value now, or (null) is gone.
   void take(const std::string& key, const std::string* value) {
     if (key == kFailureKey) {
-      if (value != nullptr) tell(JobFailed{parse_job_failure(*value)});
-      return;
+      if (value == nullptr) return;
+      has_failed_ = true;
+      say("heard");
+      return tell(JobFailed{parse_job_failure(*value)});
     }
     const std::string_view rest = std::string_view(key).substr(kPrefix.size());
     const std::size_t slash = rest.find('/');
     const auto node = whole_number(rest.substr(0, slash));
     if (slash == std::string_view::npos || !node || *node >= options_.nodes) return;
     const std::string_view what = rest.substr(slash + 1);
-    if (what == "ended" && value != nullptr) tell(PeerEnded{*node});
-    if (what == "left" && value != nullptr) tell(PeerLeft{*node});
-    if (what != "alive") return;
-    if (value == nullptr) {
-      tell(PeerLost{*node, fmt::format("nothing was heard of it for {} s",
-                                       std::chrono::duration<double>(options_.lost_after).count())});
-    } else {
-      joined_.insert(*node);
+    if (what == "alive") take_presence(*node, value);
+    if (value == nullptr) return;
+    if (what == "stopping") tell(PeerStopping{*node, static_cast<int>(whole_number(*value).value_or(0))});
+    if (what == "heard") tell(PeerHeard{*node});
+    if (what == "ended") tell(PeerEnded{*node});
+    if (what != "left") return;
+    left_.insert(*node);
+    tell(PeerLeft{*node});
+    if (*node == 0 && options_.node > 0 && is_embedded()) store_is_gone("it has ended");
+  }
+
+  void take_presence(std::uint32_t node, const std::string* host) {
+    if (host != nullptr && joined_.insert(node).second) {
       have_all_joined_ = joined_.size() == options_.nodes;
+      tell(PeerJoined{node, *host});
+    }
+    if (node == options_.node || left_.contains(node)) return;
+    const std::lock_guard lock(mutex_);
+    host != nullptr ? judge_.forget(node) : judge_.vanished(node, link_time());
+  }
+
+  void judge_store() {
+    std::unique_lock lock(mutex_);
+    const StoreHealth health = judge_.store(link_time());
+    lock.unlock();
+    if (std::exchange(health_, health) == health) return;
+    const double limit = in_seconds(options_.store_silence.value_or(Tick{0}));
+    if (health == StoreHealth::kLost) {
+      store_is_gone(is_embedded() ? unheard() : fmt::format("it has not answered for {} s (--store-silence)", limit));
+    } else if (health == StoreHealth::kSilent) {
+      tell(StoreWavers{true,
+                       fmt::format("waiting for {}, which does not answer, up to {} s", store_.description(), limit)});
+    } else {
+      tell(StoreWavers{false, store_.description() + " answers again"});
+      // The old connection may be dead without knowing it.
+      auto anew = store_.watch(kPrefix, seen_);
+      lock.lock();
+      if (anew) watch_.swap(anew.value());
+      lock.unlock();
     }
   }
 
-  /// The writing thread: tasks as they come, and the lease in time.
-  void write() {
-    for (;;) {
-      std::function<void()> task;
-      {
-        std::unique_lock lock(mutex_);
-        changed_.wait_for(lock, options_.lost_after / 3, [this] { return is_ending_ || !tasks_.empty(); });
-        if (tasks_.empty() && is_ending_) return;
-        if (!tasks_.empty()) {
-          task = std::move(tasks_.front());
-          tasks_.pop_front();
-        }
-      }
-      if (is_gone_) continue;  // each call would take its time limit to say so again
-      if (task) task();
-      if (!is_gone_) renew();
-    }
-  }
-
-  void renew() {
-    const auto left = store_.keep_alive(lease_);
-    if (left.ok()) {
-      renewed_ = Clock::now();
-    } else if (left.failure().kind == FailureKind::kLost || Clock::now() - renewed_ > options_.lost_after) {
-      store_is_gone(left.failure().message);
-    }
-  }
-
-  /// The watching thread.
-  void watch() {
-    const Clock::time_point begun = Clock::now();
-    while (!is_over()) {
-      const auto batch = watch_->next(kWatchStep);
-      if (!batch.ok()) {
-        store_is_gone(batch.failure().message);
-        return;
-      }
-      for (const StoreEvent& event : batch.value().events) {
-        take(event.entry.key, event.is_deletion ? nullptr : &event.entry.value);
-      }
-      if (!have_all_joined_ && !is_late_ && Clock::now() - begun > options_.join_limit) report_late();
+  void judge_peers() {
+    std::unique_lock lock(mutex_);
+    for (const std::uint32_t node : judge_.suspects(link_time())) {
+      lock.unlock();
+      // A watch of etcd may be behind, and show the end of a lease before the new one.
+      const auto present = is_embedded() ? std::optional<StoreEntry>() : store_.get(key_of(node, "alive"));
+      if (!present) return;
+      if (!present.value()) tell(PeerLost{node, unheard()});
+      lock.lock();
+      judge_.forget(node);
     }
   }
 
@@ -220,30 +343,32 @@ class PeerLink::Impl {
     is_late_ = true;
     for (std::uint32_t node = 0; node < options_.nodes; ++node) {
       if (joined_.contains(node)) continue;
-      tell(PeerLost{node, fmt::format("it has not joined within {} s",
-                                      std::chrono::duration<double>(options_.join_limit).count())});
+      tell(PeerLost{node, fmt::format("it has not joined within {} s", in_seconds(options_.join_limit))});
     }
-  }
-
-  bool is_over() {
-    const std::lock_guard lock(mutex_);
-    return is_ending_ || is_gone_;
   }
 
   Store& store_;
   PeerLinkOptions options_;
   Descriptor wake_;
-  LeaseId lease_ = 0;
-  std::unique_ptr<StoreWatch> watch_;
-  std::set<std::uint32_t> joined_;  ///< the watching thread's
+  std::string seat_;
+  std::string occupant_;
   std::atomic<bool> have_all_joined_{false};
+  std::atomic<bool> has_failed_{false};
   std::atomic<bool> is_gone_{false};  ///< the store, or this launcher from it
-  bool is_late_ = false;              ///< the watching thread's
-  Clock::time_point renewed_;         ///< the writing thread's
+  LeaseId lease_ = 0;                 ///< the writing thread's
+
+  // The watching thread's.
+  std::set<std::uint32_t> joined_;
+  std::set<std::uint32_t> left_;
+  Revision seen_ = 0;
+  StoreHealth health_ = StoreHealth::kAnswering;
+  bool is_late_ = false;
 
   std::mutex mutex_;
   std::condition_variable changed_;
-  std::deque<std::function<void()>> tasks_;
+  PeerJudge judge_;
+  std::unique_ptr<StoreWatch> watch_;  ///< exchanged by the watching thread alone
+  std::deque<Word> words_;
   std::vector<PeerEvent> events_;
   bool is_ending_ = false;
 
@@ -255,15 +380,19 @@ PeerLink::PeerLink(Store& store, const PeerLinkOptions& options) : impl_(std::ma
 PeerLink::~PeerLink() = default;
 
 void PeerLink::publish_failure(const JobFailure& failure) {
-  impl_->publish(kFailureKey, to_json(failure), true);
+  impl_->publish(kFailureKey, to_json(failure));
+}
+
+void PeerLink::publish_stopping(int signal) {
+  impl_->say("stopping", signal);
 }
 
 void PeerLink::publish_ended() {
-  impl_->publish(key_of(impl_->options().node, "ended"), "1", false);
+  impl_->say("ended");
 }
 
 void PeerLink::publish_left() {
-  impl_->leave();
+  impl_->say("left");
 }
 
 int PeerLink::wake_descriptor() const noexcept {

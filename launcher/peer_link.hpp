@@ -1,41 +1,49 @@
 // What the launchers of a job tell each other through its store: who is there, whose ranks have ended, and which
 // failure was the first.
 //
-// Keys: "launchers/I/alive" lives as long as launcher I keeps its lease; "launchers/I/ended" and "launchers/I/left" are
-// its words; "launchers/failure" is written once, by whoever comes first.
+// Keys: "seats/I" says which process is launcher I, for the whole job. "launchers/I/alive" holds the name of its
+// machine and lives as long as its lease; "stopping", "heard", "ended" and "left" beside it are its words.
+// "launchers/failure" is written once, by whoever comes first.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 #include <vector>
 
 #include "concerto/comm/store.hpp"
 
 #include "job_services.hpp"
+#include "patience.hpp"
 
 namespace concerto {
 
 struct PeerLinkOptions {
   std::uint32_t node = 0;
   std::uint32_t nodes = 1;
-  std::chrono::milliseconds lost_after{10'000};   ///< a launcher that has not been heard of for so long is lost
+  std::chrono::milliseconds lost_after{5'000};    ///< a launcher that has not been heard of for so long is lost
   std::chrono::milliseconds join_limit{300'000};  ///< one that has not come after so long is lost
-  std::string store = "in launcher 0";            ///< for messages: where the store is
+  /// How long a store that does not answer is waited for; nothing: it is in launcher 0.
+  std::optional<std::chrono::milliseconds> store_silence;
+  std::string host;
+  Pause pause;  ///< during the construction
 };
 
 /// Two threads: one writes, one watches. Publishing is in the order of the calls.
 class PeerLink {
  public:
-  /// `store` outlives it. Error{kIo} where the store does not answer.
+  /// `store` outlives it. Error{kIo} where the store does not answer; kBadInput where the seat is taken.
   PeerLink(Store& store, const PeerLinkOptions& options);
-  /// Writes what is still to be published, for as long as the store takes, and gives the lease back.
+  /// Writes what is still to be published and gives the lease back: until the store counts as lost, but for a
+  /// second where the job has failed. A store that is given up takes no more calls of anybody.
   ~PeerLink();
   PeerLink(const PeerLink&) = delete;
   PeerLink& operator=(const PeerLink&) = delete;
 
   void publish_failure(const JobFailure& failure);
+  void publish_stopping(int signal);
   void publish_ended();
   /// The last word: nothing more is asked of the store, which may end with the first launcher.
   void publish_left();
@@ -49,6 +57,11 @@ class PeerLink {
   class Impl;
   std::unique_ptr<Impl> impl_;
 };
+
+/// Ends a job that this launcher cannot join, unless it has failed before. One call, whose failure is ignored.
+void fail_job(Store& store, const JobFailure& failure);
+/// The machine on which launcher `node` lives now; nothing also where the store does not answer.
+[[nodiscard]] std::optional<std::string> host_of_launcher(Store& store, std::uint32_t node);
 
 [[nodiscard]] std::string to_json(const JobFailure& failure);
 /// Error{kCorrupt} for what to_json did not write.

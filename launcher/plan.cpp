@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
+#include "concerto/base/processors.hpp"
 #include "concerto/comm/join.hpp"
 
 #include "devices.hpp"
@@ -26,6 +27,13 @@ void share_processors(const LaunchPlan& plan, const Machine& machine, std::uint3
   const bool is_bound_already = is_alone && allowed < machine.processors;
   const std::size_t sharing = is_bound_already ? 1 : assignment.local_size;
   rank.threads = std::max<std::size_t>(allowed / sharing, 1);
+  if (machine.quota && *machine.quota < static_cast<double>(allowed)) {
+    // Other containers see the same processors, and only the kernel knows which of them are free.
+    const Processors seen{static_cast<unsigned>(machine.processors), static_cast<unsigned>(rank.threads),
+                          machine.quota};
+    rank.threads = choose_threads(seen, assignment.local_size).threads;
+    return;
+  }
   if (is_alone || plan.options.bind == "none") return;
   rank.processors = share_of(machine.allowed_processors, index, assignment.ranks_per_node);
   if (!rank.processors.empty()) rank.threads = rank.processors.size();

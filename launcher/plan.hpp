@@ -17,8 +17,9 @@ namespace concerto {
 struct Machine {
   EnvironmentVariables environment;
   std::vector<int> allowed_processors;
-  std::size_t processors = 1;  ///< of the machine
-  std::uint32_t devices = 0;   ///< GPUs installed
+  std::size_t processors = 1;                  ///< of the machine
+  std::uint32_t devices = 0;                   ///< GPUs installed
+  std::optional<double> quota = std::nullopt;  ///< of processor time, in processors
 };
 
 struct RankPlan {

@@ -15,6 +15,7 @@
 #include <linux/close_range.h>
 #include <sched.h>
 #include <sys/prctl.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -278,6 +279,18 @@ std::vector<int> allowed_processors() {
 std::size_t machine_processors() noexcept {
   const long count = ::sysconf(_SC_NPROCESSORS_ONLN);
   return count > 0 ? static_cast<std::size_t>(count) : 1;
+}
+
+std::string host_name() {
+  std::array<char, 256> name{};
+  return ::gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "";
+}
+
+std::uint64_t raise_descriptor_limit(std::uint64_t wanted) noexcept {
+  rlimit present{};
+  if (::getrlimit(RLIMIT_NOFILE, &present) != 0) return wanted;
+  const rlimit raised{std::clamp<rlim_t>(wanted, present.rlim_cur, present.rlim_max), present.rlim_max};
+  return ::setrlimit(RLIMIT_NOFILE, &raised) == 0 ? raised.rlim_cur : present.rlim_cur;
 }
 
 }  // namespace concerto

@@ -10,6 +10,7 @@
 
 #include "assignment.hpp"
 #include "job_services.hpp"
+#include "patience.hpp"
 
 namespace concerto {
 
@@ -20,9 +21,13 @@ struct ServiceOptions {
   StoreFiles store_files;
   bool is_trusted_fabric = false;
   std::chrono::milliseconds join_limit{300'000};
-  std::chrono::milliseconds lost_after{10'000};
-  /// Called between two attempts to find launcher 0: waits a little, and throws to give up.
-  std::function<void()> pause;
+  std::chrono::milliseconds lost_after{5'000};
+  std::chrono::milliseconds store_silence{60'000};  ///< how long an etcd that does not answer is waited for
+  std::chrono::milliseconds look_every{2'000};      ///< a launcher 0 that waits looks who answers at the rendezvous
+  std::string host;                                 ///< the name of this machine
+  Pause pause;
+  /// Called before something is made that must be cleared away; nobody is waited for after it.
+  std::function<void()> done_waiting = [] {};
 };
 
 /// With etcd: launcher 0 claims the job's name and clears what an earlier run has left under it, the others wait for

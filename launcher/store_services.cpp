@@ -1,7 +1,6 @@
-// Admission by compare-and-swap; peers by their link.
+// Credentials in memory; peers by their link.
 #include "store_services.hpp"
 
-#include <fmt/format.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -24,16 +23,15 @@ Descriptor in_memory(const std::string& text) {
 }
 
 RankGrant StoreServices::admit(Rank rank) {
-  const auto written = client_->compare_and_swap(fmt::format("incarnations/{}", rank), 0, std::to_string(kFirstLife));
-  if (!written.ok()) throw Error(ErrorCode::kIo, written.failure().message, "the store, admitting a rank");
-  if (!written.value().swapped) {
-    throw Error(ErrorCode::kBadInput, fmt::format("rank {} has been started by another launcher", rank), "--node-rank");
-  }
   return {kFirstLife, credentials_of(rank, kFirstLife)};
 }
 
 void StoreServices::publish_failure(const JobFailure& failure) {
   if (peers_) peers_->publish_failure(failure);
+}
+
+void StoreServices::publish_stopping(int signal) {
+  if (peers_) peers_->publish_stopping(signal);
 }
 
 void StoreServices::publish_ended() {
@@ -50,15 +48,18 @@ int StoreServices::wake_descriptor() const noexcept {
 
 std::vector<PeerEvent> StoreServices::take_events() {
   if (!peers_) return {};
-  if (peers_->have_all_joined()) on_all_joined();
-  return peers_->take_events();
+  std::vector<PeerEvent> events = peers_->take_events();
+  if (peers_->have_all_joined()) stop_inviting();
+  return events;
 }
 
-void StoreServices::meet_peers(const ServiceOptions& options, const std::string& store_words) {
+void StoreServices::meet_peers(const ServiceOptions& options) {
   const Assignment& assignment = options.assignment;
   if (assignment.nodes == 1) return;
-  peers_ = std::make_unique<PeerLink>(*client_, PeerLinkOptions{assignment.node_rank, assignment.nodes,
-                                                                options.lost_after, options.join_limit, store_words});
+  const auto silence = is_etcd(assignment.rendezvous) ? std::optional(options.store_silence) : std::nullopt;
+  peers_ =
+      std::make_unique<PeerLink>(*client_, PeerLinkOptions{assignment.node_rank, assignment.nodes, options.lost_after,
+                                                           options.join_limit, silence, options.host, options.pause});
 }
 
 void StoreServices::leave() noexcept {

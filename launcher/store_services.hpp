@@ -17,9 +17,10 @@ namespace concerto {
 class StoreServices : public JobServices {
  public:
   [[nodiscard]] std::string job() const final { return job_; }
-  /// The incarnation is whose process comes first: nobody else has started this rank.
+  /// Its first life: nobody else has this launcher's seat, so nobody else has started this rank.
   [[nodiscard]] RankGrant admit(Rank rank) final;
   void publish_failure(const JobFailure& failure) final;
+  void publish_stopping(int signal) final;
   void publish_ended() final;
   void publish_left() final;
   [[nodiscard]] int wake_descriptor() const noexcept final;
@@ -29,9 +30,9 @@ class StoreServices : public JobServices {
   /// To be read from a descriptor; none where ranks need none.
   [[nodiscard]] virtual Descriptor credentials_of(Rank rank, Incarnation incarnation) = 0;
   /// When all launchers have been there, perhaps again and again.
-  virtual void on_all_joined() {}
+  virtual void stop_inviting() {}
 
-  void meet_peers(const ServiceOptions& options, const std::string& store_words);
+  void meet_peers(const ServiceOptions& options);
   void leave() noexcept;
 
   std::string job_;

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <csignal>
+#include <numeric>
 #include <utility>
 
 #include <fmt/format.h>
@@ -15,6 +16,9 @@ namespace {
 constexpr int kTimedOut = 124;  // as timeout(1) has it
 constexpr int kRefused = 1;
 constexpr int kSignalBase = 128;
+/// For those who have joined to hear that the job is called off.
+constexpr Tick kCallingOff{1'000};
+constexpr std::size_t kMostNamed = 8;
 
 std::string shortened(std::string line, std::size_t bytes) {
   if (line.size() <= bytes) return line;
@@ -61,6 +65,19 @@ std::string to_string(const ExitStatus& status) {
   return name.starts_with("signal") ? name : fmt::format("signal {} ({})", status.value, name);
 }
 
+std::string numbered(const std::string& noun, const std::vector<std::uint32_t>& numbers) {
+  std::string text = noun + (numbers.size() == 1 ? "" : "s");
+  std::size_t begin = 0;
+  for (std::size_t runs = 0; begin < numbers.size() && runs < kMostNamed; ++runs) {
+    std::size_t end = begin + 1;
+    while (end < numbers.size() && numbers[end] == numbers[end - 1] + 1) ++end;
+    text += fmt::format("{} {}", runs == 0 ? "" : ",", numbers[begin]);
+    if (end - begin > 1) text += fmt::format(" to {}", numbers[end - 1]);
+    begin = end;
+  }
+  return begin == numbers.size() ? text : fmt::format("{} and {} more", text, numbers.size() - begin);
+}
+
 Supervisor::Supervisor(SupervisorOptions options) : options_(std::move(options)) {
   CONCERTO_CHECK(!options_.ranks.empty() && options_.node < options_.nodes, "a launcher of no ranks or of no job");
   for (const Rank rank : options_.ranks) members_.emplace(rank, Member{});
@@ -83,6 +100,30 @@ std::size_t Supervisor::count(Member::State state) const {
       std::ranges::count_if(members_, [state](const auto& entry) { return entry.second.state == state; }));
 }
 
+std::string Supervisor::name_of(std::uint32_t node) const {
+  const auto host = hosts_.find(node);
+  return host == hosts_.end() ? fmt::format("node {}", node) : fmt::format("node {} ({})", node, host->second);
+}
+
+std::string Supervisor::ranks_of(std::uint32_t node) const {
+  std::vector<Rank> ranks(options_.ranks.size());
+  std::iota(ranks.begin(), ranks.end(), static_cast<Rank>(node * ranks.size()));
+  return numbered("rank", ranks);
+}
+
+void Supervisor::gather(Tick now) {
+  for (std::uint32_t node = 0; node < options_.nodes; ++node) {
+    if (node != options_.node) absent_nodes_.insert(node);
+  }
+  remind_at_ = now + kFirstReminder;
+  start(now);
+}
+
+void Supervisor::node_joined(std::uint32_t node, const std::string& host, Tick now) {
+  hosts_[node] = host;
+  if (absent_nodes_.erase(node) > 0 && !is_over_) spawn_next(now);
+}
+
 void Supervisor::start(Tick now) {
   CONCERTO_CHECK(next_to_spawn_ == 0, "a supervisor is started once");
   if (is_over_) return;  // interrupted before
@@ -91,6 +132,7 @@ void Supervisor::start(Tick now) {
 }
 
 void Supervisor::spawn_next(Tick now) {
+  if (is_gathering()) return;
   if (phase_ == Phase::kRunning && next_to_spawn_ < options_.ranks.size()) {
     const Rank rank = options_.ranks[next_to_spawn_++];
     members_.at(rank).state = Member::State::kStarting;
@@ -146,10 +188,14 @@ JobFailure Supervisor::failure_of(Rank rank, const ExitStatus& status) const {
   return failure;
 }
 
-void Supervisor::exited(Rank rank, const ExitStatus& status, Tick now) {
+void Supervisor::exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause) {
   if (members_.at(rank).is_given_up) return;  // it ended after all
   running(rank).state = Member::State::kOver;
-  if (status != ExitStatus{} && !failure_) fail(failure_of(rank, status), now);
+  if (status != ExitStatus{} && !failure_) {
+    JobFailure failure = failure_of(rank, status);
+    if (!cause.empty()) failure.message += ": " + cause;
+    fail(std::move(failure), now);
+  }
   finish_if_done(now);
 }
 
@@ -189,7 +235,10 @@ void Supervisor::signalled(int number, Tick now) {
   if (is_over_) return;
   const int passed_on = number == SIGHUP ? SIGTERM : number;
   const std::size_t running = count(Member::State::kRunning);
-  if (has_published_end_) {
+  if (is_stop_announced_ && stop_signal_ == 0 && (has_published_end_ || phase_ == Phase::kStopping)) {
+    stop_signal_ = passed_on;  // all launchers are stopped in turn: others may still be writing the model
+  } else if (has_published_end_ || is_gathering()) {
+    leave_peers_at_ = has_published_end_ ? now : now + kCallingOff;
     // Where all have ended success is decided, and only the store is still held for the others.
     if (ended_nodes_.size() < options_.nodes - 1) {
       fail({options_.node,
@@ -199,13 +248,13 @@ void Supervisor::signalled(int number, Tick now) {
             {}},
            now);
     }
-    leave_peers_at_ = now;
   } else if (phase_ == Phase::kRunning) {
     phase_ = Phase::kAskedToStop;
     stop_signal_ = passed_on;
     effects_.push_back(Notice{fmt::format("{}: passed on to {} rank{}; again to end {} at once", signal_name(number),
                                           running, running == 1 ? "" : "s", running == 1 ? "it" : "them")});
     signal_all(passed_on);
+    if (options_.nodes > 1) effects_.push_back(PublishStopping{number});
   } else if (phase_ != Phase::kKilling) {
     if (stop_signal_ == 0) stop_signal_ = passed_on;
     effects_.push_back(Notice{fmt::format("{} again: ending every rank at once", signal_name(number))});
@@ -231,8 +280,12 @@ void Supervisor::job_failed(const JobFailure& failure, Tick now) {
   is_failure_agreed_ = true;
   const bool was_failing = failure_.has_value();
   failure_ = failure;
+  if (failure.node != options_.node && !absent_nodes_.contains(failure.node)) settled_nodes_.insert(failure.node);
   if (!was_failing) {
-    effects_.push_back(Notice{fmt::format("the job failed on node {}: {}", failure.node, failure.message)});
+    // Why is said once, at the end.
+    if (count(Member::State::kRunning) > 0) {
+      effects_.push_back(Notice{fmt::format("the job has failed: stopping {}", ranks_of(options_.node))});
+    }
     if (phase_ == Phase::kRunning) {
       stop_all(now);
     } else if (phase_ == Phase::kAskedToStop) {
@@ -243,25 +296,57 @@ void Supervisor::job_failed(const JobFailure& failure, Tick now) {
   finish_if_done(now);
 }
 
-void Supervisor::node_ended(std::uint32_t node, Tick now) {
+void Supervisor::node_stopping(std::uint32_t node, int signal) {
+  if (is_over_ || node == options_.node || std::exchange(is_stop_announced_, true) || stop_signal_ != 0) return;
+  effects_.push_back(Notice{fmt::format("{} got {} and stops {}", name_of(node), signal_name(signal), ranks_of(node))});
+}
+
+void Supervisor::node_heard(std::uint32_t node, Tick now) {
   if (is_over_ || node == options_.node) return;
-  ended_nodes_.insert(node);
+  settled_nodes_.insert(node);
   finish_if_done(now);
 }
 
+void Supervisor::node_ended(std::uint32_t node, Tick now) {
+  if (node != options_.node) ended_nodes_.insert(node);
+  node_heard(node, now);
+}
+
 void Supervisor::node_left(std::uint32_t node, Tick now) {
-  if (is_over_ || node == options_.node) return;
-  ended_nodes_.insert(node);
-  left_nodes_.insert(node);
-  finish_if_done(now);
+  if (node != options_.node) left_nodes_.insert(node);
+  node_ended(node, now);
+}
+
+void Supervisor::note_loss(const JobFailure& loss) {
+  if (!settled_nodes_.contains(loss.node) && losses_.size() < kMostNamed) losses_.push_back(loss);
 }
 
 void Supervisor::node_lost(std::uint32_t node, const std::string& evidence, Tick now) {
   if (is_over_ || node == options_.node) return;
-  left_nodes_.insert(node);
-  if (ended_nodes_.insert(node).second) {
-    fail({node, kNoRank, kRefused, fmt::format("the launcher of node {} is lost: {}", node, evidence), {}}, now);
+  if (!ended_nodes_.contains(node)) {
+    const JobFailure loss{
+        node, kNoRank, kRefused, fmt::format("its launcher is lost, with {}: {}", ranks_of(node), evidence), {}};
+    note_loss(loss);
+    fail(loss, now);
   }
+  absent_nodes_.erase(node);
+  node_left(node, now);
+}
+
+void Supervisor::store_wavers(bool is_silent, Tick now) {
+  is_store_away_ = is_silent;
+  finish_if_done(now);
+}
+
+void Supervisor::store_gone(bool is_first_launcher, const std::string& evidence, Tick now) {
+  JobFailure loss{options_.node, kNoRank, kRefused, evidence, {}};
+  if (is_first_launcher) {
+    loss.node = 0;
+    loss.message = fmt::format("its launcher is lost, with {} and the job's store: {}", ranks_of(0), evidence);
+    note_loss(loss);
+  }
+  is_store_away_ = true;
+  job_failed(loss, now);
   finish_if_done(now);
 }
 
@@ -271,9 +356,15 @@ void Supervisor::tick(Tick now) {
   if (time_limit_at_ && now >= *time_limit_at_) {
     time_limit_at_.reset();
     const auto seconds = static_cast<double>(options_.time_limit.count()) / 1000.0;
-    if (is_anyone_running) {
+    if (is_anyone_running || is_gathering()) {
       fail({options_.node, kNoRank, kTimedOut, fmt::format("the time limit of {} s is over", seconds), {}}, now);
     }
+  }
+  if (is_gathering() && now >= remind_at_) {
+    remind_at_ = now + kNextReminder;
+    effects_.push_back(
+        Notice{fmt::format("waiting for {} to join at {}",
+                           numbered("launcher", {absent_nodes_.begin(), absent_nodes_.end()}), options_.rendezvous)});
   }
   if (kill_at_ && now >= *kill_at_) {
     if (is_anyone_running) effects_.push_back(Notice{"the grace period is over: ending every rank at once"});
@@ -300,10 +391,11 @@ void Supervisor::give_up_on_survivors(Tick now) {
 
 bool Supervisor::may_leave_peers(Tick now) const {
   if (options_.nodes == 1 || (leave_peers_at_ && now >= *leave_peers_at_)) return true;
+  if (failure_ && is_store_away_) return true;
   if (failure_ && !is_failure_agreed_) return false;  // which failure is the job's, the store has yet to say
-  const std::size_t others = options_.nodes - 1;
-  if (options_.node == 0) return left_nodes_.size() == others;  // it holds the store that the others read
-  return failure_.has_value() || ended_nodes_.size() == others;
+  const std::size_t others = options_.nodes - 1 - absent_nodes_.size();
+  if (options_.node == 0) return left_nodes_.size() >= others;  // it holds the store that the others read
+  return (failure_ ? settled_nodes_ : ended_nodes_).size() >= others;
 }
 
 void Supervisor::finish_if_done(Tick now) {
@@ -321,7 +413,8 @@ void Supervisor::finish_if_done(Tick now) {
   // Stopped before every rank was there: the job has not been done, whatever those that ran say.
   if (!failure_ && next_to_spawn_ < options_.ranks.size()) status = kSignalBase + stop_signal_;
   if (options_.nodes > 1 && options_.node > 0) effects_.push_back(PublishLeft{});
-  effects_.push_back(Finish{status, failure_});
+  std::erase_if(losses_, [this](const JobFailure& loss) { return failure_ && loss.node == failure_->node; });
+  effects_.push_back(Finish{status, failure_, losses_});
 }
 
 std::optional<Tick> Supervisor::next_deadline() const {
@@ -331,6 +424,7 @@ std::optional<Tick> Supervisor::next_deadline() const {
     if (deadline && (!next || *deadline < *next)) next = deadline;
   };
   consider(time_limit_at_);
+  if (is_gathering()) consider(remind_at_);
   consider(kill_at_);
   consider(give_up_at_);
   if (has_published_end_) consider(leave_peers_at_);  // before, it is not this that is waited for

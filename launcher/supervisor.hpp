@@ -7,8 +7,10 @@
 // limit, as ranks may have a model to write; a second one kills. Nothing is over before every rank has been reaped; one
 // that not even SIGKILL ends within a limit (a hung device) is named and left.
 //
-// With several launchers, the failure that the store names first is the job's on all of them, a launcher ends when all
-// have, and the first one, which holds the store, ends last.
+// With several launchers, ranks start when all have joined, the failure that the store names first is the job's on all
+// of them, a launcher ends when all have, and the first one, which holds the store, ends last. Ranks often fail because
+// a machine is gone, before its lease has ended: so a failed job is left only when each launcher has answered or is
+// lost, and those that are lost are named beside the failure.
 //
 // Effects come in the order in which they must be begun: lines before the notice that explains them, signals before
 // publishing, Finish last and once.
@@ -28,6 +30,10 @@
 
 namespace concerto {
 
+/// When a launcher that waits says for whom, and how soon again.
+inline constexpr Tick kFirstReminder{5'000};
+inline constexpr Tick kNextReminder{30'000};
+
 struct SupervisorOptions {
   std::vector<Rank> ranks;        ///< to start here, ascending, at least one
   std::uint32_t node = 0;         ///< which launcher this is
@@ -38,6 +44,7 @@ struct SupervisorOptions {
   Tick peers_limit{30'000};       ///< after the end here of a failed job, until other launchers are given up
   std::size_t last_lines = 20;    ///< of a failed rank, in the final message
   std::size_t line_bytes = 1000;  ///< of each of them
+  std::string rendezvous;         ///< for messages
 };
 
 /// How a process ended.
@@ -52,6 +59,8 @@ struct ExitStatus {
 [[nodiscard]] std::string to_string(const ExitStatus& status);
 /// "SIGTERM"; "signal 77" where it has no name here.
 [[nodiscard]] std::string signal_name(int number);
+/// "rank 3", "ranks 0 to 2, 5", of ascending numbers; after eight runs "and 17 more".
+[[nodiscard]] std::string numbered(const std::string& noun, const std::vector<std::uint32_t>& numbers);
 
 /// Why a job fails: what every launcher of it comes to agree on.
 struct JobFailure {
@@ -90,6 +99,10 @@ struct Notice {
 struct PublishFailure {
   JobFailure failure;
 };
+/// Tell the other launchers that the ranks here have been asked to stop. Only with several launchers.
+struct PublishStopping {
+  int signal = 0;
+};
 /// Tell the other launchers that all ranks here have ended, well or not. Only with several launchers.
 struct PublishEnded {};
 /// Tell the first launcher that this one needs its store no more. Only launchers after the first.
@@ -98,9 +111,10 @@ struct PublishLeft {};
 struct Finish {
   int status = 0;
   std::optional<JobFailure> failure;  ///< none: success, or an orderly end on request
+  std::vector<JobFailure> losses;     ///< launchers that were lost and that `failure` does not name; the first few
 };
-using SupervisorEffect =
-    std::variant<SpawnRank, SignalRank, PrintLine, Notice, PublishFailure, PublishEnded, PublishLeft, Finish>;
+using SupervisorEffect = std::variant<SpawnRank, SignalRank, PrintLine, Notice, PublishFailure, PublishStopping,
+                                      PublishEnded, PublishLeft, Finish>;
 
 class Supervisor {
  public:
@@ -110,13 +124,16 @@ class Supervisor {
   [[nodiscard]] std::vector<SupervisorEffect> take_effects();
 
   // -- events --
+  /// Starts the ranks as soon as node_joined() has named every other launcher.
+  void gather(Tick now);
+  /// Starts them now; in the place of gather().
   void start(Tick now);
   void started(Rank rank, std::int64_t process, Tick now);
   /// `status` is the job's: 2 where the command is wrong, 1 where the system refused.
   void start_failed(Rank rank, int status, const std::string& message, Tick now);
   /// Reaped, and all its output has been handed in. Of several that are found dead at once, those ended by a signal
-  /// come first: others often end because of them.
-  void exited(Rank rank, const ExitStatus& status, Tick now);
+  /// come first: others often end because of them. `cause`: what else is known of its end.
+  void exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause = {});
   void output(Rank rank, OutputStream stream, std::string line);
   /// This launcher got SIGINT, SIGTERM or SIGHUP.
   void signalled(int number, Tick now);
@@ -127,11 +144,21 @@ class Supervisor {
   // What the store tells, in the order of its revisions.
   /// The store's word on the first failure of the job, this launcher's own or another's.
   void job_failed(const JobFailure& failure, Tick now);
+  void node_joined(std::uint32_t node, const std::string& host, Tick now);
+  void node_stopping(std::uint32_t node, int signal);
+  /// It has heard of the job's failure.
+  void node_heard(std::uint32_t node, Tick now);
   void node_ended(std::uint32_t node, Tick now);
   void node_left(std::uint32_t node, Tick now);
   /// Another launcher's lease or connection is gone.
   void node_lost(std::uint32_t node, const std::string& evidence, Tick now);
+  /// A job that has failed does not wait for a silent store.
+  void store_wavers(bool is_silent, Tick now);
+  /// For good. `is_first_launcher`: it was in that one, and this is another.
+  void store_gone(bool is_first_launcher, const std::string& evidence, Tick now);
 
+  /// "node 1 (HOST)"; without a host where it has not joined.
+  [[nodiscard]] std::string name_of(std::uint32_t node) const;
   [[nodiscard]] bool is_over() const noexcept { return is_over_; }
   /// When something is due if nothing happens before; nothing: never.
   [[nodiscard]] std::optional<Tick> next_deadline() const;
@@ -146,6 +173,9 @@ class Supervisor {
   };
 
   Member& running(Rank rank);
+  [[nodiscard]] bool is_gathering() const { return phase_ == Phase::kRunning && !absent_nodes_.empty(); }
+  [[nodiscard]] std::string ranks_of(std::uint32_t node) const;
+  void note_loss(const JobFailure& loss);
   void spawn_next(Tick now);
   void fail(JobFailure failure, Tick now);
   void stop_all(Tick now);
@@ -164,6 +194,8 @@ class Supervisor {
   bool is_over_ = false;
   bool has_published_end_ = false;
   bool is_failure_agreed_ = false;  ///< the store has named it
+  bool is_store_away_ = false;
+  bool is_stop_announced_ = false;  ///< by another launcher
   int stop_signal_ = 0;             ///< what the user asked with; 0: nothing
   std::size_t next_to_spawn_ = 0;
   std::optional<JobFailure> failure_;
@@ -171,8 +203,13 @@ class Supervisor {
   std::optional<Tick> kill_at_;
   std::optional<Tick> give_up_at_;
   std::optional<Tick> leave_peers_at_;
-  std::set<std::uint32_t> ended_nodes_;  ///< other launchers whose ranks have ended, or that are lost
-  std::set<std::uint32_t> left_nodes_;   ///< of these, those that need the store no more
+  Tick remind_at_{0};
+  std::map<std::uint32_t, std::string> hosts_;
+  std::vector<JobFailure> losses_;
+  std::set<std::uint32_t> absent_nodes_;   ///< that are still to join
+  std::set<std::uint32_t> settled_nodes_;  ///< other launchers that have heard of the failure, have ended, or are lost
+  std::set<std::uint32_t> ended_nodes_;    ///< other launchers whose ranks have ended, or that are lost
+  std::set<std::uint32_t> left_nodes_;     ///< of these, those that need the store no more
 };
 
 }  // namespace concerto

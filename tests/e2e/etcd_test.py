@@ -7,7 +7,9 @@ import subprocess
 import unittest
 
 import etcd_process
-from launching import PROGRAM, LaunchingTest, children_of, clean_environment
+from launching import PROGRAM, LaunchingTest, children_of, clean_environment, without_reminders
+
+HOST = os.uname().nodename
 
 CONFIG = """
 [data]
@@ -56,7 +58,7 @@ class EtcdTest(LaunchingTest):
         finished = []
         for process in processes:
             out, err = process.communicate(timeout=100)
-            finished.append((process.returncode, out, err))
+            finished.append((process.returncode, out, without_reminders(err)))
         return finished
 
     def private(self, name, text):
@@ -88,7 +90,7 @@ class LaunchersTest(EtcdTest):
         self.assert_gone(*ranks)
         self.etcd.put("/concerto/night/keys/launchers/failure", '{"node":0,"rank":0,"status":7,"message":"old",'
                                                                 '"last_lines":[]}')
-        self.assertIn("/concerto/night/keys/incarnations/0", self.etcd.keys())
+        self.assertIn("/concerto/night/keys/seats/0", self.etcd.keys())
         for status, _, err in self.results(self.start_launcher(1, "true"), self.start_launcher(0, "true")):
             self.assertEqual((status, err), (0, ""))
         self.assertEqual(self.etcd.keys(), [])
@@ -111,7 +113,7 @@ class LaunchersTest(EtcdTest):
             os.kill(launcher, signal.SIGKILL)
         (_, _, _), (status, _, err) = self.results(first, second)
         self.assertEqual(status, 1)
-        self.assertIn("error: node 0: the launcher of node 0 is lost: nothing was heard of it for 1 s\n", err)
+        self.assertIn(f"error: node 0 ({HOST}): its launcher is lost, with rank 0: nothing was heard of it for 1 s", err)
         self.assert_gone(*ranks)
 
     def test_a_failure_reaches_all(self):
@@ -119,16 +121,25 @@ class LaunchersTest(EtcdTest):
         second = self.start_launcher(1, "exit 5")
         for status, _, err in self.results(first, second):
             self.assertEqual(status, 5)
-            self.assertRegex(err, r"error: node 1: rank 1 \(process \d+\) ended with status 5")
+            self.assertRegex(err, r"error: node 1 \(\S+\): rank 1 \(process \d+\) ended with status 5")
 
     def test_launchers_of_different_plans_do_not_go_together(self):
         first = self.start_launcher(0, "exec sleep 1000")
-        (status, _, err), = self.results(self.start_launcher(1, "true", "--nproc-per-node", 3))
+        for status, _, err in self.results(self.start_launcher(1, "true", "--nproc-per-node", 3), first):
+            self.assertEqual(status, 2)
+            self.assertIn("launcher 0 has --nproc-per-node 1, launcher 1 has --nproc-per-node 3; give all", err)
+
+    def test_two_of_one_number_and_ctrl_c_while_waiting(self):
+        first, second = [self.start_launcher(node, "true", nodes=3) for node in (0, 1)]
+        self.await_that(lambda: all(f"/concerto/night/keys/launchers/{node}/alive" in self.etcd.keys()
+                                    for node in (0, 1)), "two to join")
+        (status, _, err), = self.results(self.start_launcher(1, "true", nodes=3))
         self.assertEqual(status, 2)
-        self.assertIn("launcher 0 was told of 2 launchers and 2 ranks, launcher 1 of 2 launchers and 6 ranks", err)
-        # Launcher 0 would wait a while for the other to take note of the end; asked again, it does not.
-        self.await_that(lambda: first.poll() is not None or first.send_signal(signal.SIGTERM), "the end")
-        self.results(first)
+        self.assertRegex(err, r"error: --node-rank: process \d+ on \S+ is launcher 1 of this job already")
+        second.send_signal(signal.SIGINT)
+        (_, _, err), (status, _, _) = self.results(first, second)
+        self.assertEqual(status, 130)
+        self.assertIn(f"error: node 1 ({HOST}): ", err)
 
     def test_several_launchers_need_a_name(self):
         finished = self.launch("--nnodes", 2, "--node-rank", 0, "--rendezvous", self.etcd.address, "--", "true")
@@ -141,6 +152,28 @@ class LaunchersTest(EtcdTest):
         self.assertEqual(finished.returncode, 1)
         self.assertRegex(finished.stderr, rf"\Aconcerto-launch: error: --rendezvous: etcd at http://127.0.0.1:{port} cannot be "
                                           r"reached: .*\n\Z")
+
+
+class SilenceTest(EtcdTest):
+    def test_a_silence_that_ends_all_leases_is_waited_out_up_to_its_limit(self):
+        script = "echo $$ > $CONCERTO_JOB$CONCERTO_RANK; while [ ! -e go ]; do sleep 0.05; done"
+        patient = [self.start_launcher(node, script, "--store-silence", 600) for node in (0, 1)]
+        hasty = [self.start_launcher(node, script, "--store-silence", 3, job="hasty") for node in (0, 1)]
+        self.await_files("night0", "night1", "hasty0", "hasty1")
+        self.etcd.process.send_signal(signal.SIGSTOP)
+        name = f"etcd at http://127.0.0.1:{self.etcd.port}"
+        for status, _, err in self.results(*hasty):
+            self.assertEqual(status, 1)
+            self.assertIn(f"the job's store, {name}, is lost: it has not answered for 3 s (--store-silence)\n", err)
+            self.assertNotIn("launcher is lost", err)
+        for process in patient:
+            self.await_words(process, f"waiting for {name}, which does not answer, up to 600 s")
+        self.etcd.process.send_signal(signal.SIGCONT)
+        for process in patient:
+            self.await_words(process, f"{name} answers again")
+        self.await_that(lambda: "/concerto/night/keys/job/holder" in self.etcd.keys(), "the name to be taken again")
+        (self.scratch / "go").touch()
+        self.assertEqual(self.results(*patient), [(0, "", "")] * 2)
 
 
 class TrainingTest(EtcdTest):

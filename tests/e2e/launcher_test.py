@@ -41,9 +41,8 @@ class EndingTest(LaunchingTest):
         finished = self.launch_shell(3, "if [ $CONCERTO_RANK = 1 ]; then echo out; for i in $(seq 30); do echo why $i >&2; "
                                         "done; exit 7; fi; trap 'exit 9' TERM; sleep 1000 & wait")
         self.assertEqual(finished.returncode, 7)
-        self.assertRegex(finished.stderr, r"concerto-launch: error: rank 1 \(process \d+\) ended with status 7; its last "
-                                          r"lines:\nconcerto-launch:   \| why 11\n")
-        self.assertTrue(finished.stderr.endswith("concerto-launch:   | why 30\n"), finished.stderr)
+        self.assertRegex(finished.stderr, r"concerto-launch: error: rank 1 \(process \d+\) ended with status 7\n\Z")
+        self.assertEqual(finished.stderr.count("why 30\n"), 1, finished.stderr)
 
     def test_a_killed_rank_is_named_with_its_signal(self):
         process = self.start("--nproc-per-node", 2, "--", "sh", "-c", "echo $$ > rank$CONCERTO_RANK; exec sleep 1000")
@@ -197,7 +196,15 @@ class OutputTest(LaunchingTest):
     def test_output_just_before_death_is_not_lost(self):
         finished = self.launch_shell(1, "echo last words >&2; kill -9 $$")
         self.assertIn("[rank 0] last words\n", finished.stderr)
-        self.assertTrue(finished.stderr.endswith("its last lines:\nconcerto-launch:   | last words\n"), finished.stderr)
+
+    def test_logs_rotate_at_whole_lines_and_old_ones_go(self):
+        for first, last in ((1, 1500), (1501, 6000)):  # lines of 1 KiB; a second job goes on in the same files
+            finished = self.launch_shell(1, f"seq -f %01023g {first} {last}", "--log-dir", "logs", "--log-size", 1)
+            self.assertEqual(finished.returncode, 0, finished.stderr)
+        files = sorted((self.scratch / "logs").iterdir(), reverse=True)
+        self.assertEqual([file.name for file in files], ["rank-0.log.3", "rank-0.log.2", "rank-0.log.1", "rank-0.log"])
+        self.assertEqual([file.stat().st_size for file in files[:3]], [1 << 20] * 3)
+        self.assertEqual([int(line) for file in files for line in file.read_text().split()], list(range(2047, 6001)))
 
     def test_a_reader_that_leaves_ends_the_job(self):
         process = self.start("--", "yes")

@@ -8,7 +8,9 @@ import socket
 import subprocess
 import unittest
 
-from launching import LAUNCHER, LaunchingTest, children_of, clean_environment
+from launching import LAUNCHER, LaunchingTest, children_of, clean_environment, without_reminders
+
+HOST = os.uname().nodename
 
 
 class SeveralLaunchersTest(LaunchingTest):
@@ -47,8 +49,7 @@ class SeveralLaunchersTest(LaunchingTest):
             self.assertNotIn(secret, err)
 
     def stop(self, process):
-        """Launcher 0 would wait a while for the other to take note of the end; asked again, it does not."""
-        self.await_that(lambda: process.poll() is not None or process.send_signal(signal.SIGTERM), "the end")
+        process.send_signal(signal.SIGTERM)
         self.results(process)
 
     def start_launcher(self, node, script, **more):
@@ -59,7 +60,7 @@ class SeveralLaunchersTest(LaunchingTest):
         finished = []
         for process in processes:
             out, err = process.communicate(timeout=100)
-            finished.append((process.returncode, out, err))
+            finished.append((process.returncode, out, without_reminders(err)))
         return finished
 
     def test_success_of_all(self):
@@ -78,10 +79,10 @@ class SeveralLaunchersTest(LaunchingTest):
 
     def test_the_first_one_needs_no_name_of_its_own(self):
         script = "echo $CONCERTO_RANK at $CONCERTO_STORE"
-        first = self.start_launcher(0, script, host="first.invalid")
+        first = self.start_launcher(0, script, host="first..invalid")  # no name server is asked for such a name
         token = self.token()
-        self.assertIn(f"//first.invalid:{self.port}/", token)  # the others are told the name as it was given
-        second = self.start_with_token(token.replace("first.invalid", "127.0.0.1"), script)
+        self.assertIn(f"//first..invalid:{self.port}/", token)  # the others are told the name as it was given
+        second = self.start_with_token(token.replace("first..invalid", "127.0.0.1"), script)
         for rank, (status, out, err) in enumerate(self.results(first, second)):
             self.assertEqual((status, out, err), (0, f"[rank {rank}] {rank} at embedded://127.0.0.1:{self.port}\n", ""))
 
@@ -93,10 +94,10 @@ class SeveralLaunchersTest(LaunchingTest):
         (self.scratch / "go").touch()
         for status, _, err in self.results(first, second):
             self.assertEqual(status, 6)
-            self.assertRegex(err, r"error: node 1: rank 1 \(process \d+\) ended with status 6\n")
+            self.assertRegex(err, r"error: node 1 \(\S+\): rank 1 \(process \d+\) ended with status 6\n")
 
     def test_a_failure_ends_the_ranks_everywhere_with_one_message(self):
-        script = ("echo $$ > rank$CONCERTO_RANK; while [ ! -s rank3 ]; do sleep 0.05; done;"
+        script = ("echo $$ > rank$CONCERTO_RANK; until [ -s rank0 -a -s rank1 -a -s rank3 ]; do sleep 0.05; done;"
                   "[ $CONCERTO_RANK = 2 ] && { echo why >&2; exit 5; }; exec sleep 1000")
         first = self.start_launcher(0, script, ranks=2)
         second = self.start_launcher(1, script, ranks=2)
@@ -104,9 +105,9 @@ class SeveralLaunchersTest(LaunchingTest):
         for status, _, err in self.results(first, second):
             self.assertEqual(status, 5, err)
             messages.append(err[err.index("concerto-launch: error: "):])
-        self.assertEqual(*messages)
-        self.assertRegex(messages[0], r"\Aconcerto-launch: error: node 1: rank 2 \(process \d+\) ended with status 5; its "
-                                      r"last lines:\nconcerto-launch:   \| why\n\Z")
+            self.assertEqual(err.count("why\n"), 1, err)
+        self.assertRegex(messages[1], r"error: node 1 \(\S+\): rank 2 \(process \d+\) ended with status 5\n\Z")
+        self.assertEqual(messages[0], messages[1][:-1] + "; its last lines:\nconcerto-launch:   | why\n")
         self.assert_gone(*self.await_files("rank0", "rank1", "rank3"))
 
     def start_two(self, *options):
@@ -119,7 +120,7 @@ class SeveralLaunchersTest(LaunchingTest):
         second.kill()
         (status, _, err), = self.results(first)
         self.assertEqual(status, 137)
-        self.assertIn("error: node 1: the process that guards the launcher is gone\n", err)
+        self.assertIn(f"error: node 1 ({HOST}): the process that guards the launcher is gone\n", err)
         self.assert_gone(*ranks)
 
     def test_a_launcher_that_is_gone_without_a_word_is_lost(self):
@@ -127,7 +128,7 @@ class SeveralLaunchersTest(LaunchingTest):
         os.kill(children_of(second.pid)[0], signal.SIGKILL)
         (status, _, err), = self.results(first)
         self.assertEqual(status, 1)
-        self.assertIn("error: node 1: the launcher of node 1 is lost: nothing was heard of it for 1 s\n", err)
+        self.assertIn(f"error: node 1 ({HOST}): its launcher is lost, with rank 1: nothing was heard of it for 1 s", err)
         self.assert_gone(*ranks)
 
     def test_the_first_launcher_killed_ends_the_others(self):
@@ -135,7 +136,7 @@ class SeveralLaunchersTest(LaunchingTest):
         os.kill(children_of(first.pid)[0], signal.SIGKILL)
         (status, _, err), = self.results(second)
         self.assertEqual(status, 1)
-        self.assertIn("error: node 0: the job's store, in launcher 0, is lost: ", err)
+        self.assertIn(f"error: node 0 ({HOST}): its launcher is lost, with rank 0 and the job's store: ", err)
         self.assert_gone(*ranks)
 
     def test_ctrl_c_at_one_ends_all(self):
@@ -143,14 +144,14 @@ class SeveralLaunchersTest(LaunchingTest):
         second.send_signal(signal.SIGINT)
         for status, _, err in self.results(first, second):
             self.assertEqual(status, 130)
-            self.assertIn("error: node 1: interrupted by SIGINT; rank 1 ", err)
+            self.assertIn(f"error: node 1 ({HOST}): interrupted by SIGINT; rank 1 ", err)
         self.assert_gone(*ranks)
 
     def test_a_launcher_that_does_not_come(self):
         first = self.start_launcher(0, "exec sleep 1000", join_limit=0.3)
         (status, _, err), = self.results(first)
         self.assertEqual(status, 1)
-        self.assertIn("error: node 1: the launcher of node 1 is lost: it has not joined within 0.3 s\n", err)
+        self.assertIn("error: node 1: its launcher is lost, with rank 1: it has not joined within 0.3 s\n", err)
         self.assertFalse(self.join.exists())
 
     def test_nobody_to_join(self):
@@ -208,7 +209,7 @@ class SeveralLaunchersTest(LaunchingTest):
                         "one to be refused")
         (status, _, err), = self.results(done[0])
         self.assertEqual(status, 2)
-        self.assertRegex(err, "error: CONCERTO_JOIN_TOKEN: .*: launcher 1 has joined already\n")
+        self.assertRegex(err, "error: CONCERTO_JOIN_TOKEN: .*: launcher 1 has joined already; each launcher needs")
         self.stop(first)
 
     def test_a_join_file_that_others_can_read_is_refused(self):
@@ -220,10 +221,9 @@ class SeveralLaunchersTest(LaunchingTest):
 
     def test_launchers_of_different_plans_do_not_go_together(self):
         first = self.start_launcher(0, "exec sleep 1000")
-        (status, _, err), = self.results(self.start_launcher(1, "true", ranks=3))
-        self.assertEqual(status, 2)
-        self.assertIn("launcher 0 was told of 2 launchers and 2 ranks, launcher 1 of 2 and 6", err)
-        self.stop(first)
+        for status, _, err in self.results(self.start_launcher(1, "true", nodes=3), first):
+            self.assertEqual(status, 2)
+            self.assertIn("launcher 0 has --nnodes 2, launcher 1 has --nnodes 3; give all launchers the same", err)
 
     def test_the_join_file_is_for_its_user_alone(self):
         first = self.start_launcher(0, "exec sleep 1000")

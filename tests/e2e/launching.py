@@ -1,6 +1,8 @@
 """Runs the program `concerto-launch` as a process in a scratch directory, for the end-to-end tests."""
 import os
 import pathlib
+import re
+import select
 import signal
 import subprocess
 import tempfile
@@ -20,6 +22,11 @@ def clean_environment(**more):
     kept = {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)}
     # Equal runs then write equal models, whenever they are trained.
     return {**kept, "SOURCE_DATE_EPOCH": "1700000000", **more}
+
+
+def without_reminders(err):
+    """What a launcher has said, less what it says only on a slow machine."""
+    return re.sub(r"(?m)^concerto-launch: (waiting for .*|etcd at .* answers again)\n", "", err)
 
 
 def is_alive(process):
@@ -88,6 +95,16 @@ class LaunchingTest(unittest.TestCase):
         paths = [self.scratch / name for name in names]
         self.await_that(lambda: all(path.exists() and path.read_text().endswith("\n") for path in paths), names)
         return [int(path.read_text()) for path in paths]
+
+    def await_words(self, process, words):
+        """Reads its standard error up to the line with these words, and no byte further; returns that line."""
+        said = b""
+        while not (said.endswith(b"\n") and words.encode() in said):
+            self.assertTrue(select.select([process.stderr], [], [], SECONDS)[0], said)
+            letter = os.read(process.stderr.fileno(), 1)
+            self.assertTrue(letter, said)
+            said += letter
+        return said.decode().splitlines()[-1]
 
     def assert_gone(self, *processes):
         for process in processes:

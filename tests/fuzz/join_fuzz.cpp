@@ -20,6 +20,9 @@ void must(bool holds) {
 
 void check_token(const std::string& text) {
   try {
+    if (concerto::is_advance_token(text)) {
+      return must(text.starts_with(concerto::format_advance_token(concerto::parse_advance_token(text, "here"))));
+    }
     const concerto::JoinToken token = concerto::parse_join_token(text, "here");
     must(concerto::parse_join_token(concerto::format_join_token(token), "here") == token);
   } catch (const concerto::Error& error) {

@@ -3,15 +3,20 @@
 // It is given a token: where to go, the fingerprint of the authority that it must find there, and a secret of this job
 // alone. It makes its keys itself and sends requests for certificates, so that no private key crosses a network.
 // Each launcher is let in once.
+//
+// A token made in advance is a secret alone, which all launchers have and none sends. The authority's certificate then
+// holds an HMAC of its key under that secret, by which a launcher knows the right authority when it sees it. The secret
+// of the job is an HMAC of that authority's fingerprint, and so worthless with any other. The rest is as above.
 #pragma once
 
 #include <chrono>
 #include <cstdint>
 #include <deque>
 #include <filesystem>
+#include <functional>
 #include <map>
 #include <memory>
-#include <set>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -42,11 +47,42 @@ struct JoinToken {
 /// Error{kBadInput} naming `where` and the part that is wrong; never tells the secret.
 [[nodiscard]] JoinToken parse_join_token(std::string_view text, const std::string& where);
 
+/// A token made in advance: bound to no address, job or time.
+struct AdvanceToken {
+  std::string secret;  ///< 64 hexadecimal digits
+  friend bool operator==(const AdvanceToken&, const AdvanceToken&) = default;
+};
+/// One word: concerto-token-HEX
+[[nodiscard]] std::string format_advance_token(const AdvanceToken& token);
+/// Whether the text begins like one.
+[[nodiscard]] bool is_advance_token(std::string_view text) noexcept;
+/// Error{kBadInput} naming `where`; never tells the secret.
+[[nodiscard]] AdvanceToken parse_advance_token(std::string_view text, const std::string& where);
+/// JoinToken::secret of the job whose authority has this fingerprint.
+[[nodiscard]] std::string job_secret(const AdvanceToken& token, const std::string& fingerprint);
+
+/// What a first launcher shows to anybody. None of it is proven.
+struct ShownJob {
+  std::string address;  ///< as it was asked for
+  std::string job;
+  std::string authority;  ///< PEM
+  std::string fingerprint;
+};
+/// One TLS handshake with "HOST:PORT", in which nothing is told. Blocks for the look-up of the name, and then at most
+/// `limit`. kUnreachable, kTimeout, kLost: no session; kMismatch: it is no first launcher.
+[[nodiscard]] Result<ShownJob> look_at_job(const std::string& address, std::chrono::milliseconds limit);
+/// The token with which to join that job. kMismatch where its authority was not made with `token`.
+[[nodiscard]] Result<JoinToken> redeem(const AdvanceToken& token, const ShownJob& shown);
+
 /// What launchers of a job must have been told alike.
 struct JoinShape {
   std::uint32_t nodes = 1;
   std::uint32_t ranks_per_node = 1;
 };
+
+/// Which options differ between launcher 0 and launcher `node`, in one line; nothing where none does.
+[[nodiscard]] std::optional<std::string> shape_conflict(const JoinShape& first, std::uint32_t node,
+                                                        const JoinShape& other);
 
 /// What a launcher asks for: certificates of launcher `node` and of its ranks, in their order.
 struct JoinRequest {
@@ -64,10 +100,12 @@ struct JoinGrant {
 /// outlives.
 class JoinDesk {
  public:
-  /// `authority` outlives it.
-  JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape);
+  using ConflictHandler = std::function<void(const std::string& what)>;
+  /// `authority` outlives it. `on_conflict` hears, on the network's thread, of a launcher that has the secret and was
+  /// sent away for its shape while the job still waits for launchers.
+  JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape, ConflictHandler on_conflict = {});
   /// kRefused: the secret is not this job's, the token has expired, the launcher is none that may join or has joined
-  /// already, a request is none. kConflict: another number of launchers or ranks.
+  /// already with other keys, a request is none. kConflict: another number of launchers or ranks.
   [[nodiscard]] Result<JoinGrant> decide(const JoinRequest& request, WallTime now);
   /// On the network's thread.
   [[nodiscard]] ChannelEvents accept(std::shared_ptr<Channel> channel);
@@ -79,7 +117,8 @@ class JoinDesk {
   const JobAuthority& authority_;
   JoinToken token_;
   JoinShape shape_;
-  std::set<std::uint32_t> joined_;
+  ConflictHandler on_conflict_;
+  std::map<std::uint32_t, std::vector<std::string>> joined_;  ///< with their requests
   std::deque<std::shared_ptr<Channel>> waiting_;
 };
 
@@ -94,5 +133,19 @@ struct JoinedCredentials {
 /// another authority answers than the token names; else what the connection met.
 [[nodiscard]] Result<JoinedCredentials> join(const JoinToken& token, std::uint32_t node, const JoinShape& shape,
                                              std::chrono::milliseconds limit);
+
+/// A launcher that may have to ask several times. It keeps its keys, so an answer that was lost is given again.
+class JoinApplicant {
+ public:
+  /// Makes a key for the launcher and for each of its ranks.
+  JoinApplicant(std::uint32_t node, const JoinShape& shape);
+  ~JoinApplicant();
+  /// As join().
+  [[nodiscard]] Result<JoinedCredentials> ask(const JoinToken& token, std::chrono::milliseconds limit) const;
+
+ private:
+  struct State;
+  std::unique_ptr<State> state_;
+};
 
 }  // namespace concerto

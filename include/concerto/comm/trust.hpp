@@ -27,12 +27,13 @@ struct Validity {
 /// An authority that lives in the memory of the first launcher and ends with it: ECDSA P-256. Its key is never written.
 class JobAuthority {
  public:
-  /// Makes a key. Error{kBadInput} for a name that can be no job's.
-  explicit JobAuthority(const std::string& job);
+  /// Makes a key. Error{kBadInput} for a name that can be no job's. With the secret of a token made in advance
+  /// (join.hpp), its certificate proves to whoever has that secret that its maker has it too.
+  explicit JobAuthority(const std::string& job, std::string_view advance_secret = {});
   ~JobAuthority();
   JobAuthority(JobAuthority&&) noexcept;
 
-  /// A new key and a certificate of it for `identity`, valid from an hour ago (clocks differ) for a week.
+  /// A new key and a certificate of it for `identity`, valid from an hour ago (clocks differ) for ten years.
   /// Error{kBadInput} for an identity of another job.
   [[nodiscard]] Credentials issue(const Identity& identity) const;
   /// The same certificate (PEM) for the key of a request (PKCS #10, DER) of which nothing else is looked at. kCorrupt

@@ -20,7 +20,8 @@ namespace {
 using namespace tls;  // NOLINT: keys by their names
 
 constexpr long kSlackSeconds = 3600;
-constexpr long kValidSeconds = 7 * 24 * 3600;
+/// Longer than any run, whose ranks connect anew at any time. Trust ends with the job: nobody else knows its authority.
+constexpr long kValidSeconds = 3653L * 24 * 3600;
 
 void add_extension(X509& certificate, X509* issuer, int kind, const std::string& value) {
   X509V3_CTX context;
@@ -58,7 +59,8 @@ struct JobAuthority::State {
   std::string pem;
 };
 
-JobAuthority::JobAuthority(const std::string& job) : state_(std::make_unique<State>()) {
+JobAuthority::JobAuthority(const std::string& job, std::string_view advance_secret)
+    : state_(std::make_unique<State>()) {
   if (!is_job_name(job)) {
     throw Error(ErrorCode::kBadInput, fmt::format("\"{}\" can be no job's name: 1 to 64 letters, digits, - and _", job),
                 "job");
@@ -67,6 +69,7 @@ JobAuthority::JobAuthority(const std::string& job) : state_(std::make_unique<Sta
   state_->key = make_key();
   state_->certificate = make_certificate(*state_->key, fmt::format("authority of {}", job.substr(0, 40)));
   X509& certificate = *state_->certificate;
+  if (!advance_secret.empty()) add_voucher(certificate, job, advance_secret);
   if (X509_set_issuer_name(&certificate, X509_get_subject_name(&certificate)) != 1) fail("naming an issuer");
   add_extension(certificate, &certificate, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
   add_extension(certificate, &certificate, NID_key_usage, "critical,keyCertSign");

@@ -20,7 +20,7 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 constexpr Incarnation kFirstLife = 1;
-/// Strangers that have not asked yet; of more, the oldest goes.
+/// Strangers that have not asked yet, beside one for each launcher; of more, the oldest goes.
 constexpr std::size_t kMostWaiting = 64;
 
 Failure refused(std::string why) {
@@ -43,27 +43,40 @@ std::vector<Identity> identities(const std::string& job, std::uint32_t node, con
 
 }  // namespace
 
+std::optional<std::string> shape_conflict(const JoinShape& first, std::uint32_t node, const JoinShape& other) {
+  const auto differing = [&](const JoinShape& shape) {
+    std::string words;
+    if (first.nodes != other.nodes) words += fmt::format(" --nnodes {}", shape.nodes);
+    if (first.ranks_per_node != other.ranks_per_node)
+      words += fmt::format(" --nproc-per-node {}", shape.ranks_per_node);
+    return words;
+  };
+  if (differing(first).empty()) return std::nullopt;
+  return fmt::format("launcher 0 has{}, launcher {} has{}; give all launchers the same", differing(first), node,
+                     differing(other));
+}
+
 // ---- The desk -------------------------------------------------------------------------------------------------------
 
-JoinDesk::JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape)
-    : authority_(authority), token_(std::move(token)), shape_(shape) {}
+JoinDesk::JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape, ConflictHandler on_conflict)
+    : authority_(authority), token_(std::move(token)), shape_(shape), on_conflict_(std::move(on_conflict)) {}
 
 Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
   if (!is_same(request.secret, token_.secret)) return refused("the secret of the join token is not this job's");
+  if (const auto known = joined_.find(request.node); known != joined_.end() && known->second != request.requests) {
+    return refused(
+        fmt::format("launcher {} has joined already; each launcher needs a --node-rank of its own", request.node));
+  }
   const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(now.time_since_epoch()).count();
   if (seconds >= token_.expires_s) {
     return refused(fmt::format("the join token has expired, {} s ago", seconds - token_.expires_s));
   }
-  if (request.shape.nodes != shape_.nodes || request.shape.ranks_per_node != shape_.ranks_per_node) {
-    const auto ranks = [](const JoinShape& shape) { return std::uint64_t{shape.nodes} * shape.ranks_per_node; };
-    return Failure{FailureKind::kConflict,
-                   fmt::format("launcher 0 was told of {} launchers and {} ranks, launcher {} of {} and {}",
-                               shape_.nodes, ranks(shape_), request.node, request.shape.nodes, ranks(request.shape))};
+  if (auto conflict = shape_conflict(shape_, request.node, request.shape)) {
+    return Failure{FailureKind::kConflict, *std::move(conflict)};
   }
   if (request.node == 0 || request.node >= shape_.nodes) {
     return refused(fmt::format("there is no launcher {} to join", request.node));
   }
-  if (joined_.contains(request.node)) return refused(fmt::format("launcher {} has joined already", request.node));
   const std::vector<Identity> wanted = identities(token_.job, request.node, shape_);
   if (request.requests.size() != wanted.size()) return refused("what was sent is no request to join");
   JoinGrant grant{authority_.certificate(), {}};
@@ -72,13 +85,13 @@ Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
     if (!certificate) return refused(certificate.failure().message);
     grant.certificates.push_back(std::move(certificate).value());
   }
-  joined_.insert(request.node);
+  joined_.emplace(request.node, request.requests);
   return grant;
 }
 
 ChannelEvents JoinDesk::accept(std::shared_ptr<Channel> channel) {
   waiting_.push_back(std::move(channel));
-  if (waiting_.size() > kMostWaiting) waiting_.pop_front();
+  if (waiting_.size() > kMostWaiting + shape_.nodes) waiting_.pop_front();
   return {[this](Channel& from, const Message& message) { serve(from, message); },
           [this](Channel& ended, const Failure&) {
             std::erase_if(waiting_, [&](const auto& kept) { return kept.get() == &ended; });
@@ -91,6 +104,8 @@ void JoinDesk::serve(Channel& channel, const Message& message) {
       request ? decide(*request, std::chrono::system_clock::now()) : refused("what was sent is no request to join");
   (void)channel.send(grant ? tls::encode(grant.value()) : tls::encode(grant.failure()));  // who is gone asks no more
   channel.close();
+  const bool is_conflict = !grant && grant.failure().kind == FailureKind::kConflict;
+  if (is_conflict && on_conflict_ && joined_.size() + 1 < shape_.nodes) on_conflict_(grant.failure().message);
 }
 
 // ---- The launcher that joins ----------------------------------------------------------------------------------------
@@ -153,16 +168,31 @@ Result<JoinedCredentials> take(const JoinGrant& grant, const std::vector<KeyOwne
 
 Result<JoinedCredentials> join(const JoinToken& token, std::uint32_t node, const JoinShape& shape,
                                std::chrono::milliseconds limit) {
-  const Clock::time_point deadline = Clock::now() + limit;
-  const std::vector<Identity> wanted = identities(token.job, node, shape);
+  return JoinApplicant(node, shape).ask(token, limit);
+}
+
+struct JoinApplicant::State {
   std::vector<KeyOwner> keys;
-  JoinRequest request{token.secret, node, shape, {}};
-  for (std::size_t i = 0; i < wanted.size(); ++i) {
-    keys.push_back(tls::make_key());
-    request.requests.push_back(tls::make_request(*keys.back()));
+  JoinRequest request;  ///< without a secret
+};
+
+JoinApplicant::JoinApplicant(std::uint32_t node, const JoinShape& shape) : state_(std::make_unique<State>()) {
+  state_->request = {{}, node, shape, {}};
+  for (std::size_t i = 0; i <= shape.ranks_per_node; ++i) {
+    state_->keys.push_back(tls::make_key());
+    state_->request.requests.push_back(tls::make_request(*state_->keys.back()));
   }
+}
+JoinApplicant::~JoinApplicant() = default;
+
+Result<JoinedCredentials> JoinApplicant::ask(const JoinToken& token, std::chrono::milliseconds limit) const {
+  const Clock::time_point deadline = Clock::now() + limit;
+  JoinRequest request = state_->request;
+  request.secret = token.secret;
+  const std::vector<Identity> wanted = identities(token.job, request.node, request.shape);
   Reply reply;
-  const std::unique_ptr<Network> network = tls::make_joining_network(token.job, token.fingerprint, {});
+  const std::unique_ptr<Network> network =
+      tls::make_joining_network(token.job, token.fingerprint, {.handshake = limit});
   const auto channel =
       network->connect(token.address, Identity{token.job, Role::kLauncher, 0, 0}, reply.events(), limit);
   if (!channel) return channel.failure();
@@ -172,7 +202,7 @@ Result<JoinedCredentials> join(const JoinToken& token, std::uint32_t node, const
   if (!answered) return answered.failure();
   const Result<JoinGrant> grant = tls::parse_join_answer(answered.value());
   if (!grant) return Failure{grant.failure().kind, fmt::format("{}: {}", token.address, grant.failure().message)};
-  Result<JoinedCredentials> joined = take(grant.value(), keys, wanted, token);
+  Result<JoinedCredentials> joined = take(grant.value(), state_->keys, wanted, token);
   if (joined) joined.value().address = channel.value()->peer_address();
   return joined;
 }

@@ -16,6 +16,7 @@ namespace concerto {
 namespace {
 
 constexpr std::string_view kScheme = "concerto-join://";
+constexpr std::string_view kAdvanceMark = "concerto-token-";
 constexpr std::size_t kDigits = 64;  // of 256 bits
 
 /// Takes what stands before `mark`, and the mark; all that is left where it does not occur.
@@ -80,6 +81,41 @@ JoinToken parse_join_token(std::string_view text, const std::string& where) {
   }
   if (!rest.empty()) throw bad("something follows the secret");
   return token;
+}
+
+std::string format_advance_token(const AdvanceToken& token) {
+  return std::string(kAdvanceMark) + token.secret;
+}
+
+bool is_advance_token(std::string_view text) noexcept {
+  return text.starts_with(kAdvanceMark);
+}
+
+AdvanceToken parse_advance_token(std::string_view text, const std::string& where) {
+  const std::string_view word = text.substr(0, text.find_last_not_of(" \r\n") + 1);
+  if (!is_advance_token(word) || !is_256_bits(word.substr(kAdvanceMark.size()))) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("no join token: it is not {} and {} lower-case hexadecimal digits, as concerto-launch "
+                            "--new-join-token prints it",
+                            kAdvanceMark, kDigits),
+                where);
+  }
+  return {std::string(word.substr(kAdvanceMark.size()))};
+}
+
+std::string job_secret(const AdvanceToken& token, const std::string& fingerprint) {
+  return tls::keyed_digest(token.secret, "concerto join\n" + fingerprint);
+}
+
+Result<JoinToken> redeem(const AdvanceToken& token, const ShownJob& shown) {
+  const CertificateOwner authority = tls::certificate_of(shown.authority);
+  if (!authority || !tls::has_voucher(*authority, shown.job, token.secret)) {
+    return Failure{
+        FailureKind::kMismatch,
+        fmt::format("launcher 0 at {} was not given this join token; every launcher needs the same", shown.address)};
+  }
+  const std::string fingerprint = tls::fingerprint_of(*authority);
+  return JoinToken{shown.job, shown.address, fingerprint, job_secret(token, fingerprint)};
 }
 
 }  // namespace concerto

@@ -6,8 +6,10 @@
 
 #include <fmt/format.h>
 #include <openssl/bio.h>
+#include <openssl/crypto.h>
 #include <openssl/ec.h>
 #include <openssl/evp.h>
+#include <openssl/hmac.h>
 #include <openssl/pem.h>
 
 #include "concerto/base/error.hpp"
@@ -74,6 +76,45 @@ std::string make_request(EVP_PKEY& key) {
   std::string text(reinterpret_cast<const char*>(der), static_cast<std::size_t>(size));
   OPENSSL_free(der);
   return text;
+}
+
+std::string keyed_digest(std::string_view secret, std::string_view text) {
+  std::array<unsigned char, 32> digest{};
+  if (HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
+           reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest.data(), nullptr) == nullptr) {
+    fail("making a keyed digest");
+  }
+  return fmt::format("{:02x}", fmt::join(digest, ""));
+}
+
+namespace {
+
+/// Of the key with its algorithm and curve: on a curve of one's own choice, anybody's point has a known private key.
+std::string voucher_for(const X509& authority, std::string_view job, std::string_view secret) {
+  unsigned char* der = nullptr;
+  const int size = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(&authority), &der);
+  if (size <= 0) fail("writing a public key");
+  const std::string key(reinterpret_cast<const char*>(der), static_cast<std::size_t>(size));
+  OPENSSL_free(der);
+  return keyed_digest(secret, fmt::format("concerto authority\n{}\n", job) + key);
+}
+
+}  // namespace
+
+void add_voucher(X509& authority, std::string_view job, std::string_view secret) {
+  const std::string voucher = voucher_for(authority, job, secret);
+  if (X509_NAME_add_entry_by_NID(X509_get_subject_name(&authority), NID_organizationalUnitName, MBSTRING_ASC,
+                                 reinterpret_cast<const unsigned char*>(voucher.c_str()), -1, -1, 0) != 1) {
+    fail("vouching for an authority");
+  }
+}
+
+bool has_voucher(const X509& authority, std::string_view job, std::string_view secret) {
+  const std::string wanted = voucher_for(authority, job, secret);
+  std::array<char, 128> shown{};
+  const int size = X509_NAME_get_text_by_NID(X509_get_subject_name(&authority), NID_organizationalUnitName,
+                                             shown.data(), static_cast<int>(shown.size()));
+  return size == static_cast<int>(wanted.size()) && CRYPTO_memcmp(shown.data(), wanted.data(), wanted.size()) == 0;
 }
 
 }  // namespace concerto::tls

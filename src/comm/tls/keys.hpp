@@ -2,6 +2,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 
 #include "openssl_owners.hpp"
 
@@ -20,5 +21,12 @@ namespace concerto::tls {
 [[nodiscard]] std::string fingerprint_of(const X509& certificate);
 /// A request (PKCS #10, DER) to certify the key, signed with it.
 [[nodiscard]] std::string make_request(EVP_PKEY& key);
+
+/// HMAC-SHA-256 (RFC 2104) in lower-case hexadecimal digits.
+[[nodiscard]] std::string keyed_digest(std::string_view secret, std::string_view text);
+/// Puts a keyed digest of the job's name and the certificate's public key into its subject; before it is signed.
+void add_voucher(X509& authority, std::string_view job, std::string_view secret);
+/// Whether it has what add_voucher() gives for this job, secret and its own key.
+[[nodiscard]] bool has_voucher(const X509& authority, std::string_view job, std::string_view secret);
 
 }  // namespace concerto::tls

@@ -6,6 +6,7 @@
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <openssl/pem.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/networks.hpp"
@@ -64,8 +65,10 @@ class JoinTest : public ::testing::Test {
     return failure;
   }
 
-  JobAuthority authority_{"job"};
-  JoinToken token_{"job", "nowhere:1", authority_.fingerprint(), draw_join_secret(), 32'503'680'000};
+  AdvanceToken advance_{draw_join_secret()};
+  JobAuthority authority_{"job", advance_.secret};
+  JoinToken token_{"job", "nowhere:1", authority_.fingerprint(), job_secret(advance_, authority_.fingerprint()),
+                   32'503'680'000};
   JoinDesk desk_;
   std::mutex mutex_;
   std::condition_variable changed_;
@@ -97,7 +100,8 @@ TEST_F(JoinTest, EachLauncherIsLetInOnce) {
   ASSERT_TRUE(join(token_, 1, kShape, kPatience).ok());
   const Failure again = refusal(token_);
   EXPECT_EQ(again.kind, FailureKind::kRefused);
-  EXPECT_EQ(again.message, token_.address + ": launcher 1 has joined already");
+  EXPECT_EQ(again.message,
+            token_.address + ": launcher 1 has joined already; each launcher needs a --node-rank of its own");
   EXPECT_TRUE(join(token_, 2, kShape, kPatience).ok());
 }
 
@@ -137,7 +141,9 @@ TEST_F(JoinTest, OnlyTheFirstLauncherIsAsked) {
 TEST_F(JoinTest, OtherPlansAndNobodysNumbersAreRefused) {
   const Failure plan = refusal(token_, 1, {4, 2});
   EXPECT_EQ(plan.kind, FailureKind::kConflict);
-  EXPECT_THAT(plan.message, HasSubstr("launcher 0 was told of 3 launchers and 6 ranks, launcher 1 of 4 and 8"));
+  EXPECT_THAT(plan.message, HasSubstr("launcher 0 has --nnodes 3, launcher 1 has --nnodes 4;"));
+  EXPECT_THAT(refusal(token_, 1, {3, 1}).message,
+              HasSubstr("has --nproc-per-node 2, launcher 1 has --nproc-per-node 1;"));
   EXPECT_THAT(refusal(token_, 0).message, HasSubstr("there is no launcher 0 to join"));
   EXPECT_THAT(refusal(token_, 3).message, HasSubstr("there is no launcher 3 to join"));
 }
@@ -201,6 +207,68 @@ TEST(JoinToken, EachWrongPartIsNamedAndTheSecretIsNot) {
   EXPECT_THAT(with("aaa", "AAA"), HasSubstr("fingerprint is not 64 lower-case hexadecimal digits"));
   EXPECT_THAT(error_of(text.substr(0, text.size() - 1)), HasSubstr("was it cut off?"));
   EXPECT_THAT(error_of(text + "&x=1"), HasSubstr("something follows the secret"));
+}
+
+TEST_F(JoinTest, AnAnswerThatWasLostIsGivenAgain) {
+  const JoinApplicant applicant(1, kShape);
+  EXPECT_TRUE(applicant.ask(token_, kPatience).ok());
+  const auto again = applicant.ask(token_, kPatience);
+  ASSERT_TRUE(again.ok());
+  const auto in_a_year = std::chrono::system_clock::now() + std::chrono::days(365);
+  EXPECT_GT(validity_of(again.value().launcher.certificate, "here").until, in_a_year);
+  EXPECT_GT(validity_of(again.value().launcher.authority, "here").until, in_a_year);
+}
+
+TEST_F(JoinTest, ATokenMadeInAdvanceFindsItsJobAndIsNotSent) {
+  const auto shown = look_at_job(token_.address, kPatience);
+  ASSERT_TRUE(shown.ok()) << shown.failure().message;
+  EXPECT_EQ(redeem({draw_join_secret()}, shown.value()).failure().kind, FailureKind::kMismatch);
+  const JoinToken token = redeem(advance_, shown.value()).value();
+  EXPECT_NE(token.secret, advance_.secret);
+  JoinToken of_another_run = token;
+  of_another_run.secret = job_secret(advance_, JobAuthority("job", advance_.secret).fingerprint());
+  EXPECT_EQ(refusal(of_another_run).kind, FailureKind::kRefused);
+  EXPECT_TRUE(join(token, 1, kShape, kPatience).ok());
+}
+
+/// The certificate `pem` under the name, voucher included, of the certificate `named`.
+std::string with_subject_of(const std::string& pem, const std::string& named) {
+  const std::string both = pem + named;
+  const std::unique_ptr<BIO, decltype(&BIO_free)> text(BIO_new(BIO_s_mem()), BIO_free);
+  BIO_puts(text.get(), both.c_str());
+  using Owner = std::unique_ptr<X509, decltype(&X509_free)>;
+  const Owner changed(PEM_read_bio_X509(text.get(), nullptr, nullptr, nullptr), X509_free);
+  const Owner model(PEM_read_bio_X509(text.get(), nullptr, nullptr, nullptr), X509_free);
+  EXPECT_EQ(X509_set_subject_name(changed.get(), X509_get_subject_name(model.get())), 1);
+  EXPECT_EQ(PEM_write_bio_X509(text.get(), changed.get()), 1);
+  std::string result(BIO_ctrl_pending(text.get()), ' ');
+  BIO_read(text.get(), result.data(), static_cast<int>(result.size()));
+  return result;
+}
+
+TEST_F(JoinTest, AVoucherHoldsForOneKeyAndOneJob) {
+  const auto is_believed = [&](const std::string& job, const std::string& pem) {
+    return redeem(advance_, {"h:1", job, pem, ""}).ok();
+  };
+  const std::string& right = authority_.certificate();
+  const std::string other = JobAuthority("job").certificate();
+  EXPECT_TRUE(is_believed("job", with_subject_of(right, right)));
+  EXPECT_FALSE(is_believed("job", with_subject_of(other, right)));
+  EXPECT_FALSE(is_believed("job", other));
+  EXPECT_FALSE(is_believed("another", right));
+  EXPECT_FALSE(is_believed("job", "no certificate"));
+}
+
+TEST(JoinToken, OneMadeInAdvanceIsTakenWholeOrNotAtAll) {
+  const AdvanceToken token{draw_join_secret()};
+  const std::string text = format_advance_token(token);
+  EXPECT_EQ(parse_advance_token(text + "\r\n", "here"), token);
+  for (std::size_t i = 0; i < text.size(); ++i) {
+    for (const std::string& wrong :
+         {text.substr(0, i), std::string(text).insert(i, "0"), std::string(text).replace(i, 1, "X")}) {
+      EXPECT_THROW((void)parse_advance_token(wrong, "here"), Error) << i;
+    }
+  }
 }
 
 }  // namespace

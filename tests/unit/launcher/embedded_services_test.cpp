@@ -67,7 +67,8 @@ class EmbeddedServicesTest : public ::testing::Test {
     options.assignment.node_rank = node;
     options.assignment.rendezvous = rendezvous_;
     options.join_file = folder_ / "join";
-    options.pause = [] {};
+    options.pause = [](const std::string&) {};
+    options.look_every = std::chrono::hours(1);
     return options;
   }
   /// What a second launcher says that finds nobody.
@@ -91,11 +92,11 @@ class EmbeddedServicesTest : public ::testing::Test {
 TEST_F(EmbeddedServicesTest, TheFirstNeedsNoNameAndTheOthersWaitForIt) {
   const auto first = make_job_services(options(0));
   EXPECT_EQ(lookups, 0);
-  EXPECT_EQ(read_join_file(folder_ / "join").value().address, rendezvous_);
+  EXPECT_EQ(std::get<JoinToken>(read_join_file(folder_ / "join").value()).address, rendezvous_);
 
   ServiceOptions joining = options(1);
   int pauses = 0;
-  joining.pause = [&] { is_known = ++pauses == 2; };
+  joining.pause = [&](const std::string&) { is_known = ++pauses == 2; };
   const auto second = make_job_services(joining);
   EXPECT_EQ(lookups, 3);
   // Once found, it is found whatever becomes of the name.
@@ -106,10 +107,28 @@ TEST_F(EmbeddedServicesTest, TheFirstNeedsNoNameAndTheOthersWaitForIt) {
 
 TEST_F(EmbeddedServicesTest, WhoFindsNobodySaysWhatWasTriedAndForHowLong) {
   write_join_file(folder_ / "join", {"job", rendezvous_, std::string(64, 'a'), std::string(64, '5'), 32'503'680'000});
-  const std::string begin = "--join-file: launcher 0 was not found within 0.01 s: " + rendezvous_;
+  const std::string begin = "--rendezvous: launcher 0 was not found within 0.01 s: " + rendezvous_;
   EXPECT_EQ(complaint(), begin + ": Host not found (authoritative)");
   is_known = true;
   EXPECT_EQ(complaint(), fmt::format("{} (127.0.0.1:{}): Connection refused", begin, port_));
+}
+
+TEST_F(EmbeddedServicesTest, TheFileOfAnEarlierTryOfTheSameJobIsWaitedOut) {
+  is_known = true;
+  const JoinToken stale{"job", rendezvous_, std::string(64, 'a'), std::string(64, '5'), 1};
+  write_join_file(folder_ / "join", stale);
+  const auto first = make_job_services(options(0));
+  // As a file server shows it for a while.
+  const JoinToken fresh = std::get<JoinToken>(read_join_file(folder_ / "join").value());
+  write_join_file(folder_ / "join", stale);
+  ServiceOptions joining = options(1);
+  std::string said;
+  joining.pause = [&](const std::string& awaited) {
+    said += awaited;
+    write_join_file(folder_ / "join", fresh);
+  };
+  EXPECT_EQ(make_job_services(joining)->store(), first->store());
+  EXPECT_THAT(said, ::testing::HasSubstr("the join file is left over from another job"));
 }
 
 }  // namespace

@@ -35,7 +35,7 @@ class JobClaimTest : public ::testing::Test {
     assignment_.job = "job";
     assignment_.nodes = 2;
     limits_.announce_every = milliseconds(1);
-    limits_.pause = [this] { ++pauses_; };
+    limits_.pause = [this](const std::string&) { ++pauses_; };
   }
 
   std::vector<std::string> keys() {
@@ -68,7 +68,8 @@ TEST_F(JobClaimTest, FindsTheNameEmptyAndLeavesItEmpty) {
     EXPECT_EQ(keys(), (std::vector<std::string>{"job/holder", "job/open"}));
     ASSERT_TRUE(store_->put("ranks/0/facts", "new").ok());
     EXPECT_EQ(await(), "none");
-    EXPECT_THAT(await(3), HasSubstr("launcher 0 was told of 2 launchers and 2 ranks, launcher 1 of 3 launchers"));
+    EXPECT_THAT(await(3), HasSubstr("launcher 0 has --nnodes 2, launcher 1 has --nnodes 3;"));
+    EXPECT_TRUE(store_->get("launchers/failure").value());
   }
   EXPECT_TRUE(keys().empty());
 }
@@ -93,6 +94,18 @@ TEST_F(JobClaimTest, WhatNobodyWritesAnewIsNotJoined) {
   ASSERT_TRUE(store_->erase("job/open").ok());
   EXPECT_THAT(await(2, milliseconds(1)),
               HasSubstr("--rendezvous: launcher 0 was not found within 0.001 s: nobody holds job"));
+}
+
+TEST_F(JobClaimTest, ANameWhoseLeaseHasEndedIsTakenAgainAndClearedUp) {
+  {
+    const JobClaim claim(*store_, assignment_, limits_);
+    for (int i = 0; i < 100; ++i) ASSERT_TRUE(store_->put("ranks/" + std::to_string(i), "x").ok());
+    const StoreEntry before = store_->get("job/holder").value().value();
+    ASSERT_TRUE(store_->revoke(before.lease).ok());
+    EXPECT_EQ(await(), "none");
+    EXPECT_EQ(store_->get("job/holder").value().value().value, before.value);
+  }
+  EXPECT_TRUE(keys().empty());
 }
 
 }  // namespace

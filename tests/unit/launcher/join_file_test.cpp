@@ -37,7 +37,7 @@ TEST_F(JoinFileTest, ComesBackAsItWasAndIsPrivate) {
   write_join_file(path_, example());
   const auto read = read_join_file(path_);
   ASSERT_TRUE(read.ok());
-  EXPECT_EQ(read.value(), example());
+  EXPECT_EQ(read.value(), AnyToken(example()));
   struct stat facts {};
   ASSERT_EQ(stat(path_.c_str(), &facts), 0);
   EXPECT_EQ(facts.st_mode & 0777U, 0600U);
@@ -68,6 +68,38 @@ TEST_F(JoinFileTest, NonsenseIsCorruptAndNotQuoted) {
 
 TEST_F(JoinFileTest, WhereItCannotBeWrittenIsSaid) {
   EXPECT_THROW(write_join_file(folder_ / "no" / "join", example()), Error);
+}
+
+TEST_F(JoinFileTest, OnlyItsWriterRemovesIt) {
+  JoinToken later = example();
+  later.secret = std::string(64, '6');
+  write_join_file(path_, later);
+  remove_join_file(path_, example());
+  EXPECT_TRUE(std::filesystem::exists(path_));
+  EXPECT_FALSE(is_given_join_file(path_));
+  remove_join_file(path_, later);
+  EXPECT_FALSE(std::filesystem::exists(path_));
+}
+
+TEST_F(JoinFileTest, ATokenMadeInAdvanceIsKnownEvenWhereItIsRefused) {
+  const AdvanceToken token{std::string(64, '5')};
+  write(format_advance_token(token) + "\n");
+  EXPECT_EQ(read_join_file(path_).value(), AnyToken(token));
+  write(format_advance_token(token), 0644);
+  EXPECT_THAT(read_join_file(path_).failure().message, HasSubstr("it must have mode 600"));
+  EXPECT_TRUE(is_given_join_file(path_));
+}
+
+TEST(JoinFileFacts, ASecretsMountIsTakenAndAShareIsNot) {
+  constexpr uid_t kUser = 65'532;
+  for (const mode_t mode : {0440U, 0444U, 0644U}) {
+    EXPECT_EQ(objection_to({0, mode, true}, kUser), std::nullopt);
+    EXPECT_EQ(objection_to({kUser, mode, true}, kUser), std::nullopt);
+    EXPECT_THAT(objection_to({kUser, mode, false}, kUser).value_or(""), HasSubstr("--new-join-token"));
+  }
+  EXPECT_THAT(objection_to({0, 0600, false}, kUser).value_or(""), HasSubstr("belongs to another user"));
+  EXPECT_THAT(objection_to({7, 0444, true}, kUser).value_or(""), HasSubstr("belongs to another user"));
+  EXPECT_THAT(objection_to({0, 0777, true}, kUser).value_or(""), HasSubstr("written by others"));
 }
 
 }  // namespace

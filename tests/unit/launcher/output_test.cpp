@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "descriptor.hpp"
+#include "error_lines.hpp"
 #include "line_buffer.hpp"
 #include "output_sink.hpp"
 
@@ -130,6 +131,27 @@ TEST(OutputSink, KnowsWhetherTwoDescriptorsAreOneFile) {
   const Descriptor copy(dup(one.writing.get()));
   EXPECT_TRUE(is_same_file(one.writing.get(), copy.get()));
   EXPECT_FALSE(is_same_file(one.writing.get(), other.writing.get()));
+}
+
+TEST(ErrorLines, EqualErrorsBecomeOneAndAreQuotedOnlyOffTheScreen) {
+  const std::string cause = "concerto: error: cause";
+  const JobFailure failure{0, 2, 1, "", {"epoch 1", cause, "bye"}};
+  ErrorLines lines;
+  EXPECT_THAT(lines.to_quote(failure, false), ElementsAre(cause));
+  EXPECT_THAT(lines.to_quote({0, 2, 1, "", {"a", "b"}}, false), ElementsAre("a", "b"));
+  EXPECT_FALSE(lines.holds({0, OutputStream::kOut, cause + " as data"}, {}));
+  EXPECT_TRUE(lines.holds({2, OutputStream::kErr, cause}, {}));
+  EXPECT_TRUE(lines.holds({1, OutputStream::kErr, "concerto: error: effect"}, Tick{5}));
+  EXPECT_TRUE(lines.holds({0, OutputStream::kErr, cause}, Tick{9}));
+  EXPECT_EQ(lines.deadline(), Tick{2'000});
+  const auto held = lines.release();
+  ASSERT_EQ(held.size(), 2U);
+  EXPECT_THAT(held.back().ranks, ElementsAre(2, 0));
+  EXPECT_EQ(lines.deadline(), std::nullopt);
+  EXPECT_THAT(lines.to_quote(failure, true), IsEmpty());
+  EXPECT_THAT(lines.to_quote(failure, false), IsEmpty());
+  for (int i = 0; i < 24; ++i) EXPECT_FALSE(lines.holds({3, OutputStream::kErr, "chatter"}, {}));
+  EXPECT_THAT(lines.to_quote(failure, true), ElementsAre(cause));
 }
 
 }  // namespace

@@ -18,12 +18,15 @@ using ::testing::StartsWith;
 
 constexpr milliseconds kPatience{30'000};
 
+/// Empty for who is there and whether the store is.
 std::string text_of(const PeerEvent& event) {
   if (const auto* ended = std::get_if<PeerEnded>(&event)) return "ended " + std::to_string(ended->node);
   if (const auto* left = std::get_if<PeerLeft>(&event)) return "left " + std::to_string(left->node);
   if (const auto* lost = std::get_if<PeerLost>(&event))
     return "lost " + std::to_string(lost->node) + ": " + lost->evidence;
-  return "failed: " + std::get<JobFailed>(event).failure.message;
+  if (const auto* gone = std::get_if<StoreGone>(&event)) return "gone: " + gone->evidence;
+  if (const auto* failed = std::get_if<JobFailed>(&event)) return "failed: " + failed->failure.message;
+  return {};
 }
 
 class PeerLinkTest : public ::testing::Test {
@@ -42,6 +45,7 @@ class PeerLinkTest : public ::testing::Test {
         pollfd ready{link->wake_descriptor(), POLLIN, 0};
         poll(&ready, 1, 100);
         for (const PeerEvent& event : link->take_events()) heard.push_back(text_of(event));
+        std::erase(heard, "");
       }
     }
   };
@@ -52,13 +56,16 @@ class PeerLinkTest : public ::testing::Test {
   static Identity identity(std::uint32_t node) { return {"job", Role::kLauncher, node, 0}; }
 
   Launcher launcher(std::uint32_t node, std::uint32_t nodes, milliseconds join_limit = kPatience,
-                    milliseconds lost_after = milliseconds(5'000)) {
+                    milliseconds lost_after = milliseconds(5'000),
+                    std::optional<milliseconds> store_silence = std::nullopt) {
     Launcher launcher;
     launcher.network = hub_.network(identity(node));
     StoreLimits limits;
     limits.call = milliseconds(1'000);
     launcher.store = make_embedded_store(*launcher.network, server_->address(), identity(0), limits);
-    launcher.link = std::make_unique<PeerLink>(*launcher.store, PeerLinkOptions{node, nodes, lost_after, join_limit});
+    launcher.link = std::make_unique<PeerLink>(
+        *launcher.store,
+        PeerLinkOptions{node, nodes, lost_after, join_limit, store_silence, "host", [](const std::string&) {}});
     return launcher;
   }
 
@@ -130,7 +137,7 @@ TEST_F(PeerLinkTest, AStoreThatIsGoneIsTheJobsFailure) {
   hub_.set_reachable("store:1", false);
   hub_.cut("store:1");
   second.listen(1);
-  EXPECT_THAT(second.heard, ElementsAre(StartsWith("failed: the job's store, in launcher 0, is lost: ")));
+  EXPECT_THAT(second.heard, ElementsAre(StartsWith("gone: nothing was heard of it for 1 s")));
 }
 
 TEST_F(PeerLinkTest, TwoOfOneNumberAreRefused) {
@@ -143,6 +150,24 @@ TEST(JobFailureText, GoesThroughAndBack) {
   EXPECT_EQ(parse_job_failure(to_json(failure)), failure);
   EXPECT_THROW((void)parse_job_failure("{}"), Error);
   EXPECT_THROW((void)parse_job_failure("no"), Error);
+}
+
+TEST_F(PeerLinkTest, TheEndOfTheFirstIsKnownWithoutWaitingForItsStore) {
+  Launcher first = launcher(0, 2);
+  Launcher second = launcher(1, 2, kPatience, 20 * kPatience);
+  first.link->publish_left();
+  second.listen(2);
+  EXPECT_THAT(second.heard, ElementsAre("left 0", "gone: it has ended"));
+}
+
+TEST_F(PeerLinkTest, WhoComesBackToAnotherRunDoesNotTakePartInIt) {
+  Launcher second = launcher(1, 2, kPatience, milliseconds(5'000), kPatience);
+  const Launcher first = launcher(0, 2);
+  ASSERT_TRUE(first.store->put("seats/1", "another").ok());
+  ASSERT_TRUE(first.store->revoke(first.store->get("launchers/1/alive").value().value().lease).ok());
+  second.listen(1);
+  EXPECT_THAT(second.heard, ElementsAre(::testing::EndsWith("the job has ended while this launcher was cut off")));
+  EXPECT_FALSE(first.store->get("launchers/1/alive").value());
 }
 
 }  // namespace

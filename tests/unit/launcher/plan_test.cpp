@@ -181,6 +181,7 @@ class NamedServices final : public JobServices {
   [[nodiscard]] std::string store() const override { return "embedded://h:1"; }
   [[nodiscard]] RankGrant admit(Rank /*rank*/) override { return {}; }
   void publish_failure(const JobFailure& /*failure*/) override {}
+  void publish_stopping(int /*signal*/) override {}
   void publish_ended() override {}
   void publish_left() override {}
   [[nodiscard]] int wake_descriptor() const noexcept override { return -1; }
@@ -255,6 +256,27 @@ TEST(Plan, IsPrintedInFull) {
                            "rank 1: device 1, processors 2-3\n", "  CONCERTO_RANK=1\n", "  CUDA_VISIBLE_DEVICES=1\n"}) {
     EXPECT_THAT(out.str(), HasSubstr(text));
   }
+}
+
+TEST(Plan, UnderAQuotaRanksShareItAndAreNotBound) {
+  Machine machine = machine_of({0, 1, 2, 3, 4, 5, 6, 7}, 8);
+  const auto second_rank = [&](double quota) {
+    machine.quota = quota;
+    return make_plan(parsed({"--nproc-per-node", "2", "--", "sh"}), machine, "j", "/bin/sh").ranks[1];
+  };
+  EXPECT_THAT(second_rank(4).processors, IsEmpty());
+  EXPECT_EQ(second_rank(4).threads, 2U);
+  EXPECT_EQ(second_rank(0.5).threads, 1U);
+  EXPECT_THAT(second_rank(8).processors, ElementsAre(4, 5, 6, 7));  // all that it sees are its own
+}
+
+TEST(Options, OfLongRuns) {
+  const LauncherOptions options = parsed({"--log-size", "5", "--store-silence", "90", "--", "sh"});
+  EXPECT_EQ(options.log_size_mib, 5U);
+  EXPECT_EQ(options.store_silence, std::chrono::seconds(90));
+  EXPECT_EQ(parse_error({"--store-silence", "0", "--", "sh"}), "--store-silence: must be at least 1 second");
+  EXPECT_THAT(parse_error({"--log-size", "1G", "--", "sh"}), HasSubstr("--log-size: must be a whole number"));
+  EXPECT_EQ(parse_error({"--new-join-token", "--", "sh"}), "--new-join-token: only prints a token: give it alone");
 }
 
 }  // namespace

@@ -235,6 +235,7 @@ TEST(Supervisor, TheStoreSaysWhichFailureIsTheJobs) {
   Supervisor supervisor = running(options_of(1, 1, 3));
   supervisor.exited(1, {false, 5}, Tick{1});
   EXPECT_THAT(log_of(supervisor), ElementsAre("publish failure", "publish ended"));
+  supervisor.node_heard(0, Tick{2});
   supervisor.job_failed({2, 2, 9, "rank 2 was first", {}}, Tick{2});
   EXPECT_THAT(log_of(supervisor), ElementsAre("publish left", "finish 9: rank 2 was first"));
 }
@@ -303,7 +304,7 @@ class World {
       has_time_limit_ = has_time_limit_ || options.time_limit > Tick{0};
       launchers_.push_back({Supervisor(options), {}, {}, {}, {}});
     }
-    for (std::uint32_t node = 0; node < nodes; ++node) at(Tick(random_.below(50)), [this, node] { start(node); });
+    for (std::uint32_t node = 0; node < nodes; ++node) at(Tick(0), [this, node] { start(node); });
     const auto signals = random_.below(3) == 0 ? 1 + random_.below(3) : 0;
     for (std::uint64_t i = 0; i < signals; ++i) {
       const Tick when(random_.below(4'000));
@@ -383,8 +384,11 @@ class World {
   }
 
   void start(std::uint32_t node) {
-    launchers_[node].supervisor.start(now_);
+    launchers_[node].supervisor.gather(now_);
     perform(node);
+    for (std::uint32_t other = 0; other < nodes_; ++other) {
+      tell(other, [this, node](Supervisor& supervisor) { supervisor.node_joined(node, "host", now_); });
+    }
   }
 
   void signal_launcher(std::uint32_t node) {
@@ -483,6 +487,7 @@ class World {
     for (std::uint32_t node = 0; node < nodes_; ++node) {
       tell(node, [this](Supervisor& supervisor) { supervisor.job_failed(*agreed_, now_); });
     }
+    for (std::uint32_t node = 0; node < nodes_; ++node) tell_others(node, &Supervisor::node_heard);
   }
 
   void tell_others(std::uint32_t from, void (Supervisor::*event)(std::uint32_t, Tick)) {

@@ -1,0 +1,103 @@
+// One try after another, each with the token as it is then.
+#include "joining.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+#include <variant>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/stores.hpp"
+
+#include "join_file.hpp"
+
+namespace concerto {
+namespace {
+
+/// The last try still gets the time to find out what is wrong.
+constexpr std::chrono::milliseconds kShortestTry{1'000};
+/// After this a port that swallows packets is reported.
+constexpr std::chrono::milliseconds kFirstTry{6'000};
+
+/// Silence is all that a firewall shows of itself.
+Failure with_port_named(Failure failure, const std::string& address) {
+  if (failure.kind != FailureKind::kTimeout) return failure;
+  const std::size_t colon = address.rfind(':');
+  failure.message = fmt::format("port {} of {} cannot be reached; is it open in the firewall? ({})",
+                                address.substr(colon + 1), address.substr(0, colon), failure.message);
+  return failure;
+}
+
+Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assignment,
+                                   std::chrono::milliseconds limit) {
+  if (const auto* token = std::get_if<JoinToken>(&given)) {
+    if (assignment.job.empty() || assignment.job == token->job) return *token;
+    return Failure{FailureKind::kMismatch,
+                   fmt::format("the join token is of job {}, not {}", token->job, assignment.job)};
+  }
+  const Result<ShownJob> shown = look_at_job(assignment.rendezvous, limit);
+  if (!shown) return with_port_named(shown.failure(), assignment.rendezvous);
+  if (!assignment.job.empty() && assignment.job != shown.value().job) {
+    return Failure{FailureKind::kMismatch, fmt::format("launcher 0 at {} has --job {}, not {}", assignment.rendezvous,
+                                                       shown.value().job, assignment.job)};
+  }
+  return redeem(std::get<AdvanceToken>(given), shown.value());
+}
+
+Result<JoinedJob> try_to_join(const JoinApplicant& applicant, const Result<AnyToken>& given,
+                              const Assignment& assignment, std::chrono::milliseconds limit) {
+  if (!given) return given.failure();
+  const Result<JoinToken> token = token_of_the_job(given.value(), assignment, limit);
+  if (!token) return token.failure();
+  Result<JoinedCredentials> joined = applicant.ask(token.value(), limit);
+  if (!joined) return with_port_named(joined.failure(), token.value().address);
+  return JoinedJob{token.value().job, std::move(joined).value()};
+}
+
+}  // namespace
+
+JoinedJob join_job(const ServiceOptions& options) {
+  const Assignment& assignment = options.assignment;
+  const auto end = std::chrono::steady_clock::now() + options.join_limit;
+  const auto left = [end] {
+    return std::chrono::ceil<std::chrono::milliseconds>(end - std::chrono::steady_clock::now());
+  };
+  const JoinApplicant applicant(assignment.node_rank, {assignment.nodes, assignment.ranks_per_node});
+  const bool is_in_file = options.join_token.empty();
+  const char* const source = is_in_file ? "--join-file" : kJoinTokenVariable;
+  std::chrono::milliseconds longest = kFirstTry;
+  for (;;) {
+    const Result<AnyToken> given =
+        is_in_file ? read_join_file(options.join_file) : Result<AnyToken>(parse_any_token(options.join_token, source));
+    Result<JoinedJob> joined = try_to_join(applicant, given, assignment, std::clamp(left(), kShortestTry, longest));
+    if (joined) return std::move(joined).value();
+    const FailureKind kind = joined.failure().kind;
+    std::string reason = joined.failure().message;
+    // Launcher 0 may be busy with a thousand others, to which giving up and coming again only adds.
+    if (kind == FailureKind::kTimeout) longest = std::max(longest, store_patience(assignment.nodes));
+    if (kind == FailureKind::kConflict) throw Error(ErrorCode::kBadInput, reason);
+    if (kind == FailureKind::kRefused && given && std::holds_alternative<AdvanceToken>(given.value())) {
+      // The token is right, and this may be a job's next try that has met the last one: worth a scheduler's retry.
+      throw Error(ErrorCode::kIo, reason, "--rendezvous");
+    }
+    // A file may be left over from a job that has died, as after a requeue: then the right one is still to come.
+    const bool may_change = is_in_file && (given ? std::holds_alternative<JoinToken>(given.value())
+                                                 : !is_given_join_file(options.join_file));
+    if (kind == FailureKind::kRefused || (!may_change && !may_pass(joined.failure()))) {
+      throw Error(ErrorCode::kBadInput, reason, source);
+    }
+    const bool is_stale = kind == FailureKind::kMismatch;
+    if (is_stale) reason += "; the join file is left over from another job, or two launchers have --node-rank 0";
+    if (left().count() <= 0) {
+      throw Error(is_stale ? ErrorCode::kBadInput : ErrorCode::kIo,
+                  fmt::format("launcher 0 was not found within {} s: {}",
+                              std::chrono::duration<double>(options.join_limit).count(), reason),
+                  is_stale || !given ? source : "--rendezvous");
+    }
+    options.pause("launcher 0: " + reason);
+  }
+}
+
+}  // namespace concerto

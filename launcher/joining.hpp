@@ -1,0 +1,22 @@
+// How a launcher other than the first gets into a job whose store is embedded: which token it takes, and which
+// failures are worth another try.
+#pragma once
+
+#include <string>
+
+#include "concerto/comm/join.hpp"
+
+#include "services.hpp"
+
+namespace concerto {
+
+struct JoinedJob {
+  std::string job;
+  JoinedCredentials credentials;
+};
+
+/// Tries until `options.join_limit`. Error{kBadInput} where token or options are wrong, Error{kIo} where launcher 0 is
+/// not found; and what `options.pause` throws.
+[[nodiscard]] JoinedJob join_job(const ServiceOptions& options);
+
+}  // namespace concerto
