@@ -48,6 +48,7 @@ spec:
         - name: join
           secret:
             secretName: concerto-join
+            optional: false  # the default, but podman 4.3 needs it said
             defaultMode: 288  # 0440: for fsGroup
         - name: tmp
           emptyDir: {}
