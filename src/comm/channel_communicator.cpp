@@ -7,6 +7,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/checksum.hpp"
 #include "concerto/comm/communicators.hpp"
+#include "concerto/comm/stores.hpp"
 
 #include "channel_transport.hpp"
 #include "scheduled_communicator.hpp"
@@ -28,8 +29,10 @@ Result<std::unique_ptr<Communicator>> make_channel_communicator(Network& network
     mesh.reached_at = options.reached_at;
     mesh.prefix = options.prefix;
     mesh.seed = group;
+    mesh.connect_limit = store_patience(options.size);  // all come to rank 0 at once, as they do to a store
+    mesh.store_limit = limits.connect;
     auto opened = ChannelTransport::open(network, store, mesh);
-    if (const Result<void> met = opened->await_all(deadline); !met) return met.failure();
+    if (const Result<void> met = opened->await_all(deadline, options.hosts); !met) return met.failure();
     transport = std::move(opened);
   }
   return std::unique_ptr<Communicator>(std::make_unique<ScheduledCommunicator>(

@@ -34,6 +34,9 @@ constexpr std::uint8_t kStreams = static_cast<std::uint8_t>(group_data(kGroupLan
 constexpr std::uint16_t kData = 0x100;
 constexpr std::uint16_t kGiveBack = 0x200;  ///< payload: how many bytes, 8 bytes
 
+/// After the first attempt to connect has failed. The peer listens by then: what is in the way will stay there.
+constexpr std::chrono::milliseconds kRetryFor{3'000};
+
 class ChannelLink;
 
 class MeshTransport final : public ChannelTransport {
@@ -53,6 +56,16 @@ class MeshTransport final : public ChannelTransport {
       const std::lock_guard lock(mutex_);
       last_refusal_ = failure.message;
     };
+    events.on_not_reached = [this](Rank peer, const std::string& address, const Failure& failure) {
+      const std::lock_guard lock(mutex_);
+      // Most failures begin with the address.
+      const std::string& said = failure.message;
+      const std::string why = failure.kind == FailureKind::kTimeout ? "no answer"
+                              : said.starts_with(address + ": ")    ? said.substr(address.size() + 2)
+                                                                    : said;
+      unreached_.try_emplace(peer, Unreached{address, why, std::chrono::steady_clock::now() + kRetryFor});
+      changed_.notify_all();
+    };
     std::unique_ptr<Mesh> mesh = make_mesh(network, store, options, std::move(events));
     const std::lock_guard lock(mutex_);
     mesh_ = std::move(mesh);
@@ -61,7 +74,7 @@ class MeshTransport final : public ChannelTransport {
   MeshTransport(const MeshTransport&) = delete;
   MeshTransport& operator=(const MeshTransport&) = delete;
 
-  [[nodiscard]] Result<void> await_all(Deadline deadline) override;
+  [[nodiscard]] Result<void> await_all(Deadline deadline, const std::vector<std::string>& hosts) override;
   [[nodiscard]] std::unique_ptr<Link> link(Rank peer) override;
   [[nodiscard]] std::vector<Rank> lost_peers() override;
   void close() noexcept override;
@@ -96,6 +109,12 @@ class MeshTransport final : public ChannelTransport {
     std::map<Stream, Lane> lanes;
   };
 
+  struct Unreached {
+    std::string address;
+    std::string why;
+    Deadline given_up;
+  };
+
   // From the mesh.
   void begin(Rank peer, ConnectionNumber connection);
   void take(Rank peer, ConnectionNumber connection, Message message);
@@ -115,6 +134,7 @@ class MeshTransport final : public ChannelTransport {
   std::vector<Peer> peers_;
   std::vector<ChannelLink*> links_;
   std::string last_refusal_;
+  std::map<Rank, Unreached> unreached_;
   std::unique_ptr<Mesh> mesh_;  ///< null before and after: of events that come then, none needs it
 };
 
@@ -151,6 +171,7 @@ void MeshTransport::begin(Rank rank, ConnectionNumber connection) {
   const std::lock_guard lock(mutex_);
   Peer& peer = peers_.at(rank);
   if (peer.connection == 0) peer.connection = connection;
+  unreached_.erase(rank);
   changed_.notify_all();
 }
 
@@ -327,7 +348,7 @@ Failure MeshTransport::missing() const {
                       fmt::join(ranks, ", "), last_refusal_.empty() ? "" : "; " + last_refusal_)};
 }
 
-Result<void> MeshTransport::await_all(Deadline deadline) {
+Result<void> MeshTransport::await_all(Deadline deadline, const std::vector<std::string>& hosts) {
   std::unique_lock lock(mutex_);
   const auto all_here = [&] {
     for (Rank rank = 0; rank < peers_.size(); ++rank) {
@@ -335,8 +356,17 @@ Result<void> MeshTransport::await_all(Deadline deadline) {
     }
     return true;
   };
-  if (changed_.wait_until(lock, deadline, all_here)) return {};
-  return missing();
+  while (!all_here()) {
+    if (time_until(deadline).count() == 0) return missing();
+    Deadline next = deadline;
+    for (const auto& [peer, attempt] : unreached_) {
+      if (time_until(attempt.given_up).count() == 0)
+        return not_connected(self_, peer, hosts, attempt.address, attempt.why);
+      next = std::min(next, attempt.given_up);
+    }
+    changed_.wait_until(lock, next);
+  }
+  return {};
 }
 
 void MeshTransport::close() noexcept {

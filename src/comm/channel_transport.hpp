@@ -2,6 +2,8 @@
 #pragma once
 
 #include <memory>
+#include <string>
+#include <vector>
 
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/mesh.hpp"
@@ -18,9 +20,9 @@ class ChannelTransport : public Transport {
   /// `network` and `store` outlive it. As make_mesh.
   [[nodiscard]] static std::unique_ptr<ChannelTransport> open(Network& network, Store& store,
                                                               const MeshOptions& options);
-  /// Until there is a connection with every other rank. kTimeout names those that have not come; kUnreachable adds what
-  /// was met last.
-  [[nodiscard]] virtual Result<void> await_all(Deadline deadline) = 0;
+  /// Until there is a connection with every other rank. kTimeout names those that have not come; kUnreachable, within
+  /// seconds, the port that cannot be reached and its machine among `hosts`.
+  [[nodiscard]] virtual Result<void> await_all(Deadline deadline, const std::vector<std::string>& hosts) = 0;
 };
 
 }  // namespace concerto

@@ -71,8 +71,11 @@ std::string to_string(const Identity& identity) {
 
 bool may_write(const Identity& who, std::string_view key) {
   if (who.role == Role::kLauncher) return true;
-  const std::string own = fmt::format("ranks/{}/", who.index);
-  return key.size() > own.size() && key.starts_with(own);
+  const auto is_under = [&](const char* folder) {
+    const std::string own = fmt::format("{}/{}/", folder, who.index);
+    return key.size() > own.size() && key.starts_with(own);
+  };
+  return is_under("ranks") || is_under("details");
 }
 
 }  // namespace concerto

@@ -116,7 +116,8 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     });
     address_ = listener_->address();
     publish_place(store, options_.self.index, options_.prefix,
-                  {options_.self.incarnation, options_.reached_at.empty() ? address_ : options_.reached_at});
+                  {options_.self.incarnation, options_.reached_at.empty() ? address_ : options_.reached_at},
+                  options_.store_limit);
     thread_ = start_thread([this] { run(); });
   }
   void stop() {

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/patient_calls.hpp"
 
 #include "rendezvous.hpp"
 
@@ -39,12 +40,14 @@ std::optional<MeshPlace> parse_mesh_place(std::string_view text) {
   return MeshPlace{*incarnation, std::string(text.substr(space + 1))};
 }
 
-void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshPlace& place) {
+void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshPlace& place,
+                   std::chrono::milliseconds limit) {
   const std::string key = rendezvous_key(rank, prefix);
   const auto refuse = [&](const Failure& failure) {
     throw Error(ErrorCode::kIo, failure.message, "the store, " + key);
   };
-  const auto before = store.get(key);
+  const Deadline deadline = std::chrono::steady_clock::now() + limit;
+  const auto before = repeat_until(deadline, [&] { return store.get(key); });
   if (!before) refuse(before.failure());
   if (before.value()) {
     const auto other = parse_mesh_place(before.value()->value);
@@ -55,7 +58,8 @@ void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshP
           "the store, " + key);
     }
   }
-  if (const auto written = store.put(key, to_text(place)); !written) refuse(written.failure());
+  const auto written = repeat_until(deadline, [&] { return store.put(key, to_text(place)); });
+  if (!written) refuse(written.failure());
 }
 
 void MeshDirectory::tell(const StoreEntry& entry, const std::function<void(Rank, MeshPlace)>& on_place) const {

@@ -26,9 +26,10 @@ struct MeshPlace {
 /// Nothing for anything that to_text does not write.
 [[nodiscard]] std::optional<MeshPlace> parse_mesh_place(std::string_view text);
 
-/// Writes where `rank` is. Error{kIo} where the store does not take it; Error{kBadInput} where a later incarnation of
-/// the rank has been there.
-void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshPlace& place);
+/// Writes where `rank` is. Error{kIo} where the store does not take it within `limit`; Error{kBadInput} where a later
+/// incarnation of the rank has been there.
+void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshPlace& place,
+                   std::chrono::milliseconds limit = {});
 
 /// Follows what ranks publish, over failures of the store. For one thread, but for wake().
 class MeshDirectory {

@@ -33,4 +33,11 @@ using Deadline = std::chrono::steady_clock::time_point;
 [[nodiscard]] Result<std::vector<std::string>> await_announcements(Store& store, Rank size, std::string_view prefix,
                                                                    Deadline deadline);
 
+/// "rank 3 on second"; without `hosts`, "rank 3".
+[[nodiscard]] std::string rank_name(Rank rank, const std::vector<std::string>& hosts);
+
+/// kUnreachable: `caller` has tried `address`, which `listener` announced.
+[[nodiscard]] Failure not_connected(Rank caller, Rank listener, const std::vector<std::string>& hosts,
+                                    const std::string& address, const std::string& why);
+
 }  // namespace concerto

@@ -7,6 +7,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/ports.hpp"
 
 namespace concerto::config {
 namespace {
@@ -151,6 +152,15 @@ class Checker {
     if (const std::string& at = config_.cluster.channel_reached_at; !at.empty()) {
       if (!is_store_address("embedded://" + at)) {
         fail("cluster.channel_reached_at", fmt::format("cluster.channel_reached_at is HOST:PORT, not \"{}\"", at));
+      }
+    }
+    if (const std::string& ports = config_.cluster.ports; !ports.empty()) {
+      if (!parse_port_range(ports)) {
+        fail("cluster.ports",
+             fmt::format(R"(cluster.ports is FIRST-LAST from 1 to 65535, such as "29400-29499", not "{}")", ports));
+      }
+      if (config_.cluster.channel_port != 0) {
+        fail("cluster.ports", "cluster.ports and cluster.channel_port both say where ranks listen; keep one of them");
       }
     }
     if (config_.security.certificate.empty() != config_.security.private_key.empty()) {

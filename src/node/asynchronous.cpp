@@ -94,6 +94,7 @@ bool AsynchronousNode::received(Rank peer, const ReplicaMessage& message, std::s
     waits_for_.reset();
   }
   ++progress_;
+  judge_.exchanged(peer);
   const bool is_sound = replicator_.received(peer, message, frontier, out.replica);
   go_on(out);
   return is_sound;
@@ -153,6 +154,7 @@ void AsynchronousNode::tick(AsynchronousEffects& out) {
 void AsynchronousNode::end_training(AsynchronousEffects& out) {
   if (!judge_.has_met_all()) return judge_.stopped("stopped before all ranks were connected; nothing is kept");
   is_asked_to_end_ = true;
+  judge_.hurry();
   if (phase_ != RunPhase::kTraining || record_ == 0) return;
   report(out);
   go_on(out);

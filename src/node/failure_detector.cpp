@@ -44,6 +44,13 @@ std::optional<Heartbeat> parse_heartbeat(const std::string& text) {
   return heartbeat;
 }
 
+std::vector<Rank> followed_ranks(Rank self, Rank ranks) {
+  constexpr Rank kMostThatAllFollow = 16;
+  std::vector<Rank> followed(ranks <= kMostThatAllFollow ? ranks - 1 : 2);
+  for (Rank i = 0; i < followed.size(); ++i) followed[i] = (self + 1 + i) % ranks;
+  return followed;
+}
+
 FailureDetector::FailureDetector(Rank ranks, Rank self, const DetectorLimits& limits, Tick now)
     : self_(self), limits_(limits), peers_(ranks) {
   CONCERTO_CHECK(self < ranks, "a rank outside the run");
@@ -60,6 +67,20 @@ void FailureDetector::hear(Rank rank, const Heartbeat& heartbeat, Tick now) {
   peer.last = heartbeat;
   if (has_moved || !planted(NodeBug::kSilenceOfTheIdle)) peer.heard = now;
   peer.is_known = true;
+  peer.lost.clear();  // it has another lease
+}
+
+void FailureDetector::vouch(Rank rank, Tick now) {
+  CONCERTO_CHECK(rank < peers_.size(), "a rank outside the run");
+  if (!planted(NodeBug::kBelieveStoreAlone)) peers_[rank].vouched = now;
+}
+
+void FailureDetector::excuse_all(Tick now) {
+  for (Peer& peer : peers_) peer.vouched = peer.heard = peer.moved = now;
+}
+
+void FailureDetector::withdraw_vouching() {
+  for (Peer& peer : peers_) peer.vouched.reset();
 }
 
 void FailureDetector::lose(Rank rank, std::string evidence) {
@@ -72,19 +93,21 @@ void FailureDetector::retire(Rank rank) {
   peers_[rank].is_retired = true;
 }
 
-std::optional<Suspicion> FailureDetector::judge(Tick now) const {
+std::optional<Suspicion> FailureDetector::judge(Tick now, Tick heard_until) const {
   for (Rank rank = 0; rank < peers_.size(); ++rank) {
     const Peer& peer = peers_[rank];
     if (rank == self_ || peer.is_retired) continue;
+    if (peer.vouched && now - *peer.vouched <= limits_.dead_after) continue;
     if (!peer.lost.empty()) return Suspicion{rank, Verdict::kDead, peer.lost};
-    if (now - peer.heard > limits_.dead_after) {
+    if (heard_until - peer.heard > limits_.dead_after) {
       return Suspicion{rank, Verdict::kDead, fmt::format("no heartbeat for {:.1f} s", seconds(now - peer.heard))};
     }
   }
   for (Rank rank = 0; rank < peers_.size(); ++rank) {
     const Peer& peer = peers_[rank];
     if (rank == self_ || peer.is_retired || !peer.is_known || !peer.last.owes) continue;
-    if (now - peer.moved > limits_.stalled_after) {
+    if (now - peer.heard > limits_.dead_after) continue;  // lives, but nothing is known of its progress
+    if (heard_until - peer.moved > limits_.stalled_after) {
       return Suspicion{
           rank, Verdict::kStalled,
           fmt::format("alive, but no row solved and no byte moved for {:.0f} s", seconds(now - peer.moved))};

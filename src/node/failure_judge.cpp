@@ -25,8 +25,20 @@ bool is_certain(const Failure& failure) {
 }  // namespace
 
 FailureJudge::FailureJudge(Rank self, Rank ranks, JudgeOptions options, Tick now)
-    : self_(self), options_(std::move(options)), detector_(ranks, self, options_.limits, now), began_(now) {
+    : self_(self),
+      options_(std::move(options)),
+      detector_(ranks, self, options_.limits, now),
+      began_(now),
+      watched_(now),
+      echoed_(now),
+      waiting_since_(now) {
   CONCERTO_CHECK(options_.hosts.empty() || options_.hosts.size() == ranks, "a machine for each rank");
+  if (ranks == 1) options_.store_silence = Tick{0};                 // it publishes nothing
+  if (options_.store_silence > Tick{0}) detector_.excuse_all(now);  // the store may be silent already
+  const std::vector<Rank> followed = followed_ranks(self, ranks);
+  for (Rank rank = 0; rank < ranks; ++rank) {
+    if (std::ranges::find(followed, rank) == followed.end()) detector_.retire(rank);
+  }
   if (options_.connect_within == Tick{0}) return;
   links_.resize(ranks);
   links_[self].has_met = true;
@@ -40,7 +52,15 @@ void FailureJudge::decide(FailRun verdict) {
 }
 
 void FailureJudge::heard(Rank rank, const Heartbeat& heartbeat, Tick now) {
-  if (rank != self_) detector_.hear(rank, heartbeat, now);
+  if (rank != self_) return detector_.hear(rank, heartbeat, now);
+  if (is_store_silent(now) && !planted(NodeBug::kNoTimeToReturn)) detector_.excuse_all(now);
+  echoed_ = now;
+}
+
+void FailureJudge::exchanged(Rank rank) {
+  waiting_since_ = watched_;
+  if (rank != kNoRank) return detector_.vouch(rank, watched_);
+  for (Rank each = 0; each < detector_.ranks(); ++each) detector_.vouch(each, watched_);
 }
 
 void FailureJudge::lost(Rank rank, const std::string& evidence) {
@@ -72,6 +92,7 @@ void FailureJudge::collective_failed(const Failure& failure, const std::vector<R
                                      const std::string& place, Tick now, std::vector<Effect>& out) {
   if (collective_ || verdict_) return;
   collective_ = {failure, suspects, place, now};
+  detector_.withdraw_vouching();
   abort(failure.message, out);
   if (is_certain(failure)) decide({failure, suspects.size() == 1 ? suspects.front() : kNoRank});
 }
@@ -84,6 +105,7 @@ void FailureJudge::connected(Rank peer) {
 void FailureJudge::not_reached(Rank peer, const std::string& address, const std::string& why) {
   if (links_.empty()) return;
   links_[peer].address = address;
+  if (!links_[peer].first_failed) links_[peer].first_failed = watched_;
   // Most failures begin with the address.
   links_[peer].why = why.starts_with(address + ": ") ? why.substr(address.size() + 2) : why;
 }
@@ -101,6 +123,13 @@ void FailureJudge::abort(const std::string& reason, std::vector<Effect>& out) {
 
 bool FailureJudge::watch(Tick now, const Heartbeat& mine, const std::function<std::string()>& place,
                          std::vector<Effect>& out) {
+  if (options_.store_silence > Tick{0} && now - watched_ > options_.limits.dead_after) {
+    // This rank itself has stood still.
+    echoed_ = waiting_since_ = now;
+    detector_.excuse_all(now);
+  }
+  watched_ = now;
+  if (mine.owes) waiting_since_ = now;
   const bool is_alone = detector_.ranks() == 1;
   if (!is_alone && (!last_heartbeat_ || now - *last_heartbeat_ >= options_.limits.heartbeat_every)) {
     last_heartbeat_ = now;
@@ -119,18 +148,37 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
     return fmt::format("while rank {} was {}", self_, collective_ ? collective_->place : place());
   };
   if (lost_store_) return FailRun{{FailureKind::kLost, fmt::format("the store is gone, {}: {}", here(), *lost_store_)}};
-  if (const auto found = detector_.judge(now)) {
+  const bool awaits_echo = options_.store_silence > Tick{0} && !planted(NodeBug::kBlameRanksForStore);
+  if (awaits_echo && is_store_silent(now)) {
+    if (auto missed = miss_store(now, here())) return missed;
+  } else if (const auto found = detector_.judge(now, awaits_echo ? echoed_ : now)) {
     const char* verdict = found->verdict == Verdict::kDead ? "dead" : "stalled";
     return FailRun{
         {FailureKind::kLost, fmt::format("{} is {}: {}, {}", name(found->rank), verdict, found->evidence, here())},
         found->rank};
   }
   if (collective_) {
-    if (now - collective_->at >= options_.blame_after || planted(NodeBug::kBlameFirstSuspect))
-      return blame_for_collective();
+    // Whoever stops a rank whose exchanges have failed mostly knows why.
+    const Tick patience = is_hurried_ ? std::min(options_.blame_after, Tick{1'000}) : options_.blame_after;
+    if (now - collective_->at >= patience || planted(NodeBug::kBlameFirstSuspect)) return blame_for_collective();
     return std::nullopt;
   }
   return miss_connections(now);
+}
+
+bool FailureJudge::is_store_silent(Tick now) const {
+  const DetectorLimits& limits = options_.limits;
+  return options_.store_silence > Tick{0} &&
+         now - echoed_ > std::max(2 * limits.heartbeat_every, limits.dead_after / 3);
+}
+
+std::optional<FailRun> FailureJudge::miss_store(Tick now, const std::string& here) const {
+  const bool is_over = now - echoed_ > options_.store_silence && !planted(NodeBug::kAwaitStoreForever);
+  const bool is_left_alone = is_hurried_ && now - waiting_since_ > options_.limits.dead_after;
+  if (!is_over && !is_left_alone) return std::nullopt;
+  return FailRun{{FailureKind::kLost,
+                  fmt::format("the store is gone, {}: {} has not answered for {:.1f} s{}", here, options_.store,
+                              seconds(now - echoed_), is_over ? options_.store_remedy : ", nor do the other ranks")}};
 }
 
 FailRun FailureJudge::blame_for_collective() const {
@@ -154,14 +202,16 @@ std::optional<FailRun> FailureJudge::miss_connections(Tick now) const {
   for (Rank peer = 0; peer < links_.size(); ++peer) {
     const Link& link = links_[peer];
     const bool connects_itself = peer > self_;
-    if (link.has_met || now - began_ < (connects_itself ? limit : first)) continue;
+    const bool is_late = now - began_ >= (connects_itself ? limit : first);
+    const bool is_barred = options_.retry_for > Tick{0} && now - link.first_failed.value_or(now) >= options_.retry_for;
+    if (link.has_met || !(is_late || is_barred)) continue;
     const std::string address = connects_itself ? reached_at_ : link.address;
     const std::string why = connects_itself ? "nobody came" : link.why.empty() ? "no attempt has ended" : link.why;
     // Neither of both is known to be at fault.
-    return FailRun{
-        {FailureKind::kUnreachable,
-         fmt::format("{} could not connect with {}{} within {:.1f} s: {}", name(std::max(peer, self_)),
-                     name(std::min(peer, self_)), address.empty() ? "" : " at " + address, seconds(limit), why)}};
+    return FailRun{{FailureKind::kUnreachable,
+                    fmt::format("{} could not connect with {}{} within {:.1f} s: {}{}", name(std::max(peer, self_)),
+                                name(std::min(peer, self_)), address.empty() ? "" : " at " + address,
+                                seconds(is_late ? limit : now - began_), why, options_.connect_remedy)}};
   }
   return std::nullopt;
 }

@@ -73,7 +73,9 @@ void Node::systems_solved(const StepId& step) {
 }
 
 void Node::rows_exchanged(const StepId& step) {
-  if (phase_ == Phase::kTraining) schedule_->rows_exchanged(step, out_);
+  if (phase_ != Phase::kTraining) return;
+  judge_.exchanged(kNoRank);
+  schedule_->rows_exchanged(step, out_);
 }
 
 void Node::rows_installed(const StepId& step) {
@@ -87,7 +89,9 @@ void Node::block_sent(const BlockPass& pass) {
 }
 
 void Node::block_received(const BlockPass& pass) {
-  if (phase_ == Phase::kTraining) schedule_->block_received(pass, out_);
+  if (phase_ != Phase::kTraining) return;
+  judge_.exchanged(pass.from);
+  schedule_->block_received(pass, out_);
 }
 
 void Node::end_epoch_if_complete() {
@@ -102,6 +106,7 @@ void Node::epoch_measured() {
 
 void Node::sums_exchanged() {
   if (phase_ == Phase::kExchangingSums) {
+    judge_.exchanged(kNoRank);
     phase_ = Phase::kDeciding;
     out_.push(DecideEpoch{epoch_});
   } else if (phase_ == Phase::kExchangingResultSums) {

@@ -54,6 +54,8 @@ AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan
   node.weights = blocks.weights;
   node.judge = setup.judge;
   node.judge.connect_within = Tick(setup.inputs.config.cluster.meet_limit_ms);
+  node.judge.retry_for = Tick{3'000};
+  node.judge.connect_remedy = firewall_remedy(setup.inputs.config.cluster, setup.links);
   return node;
 }
 
@@ -126,7 +128,9 @@ TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer&
   Heartbeats heartbeats(store, setup.job.rank, setup.job.world_size, setup.judge.limits.dead_after);
   run.heartbeats = &heartbeats;
   const auto network = make_rank_network(setup.job, setup.meeting_place, setup.inputs.config);
-  const MeshOptions mesh = mesh_options(setup.job, setup.inputs.config.cluster, setup.links);
+  const ClusterConfig& cluster = setup.inputs.config.cluster;
+  const ReservedPort port(setup.links.addresses.at(setup.job.rank), parse_port_range(cluster.ports));
+  const MeshOptions mesh = mesh_options(setup.job, cluster, setup.links, port);
   run.reached_at = mesh.reached_at;
   run.make_mesh = [&](MeshEvents events) { return make_mesh(*network, store, mesh, std::move(events)); };
   run.communicator = &setup.communicator;

@@ -231,6 +231,7 @@ void Driver::loop() {
     const CommCounters counters = communicator_.counters();
     moved += counters.bytes_sent + counters.bytes_received;
     node_.progress(moved);
+    if (run_.stop.stop_requested()) node_.judge().hurry();
     node_.tick(now());
     perform_effects();
   }

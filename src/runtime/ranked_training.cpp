@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/stores.hpp"
 #include "concerto/train/sharded_popularity.hpp"
 
 #include "runtime/asynchronous_training.hpp"
@@ -36,16 +37,13 @@ Collective collective_of(const JobEnvironment& job, const RankedInputs& inputs) 
 }
 
 RankFacts facts_of(const JobEnvironment& job, const RankedInputs& inputs, const Backend& backend) {
-  const Dataset& train = inputs.data.train;
-  const RowIndex users = train.lengths(Side::kUsers).rows;
-  const RowIndex items = train.lengths(Side::kItems).rows;
   RankFacts facts;
   facts.version = CONCERTO_VERSION;
   facts.world_size = job.world_size;
   facts.config_json = comparable_config(config_to_json(inputs.config));
-  facts.data_digest = inputs.data.digest;
-  facts.data_words = fmt::format("{} users, {} items, {} entries", users, items, train.entries());
+  for (const DataPart& part : inputs.data.parts) facts.data.push_back({part.key, part.digest, part.words});
   facts.place = place_of_this_process(inputs.config.cluster);
+  find_way_to_store(facts.place, inputs.config.cluster, job.store.empty() ? inputs.config.cluster.store : job.store);
   find_device(facts.place, inputs.config.cluster, backend.name() == "cuda");
   facts.process = static_cast<std::uint64_t>(getpid());
   facts.incarnation = job.incarnation;
@@ -53,11 +51,6 @@ RankFacts facts_of(const JobEnvironment& job, const RankedInputs& inputs, const 
 }
 
 }  // namespace
-
-std::uint32_t threads_of_rank(const JobEnvironment& job, std::uint32_t configured, unsigned usable, unsigned present) {
-  if (configured > 0) return configured;
-  return std::max(1U, std::min(usable, present / std::max(1U, job.local_size)));
-}
 
 RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
                                Backend& backend, const Log& log)
@@ -91,9 +84,7 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
   for (const RankFacts& rank : ranks) {
     places.push_back(rank.place);
     incarnations_.push_back(rank.incarnation);
-    hosts_.push_back(rank.place.host);
   }
-  if (std::ranges::count(hosts_, hosts_.front()) == std::ssize(hosts_)) hosts_.clear();
   links_ = choose_links(places, config, meeting_place.credentials().has_value());
   if (links_.collectives == "channel" && config.security.plain_channel) {
     log.warn(
@@ -146,7 +137,16 @@ JudgeOptions RankedTraining::judge_options() const {
   options.limits = {milliseconds(cluster.heartbeat_ms), milliseconds(cluster.dead_after_ms),
                     milliseconds(cluster.stalled_after_ms)};
   options.blame_after = options.limits.dead_after + milliseconds(1000);
-  options.hosts = hosts_;
+  options.hosts = links_.hosts;
+  if (job_.store.starts_with("embedded://")) {
+    // It ends with its launcher, and does not come back.
+    options.store = fmt::format("the first launcher (store {})", store_.description());
+    options.store_silence = std::max(options.limits.dead_after, store_patience(job_.world_size));
+  } else {
+    options.store = store_.description();
+    options.store_silence = milliseconds(cluster.store_silence_ms);
+    options.store_remedy = "; cluster.store_silence_ms says how long it is waited for";
+  }
   return options;
 }
 
@@ -213,6 +213,15 @@ std::uint8_t RankedTraining::decision_of_first(const std::function<std::uint8_t(
   });
   publishing_->broadcast(0, std::as_writable_bytes(std::span(&decision, 1)));
   return decision;
+}
+
+std::string RankedTraining::word_of_first(const std::string& mine) {
+  std::uint64_t length = mine.size();
+  publishing_->broadcast(0, std::as_writable_bytes(std::span(&length, 1)));
+  std::string word = mine;
+  word.resize(length);
+  if (length > 0) publishing_->broadcast(0, std::as_writable_bytes(std::span(word)));
+  return word;
 }
 
 PairSample RankedTraining::sample_pairs(ThreadPool& pool) {

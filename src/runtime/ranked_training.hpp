@@ -60,6 +60,8 @@ class RankedTraining {
   [[nodiscard]] bool is_any(bool mine);
   /// Rank 0 does `decide` while the others wait; all get what it returns.
   [[nodiscard]] std::uint8_t decision_of_first(const std::function<std::uint8_t()>& decide);
+  /// All get what rank 0 gives.
+  [[nodiscard]] std::string word_of_first(const std::string& mine);
   /// Of all training entries (PairSample), the same on all ranks.
   [[nodiscard]] PairSample sample_pairs(ThreadPool& pool);
 
@@ -83,16 +85,9 @@ class RankedTraining {
   Backend& backend_;
   RankLinks links_;
   std::vector<Incarnation> incarnations_;  ///< by rank
-  std::vector<std::string> hosts_;         ///< by rank; empty: all are on one machine
   std::unique_ptr<ShardedTrainer> trainer_;
   std::optional<RankConnections> connections_;
   std::optional<RankSteps> publishing_;  ///< once connected
 };
-
-/// Threads of a rank that shares its machine with others, unless the configuration says a number: the processors that
-/// it may use (its launcher may have bound it to its share), at most an equal share of those that are there, at
-/// least 1.
-[[nodiscard]] std::uint32_t threads_of_rank(const JobEnvironment& job, std::uint32_t configured, unsigned usable,
-                                            unsigned present);
 
 }  // namespace concerto

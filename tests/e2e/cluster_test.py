@@ -292,7 +292,7 @@ class ClusterTest(LaunchingTest):
         launch = os.environ["CONCERTO_LAUNCH"]
         finished = self.run_in_namespace(
             f"mount -t tmpfs -o size=160k none out; {train}; cp -r out/model before; "
-            f"dd if=/dev/zero of=out/filler bs=4k count=15 2>&1; status=0; "
+            f"mount -o remount,size=1m,nr_inodes=15 out; touch out/filler; status=0; "  # bytes would be missed beforehand
             f"{launch} --nproc-per-node 2 -- {train} || status=$?; "
             f"echo status $status; diff -r out/model before && echo unchanged; rm out/filler; ls -A out")
         self.assertIn("No space left on device", finished.stderr)

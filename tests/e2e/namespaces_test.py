@@ -107,12 +107,11 @@ class TwoMachinesTest(LaunchingTest):
             factors.append({path.name: path.read_bytes() for path in (self.scratch / "model").glob("*.bin")})
         self.assertEqual(*factors)
 
-    def test_a_name_that_leads_nowhere_from_the_other_machine(self):
+    def test_ranks_whose_name_leads_nowhere_go_the_way_to_the_store(self):
         # Both have this machine's name, which leads somewhere, but not to the link.
         self.configure(epochs=1)
         for status, _, err in self.on_both(PROGRAM, "train", "run.toml", "--set", "cluster.network_interface="):
-            self.assertEqual(status, 2, err)
-            self.assertRegex(err, r"error: cluster.network_interface: rank \d ")
+            self.assertEqual(status, 0, err)
 
     def test_doctor_tells_of_both(self):
         self.configure(epochs=1)
@@ -127,8 +126,8 @@ class TwoMachinesTest(LaunchingTest):
         self.assertRegex(page, r"ok       links         1 measured; ")
         self.assertRegex(page, r"ok       encryption    factors go encrypted over 1 link, by channel\n")
         (status, page, _), _ = self.on_both(PROGRAM, "doctor", "run.toml", "--set", "cluster.network_interface=")
-        self.assertEqual(status, 1, page)
-        self.assertRegex(page, r"problem  (name|links) ")
+        self.assertEqual(status, 0, page)
+        self.assertRegex(page, r"ok       links         1 measured; ")
 
     def test_a_cut_wire_ends_the_run_on_both(self):
         self.configure(epochs=1000000)

@@ -98,6 +98,14 @@ const char* name_of(NodeBug bug) {
       return "say-old-version";
     case NodeBug::kEndUnconnected:
       return "end-unconnected";
+    case NodeBug::kBelieveStoreAlone:
+      return "believe-store-alone";
+    case NodeBug::kBlameRanksForStore:
+      return "blame-ranks-for-store";
+    case NodeBug::kNoTimeToReturn:
+      return "no-time-to-return";
+    case NodeBug::kAwaitStoreForever:
+      return "await-store-forever";
     case NodeBug::kNone:
     case NodeBug::kCount:
       return "none";

@@ -27,17 +27,21 @@ enum class Mishap : std::uint8_t {
   kUnreached,  ///< it and another rank are never connected
   kStepFails,
   kStoreLost,
-  kCut,  ///< a connection ends, and another is made
+  kCut,               ///< a connection ends, and another is made
+  kStoreRestarts,     ///< it is silent for a while, and answers some ranks sooner than others
+  kStoreFallsSilent,  ///< for good, and a rank freezes with it
+  kLeaseEnds,         ///< of a rank that goes on sending
   kCount
 };
 constexpr std::array<const char*, static_cast<std::size_t>(Mishap::kCount)> kMishaps{
-    "nothing",      "a rank is killed",  "a rank freezes",     "two ranks are not connected",
-    "a step fails", "the store is lost", "a connection is cut"};
+    "nothing",           "a rank is killed",    "a rank freezes",     "two ranks are not connected", "a step fails",
+    "the store is lost", "a connection is cut", "the store restarts", "the store falls silent",      "a lease ends"};
 
 constexpr Tick kWatchEvery{200};
 /// From the last thing that happened to the end of all, besides the limits of the judge.
 constexpr Tick kSlack{2'500};
 constexpr Tick kConnectWithin{9'000};
+constexpr Tick kStoreSilence{16'000};
 
 class WholeRun {
  public:
@@ -58,6 +62,7 @@ class WholeRun {
     std::optional<FailRun> failure;
     bool has_finished = false;
     Tick ended{0};
+    Tick store_back{0};  ///< until then it neither tells nor hears through the store
 
     [[nodiscard]] bool is_over() const { return failure || has_finished || !is_alive; }
     [[nodiscard]] FailureJudge& judge() { return ending ? ending->judge() : training.judge(); }
@@ -180,6 +185,7 @@ WholeRun::WholeRun(std::uint64_t seed, bool trace) : trace_(trace), random_(seed
   options.levels = {TableLevel{Level::kBounded, 1}, TableLevel{Level::kBounded, 1}};
   if (random_.below(2) == 0) options.levels = {TableLevel{Level::kEventual, 0}, TableLevel{Level::kEventual, 0}};
   options.judge.connect_within = kConnectWithin;
+  options.judge.store_silence = kStoreSilence;
   options.replicator.ranks = ranks_;
   options.replicator.window_bytes = 100 * (1 + random_.below(4));
   const std::uint64_t items = 1 + random_.below(4);
@@ -229,6 +235,15 @@ void WholeRun::begin_mishap() {
       break;
     case Mishap::kStoreLost:
       for (Member& m : members_) m.judge().store_lost("connection refused");
+      break;
+    case Mishap::kStoreRestarts: {
+      const Tick back = now_ + draw(500, 11'000);
+      for (Member& m : members_) m.store_back = back + draw(0, 1'500);
+      break;
+    }
+    case Mishap::kStoreFallsSilent:
+      victim.is_alive = false;
+      for (Member& m : members_) m.store_back = std::chrono::hours(1);
       break;
     case Mishap::kCut:
       if (members_[victim_].connected.contains(other_)) {
@@ -325,6 +340,7 @@ void WholeRun::send(Rank from, const ReplicaEffect& effect, const ReplicaEffects
   const bool is_sent =
       send(from, effect.peer, [this, from, to = effect.peer, message, frontier](AsynchronousEffects& out) {
         if (!members_[to].training.received(from, message, frontier, out)) violate("a message makes no sense");
+        if (mishap_ == Mishap::kLeaseEnds && from == victim_) members_[to].judge().lost(from, "its lease has ended");
       });
   if (!is_sent) m.training.refused(effect.peer, message);
 }
@@ -369,7 +385,7 @@ void WholeRun::act(Rank r, const std::function<void(AsynchronousEffects&)>& even
 void WholeRun::tell_all(Rank from, const std::function<void(FailureJudge&)>& what) {
   for (Rank r = 0; r < ranks_; ++r) {
     if (r == from) continue;
-    after(draw(1, 200), [this, r, what] {
+    after(std::max(members_[r].store_back - now_, Tick{0}) + draw(1, 200), [this, r, what] {
       members_[r].lasting.push_back(what);
       what(members_[r].judge());
     });
@@ -378,7 +394,7 @@ void WholeRun::tell_all(Rank from, const std::function<void(FailureJudge&)>& wha
 
 void WholeRun::perform(Rank r, const PublishHeartbeat& effect) {
   for (Rank other = 0; other < ranks_; ++other) {
-    if (other == r) continue;
+    if (now_ < std::max(members_[r].store_back, members_[other].store_back)) continue;
     after(draw(1, 200), [this, r, other, effect] { members_[other].judge().heard(r, effect.heartbeat, now_); });
   }
 }
@@ -407,6 +423,7 @@ void WholeRun::perform(Rank r, const FinishRun& effect) {
   NodeOptions options;
   options.rank = r;
   options.ranks = ranks_;
+  options.judge.store_silence = kStoreSilence;
   m.ending.emplace(options, 1, now_);
   for (const auto& what : m.lasting) what(m.ending->judge());
   m.ending->start_at_end(std::max(effect.epochs, 1U), now_);
@@ -503,6 +520,11 @@ void WholeRun::check_end() {
     }
     if (has_failed && m.failure && m.ended > at_ + Tick{2 * 5'000} + kSlack) {
       return violate(fmt::format("rank {} learns it late, at {} ms: {}", r, m.ended.count(), how));
+    }
+    if (has_begun_ && mishap_ == Mishap::kStoreFallsSilent) {
+      const bool is_true = how.starts_with("the store is gone") || how.find("could not connect") != std::string::npos;
+      if (is_true && m.ended <= at_ + kStoreSilence + kSlack) continue;
+      return violate(fmt::format("rank {} does not name the store in time: {}", r, how));
     }
     // What befalls a run when all have met for the last time does not end it.
     if (mishap_ != Mishap::kUnreached) {

@@ -1,5 +1,6 @@
 """Two network namespaces joined by one link, as two machines on one wire: for tests and benchmarks of what happens
 between machines. Needs root and iproute2; everything that it makes is gone when it is closed."""
+import itertools
 import os
 import shutil
 import subprocess
@@ -25,9 +26,10 @@ class TwoMachines:
     side."""
 
     INTERFACE = "link0"
+    _numbers = itertools.count()
 
     def __init__(self):
-        self.names = [f"concerto-{os.getpid()}-{i}" for i in (0, 1)]
+        self.names = [f"concerto-{os.getpid()}-{next(self._numbers)}" for _ in (0, 1)]
         self.addresses = ["198.18.77.1", "198.18.77.2"]
         try:
             for name in self.names:
@@ -61,6 +63,13 @@ class TwoMachines:
         for name in self.names:
             subprocess.run(["tc", "-n", name, "qdisc", "replace", "dev", self.INTERFACE, "root", "tbf", "rate",
                             f"{megabits}mbit", "burst", "256kb", "latency", "20ms"], check=True)
+
+    def open_only(self, ports):
+        """A firewall on both, which drops attempts to connect but at these ports ("22, 29400-29499"). Needs nft."""
+        rule = f'iifname "{self.INTERFACE}" tcp flags & (syn | ack) == syn tcp dport != {{ {ports} }} drop'
+        rules = f"table ip wall {{\n chain input {{\n type filter hook input priority 0\n {rule}\n }}\n}}\n"
+        for machine in (0, 1):
+            subprocess.run([*self.within(machine), "nft", "-f", "-"], input=rules, text=True, check=True)
 
     def cut(self):
         """Nothing passes any more, and connections are not closed."""

@@ -14,6 +14,7 @@
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/communicator.hpp"
 #include "concerto/comm/identity.hpp"
+#include "concerto/comm/ports.hpp"
 #include "concerto/comm/store.hpp"
 
 namespace concerto {
@@ -44,6 +45,8 @@ struct GlooOptions {
   std::string address;
   /// Below which the group's ranks meet in the store: another one for each membership epoch, used once.
   std::string prefix = "collectives/0";
+  std::optional<PortRange> ports{};  ///< of which two are taken while ranks connect; nothing: any
+  std::vector<std::string> hosts{};  ///< names of the ranks' machines, for messages; may be empty
 };
 
 /// The number ("10.0.0.2", "::1") at which a rank with these options is reached. Error{kBadInput} for an interface or
@@ -52,9 +55,9 @@ struct GlooOptions {
 
 /// Connects rank `rank` of `size` with all others over TCP; blocks until all have come, at most for limits.connect.
 /// Nothing is encrypted and nobody is asked who they are: for networks that are trusted. kTimeout naming the ranks that
-/// did not come; kUnreachable; kConflict where the rank is taken; what the store answers. Error{kBadInput} for an
-/// interface or address that is not this machine's. Two connections a peer; at most six threads, one more for each
-/// direction of each peer that is sent to or received from.
+/// did not come; kUnreachable, within seconds and naming the port; kConflict where the rank is taken; what the store
+/// answers. Error{kBadInput} for an interface or address that is not this machine's. Two connections a peer; at most
+/// six threads, one more for each direction of each peer that is sent to or received from.
 [[nodiscard]] Result<std::unique_ptr<Communicator>> make_gloo_communicator(Store& store, Rank rank, Rank size,
                                                                            const GlooOptions& options,
                                                                            const CommLimits& limits);
@@ -65,6 +68,7 @@ struct ChannelOptions {
   std::string listen_address = "127.0.0.1:0";
   std::string reached_at;                ///< as in MeshOptions; empty: where it listens
   std::string prefix = "collectives/0";  ///< as in GlooOptions
+  std::vector<std::string> hosts{};      ///< as in GlooOptions
 };
 
 /// As make_gloo_communicator over the connections of a network, which is what encrypts them and asks who peers are.
@@ -93,6 +97,8 @@ struct NcclOptions {
   /// the k-th receive of another. Both are one operation among all ranks, which begins when the later of them is
   /// started.
   std::optional<Purpose> ring_purpose{};
+  std::optional<PortRange> ports{};  ///< of the hosts' own connections; NCCL takes any
+  std::vector<std::string> hosts{};  ///< as in GlooOptions
 };
 
 /// Where on its machine's bus the device is that a communicator with these options would use: "0000:17:00.0". Ranks

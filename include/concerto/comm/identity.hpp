@@ -27,7 +27,7 @@ struct Identity {
 /// "launcher 0", "rank 3": for messages.
 [[nodiscard]] std::string to_string(const Identity& identity);
 
-/// May this process write the key? A rank writes only under "ranks/R/" and its own heartbeat and progress;
+/// May this process write the key? A rank writes only under "ranks/R/" and "details/R/";
 /// membership, terms and configuration belong to launchers. Everybody of the job may read.
 [[nodiscard]] bool may_write(const Identity& who, std::string_view key);
 

@@ -55,6 +55,7 @@ struct MeshOptions {
   std::chrono::milliseconds connect_limit{5'000};
   std::chrono::milliseconds first_pause{50};  ///< doubled with each failure, and drawn between half and all of it
   std::chrono::milliseconds longest_pause{5'000};
+  std::chrono::milliseconds store_limit{0};  ///< how long a silent store is asked again to take the address
 };
 
 /// Of one peer, over all its connections.

@@ -121,6 +121,8 @@ struct ClusterConfig {
   std::uint32_t heartbeat_ms = 1'000;
   std::uint32_t dead_after_ms = 5'000;
   std::uint32_t stalled_after_ms = 30'000;
+  std::uint32_t store_silence_ms = 60'000;
+  std::string ports;  ///< "FIRST-LAST", of which each rank takes free ones; empty: any
 };
 
 struct SecurityConfig {

@@ -37,6 +37,10 @@ struct DetectorLimits {
   Tick stalled_after{30'000};
 };
 
+/// Whose heartbeats `self` follows: all others of up to 16 ranks, else the next two round the ring. So the store's work
+/// grows with the ranks and not with their square, and whoever is lost, a survivor follows one of them.
+[[nodiscard]] std::vector<Rank> followed_ranks(Rank self, Rank ranks);
+
 enum class Verdict : std::uint8_t { kDead, kStalled };
 
 /// A judgement: which rank, of what, and the evidence in words ("no heartbeat for 5.2 s").
@@ -54,10 +58,19 @@ class FailureDetector {
   void hear(Rank rank, const Heartbeat& heartbeat, Tick now);
   /// The lease of `rank` has ended, or its connection, at `now`.
   void lose(Rank rank, std::string evidence);
+  /// Other than by a heartbeat, `rank` is known to have lived at `now`: whatever the store says, it is not dead before
+  /// `dead_after` has passed.
+  void vouch(Rank rank, Tick now);
+  /// Nobody could be heard until `now`: silences and stalls count from here.
+  void excuse_all(Tick now);
+  /// What was exchanged no longer speaks against the end of a lease.
+  void withdraw_vouching();
   /// `rank` has finished: its silence is no sign any more.
   void retire(Rank rank);
   /// The first rank, if any, that is dead or stalled at `now`.
-  [[nodiscard]] std::optional<Suspicion> judge(Tick now) const;
+  [[nodiscard]] std::optional<Suspicion> judge(Tick now) const { return judge(now, now); }
+  /// The same where heartbeats are known to have come through only until `heard_until`.
+  [[nodiscard]] std::optional<Suspicion> judge(Tick now, Tick heard_until) const;
   /// The rank that is furthest behind among those heard of, other than `self`; its last heartbeat.
   [[nodiscard]] std::optional<Rank> furthest_behind() const;
   [[nodiscard]] Rank ranks() const noexcept { return static_cast<Rank>(peers_.size()); }
@@ -67,6 +80,7 @@ class FailureDetector {
     Heartbeat last;
     Tick heard{0};
     Tick moved{0};  ///< when it last made progress, or owed none
+    std::optional<Tick> vouched;
     bool is_known = false;
     bool is_retired = false;
     std::string lost;

@@ -4,6 +4,9 @@
 // The first verdict is final, and a rank that hears of another's gives up with the same words: so all ranks name the
 // same one. A collective that has failed does not say who is to blame; heartbeats, leases and what others publish do,
 // and they are waited for. Where ranks are connected by messages, those that never came are missed once time is over.
+//
+// The store's silence is not a rank's. A rank hears its own heartbeats as it hears the others', and judges nobody while
+// they do not come back. Nor is a rank dead with which something has been exchanged.
 #pragma once
 
 #include <functional>
@@ -23,6 +26,12 @@ struct JudgeOptions {
   Tick blame_after{6'000};         ///< how long evidence is waited for after a collective has failed
   Tick connect_within{0};          ///< of the start, with every other rank; 0: there are no such connections
   std::vector<std::string> hosts;  ///< by rank; empty: all are on one machine
+  /// How long this rank's own heartbeats may fail to come back. 0: they never do, and the store is taken to work.
+  Tick store_silence{0};
+  std::string store = "the store";  ///< its name in messages
+  std::string store_remedy{};       ///< follows the message that it is silent
+  Tick retry_for{0};                ///< after the first attempt to connect has failed; 0: until `connect_within`
+  std::string connect_remedy{};     ///< follows the message that a rank was not reached
 };
 
 class FailureJudge {
@@ -31,6 +40,8 @@ class FailureJudge {
 
   // -- evidence; watch() judges it --
   void heard(Rank rank, const Heartbeat& heartbeat, Tick now);
+  /// Something has come from `rank` itself since the last watch(); kNoRank: from all, in a collective.
+  void exchanged(Rank rank);
   /// Its lease in the store has ended.
   void lost(Rank rank, const std::string& evidence);
   /// Nothing more will be heard of it, and that is no sign.
@@ -49,6 +60,8 @@ class FailureJudge {
   void reached_at(const std::string& address) { reached_at_ = address; }
   /// This rank has been asked to stop while there is nothing to keep.
   void stopped(const std::string& message);
+  /// This rank has been asked to stop, and does so with the others if they are there.
+  void hurry() noexcept { is_hurried_ = true; }
 
   // -- judgement --
   /// Regularly: publishes `mine` when it is due. True: the run has failed, and the effects end with FailRun. `place`:
@@ -63,6 +76,7 @@ class FailureJudge {
     bool has_met = false;
     std::string address;  ///< that was tried last
     std::string why;      ///< it failed
+    std::optional<Tick> first_failed;
   };
   struct FailedCollective {
     Failure failure;
@@ -71,6 +85,9 @@ class FailureJudge {
     Tick at{0};
   };
   [[nodiscard]] std::optional<FailRun> judge(Tick now, const std::function<std::string()>& place) const;
+  [[nodiscard]] bool is_store_silent(Tick now) const;
+  /// Why a silent store ends the run; nothing: it does not yet.
+  [[nodiscard]] std::optional<FailRun> miss_store(Tick now, const std::string& here) const;
   /// Of the collective that has failed, once nothing better has come in time.
   [[nodiscard]] FailRun blame_for_collective() const;
   [[nodiscard]] std::optional<FailRun> miss_connections(Tick now) const;
@@ -82,6 +99,10 @@ class FailureJudge {
   JudgeOptions options_;
   FailureDetector detector_;
   Tick began_;
+  Tick watched_;        ///< when watch() was last called
+  Tick echoed_;         ///< when this rank last heard itself
+  Tick waiting_since_;  ///< without work of its own, and without anything from the others
+  bool is_hurried_ = false;
   std::optional<Tick> last_heartbeat_;
   std::optional<FailRun> verdict_;
   std::optional<std::string> lost_store_;

@@ -1,15 +1,19 @@
 // Ranks meet in the store, connect, and become a communicator.
+#include <algorithm>
 #include <chrono>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include <fmt/format.h>
+
 #include "concerto/base/check.hpp"
 #include "concerto/base/checksum.hpp"
 #include "concerto/comm/communicators.hpp"
 
 #include "gloo_transport.hpp"
+#include "introductions.hpp"
 #include "rendezvous.hpp"
 #include "scheduled_communicator.hpp"
 #include "threads.hpp"
@@ -17,22 +21,52 @@
 namespace concerto {
 namespace {
 
-Result<void> connect_all(GlooTransport& transport, Store& store, Rank rank, Rank size, const std::string& prefix,
-                         Deadline deadline) {
-  if (const Result<void> announced = announce(store, rank, prefix, transport.addresses(), deadline); !announced) {
-    return announced.failure();
+/// Of a connection with a port that is known to be open: the system has tried three times by then.
+constexpr std::chrono::milliseconds kReachLimit{7'000};
+
+/// Where each rank is called, once all have said it as "SIZE HOST:PORT".
+Result<std::vector<std::string>> trade_addresses(Store& store, Rank rank, Rank size, const std::string& prefix,
+                                                 const std::string& mine, Deadline deadline) {
+  const std::string of_size = fmt::format("{} ", size);
+  if (const Result<void> said = announce(store, rank, prefix, of_size + mine, deadline); !said) return said.failure();
+  Result<std::vector<std::string>> all = await_announcements(store, size, prefix, deadline);
+  for (Rank peer = 0; all && peer < size; ++peer) {
+    if (!all.value()[peer].starts_with(of_size)) {
+      return Failure{FailureKind::kCorrupt,
+                     fmt::format("what rank {} announced is not the address of one of {} ranks", peer, size)};
+    }
+    all.value()[peer].erase(0, of_size.size());
   }
-  const Result<std::vector<std::string>> addresses = await_announcements(store, size, prefix, deadline);
+  return all;
+}
+
+/// All ranks go through their peers in ascending order, which takes twice as many turns as there are ranks.
+Result<std::unique_ptr<Transport>> connect_all(Store& store, Rank rank, Rank size, std::uint64_t group,
+                                               const GlooOptions& options, std::chrono::milliseconds limit) {
+  const Deadline deadline = std::chrono::steady_clock::now() + limit;
+  const auto reach_limit = std::min(limit, kReachLimit);
+  const std::string address = gloo_address(options);
+  const ReservedPort own_port(address, options.ports);
+  const ReservedPort gloo_port(address, options.ports);
+  auto transport = GlooTransport::open(rank, size, address, gloo_port.number(), reach_limit);
+  Introductions introductions(host_and_port(address, own_port.number()), group, rank);
+  const auto addresses = trade_addresses(store, rank, size, options.prefix, introductions.address(), deadline);
   if (!addresses) return addresses.failure();
+  const PipeSignalBlock block;
   for (Rank peer = 0; peer < size; ++peer) {
     if (peer == rank) continue;
-    const Result<void> connected = transport.connect(peer, addresses.value()[peer]);
-    if (connected) continue;
-    Failure failure = connected.failure();
-    if (time_until(deadline).count() == 0) failure.kind = FailureKind::kTimeout;
-    return failure;
+    const Rank lower = std::min(peer, rank);
+    const std::string& place = addresses.value()[lower];
+    const Result<Socket> introduced = peer < rank
+                                          ? introductions.call(place, std::chrono::steady_clock::now() + reach_limit)
+                                          : introductions.await(peer, deadline);
+    if (!introduced)
+      return not_connected(std::max(peer, rank), lower, options.hosts, place, introduced.failure().message);
+    if (const auto made = transport->connect(peer, introduced.value(), options.hosts, deadline); !made) {
+      return made.failure();
+    }
   }
-  return {};
+  return std::unique_ptr<Transport>(std::move(transport));
 }
 
 }  // namespace
@@ -40,17 +74,12 @@ Result<void> connect_all(GlooTransport& transport, Store& store, Rank rank, Rank
 Result<std::unique_ptr<Communicator>> make_gloo_communicator(Store& store, Rank rank, Rank size,
                                                              const GlooOptions& options, const CommLimits& limits) {
   CONCERTO_CHECK(rank < size, "a rank outside its group");
-  const Deadline deadline = std::chrono::steady_clock::now() + limits.connect;
   const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
   std::unique_ptr<Transport> transport = no_transport();
   if (size > 1) {
-    const std::string address = gloo_address(options);
-    auto mesh = GlooTransport::listen(rank, size, address, limits.connect);
-    const PipeSignalBlock block;
-    if (const Result<void> connected = connect_all(*mesh, store, rank, size, options.prefix, deadline); !connected) {
-      return connected.failure();
-    }
-    transport = std::move(mesh);
+    auto connected = connect_all(store, rank, size, group, options, limits.connect);
+    if (!connected) return connected.failure();
+    transport = std::move(connected).value();
   }
   return std::unique_ptr<Communicator>(
       std::make_unique<ScheduledCommunicator>("gloo", rank, size, group, std::move(transport), limits));

@@ -19,6 +19,7 @@
 #include <algorithm>
 #include <array>
 #include <cstdint>
+#include <cstring>
 #include <deque>
 #include <limits>
 #include <mutex>
@@ -29,9 +30,12 @@
 #include <gloo/transport/address.h>
 #include <gloo/transport/context.h>
 #include <gloo/transport/pair.h>
+#include <gloo/transport/tcp/address.h>
 #include <gloo/transport/tcp/device.h>
+#include <netinet/in.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/ports.hpp"
 
 #include "threads.hpp"
 
@@ -149,6 +153,40 @@ class GlooLink final : public Link {
   std::string loss_;
 };
 
+/// Pairs listen at the address of their device. While the device is made that must have no port, or Gloo finds no
+/// interface for it: so its attributes are replaced afterwards.
+class DeviceAtPort final : public gloo::transport::tcp::Device {
+ public:
+  DeviceAtPort(gloo::transport::tcp::attr where, const SocketAddress& place) : Device(where) {
+    where.ai_addr = place.storage;
+    auto* const own = const_cast<gloo::transport::tcp::attr*>(&attr_);
+    std::destroy_at(own);
+    std::construct_at(own, std::move(where));
+  }
+};
+
+SocketAddress socket_address(const std::vector<char>& of_pair) {
+  return {gloo::transport::tcp::Address(of_pair).getSockaddr()};
+}
+
+/// Of a pair Gloo lets the lower address listen, and of equal ones the lower port, as its bytes lie in memory.
+bool is_listening_end(const SocketAddress& end, const SocketAddress& other) {
+  const auto order = [](const SocketAddress& of) {
+    sockaddr_in four{};
+    sockaddr_in6 six{};
+    std::memcpy(&four, &of.storage, sizeof four);
+    std::memcpy(&six, &of.storage, sizeof six);
+    std::array<unsigned char, sizeof six.sin6_addr> host{};
+    if (of.storage.ss_family == AF_INET) {
+      std::memcpy(host.data(), &four.sin_addr, sizeof four.sin_addr);
+    } else {
+      std::memcpy(host.data(), &six.sin6_addr, sizeof six.sin6_addr);
+    }
+    return std::pair(host, four.sin_port);
+  };
+  return order(end) < order(other);
+}
+
 class Mesh final : public GlooTransport {
  public:
   Mesh(Rank rank, Rank size, const std::shared_ptr<gloo::transport::Device>& device,
@@ -158,37 +196,36 @@ class Mesh final : public GlooTransport {
       contexts_[way] = device_->createContext(static_cast<int>(rank), static_cast<int>(size));
       // A connection is waited for five times as long as this.
       contexts_[way]->setTimeout(std::max(connect_limit / 5, std::chrono::milliseconds{1}));
-      for (Rank peer = 0; peer < size; ++peer) {
-        if (peer != rank) (void)contexts_[way]->createPair(static_cast<int>(peer));
-      }
       listeners_[way].resize(size);
     }
   }
   ~Mesh() override { close(); }
 
-  [[nodiscard]] std::string addresses() const override {
-    std::string all;
+  [[nodiscard]] Result<void> connect(Rank peer, const Socket& introduced, const std::vector<std::string>& hosts,
+                                     Deadline deadline) override {
+    const auto left_alone = [&](const Failure& why) {
+      return Failure{why.kind, fmt::format("no connection with {}: {}", rank_name(peer, hosts), why.message)};
+    };
     for (std::size_t way = 0; way < kWays; ++way) {
-      for (Rank peer = 0; peer < size_; ++peer)
-        all += peer == rank_ ? std::string(address_bytes(), '\0') : address_for(way, peer);
-    }
-    return all;
-  }
-
-  [[nodiscard]] Result<void> connect(Rank peer, const std::string& addresses) override {
-    const std::size_t bytes = address_bytes();
-    if (addresses.size() != kWays * size_ * bytes) {
-      return Failure{FailureKind::kCorrupt,
-                     fmt::format("what rank {} announced is not the address of one of {} ranks", peer, size_)};
-    }
-    try {
-      for (std::size_t way = 0; way < kWays; ++way) {
-        const std::string mine = addresses.substr((way * size_ + rank_) * bytes, bytes);
-        contexts_[way]->getPair(static_cast<int>(peer))->connect({mine.begin(), mine.end()});
+      std::vector<char> mine;
+      std::vector<char> theirs;
+      try {
+        gloo::transport::Pair& pair = *contexts_[way]->createPair(static_cast<int>(peer));
+        mine = pair.address().bytes();
+        if (const auto told = introduced.write({mine.data(), mine.size()}); !told) return left_alone(told.failure());
+        const Result<std::string> heard = introduced.read(mine.size(), deadline);
+        if (!heard) return left_alone(heard.failure());
+        theirs.assign(heard.value().begin(), heard.value().end());
+        pair.connect(theirs);
         listeners_[way][peer] = listening_buffer(*contexts_[way], static_cast<int>(peer));
+      } catch (const std::exception& error) {
+        if (theirs.empty()) return left_alone({FailureKind::kLost, words(error)});
+        const SocketAddress here = socket_address(mine);
+        const SocketAddress there = socket_address(theirs);
+        const std::string why = words(error).starts_with("Connect timeout") ? "no answer" : words(error);
+        return is_listening_end(here, there) ? not_connected(peer, rank_, hosts, here.text(), why)
+                                             : not_connected(rank_, peer, hosts, there.text(), why);
       }
-    } catch (const std::exception& error) {
-      return Failure{FailureKind::kUnreachable, fmt::format("no connection with rank {}: {}", peer, words(error))};
     }
     return {};
   }
@@ -227,12 +264,6 @@ class Mesh final : public GlooTransport {
     }
     return false;
   }
-  /// Where `peer` connects to: this rank has a listening socket for each other.
-  [[nodiscard]] std::string address_for(std::size_t way, Rank peer) const {
-    const std::vector<char> bytes = contexts_[way]->getPair(static_cast<int>(peer))->address().bytes();
-    return {bytes.begin(), bytes.end()};
-  }
-  [[nodiscard]] std::size_t address_bytes() const { return address_for(kUp, rank_ == 0 ? 1 : 0).size(); }
 
   const Rank rank_;
   const Rank size_;
@@ -245,15 +276,16 @@ class Mesh final : public GlooTransport {
 
 }  // namespace
 
-std::unique_ptr<GlooTransport> GlooTransport::listen(Rank rank, Rank size, const std::string& address,
-                                                     std::chrono::milliseconds connect_limit) {
+std::unique_ptr<GlooTransport> GlooTransport::open(Rank rank, Rank size, const std::string& address, std::uint16_t port,
+                                                   std::chrono::milliseconds connect_limit) {
   gloo::transport::tcp::attr where;
   where.hostname = address;
   try {
+    const SocketAddress place = SocketAddress::resolve(host_and_port(address, port)).value();
     std::shared_ptr<gloo::transport::Device> device;
     {
       const AsynchronousSignalBlock block;  // it starts a thread
-      device = gloo::transport::tcp::CreateDevice(where);
+      device = std::make_shared<DeviceAtPort>(gloo::transport::tcp::CreateDeviceAttr(where), place);
     }
     return std::make_unique<Mesh>(rank, size, std::move(device), connect_limit);
   } catch (const std::exception& error) {

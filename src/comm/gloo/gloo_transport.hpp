@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <cstdint>
 #include <memory>
 #include <string>
 #include <vector>
@@ -10,22 +11,22 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
 
+#include "socket.hpp"
 #include "transport.hpp"
 
 namespace concerto {
 
-/// Two listening sockets for each other rank, then two connections with each.
+/// Two connections with each other rank, made one after the other at one port.
 class GlooTransport : public Transport {
  public:
-  /// Listens at `address`, a number of this machine. Connecting to a rank takes at most `connect_limit`.
-  /// Error{kBadInput} where it cannot be listened there.
-  [[nodiscard]] static std::unique_ptr<GlooTransport> listen(Rank rank, Rank size, const std::string& address,
-                                                             std::chrono::milliseconds connect_limit);
-  /// What the other ranks have to be told: bytes.
-  [[nodiscard]] virtual std::string addresses() const = 0;
-  /// Connects with `peer`, whose addresses() these are; blocks. In ascending order of ranks on all of them.
-  /// kUnreachable, kCorrupt.
-  [[nodiscard]] virtual Result<void> connect(Rank peer, const std::string& addresses) = 0;
+  /// Will listen at `address`, a number of this machine, and `port` (0: any). A connection between ranks that are both
+  /// ready takes at most `connect_limit`. Error{kBadInput} where it cannot be listened there.
+  [[nodiscard]] static std::unique_ptr<GlooTransport> open(Rank rank, Rank size, const std::string& address,
+                                                           std::uint16_t port, std::chrono::milliseconds connect_limit);
+  /// Connects with `peer`, which is at the other end of `introduced` and does the same by `deadline`; blocks.
+  /// kUnreachable, naming ranks (with their `hosts`) and port; kTimeout and kLost where the peer does not do its part.
+  [[nodiscard]] virtual Result<void> connect(Rank peer, const Socket& introduced, const std::vector<std::string>& hosts,
+                                             Deadline deadline) = 0;
 };
 
 }  // namespace concerto

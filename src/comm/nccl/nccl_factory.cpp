@@ -71,7 +71,8 @@ Result<std::unique_ptr<Communicator>> connect_nccl(Store& store, NcclLibrary lib
   if (!id) return id.failure();
   // An operation's own limit ends first: it knows which operation it is.
   const CommLimits of_hosts{limits.operation + limits.connect, time_until(deadline)};
-  auto hosts = make_gloo_communicator(store, rank, size, {"", options.address, options.prefix + "/hosts"}, of_hosts);
+  auto hosts = make_gloo_communicator(
+      store, rank, size, {"", options.address, options.prefix + "/hosts", options.ports, options.hosts}, of_hosts);
   if (!hosts) return hosts.failure();
   const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
   std::unique_ptr<NcclCommunicator> communicator;

@@ -196,7 +196,11 @@ void StreamNetwork::accept_next(const std::shared_ptr<Accepting>& accepting) {
   const auto connection = new_connection();
   accepting->acceptor.async_accept(connection->socket(), [this, accepting, connection](const Code& error) {
     if (!accepting->acceptor.is_open()) return;
-    if (!error) adopt(accepting, connection);
+    if (error) {  // descriptors have run out, for one: at once it would fail again
+      const auto pause = std::make_shared<asio::steady_timer>(core_->io, std::chrono::milliseconds(100));
+      return pause->async_wait([this, accepting, pause](const Code&) { accept_next(accepting); });
+    }
+    adopt(accepting, connection);
     accept_next(accepting);
   });
 }

@@ -1,13 +1,16 @@
 // The communicator of a rank, and the network under it where it has one of its own.
 #pragma once
 
+#include <cstdint>
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/communicator.hpp"
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/comm/mesh.hpp"
+#include "concerto/comm/ports.hpp"
 #include "concerto/config/config.hpp"
 
 #include "runtime/cluster/fabric.hpp"
@@ -20,8 +23,15 @@ namespace concerto {
 [[nodiscard]] std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
                                                          const Config& config);
 
-/// The mesh of levels but strong.
-[[nodiscard]] MeshOptions mesh_options(const JobEnvironment& job, const ClusterConfig& cluster, const RankLinks& links);
+/// How many ports of cluster.ports a rank takes at most, however many ranks there are.
+[[nodiscard]] std::uint32_t ports_of_rank(const Config& config);
+
+/// What follows the message that a port was not reached.
+[[nodiscard]] std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links);
+
+/// The mesh of levels but strong, at `port` unless cluster.channel_port says where.
+[[nodiscard]] MeshOptions mesh_options(const JobEnvironment& job, const ClusterConfig& cluster, const RankLinks& links,
+                                       const ReservedPort& port);
 
 class RankConnections {
  public:
@@ -33,6 +43,7 @@ class RankConnections {
   [[nodiscard]] Communicator& communicator() const noexcept { return *communicator_; }
 
  private:
+  std::optional<ReservedPort> port_;
   std::unique_ptr<Network> network_;
   std::unique_ptr<Communicator> communicator_;
 };

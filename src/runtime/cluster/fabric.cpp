@@ -2,7 +2,6 @@
 #include "runtime/cluster/fabric.hpp"
 
 #include <algorithm>
-#include <array>
 #include <filesystem>
 #include <fstream>
 #include <map>
@@ -11,18 +10,15 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <unistd.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/communicators.hpp"
+#include "concerto/comm/ports.hpp"
+
+#include "setup/machine.hpp"
 
 namespace concerto {
 namespace {
-
-std::string host_name() {
-  std::array<char, 256> name{};
-  return gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "an unnamed machine";
-}
 
 /// Names repeat, in containers above all; these do not.
 std::string network_of_this_process() {
@@ -30,7 +26,7 @@ std::string network_of_this_process() {
   std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
   std::error_code error;
   const auto space = std::filesystem::read_symlink("/proc/self/ns/net", error);
-  return boot.empty() || error ? host_name() : boot + " " + space.string();
+  return boot.empty() || error ? machine_name() : boot + " " + space.string();
 }
 
 }  // namespace
@@ -40,13 +36,25 @@ bool is_loopback(const std::string& address) {
 }
 
 RankPlace place_of_this_process(const ClusterConfig& cluster) {
-  RankPlace place{host_name(), network_of_this_process(), "", "", "", ""};
+  RankPlace place{machine_name(), network_of_this_process(), "", "", "", ""};
   try {
     place.address = gloo_address({cluster.network_interface, "", ""});
   } catch (const Error& error) {
     place.why = error.what();
   }
   return place;
+}
+
+void find_way_to_store(RankPlace& place, const ClusterConfig& cluster, const std::string& store) {
+  const std::size_t scheme = store.find("://");
+  if (!cluster.network_interface.empty() || scheme == std::string::npos) return;
+  const std::string hosts = store.substr(scheme + 3);
+  const std::optional<Route> route = route_to(hosts.substr(0, hosts.find(',')));
+  if (!route || is_loopback(route->from)) return;
+  if (store.starts_with("embedded")) place.store_at = route->to;
+  if (!place.address.empty() && !is_loopback(place.address)) return;
+  place.address = route->from;
+  place.why.clear();
 }
 
 void find_device(RankPlace& place, const ClusterConfig& cluster, bool computes_on_gpu) {
@@ -89,11 +97,17 @@ CollectivesChoice choose_collectives(const ClusterConfig& cluster, const std::ve
 std::vector<std::string> addresses_used(const std::vector<RankPlace>& places, const ClusterConfig& cluster) {
   const bool is_one_network =
       std::ranges::all_of(places, [&](const RankPlace& place) { return place.network == places.front().network; });
+  const auto guest = std::ranges::find_if(places, [](const RankPlace& place) { return !place.store_at.empty(); });
   std::vector<std::string> addresses;
   for (std::size_t rank = 0; rank < places.size(); ++rank) {
     const RankPlace& place = places[rank];
     if (is_one_network && cluster.network_interface.empty()) {
       addresses.emplace_back("127.0.0.1");
+      continue;
+    }
+    const bool is_beside_store = guest != places.end() && place.network == places.front().network;
+    if (is_beside_store && (place.address.empty() || is_loopback(place.address))) {
+      addresses.push_back(guest->store_at);
       continue;
     }
     if (place.address.empty()) {
@@ -145,6 +159,9 @@ RankLinks choose_links(const std::vector<RankPlace>& places, const Config& confi
   const SecurityConfig& security = config.security;
   RankLinks links{config.cluster.collectives, addresses_used(places, config.cluster), {}, ""};
   const std::vector<std::string> between = links_between_machines(places, links.addresses);
+  if (!between.empty()) {
+    for (const RankPlace& place : places) links.hosts.push_back(place.host);
+  }
   const bool can_encrypt = has_certificates && !security.plain_channel;
   const bool must_encrypt = security.require_encryption && !security.trusted_fabric && !between.empty();
   if (links.collectives == "auto" && must_encrypt && can_encrypt) {

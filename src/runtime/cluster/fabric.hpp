@@ -17,11 +17,16 @@ struct RankPlace {
   std::string why;
   std::string device;  ///< "0000:17:00.0": the GPU to which NCCL would connect it; empty: none, `no_device` says why
   std::string no_device;
+  std::string store_at{};  ///< the number at which it reaches the first launcher from another machine; or empty
   friend bool operator==(const RankPlace&, const RankPlace&) = default;
 };
 
 /// Of this process. An interface or name that does not lead to an address of this machine is told in `why`.
 [[nodiscard]] RankPlace place_of_this_process(const ClusterConfig& cluster);
+
+/// Where no interface is configured and the machine's name is of no use to others, takes the address from which `store`
+/// (as in JobEnvironment) is reached.
+void find_way_to_store(RankPlace& place, const ClusterConfig& cluster, const std::string& store);
 
 /// Fills in the device, where cluster.collectives may need one: loads NCCL and CUDA's runtime.
 void find_device(RankPlace& place, const ClusterConfig& cluster, bool computes_on_gpu);
@@ -36,7 +41,8 @@ struct CollectivesChoice {
 /// have the same one.
 [[nodiscard]] CollectivesChoice choose_collectives(const ClusterConfig& cluster, const std::vector<RankPlace>& places);
 
-/// At which address each rank is reached: loopback where all share it and no interface is configured, else its own.
+/// At which address each rank is reached: loopback where all share it and no interface is configured, else its own;
+/// beside the first launcher, for lack of one, that at which the others reach the launcher.
 /// Pure. Error{kBadInput} for a rank that has none, and for one whose address leads nowhere from other machines.
 [[nodiscard]] std::vector<std::string> addresses_used(const std::vector<RankPlace>& places,
                                                       const ClusterConfig& cluster);
@@ -55,6 +61,7 @@ struct RankLinks {
   std::vector<std::string> addresses;     ///< at which each rank is reached
   std::vector<std::string> in_the_clear;  ///< links_between_machines, of which nothing is encrypted
   std::string why_not_nccl;               ///< where that was left open
+  std::vector<std::string> hosts{};       ///< by rank; empty: all are on one machine
 };
 /// Pure. Levels but strong need messages that are encrypted or may be plain, like channels. Auto is channels where
 /// links must be encrypted and can be, else as choose_collectives has it. `has_certificates`: ranks have those of the

@@ -5,43 +5,35 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/error.hpp"
+#include "concerto/comm/patient_calls.hpp"
 
 namespace concerto {
 namespace {
 
 constexpr std::string_view kPrefix = "ranks/";
+constexpr std::string_view kDetails = "details/";
+/// What a rank that ends waits for the store.
+constexpr std::chrono::milliseconds kLastCall{1'000};
 constexpr std::string_view kFinished = "finished";
 /// In place of who is blamed.
 constexpr std::string_view kStopped = "stopped ";
 
-/// "ranks/3/heartbeat" as (3, "heartbeat"); nothing for other keys.
+/// "details/3/heartbeat" as (3, "heartbeat"); nothing for other keys.
 std::optional<std::pair<Rank, std::string_view>> parse_key(std::string_view key) {
-  if (!key.starts_with(kPrefix)) return std::nullopt;
-  key.remove_prefix(kPrefix.size());
+  key.remove_prefix(key.find('/') + 1);
   Rank rank = 0;
   const auto [end, status] = std::from_chars(key.data(), key.data() + key.size(), rank);
   if (status != std::errc{} || end == key.data() + key.size() || *end != '/') return std::nullopt;
   return std::pair(rank, key.substr(static_cast<std::size_t>(end - key.data()) + 1));
 }
 
-/// The connection was lost or the store did not answer: the write may be in the store or not, and can be made again.
-bool may_be_repeated(const Failure& failure) {
-  return failure.kind == FailureKind::kLost || failure.kind == FailureKind::kTimeout ||
-         failure.kind == FailureKind::kUnreachable;
+std::string heartbeat_key(Rank rank) {
+  return fmt::format("{}{}/heartbeat", kDetails, rank);
 }
 
-/// Writes without a lease, a few times where it is not known whether the store has it.
-void put_surely(Store& store, const std::string& key, std::string_view value) {
-  constexpr int kAttempts = 3;
-  for (int attempt = 0; attempt < kAttempts; ++attempt) {
-    const auto written = store.put(key, value);
-    if (written || !may_be_repeated(written.failure())) return;
-  }
-}
-
-[[noreturn]] void refuse(const Failure& failure, const std::string& doing) {
-  throw Error(ErrorCode::kIo, failure.message, "the store, " + doing);
+/// Writes without a lease, again for a moment where it is not known whether the store has it.
+bool put_surely(Store& store, const std::string& key, std::string_view value) {
+  return repeat_until(std::chrono::steady_clock::now() + kLastCall, [&] { return store.put(key, value); }).ok();
 }
 
 }  // namespace
@@ -68,34 +60,30 @@ void publish_failure(Store& store, Rank rank, const RankFailure& failure) {
 
 Heartbeats::Heartbeats(Store& store, Rank rank, Rank ranks, std::chrono::milliseconds lease_time)
     : store_(store), rank_(rank), ranks_(ranks), lease_time_(lease_time) {
-  auto lease = store_.grant_lease(lease_time);
-  if (!lease) refuse(lease.failure(), "asking for a lease");
-  lease_ = lease.value();
-  auto listing = store_.list(kPrefix);
-  if (!listing) refuse(listing.failure(), "listing ranks");
-  auto watch = store_.watch(kPrefix, listing.value().revision);
-  if (!watch) refuse(watch.failure(), "watching ranks");
-  watch_ = std::move(watch).value();
-  for (const StoreEntry& entry : listing.value().entries) take({false, entry});
-  publisher_ = std::jthread([this](const std::stop_token& stop) { publish_loop(stop); });
-  watcher_ = std::jthread([this](const std::stop_token& stop) { watch_loop(stop); });
+  std::vector<std::string> prefixes{std::string(kPrefix)};
+  const std::vector<Rank> followed = followed_ranks(rank, ranks);
+  if (followed.size() + 1 == ranks) {
+    prefixes.emplace_back(kDetails);
+  } else {
+    prefixes.push_back(heartbeat_key(rank));
+    for (const Rank other : followed) prefixes.push_back(heartbeat_key(other));
+  }
+  threads_.emplace_back([this](const std::stop_token& stop) { publish_loop(stop); });
+  for (const std::string& prefix : prefixes) {
+    threads_.emplace_back([this, prefix](const std::stop_token& stop) { watch_loop(prefix, stop); });
+  }
 }
 
 Heartbeats::~Heartbeats() {
   end_threads();
-  (void)store_.revoke(lease_);
+  if (lease_ != 0) (void)store_.revoke(lease_);
 }
 
 void Heartbeats::end_threads() {
-  publisher_.request_stop();
-  watcher_.request_stop();
-  watch_->interrupt();
-  if (publisher_.joinable()) publisher_.join();
-  if (watcher_.joinable()) watcher_.join();
-}
-
-std::string Heartbeats::key(const char* name) const {
-  return fmt::format("ranks/{}/{}", rank_, name);
+  if (threads_.empty()) return;
+  for (std::jthread& thread : threads_) thread.request_stop();
+  store_.limit_calls(kLastCall);
+  threads_.clear();
 }
 
 void Heartbeats::listen(std::optional<HeartbeatEvents> events) {
@@ -124,7 +112,16 @@ void Heartbeats::publish(const Heartbeat& heartbeat) {
 
 void Heartbeats::finish() {
   end_threads();
-  put_surely(store_, key("heartbeat"), kFinished);  // without the lease: it may end now
+  // Without the lease: it may end now. A store that does not take this is not asked again.
+  if (!put_surely(store_, heartbeat_key(rank_), kFinished)) lease_ = 0;
+}
+
+void Heartbeats::publish_failure(const RankFailure& failure) {
+  for (std::jthread& thread : threads_) thread.request_stop();
+  store_.limit_calls(kLastCall);
+  concerto::publish_failure(store_, rank_, failure);
+  end_threads();
+  lease_ = 0;  // left to run out: its end must not be heard of before the reason is
 }
 
 void Heartbeats::publish_loop(const std::stop_token& stop) {
@@ -136,42 +133,65 @@ void Heartbeats::publish_loop(const std::stop_token& stop) {
       now = std::exchange(next_, std::nullopt);
     }
     if (stop.stop_requested()) return;
-    const auto left = store_.keep_alive(lease_);
-    if (!left) {
-      tell_lasting([message = left.failure().message](const HeartbeatEvents& events) { events.store_lost(message); });
-      return;
-    }
-    if (!now) continue;
-    const auto written = store_.put(key("heartbeat"), to_text(*now), lease_);
-    // One that is lost is followed by another; whether the store is there, and the lease, the next keep_alive tells.
-    if (!written && !may_be_repeated(written.failure())) {
-      tell_lasting(
-          [message = written.failure().message](const HeartbeatEvents& events) { events.store_lost(message); });
-      return;
-    }
+    if (const Result<void> beaten = beat(now); !beaten && !outlast(beaten.failure(), stop)) return;
   }
 }
 
-void Heartbeats::watch_loop(const std::stop_token& stop) {
+Result<void> Heartbeats::beat(const std::optional<Heartbeat>& heartbeat) {
+  if (lease_ != 0) {
+    const auto left = store_.keep_alive(lease_);
+    if (!left && left.failure().kind != FailureKind::kLost) return left.failure();
+    if (!left) lease_ = 0;
+  }
+  if (lease_ == 0) {
+    const auto granted = store_.grant_lease(lease_time_);
+    if (!granted) return granted.failure();
+    lease_ = granted.value();
+  }
+  if (!heartbeat) return {};
+  // One that is lost is followed by another.
+  const auto written = store_.put(heartbeat_key(rank_), to_text(*heartbeat), lease_);
+  return written ? Result<void>{} : written.failure();
+}
+
+bool Heartbeats::outlast(const Failure& failure, const std::stop_token& stop) {
+  if (!may_pass(failure)) {
+    tell_lasting([message = failure.message](const HeartbeatEvents& events) { events.store_lost(message); });
+    return false;
+  }
+  std::unique_lock lock(mutex_);
+  changed_.wait_for(lock, stop, std::chrono::milliseconds(100), [] { return false; });
+  return true;
+}
+
+void Heartbeats::watch_loop(const std::string& prefix, const std::stop_token& stop) {
   while (!stop.stop_requested()) {
-    auto batch = watch_->next(std::chrono::minutes(1));
-    if (stop.stop_requested()) return;
-    if (!batch) {
-      tell_lasting([message = batch.failure().message](const HeartbeatEvents& events) { events.store_lost(message); });
-      return;
-    }
+    if (const Result<void> ended = follow(prefix, stop); !ended && !outlast(ended.failure(), stop)) return;
+  }
+}
+
+Result<void> Heartbeats::follow(const std::string& prefix, const std::stop_token& stop) {
+  const auto listing = store_.list(prefix);
+  if (!listing) return listing.failure();
+  const auto watch = store_.watch(prefix, listing.value().revision);
+  if (!watch) return watch.failure();
+  for (const StoreEntry& entry : listing.value().entries) take({false, entry});
+  const std::stop_callback wake(stop, [&] { watch.value()->interrupt(); });
+  while (!stop.stop_requested()) {
+    const auto batch = watch.value()->next(std::chrono::minutes(1));
+    if (!batch) return batch.failure();
     for (const StoreEvent& event : batch.value().events) take(event);
   }
+  return {};
 }
 
 void Heartbeats::take(const StoreEvent& event) {
   const auto parsed = parse_key(event.entry.key);
-  if (!parsed || parsed->first >= ranks_ || parsed->first == rank_) return;
+  if (!parsed || parsed->first >= ranks_) return;
   const auto [rank, name] = *parsed;
   if (name == "heartbeat") {
     if (event.is_deletion) {
-      tell_lasting(
-          [rank = rank](const HeartbeatEvents& events) { events.lost(rank, "its lease in the store has ended"); });
+      tell([rank = rank](const HeartbeatEvents& events) { events.lost(rank, "its lease in the store has ended"); });
     } else if (event.entry.value == kFinished) {
       tell_lasting([rank = rank](const HeartbeatEvents& events) { events.finished(rank); });
     } else if (const auto heartbeat = parse_heartbeat(event.entry.value)) {
@@ -179,7 +199,7 @@ void Heartbeats::take(const StoreEvent& event) {
     }
     return;
   }
-  if (name != "failure" || event.is_deletion) return;
+  if (name != "failure" || event.is_deletion || rank == rank_) return;
   if (const auto failure = parse_failure(event.entry.value)) {
     tell_lasting([rank = rank, failure](const HeartbeatEvents& events) { events.failed(rank, *failure); });
   }

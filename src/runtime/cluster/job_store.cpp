@@ -61,7 +61,9 @@ std::unique_ptr<Store> open_etcd(const std::string& address, const JobEnvironmen
   places.address = job.store.empty() ? "cluster.store" : kStoreVariable;
   const bool is_launchers = security.credentials.empty() && !files.credentials.empty();
   places.credentials = is_launchers ? "CONCERTO_STORE_CREDENTIALS" : "security.credentials";
-  return open_etcd_store(etcd_config(address, job.job, files, security.trusted_fabric), places);
+  EtcdConfig etcd = etcd_config(address, job.job, files, security.trusted_fabric);
+  etcd.limits.call = store_patience(job.world_size);
+  return open_etcd_store(etcd, places);
 }
 
 }  // namespace
@@ -76,9 +78,10 @@ JobStore::JobStore(const JobEnvironment& job, const Config& config) {
     refuse("the launcher's store asks for credentials, and there are none", "CONCERTO_CREDENTIALS");
   }
   credentials_ = read_credentials(job.credentials);
-  network_ = make_tls_network(*credentials_, {});
+  network_ = make_tls_network(*credentials_, {.handshake = store_patience(job.world_size)});
   const Identity server{job.job, Role::kLauncher, 0, 0};
-  store_ = make_embedded_store(*network_, address.substr(kEmbedded.size()), server);
+  store_ = make_embedded_store(*network_, address.substr(kEmbedded.size()), server,
+                               {.call = store_patience(job.world_size)});
 }
 
 JobStore::~JobStore() = default;

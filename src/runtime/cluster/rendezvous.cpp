@@ -3,12 +3,16 @@
 
 #include <algorithm>
 #include <array>
-#include <optional>
+#include <map>
+#include <span>
+#include <utility>
 
 #include <fmt/format.h>
 #include <nlohmann/json.hpp>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/comm/patient_calls.hpp"
 
 #include "runtime/cluster/heartbeats.hpp"
 #include "setup/json_text.hpp"
@@ -43,22 +47,75 @@ std::string config_difference(const std::string& a, const std::string& b, Rank r
   return "keys differ";
 }
 
-/// The facts of the ranks that have come. A rank that could not load its data has said so instead.
-std::vector<std::optional<RankFacts>> present(Store& store, Rank world_size) {
-  auto listing = store.list("ranks/");
-  if (!listing) refuse(listing.failure(), "listing ranks");
-  std::vector<std::optional<RankFacts>> ranks(world_size);
-  for (const StoreEntry& entry : listing.value().entries) {
-    for (Rank r = 0; r < world_size; ++r) {
-      if (entry.key == facts_key(r)) ranks[r] = parse_facts(entry.value);
-      if (entry.key != failure_key(r)) continue;
+std::string config_key(Rank rank) {
+  return fmt::format("details/{}/config", rank);
+}
+
+/// All ranks read the facts of all. So these have a digest in place of the configuration, which is read where it
+/// differs.
+std::string config_digest(const std::string& config_json) {
+  return fmt::format("{:016x}", checksum(std::as_bytes(std::span(config_json))));
+}
+
+void introduce(Store& store, const JobEnvironment& job, RankFacts mine, Clock::time_point end) {
+  const auto configured = write_once(store, config_key(job.rank), mine.config_json, end);
+  if (!configured) refuse(configured.failure(), "saying who this rank is");
+  mine.config_json = config_digest(mine.config_json);
+  const auto held = write_once(store, facts_key(job.rank), facts_to_json(mine), end);
+  if (!held) refuse(held.failure(), "saying who this rank is");
+  const RankFacts other = parse_facts(held.value());
+  if (other == mine) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("two processes are rank {} of job {}: process {} on {} and process {} on {}, unless one of "
+                          "them is of an earlier run of that name",
+                          job.rank, job.job, other.process, other.place.host, mine.process, mine.place.host),
+              "CONCERTO_RANK");
+}
+
+/// The facts of the ranks that have come by `end`. A rank that could not load its data has said so instead.
+std::map<Rank, RankFacts> await_ranks(Store& store, Rank world_size, Clock::time_point end) {
+  std::map<std::string, Rank> writers;
+  for (Rank r = 0; r < world_size; ++r) writers[facts_key(r)] = writers[failure_key(r)] = r;
+  std::map<Rank, RankFacts> come;
+  const Result<void> followed = follow_until(store, "ranks/", end, [&](const StoreEntry& entry) {
+    const auto writer = writers.find(entry.key);
+    if (writer == writers.end()) return false;
+    const Rank rank = writer->second;
+    if (entry.key == failure_key(rank)) {
       const auto failure = parse_failure(entry.value);
       throw Error(ErrorCode::kIo,
-                  fmt::format("rank {} gave up: {}", r, failure ? failure->message : "it does not say why"),
+                  fmt::format("rank {} gave up: {}", rank, failure ? failure->message : "it does not say why"),
                   "meeting the other ranks");
     }
+    come[rank] = parse_facts(entry.value);
+    return come.size() == world_size;
+  });
+  if (!followed) refuse(followed.failure(), "waiting for ranks");
+  return come;
+}
+
+/// Puts configurations in place of their digests.
+void fetch_configs(Store& store, const std::string& mine, std::vector<RankFacts>& ranks) {
+  std::map<std::string, std::string> known{{config_digest(mine), mine}};
+  for (Rank r = 0; r < ranks.size(); ++r) {
+    const auto [config, is_new] = known.try_emplace(ranks[r].config_json, "{}");
+    if (is_new) {
+      const auto entry = store.get(config_key(r));
+      if (!entry) refuse(entry.failure(), "comparing configurations");
+      if (entry.value()) config->second = entry.value()->value;
+    }
+    ranks[r].config_json = config->second;
   }
-  return ranks;
+}
+
+/// The key of the first part of the data that differs, and how.
+std::pair<std::string, std::string> data_difference(const RankFacts& first, const RankFacts& other, Rank rank) {
+  const auto [here, there] = std::ranges::mismatch(first.data, other.data);
+  const PartFacts left = here == first.data.end() ? PartFacts{there->key, 0, "none"} : *here;
+  const std::string right = there == other.data.end() || there->key != left.key ? "none" : there->words;
+  return {left.key,
+          fmt::format("rank 0 on {} has {}, rank {} on {} has {}{}; give every machine the same file", first.place.host,
+                      left.words, rank, other.place.host, right, left.words == right ? ", but not the same ones" : "")};
 }
 
 }  // namespace
@@ -68,10 +125,14 @@ std::string facts_key(Rank rank) {
 }
 
 std::string facts_to_json(const RankFacts& facts) {
-  return Json{{"version", facts.version},          {"world_size", facts.world_size},   {"config", facts.config_json},
-              {"data_digest", facts.data_digest},  {"data", facts.data_words},         {"host", facts.place.host},
-              {"process", facts.process},          {"incarnation", facts.incarnation}, {"network", facts.place.network},
-              {"address", facts.place.address},    {"no_address", facts.place.why},    {"device", facts.place.device},
+  Json parts = Json::array();
+  for (const PartFacts& part : facts.data) parts.push_back(Json::array({part.key, part.digest, part.words}));
+  return Json{{"version", facts.version},          {"world_size", facts.world_size},
+              {"config", facts.config_json},       {"parts", parts},
+              {"store_at", facts.place.store_at},  {"host", facts.place.host},
+              {"process", facts.process},          {"incarnation", facts.incarnation},
+              {"network", facts.place.network},    {"address", facts.place.address},
+              {"no_address", facts.place.why},     {"device", facts.place.device},
               {"no_device", facts.place.no_device}}
       .dump();
 }
@@ -83,11 +144,14 @@ RankFacts parse_facts(const std::string& text) {
     facts.version = json.at("version").get<std::string>();
     facts.world_size = json.at("world_size").get<Rank>();
     facts.config_json = json.at("config").get<std::string>();
-    facts.data_digest = json.at("data_digest").get<std::uint64_t>();
-    facts.data_words = json.at("data").get<std::string>();
+    for (const Json& part : json.value("parts", Json::array())) {
+      facts.data.push_back(
+          {part.at(0).get<std::string>(), part.at(1).get<std::uint64_t>(), part.at(2).get<std::string>()});
+    }
     facts.place = {json.at("host").get<std::string>(),    json.at("network").get<std::string>(),
                    json.at("address").get<std::string>(), json.at("no_address").get<std::string>(),
                    json.at("device").get<std::string>(),  json.at("no_device").get<std::string>()};
+    facts.place.store_at = json.value("store_at", "");
     facts.process = json.at("process").get<std::uint64_t>();
     facts.incarnation = json.at("incarnation").get<Incarnation>();
     return facts;
@@ -100,7 +164,7 @@ std::string comparable_config(const std::string& config_json) {
   constexpr std::array kOwn = {std::pair("compute", "threads"),      std::pair("compute", "memory_limit_bytes"),
                                std::pair("security", "authority"),   std::pair("security", "certificate"),
                                std::pair("security", "private_key"), std::pair("security", "credentials"),
-                               std::pair("output", "report")};
+                               std::pair("output", "report"),        std::pair("cluster", "ports")};
   Json json = Json::parse(config_json);
   for (const auto& [table, key] : kOwn) {
     if (json.contains(table)) json[table].erase(key);
@@ -127,11 +191,9 @@ void require_alike(const std::vector<RankFacts>& ranks) {
     if (other.config_json != first.config_json) {
       differ(config_difference(first.config_json, other.config_json, 0, r), "configuration");
     }
-    if (other.data_digest != first.data_digest) {
-      differ(fmt::format("rank 0 on {} has {}, rank {} on {} has {}{}", first.place.host, first.data_words, r,
-                         other.place.host, other.data_words,
-                         first.data_words == other.data_words ? ", but not the same ones" : ""),
-             "data");
+    if (other.data != first.data) {
+      const auto [key, how] = data_difference(first, other, r);
+      differ(how, key.c_str());
     }
   }
 }
@@ -139,45 +201,26 @@ void require_alike(const std::vector<RankFacts>& ranks) {
 std::vector<RankFacts> meet(Store& store, const JobEnvironment& job, const RankFacts& mine,
                             std::chrono::milliseconds limit) {
   const Clock::time_point end = Clock::now() + limit;
-  const auto written = store.compare_and_swap(facts_key(job.rank), 0, facts_to_json(mine));
-  if (!written) refuse(written.failure(), "saying who this rank is");
-  if (!written.value().swapped) {
-    const RankFacts other = parse_facts(written.value().present->value);
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("two processes are rank {} of job {}: process {} on {} and process {} on {}, unless one of "
-                            "them is of an earlier run of that name",
-                            job.rank, job.job, other.process, other.place.host, mine.process, mine.place.host),
-                "CONCERTO_RANK");
+  introduce(store, job, mine, end);
+  std::map<Rank, RankFacts> come = await_ranks(store, job.world_size, end);
+  std::vector<RankFacts> ranks;
+  std::vector<Rank> missing;
+  for (Rank r = 0; r < job.world_size; ++r) {
+    if (come.contains(r)) {
+      ranks.push_back(std::move(come[r]));
+    } else {
+      missing.push_back(r);
+    }
   }
-  auto listing = store.list("ranks/");
-  if (!listing) refuse(listing.failure(), "listing ranks");
-  auto watch = store.watch("ranks/", listing.value().revision);
-  if (!watch) refuse(watch.failure(), "watching ranks");
-  while (true) {
-    std::vector<std::optional<RankFacts>> ranks = present(store, job.world_size);
-    std::vector<RankFacts> come;
-    std::vector<Rank> missing;
-    for (Rank r = 0; r < job.world_size; ++r) {
-      if (ranks[r]) {
-        come.push_back(*ranks[r]);
-      } else {
-        missing.push_back(r);
-      }
-    }
-    if (missing.empty()) {
-      require_alike(come);
-      return come;
-    }
-    const auto left = std::chrono::duration_cast<std::chrono::milliseconds>(end - Clock::now());
-    if (left.count() <= 0) {
-      throw Error(ErrorCode::kIo,
-                  fmt::format("{} did not come within {:.0f} s; {} of {} ranks are here", list_of(missing),
-                              std::chrono::duration<double>(limit).count(), come.size(), job.world_size),
-                  fmt::format("job {}", job.job));
-    }
-    const auto changes = watch.value()->next(left);
-    if (!changes) refuse(changes.failure(), "waiting for ranks");
+  if (!missing.empty()) {
+    throw Error(ErrorCode::kIo,
+                fmt::format("{} did not come within {:.0f} s; {} of {} ranks are here", list_of(missing),
+                            std::chrono::duration<double>(limit).count(), ranks.size(), job.world_size),
+                fmt::format("job {}", job.job));
   }
+  fetch_configs(store, mine.config_json, ranks);
+  require_alike(ranks);
+  return ranks;
 }
 
 }  // namespace concerto

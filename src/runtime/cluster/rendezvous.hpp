@@ -14,13 +14,20 @@
 
 namespace concerto {
 
+/// Of the training data, or of a held-out part.
+struct PartFacts {
+  std::string key;  ///< "data.test"
+  std::uint64_t digest = 0;
+  std::string words;  ///< the same for people: "6040 users, 3706 items, 1000209 entries"
+  friend bool operator==(const PartFacts&, const PartFacts&) = default;
+};
+
 /// What must be the same on all ranks, and what is good to know of each.
 struct RankFacts {
   std::string version;
   Rank world_size = 1;
-  std::string config_json;        ///< in full, without what may differ from machine to machine
-  std::uint64_t data_digest = 0;  ///< of the training data and the held-out parts
-  std::string data_words;         ///< the same for people: "6040 users, 3706 items, 1000209 entries"
+  std::string config_json;      ///< in full, without what may differ from machine to machine
+  std::vector<PartFacts> data;  ///< the training part first
   RankPlace place;
   std::uint64_t process = 0;
   Incarnation incarnation = 1;
@@ -43,7 +50,8 @@ struct RankFacts {
 /// Throws the first difference, if any, between the ranks' facts (see meet).
 void require_alike(const std::vector<RankFacts>& ranks);
 
-/// A configuration without the keys that may differ between ranks: threads, memory limit, report, files of security.
+/// A configuration without the keys that may differ between ranks: threads, memory limit, ports, report, files of
+/// security.
 [[nodiscard]] std::string comparable_config(const std::string& config_json);
 
 }  // namespace concerto

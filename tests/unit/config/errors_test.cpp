@@ -245,6 +245,13 @@ TEST(ConfigErrors, StoresAndTheirFiles) {
             "run.toml:6: security.certificate and security.private_key go together");
 }
 
+TEST(ConfigErrors, PortsAreOneRangeAndSaidOnce) {
+  EXPECT_EQ(error_of("[cluster]\nports = \"9-8\"\n"),
+            R"(run.toml:6: cluster.ports is FIRST-LAST from 1 to 65535, such as "29400-29499", not "9-8")");
+  EXPECT_EQ(error_of("[cluster]\nports = \"8-9\"\nchannel_port = 7\n"),
+            "run.toml:6: cluster.ports and cluster.channel_port both say where ranks listen; keep one of them");
+}
+
 TEST(ConfigErrors, SyntaxNamesLineAndColumn) {
   const std::string open_text = error_of("[model]\nrank = \"64\n");
   EXPECT_EQ(open_text.find("run.toml:6:"), 0U) << open_text;

@@ -37,7 +37,7 @@ TEST(ConfigKeys, AreDistinctAndExplained) {
     EXPECT_FALSE(one.help.empty()) << one.name;
     EXPECT_EQ(one.help.find('\n'), std::string::npos) << one.name;
   }
-  EXPECT_EQ(names.size(), 97U);
+  EXPECT_EQ(names.size(), 99U);
 }
 
 TEST(ConfigKeys, DefaultsShownAreThoseOfADefaultConfig) {
@@ -98,7 +98,8 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("items": {"level": "same", "max_lag": 2}, "users": {"level": "same", "max_lag": 2}}, )"
       R"("cluster": {"store": "embedded", "collectives": "auto", "network_interface": null, "channel_port": 0, )"
       R"("channel_reached_at": null, "meet_limit_ms": 60000, )"
-      R"("operation_limit_ms": 120000, "heartbeat_ms": 1000, "dead_after_ms": 5000, "stalled_after_ms": 30000}, )"
+      R"("operation_limit_ms": 120000, "heartbeat_ms": 1000, "dead_after_ms": 5000, "stalled_after_ms": 30000, )"
+      R"("store_silence_ms": 60000, "ports": null}, )"
       R"("security": {"require_encryption": false, "trusted_fabric": false, "plain_channel": false, "authority": null, "certificate": null, )"
       R"("private_key": null, "credentials": null}, )"
       R"("evaluate": {"metrics": ["rmse", "mae"], "every": 1, "sampled_users": 300, )"

@@ -78,6 +78,73 @@ TEST_F(OnTwoMachines, WhoIsNotConnectedInTimeIsNamedWithWhatWasTried) {
   EXPECT_EQ(verdict_.blamed, kNoRank);
 }
 
+struct WithEtcd : FailureJudgeTest {
+  static JudgeOptions options() {
+    JudgeOptions options;
+    options.store_silence = Tick{20'000};
+    options.store = "etcd at e1";
+    return options;
+  }
+  WithEtcd() : FailureJudgeTest(options()) {}
+
+  /// For so many seconds the heartbeats of these ranks come; what is said first.
+  std::string pass(int seconds, const std::vector<Rank>& beating, bool do_all_exchange = false) {
+    for (int second = 0; second < seconds; ++second) {
+      now_ += Tick{1'000};
+      for (const Rank rank : beating) beat(rank, now_);
+      if (do_all_exchange) judge_.exchanged(kNoRank);
+      if (const std::string said = says(now_); !said.empty()) return said;
+    }
+    return "";
+  }
+  Tick now_{0};
+};
+
+TEST_F(WithEtcd, ItsSilenceIsNoRanksAndHasALimitOfItsOwn) {
+  EXPECT_THAT(pass(20, {}), IsEmpty());
+  EXPECT_EQ(pass(1, {}),
+            "the store is gone, while rank 0 was in epoch 3, users: etcd at e1 has not answered for 21.0 s");
+  EXPECT_EQ(verdict_.blamed, kNoRank);
+}
+
+TEST_F(WithEtcd, AfterItsSilenceRanksHaveTheirTimeToComeBackThoughLeasesHaveEnded) {
+  EXPECT_THAT(pass(12, {}), IsEmpty());
+  for (const Rank rank : {1U, 2U}) judge_.lost(rank, "its lease in the store has ended");
+  EXPECT_THAT(pass(5, {0}), IsEmpty());
+  EXPECT_THAT(pass(2, {0, 1}), ::testing::StartsWith("rank 2 is dead: its lease"));
+}
+
+TEST_F(WithEtcd, ARankThatExchangesLivesWhateverTheStoreSays) {
+  judge_.heard(2, {1, 3, 7, 0, true}, now_);
+  judge_.lost(2, "its lease in the store has ended");
+  EXPECT_THAT(pass(100, {0, 1}, true), IsEmpty());
+  EXPECT_THAT(pass(6, {0, 1}), ::testing::StartsWith("rank 2 is dead"));
+}
+
+TEST_F(WithEtcd, ARankThatIsToStopWaitsForTheOthersButNotForTheStore) {
+  judge_.hurry();
+  EXPECT_THAT(pass(10, {}, true), IsEmpty());
+  EXPECT_THAT(pass(6, {}), ::testing::EndsWith("nor do the other ranks"));
+}
+
+TEST_F(WithEtcd, ARankThatStoodStillBlamesNobodyForIt) {
+  now_ += Tick{100'000};
+  EXPECT_THAT(pass(1, {}), IsEmpty());
+  EXPECT_THAT(pass(10, {0, 1, 2}), IsEmpty());
+}
+
+TEST(FailureJudge, OfManyRanksEachJudgesTheNextTwo) {
+  EXPECT_THAT(followed_ranks(1, 4), ::testing::ElementsAre(2, 3, 0));
+  FailureJudge judge(1022, 1024, {}, Tick{0});
+  std::vector<Effect> effects;
+  const auto place = [] { return "training"; };
+  for (const Rank rank : {1023U, 0U}) judge.heard(rank, {}, Tick{5'000});
+  EXPECT_FALSE(judge.watch(Tick{9'000}, {}, place, effects));
+  judge.heard(0, {}, Tick{10'000});
+  ASSERT_TRUE(judge.watch(Tick{11'000}, {}, place, effects));
+  EXPECT_EQ(std::get<FailRun>(effects.back()).blamed, 1023U);
+}
+
 TEST(FailureJudge, WhoConnectsSpeaksFirstAndSaysWhatItMet) {
   JudgeOptions options;
   options.connect_within = Tick{3'000};

@@ -138,6 +138,20 @@ TEST_F(HeartbeatsTest, WhoListensLaterHearsOfFailuresToo) {
   }
 }
 
+TEST_F(HeartbeatsTest, OfManyRanksOneHearsItselfAndTheNext) {
+  std::atomic<unsigned> heard{0};
+  HeartbeatEvents listening = deaf();
+  listening.heard = [&](Rank rank, const Heartbeat&) { heard |= 1U << rank; };
+  Heartbeats first(*stores_[0], 0, 1024, 60s);
+  Heartbeats second(*stores_[1], 1, 1024, 60s);
+  first.listen(listening);
+  listening.heard = [](Rank rank, const Heartbeat&) { EXPECT_EQ(rank, 1U); };
+  second.listen(listening);
+  first.publish({});
+  second.publish({});
+  while (heard != 3) std::this_thread::yield();
+}
+
 TEST_F(HeartbeatsTest, AStoreThatRefusesIsToldOf) {
   std::promise<std::string> lost;
   HeartbeatEvents listening = deaf();

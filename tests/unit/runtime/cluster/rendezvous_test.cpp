@@ -9,7 +9,6 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/stores.hpp"
 
-#include "runtime/ranked_training.hpp"
 #include "support/inproc_network.hpp"
 
 namespace concerto {
@@ -22,8 +21,7 @@ RankFacts facts_of(Rank world_size) {
   facts.version = "1.2.3";
   facts.world_size = world_size;
   facts.config_json = R"({"solver": {"epochs": 3, "kind": "als"}})";
-  facts.data_digest = 77;
-  facts.data_words = "10 users, 20 items, 30 entries";
+  facts.data = {{"data.train", 77, "10 users, 20 items, 30 entries"}, {"data.test", 5, "7 entries"}};
   facts.place = {"here", "boot net", "10.0.0.1", "", "0000:17:00.0", ""};
   facts.process = 4711;
   return facts;
@@ -56,8 +54,14 @@ TEST(Rendezvous, WhatDiffersIsNamedWithBothRanks) {
   other.config_json = R"({"solver": {"epochs": 5, "kind": "als"}})";
   EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("solver.epochs is 3 on rank 0 and 5 on rank 1"));
   other = facts_of(2);
-  other.data_digest = 78;
+  other.data[0].digest = 78;
   EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("but not the same ones"));
+  other = facts_of(2);
+  other.data[1] = {"data.test", 6, "8 entries"};
+  EXPECT_THAT(error_of({facts_of(2), other}),
+              ::testing::ContainsRegex("^data.test: .* has 7 entries, .* has 8 entries"));
+  other.data.pop_back();
+  EXPECT_THAT(error_of({other, facts_of(2)}), ::testing::ContainsRegex("^data.test: .* has none, .* has 7 entries"));
 }
 
 /// A served store and a client for each rank, in this process.
@@ -131,15 +135,6 @@ TEST_F(Meeting, AllRanksSeeWhatDiffers) {
     }
   }
   EXPECT_THAT(errors, ::testing::Each(HasSubstr("solver.kind is als on rank 0 and sgd on rank 1")));
-}
-
-TEST(RankedTraining, ThreadsAreAnEqualShareOrWhatTheLauncherBoundTo) {
-  JobEnvironment job;
-  job.local_size = 4;
-  EXPECT_EQ(threads_of_rank(job, 3, 16, 16), 3U);  // as configured
-  EXPECT_EQ(threads_of_rank(job, 0, 16, 16), 4U);  // not bound: a share
-  EXPECT_EQ(threads_of_rank(job, 0, 4, 16), 4U);   // bound to a share
-  EXPECT_EQ(threads_of_rank(job, 0, 1, 2), 1U);
 }
 
 TEST(Rendezvous, WhatMayDifferIsNotCompared) {

@@ -1,0 +1,58 @@
+// A caller says its group and its rank, in one write.
+#include "introductions.hpp"
+
+#include <chrono>
+#include <cstddef>
+#include <span>
+#include <utility>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/little_endian.hpp"
+
+namespace concerto {
+
+Introductions::Introductions(const std::string& address, std::uint64_t group, Rank self) : group_(group), self_(self) {
+  Result<Socket> listener = Socket::listen(address);
+  if (!listener) throw Error(ErrorCode::kIo, "cannot be listened at: " + listener.failure().message, address);
+  listener_ = std::move(listener).value();
+}
+
+Result<Socket> Introductions::call(const std::string& address, Deadline deadline) const {
+  Result<Socket> connection = Socket::connect(address, deadline);
+  if (!connection) return connection;
+  std::vector<std::byte> name;
+  append_numbers(name, group_, self_);
+  const Result<void> said = connection.value().write({reinterpret_cast<const char*>(name.data()), name.size()});
+  if (!said) return said.failure();
+  return connection;
+}
+
+void Introductions::hear_out(Socket caller) {
+  const Result<std::string> name = caller.read(sizeof group_ + sizeof self_, std::chrono::steady_clock::now());
+  if (!name) return;
+  LittleEndianReader in(std::as_bytes(std::span(name.value())));
+  if (in.number<std::uint64_t>() == group_) waiting_.try_emplace(in.number<Rank>(), std::move(caller));
+}
+
+Result<Socket> Introductions::await(Rank peer, Deadline deadline) {
+  while (!waiting_.contains(peer)) {
+    std::vector<const Socket*> sockets;
+    sockets.reserve(silent_.size() + 1);
+    for (const Socket& caller : silent_) sockets.push_back(&caller);
+    sockets.push_back(&listener_);
+    const auto ready = Socket::await_any(sockets, deadline);
+    if (!ready) return Failure{FailureKind::kTimeout, "nobody came"};
+    if (*ready < silent_.size()) {
+      std::swap(silent_[*ready], silent_.back());
+      hear_out(std::move(silent_.back()));
+      silent_.pop_back();
+      continue;
+    }
+    Result<Socket> caller = listener_.accept();
+    if (!caller) return caller;
+    silent_.push_back(std::move(caller).value());
+  }
+  return std::move(waiting_.extract(peer).mapped());
+}
+
+}  // namespace concerto

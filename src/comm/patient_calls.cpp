@@ -1,0 +1,40 @@
+// Compare-and-swap where answers get lost; a watch from the revision of a listing.
+#include "concerto/comm/patient_calls.hpp"
+
+#include <algorithm>
+
+#include "rendezvous.hpp"
+
+namespace concerto {
+
+bool may_pass(const Failure& failure) noexcept {
+  return failure.kind == FailureKind::kLost || failure.kind == FailureKind::kTimeout ||
+         failure.kind == FailureKind::kUnreachable;
+}
+
+Result<std::string> write_once(Store& store, const std::string& key, std::string_view value, Deadline deadline) {
+  const Result<SwapOutcome> outcome = repeat_until(deadline, [&] { return store.compare_and_swap(key, 0, value); });
+  if (!outcome) return outcome.failure();
+  return outcome.value().swapped ? std::string(value) : outcome.value().present.value_or(StoreEntry{}).value;
+}
+
+Result<void> follow_until(Store& store, const std::string& prefix, Deadline deadline,
+                          const std::function<bool(const StoreEntry&)>& is_enough) {
+  return repeat_until(deadline, [&]() -> Result<void> {
+    const Result<Store::Listing> listing = store.list(prefix);
+    if (!listing) return listing.failure();
+    if (std::ranges::any_of(listing.value().entries, is_enough)) return {};
+    const auto watch = store.watch(prefix, listing.value().revision);
+    if (!watch) return watch.failure();
+    while (time_until(deadline).count() > 0) {
+      const Result<StoreWatch::Batch> batch = watch.value()->next(time_until(deadline));
+      if (!batch) return batch.failure();
+      for (const StoreEvent& event : batch.value().events) {
+        if (!event.is_deletion && is_enough(event.entry)) return {};
+      }
+    }
+    return {};
+  });
+}
+
+}  // namespace concerto

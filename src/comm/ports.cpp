@@ -1,0 +1,81 @@
+// A port is reserved by a name among the abstract local sockets. Like ports these belong to a network namespace, and
+// they end with their process.
+#include "concerto/comm/ports.hpp"
+
+#include <charconv>
+#include <system_error>
+
+#include <fmt/format.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+
+#include "socket.hpp"
+
+namespace concerto {
+namespace {
+
+/// 0: none.
+std::uint16_t port_number(std::string_view text) {
+  std::uint16_t number = 0;
+  const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), number);
+  return status == std::errc{} && end == text.data() + text.size() ? number : std::uint16_t{0};
+}
+
+bool claim_port(const Socket& claim, std::uint32_t port) {
+  sockaddr_un name{};
+  name.sun_family = AF_UNIX;
+  fmt::format_to_n(&name.sun_path[1], sizeof name.sun_path - 1, "concerto-port-{}", port);
+  return ::bind(claim.descriptor(), reinterpret_cast<const sockaddr*>(&name), sizeof name) == 0;
+}
+
+}  // namespace
+
+std::optional<PortRange> parse_port_range(std::string_view text) {
+  const std::size_t dash = text.find('-');
+  const PortRange range{port_number(text.substr(0, dash)),
+                        port_number(dash == std::string_view::npos ? text : text.substr(dash + 1))};
+  if (range.first == 0 || range.last < range.first) return std::nullopt;
+  return range;
+}
+
+std::string host_and_port(const std::string& host, std::uint32_t port) {
+  return host.find(':') == std::string::npos ? fmt::format("{}:{}", host, port) : fmt::format("[{}]:{}", host, port);
+}
+
+ReservedPort::ReservedPort(const std::string& address, const std::optional<PortRange>& range) {
+  if (!range) return;
+  std::string why = "other ranks have them";
+  // From the top: the launchers of later jobs are likely to be given the first.
+  for (std::uint16_t port = range->last; port >= range->first && port > 0; --port) {
+    Socket claim(AF_UNIX, SOCK_STREAM);
+    if (!claim_port(claim, port)) continue;
+    if (const Result<Socket> trial = Socket::listen(host_and_port(address, port)); !trial) {
+      why = fmt::format("{}: {}", port, trial.failure().message);
+      continue;
+    }
+    number_ = port;
+    claim_ = claim.release();
+    return;
+  }
+  throw Error(ErrorCode::kIo,
+              fmt::format("no port of {}-{} is free at {} ({}); give three for each rank of a machine", range->first,
+                          range->last, address, why),
+              "cluster.ports");
+}
+
+ReservedPort::~ReservedPort() {
+  if (claim_ >= 0) (void)::close(claim_);
+}
+
+std::optional<Route> route_to(const std::string& address) {
+  const auto place = SocketAddress::resolve(address);
+  if (!place) return std::nullopt;
+  const Socket probe(place->storage.ss_family, SOCK_DGRAM);
+  if (::connect(probe.descriptor(), place->get(), place->size) != 0) return std::nullopt;
+  return Route{probe.address().host(), place->host()};
+}
+
+}  // namespace concerto
