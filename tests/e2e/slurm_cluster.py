@@ -11,6 +11,8 @@ import time
 PROGRAMS = ("munged", "slurmctld", "slurmd", "srun", "sbatch", "scancel", "sinfo", "scontrol")
 NODES = ("n1", "n2")
 SECONDS = 60
+# Slurm binds tasks to any processors of the machine, whether or not this process may use them.
+CAN_BIND = len(os.sched_getaffinity(0)) == os.cpu_count() > 1
 
 
 def reason_against():
@@ -72,9 +74,10 @@ class SlurmCluster:
             "CredType=cred/munge", f"StateSaveLocation={self.folder}/state",
             f"SlurmdSpoolDir={self.folder}/spool-%n", f"SlurmctldPidFile={self.folder}/slurmctld.pid",
             f"SlurmdPidFile={self.folder}/slurmd-%n.pid", f"SlurmctldLogFile={self.folder}/slurmctld.log",
-            f"SlurmdLogFile={self.folder}/slurmd-%n.log", "ProctrackType=proctrack/linuxproc", "TaskPlugin=task/none",
+            f"SlurmdLogFile={self.folder}/slurmd-%n.log", "ProctrackType=proctrack/linuxproc",
+            f"TaskPlugin=task/{'affinity' if CAN_BIND else 'none'}",
             "JobAcctGatherType=jobacct_gather/none", "SelectType=select/cons_tres", "ReturnToService=2", "MpiDefault=none",
-            "KillWait=5", "SchedulerParameters=batch_sched_delay=0,sched_interval=1",
+            "KillWait=60", "SchedulerParameters=batch_sched_delay=0,sched_interval=1",
         ]
         for node, port in zip(NODES, node_ports):
             lines.append(f"NodeName={node} NodeHostname={host} NodeAddr=127.0.0.1 Port={port} CPUs=4 State=UNKNOWN")

@@ -1,12 +1,15 @@
 #!/usr/bin/env python3
 """concerto-launch under a real Slurm: both ways to start it, its failures, its signals, and the sbatch example."""
+import json
 import os
 import pathlib
+import re
+import subprocess
 import tempfile
 import unittest
 
-from launching import LAUNCHER, SOURCE, LaunchingTest
-from slurm_cluster import SlurmCluster, free_ports, reason_against
+from launching import LAUNCHER, PROGRAM, SOURCE, LaunchingTest
+from slurm_cluster import CAN_BIND, SlurmCluster, free_ports, reason_against
 
 REASON = reason_against()
 
@@ -79,7 +82,7 @@ class SlurmTest(LaunchingTest):
         finished = self.srun("-N2", "--ntasks-per-node=1", LAUNCHER, *self.several(), "--", "sh", "-c",
                              "[ $CONCERTO_RANK = 0 ] || exit 7; exec sleep 1000")
         self.assertEqual(finished.returncode, 7, finished.stderr)
-        self.assertEqual(finished.stderr.count("error: node 1: rank 1 "), 2, finished.stderr)
+        self.assertEqual(len(re.findall(r"error: node 1 \(.*\): rank 1 ", finished.stderr)), 2, finished.stderr)
 
     def test_a_failing_rank_is_the_steps_status(self):
         finished = self.srun("-N1", "-n1", LAUNCHER, "--nproc-per-node", 2, "--", "sh", "-c",
@@ -97,12 +100,12 @@ class SlurmTest(LaunchingTest):
         self.cluster.call("scancel", submitted.stdout.strip())
         self.assert_gone(*numbers)
 
-    def submit_example(self, *command, nodes=1):
+    def submit_example(self, *command, nodes=1, options=("--wait",), **variables):
         path = f"{pathlib.Path(LAUNCHER).parent}:{os.environ['PATH']}"
-        return self.cluster.call("sbatch", "--wait", "--parsable", f"--nodes={nodes}",
+        return self.cluster.call("sbatch", *options, "--parsable", f"--nodes={nodes}",
                                  SOURCE / "launcher/slurm/train.sbatch", *command, cwd=self.scratch,
                                  environment={"RANKS_PER_NODE": "2", "PATH": path,
-                                              "CONCERTO_RENDEZVOUS": f"127.0.0.1:{free_ports(1)[0]}"})
+                                              "CONCERTO_RENDEZVOUS": f"127.0.0.1:{free_ports(1)[0]}", **variables})
 
     def test_the_example(self):
         finished = self.submit_example("sh", "-c", "echo rank $CONCERTO_RANK trains")
@@ -117,13 +120,56 @@ class SlurmTest(LaunchingTest):
         finished = self.submit_example("sh", "-c", "echo rank $CONCERTO_RANK trains", nodes=2)
         self.assertEqual(finished.returncode, 0, finished.stderr)
         log = (self.scratch / f"concerto-{finished.stdout.strip()}.log").read_text()
-        lines = [line for line in log.splitlines() if "--rendezvous" not in line]  # it differs from Slurm's word
+        lines = [line for line in log.splitlines() if not re.search("--rendezvous|waiting for", line)]
         self.assertEqual(sorted(lines), [f"[rank {rank}] rank {rank} trains" for rank in range(4)])
         self.assertEqual(list(self.scratch.glob(".concerto-join*")), [])
 
     def test_the_example_fails_as_its_ranks_do(self):
         self.assertEqual(self.submit_example("sh", "-c", "exit 9").returncode, 9)
         self.assertEqual(self.submit_example().returncode, 2)
+
+    @unittest.skipUnless(CAN_BIND, "SKIPPED: Slurm binds tasks only where all of several processors may be used")
+    def test_the_cpus_of_the_job_reach_the_ranks(self):
+        # As on clusters that bind tasks: a step that does not ask for its CPUs then gets one.
+        finished = self.submit_example("sh", "-c", "grep Cpus_allowed_list /proc/self/status >cpus$CONCERTO_RANK",
+                                       nodes=2, options=("--wait", "--cpus-per-task=2"), SLURM_CPU_BIND="threads")
+        self.assertEqual(finished.returncode, 0, finished.stderr)
+        cpus = [(self.scratch / f"cpus{rank}").read_text() for rank in range(4)]
+        self.assertNotEqual(cpus[0], cpus[1])
+        self.assertNotEqual(cpus[2], cpus[3])
+
+    def test_gpus_that_no_node_has_are_refused_at_once(self):
+        finished = self.submit_example("true", options=("--gpus-per-node=2",))
+        self.assertEqual(finished.returncode, 1)
+        self.assertIn("Invalid generic resource", finished.stderr)
+
+    def test_a_job_without_gpus_trains_is_requeued_and_trains_again(self):
+        subprocess.run([PROGRAM, "synth", "--users=600", "--items=300", "--entries=20000", "--out=data"],
+                       cwd=self.scratch, check=True, capture_output=True)
+        config = ('data.train = "data/train.txt"\nmodel.rank = 8\nsolver.kind = "als"\noutput.model = "model"\n'
+                  'output.report = "report.json"\ncluster.dead_after_ms = 25000\n')
+        (self.scratch / "run.toml").write_text(config + "solver.epochs = 100000\n")
+        job = self.submit_example("concerto", "train", "run.toml", nodes=2, options=("--cpus-per-task=2",),
+                                  CUDA_VISIBLE_DEVICES="").stdout.strip()
+        self.addCleanup(self.cluster.call, "scancel", job)
+        log = self.scratch / f"concerto-{job}.log"
+
+        def is_in(*states):
+            said = self.cluster.call("scontrol", "show", "job", job).stdout
+            return any(f"JobState={state}" in said for state in states)
+
+        self.await_that(lambda: log.exists() and "epoch 2/100000" in log.read_text(), "the second epoch")
+        self.assertEqual(self.cluster.call("scontrol", "requeue", job).returncode, 0)
+        self.await_that(lambda: is_in("PENDING"), "the end of the first life")
+        (self.scratch / "run.toml").write_text(config + "solver.epochs = 3\n")
+        # Slurm would wait two minutes. Its nodes refuse the job within the second in which they ended it.
+        self.assertEqual(self.cluster.call("scontrol", "update", f"job={job}", "StartTime=now+2").returncode, 0)
+        self.await_that(lambda: is_in("COMPLETED", "FAILED"), "the end of the second life")
+        text = log.read_text()
+        self.assertTrue(is_in("COMPLETED"), text[-4000:])
+        self.assertEqual(text.count("runs on cpu"), 8)  # four ranks, and the log has both lives
+        self.assertEqual(len(json.loads((self.scratch / "report.json").read_text())["epochs"]), 3)
+        self.assertEqual(list(self.scratch.glob(".concerto-join*")), [])
 
 
 if __name__ == "__main__":

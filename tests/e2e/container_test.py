@@ -1,0 +1,142 @@
+#!/usr/bin/env python3
+"""The image under a real podman: one container, and the job of two with what can happen to one of them."""
+import signal
+import unittest
+
+from containers import ENDLESS, USER, ImageTest
+from launching import SOURCE
+
+RUN_JOB = SOURCE / "launcher/container/run-job"
+TRAIN = ("concerto", "train", "run.toml")
+
+
+class ContainerTest(ImageTest):
+    def setUp(self):
+        super().setUp()
+        self.addCleanup(self.podman.run, "podman", "rm", "--all", "--force", "--time=0")
+
+    def one(self, *command):
+        return ("podman", "run", "--rm", "--name=one", "--network=none", "--read-only", "--read-only-tmpfs=false",
+                "--cap-drop=all", f"--volume={self.scratch}:/data", "concerto", *command)
+
+    def job(self, *words):
+        # No limit of silence ends these jobs.
+        return (RUN_JOB, "--name=job", f"--data={self.scratch}", "--lost-after=600", *words)
+
+    def assert_nothing_is_left(self):
+        self.assertEqual(self.podman.output("podman", "ps", "--all", "--quiet"), "")
+        self.assertEqual(self.podman.output("podman", "network", "ls", "--format={{.Name}}"), "podman\n")
+        self.assertEqual(list(self.scratch.glob(".*join*")), [])
+
+    def test_the_image_is_small_has_no_rights_and_holds_its_licences(self):
+        self.assertLess(int(self.podman.output("podman", "image", "inspect", "--format={{.Size}}", "concerto")), 120e6)
+        said = self.podman.output(*self.one("sh", "-ec", "id -u; pwd; ls /usr/share/doc/*/*; cat /etc/ssl/certs/*.crt"))
+        self.assertEqual(said.split()[:2], [str(USER), "/data"])
+        for name in ("concerto/LICENSE", "libc6/copyright", "libgloo0/copyright", "ca-certificates/copyright"):
+            self.assertIn(f"/usr/share/doc/{name}\n", said)
+        self.assertGreater(said.count("\n-----BEGIN CERTIFICATE"), 50)
+
+    def test_the_image_reads_other_encodings(self):
+        name = "caf\N{LATIN SMALL LETTER E WITH ACUTE}\N{EURO SIGN}"
+        text = "".join(f"u{user},{name}{item},{1 + user * item % 5}\n" for user in range(20) for item in range(10))
+        for encoding in ("utf-16", "cp1252"):
+            (self.scratch / "text.csv").write_text("user,item,rating\n" + text, encoding=encoding)
+            (self.scratch / "run.toml").write_text(f'data.train = "text.csv"\noutput.model = "{encoding}"\n')
+            (self.scratch / "text.csv").chmod(0o644)
+            self.podman.output(*self.one(*TRAIN))
+            self.assertIn(f"{name}7".encode(), b"".join(self.files_of(encoding).values()))
+
+    def test_the_image_has_what_speaks_to_etcd(self):
+        finished = self.podman.run(*self.one("concerto-launch", "--nnodes=2", "--node-rank=0", "--job=j",
+                                             "--join-limit=1", "--store-silence=1",
+                                             "--rendezvous=etcd://127.0.0.1:2379", "--", "id"))
+        self.assertRegex(finished.stderr, "(?i)(couldn't|failed to) connect")  # libcurl's words
+
+    def test_one_container_is_healthy_and_sigterm_keeps_the_epoch_and_the_older_model(self):
+        self.podman.output(*self.one(*TRAIN, "--set", "solver.epochs=1"))
+        older = self.files_of("model")
+        finish = self.follow(self.podman.start(*self.one(*TRAIN, *ENDLESS)))
+        self.podman.output("podman", "healthcheck", "run", "one")
+        self.podman.run("podman", "stop", "--time=200", "one")
+        status, said = finish()
+        self.assertEqual(status, 4, said)
+        self.assertTrue(self.files_of("model") == older)
+        self.assert_is_of_the_reported_epoch("model.partial")
+
+    def test_the_example_trains_in_two_containers_on_two_networks(self):
+        self.podman.output(*self.job("--example"))
+        (self.scratch / "quickstart/report.json").rename(self.scratch / "report.json")
+        report = self.report()
+        self.assertEqual(report["replication"]["ranks"], 4)
+        self.assertRegex(report["replication"]["links_in_the_clear"][0], r"198\.19\.128\.\d+ - 198\.19\.129\.\d+")
+        self.assertLess(report["final"]["metrics"]["rmse"], 0.7)
+        self.assertEqual((self.scratch / "quickstart/model").stat().st_uid, USER)
+        self.assert_nothing_is_left()
+
+    def test_ctrl_c_keeps_the_epoch_and_a_second_job_of_the_name_does_no_harm(self):
+        process = self.podman.start(*self.job("--cpus=0.8", "--", *TRAIN, *ENDLESS))
+        finish = self.follow(process)
+        second = self.podman.run(*self.job("--", *TRAIN))
+        self.assertEqual(second.returncode, 1)
+        self.assertIn("job-0", second.stderr)
+        self.assertEqual(self.podman.output("podman", "container", "inspect", "job-0", "job-1",
+                                            "--format={{.HostConfig.CpuQuota}} {{.HostConfig.ReadonlyRootfs}}"),
+                         "80000 true\n" * 2)
+        process.send_signal(signal.SIGINT)
+        status, said = finish()
+        self.assertEqual(status, 0, said)
+        self.assertRegex(said, r"1 thread: .*quota")
+        self.assert_is_of_the_reported_epoch("model")
+        self.assert_nothing_is_left()
+
+    def test_a_container_is_stopped(self):
+        self.podman.output(*self.one(*TRAIN, "--set", "solver.epochs=1"))
+        older = self.files_of("model")
+        finish = self.follow(self.podman.start(*self.job("--", *TRAIN, *ENDLESS)))
+        self.podman.run("podman", "stop", "job-1")
+        status, said = finish()
+        self.assertEqual((status, said.splitlines()[-1]),
+                         (4, "run-job: error: container job-1 (ranks 2 to 3) was stopped by SIGTERM"), said)
+        self.assertTrue(self.files_of("model") == older)
+        self.assert_is_of_the_reported_epoch("model.partial")
+
+    def test_a_container_is_killed(self):
+        finish = self.follow(self.podman.start(*self.job("--", *TRAIN, *ENDLESS)))
+        self.podman.run("podman", "kill", "job-0")
+        status, said = finish()
+        self.assertEqual((status, said.splitlines()[-1]),
+                         (137, "run-job: error: container job-0 (ranks 0 to 1) was killed by SIGKILL"), said)
+        self.assertFalse((self.scratch / "model").exists())
+        self.assert_nothing_is_left()
+
+    def test_a_container_has_half_the_memory_it_needs(self):
+        # Each of its two ranks has 100,500 rows of 256 floats: 196 MiB together.
+        self.concerto("synth", "--users=100000", "--items=500", "--entries=600000", "--activity=0", "--out=data")
+        self.give_to_user()
+        finished = self.podman.run(*self.job("--podman=1:--memory=100m --memory-swap=100m", "--", *TRAIN,
+                                             "--set", "model.rank=256"))
+        self.assertEqual(finished.returncode, 2, finished.stdout)
+        self.assertRegex(finished.stderr, r"\Arun-job: error: container job-1, rank [23]: memory: .* are available")
+
+    def test_the_kernel_kills_a_rank_for_its_memory(self):
+        greedy = '[ $CONCERTO_RANK = 3 ] || exec sleep 1000; x=x; while :; do x=$x$x; done'
+        finished = self.podman.run(*self.job("--memory=100m", "--", "sh", "-c", greedy))
+        self.assertEqual(finished.returncode, 137, finished.stdout)
+        self.assertRegex(finished.stderr, r"\Arun-job: error: container job-1.* 3.*out of memory")
+
+    def test_what_is_wrong_is_said_in_one_line(self):
+        for words, status, part in (
+            ((), 2, "give either --example or a command"),
+            ((f"--data={self.scratch}/none", "id"), 2, "none is not a folder"),
+            (("--podman=2:--init", "id"), 2, "the containers are 0 to 1"),
+            (("--image=absent", "id"), 1, "build-image makes it"),
+            (("--podman=1:--memory=much", "id"), 1, "memory"),
+        ):
+            finished = self.podman.run(*self.job(*words))
+            self.assertEqual(finished.returncode, status, finished.stderr)
+            self.assertRegex(finished.stderr, rf"\Arun-job: error: .*{part}.*\n\Z")
+        self.assert_nothing_is_left()
+
+
+if __name__ == "__main__":
+    unittest.main()
