@@ -53,7 +53,8 @@ void require_rank_memory(const Config& config, const TrainOptions& options, cons
                          Rank ranks, unsigned local_ranks) {
   MemoryShape shape = memory_shape(options, data, engine.pool().size());
   shape.sums_systems = ranks > 1 && options.solver == SolverKind::kAls && config.replication.collective != "factors";
-  require_training_memory(config, shape, engine, predict_rank_bytes(config, shape, ranks), local_ranks);
+  const auto rank_bytes = [&](const MemoryShape& one) { return predict_rank_bytes(config, one, ranks); };
+  require_training_memory(config, shape, engine, rank_bytes, local_ranks);
 }
 
 }  // namespace concerto

@@ -20,14 +20,17 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
   return compares ? bytes + shape.entries * (shape.values ? 8 : 4) : bytes;
 }
 
-void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, std::uint64_t rank_bytes,
-                             unsigned local_ranks) {
+void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine,
+                             const std::function<std::uint64_t(const MemoryShape&)>& rank_bytes, unsigned local_ranks) {
   engine.settle_for(shape, fmt::format("training {} users and {} items with {} entries at rank {}", shape.users,
                                        shape.items, shape.entries, shape.rank));
+  const auto need_of = [&](const MemoryShape& one) {
+    return predict_host_bytes(config, one, engine.backend().name()) + (rank_bytes ? rank_bytes(one) : 0);
+  };
   const auto need_at = [&](std::uint32_t rank) {
     MemoryShape other = shape;
     other.rank = rank;
-    return predict_host_bytes(config, other, engine.backend().name()) + rank_bytes;
+    return need_of(other);
   };
   const MemoryBudget budget{.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
   const std::uint64_t left = memory_left(budget);
@@ -39,8 +42,7 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
   if (shape.solver == MemoryShape::Solver::kSgd && !config.model.nonnegative) {
     MemoryShape by_als = shape;  // which makes no copy of the entries
     by_als.solver = MemoryShape::Solver::kCg;
-    if (predict_host_bytes(config, by_als, engine.backend().name()) + rank_bytes <= left - left / 50)
-      remedy = "set solver.kind = \"als\", or " + remedy;
+    if (need_of(by_als) <= left - left / 50) remedy = "set solver.kind = \"als\", or " + remedy;
   }
   throw memory_error(need_at(shape.rank), left, budget,
                      fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),

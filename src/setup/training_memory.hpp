@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <string_view>
 
 #include "concerto/compute/backend.hpp"
@@ -20,6 +21,7 @@ namespace concerto {
 /// host's. `rank_bytes`: what a rank of several takes of that beyond one process; `local_ranks`: how many such
 /// share the host. Error{kOutOfMemory}, which names the rank and the memory that would do.
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine,
-                             std::uint64_t rank_bytes = 0, unsigned local_ranks = 1);
+                             const std::function<std::uint64_t(const MemoryShape&)>& rank_bytes = {},
+                             unsigned local_ranks = 1);
 
 }  // namespace concerto
