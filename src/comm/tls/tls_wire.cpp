@@ -76,6 +76,7 @@ int verify_pinned(X509_STORE_CTX* verification, void* pinned) {
 struct Context {
   asio::ssl::context tls{asio::ssl::context::tls};
   std::string pinned;  ///< fingerprint of the only authority that is trusted, where no certificate is held
+  KeyLimits keys;
 };
 
 /// TLS 1.3 and nothing that is remembered of a session: no tickets, hence no early data that could be replayed.
@@ -249,10 +250,28 @@ class TlsWire final : public Wire, public std::enable_shared_from_this<TlsWire> 
     }
     return asio::buffer(record_);
   }
+  [[nodiscard]] bool is_key_used_up() const {
+    return key_records_ >= context_->keys.records || std::chrono::steady_clock::now() - key_made_ >= context_->keys.age;
+  }
+  /// Between two records, and only where its message fits at once: a session that is left within it reads nothing.
+  /// Where it fails the session is broken, which the next write tells.
+  void update_key() {
+    constexpr std::size_t kRoom = 256;
+    if (BIO_ctrl_pending(outside_.get()) + kRoom > kBufferBytes) return;
+    ERR_clear_error();
+    if (SSL_key_update(session_.get(), SSL_KEY_UPDATE_NOT_REQUESTED) != 1 || SSL_do_handshake(session_.get()) != 1)
+      return;
+    key_records_ = 0;
+    key_made_ = std::chrono::steady_clock::now();
+  }
   void encrypt() {
     for (;;) {
-      if (pending_.size() == 0) pending_ = next_record();
-      if (pending_.size() == 0) break;
+      if (pending_.size() == 0) {
+        pending_ = next_record();
+        if (pending_.size() == 0) break;
+        if (is_key_used_up()) update_key();
+        ++key_records_;
+      }
       ERR_clear_error();
       std::size_t bytes = 0;
       const int result = SSL_write_ex(session_.get(), pending_.data(), pending_.size(), &bytes);
@@ -297,6 +316,8 @@ class TlsWire final : public Wire, public std::enable_shared_from_this<TlsWire> 
   Done written_;
   std::function<void()> after_answer_;
   bool is_flushing_ = false;
+  std::uint64_t key_records_ = 0;  ///< sent with the present key
+  std::chrono::steady_clock::time_point key_made_ = std::chrono::steady_clock::now();
 };
 
 WireMaker makes(std::shared_ptr<Context> context) {
@@ -318,8 +339,9 @@ std::optional<Identity> identity_of(const X509* certificate) {
       {reinterpret_cast<const char*>(ASN1_STRING_get0_data(uri)), static_cast<std::size_t>(ASN1_STRING_length(uri))});
 }
 
-WireMaker tls_wires(const Credentials& credentials, bool takes_strangers) {
+WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const KeyLimits& keys) {
   const auto made = std::make_shared<Context>();
+  made->keys = keys;
   try {
     // The authority goes along, for those who know no more of it than its fingerprint.
     made->tls.use_certificate_chain(asio::buffer(credentials.certificate + credentials.authority));

@@ -1,6 +1,8 @@
 // Sessions of TLS 1.3 on Asio and OpenSSL.
 #pragma once
 
+#include <chrono>
+#include <cstdint>
 #include <string>
 #include <string_view>
 
@@ -15,9 +17,15 @@ inline constexpr std::string_view kJoinProtocol =
     "\x0d"
     "concerto-join";
 
+/// Each side replaces the key that it sends with (RFC 8446, 4.6.3) before the next record once either is reached.
+struct KeyLimits {
+  std::uint64_t records = std::uint64_t{1} << 20;  ///< at most 16 GiB; AES-GCM is good for 2^24.5 (RFC 8446, 5.5)
+  std::chrono::milliseconds age = std::chrono::minutes{10};
+};
+
 /// Shows `credentials` and asks for a certificate of the same authority; strangers who say that they come to join are
 /// let in where `takes_strangers`. Error{kBadInput} for credentials that are none.
-[[nodiscard]] WireMaker tls_wires(const Credentials& credentials, bool takes_strangers);
+[[nodiscard]] WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const KeyLimits& keys = {});
 /// Of a process that has no certificate yet, and trusts who shows one of the authority with this fingerprint.
 [[nodiscard]] WireMaker joining_wires(const std::string& fingerprint);
 
