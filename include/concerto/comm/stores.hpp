@@ -1,8 +1,10 @@
 // The stores there are, and how each is made: the embedded one, which the first launcher serves, and etcd.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <filesystem>
 #include <memory>
 #include <string>
@@ -22,6 +24,13 @@ struct StoreLimits {
   /// a message, and gives the connection up after all of it.
   std::chrono::milliseconds idle{10'000};
 };
+
+/// The time for a call, and for a handshake on both sides (NetworkLimits), where so many clients come at once. The
+/// server shakes all hands side by side, at some 5 ms of a processor each: with too little time all fail together,
+/// again and again. The default of both up to 100 clients.
+[[nodiscard]] constexpr std::chrono::milliseconds store_patience(std::uint32_t clients) noexcept {
+  return std::max(StoreLimits{}.call, std::chrono::milliseconds{50} * clients);
+}
 
 /// Of the embedded store's server. All of it is held in memory.
 struct StoreServerLimits {

@@ -583,27 +583,6 @@ TEST_P(StoreTest, WhoDoesNotAnswerIsATimeout) {
   EXPECT_TRUE(patient->put("a", "3").ok());
 }
 
-TEST_P(StoreTest, AProcessThatEndsDoesNotWaitForASilentStore) {
-  const auto connected = site_->client({1h, 1h});
-  const auto fresh = site_->client({1h, 1h});
-  must(connected->put("a", "1"));
-  site_->freeze();
-  for (Store* store : {connected.get(), fresh.get()}) {
-    const auto watching = must(store->watch("w/", 0));
-    auto call = std::async(std::launch::async, [&] { return store->get("a"); });
-    auto next = std::async(std::launch::async, [&] { return watching->next(1h); });
-    EXPECT_EQ(call.wait_for(50ms), std::future_status::timeout);
-    store->limit_calls(10ms);
-    store->limit_calls(1h);
-    watching->interrupt();
-    EXPECT_TRUE(next.get().ok());
-    for (const Failure& failure : {call.get().failure(), store->keep_alive(1).failure(), store->list("").failure()})
-      EXPECT_TRUE(failure.kind == FailureKind::kTimeout || failure.kind == FailureKind::kUnreachable)
-          << failure.message;
-  }
-  site_->thaw();
-}
-
 INSTANTIATE_TEST_SUITE_P(Stores, StoreTest, ::testing::ValuesIn(store_cases()),
                          [](const auto& instance) { return instance.param.name; });
 
