@@ -28,6 +28,14 @@ target_compile_options(bench_channel PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>
 target_link_libraries(bench_channel PRIVATE concerto_flags concerto_comm_tls concerto_comm concerto_base OpenSSL::SSL
   fmt::fmt)
 
+# Both stores under a thousand clients. etcd is started as the tests start it.
+add_executable(bench_store comm/store_bench.cpp ${PROJECT_SOURCE_DIR}/tests/support/etcd_process.cpp)
+set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/support/etcd_process.cpp PROPERTIES COMPILE_OPTIONS
+  -Wno-conversion)
+target_include_directories(bench_store PRIVATE ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR}/src/comm/etcd)
+target_link_libraries(bench_store PRIVATE concerto_flags concerto_comm_embedded concerto_comm_etcd concerto_comm_tls
+  concerto_comm concerto_base fmt::fmt)
+
 # Epochs on many GPUs, predicted.
 add_executable(bench_cluster_model comm/cluster_model.cpp)
 target_link_libraries(bench_cluster_model PRIVATE concerto_flags concerto_train concerto_replication concerto_data

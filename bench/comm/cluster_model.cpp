@@ -1,7 +1,8 @@
 // What an epoch takes on many GPUs, predicted (train/epoch_cost.hpp), and the same formula for a data set and a link
 // that were measured, so that it can be held against what was measured there.
 //
-//   bench_cluster_model                     a table in Markdown: shapes of published data sets, 1 to 64 GPUs
+//   bench_cluster_model                     tables in Markdown: shapes of published data sets on 1 to 64 GPUs, and on
+//                                           1,024 machines with one rank each
 //   bench_cluster_model epoch DATA RANKS ROUNDS FACTORS SOLVER SECONDS LATENCY BYTES
 //       one epoch of a prepared directory: SOLVER is cholesky or the number of CG steps, FACTORS the rank of the model,
 //       SECONDS what one rank takes alone, LATENCY (seconds) and BYTES (a second) the link. Prints seconds.
@@ -12,6 +13,7 @@
 #include <cmath>
 #include <cstdio>
 #include <exception>
+#include <set>
 #include <stdexcept>
 #include <string>
 #include <vector>
@@ -30,6 +32,7 @@ namespace {
 constexpr LinkSpeed kNvlink{3e-6, 350e9};
 constexpr LinkSpeed kInfiniband{5e-6, 45e9};
 constexpr Rank kGpusPerMachine = 8;
+constexpr Rank kManyMachines = 1024;
 
 /// Work of a row, in flops, of the solvers as the GPU runs them: the Gram matrix and the system.
 WorkModel als_work(double factors, bool is_exact, double steps) {
@@ -66,7 +69,14 @@ std::vector<EntryIndex> offsets_of(RowIndex rows, EntryIndex entries, std::uint6
 struct BestRounds {
   std::uint32_t rounds = 1;
   EpochCost cost;
+  std::size_t working = 0;  ///< ranks that own a row
 };
+
+std::size_t working_ranks(const ShardPlan& plan) {
+  std::set<Rank> owners(plan.users.owners.begin(), plan.users.owners.end());
+  owners.insert(plan.items.owners.begin(), plan.items.owners.end());
+  return owners.size();
+}
 
 BestRounds best_rounds(const Case& of, const CompressedRows& by_user, const CompressedRows& by_item, Rank gpus) {
   const auto row_bytes = static_cast<std::uint64_t>(of.factors * 4);
@@ -75,7 +85,7 @@ BestRounds best_rounds(const Case& of, const CompressedRows& by_user, const Comp
   for (const std::uint32_t rounds : {1U, 2U, 4U, 8U, 16U}) {
     const ShardPlan plan = plan_shards(by_user, by_item, of.work, gpus, rounds);
     const EpochCost cost = predict_epoch(plan, of.seconds_alone, row_bytes, link);
-    if (rounds == 1 || cost.seconds < best.cost.seconds) best = {rounds, cost};
+    if (rounds == 1 || cost.seconds < best.cost.seconds) best = {rounds, cost, working_ranks(plan)};
   }
   return best;
 }
@@ -97,6 +107,7 @@ void print_table() {
   fmt::print(
       "| an epoch, ms (best rounds) | 1 GPU: the target | 2 | 4 | 8 | 16 | 32 | 64 "
       "|\n|---|---|---|---|---|---|---|---|\n");
+  std::string on_many;
   for (const Case& of : cases) {
     const auto user_offsets = offsets_of(of.users, of.entries, 1);
     const auto item_offsets = offsets_of(of.items, of.entries, 2);
@@ -108,7 +119,15 @@ void print_table() {
       fmt::print(" {:.3g} ({}) |", best.cost.seconds * 1e3, best.rounds);
     }
     fmt::print("\n");
+    const BestRounds many = best_rounds(of, by_user, by_item, kManyMachines);
+    on_many += fmt::format("| {} | {:.3g} ({}) | {:.3g} | {:.3g} | {} | {:.2g} |\n", of.name, many.cost.seconds * 1e3,
+                           many.rounds, many.cost.compute_seconds * 1e3, many.cost.sending_seconds * 1e3, many.working,
+                           of.seconds_alone / many.cost.seconds);
   }
+  fmt::print(
+      "\n| predicted: {} machines, one rank each | an epoch, ms (best rounds) | computing, ms | sending, ms "
+      "| ranks with rows | speed over 1 GPU |\n|---|---|---|---|---|---|\n{}",
+      kManyMachines, on_many);
 }
 
 double number(const std::string& text) {
