@@ -2,7 +2,9 @@
 """The kustomization as kubectl renders it: against the schemas, against the exit statuses of real runs, and its Pods
 under `podman kube play`. No cluster takes part: what the Job's controller adds to a Pod is added here."""
 import base64
+import contextlib
 import json
+import pathlib
 import shutil
 import subprocess
 import unittest
@@ -84,7 +86,10 @@ class PodsTest(ImageTest):
         self.addCleanup(self.remove_pods)
 
     def remove_pods(self):
-        self.podman.output("podman", "pod", "rm", "--all", "--force", "--time=0")
+        for pod in self.podman.output("podman", "pod", "rm", "--all", "--force", "--time=0").split():
+            for group in pathlib.Path("/sys/fs/cgroup").glob(f"*/libpod_parent/{pod}"):  # podman leaves some of v1
+                with contextlib.suppress(OSError):
+                    group.rmdir()
 
     def play(self, job):
         """Starts its Pods, which DNS knows by the names that the Service would give them. Returns their containers."""
