@@ -236,9 +236,10 @@ set_tests_properties(ptxas_budget_test PROPERTIES ENVIRONMENT "CONCERTO_CUDA_OBJ
 # compute all the time count for two, and the longest begin first. Nothing runs beside those that measure a network, or
 # hold ranks to limits of a second.
 set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda conformance sim sim_more
-  train configs_test PROPERTIES PROCESSORS 2)
+  train configs_test container_test PROPERTIES PROCESSORS 2)
 set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda PROPERTIES COST 1000)
-set_tests_properties(cluster_test configs_test conformance_communicator conformance_store PROPERTIES COST 500)
+set_tests_properties(cluster_test configs_test conformance_communicator conformance_store container_test
+  outages_test PROPERTIES COST 500)
 set_tests_properties(comm_tls conformance_channel runtime bench_sweep_test gpu_check_test interrupt_test levels_test
   namespaces_test PROPERTIES RUN_SERIAL ON)
 # These look for a free port and give it to a server.

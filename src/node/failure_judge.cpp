@@ -185,10 +185,10 @@ FailRun FailureJudge::blame_for_collective() const {
   const auto& [failure, suspects, place, at] = *collective_;
   const bool has_suspect = suspects.size() == 1;
   const Rank likely = has_suspect ? suspects.front() : detector_.furthest_behind().value_or(kNoRank);
+  const char* const behind = is_hurried_ ? "the furthest behind" : "the furthest behind, though alive";
   const std::string who = likely == kNoRank
                               ? "some rank"
-                              : fmt::format("{} ({})", name(likely),
-                                            has_suspect ? "its connection ended" : "the furthest behind, though alive");
+                              : fmt::format("{} ({})", name(likely), has_suspect ? "its connection ended" : behind);
   return {{failure.kind,
            fmt::format("{} did not do its part, while rank {} was {}: {}", who, self_, place, failure.message)},
           likely};
