@@ -16,6 +16,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/comm/join.hpp"
+#include "concerto/comm/stores.hpp"
 
 #include "drive.hpp"
 #include "guard.hpp"
@@ -65,7 +66,8 @@ std::string one_line(std::string text) {
 }
 
 int failed(const std::string& what, int status) {
-  std::cerr << kName << ": error: " << one_line(what) << std::endl;
+  // In one write: launchers may share a log.
+  std::cerr << fmt::format("{}: error: {}\n", kName, one_line(what));
   return status;
 }
 
@@ -118,7 +120,8 @@ std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& mac
   serving.store_files = plan.options.store_files;
   serving.is_trusted_fabric = plan.options.is_trusted_fabric;
   serving.join_limit = plan.options.join_limit;
-  serving.lost_after = plan.options.lost_after;
+  // In a large job a sign of life may queue behind the handshakes of all others.
+  serving.lost_after = plan.options.lost_after.value_or(std::min(store_patience(plan.assignment.nodes), Tick{25'000}));
   serving.store_silence = plan.options.store_silence;
   serving.host = host_name();
   auto remind_at = std::chrono::steady_clock::now() + kFirstReminder;

@@ -52,7 +52,8 @@ CLI::Validator whole(std::uint32_t lowest, std::uint32_t highest) {
   return {problem, ""};
 }
 
-void add_seconds(CLI::App& program, const char* name, std::chrono::milliseconds& value, const char* help) {
+template <class Time>
+void add_seconds(CLI::App& program, const char* name, Time& value, const char* help) {
   const auto parse = [&value, name](const std::string& text) {
     constexpr double kMost = 1e9;
     char* end = nullptr;
@@ -132,7 +133,7 @@ void declare(CLI::App& program, LauncherOptions& options) {
   add_store_files(program, options);
   add_seconds(program, "--join-limit", options.join_limit, "until every launcher must have come (default 300)");
   add_seconds(program, "--lost-after", options.lost_after,
-              "until a launcher that is not heard of counts as lost (default 5)");
+              "until a launcher that is not heard of counts as lost (default 5; up to 25 above 100 launchers)");
   add_seconds(program, "--store-silence", options.store_silence,
               "until an etcd that does not answer counts as lost (default 60)");
   program.add_option("--job", options.job, "name of the job: letters, digits, '-' and '_'")->type_name("NAME");
@@ -193,7 +194,7 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
     throw Error(ErrorCode::kBadInput,
                 fmt::format("must be 1 to 64 letters, digits, '-' and '_', not '{}'", options.job), "--job");
   }
-  if (options.lost_after < std::chrono::seconds(1)) {
+  if (options.lost_after && *options.lost_after < std::chrono::seconds(1)) {
     throw Error(ErrorCode::kBadInput, "must be at least 1 second", "--lost-after");
   }
   if (options.store_silence < std::chrono::seconds(1)) {

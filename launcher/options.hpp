@@ -26,7 +26,7 @@ struct LauncherOptions {
   std::uint32_t log_size_mib = 64;  ///< 0: any
   std::string join_file;
   std::chrono::milliseconds join_limit{300'000};
-  std::chrono::milliseconds lost_after{5'000};
+  std::optional<std::chrono::milliseconds> lost_after;  ///< nothing: by the size of the job
   std::chrono::milliseconds store_silence{60'000};
   std::chrono::milliseconds grace{10'000};
   std::chrono::milliseconds time_limit{0};

@@ -14,7 +14,8 @@ constexpr Tick kCallThatHangs{5'000};
 }  // namespace
 
 Tick PeerJudge::renewal() const noexcept {
-  return std::min(lost_after_ / 5, Tick{1'000});
+  // Renewals are also how the silence of etcd is noticed.
+  return store_silence_ ? std::min(lost_after_ / 5, Tick{1'000}) : lost_after_ / 5;
 }
 
 void PeerJudge::answered(Tick now) {

@@ -86,7 +86,8 @@ class PeerLink::Impl {
         occupant_(fmt::format("process {} on {}\n{}", ::getpid(), options.host, std::random_device()())),
         judge_(options.lost_after, options.store_silence, link_time()) {
     CONCERTO_CHECK(static_cast<bool>(wake_), "no descriptor for events");
-    const Tick patience = options_.store_silence.value_or(options_.lost_after);
+    // While a thousand launchers join, the first is slow and not gone.
+    const Tick patience = options_.store_silence.value_or(options_.join_limit);
     const auto required = [&](const char* doing, const auto& call) {
       return patiently(doing, patience, options_.pause, call);
     };
@@ -115,7 +116,9 @@ class PeerLink::Impl {
       std::unique_lock lock(mutex_);
       is_ending_ = true;
       changed_.notify_all();
-      if (has_failed_ && !changed_.wait_for(lock, kLastWords, [this] { return is_gone_.load(); })) give_store_up();
+      while (!changed_.wait_for(lock, kLastWords, [this] { return is_gone_.load(); })) {
+        if (has_failed_ || judge_.store(link_time()) != StoreHealth::kAnswering) give_store_up();
+      }
     }
     writer_.join();
     {
@@ -263,10 +266,12 @@ class PeerLink::Impl {
       judge_store();
       judge_peers();
       if (!have_all_joined_ && !is_late_ && link_time() > late_at) report_late();
-      if (is_embedded() && !batch.value().events.empty()) {
-        // Changes gather meanwhile: else launcher 0 would send each of N words in N messages.
+      if (is_embedded() && options_.node > 0 && !batch.value().events.empty()) {
+        // Changes gather meanwhile: else launcher 0 would send each of N words in N messages. Longer while it
+        // needs its time for handshakes.
+        const Tick pause(std::min(options_.nodes, 1'000U) * (have_all_joined_ ? 1 : 4));
         std::unique_lock lock(mutex_);
-        changed_.wait_for(lock, Tick{std::min(options_.nodes / 2, 500U)}, [this] { return is_gone_.load(); });
+        changed_.wait_for(lock, pause, [this] { return is_gone_.load(); });
       }
     }
   }

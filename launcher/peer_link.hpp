@@ -36,7 +36,7 @@ class PeerLink {
  public:
   /// `store` outlives it. Error{kIo} where the store does not answer; kBadInput where the seat is taken.
   PeerLink(Store& store, const PeerLinkOptions& options);
-  /// Writes what is still to be published and gives the lease back: until the store counts as lost, but for a
+  /// Writes what is still to be published and gives the lease back: until the store falls silent, but for a
   /// second where the job has failed. A store that is given up takes no more calls of anybody.
   ~PeerLink();
   PeerLink(const PeerLink&) = delete;

@@ -32,10 +32,10 @@ struct ServiceOptions {
 
 /// With etcd: launcher 0 claims the job's name and clears what an earlier run has left under it, the others wait for
 /// it; each talks to etcd alone. Without, in launcher 0: makes the authority and starts the store, which only this
-/// machine reaches where there is one launcher, and writes the join file where there are more; the rendezvous need not
-/// resolve there. In the others: waits for the join file, for the name in it and for an answer, at most for join_limit.
-/// Starts threads. Errors: kIo where an address or file is not to
-/// be had, or nobody answers; kBadInput for a join file of another job.
+/// machine reaches where there is one launcher; with more it writes the join file, unless it has a token made in
+/// advance; the rendezvous need not resolve there. In the others: waits for a token, for the name and for an answer,
+/// at most for join_limit. Starts threads. Errors: kIo where an address or file is not to be had, or nobody answers;
+/// kBadInput for a token of another job, or options that differ from launcher 0's.
 [[nodiscard]] std::unique_ptr<JobServices> make_job_services(const ServiceOptions& options);
 
 }  // namespace concerto

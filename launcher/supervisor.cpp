@@ -18,6 +18,8 @@ constexpr int kRefused = 1;
 constexpr int kSignalBase = 128;
 /// For those who have joined to hear that the job is called off.
 constexpr Tick kCallingOff{1'000};
+/// For a silent store to tell how the others have ended.
+constexpr Tick kAfterTheEnd{3'000};
 constexpr std::size_t kMostNamed = 8;
 
 std::string shortened(std::string line, std::size_t bytes) {
@@ -323,7 +325,10 @@ void Supervisor::note_loss(const JobFailure& loss) {
 
 void Supervisor::node_lost(std::uint32_t node, const std::string& evidence, Tick now) {
   if (is_over_ || node == options_.node) return;
-  if (!ended_nodes_.contains(node)) {
+  if (!ended_nodes_.contains(node) && has_ended_unheard_) {
+    effects_.push_back(Notice{fmt::format(
+        "warning: {} is gone since the store was silent; how its ranks ended is not known", name_of(node))});
+  } else if (!ended_nodes_.contains(node)) {
     const JobFailure loss{
         node, kNoRank, kRefused, fmt::format("its launcher is lost, with {}: {}", ranks_of(node), evidence), {}};
     note_loss(loss);
@@ -335,6 +340,7 @@ void Supervisor::node_lost(std::uint32_t node, const std::string& evidence, Tick
 
 void Supervisor::store_wavers(bool is_silent, Tick now) {
   is_store_away_ = is_silent;
+  leave_store_at_.reset();
   finish_if_done(now);
 }
 
@@ -346,7 +352,8 @@ void Supervisor::store_gone(bool is_first_launcher, const std::string& evidence,
     note_loss(loss);
   }
   is_store_away_ = true;
-  job_failed(loss, now);
+  leave_store_at_ = now;
+  if (is_first_launcher || failure_ || !has_published_end_) job_failed(loss, now);
   finish_if_done(now);
 }
 
@@ -391,7 +398,7 @@ void Supervisor::give_up_on_survivors(Tick now) {
 
 bool Supervisor::may_leave_peers(Tick now) const {
   if (options_.nodes == 1 || (leave_peers_at_ && now >= *leave_peers_at_)) return true;
-  if (failure_ && is_store_away_) return true;
+  if (is_store_away_ && (failure_ || stop_signal_ != 0 || (leave_store_at_ && now >= *leave_store_at_))) return true;
   if (failure_ && !is_failure_agreed_) return false;  // which failure is the job's, the store has yet to say
   const std::size_t others = options_.nodes - 1 - absent_nodes_.size();
   if (options_.node == 0) return left_nodes_.size() >= others;  // it holds the store that the others read
@@ -404,11 +411,19 @@ void Supervisor::finish_if_done(Tick now) {
   if (options_.nodes > 1) {
     if (!has_published_end_) effects_.push_back(PublishEnded{});
     has_published_end_ = true;
+    if (is_store_away_ && !failure_ && !leave_store_at_) {
+      has_ended_unheard_ = true;
+      leave_store_at_ = now + kAfterTheEnd;
+    }
     const bool is_decided = failure_ || ended_nodes_.size() == options_.nodes - 1;
     if (is_decided && !leave_peers_at_) leave_peers_at_ = now + options_.peers_limit;
   }
   if (!may_leave_peers(now)) return;
   is_over_ = true;
+  if (!failure_ && ended_nodes_.size() < options_.nodes - 1) {
+    effects_.push_back(
+        Notice{"warning: the ranks here have ended well; without the store it is not known how the others have"});
+  }
   int status = failure_ ? failure_->status : 0;
   // Stopped before every rank was there: the job has not been done, whatever those that ran say.
   if (!failure_ && next_to_spawn_ < options_.ranks.size()) status = kSignalBase + stop_signal_;
@@ -427,6 +442,7 @@ std::optional<Tick> Supervisor::next_deadline() const {
   if (is_gathering()) consider(remind_at_);
   consider(kill_at_);
   consider(give_up_at_);
+  if (has_published_end_) consider(leave_store_at_);
   if (has_published_end_) consider(leave_peers_at_);  // before, it is not this that is waited for
   return next;
 }

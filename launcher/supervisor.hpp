@@ -152,7 +152,8 @@ class Supervisor {
   void node_left(std::uint32_t node, Tick now);
   /// Another launcher's lease or connection is gone.
   void node_lost(std::uint32_t node, const std::string& evidence, Tick now);
-  /// A job that has failed does not wait for a silent store.
+  /// Once the ranks here have ended, a silent store is waited for a few seconds, and not at all after a failure or a
+  /// signal. If they ended well that is a success, with a notice.
   void store_wavers(bool is_silent, Tick now);
   /// For good. `is_first_launcher`: it was in that one, and this is another.
   void store_gone(bool is_first_launcher, const std::string& evidence, Tick now);
@@ -195,6 +196,7 @@ class Supervisor {
   bool has_published_end_ = false;
   bool is_failure_agreed_ = false;  ///< the store has named it
   bool is_store_away_ = false;
+  bool has_ended_unheard_ = false;  ///< well, while the store was away: others may have done so too, and left
   bool is_stop_announced_ = false;  ///< by another launcher
   int stop_signal_ = 0;             ///< what the user asked with; 0: nothing
   std::size_t next_to_spawn_ = 0;
@@ -203,6 +205,7 @@ class Supervisor {
   std::optional<Tick> kill_at_;
   std::optional<Tick> give_up_at_;
   std::optional<Tick> leave_peers_at_;
+  std::optional<Tick> leave_store_at_;
   Tick remind_at_{0};
   std::map<std::uint32_t, std::string> hosts_;
   std::vector<JobFailure> losses_;

@@ -76,16 +76,30 @@ TEST_F(GatheringTest, AMachineWhoseLossMadeRanksFailIsNamedThoughTheyWereFaster)
   EXPECT_EQ(supervisor.name_of(3), "node 3 (d)");
 }
 
-TEST_F(GatheringTest, ASilentStoreIsWaitedForOnlyWhileTheJobMaySucceed) {
+TEST_F(GatheringTest, ASilentStoreFailsOnlyAJobWhoseRanksStillRun) {
   Supervisor well = training(1);
   well.store_wavers(true, {});
   Supervisor failing = well;
   failing.exited(1, {false, 5}, {});
   EXPECT_EQ(the<Finish>(failing).status, 5);
+  Supervisor stopped = well;
+  stopped.signalled(SIGTERM, {});
+  stopped.exited(1, {}, {});
+  EXPECT_EQ(the<Finish>(stopped).status, 0);
+  Supervisor cut_off = well;
+  cut_off.store_gone(false, "etcd is lost", {});
+  cut_off.exited(1, {}, {});
+  EXPECT_EQ(the<Finish>(cut_off).failure, (JobFailure{1, kNoRank, 1, "etcd is lost", {}}));
+
   well.exited(1, {}, {});
-  EXPECT_FALSE(well.is_over());
-  well.store_gone(false, "etcd is lost", {});
-  EXPECT_EQ(the<Finish>(well).failure, (JobFailure{1, kNoRank, 1, "etcd is lost", {}}));
+  EXPECT_EQ(well.next_deadline(), Tick{3'000});
+  Supervisor last = well;
+  well.tick(Tick{3'000});
+  EXPECT_EQ(the<Finish>(well).status, 0);
+  last.store_wavers(false, {});
+  EXPECT_EQ(last.next_deadline(), std::nullopt);
+  for (const std::uint32_t node : {0U, 2U, 3U}) last.node_lost(node, "no word", {});
+  EXPECT_EQ(the<Finish>(last).status, 0);
 }
 
 TEST_F(GatheringTest, LaunchersThatAreStoppedInTurnLetTheModelBeWritten) {
