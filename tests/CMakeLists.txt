@@ -236,7 +236,7 @@ set_tests_properties(ptxas_budget_test PROPERTIES ENVIRONMENT "CONCERTO_CUDA_OBJ
 # compute all the time count for two, and the longest begin first. Nothing runs beside those that measure a network, or
 # hold ranks to limits of a second.
 set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda conformance sim sim_more
-  train configs_test container_test PROPERTIES PROCESSORS 2)
+  train configs_test container_test joining_test outages_test PROPERTIES PROCESSORS 2)
 set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda PROPERTIES COST 1000)
 set_tests_properties(cluster_test configs_test conformance_communicator conformance_store container_test
   outages_test PROPERTIES COST 500)

@@ -14,6 +14,12 @@
 namespace concerto {
 namespace {
 
+/// To those who meet, kUnreachable speaks of a rank.
+Failure of_store(Failure failure) {
+  if (failure.kind == FailureKind::kUnreachable) failure.kind = FailureKind::kTimeout;
+  return failure;
+}
+
 Failure late(Rank rank, std::string_view prefix) {
   return {FailureKind::kTimeout, fmt::format("rank {} did not come to {} in time", rank, prefix)};
 }
@@ -26,7 +32,7 @@ Result<std::map<std::string, std::string>> gather_announcements(Store& store, st
     if (keys.erase(entry.key) > 0) found[entry.key] = entry.value;
     return keys.empty();
   });
-  if (!followed) return followed.failure();
+  if (!followed) return of_store(followed.failure());
   return found;
 }
 
@@ -44,7 +50,7 @@ std::string rendezvous_key(Rank rank, std::string_view prefix) {
 Result<void> announce(Store& store, Rank rank, std::string_view prefix, std::string_view value, Deadline deadline) {
   const std::string key = rendezvous_key(rank, prefix);
   const Result<std::string> held = write_once(store, key, value, deadline);
-  if (!held) return held.failure();
+  if (!held) return of_store(held.failure());
   // The same bytes are this call's: they hold ports that nobody else has.
   if (held.value() == value) return {};
   return Failure{FailureKind::kConflict, fmt::format("{} is taken: rank {} is there already", key, rank)};
@@ -84,8 +90,9 @@ std::string rank_name(Rank rank, const std::vector<std::string>& hosts) {
 
 Failure not_connected(Rank caller, Rank listener, const std::vector<std::string>& hosts, const std::string& address,
                       const std::string& why) {
-  return {FailureKind::kUnreachable, fmt::format("{} could not connect with {} at {}: {}", rank_name(caller, hosts),
-                                                 rank_name(listener, hosts), address, why)};
+  return {FailureKind::kUnreachable,
+          fmt::format("{} could not connect with {} at {}: {}{}", rank_name(caller, hosts), rank_name(listener, hosts),
+                      address, why, why.ends_with("refused") ? " (it may have ended)" : "")};
 }
 
 }  // namespace concerto

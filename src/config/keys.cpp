@@ -190,7 +190,7 @@ const std::vector<KeyRule>& rules() {
       {"compute.backend", WordKey{at<&Config::compute, &ComputeConfig::backend>, kBackends},
        "auto: the GPU where one can run, else the cpu, and the log says why; reference is slow and the specification"},
       {"compute.threads", CountKey{at<&Config::compute, &ComputeConfig::threads>, 0, kMostThreads},
-       "0: every processor this process may use"},
+       "0: every processor this process may use, within its CPU quota"},
       {"compute.deterministic", FlagKey{at<&Config::compute, &ComputeConfig::deterministic>},
        "the same bytes each time and for any number of ranks, at a price; one process on the cpu always is"},
       {"compute.gather", WordKey{at<&Config::compute, &ComputeConfig::gather>, kGathers},

@@ -260,6 +260,7 @@ std::vector<Facts> probe_together(const JobEnvironment& job, const JobStore& mee
   std::optional<Marker> marker;
   if (has_config && mine.output_problem.empty()) marker.emplace(config.output.model, job.job, job.rank == 0);
   RankFacts me;
+  me.command = "doctor";
   me.version = CONCERTO_VERSION;
   me.world_size = job.world_size;
   me.config_json = comparable_config(config_to_json(config));

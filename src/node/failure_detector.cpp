@@ -1,6 +1,7 @@
 // Judging heartbeats.
 #include "concerto/node/failure_detector.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <tuple>
 
@@ -75,8 +76,11 @@ void FailureDetector::vouch(Rank rank, Tick now) {
   if (!planted(NodeBug::kBelieveStoreAlone)) peers_[rank].vouched = now;
 }
 
-void FailureDetector::excuse_all(Tick now) {
-  for (Peer& peer : peers_) peer.vouched = peer.heard = peer.moved = now;
+void FailureDetector::excuse_all(Tick since, Tick now) {
+  for (Peer& peer : peers_) {
+    peer.vouched = peer.heard = now;
+    peer.moved = std::min(now, peer.moved + (now - since));
+  }
 }
 
 void FailureDetector::withdraw_vouching() {

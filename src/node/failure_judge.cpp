@@ -33,8 +33,8 @@ FailureJudge::FailureJudge(Rank self, Rank ranks, JudgeOptions options, Tick now
       echoed_(now),
       waiting_since_(now) {
   CONCERTO_CHECK(options_.hosts.empty() || options_.hosts.size() == ranks, "a machine for each rank");
-  if (ranks == 1) options_.store_silence = Tick{0};                 // it publishes nothing
-  if (options_.store_silence > Tick{0}) detector_.excuse_all(now);  // the store may be silent already
+  if (ranks == 1) options_.store_silence = Tick{0};                      // it publishes nothing
+  if (options_.store_silence > Tick{0}) detector_.excuse_all(now, now);  // the store may be silent already
   const std::vector<Rank> followed = followed_ranks(self, ranks);
   for (Rank rank = 0; rank < ranks; ++rank) {
     if (std::ranges::find(followed, rank) == followed.end()) detector_.retire(rank);
@@ -53,7 +53,7 @@ void FailureJudge::decide(FailRun verdict) {
 
 void FailureJudge::heard(Rank rank, const Heartbeat& heartbeat, Tick now) {
   if (rank != self_) return detector_.hear(rank, heartbeat, now);
-  if (is_store_silent(now) && !planted(NodeBug::kNoTimeToReturn)) detector_.excuse_all(now);
+  if (is_store_silent(now) && !planted(NodeBug::kNoTimeToReturn)) detector_.excuse_all(echoed_, now);
   echoed_ = now;
 }
 
@@ -126,7 +126,7 @@ bool FailureJudge::watch(Tick now, const Heartbeat& mine, const std::function<st
   if (options_.store_silence > Tick{0} && now - watched_ > options_.limits.dead_after) {
     // This rank itself has stood still.
     echoed_ = waiting_since_ = now;
-    detector_.excuse_all(now);
+    detector_.excuse_all(watched_, now);
   }
   watched_ = now;
   if (mine.owes) waiting_since_ = now;

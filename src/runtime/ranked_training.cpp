@@ -41,7 +41,7 @@ RankFacts facts_of(const JobEnvironment& job, const RankedInputs& inputs, const 
   facts.version = CONCERTO_VERSION;
   facts.world_size = job.world_size;
   facts.config_json = comparable_config(config_to_json(inputs.config));
-  for (const DataPart& part : inputs.data.parts) facts.data.push_back({part.key, part.digest, part.words});
+  facts.data = inputs.data.parts;
   facts.place = place_of_this_process(inputs.config.cluster);
   find_way_to_store(facts.place, inputs.config.cluster, job.store.empty() ? inputs.config.cluster.store : job.store);
   find_device(facts.place, inputs.config.cluster, backend.name() == "cuda");

@@ -23,7 +23,7 @@ compute = { backend = "cpu", threads = 1 }
 cluster = { network_interface = "link0", meet_limit_ms = 600000, operation_limit_ms = 600000 }
 output.model = "model"
 """
-ENDLESS = ("solver.epochs=1000000", "cluster.heartbeat_ms=200", "cluster.dead_after_ms=3000")
+ENDLESS = ("solver.epochs=1000000", "cluster.heartbeat_ms=200", "cluster.dead_after_ms=3000", "emulation.pace=50")
 WHY_NOT = obstacle() or ("" if shutil.which("nft") else "a firewall needs the program nft (nftables)")
 
 
@@ -93,6 +93,7 @@ class OutagesTest(LaunchingTest):
     def behind_firewall(self, ports):
         job = Job(self)
         job.machines.open_only(ports)
+        job.meeting += ["--lost-after", 600]
         return job
 
     def test_ranks_need_no_more_ports_than_the_manual_says(self):
@@ -133,11 +134,10 @@ class OutagesTest(LaunchingTest):
         self.assertRaises(subprocess.TimeoutExpired, job.launchers[0].wait, 4)  # longer than a rank may be silent
         self.end(etcd)
         job.start_etcd()
-        self.assertRaises(subprocess.TimeoutExpired, job.launchers[0].wait, 4)
+        self.assertRaises(subprocess.TimeoutExpired, job.launchers[0].wait, 11)  # launchers withhold blame for 10 s
         job.launchers[0].send_signal(signal.SIGTERM)
-        for launcher in job.launchers:
-            launcher.wait(SECONDS)
-        self.assertNotRegex(job.said(0) + job.said(1), "is dead|store is gone")
+        job.expect_end(0)
+        self.assertNotRegex(job.said(0) + job.said(1), "is dead|is gone|is lost")
         self.assertTrue((job.folder / "model" / "manifest.json").exists(), job.said(0)[-3000:])
 
     @unittest.skipIf(why_no_etcd(), why_no_etcd())

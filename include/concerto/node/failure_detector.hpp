@@ -61,8 +61,8 @@ class FailureDetector {
   /// Other than by a heartbeat, `rank` is known to have lived at `now`: whatever the store says, it is not dead before
   /// `dead_after` has passed.
   void vouch(Rank rank, Tick now);
-  /// Nobody could be heard until `now`: silences and stalls count from here.
-  void excuse_all(Tick now);
+  /// Nobody could be heard from `since` until `now`: silences count from here, and stalls without that time.
+  void excuse_all(Tick since, Tick now);
   /// What was exchanged no longer speaks against the end of a lease.
   void withdraw_vouching();
   /// `rank` has finished: its silence is no sign any more.

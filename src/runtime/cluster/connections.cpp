@@ -56,7 +56,7 @@ MeshOptions mesh_options(const JobEnvironment& job, const ClusterConfig& cluster
   const Rank further_by = job.world_size + job.rank;  // the ports before are those of channels
   const std::uint32_t number = cluster.channel_port == 0 ? port.number() : cluster.channel_port + further_by;
   options.listen_address = host_and_port(links.addresses.at(job.rank), number);
-  options.store_limit = std::chrono::milliseconds(cluster.dead_after_ms);
+  if (!job.store.starts_with("embedded://")) options.store_limit = std::chrono::milliseconds(cluster.store_silence_ms);
   if (!cluster.channel_reached_at.empty()) options.reached_at = further(cluster.channel_reached_at, further_by);
   // An attempt that meets nothing ends early enough to be told of.
   options.connect_limit =

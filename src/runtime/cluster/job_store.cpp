@@ -1,11 +1,14 @@
 // Reaching the job's store.
 #include "runtime/cluster/job_store.hpp"
 
+#include <chrono>
+
 #include <fmt/format.h>
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/networks.hpp"
+#include "concerto/comm/patient_calls.hpp"
 #include "concerto/comm/stores.hpp"
 #include "concerto/comm/trust.hpp"
 
@@ -63,6 +66,14 @@ std::unique_ptr<Store> open_etcd(const std::string& address, const JobEnvironmen
   places.credentials = is_launchers ? "CONCERTO_STORE_CREDENTIALS" : "security.credentials";
   EtcdConfig etcd = etcd_config(address, job.job, files, security.trusted_fabric);
   etcd.limits.call = store_patience(job.world_size);
+  // What the launcher has reached in the same way is restarting, if it does not answer.
+  const bool is_proven = !job.store.empty() && files == job.store_files &&
+                         etcd_config(address, job.job, files, true).endpoints == etcd.endpoints;
+  if (is_proven) {
+    std::unique_ptr<Store> store = make_etcd_store(etcd);
+    const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(config.cluster.store_silence_ms);
+    if (repeat_until(end, [&] { return store->get("job/open"); })) return store;
+  }
   return open_etcd_store(etcd, places);
 }
 

@@ -111,7 +111,7 @@ void fetch_configs(Store& store, const std::string& mine, std::vector<RankFacts>
 /// The key of the first part of the data that differs, and how.
 std::pair<std::string, std::string> data_difference(const RankFacts& first, const RankFacts& other, Rank rank) {
   const auto [here, there] = std::ranges::mismatch(first.data, other.data);
-  const PartFacts left = here == first.data.end() ? PartFacts{there->key, 0, "none"} : *here;
+  const DataPart left = here == first.data.end() ? DataPart{there->key, 0, "none"} : *here;
   const std::string right = there == other.data.end() || there->key != left.key ? "none" : there->words;
   return {left.key,
           fmt::format("rank 0 on {} has {}, rank {} on {} has {}{}; give every machine the same file", first.place.host,
@@ -126,13 +126,20 @@ std::string facts_key(Rank rank) {
 
 std::string facts_to_json(const RankFacts& facts) {
   Json parts = Json::array();
-  for (const PartFacts& part : facts.data) parts.push_back(Json::array({part.key, part.digest, part.words}));
-  return Json{{"version", facts.version},          {"world_size", facts.world_size},
-              {"config", facts.config_json},       {"parts", parts},
-              {"store_at", facts.place.store_at},  {"host", facts.place.host},
-              {"process", facts.process},          {"incarnation", facts.incarnation},
-              {"network", facts.place.network},    {"address", facts.place.address},
-              {"no_address", facts.place.why},     {"device", facts.place.device},
+  for (const DataPart& part : facts.data) parts.push_back(Json::array({part.key, part.digest, part.words}));
+  return Json{{"version", facts.version},
+              {"command", facts.command},
+              {"world_size", facts.world_size},
+              {"config", facts.config_json},
+              {"parts", parts},
+              {"store_at", facts.place.store_at},
+              {"host", facts.place.host},
+              {"process", facts.process},
+              {"incarnation", facts.incarnation},
+              {"network", facts.place.network},
+              {"address", facts.place.address},
+              {"no_address", facts.place.why},
+              {"device", facts.place.device},
               {"no_device", facts.place.no_device}}
       .dump();
 }
@@ -142,6 +149,7 @@ RankFacts parse_facts(const std::string& text) {
     const Json json = Json::parse(text);
     RankFacts facts;
     facts.version = json.at("version").get<std::string>();
+    facts.command = json.value("command", facts.command);
     facts.world_size = json.at("world_size").get<Rank>();
     facts.config_json = json.at("config").get<std::string>();
     for (const Json& part : json.value("parts", Json::array())) {
@@ -187,6 +195,10 @@ void require_alike(const std::vector<RankFacts>& ranks) {
       differ(fmt::format("rank 0 on {} is version {}, rank {} on {} is version {}", first.place.host, first.version, r,
                          other.place.host, other.version),
              "version");
+    }
+    if (other.command != first.command) {
+      differ(fmt::format("rank 0 runs {}, rank {} on {} runs {}", first.command, r, other.place.host, other.command),
+             "command line");
     }
     if (other.config_json != first.config_json) {
       differ(config_difference(first.config_json, other.config_json, 0, r), "configuration");

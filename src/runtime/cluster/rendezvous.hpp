@@ -11,23 +11,17 @@
 #include "concerto/comm/store.hpp"
 
 #include "runtime/cluster/fabric.hpp"
+#include "setup/training_data.hpp"
 
 namespace concerto {
-
-/// Of the training data, or of a held-out part.
-struct PartFacts {
-  std::string key;  ///< "data.test"
-  std::uint64_t digest = 0;
-  std::string words;  ///< the same for people: "6040 users, 3706 items, 1000209 entries"
-  friend bool operator==(const PartFacts&, const PartFacts&) = default;
-};
 
 /// What must be the same on all ranks, and what is good to know of each.
 struct RankFacts {
   std::string version;
+  std::string command = "train";
   Rank world_size = 1;
-  std::string config_json;      ///< in full, without what may differ from machine to machine
-  std::vector<PartFacts> data;  ///< the training part first
+  std::string config_json;     ///< in full, without what may differ from machine to machine
+  std::vector<DataPart> data;  ///< the training part first
   RankPlace place;
   std::uint64_t process = 0;
   Incarnation incarnation = 1;

@@ -127,6 +127,16 @@ TEST_F(WithEtcd, ARankThatIsToStopWaitsForTheOthersButNotForTheStore) {
   EXPECT_THAT(pass(6, {}), ::testing::EndsWith("nor do the other ranks"));
 }
 
+TEST_F(WithEtcd, AStoreThatFaltersHidesNoStall) {
+  std::string said;
+  for (int second = 0; second < 100 && said.empty(); ++second) {
+    const bool is_silent = second % 10 < 3;
+    if (!is_silent) judge_.heard(2, {1, 3, 7, 0, true}, now_);
+    said = is_silent ? pass(1, {}) : pass(1, {0, 1});
+  }
+  EXPECT_THAT(said, ::testing::StartsWith("rank 2 is stalled"));
+}
+
 TEST_F(WithEtcd, ARankThatStoodStillBlamesNobodyForIt) {
   now_ += Tick{100'000};
   EXPECT_THAT(pass(1, {}), IsEmpty());

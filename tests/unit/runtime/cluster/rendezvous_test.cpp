@@ -48,6 +48,8 @@ TEST(Rendezvous, WhatDiffersIsNamedWithBothRanks) {
   auto other = facts_of(3);
   EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 0 was told of 2 ranks, rank 1 of 3"));
   other = facts_of(2);
+  other.command = "doctor";
+  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 0 runs train, rank 1 on here runs doctor"));
   other.version = "1.2.4";
   EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 1 on here is version 1.2.4"));
   other = facts_of(2);
