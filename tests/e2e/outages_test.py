@@ -12,7 +12,7 @@ from etcd_process import why_not as why_no_etcd
 from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, clean_environment
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from two_machines import TwoMachines, obstacle  # noqa: E402
+from two_machines import TwoMachines, obstacle
 
 # Limits that no test may wait for are ten minutes.
 CONFIG = """

@@ -13,7 +13,7 @@ import unittest
 from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, clean_environment
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from two_machines import TwoMachines, obstacle  # noqa: E402
+from two_machines import TwoMachines, obstacle
 
 CONFIG = """
 [data]
