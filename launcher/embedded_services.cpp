@@ -1,5 +1,6 @@
 // The first launcher's own store, its authority, and the way to them for the others.
 #include <algorithm>
+#include <atomic>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -99,8 +100,11 @@ class FirstServices final : public EmbeddedServices {
  public:
   FirstServices(const ServiceOptions& options, const std::optional<AdvanceToken>& advance)
       : authority_(options.assignment.job, advance ? advance->secret : ""),
-        desk_(authority_, token_for(options, advance), {options.assignment.nodes, options.assignment.ranks_per_node},
-              [this](const std::string& what) { refuse_job(ErrorCode::kBadInput, what); }) {
+        desk_(
+            authority_, token_for(options, advance), {options.assignment.nodes, options.assignment.ranks_per_node},
+            [this](const std::string& what) { refuse_job(ErrorCode::kBadInput, what); },
+            // Only a token made in advance is good for the next try.
+            [this, is_lasting = advance.has_value()] { return is_lasting && is_ending_; }) {
     const Assignment& assignment = options.assignment;
     const bool writes_token = assignment.nodes > 1 && !advance;
     if (writes_token && is_announced(options)) require_to_be_the_only(assignment);
@@ -171,18 +175,23 @@ class FirstServices final : public EmbeddedServices {
     if (is_linked_ && refusal_) peers_->publish_failure(*refusal_);
   }
 
+  void overhear(const PeerEvent& event) override {
+    if (std::holds_alternative<JobFailed>(event) || std::holds_alternative<PeerStopping>(event)) is_ending_ = true;
+  }
   void stop_inviting() override {
     if (lookout_) lookout_->stop();
     if (!join_file_.empty()) remove_join_file(std::exchange(join_file_, {}), desk_.token());
   }
   /// While the store still serves.
   void close() {
+    is_ending_ = true;
     stop_inviting();
     set_linked(false);
     publish_left();
     leave();
   }
 
+  std::atomic<bool> is_ending_{false};
   std::mutex mutex_;
   bool is_linked_ = false;
   std::optional<JobFailure> refusal_;

@@ -11,10 +11,10 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/machine_name.hpp"
 #include "concerto/comm/join.hpp"
 
 #include "peer_link.hpp"
-#include "process_posix.hpp"
 
 namespace concerto {
 namespace {
@@ -30,7 +30,7 @@ std::string shape_of(const Assignment& assignment) {
 
 /// The second line tells apart containers of one name, whose processes have the same numbers.
 std::string this_process() {
-  return fmt::format("process {} on {}\n{}", ::getpid(), host_name(), std::random_device()());
+  return fmt::format("process {} on {}\n{}", ::getpid(), machine_name(), std::random_device()());
 }
 
 /// Throws, and ends the job, where `announced` is not what shape_of() says of this launcher.

@@ -48,6 +48,20 @@ std::string beginning_of(const std::filesystem::path& path) {
   return text;
 }
 
+/// Whether nothing is lost with what lies there: it is absent, empty, or the token that a launcher 0 wrote.
+bool is_replaceable(const std::filesystem::path& path) {
+  const std::string text = beginning_of(path);  // first, as its job may remove it meanwhile
+  struct stat facts {};
+  if (::lstat(path.c_str(), &facts) != 0) return true;  // writing tells what is wrong with the place
+  if (!S_ISREG(facts.st_mode) || facts.st_size > kMostBytes) return false;
+  try {
+    if (facts.st_size > 0) (void)parse_join_token(text, path.string());
+    return true;
+  } catch (const Error&) {
+    return false;
+  }
+}
+
 /// By errno.
 Failure unopened(const std::filesystem::path& path) {
   const int error = errno;
@@ -78,6 +92,13 @@ std::optional<std::string> objection_to(const JoinFileFacts& facts, uid_t user) 
 }
 
 void write_join_file(const std::filesystem::path& path, const JoinToken& token) {
+  if (!is_replaceable(path)) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} exists and cannot be read as a token, so it is left as it is; name a new file, or a "
+                            "readable one that holds the line of --new-join-token alone",
+                            path.string()),
+                "--join-file");
+  }
   // Not by the number of the process, which is the same in every container.
   const std::string temporary = fmt::format("{}.new-{:.12}", path.string(), token.fingerprint);
   Descriptor out(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));

@@ -33,7 +33,7 @@ struct JoinFileFacts {
 [[nodiscard]] std::optional<std::string> objection_to(const JoinFileFacts& facts, uid_t user);
 
 /// Whole or not at all, in the place of an older one, readable by its user alone. Error{kIo}, also where the file
-/// system does not keep the mode.
+/// system does not keep the mode; kBadInput where anything but an empty file or a job's token lies there.
 void write_join_file(const std::filesystem::path& path, const JoinToken& token);
 /// kUnreachable: there is none yet. kRefused: it is no regular file, or as objection_to() says; links are followed on
 /// read-only mounts alone. kCorrupt: it holds no token. No message tells a secret.

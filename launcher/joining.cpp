@@ -30,18 +30,25 @@ Failure with_port_named(Failure failure, const std::string& address) {
   return failure;
 }
 
+bool is_of_another_job(const AnyToken& given, const Assignment& assignment) {
+  const auto* token = std::get_if<JoinToken>(&given);
+  return token != nullptr && !assignment.job.empty() && assignment.job != token->job;
+}
+
 Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assignment,
                                    std::chrono::milliseconds limit) {
   if (const auto* token = std::get_if<JoinToken>(&given)) {
-    if (assignment.job.empty() || assignment.job == token->job) return *token;
+    if (!is_of_another_job(given, assignment)) return *token;
     return Failure{FailureKind::kMismatch,
                    fmt::format("the join token is of job {}, not {}", token->job, assignment.job)};
   }
   const Result<ShownJob> shown = look_at_job(assignment.rendezvous, limit);
   if (!shown) return with_port_named(shown.failure(), assignment.rendezvous);
   if (!assignment.job.empty() && assignment.job != shown.value().job) {
-    return Failure{FailureKind::kMismatch, fmt::format("launcher 0 at {} has --job {}, not {}", assignment.rendezvous,
-                                                       shown.value().job, assignment.job)};
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("launcher 0 at {} has --job {}, not {}", assignment.rendezvous, shown.value().job, assignment.job),
+        "--job");
   }
   return redeem(std::get<AdvanceToken>(given), shown.value());
 }
@@ -52,6 +59,10 @@ Result<JoinedJob> try_to_join(const JoinApplicant& applicant, const Result<AnyTo
   const Result<JoinToken> token = token_of_the_job(given.value(), assignment, limit);
   if (!token) return token.failure();
   Result<JoinedCredentials> joined = applicant.ask(token.value(), limit);
+  if (!joined && joined.failure().kind == FailureKind::kMismatch &&
+      std::holds_alternative<AdvanceToken>(given.value())) {
+    return Failure{FailureKind::kLost, token.value().address + ": another launcher 0 has just taken its place"};
+  }
   if (!joined) return with_port_named(joined.failure(), token.value().address);
   return JoinedJob{token.value().job, std::move(joined).value()};
 }
@@ -79,22 +90,27 @@ JoinedJob join_job(const ServiceOptions& options) {
     if (kind == FailureKind::kTimeout) longest = std::max(longest, store_patience(assignment.nodes));
     if (kind == FailureKind::kConflict) throw Error(ErrorCode::kBadInput, reason);
     if (kind == FailureKind::kRefused && given && std::holds_alternative<AdvanceToken>(given.value())) {
-      // The token is right, and this may be a job's next try that has met the last one: worth a scheduler's retry.
+      // The token is right, and launcher 0 may not know yet that this one's forerunner is dead: worth a retry.
       throw Error(ErrorCode::kIo, reason, "--rendezvous");
     }
+    const bool is_other_job = given && is_of_another_job(given.value(), assignment);
+    const char* const place = is_other_job ? "--job" : source;
     // A file may be left over from a job that has died, as after a requeue: then the right one is still to come.
     const bool may_change = is_in_file && (given ? std::holds_alternative<JoinToken>(given.value())
                                                  : !is_given_join_file(options.join_file));
     if (kind == FailureKind::kRefused || (!may_change && !may_pass(joined.failure()))) {
-      throw Error(ErrorCode::kBadInput, reason, source);
+      throw Error(ErrorCode::kBadInput, reason, place);
     }
     const bool is_stale = kind == FailureKind::kMismatch;
-    if (is_stale) reason += "; the join file is left over from another job, or two launchers have --node-rank 0";
+    if (is_stale) {
+      reason += fmt::format("; the join file is left over from another job, or {}",
+                            is_other_job ? "the launchers differ in --job" : "two launchers have --node-rank 0");
+    }
     if (left().count() <= 0) {
       throw Error(is_stale ? ErrorCode::kBadInput : ErrorCode::kIo,
                   fmt::format("launcher 0 was not found within {} s: {}",
                               std::chrono::duration<double>(options.join_limit).count(), reason),
-                  is_stale || !given ? source : "--rendezvous");
+                  is_stale || !given ? place : "--rendezvous");
     }
     options.pause("launcher 0: " + reason);
   }

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/machine_name.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/stores.hpp"
@@ -123,7 +124,7 @@ std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& mac
   // In a large job a sign of life may queue behind the handshakes of all others.
   serving.lost_after = plan.options.lost_after.value_or(std::min(store_patience(plan.assignment.nodes), Tick{25'000}));
   serving.store_silence = plan.options.store_silence;
-  serving.host = host_name();
+  serving.host = machine_name();
   auto remind_at = std::chrono::steady_clock::now() + kFirstReminder;
   serving.pause = [&](const std::string& awaited) {
     if (const auto time = std::chrono::steady_clock::now(); time >= remind_at) {
@@ -161,6 +162,7 @@ int run_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& gu
   options.supervisor.node = plan.assignment.node_rank;
   options.supervisor.nodes = plan.assignment.nodes;
   options.supervisor.grace = plan.options.grace;
+  options.supervisor.fails_on_sigterm = plan.options.fails_on_sigterm;
   options.supervisor.time_limit = plan.options.time_limit;
   for (const RankPlan& rank : plan.ranks) options.supervisor.ranks.push_back(rank.job.rank);
   options.process_of = [&](Rank rank, const RankGrant& grant) {

@@ -28,10 +28,7 @@ std::string MemoryKills::explain_kill() {
   ++explained_;
   constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 60U;  // version 1 says about 2^63 for none, version 2 "max"
   std::uint64_t least = kNoLimit;
-  for (const ControlGroup& group : groups_) {
-    std::ifstream file(group.folder / (group.is_unified ? "memory.max" : "memory.limit_in_bytes"));
-    if (std::uint64_t limit = 0; file >> limit) least = std::min(least, limit);
-  }
+  for (const ControlGroup& group : groups_) least = std::min(least, memory_limit_bytes(group));
   if (least == kNoLimit) return "out of memory, killed by the kernel; start fewer ranks on this machine";
   return fmt::format(
       "out of memory, killed at the limit of {} MiB of its container or control group; raise it, or start "

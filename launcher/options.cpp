@@ -125,7 +125,8 @@ void declare(CLI::App& program, LauncherOptions& options) {
       .add_option(
           "--join-file", options.join_file,
           "holds the token by which launchers join: launcher 0 writes it, for its user alone, the others read it, "
-          "or its line from CONCERTO_JOIN_TOKEN; one with a token of --new-join-token is only read")
+          "or its line from CONCERTO_JOIN_TOKEN; one with a token of --new-join-token is only read, and needs mode 600 "
+          "or a read-only mount")
       ->type_name("FILE")
       ->envname("CONCERTO_JOIN_FILE");
   program.add_flag("--new-join-token")
@@ -156,6 +157,8 @@ void declare(CLI::App& program, LauncherOptions& options) {
       ->check(whole(0, 1U << 20U));
   add_seconds(program, "--grace", options.grace, "after SIGTERM, when a rank has failed, before SIGKILL (default 10)");
   add_seconds(program, "--time-limit", options.time_limit, "for the whole job; 0: none (default)");
+  program.add_flag("--fail-on-sigterm", options.fails_on_sigterm,
+                   "end with 143 where SIGTERM to any launcher has stopped the job, so that a scheduler tries again");
   program.add_flag("--dry-run", options.is_dry_run, "say what would be started, start nothing");
 }
 

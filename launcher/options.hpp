@@ -30,6 +30,7 @@ struct LauncherOptions {
   std::chrono::milliseconds store_silence{60'000};
   std::chrono::milliseconds grace{10'000};
   std::chrono::milliseconds time_limit{0};
+  bool fails_on_sigterm = false;
   bool is_dry_run = false;
   std::vector<std::string> command;  ///< the program to run and its arguments, never empty
 };

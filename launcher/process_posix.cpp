@@ -281,11 +281,6 @@ std::size_t machine_processors() noexcept {
   return count > 0 ? static_cast<std::size_t>(count) : 1;
 }
 
-std::string host_name() {
-  std::array<char, 256> name{};
-  return ::gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "";
-}
-
 std::uint64_t raise_descriptor_limit(std::uint64_t wanted) noexcept {
   rlimit present{};
   if (::getrlimit(RLIMIT_NOFILE, &present) != 0) return wanted;

@@ -70,8 +70,6 @@ bool kill_descendants(int limit_ms) noexcept;
 /// Processors that the machine has in use.
 [[nodiscard]] std::size_t machine_processors() noexcept;
 
-/// What this machine or container calls itself.
-[[nodiscard]] std::string host_name();
 /// Raises the soft limit of open files towards `wanted`, as far as the hard one allows, and returns what it is then.
 [[nodiscard]] std::uint64_t raise_descriptor_limit(std::uint64_t wanted) noexcept;
 

@@ -50,6 +50,7 @@ std::vector<PeerEvent> StoreServices::take_events() {
   if (!peers_) return {};
   std::vector<PeerEvent> events = peers_->take_events();
   if (peers_->have_all_joined()) stop_inviting();
+  for (const PeerEvent& event : events) overhear(event);
   return events;
 }
 

@@ -31,6 +31,8 @@ class StoreServices : public JobServices {
   [[nodiscard]] virtual Descriptor credentials_of(Rank rank, Incarnation incarnation) = 0;
   /// When all launchers have been there, perhaps again and again.
   virtual void stop_inviting() {}
+  /// Each event, before the launcher has it.
+  virtual void overhear(const PeerEvent& /*event*/) {}
 
   void meet_peers(const ServiceOptions& options);
   void leave() noexcept;

@@ -252,6 +252,7 @@ void Supervisor::signalled(int number, Tick now) {
     }
   } else if (phase_ == Phase::kRunning) {
     phase_ = Phase::kAskedToStop;
+    if (passed_on == SIGTERM) is_terminated_ = true;
     stop_signal_ = passed_on;
     effects_.push_back(Notice{fmt::format("{}: passed on to {} rank{}; again to end {} at once", signal_name(number),
                                           running, running == 1 ? "" : "s", running == 1 ? "it" : "them")});
@@ -299,6 +300,7 @@ void Supervisor::job_failed(const JobFailure& failure, Tick now) {
 }
 
 void Supervisor::node_stopping(std::uint32_t node, int signal) {
+  if (signal == SIGTERM || signal == SIGHUP) is_terminated_ = true;
   if (is_over_ || node == options_.node || std::exchange(is_stop_announced_, true) || stop_signal_ != 0) return;
   effects_.push_back(Notice{fmt::format("{} got {} and stops {}", name_of(node), signal_name(signal), ranks_of(node))});
 }
@@ -329,8 +331,13 @@ void Supervisor::node_lost(std::uint32_t node, const std::string& evidence, Tick
     effects_.push_back(Notice{fmt::format(
         "warning: {} is gone since the store was silent; how its ranks ended is not known", name_of(node))});
   } else if (!ended_nodes_.contains(node)) {
-    const JobFailure loss{
-        node, kNoRank, kRefused, fmt::format("its launcher is lost, with {}: {}", ranks_of(node), evidence), {}};
+    JobFailure loss{node, kNoRank, kRefused, {}, {}};
+    loss.message = absent_nodes_.contains(node)
+                       ? fmt::format(
+                             "{}; check that its launcher was started with --node-rank {}, what it says, and that it "
+                             "reaches {}; or raise --join-limit",
+                             evidence, node, options_.rendezvous)
+                       : fmt::format("its launcher is lost, with {}: {}", ranks_of(node), evidence);
     note_loss(loss);
     fail(loss, now);
   }
@@ -427,6 +434,10 @@ void Supervisor::finish_if_done(Tick now) {
   int status = failure_ ? failure_->status : 0;
   // Stopped before every rank was there: the job has not been done, whatever those that ran say.
   if (!failure_ && next_to_spawn_ < options_.ranks.size()) status = kSignalBase + stop_signal_;
+  if (options_.fails_on_sigterm && is_terminated_) {
+    status = kSignalBase + SIGTERM;
+    effects_.push_back(Notice{fmt::format("the job was stopped by SIGTERM: status {} (--fail-on-sigterm)", status)});
+  }
   if (options_.nodes > 1 && options_.node > 0) effects_.push_back(PublishLeft{});
   std::erase_if(losses_, [this](const JobFailure& loss) { return failure_ && loss.node == failure_->node; });
   effects_.push_back(Finish{status, failure_, losses_});

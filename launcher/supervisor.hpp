@@ -45,6 +45,7 @@ struct SupervisorOptions {
   std::size_t last_lines = 20;    ///< of a failed rank, in the final message
   std::size_t line_bytes = 1000;  ///< of each of them
   std::string rendezvous;         ///< for messages
+  bool fails_on_sigterm = false;  ///< a job that SIGTERM or SIGHUP stopped ends with 143, whatever its ranks say
 };
 
 /// How a process ended.
@@ -198,6 +199,7 @@ class Supervisor {
   bool is_store_away_ = false;
   bool has_ended_unheard_ = false;  ///< well, while the store was away: others may have done so too, and left
   bool is_stop_announced_ = false;  ///< by another launcher
+  bool is_terminated_ = false;      ///< SIGTERM was passed on to running ranks, here or by another launcher
   int stop_signal_ = 0;             ///< what the user asked with; 0: nothing
   std::size_t next_to_spawn_ = 0;
   std::optional<JobFailure> failure_;

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <charconv>
 #include <fstream>
+#include <limits>
 #include <optional>
 #include <sstream>
 #include <string>
@@ -98,6 +99,19 @@ std::vector<ControlGroup> control_groups(std::string_view controller, const std:
     if (shown.size() > most.size()) most = std::move(shown);
   }
   return most;
+}
+
+std::uint64_t memory_limit_bytes(const ControlGroup& group) {
+  std::uint64_t limit = 0;
+  std::ifstream own(group.folder / (group.is_unified ? "memory.max" : "memory.limit_in_bytes"));
+  if (!(own >> limit)) limit = std::numeric_limits<std::uint64_t>::max();
+  if (group.is_unified) return limit;
+  std::ifstream statistics(group.folder / "memory.stat");
+  std::string name;
+  for (std::uint64_t value = 0; statistics >> name >> value;) {
+    if (name == "hierarchical_memory_limit") return std::min(limit, value);
+  }
+  return limit;
 }
 
 }  // namespace concerto

@@ -2,12 +2,10 @@
 #include "setup/machine.hpp"
 
 #include <algorithm>
-#include <array>
 #include <charconv>
 #include <ctime>
 #include <filesystem>
 #include <fstream>
-#include <limits>
 #include <optional>
 #include <sstream>
 #include <string_view>
@@ -18,8 +16,6 @@
 
 namespace concerto {
 namespace {
-
-constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
 
 std::string file_text(const std::filesystem::path& path) {
   std::ifstream file(path);
@@ -46,14 +42,6 @@ std::optional<std::uint64_t> number(const std::string& text) {
   return value;
 }
 
-/// kNoLimit where a group sets none. Version 1 tells of groups above it too, which a container does not see.
-std::uint64_t group_limit(const ControlGroup& group) {
-  if (group.is_unified) return number(file_text(group.folder / "memory.max")).value_or(kNoLimit);
-  const auto inherited = number(value_of(file_text(group.folder / "memory.stat"), "hierarchical_memory_limit"));
-  return std::min(number(file_text(group.folder / "memory.limit_in_bytes")).value_or(kNoLimit),
-                  inherited.value_or(kNoLimit));
-}
-
 /// What a group leaves. Cached files count as free, also those that are "active" because two ranks have read them.
 std::uint64_t group_headroom(const ControlGroup& group) {
   const char* const usage_file = group.is_unified ? "memory.current" : "memory.usage_in_bytes";
@@ -63,7 +51,7 @@ std::uint64_t group_headroom(const ControlGroup& group) {
   for (const char* cached : {"inactive_file", "active_file"}) {
     used -= std::min(used, number(value_of(statistics, with_children + cached)).value_or(0));
   }
-  const std::uint64_t limit = group_limit(group);
+  const std::uint64_t limit = memory_limit_bytes(group);
   return limit - std::min(limit, used);
 }
 
@@ -72,11 +60,6 @@ std::uint64_t kibibytes(const std::filesystem::path& file, std::string_view key)
 }
 
 }  // namespace
-
-std::string machine_name() {
-  std::array<char, 256> name{};
-  return gethostname(name.data(), name.size() - 1) == 0 ? name.data() : "an unnamed machine";
-}
 
 std::string cpu_model() {
   const std::string name = value_of(file_text("/proc/cpuinfo"), "model name");
@@ -95,7 +78,7 @@ std::uint64_t available_memory_bytes(const std::filesystem::path& root) {
 
 std::uint64_t memory_capacity_bytes(const std::filesystem::path& root) {
   std::uint64_t bytes = kibibytes(root / "proc/meminfo", "MemTotal");
-  for (const ControlGroup& group : control_groups("memory", root)) bytes = std::min(bytes, group_limit(group));
+  for (const ControlGroup& group : control_groups("memory", root)) bytes = std::min(bytes, memory_limit_bytes(group));
   return bytes;
 }
 

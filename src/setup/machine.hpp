@@ -5,10 +5,10 @@
 #include <filesystem>
 #include <string>
 
+#include "concerto/base/machine_name.hpp"
+
 namespace concerto {
 
-/// The host name; a container has its own.
-[[nodiscard]] std::string machine_name();
 /// The processor's name as the system gives it; "unknown" where it gives none.
 [[nodiscard]] std::string cpu_model();
 /// Physical memory in bytes.

@@ -1,9 +1,14 @@
 #!/usr/bin/env python3
 """Jobs whose store is a real etcd: one model, several launchers, what an earlier run left, and what is refused."""
+import contextlib
 import os
+import select
 import shutil
 import signal
+import socket
+import socketserver
 import subprocess
+import threading
 import unittest
 
 import etcd_process
@@ -94,6 +99,25 @@ class LaunchersTest(EtcdTest):
         for status, _, err in self.results(self.start_launcher(1, "true"), self.start_launcher(0, "true")):
             self.assertEqual((status, err), (0, ""))
         self.assertEqual(self.etcd.keys(), [])
+
+    def test_last_words_that_get_no_answer_do_not_keep_the_keys_from_being_cleared(self):
+        swallowed = []
+
+        def relay(client, *_):
+            with socket.create_connection(("127.0.0.1", self.etcd.port)) as etcd, contextlib.suppress(OSError):
+                while data := (source := select.select([client, etcd], [], [])[0][0]).recv(65536):
+                    if b"lease/revoke" in data and not swallowed:
+                        swallowed.append(data)
+                    else:
+                        (etcd if source is client else client).sendall(data)
+
+        server = self.enterContext(socketserver.ThreadingTCPServer(("127.0.0.1", 0), relay))
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        self.addCleanup(server.shutdown)
+        finished = self.launch("--nnodes=2", "--node-rank=0", "--job=slow", "--join-limit=0.1", "--lost-after=60",
+                               f"--rendezvous=etcd://127.0.0.1:{server.server_address[1]}", "--", "true")
+        self.assertIn("has not joined", finished.stderr)
+        self.assertNotIn("/slow/", " ".join(self.etcd.keys()))
 
     def test_a_name_that_is_taken_is_refused(self):
         running = self.start_launcher(0, "echo $$ > here; exec sleep 1000", nodes=1)

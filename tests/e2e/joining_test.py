@@ -12,7 +12,7 @@ import unittest
 from launching import LAUNCHER, SECONDS, LaunchingTest, clean_environment, without_reminders
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "support"))
-from two_machines import TwoMachines, obstacle  # noqa: E402
+from two_machines import TwoMachines, obstacle
 
 WHY_NOT = obstacle()
 if WHY_NOT:
@@ -75,7 +75,7 @@ class JoiningTest(LaunchingTest):
         first = self.start_on(0, script, token)
         self.assert_ends(self.start_on(1, script, self.new_token()), 2,
                          f"CONCERTO_JOIN_TOKEN: launcher 0 at {self.rendezvous} was not given this join token")
-        self.assert_ends(self.start_on(1, script, token, job="other"), 2, r"has --job local-\w+, not other\n")
+        self.assert_ends(self.start_on(1, script, token, job="other"), 2, r"--job: .* --job local-\w+, not other\n")
         self.assert_all_end([first, self.start_on(1, script, token)], 0)
         self.assertEqual(list(self.scratch.iterdir()), [])
 
@@ -149,6 +149,26 @@ class JoiningTest(LaunchingTest):
         (self.scratch / "go").touch()
         self.assert_all_end(running, 0)
 
+    def test_a_successor_waits_out_the_job_that_is_ending(self):
+        token = self.new_token()
+        first = self.start_on(0, f"trap '' TERM; {UNTIL_GO}", token, grace=600)
+        second = self.start_on(1, "until [ -e rank0 ]; do sleep 0.05; done; exit 7", token)
+        self.await_words(first, "the job has failed")
+        successor = self.start_on(1, token=token)
+        self.await_words(successor, "the job there is ending")
+        (self.scratch / "go").touch()
+        self.assert_all_end([first, second], 7, "ended with status 7")
+        self.assert_all_end([self.start_on(0, token=token), successor], 0)
+
+    def test_sigterm_to_one_fails_all_where_that_is_asked_for(self):
+        script = f"trap 'exit 0' TERM; exec 2>&-; {UNTIL_GO}"
+        first, second = [self.start_on(machine, script, fail_on_sigterm="true") for machine in (0, 1)]
+        self.await_files("rank0", "rank1")
+        second.send_signal(signal.SIGTERM)
+        self.await_words(first, "got SIGTERM")
+        (self.scratch / "go").touch()
+        self.assert_all_end([first, second], 143, "the job was stopped by SIGTERM")
+
     def test_an_error_is_shown_once_on_each_machine(self):
         script = '[ $CONCERTO_RANK = 3 ] || exec sleep 1000; echo "concerto: error: the cause" >&2; exit 2'
         processes = [self.start_on(machine, script, nproc_per_node=2) for machine in (0, 1)]
@@ -166,7 +186,7 @@ class JoiningTest(LaunchingTest):
         self.assert_ends(second, 0, "SIGTERM: passed on to 2 ranks")
 
     def test_a_machine_that_vanishes_is_named_though_ranks_fail_first(self):
-        first, second = [self.start_on(machine, f"{UNTIL_GO}; exit 1", nproc_per_node=2, lost_after=3)
+        first, second = [self.start_on(machine, f"{UNTIL_GO}; exit 1", nproc_per_node=2, lost_after=10)
                          for machine in (0, 1)]
         self.await_files("rank0", "rank1", "rank2", "rank3")
         self.machines.cut()

@@ -151,7 +151,7 @@ class SeveralLaunchersTest(LaunchingTest):
         first = self.start_launcher(0, "exec sleep 1000", join_limit=0.3)
         (status, _, err), = self.results(first)
         self.assertEqual(status, 1)
-        self.assertIn("error: node 1: its launcher is lost, with rank 1: it has not joined within 0.3 s\n", err)
+        self.assertIn("error: node 1: it has not joined within 0.3 s; check that its launcher was started", err)
         self.assertFalse(self.join.exists())
 
     def test_nobody_to_join(self):
@@ -194,8 +194,9 @@ class SeveralLaunchersTest(LaunchingTest):
         self.assert_refused(token[:-64] + "0" * 64, "the secret of the join token is not this job's")
         self.assert_refused(re.sub("authority=.{64}", "authority=" + "0" * 64, token),
                             "is not of the job of the join token: its authority has another fingerprint")
-        self.assert_refused(token, "the join token is of job local-\\w+, not another",
-                            options=("--job", "another"))
+        (status, _, err), = self.results(self.start_with_token(token, options=("--job", "another")))
+        self.assertEqual(status, 2)
+        self.assertRegex(err, r"error: --job: the join token is of job local-\w+, not another")
         self.stop(first)
 
     def test_a_launcher_joins_once(self):

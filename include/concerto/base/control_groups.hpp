@@ -1,7 +1,8 @@
 // Where Linux keeps the limits that a container, a service or a scheduler has set for this process: the folders of its
-// control groups, of version 1 or 2. What the files in them mean is left to the caller.
+// control groups, of version 1 or 2.
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
 #include <string_view>
 #include <vector>
@@ -19,5 +20,9 @@ struct ControlGroup {
 /// error. Reads two files of /proc. `root`: the folder in which /proc and the mount points are looked for.
 [[nodiscard]] std::vector<ControlGroup> control_groups(std::string_view controller,
                                                        const std::filesystem::path& root = "/");
+
+/// The limit of a group of "memory"; above 2^62 where it has none or it cannot be read. Version 1 tells of the groups
+/// above it too, which a container does not see. Reads one or two small files.
+[[nodiscard]] std::uint64_t memory_limit_bytes(const ControlGroup& group);
 
 }  // namespace concerto

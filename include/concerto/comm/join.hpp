@@ -102,10 +102,12 @@ class JoinDesk {
  public:
   using ConflictHandler = std::function<void(const std::string& what)>;
   /// `authority` outlives it. `on_conflict` hears, on the network's thread, of a launcher that has the secret and was
-  /// sent away for its shape while the job still waits for launchers.
-  JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape, ConflictHandler on_conflict = {});
+  /// sent away for its shape while the job still waits for launchers. `is_ending` is asked there too.
+  JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape, ConflictHandler on_conflict = {},
+           std::function<bool()> is_ending = {});
   /// kRefused: the secret is not this job's, the token has expired, the launcher is none that may join or has joined
   /// already with other keys, a request is none. kConflict: another number of launchers or ranks.
+  /// kUnreachable: the job is ending, and its next try may soon be at this address.
   [[nodiscard]] Result<JoinGrant> decide(const JoinRequest& request, WallTime now);
   /// On the network's thread.
   [[nodiscard]] ChannelEvents accept(std::shared_ptr<Channel> channel);
@@ -118,6 +120,7 @@ class JoinDesk {
   JoinToken token_;
   JoinShape shape_;
   ConflictHandler on_conflict_;
+  std::function<bool()> is_ending_;
   std::map<std::uint32_t, std::vector<std::string>> joined_;  ///< with their requests
   std::deque<std::shared_ptr<Channel>> waiting_;
 };
@@ -129,7 +132,7 @@ struct JoinedCredentials {
   std::map<Rank, Credentials> ranks;
 };
 
-/// Asks the first launcher; blocks, at most `limit`. kRefused and kConflict as JoinDesk::decide says; kMismatch where
+/// Asks the first launcher; blocks, at most `limit`. Fails as JoinDesk::decide says; kMismatch where
 /// another authority answers than the token names; else what the connection met.
 [[nodiscard]] Result<JoinedCredentials> join(const JoinToken& token, std::uint32_t node, const JoinShape& shape,
                                              std::chrono::milliseconds limit);

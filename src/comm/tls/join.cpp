@@ -58,11 +58,19 @@ std::optional<std::string> shape_conflict(const JoinShape& first, std::uint32_t 
 
 // ---- The desk -------------------------------------------------------------------------------------------------------
 
-JoinDesk::JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape, ConflictHandler on_conflict)
-    : authority_(authority), token_(std::move(token)), shape_(shape), on_conflict_(std::move(on_conflict)) {}
+JoinDesk::JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape, ConflictHandler on_conflict,
+                   std::function<bool()> is_ending)
+    : authority_(authority),
+      token_(std::move(token)),
+      shape_(shape),
+      on_conflict_(std::move(on_conflict)),
+      is_ending_(std::move(is_ending)) {}
 
 Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
   if (!is_same(request.secret, token_.secret)) return refused("the secret of the join token is not this job's");
+  if (is_ending_ && is_ending_()) {
+    return Failure{FailureKind::kUnreachable, "the job there is ending, and its next try has not begun"};
+  }
   if (const auto known = joined_.find(request.node); known != joined_.end() && known->second != request.requests) {
     return refused(
         fmt::format("launcher {} has joined already; each launcher needs a --node-rank of its own", request.node));

@@ -14,6 +14,7 @@ constexpr std::uint16_t kRequest = 0x4a00;
 constexpr std::uint16_t kGrant = 0x4a01;
 constexpr std::uint16_t kRefusal = 0x4a02;
 constexpr std::uint16_t kOtherPlan = 0x4a03;
+constexpr std::uint16_t kJobEnding = 0x4a04;
 constexpr std::size_t kNumbers = 4;  // secret, node, nodes, ranks a node: before the certificate requests
 constexpr std::size_t kMostRefusal = 1'000;
 
@@ -59,6 +60,7 @@ Message encode(const JoinGrant& grant) {
 
 Message encode(const Failure& refusal) {
   Message message{refusal.kind == FailureKind::kConflict ? kOtherPlan : kRefusal, 0, {}};
+  if (refusal.kind == FailureKind::kUnreachable) message.type = kJobEnding;
   pack(message.payload, refusal.message);
   return message;
 }
@@ -78,13 +80,14 @@ Result<JoinGrant> parse_join_answer(const Message& message) {
   if (texts && message.type == kGrant && texts->size() > 1) {
     return JoinGrant{texts->front(), {texts->begin() + 1, texts->end()}};
   }
-  const bool is_refusal = message.type == kRefusal || message.type == kOtherPlan;
+  const bool is_refusal = message.type == kRefusal || message.type == kOtherPlan || message.type == kJobEnding;
   if (!texts || !is_refusal || texts->size() != 1 || texts->front().size() > kMostRefusal) {
     return Failure{FailureKind::kCorrupt, "the answer to a request to join is none"};
   }
   std::string words = texts->front();
   std::ranges::replace_if(
       words, [](char letter) { return letter < ' ' || letter > '~'; }, '?');
+  if (message.type == kJobEnding) return Failure{FailureKind::kUnreachable, std::move(words)};
   return Failure{message.type == kOtherPlan ? FailureKind::kConflict : FailureKind::kRefused, std::move(words)};
 }
 

@@ -23,6 +23,7 @@ namespace {
 constexpr std::string_view kName = "first.test";
 std::atomic<bool> is_known{false};
 std::atomic<int> lookups{0};
+std::atomic<int> detour{0};  ///< the port to which the next look-up alone leads
 
 }  // namespace
 
@@ -30,6 +31,8 @@ extern "C" int getaddrinfo(const char* host, const char* service, const addrinfo
   static const auto of_the_system = reinterpret_cast<decltype(&getaddrinfo)>(dlsym(RTLD_NEXT, "getaddrinfo"));
   if (host == nullptr || host != kName) return of_the_system(host, service, hints, found);
   ++lookups;
+  if (const int port = detour.exchange(0))
+    return of_the_system("127.0.0.1", std::to_string(port).c_str(), hints, found);
   return is_known ? of_the_system("127.0.0.1", service, hints, found) : EAI_NONAME;
 }
 
@@ -129,6 +132,22 @@ TEST_F(EmbeddedServicesTest, TheFileOfAnEarlierTryOfTheSameJobIsWaitedOut) {
   };
   EXPECT_EQ(make_job_services(joining)->store(), first->store());
   EXPECT_THAT(said, ::testing::HasSubstr("the join file is left over from another job"));
+}
+
+TEST_F(EmbeddedServicesTest, AFirstLauncherThatIsReplacedBetweenLookAndRequestIsAskedAgain) {
+  is_known = true;
+  ServiceOptions serving = options(0);
+  ServiceOptions joining = options(1);
+  serving.join_token = joining.join_token = format_advance_token({draw_join_secret()});
+  const auto next = make_job_services(serving);
+  const Descriptor other(::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  detour = hold_port(other);
+  serving.assignment.rendezvous = fmt::format("127.0.0.1:{}", detour.load());
+  const auto last = make_job_services(serving);
+  std::string said;
+  joining.pause = [&](const std::string& awaited) { said += awaited; };
+  EXPECT_EQ(make_job_services(joining)->store(), next->store());
+  EXPECT_THAT(said, ::testing::HasSubstr("another launcher 0 has just taken its place"));
 }
 
 }  // namespace

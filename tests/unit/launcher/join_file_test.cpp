@@ -33,7 +33,7 @@ class JoinFileTest : public ::testing::Test {
 };
 
 TEST_F(JoinFileTest, ComesBackAsItWasAndIsPrivate) {
-  write("an older one", 0644);
+  write("", 0644);
   write_join_file(path_, example());
   const auto read = read_join_file(path_);
   ASSERT_TRUE(read.ok());
@@ -68,6 +68,15 @@ TEST_F(JoinFileTest, NonsenseIsCorruptAndNotQuoted) {
 
 TEST_F(JoinFileTest, WhereItCannotBeWrittenIsSaid) {
   EXPECT_THROW(write_join_file(folder_ / "no" / "join", example()), Error);
+}
+
+TEST_F(JoinFileTest, WhatNoLauncherWroteIsNotReplaced) {
+  for (const std::string& text : {std::string("user,item\n1,2\n"), " " + format_advance_token({std::string(64, '5')}),
+                                  format_join_token(example()) + "\nnotes\n"}) {
+    write(text);
+    EXPECT_THROW(write_join_file(path_, example()), Error);
+    EXPECT_EQ(std::filesystem::file_size(path_), text.size());
+  }
 }
 
 TEST_F(JoinFileTest, OnlyItsWriterRemovesIt) {

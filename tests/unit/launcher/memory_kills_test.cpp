@@ -28,6 +28,9 @@ TEST(MemoryKills, EachNewKillExplainsOneDeathByTheLeastLimit) {
     std::ofstream(top / limit) << "67108864\n";
     EXPECT_THAT(kills.explain_kill(), ::testing::StartsWith("out of memory, killed at the limit of 64 MiB"));
     EXPECT_EQ(kills.explain_kill(), "");
+    count(5);
+    std::ofstream(top / "memory.stat") << "cache 0\nhierarchical_memory_limit 33554432\n";
+    EXPECT_THAT(kills.explain_kill(), ::testing::HasSubstr(is_unified ? "64 MiB" : "32 MiB"));
     std::filesystem::remove_all(top);
   }
   EXPECT_EQ(MemoryKills({}).explain_kill(), "");
