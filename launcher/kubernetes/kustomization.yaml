@@ -15,11 +15,30 @@ resources:
 patches:
   - path: policy.yaml
   - path: settings.yaml
-# The number of pods is said once.
 replacements:
+  # The number of pods is said once.
   - source: {kind: Job, fieldPath: spec.completions}
     targets:
       - select: {kind: Job}
         fieldPaths:
           - spec.parallelism
           - spec.template.spec.containers.[name=launcher].env.[name=CONCERTO_NNODES].value
+  # All names follow a namePrefix or nameSuffix in this file.
+  - source: {kind: Job, fieldPath: metadata.name}
+    targets:
+      - select: {kind: Service}
+        fieldPaths:
+          - spec.selector.job-name
+      - select: {kind: Job}
+        fieldPaths:
+          - spec.template.spec.subdomain
+          - spec.template.spec.containers.[name=launcher].env.[name=CONCERTO_JOB].value
+      # First NAME:PORT, then NAME-0. before it.
+      - select: {kind: Job}
+        fieldPaths:
+          - spec.template.spec.containers.[name=launcher].env.[name=CONCERTO_RENDEZVOUS].value
+        options: {delimiter: ":", index: 0}
+      - select: {kind: Job}
+        fieldPaths:
+          - spec.template.spec.containers.[name=launcher].env.[name=CONCERTO_RENDEZVOUS].value
+        options: {delimiter: "-0.", index: -1}

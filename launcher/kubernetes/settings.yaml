@@ -13,7 +13,9 @@ spec:
         - name: launcher
           # A node keeps the image that it has of a tag: give every new image a new one.
           imagePullPolicy: IfNotPresent
-          command: ["concerto-launch", "--nproc-per-node", "2", "--grace", "60", "--", "concerto", "train", "run.toml"]
+          # Without --fail-on-sigterm an eviction may complete the Job, with a model of fewer epochs.
+          command: ["concerto-launch", "--nproc-per-node", "2", "--grace", "60", "--fail-on-sigterm",
+                    "--", "concerto", "train", "run.toml"]
           # Requests equal limits: the slowest rank sets the pace, and the loss of one pod ends the run.
           resources:
             requests:

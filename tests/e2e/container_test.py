@@ -85,6 +85,7 @@ class ContainerTest(ImageTest):
         process.send_signal(signal.SIGINT)
         status, said = finish()
         self.assertEqual(status, 0, said)
+        self.assertEqual(said.splitlines()[-1], f"run-job: the last complete epoch is kept in {self.scratch}/model")
         self.assertRegex(said, r"1 thread: .*quota")
         self.assert_is_of_the_reported_epoch("model")
         self.assert_nothing_is_left()
@@ -96,16 +97,29 @@ class ContainerTest(ImageTest):
         self.podman.run("podman", "stop", "job-1")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
-                         (4, "run-job: error: container job-1 (ranks 2 to 3) was stopped by SIGTERM"), said)
+                         (4, "run-job: error: container job-1 (ranks 2 to 3) was stopped by SIGTERM; the older model "
+                             f"stays, and the last complete epoch is kept in {self.scratch}/model.partial"), said)
         self.assertTrue(self.files_of("model") == older)
         self.assert_is_of_the_reported_epoch("model.partial")
 
-    def test_a_container_is_killed(self):
+    def test_a_model_that_would_go_with_its_container_is_refused(self):
+        finished = self.podman.run(*self.job("--", *TRAIN, "--set", "output.model=/tmp/model"))
+        self.assertEqual(finished.returncode, 2, finished.stdout)
+        self.assertRegex(finished.stderr, f"output.model: .*; containers see only {self.scratch}, as /data\n")
+        self.assertNotIn("epoch 1/", finished.stdout)
+
+    def test_a_container_is_killed_and_nothing_for_it_takes_the_default_route(self):
+        # Both ends of this way out are in the test's namespace.
+        self.podman.output("sh", "-ec", "ip link add out type veth peer name end; ip link set out up; "
+                           "ip link set end up; ip route add default dev out; "
+                           "iptables -t mangle -A POSTROUTING -o out -d 198.19.128.0/17")
+        self.addCleanup(self.podman.run, "ip", "link", "delete", "out")
         finish = self.follow(self.podman.start(*self.job("--", *TRAIN, *ENDLESS)))
         self.podman.run("podman", "kill", "job-0")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
                          (137, "run-job: error: container job-0 (ranks 0 to 1) was killed by SIGKILL"), said)
+        self.assertIn("-o out -c 0 0", self.podman.output("iptables", "-t", "mangle", "-v", "-S", "POSTROUTING"))
         self.assertFalse((self.scratch / "model").exists())
         self.assert_nothing_is_left()
 
@@ -129,6 +143,7 @@ class ContainerTest(ImageTest):
             ((), 2, "give either --example or a command"),
             ((f"--data={self.scratch}/none", "id"), 2, "none is not a folder"),
             (("--podman=2:--init", "id"), 2, "the containers are 0 to 1"),
+            (("--memory=8", "id"), 2, "--memory needs a unit"),
             (("--image=absent", "id"), 1, "build-image makes it"),
             (("--podman=1:--memory=much", "id"), 1, "memory"),
         ):

@@ -46,6 +46,10 @@ class KubernetesTest(LaunchingTest):
         self.assertEqual(spec["backoffLimit"], 0)
         self.assertEqual(self.pod["restartPolicy"], "Never")
 
+    def test_the_volume_is_given_to_the_group_of_the_image(self):
+        self.assertRegex((SOURCE / "launcher/container/Containerfile").read_text(),
+                         rf"\nUSER \d+:{self.pod['securityContext']['fsGroup']}\n")
+
     def test_the_launcher_understands_it(self):
         command = self.container["command"]
         self.assertEqual(command[0], "concerto-launch")

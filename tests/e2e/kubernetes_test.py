@@ -48,6 +48,13 @@ class DescriptionTest(TrainingTest):
         self.assertEqual((spec["completions"], spec["parallelism"]), (5, 5))
         self.assertIn({"name": "CONCERTO_NNODES", "value": "5"}, spec["template"]["spec"]["containers"][0]["env"])
 
+    def test_every_name_follows_a_prefix_and_a_suffix(self):
+        file = shutil.copytree(FILES, self.scratch / "mine") / "kustomization.yaml"
+        file.write_text(file.read_text() + "namePrefix: my-\nnameSuffix: -b\n")
+        text = rendered(file.parent)
+        self.assertIn(" my-concerto-train-b-0.my-concerto-train-b:29500\n", text)
+        self.assertNotIn("concerto-train", text.replace("my-concerto-train-b", ""))
+
     def test_a_pod_gets_what_it_asks_for_and_shared_memory(self):
         pod = job_in(rendered())["spec"]["template"]["spec"]
         container = pod["containers"][0]
@@ -66,9 +73,10 @@ class DescriptionTest(TrainingTest):
             ("--time-limit=0.1", "--", "sleep", "1000"))]
         self.assertEqual(final, codes["values"])
 
-        self.concerto("train", "run.toml")
-        evicted = subprocess.Popen([LAUNCHER, *train, *ENDLESS], cwd=self.scratch, env=clean_environment(), text=True,
-                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        command = job_in(rendered())["spec"]["template"]["spec"]["containers"][0]["command"]
+        evicted = subprocess.Popen([LAUNCHER, *command[1:command.index("--")], *train, *ENDLESS], cwd=self.scratch,
+                                   env=clean_environment(), text=True, stdin=subprocess.DEVNULL,
+                                   stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
         finish = self.follow(evicted)
         evicted.terminate()
         for status in (finish()[0], self.launch_shell(1, "kill -9 $$").returncode):

@@ -2,11 +2,13 @@
 """launcher/ssh/run-job against a real sshd on each of two machines, which are network namespaces."""
 import os
 import pathlib
+import runpy
 import shlex
 import signal
 import subprocess
 import sys
 import unittest
+import unittest.mock
 
 from containers import ENDLESS, TrainingTest, skip
 from launching import LAUNCHER, SECONDS, SOURCE, clean_environment
@@ -16,6 +18,17 @@ from two_machines import TwoMachines, obstacle
 
 SSHD = "/usr/sbin/sshd"
 HOSTS = ("first", "second")
+
+
+class SupervisionTest(unittest.TestCase):
+    def test_after_a_failure_the_others_get_one_signal(self):
+        supervise = runpy.run_path(str(SOURCE / "launcher/ssh/run-job"))["supervise"]
+        supervise.__globals__["SECONDS_AFTER_FAILURE"] = 0.01
+        launchers = [subprocess.Popen(["sh", "-c", script], stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0)
+                     for script in ("read name; echo $name; timeout 0.3 cat", "exit 255")]
+        with unittest.mock.patch("signal.signal"):
+            self.assertEqual(supervise(HOSTS, launchers), 255)
+        self.assertEqual([launcher.communicate()[0] for launcher in launchers], [b"TERM\n", b""])
 
 
 class SshTest(TrainingTest):
