@@ -431,9 +431,8 @@ class Judge {
     } catch (const Error&) {
       return;  // an address is wrong: "links" says so
     }
-    const bool has_certificates = ranks_.front().store.starts_with("embedded");
     try {
-      const RankLinks links = choose_links(places_, without_nccl(expected_.config), has_certificates);
+      const RankLinks links = choose_links(places_, without_nccl(expected_.config));
       const std::string over = fmt::format("{} link{}", between, between == 1 ? "" : "s");
       found_.ok("encryption", 0,
                 between == 0 ? "factors do not leave the machine"
@@ -442,16 +441,14 @@ class Judge {
                     : fmt::format("factors go in the clear over {}, which is allowed", over));
     } catch (const Error& error) {
       found_.problem("encryption", 0, fmt::format("{}: {}", error.where(), without_advice(error.message())),
-                     way_to_encrypt(has_certificates));
+                     way_to_encrypt());
     }
   }
 
   /// All that stands between this job and encrypted channels.
-  std::string way_to_encrypt(bool has_certificates) const {
+  std::string way_to_encrypt() const {
     const Config& config = expected_.config;
     std::vector<std::string_view> steps;
-    if (!has_certificates)
-      steps.emplace_back("concerto-launch --rendezvous HOST:PORT, whose store issues certificates");
     if (config.security.plain_channel) steps.emplace_back("security.plain_channel = false");
     if (config.cluster.collectives == "gloo" || config.cluster.collectives == "nccl") {
       steps.emplace_back(R"(cluster.collectives = "channel")");

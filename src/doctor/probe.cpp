@@ -157,7 +157,7 @@ void connect_and_measure(const JobEnvironment& job, const JobStore& meeting_plac
   for (const RankFacts& rank : ranks) places.push_back(rank.place);
   RankLinks links;
   try {
-    links = choose_links(places, without_nccl(config), meeting_place.credentials().has_value());
+    links = choose_links(places, without_nccl(config));
   } catch (const Error&) {
     // What is not allowed is told as that; whether the links are there is measured all the same.
     links = {"gloo", addresses_used(places, config.cluster), {}, ""};
@@ -265,6 +265,7 @@ std::vector<Facts> probe_together(const JobEnvironment& job, const JobStore& mee
   me.world_size = job.world_size;
   me.config_json = comparable_config(config_to_json(config));
   me.place = mine.place;
+  me.place.authority = meeting_place.own_authority();
   me.incarnation = job.incarnation;
   std::vector<RankFacts> ranks;
   try {

@@ -127,7 +127,7 @@ TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer&
   Store& store = setup.meeting_place.store();
   Heartbeats heartbeats(store, setup.job.rank, setup.job.world_size, setup.judge.limits.dead_after);
   run.heartbeats = &heartbeats;
-  const auto network = make_rank_network(setup.job, setup.meeting_place, setup.inputs.config);
+  const auto network = make_rank_network(setup.job, setup.meeting_place, setup.inputs.config, setup.links);
   const ClusterConfig& cluster = setup.inputs.config.cluster;
   const ReservedPort port(setup.links.addresses.at(setup.job.rank), parse_port_range(cluster.ports));
   const MeshOptions mesh = mesh_options(setup.job, cluster, setup.links, port);

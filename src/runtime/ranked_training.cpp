@@ -36,7 +36,8 @@ Collective collective_of(const JobEnvironment& job, const RankedInputs& inputs) 
                            job.world_size, wish);
 }
 
-RankFacts facts_of(const JobEnvironment& job, const RankedInputs& inputs, const Backend& backend) {
+RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
+                   const Backend& backend) {
   RankFacts facts;
   facts.version = CONCERTO_VERSION;
   facts.world_size = job.world_size;
@@ -44,6 +45,7 @@ RankFacts facts_of(const JobEnvironment& job, const RankedInputs& inputs, const 
   facts.data = inputs.data.parts;
   facts.place = place_of_this_process(inputs.config.cluster);
   find_way_to_store(facts.place, inputs.config.cluster, job.store.empty() ? inputs.config.cluster.store : job.store);
+  facts.place.authority = meeting_place.own_authority();
   find_device(facts.place, inputs.config.cluster, backend.name() == "cuda");
   facts.process = static_cast<std::uint64_t>(getpid());
   facts.incarnation = job.incarnation;
@@ -79,13 +81,13 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
   }
   load_seconds_ = std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
   const std::vector<RankFacts> ranks =
-      meet(store_, job, facts_of(job, inputs, backend), milliseconds(config.cluster.meet_limit_ms));
+      meet(store_, job, facts_of(job, meeting_place, inputs, backend), milliseconds(config.cluster.meet_limit_ms));
   std::vector<RankPlace> places;
   for (const RankFacts& rank : ranks) {
     places.push_back(rank.place);
     incarnations_.push_back(rank.incarnation);
   }
-  links_ = choose_links(places, config, meeting_place.credentials().has_value());
+  links_ = choose_links(places, config);
   if (links_.collectives == "channel" && config.security.plain_channel) {
     log.warn(
         "security.plain_channel: what ranks send each other is NOT encrypted, and they believe who they say they are");

@@ -228,6 +228,14 @@ class TrainingTest(EtcdTest):
             self.assertEqual(self.factors("model"), self.factors("alone"))
             self.assertEqual([key for key in self.etcd.keys() if "/again/" in key], [])
 
+    def test_ranks_that_meet_in_etcd_have_encrypted_channels_at_every_level(self):
+        for level in ("strong", "bounded", "eventual"):
+            finished = self.train("--set", "cluster.collectives=channel", "--set", f"replication.level={level}",
+                                  launcher=("--rendezvous", self.etcd.address))
+            self.assertEqual(finished.returncode, 0, finished.stderr)
+            self.assertIn("channel connects them", finished.stderr)
+            self.assertNotIn("NOT encrypted", finished.stderr)
+
     def test_a_store_that_is_not_the_launchers_is_refused(self):
         finished = self.train("--set", f"cluster.store={self.etcd.address}")
         self.assertEqual(finished.returncode, 2, finished.stderr)

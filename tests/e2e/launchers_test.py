@@ -193,7 +193,7 @@ class SeveralLaunchersTest(LaunchingTest):
         self.assert_refused(token[:-3], "the secret is not 64 lower-case hexadecimal digits; was it cut off\\?")
         self.assert_refused(token[:-64] + "0" * 64, "the secret of the join token is not this job's")
         self.assert_refused(re.sub("authority=.{64}", "authority=" + "0" * 64, token),
-                            "is not of the job of the join token: its authority has another fingerprint")
+                            "is not of this job: its authority has another fingerprint")
         (status, _, err), = self.results(self.start_with_token(token, options=("--job", "another")))
         self.assertEqual(status, 2)
         self.assertRegex(err, r"error: --job: the join token is of job local-\w+, not another")

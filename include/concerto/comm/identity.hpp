@@ -5,6 +5,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "concerto/base/ids.hpp"
 
@@ -35,7 +36,8 @@ struct Identity {
 struct Credentials {
   std::string certificate;
   std::string private_key;
-  std::string authority;  ///< the job's certificate authority, the only one trusted
+  std::string authority;               ///< of the certificate; the only one trusted, unless there are `trusted`
+  std::vector<std::string> trusted{};  ///< fingerprints of authorities, as JobAuthority gives them
 };
 
 }  // namespace concerto

@@ -24,7 +24,8 @@ struct Validity {
 /// Of the first certificate in a PEM text. Error{kBadInput} naming `where` where there is none.
 [[nodiscard]] Validity validity_of(const std::string& pem, const std::string& where);
 
-/// An authority that lives in the memory of the first launcher and ends with it: ECDSA P-256. Its key is never written.
+/// An authority that lives in the memory of the first launcher, or with etcd of each rank, and ends with it: ECDSA
+/// P-256. Its key is never written.
 class JobAuthority {
  public:
   /// Makes a key. Error{kBadInput} for a name that can be no job's. With the secret of a token made in advance

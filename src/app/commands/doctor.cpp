@@ -51,8 +51,8 @@ void ask_configured_store(const Config& config, Facts& facts) {
 std::vector<Facts> ask_as_rank(const JobEnvironment& job, const Config& config, bool has_config, Facts mine) {
   try {
     const JobStore store(job, config);
-    if (store.credentials()) {
-      const std::string& certificate = store.credentials()->certificate;
+    if (store.own_authority().empty()) {
+      const std::string& certificate = store.credentials().certificate;
       mine.certificates.push_back(doctor::look_at_certificate(certificate, doctor::kRanksCertificate));
     }
     doctor::probe_store(store.store(), mine);

@@ -2,6 +2,7 @@
 #include "tls_wire.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl.hpp>
@@ -20,7 +21,7 @@ Failure handshake_failure(SSL* session, unsigned long reason, const Code& error,
   const long verdict = SSL_get_verify_result(session);
   if (verdict == X509_V_ERR_APPLICATION_VERIFICATION) {
     return {FailureKind::kMismatch,
-            fmt::format("{} is not of the job of the join token: its authority has another fingerprint", address)};
+            fmt::format("{} is not of this job: its authority has another fingerprint", address)};
   }
   if (verdict != X509_V_OK) {
     return {FailureKind::kRefused,
@@ -56,13 +57,13 @@ int choose_protocol(SSL* session, const unsigned char** chosen, unsigned char* c
   return SSL_TLSEXT_ERR_OK;
 }
 
-/// Trusts the authority with the pinned fingerprint, which servers send along, and no other.
+/// Trusts the authorities with the pinned fingerprints, which peers send along, and no others.
 int verify_pinned(X509_STORE_CTX* verification, void* pinned) {
-  const std::string& fingerprint = *static_cast<std::string*>(pinned);
+  const auto& fingerprints = *static_cast<std::set<std::string>*>(pinned);
   const STACK_OF(X509)* const shown = X509_STORE_CTX_get0_untrusted(verification);
   for (int i = 0; shown != nullptr && i < sk_X509_num(shown); ++i) {
     X509* const one = sk_X509_value(shown, i);
-    if (fingerprint_of(*one) != fingerprint) continue;
+    if (!fingerprints.contains(fingerprint_of(*one))) continue;
     const CertificatesOwner trusted(sk_X509_new_null());
     if (!trusted || sk_X509_push(trusted.get(), one) == 0) return 0;
     X509_STORE_CTX_set0_trusted_stack(verification, trusted.get());
@@ -75,7 +76,7 @@ int verify_pinned(X509_STORE_CTX* verification, void* pinned) {
 /// What sessions of a process share.
 struct Context {
   asio::ssl::context tls{asio::ssl::context::tls};
-  std::string pinned;  ///< fingerprint of the only authority that is trusted, where no certificate is held
+  std::set<std::string> pinned;  ///< authorities that are known by their fingerprints alone
   KeyLimits keys;
 };
 
@@ -352,6 +353,10 @@ WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const 
     throw Error(ErrorCode::kBadInput, "credentials that OpenSSL refuses", "credentials", error.what());
   }
   require_modern(made->tls);
+  if (!credentials.trusted.empty()) {
+    made->pinned = {credentials.trusted.begin(), credentials.trusted.end()};
+    SSL_CTX_set_cert_verify_callback(made->tls.native_handle(), verify_pinned, &made->pinned);
+  }
   if (takes_strangers) SSL_CTX_set_alpn_select_cb(made->tls.native_handle(), choose_protocol, nullptr);
   return makes(made);
 }
@@ -359,7 +364,7 @@ WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const 
 WireMaker joining_wires(const std::string& fingerprint) {
   const auto made = std::make_shared<Context>();
   require_modern(made->tls);
-  made->pinned = fingerprint;
+  made->pinned = {fingerprint};
   made->tls.set_verify_mode(asio::ssl::verify_peer);
   SSL_CTX* context = made->tls.native_handle();
   SSL_CTX_set_cert_verify_callback(context, verify_pinned, &made->pinned);

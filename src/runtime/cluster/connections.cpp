@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/comm/communicators.hpp"
 #include "concerto/comm/networks.hpp"
@@ -65,10 +64,11 @@ MeshOptions mesh_options(const JobEnvironment& job, const ClusterConfig& cluster
 }
 
 std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
-                                           const Config& config) {
+                                           const Config& config, const RankLinks& links) {
   if (config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
-  CONCERTO_CHECK(meeting_place.credentials(), "channels without certificates were let pass");
-  return make_tls_network(*meeting_place.credentials(), {.handshake = store_patience(job.world_size)});
+  Credentials credentials = meeting_place.credentials();
+  credentials.trusted = links.authorities;
+  return make_tls_network(credentials, {.handshake = store_patience(job.world_size)});
 }
 
 RankConnections::RankConnections(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
@@ -80,7 +80,7 @@ RankConnections::RankConnections(const JobEnvironment& job, const JobStore& meet
   const std::optional<PortRange> ports = parse_port_range(config.cluster.ports);
   const auto made = [&] {
     if (links.collectives == "channel") {
-      network_ = make_rank_network(job, meeting_place, config);
+      network_ = make_rank_network(job, meeting_place, config, links);
       port_.emplace(links.addresses.at(job.rank), ports);
       return make_channel_communicator(*network_, store, channel_options(job, config.cluster, links, prefix, *port_),
                                        limits);

@@ -155,14 +155,17 @@ Config without_nccl(Config config) {
   return config;
 }
 
-RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config, bool has_certificates) {
+RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config) {
   const SecurityConfig& security = config.security;
   RankLinks links{config.cluster.collectives, addresses_used(places, config.cluster), {}, ""};
   const std::vector<std::string> between = links_between_machines(places, links.addresses);
   if (!between.empty()) {
     for (const RankPlace& place : places) links.hosts.push_back(place.host);
   }
-  const bool can_encrypt = has_certificates && !security.plain_channel;
+  for (const RankPlace& place : places) {
+    if (!place.authority.empty()) links.authorities.push_back(place.authority);
+  }
+  const bool can_encrypt = !security.plain_channel;
   const bool must_encrypt = security.require_encryption && !security.trusted_fabric && !between.empty();
   if (links.collectives == "auto" && must_encrypt && can_encrypt) {
     links.collectives = "channel";
@@ -172,15 +175,6 @@ RankLinks choose_links(const std::vector<RankPlace>& places, const Config& confi
     links.why_not_nccl = std::move(choice.why);
   }
   if (links.collectives == "channel" && can_encrypt) return links;
-  const bool is_strong = config.replication.level == "strong";
-  if ((links.collectives == "channel" || !is_strong) && !can_encrypt && !security.plain_channel) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("channels show the certificates that the launcher's own store hands out, and ranks of a job "
-                    "whose store is etcd have none; use {}",
-                    is_strong ? "gloo" : "strong"),
-        is_strong ? "cluster.collectives" : "replication.level");
-  }
   links.in_the_clear = between;
   const bool is_plain = links.collectives == "channel";
   require_allowed(security, is_plain ? "channel, with security.plain_channel," : links.collectives, between);

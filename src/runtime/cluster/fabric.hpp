@@ -17,7 +17,8 @@ struct RankPlace {
   std::string why;
   std::string device;  ///< "0000:17:00.0": the GPU to which NCCL would connect it; empty: none, `no_device` says why
   std::string no_device;
-  std::string store_at{};  ///< the number at which it reaches the first launcher from another machine; or empty
+  std::string store_at{};   ///< the number at which it reaches the first launcher from another machine; or empty
+  std::string authority{};  ///< as JobStore::own_authority
   friend bool operator==(const RankPlace&, const RankPlace&) = default;
 };
 
@@ -57,17 +58,16 @@ void require_allowed(const SecurityConfig& security, const std::string& collecti
 
 /// How the ranks of a job are connected: the same on all of them.
 struct RankLinks {
-  std::string collectives;                ///< "gloo", "channel", "nccl"
-  std::vector<std::string> addresses;     ///< at which each rank is reached
-  std::vector<std::string> in_the_clear;  ///< links_between_machines, of which nothing is encrypted
-  std::string why_not_nccl;               ///< where that was left open
-  std::vector<std::string> hosts{};       ///< by rank; empty: all are on one machine
+  std::string collectives;                 ///< "gloo", "channel", "nccl"
+  std::vector<std::string> addresses;      ///< at which each rank is reached
+  std::vector<std::string> in_the_clear;   ///< links_between_machines, of which nothing is encrypted
+  std::string why_not_nccl;                ///< where that was left open
+  std::vector<std::string> hosts{};        ///< by rank; empty: all are on one machine
+  std::vector<std::string> authorities{};  ///< of ranks that are their own
 };
-/// Pure. Levels but strong need messages that are encrypted or may be plain, like channels. Auto is channels where
-/// links must be encrypted and can be, else as choose_collectives has it. `has_certificates`: ranks have those of the
-/// job. Errors as addresses_used, choose_collectives and require_allowed, and where channels are wanted, and are
-/// neither plain nor have certificates.
-[[nodiscard]] RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config, bool has_certificates);
+/// Pure. Auto is channels where links must be encrypted and can be, else as choose_collectives has it. Errors as
+/// addresses_used, choose_collectives and require_allowed.
+[[nodiscard]] RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config);
 
 /// The same with Gloo where NCCL is asked for: of who may reach whom, and what goes in the clear, they are alike, and
 /// links can be looked at without devices.

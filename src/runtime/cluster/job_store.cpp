@@ -83,13 +83,16 @@ JobStore::JobStore(const JobEnvironment& job, const Config& config) {
   const std::string address = store_of(job, config.cluster);
   if (!address.starts_with(kEmbedded)) {
     store_ = open_etcd(address, job, config);
+    const JobAuthority authority(job.job);
+    credentials_ = authority.issue({job.job, Role::kRank, job.rank, job.incarnation});
+    own_authority_ = authority.fingerprint();
     return;
   }
   if (job.credentials.empty()) {
     refuse("the launcher's store asks for credentials, and there are none", "CONCERTO_CREDENTIALS");
   }
   credentials_ = read_credentials(job.credentials);
-  network_ = make_tls_network(*credentials_, {.handshake = store_patience(job.world_size)});
+  network_ = make_tls_network(credentials_, {.handshake = store_patience(job.world_size)});
   const Identity server{job.job, Role::kLauncher, 0, 0};
   store_ = make_embedded_store(*network_, address.substr(kEmbedded.size()), server,
                                {.call = store_patience(job.world_size)});

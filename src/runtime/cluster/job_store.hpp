@@ -27,11 +27,15 @@ class JobStore {
   JobStore(const JobEnvironment& job, const Config& config);
   ~JobStore();
   [[nodiscard]] Store& store() const noexcept { return *store_; }
-  /// What this rank shows an embedded store, and the other ranks; nothing: it shows etcd what the configuration names.
-  [[nodiscard]] const std::optional<Credentials>& credentials() const noexcept { return credentials_; }
+  /// What this rank shows an embedded store, and the other ranks.
+  [[nodiscard]] const Credentials& credentials() const noexcept { return credentials_; }
+  /// With etcd each life of a rank is its own authority, which the others trust once they have read this fingerprint
+  /// there. So whom etcd lets in is of the job, and no launcher must live to say it. Empty: the launcher's authority.
+  [[nodiscard]] const std::string& own_authority() const noexcept { return own_authority_; }
 
  private:
-  std::optional<Credentials> credentials_;
+  Credentials credentials_;
+  std::string own_authority_;
   std::unique_ptr<Network> network_;
   std::unique_ptr<Store> store_;
 };

@@ -132,6 +132,7 @@ std::string facts_to_json(const RankFacts& facts) {
               {"world_size", facts.world_size},
               {"config", facts.config_json},
               {"parts", parts},
+              {"authority", facts.place.authority},
               {"store_at", facts.place.store_at},
               {"host", facts.place.host},
               {"process", facts.process},
@@ -160,6 +161,7 @@ RankFacts parse_facts(const std::string& text) {
                    json.at("address").get<std::string>(), json.at("no_address").get<std::string>(),
                    json.at("device").get<std::string>(),  json.at("no_device").get<std::string>()};
     facts.place.store_at = json.value("store_at", "");
+    facts.place.authority = json.value("authority", "");
     facts.process = json.at("process").get<std::uint64_t>();
     facts.incarnation = json.at("incarnation").get<Incarnation>();
     return facts;

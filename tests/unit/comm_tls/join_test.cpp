@@ -119,8 +119,7 @@ TEST_F(JoinTest, AnotherAuthorityIsNotTold) {
   wrong.fingerprint = JobAuthority("job").fingerprint();
   const Failure failure = refusal(wrong);
   EXPECT_EQ(failure.kind, FailureKind::kMismatch);
-  EXPECT_EQ(failure.message,
-            token_.address + " is not of the job of the join token: its authority has another fingerprint");
+  EXPECT_EQ(failure.message, token_.address + " is not of this job: its authority has another fingerprint");
 }
 
 TEST_F(JoinTest, AnAuthorityThatIsMerelySentAlongCertifiesNothing) {

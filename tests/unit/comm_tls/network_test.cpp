@@ -2,6 +2,7 @@
 #include <condition_variable>
 #include <deque>
 #include <fstream>
+#include <future>
 #include <mutex>
 
 #include <gmock/gmock.h>
@@ -184,6 +185,39 @@ TEST_F(TlsNetworkTest, ACertificateOfAnotherAuthorityIsRefused) {
   const auto channel = connect(*stranger, inbox);
   ASSERT_FALSE(channel);
   EXPECT_EQ(channel.failure().kind, FailureKind::kRefused) << channel.failure().message;
+}
+
+TEST_F(TlsNetworkTest, RanksOfTheirOwnAuthoritiesConnectOnlyWhereEachTrustsTheOther) {
+  const JobAuthority first(rank(0).job);
+  const JobAuthority second(rank(0).job);
+  const JobAuthority stranger(rank(0).job);
+  const auto trusting_both = [&](Credentials credentials) {
+    credentials.trusted = {first.fingerprint(), second.fingerprint()};
+    return make_tls_network(credentials);
+  };
+  Inbox inbox;
+  std::promise<Identity> first_let_in;
+  std::shared_ptr<Channel> let_in;
+  const auto server = trusting_both(first.issue(rank(0)));
+  const auto listener = server->listen("127.0.0.1:0", [&](std::shared_ptr<Channel> channel) {
+    if (!let_in) first_let_in.set_value(channel->peer());
+    let_in = std::move(channel);
+    return inbox.events();
+  });
+  Credentials borrowed = stranger.issue(rank(3));
+  borrowed.authority = second.certificate();  // which is no secret
+  for (const Credentials& wrong : {stranger.issue(rank(2)), borrowed}) {
+    Inbox own;
+    const auto client = trusting_both(wrong);
+    // With TLS 1.3 a client learns only after its handshake that it is refused.
+    if (const auto made = client->connect(listener->address(), rank(0), own.events(), kPatience)) (void)own.closed();
+  }
+  Inbox own;
+  const auto client = trusting_both(second.issue(rank(1)));
+  const auto made = client->connect(listener->address(), rank(0), own.events(), kPatience);
+  ASSERT_TRUE(made) << made.failure().message;
+  EXPECT_EQ(first_let_in.get_future().get(), rank(1));
+  EXPECT_FALSE(connect(*client, own));  // the launcher's authority is none of the two
 }
 
 TEST_F(TlsNetworkTest, NobodyThereAndAPortThatIsTakenAreNamed) {

@@ -320,12 +320,7 @@ TEST(Doctor, AdviceLeadsToEncryptionAndNeverAwayFromIt) {
 TEST(Doctor, EncryptionThatIsRequiredAndRanksThatDidNotCome) {
   Expectations expected = expecting(2);
   expected.config.security.require_encryption = true;
-  EXPECT_THAT(trouble(expected, {healthy(0), healthy(1)}),
-              ElementsAre(finding(Level::kProblem, "encryption", {0}, "in the clear over 10.0.0.1 - 10.0.0.2",
-                                  "--rendezvous HOST:PORT")));
-  std::vector<Facts> certified{healthy(0), healthy(1)};
-  for (Facts& facts : certified) facts.store = "embedded at 10.0.0.1:1";
-  EXPECT_THAT(judge(expected, certified),
+  EXPECT_THAT(judge(expected, {healthy(0), healthy(1)}),
               Contains(finding(Level::kOk, "encryption", {0}, "encrypted over 1 link, by channel", "")));
   EXPECT_THAT(trouble(expecting(3), {healthy(0), healthy(2)}),
               ElementsAre(finding(Level::kProblem, "ranks", {1}, "did not come", "")));

@@ -150,35 +150,31 @@ TEST(Fabric, EncryptionIsRequiredOfWhatLeavesAMachine) {
 TEST(Fabric, AutoIsAChannelWhereEncryptionIsRequiredOfLinksBetweenMachines) {
   Config config;
   const std::vector<RankPlace> apart{kHere, kThere};
-  const auto chosen = [&](const std::vector<RankPlace>& places, bool has_certificates) {
-    return choose_links(places, config, has_certificates);
-  };
-  EXPECT_EQ(chosen(apart, true).collectives, "gloo");
-  EXPECT_THAT(chosen(apart, true).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
-  EXPECT_THAT(chosen(apart, true).addresses, ElementsAre("10.0.0.1", "10.0.0.2"));
+  const auto chosen = [&](const std::vector<RankPlace>& places) { return choose_links(places, config); };
+  EXPECT_EQ(chosen(apart).collectives, "gloo");
+  EXPECT_THAT(chosen(apart).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
+  EXPECT_THAT(chosen(apart).addresses, ElementsAre("10.0.0.1", "10.0.0.2"));
   config.security.require_encryption = true;
-  EXPECT_EQ(chosen(apart, true).collectives, "channel");
-  EXPECT_THAT(chosen(apart, true).in_the_clear, IsEmpty());
-  EXPECT_EQ(chosen({kHere, kHere}, true).collectives, "gloo");
-  EXPECT_THAT(error_of([&] { return chosen(apart, false); }), HasSubstr("gloo would send factors in the clear"));
+  EXPECT_EQ(chosen(apart).collectives, "channel");
+  EXPECT_THAT(chosen(apart).in_the_clear, IsEmpty());
+  EXPECT_EQ(chosen({kHere, kHere}).collectives, "gloo");
   config.security.plain_channel = true;
-  EXPECT_THAT(error_of([&] { return chosen(apart, true); }), HasSubstr("gloo would send factors in the clear"));
+  EXPECT_THAT(error_of([&] { return chosen(apart); }), HasSubstr("gloo would send factors in the clear"));
   config.security.trusted_fabric = true;
-  EXPECT_EQ(chosen(apart, true).collectives, "gloo");
+  EXPECT_EQ(chosen(apart).collectives, "gloo");
 }
 
 TEST(Fabric, LinksOfNcclAreThoseOfGloo) {
   Config config;
   const std::vector<RankPlace> both{with_device(kHere, "0000:17:00.0"), with_device(kThere, "0000:17:00.0")};
-  EXPECT_EQ(choose_links(both, config, true).collectives, "nccl");
-  EXPECT_THAT(choose_links(both, config, true).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
+  EXPECT_EQ(choose_links(both, config).collectives, "nccl");
+  EXPECT_THAT(choose_links(both, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
   config.security.require_encryption = true;
-  EXPECT_EQ(choose_links(both, config, true).collectives, "channel");
+  EXPECT_EQ(choose_links(both, config).collectives, "channel");
   config.cluster.collectives = "nccl";
-  EXPECT_THAT(error_of([&] { return choose_links(both, config, true); }),
-              HasSubstr("nccl would send factors in the clear"));
+  EXPECT_THAT(error_of([&] { return choose_links(both, config); }), HasSubstr("nccl would send factors in the clear"));
   EXPECT_THAT(error_of([&] {
-                return choose_links({kHere, kThere}, without_nccl(config), true);
+                return choose_links({kHere, kThere}, without_nccl(config));
               }),
               HasSubstr("gloo would send factors in the clear"));
 }
@@ -187,18 +183,16 @@ TEST(Fabric, AChannelIsPlainOnlyWhereThatIsSaidAndAllowed) {
   Config config;
   config.cluster.collectives = "channel";
   const std::vector<RankPlace> apart{kHere, kThere};
-  EXPECT_THAT(choose_links(apart, config, true).in_the_clear, IsEmpty());
-  EXPECT_THAT(error_of([&] { return choose_links(apart, config, false); }),
-              HasSubstr("cluster.collectives: channels show the certificates"));
+  EXPECT_THAT(choose_links(apart, config).in_the_clear, IsEmpty());
   config.security.plain_channel = true;
-  EXPECT_THAT(choose_links(apart, config, false).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
+  EXPECT_THAT(choose_links(apart, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
   config.security.require_encryption = true;
-  EXPECT_THAT(error_of([&] { return choose_links(apart, config, true); }),
+  EXPECT_THAT(error_of([&] { return choose_links(apart, config); }),
               HasSubstr("security.require_encryption: channel, with security.plain_channel, would send factors in the "
                         "clear over 10.0.0.1 - 10.0.0.2"));
-  EXPECT_EQ(choose_links({kHere, kHere}, config, true).collectives, "channel");
+  EXPECT_EQ(choose_links({kHere, kHere}, config).collectives, "channel");
   config.security.trusted_fabric = true;
-  EXPECT_THAT(choose_links(apart, config, true).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
+  EXPECT_THAT(choose_links(apart, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
 }
 
 TEST(Fabric, ThisProcessHasAPlace) {
