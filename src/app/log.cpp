@@ -10,7 +10,7 @@ namespace concerto {
 
 Log log_to(std::ostream& stream, bool is_quiet) {
   const auto logger =
-      std::make_shared<spdlog::logger>("concerto", std::make_shared<spdlog::sinks::ostream_sink_st>(stream, true));
+      std::make_shared<spdlog::logger>("concerto", std::make_shared<spdlog::sinks::ostream_sink_mt>(stream, true));
   logger->set_pattern("%Y-%m-%dT%H:%M:%S%z %v");
   return Log([logger, is_quiet](LogLevel level, const std::string& line) {
     if (level == LogLevel::kWarning) {

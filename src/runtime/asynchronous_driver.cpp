@@ -11,6 +11,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
+#include "concerto/train/salvage.hpp"
 
 #include "runtime/heartbeat_link.hpp"
 #include "runtime/rank_steps.hpp"
@@ -284,7 +285,8 @@ void Driver::perform(const ReplicaEffect& effect, const ParsedReplicaMessage* re
       break;
     }
     case ReplicaEffectKind::kDamaged:
-      fail(fmt::format("block {} at rank {} has other bytes than rank {} published", effect.block, effect.peer, self_),
+      fail(fmt::format("{}: block {} at rank {} has other bytes than rank {} published", kCopiesDiffer, effect.block,
+                       effect.peer, self_),
            effect.peer);
       break;
     default:

@@ -135,20 +135,29 @@ TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer&
   run.make_mesh = [&](MeshEvents events) { return make_mesh(*network, store, mesh, std::move(events)); };
   run.communicator = &setup.communicator;
   const AsynchronousOutcome outcome = drive_asynchronous(asynchronous, blocks, run);
-  if (outcome.failure) throw error_of(*outcome.failure, setup.job.rank);
+  const bool is_adding = run.node.is_adding;
+  const std::uint32_t complete = std::min(outcome.sweeps, options.epochs);
+  const auto adopt = [&] {
+    trainer.adopt(asynchronous.table(Side::kUsers), asynchronous.table(Side::kItems), is_adding);
+  };
+  const auto end_if_failed = [&](const std::optional<FailRun>& failure) {
+    if (!failure) return;
+    adopt();
+    trainer.keep_adopted(complete);
+    throw error_of(*failure, setup.job.rank);
+  };
+  end_if_failed(outcome.failure);
   if (outcome.sweeps == 0) {
     heartbeats.finish();  // or ranks that end later take this one's silence for its death
     throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete");
   }
   take_up(outcome, facts);
-  const bool is_adding = run.node.is_adding;
   RankRun end = setup.end;
   end.heartbeats = &heartbeats;
   end.watch = {};
-  end.trained = {std::min(outcome.sweeps, options.epochs), outcome.was_stopped,
-                 [&] { trainer.adopt(asynchronous.table(Side::kUsers), asynchronous.table(Side::kItems), is_adding); }};
+  end.trained = {complete, outcome.was_stopped, adopt};
   const RankOutcome ended = drive_rank(trainer, setup.communicator, end);
-  if (ended.failure) throw error_of(*ended.failure, setup.job.rank);
+  end_if_failed(ended.failure);
   RankSteps gathering(setup.communicator, kFirstMembership, Purpose::kConsistencyMetrics);
   facts.consistency = gather_consistency_metrics(
       gathering, outcome, run,

@@ -43,6 +43,14 @@ std::uint64_t predict_sampling_bytes(const MemoryShape& shape) {
 std::uint64_t predict_rank_bytes(const Config& config, const MemoryShape& shape, Rank ranks) {
   if (ranks == 0) return 0;
   std::uint64_t bytes = predict_share_bytes(shape, ranks);
+  const std::uint64_t users = FactorTable::bytes({shape.users, shape.rank, shape.biases});
+  const std::uint64_t items = FactorTable::bytes({shape.items, shape.rank, shape.biases});
+  if (ranks > 1) {
+    // In case a rank is lost: the last complete epoch, unless the best one is kept anyway, and the entries of another's
+    // users.
+    if (config.solver.stop_after == 0) bytes += users + items;
+    bytes += shape.entries * (shape.values ? 8 : 4) / ranks;
+  }
   if (config.replication.level == "strong") return bytes;
   bytes += predict_asynchronous_bytes(shape, ranks);
   if (config.replication.sample_seconds > 0.0) bytes += predict_sampling_bytes(shape);

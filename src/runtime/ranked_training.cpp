@@ -3,10 +3,14 @@
 
 #include <algorithm>
 #include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <utility>
 
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/comm/stores.hpp"
 #include "concerto/train/sharded_popularity.hpp"
@@ -50,6 +54,25 @@ RankFacts facts_of(const JobEnvironment& job, const RankedInputs& inputs, const 
   return facts;
 }
 
+/// After training nobody listens to heartbeats, and an exchange with a lost machine waits for its limit. A launcher
+/// that has missed the machine asks to stop, and kills long before that. So once a stop is asked for, exchanges end
+/// when nothing has moved for `limit`.
+std::jthread watch_the_end(Communicator& communicator, const std::stop_token& stop, std::chrono::milliseconds limit) {
+  return std::jthread([&communicator, stop, limit](const std::stop_token& over) {
+    constexpr std::chrono::milliseconds kLookEvery{100};
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    std::condition_variable_any pause;
+    std::chrono::milliseconds still{0};
+    for (std::uint64_t received = 0; still < limit;) {
+      if (pause.wait_for(lock, over, kLookEvery, [&] { return over.stop_requested(); })) return;
+      const std::uint64_t before = std::exchange(received, communicator.counters().bytes_received);
+      still = received == before && stop.stop_requested() ? still + kLookEvery : milliseconds(0);
+    }
+    communicator.abort("this rank is asked to stop, and nothing comes from the others");
+  });
+}
+
 }  // namespace
 
 RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
@@ -84,6 +107,8 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
   for (const RankFacts& rank : ranks) {
     places.push_back(rank.place);
     incarnations_.push_back(rank.incarnation);
+    const std::string marked = mark_ + facts_to_json(rank);
+    mark_ = checksum_text(checksum(std::as_bytes(std::span(marked))));
   }
   links_ = choose_links(places, config, meeting_place.credentials().has_value());
   if (links_.collectives == "channel" && config.security.plain_channel) {
@@ -109,10 +134,17 @@ TrainResult RankedTraining::train(const TrainObserver& observer, const std::stop
     };
     versions.emplace(config.output.versions, job_.rank, job_.world_size, shape(Side::kUsers), shape(Side::kItems));
   }
-  TrainResult result = train_watched({pace ? &*pace : nullptr, versions ? &*versions : nullptr}, observer, stop, facts);
+  result_ = train_watched({pace ? &*pace : nullptr, versions ? &*versions : nullptr}, observer, stop, facts);
+  if (!result_->was_stopped && job_.world_size > 1) {
+    end_watch_ = watch_the_end(connections_->communicator(), stop, milliseconds(config.cluster.dead_after_ms));
+  }
   if (versions) versions->finish();
   if (pace) facts.pacing = pacing_of_all(*pace);
-  return result;
+  return *std::exchange(result_, std::nullopt);
+}
+
+Salvage RankedTraining::salvage() {
+  return result_ ? Salvage{*std::exchange(result_, std::nullopt)} : trainer_->salvage();
 }
 
 PacingFacts RankedTraining::pacing_of_all(const Pace& pace) {
@@ -193,7 +225,7 @@ TrainResult RankedTraining::train_watched(const StepWatch& watch, const TrainObs
   return result;
 }
 
-WritingFacts RankedTraining::write_model(const Model& model, const std::filesystem::path& target) {
+WritingFacts RankedTraining::write_model(const Model& model, const ModelTarget& target) {
   return write_model_together(model, target, trainer_->plan(), connections_->communicator(), kFirstMembership);
 }
 

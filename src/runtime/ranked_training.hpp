@@ -2,12 +2,12 @@
 #pragma once
 
 #include <cstdint>
-#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "concerto/base/log.hpp"
@@ -16,6 +16,7 @@
 #include "concerto/comm/store.hpp"
 #include "concerto/config/config.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 #include "concerto/node/failure_judge.hpp"
 #include "concerto/train/sharded.hpp"
 
@@ -54,7 +55,7 @@ class RankedTraining {
   [[nodiscard]] TrainResult train(const TrainObserver& observer, const std::stop_token& stop, ReplicationFacts& facts);
 
   /// All ranks write the model, each its own rows (model_writing.hpp).
-  WritingFacts write_model(const Model& model, const std::filesystem::path& target);
+  WritingFacts write_model(const Model& model, const ModelTarget& target);
 
   /// Is this so on any rank?
   [[nodiscard]] bool is_any(bool mine);
@@ -67,6 +68,17 @@ class RankedTraining {
 
   /// The popularity baseline on the test part, the same on all ranks; nothing where there is none.
   [[nodiscard]] std::optional<MetricValues> popularity();
+
+  // After any of the above has thrown; each rank by itself.
+  /// Has an exchange failed, rather than some rank's own work?
+  [[nodiscard]] bool has_lost_touch() const { return connections_->communicator().failure().has_value(); }
+  /// Ends all exchanges, so that nobody waits for this rank.
+  void leave() { connections_->communicator().abort("the run has failed"); }
+  /// The same on all ranks: made of their machines and processes.
+  [[nodiscard]] const std::string& mark() const noexcept { return mark_; }
+  /// As of ShardedTrainer, where train() has thrown.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return trainer_->kept_epoch(); }
+  [[nodiscard]] Salvage salvage();
 
  private:
   [[nodiscard]] TrainResult train_watched(const StepWatch& watch, const TrainObserver& observer,
@@ -88,6 +100,9 @@ class RankedTraining {
   std::unique_ptr<ShardedTrainer> trainer_;
   std::optional<RankConnections> connections_;
   std::optional<RankSteps> publishing_;  ///< once connected
+  std::string mark_;
+  std::optional<TrainResult> result_;  ///< between the end of training and that of train()
+  std::jthread end_watch_;
 };
 
 }  // namespace concerto

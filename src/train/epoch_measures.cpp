@@ -8,6 +8,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/tree_sum.hpp"
+#include "concerto/train/salvage.hpp"
 
 #include "stopwatch.hpp"
 
@@ -156,12 +157,11 @@ void EpochMeasures::compare_digests(std::uint32_t epoch) const {
         if (digest(r) != digest(owner)) differing += fmt::format("{}{}", differing.empty() ? "" : ", ", r);
       }
       if (differing.empty()) continue;
-      throw Error(
-          ErrorCode::kCorrupt,
-          fmt::format("copies differ: block {} of {} (rows {} to {}) is not what its owner, rank {}, has on rank {}", b,
-                      shards == &run_.plan.users ? "users" : "items", shards->blocks[b].begin, shards->blocks[b].end,
-                      owner, differing),
-          fmt::format("epoch {}", epoch));
+      throw Error(ErrorCode::kCorrupt,
+                  fmt::format("{}: block {} of {} (rows {} to {}) is not what its owner, rank {}, has on rank {}",
+                              kCopiesDiffer, b, shards == &run_.plan.users ? "users" : "items", shards->blocks[b].begin,
+                              shards->blocks[b].end, owner, differing),
+                  fmt::format("epoch {}", epoch));
     }
   }
 }

@@ -243,6 +243,15 @@ const EpochRecord& ShardedTrainer::last_epoch() const {
 TrainResult ShardedTrainer::finish() {
   return impl_->training_->finish();
 }
+void ShardedTrainer::keep_adopted(std::uint32_t epoch) {
+  impl_->training_->keep_unmeasured(epoch);
+}
+std::uint32_t ShardedTrainer::kept_epoch() const noexcept {
+  return impl_->training_->kept_epoch();
+}
+Salvage ShardedTrainer::salvage() {
+  return impl_->training_->salvage();
+}
 double ShardedTrainer::compute_seconds() const noexcept {
   return impl_->compute_seconds_;
 }

@@ -12,6 +12,7 @@
 #include "concerto/base/processors.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/model/first_values.hpp"
+#include "concerto/train/salvage.hpp"
 
 namespace concerto {
 
@@ -135,7 +136,7 @@ Error diverged_error(const TrainOptions& options, const ValueRange& values, std:
         "are counts, or name another column in data.columns",
         largest);
   }
-  return {ErrorCode::kBadInput, "training diverged, the objective grows without bound; " + remedy,
+  return {ErrorCode::kBadInput, fmt::format("{}, the objective grows without bound; {}", kTrainingDiverged, remedy),
           fmt::format("epoch {}", epoch)};
 }
 

@@ -10,6 +10,8 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "lone_users.hpp"
+
 namespace concerto {
 namespace {
 
@@ -184,8 +186,14 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
     kept_.validation.reset();
   }
   has_backend_kept_ = true;
-  if (!stops_early()) return;
-  // Aside from where the next epoch goes; that writes the whole of the host's tables.
+  kept_.is_aside = false;
+  // On ranks rows pass through the host's tables all through the next epoch, in which another rank may be lost.
+  if (stops_early() || (run_.sharding.ranks > 1 && epoch < run_.options.epochs)) set_kept_aside();
+}
+
+/// Aside from where the next epoch goes; that writes the whole of the host's tables.
+void Training::set_kept_aside() {
+  kept_.is_aside = true;
   if (kept_.users.shape() != run_.users.host.factors.shape()) {
     kept_.users = FactorTable(run_.users.host.factors.shape());
     kept_.items = FactorTable(run_.items.host.factors.shape());
@@ -211,15 +219,25 @@ MeasurePlan Training::plan_of_result() const {
   return plan;
 }
 
-bool Training::restore_kept() {
-  if (stops_early()) {
-    run_.users.host.factors = std::move(kept_.users);
-    run_.items.host.factors = std::move(kept_.items);
+void Training::take_kept_back() {
+  if (std::exchange(kept_.is_aside, false)) {
+    std::swap(kept_.users, run_.users.host.factors);
+    std::swap(kept_.items, run_.items.host.factors);
   }
-  // An epoch that was not the last one may have moved rows past their solutions: as after a last epoch, what is kept is
-  // one.
-  const bool is_unsettled = (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
-                            accelerating_momentum(run_.options, kept_.epoch) > 0.0;
+  kept_.users = {};
+  kept_.items = {};
+}
+
+/// An epoch that was not the last one may have moved rows past their solutions: as after a last epoch, what is kept is
+/// one.
+bool Training::is_kept_unsettled() const {
+  return kept_.is_mixed || (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
+         accelerating_momentum(run_.options, kept_.epoch) > 0.0;
+}
+
+bool Training::restore_kept() {
+  take_kept_back();
+  const bool is_unsettled = is_kept_unsettled();
   if (is_unsettled) {
     kept_.test.reset();
     kept_.validation.reset();
@@ -242,6 +260,41 @@ void Training::take_result() {
   if (!measures_.is_finite()) throw diverged_error(run_.options, values_, kept_.epoch);
   if (auto test = measures_.test()) kept_.test = std::move(test);
   if (auto validation = measures_.validation()) kept_.validation = std::move(validation);
+}
+
+void Training::keep_unmeasured(std::uint32_t epoch) {
+  kept_ = {};
+  kept_.epoch = epoch;
+  kept_.is_mixed = run_.options.solver != SolverKind::kSgd;
+}
+
+Salvage Training::salvage() {
+  take_kept_back();
+  TrainedTable& users = run_.users;
+  users.write(run_.backend, users.all_rows());
+  run_.items.write(run_.backend, run_.items.all_rows());
+  // The loss of this epoch may not have been looked at. That of own users tells as much.
+  double loss = 0.0;
+  for (const RowRange rows : users.own) {
+    loss += run_.backend.entry_loss(*users.ratings, rows, *users.table, *run_.items.table, run_.objective);
+  }
+  const bool is_sound = users.is_finite && run_.items.is_finite &&
+                        all_finite(run_.items.host.factors, run_.items.all_rows()) &&
+                        loss <= highest_loss(run_.objective, values_, users.entries.entries());
+  if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
+  RowIndex remade = 0;
+  for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
+    if (run_.are_users_apart && owner != run_.sharding.rank) {
+      remade += remake_users_of(run_, owner);
+    } else if (is_kept_unsettled()) {
+      settle_users_of(run_, owner);
+    }
+  }
+  if (remade > 0 || is_kept_unsettled() || kept_.is_sampled) {
+    kept_.test.reset();
+    kept_.validation.reset();
+  }
+  return {finish(), remade};
 }
 
 TrainResult Training::finish() {

@@ -48,12 +48,22 @@ class Training {
   /// All but the records of epochs. Once.
   [[nodiscard]] TrainResult finish();
 
+  /// The host's tables are blocks of different sweeps, each of `epoch` at least, and nothing more will be measured.
+  void keep_unmeasured(std::uint32_t epoch);
+  /// 0: none.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return kept_.epoch; }
+  /// Instead of whatever is left to do, on a rank of several: the result, without the others. Error on divergence.
+  [[nodiscard]] Salvage salvage();
+
  private:
-  /// The epoch that is kept. Its factors are in the host's tables, or here where a later epoch may be the worse one.
+  /// The epoch that is kept. Its factors are in the host's tables, or here where a later epoch may be the worse one, or
+  /// may never be complete.
   struct Kept {
     std::uint32_t epoch = 0;
     double score = 0.0;       ///< the stop metric
     bool is_sampled = false;  ///< rankings of the test part are of some users
+    bool is_aside = false;    ///< its factors are the next two
+    bool is_mixed = false;    ///< users were solved against other items than these
     FactorTable users;
     FactorTable items;
     std::optional<MetricValues> test;
@@ -67,6 +77,9 @@ class Training {
   [[nodiscard]] MeasurePlan plan_of(std::uint32_t epoch) const;
   [[nodiscard]] MeasurePlan plan_of_result() const;
   [[nodiscard]] bool is_best(double score) const;
+  void set_kept_aside();
+  void take_kept_back();
+  [[nodiscard]] bool is_kept_unsettled() const;
   void keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
             std::optional<MetricValues> validation);
 

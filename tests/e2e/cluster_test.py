@@ -328,7 +328,7 @@ class ClusterTest(LaunchingTest):
                 _, err = process.communicate(timeout=60)
                 self.assertEqual(process.returncode, 128 + 9)
                 self.assertIn(f"rank 1 (process {ranks[1]}) ended with signal 9", err)
-                self.assertFalse((self.scratch / "model").exists())
+                self.assertEqual(err.count("the last complete one, is kept in model"), 1, err)
 
     def test_a_stopped_rank_is_named_by_the_others(self):
         for kind in ("als", "sgd"):
@@ -346,7 +346,7 @@ class ClusterTest(LaunchingTest):
                 self.assertNotEqual(process.returncode, 0)
                 self.assertRegex(err, r"rank 2 is dead: (no heartbeat for|its lease in the store)")
                 self.assertLess(time.monotonic() - began, 60)
-                self.assertFalse((self.scratch / "model").exists())
+                self.assertIn("the last complete one, is kept in model", err)
 
     def test_ranks_publish_as_one_process_does(self):
         self.configure()

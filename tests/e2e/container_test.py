@@ -106,7 +106,7 @@ class ContainerTest(ImageTest):
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
                          (137, "run-job: error: container job-0 (ranks 0 to 1) was killed by SIGKILL"), said)
-        self.assertFalse((self.scratch / "model").exists())
+        self.assertTrue((self.scratch / "model" / "manifest.json").exists())
         self.assert_nothing_is_left()
 
     def test_a_container_has_half_the_memory_it_needs(self):

@@ -181,7 +181,7 @@ class LevelsTest(LaunchingTest):
         process = self.start("--nproc-per-node", 3, "--", "sh", "-c",
                              f"echo $$ > pid.$CONCERTO_RANK; exec {PROGRAM} train run.toml --set replication.level=bounded")
         for line in process.stderr:
-            if "epoch 3/" in line:
+            if "epoch 9/" in line:
                 break
         os.kill(int((self.scratch / "pid.1").read_text()), signal.SIGKILL)
         out, err = process.communicate(timeout=60)
@@ -189,7 +189,7 @@ class LevelsTest(LaunchingTest):
         self.assertIn("rank 1", err)
         self.assertIn("signal 9", err)
         self.assertRegex(out + err, r"rank 1 (is dead|ended|gave up|did not)")
-        self.assertEqual([p.name for p in self.scratch.iterdir() if "model" in p.name], [])
+        self.assertEqual([p.name for p in self.scratch.iterdir() if "model" in p.name], ["model"])
 
     def test_a_stop_keeps_what_all_have(self):
         (self.scratch / "run.toml").write_text(CONFIG.format(kind="als", epochs=100000))

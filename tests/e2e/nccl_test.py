@@ -128,7 +128,7 @@ class NcclTest(LaunchingTest):
         _, err = process.communicate(timeout=60)
         self.assertEqual(process.returncode, 128 + 9)
         self.assertTrue(re.search(rf"rank 1 \(process {victim}\) ended with signal 9", err), err)
-        self.assertFalse((self.scratch / "model").exists())
+        self.assertTrue((self.scratch / "model" / "manifest.json").exists())
 
     @staticmethod
     def is_rank(process, rank):

@@ -27,6 +27,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/node/node.hpp"
 #include "concerto/train/collective.hpp"
+#include "concerto/train/salvage.hpp"
 #include "concerto/train/shards.hpp"
 #include "concerto/train/trainer.hpp"
 
@@ -148,6 +149,16 @@ class ShardedTrainer {
   [[nodiscard]] const EpochRecord& last_epoch() const;
   /// What was kept, measured; the same on all ranks. After take_result(), once.
   [[nodiscard]] TrainResult finish();
+
+  // Where a run of several ranks cannot go on, at any point before finish().
+  /// What adopt() was given is what there is: every block has been in `epoch` sweeps at least.
+  void keep_adopted(std::uint32_t epoch);
+  /// The last epoch that was decided here, with early stopping the best; 0: none.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
+  /// Makes the result of that epoch without the other ranks. Where users are apart, or a stop would have solved them
+  /// once more, it costs a half-sweep over all users, whose entries are read a rank's share at a time. Error on
+  /// divergence; Error{kCorrupt} where those entries are damaged.
+  [[nodiscard]] Salvage salvage();
 
   /// Seconds in compute effects since the start: steps, measuring and all else that is not waiting for others.
   [[nodiscard]] double compute_seconds() const noexcept;

@@ -10,6 +10,8 @@
 #include <fmt/format.h>
 
 #include "concerto/comm/job_environment.hpp"
+#include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "app/commands/commands.hpp"
 #include "app/commands/train_checks.hpp"
@@ -29,7 +31,8 @@ namespace {
 /// A job that starts from what it wrote the last time has nothing to start from the first time.
 void begin_without_warm_start(Config& config, const Log& log) {
   std::string& start = config.model.warm_start;
-  if (start.empty() || std::filesystem::exists(start) || !is_same_place(start, config.output.model)) return;
+  if (start.empty() || !is_same_place(start, config.output.model)) return;
+  if (has_versions(start) ? is_model(start) : std::filesystem::exists(start)) return;
   log.info(fmt::format("there is no {} yet to start from", start));
   start.clear();
 }

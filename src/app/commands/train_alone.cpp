@@ -131,7 +131,7 @@ int train_alone(TrainRun& run) {
   report.publication =
       is_decided ? std::move(*of_first)
                  : judge(run, trained.model, epochs, trained.result, report.popularity, measured, was_terminated, log);
-  if (report.publication.fate != Fate::kRefused) save_model(trained.model, report.publication.model);
+  if (is_written(report.publication.fate, config.output)) save_model(trained.model, report.publication.target);
   tell_of_publication(config.output.model, report.publication, log);
   if (config.evaluate.item_to_item && measured) {
     report.item_to_item = evaluate_item_to_item(*data->test, data->train.by_user(), data->train.by_item(),

@@ -1,7 +1,9 @@
 // A run of `concerto train` by this process as one rank of several.
 #include <cstdint>
+#include <exception>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <fmt/format.h>
@@ -10,6 +12,7 @@
 #include "concerto/model/model.hpp"
 
 #include "app/commands/train_checks.hpp"
+#include "app/commands/train_keeping.hpp"
 #include "app/commands/train_outcome.hpp"
 #include "app/commands/train_run.hpp"
 #include "results/trained_model.hpp"
@@ -26,12 +29,16 @@
 namespace concerto {
 namespace {
 
-/// A rank cannot tell a user's signal from that of a launcher which ends a failed run.
-constexpr const char* kLeavesEpochOfAll = "unless a rank has failed, the last complete epoch is kept";
+/// True of a user's signal and of that of a launcher which ends a failed run: a rank cannot tell them apart.
+constexpr const char* kLeavesEpochOfAll = "the last epoch that all ranks complete, if any, is kept";
 
 /// What rank 0 has to say of the model to other machines, where its paths may mean nothing.
 std::string whereabouts(const std::string& target, const Publication& publication) {
   const auto placed = [](const std::string& path) { return machine_name() + ":" + absolute_place(path).string(); };
+  if (publication.fate == Fate::kRefused && !publication.model.empty()) {
+    return fmt::format("the model is kept as {}, and is not current: {}", placed(publication.model),
+                       fmt::join(publication.reasons, "; "));
+  }
   if (publication.fate == Fate::kRefused) {
     return fmt::format("nothing is written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
   }
@@ -48,8 +55,8 @@ void publish_together(const TrainRun& run, const JobEnvironment& job, RankedTrai
   // Before the writing, so that no exchange can fail a run whose model is in its place.
   std::string word = training.word_of_first(job.rank == 0 ? whereabouts(target, publication) : "");
   std::string writers;
-  if (fate != Fate::kRefused) {
-    const WritingFacts written = training.write_model(model, publication.model);
+  if (is_written(fate, run.config.output)) {
+    const WritingFacts written = training.write_model(model, publication.target);
     writers = fmt::format(", its rows by {} of {} ranks", written.writers, job.world_size);
     if (!written.is_seen_here) word += ", in a folder that this machine does not share";
   }
@@ -60,6 +67,37 @@ void publish_together(const TrainRun& run, const JobEnvironment& job, RankedTrai
   } else {
     log.warn(word);
   }
+}
+
+/// All that ranks do together once they have met. `achieved` follows it, for the case that it throws.
+TrainResult train_and_publish(TrainRun& run, const JobEnvironment& job, const SharedData& data,
+                              RankedTraining& training, TrainReport& report, RankAchievement& achieved) {
+  const Log& log = run.console.log;
+  const bool is_first = job.rank == 0;
+  TrainResult result;
+  {
+    Progress progress(run.console, run.options.epochs, data.train.entries());
+    result = training.train(run.observer(progress, is_first, kLeavesEpochOfAll), run.signals.token(),
+                            report.replication.emplace());
+  }
+  Model& model = achieved.model.emplace(trained_model(result, run.options, data.train, run.kept));
+  model.trained_pairs = training.sample_pairs(run.engine.pool());
+  if (is_first) add_training_facts(run.source, data.train, result.kept_epoch, model);
+  report.popularity = training.popularity();
+  const bool was_terminated = training.is_any(result.was_stopped && run.signals.was_terminated());
+  const auto fate = static_cast<Fate>(training.decision_of_first([&] {
+    std::optional<MeasuredRun> measured;
+    if (data.test.is_there()) {
+      measured.emplace(MeasuredRun{data.train, data.test, run.options.metrics, run.options.clip_to_range,
+                                   run.engine.backend(), run.engine.pool()});
+    }
+    report.publication = judge(run, model, result.epochs, result, report.popularity, measured, was_terminated, log);
+    return static_cast<std::uint8_t>(report.publication.fate);
+  }));
+  achieved.fate = fate;
+  publish_together(run, job, training, model, report.publication, fate);
+  report.trained_json = model.trained_json;
+  return result;
 }
 
 }  // namespace
@@ -94,31 +132,19 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
   JobStore meeting_place(job, config);
   RankedTraining training(job, meeting_place, {config, data, run.options, warm_start}, run.engine.backend(), log);
   run.signals.cuts_short(nullptr);
+  run.signals.leaves(kLeavesEpochOfAll);
   report.load_seconds += training.load_seconds();
+  LastEpochKeeper keeper(run, data.train, training);
+  RankAchievement achieved;
   TrainResult result;
-  {
-    Progress progress(run.console, run.options.epochs, data.train.entries());
-    result = training.train(run.observer(progress, is_first, kLeavesEpochOfAll), run.signals.token(),
-                            report.replication.emplace());
+  try {
+    result = train_and_publish(run, job, data, training, report, achieved);
+  } catch (const std::exception& failure) {
+    if (job.world_size > 1) keeper.keep(failure, std::move(achieved));
+    throw;
   }
-  Model model = trained_model(result, run.options, data.train, run.kept);
-  model.trained_pairs = training.sample_pairs(run.engine.pool());
-  if (is_first) add_training_facts(run.source, data.train, result.kept_epoch, model);
-  report.popularity = training.popularity();
-  const bool was_terminated = training.is_any(result.was_stopped && run.signals.was_terminated());
-  const auto fate = static_cast<Fate>(training.decision_of_first([&] {
-    std::optional<MeasuredRun> measured;
-    if (data.test.is_there()) {
-      measured.emplace(MeasuredRun{data.train, data.test, run.options.metrics, run.options.clip_to_range,
-                                   run.engine.backend(), run.engine.pool()});
-    }
-    report.publication = judge(run, model, result.epochs, result, report.popularity, measured, was_terminated, log);
-    return static_cast<std::uint8_t>(report.publication.fate);
-  }));
-  publish_together(run, job, training, model, report.publication, fate);
   if (!is_first)
     return 0;  // the launcher ends a run at the first rank that fails, and the first one has still to report
-  report.trained_json = model.trained_json;
   report.data = data_facts(data.train, data.test, data.validation, data.counts);
   return report_run(run, result, report);
 }

@@ -1,0 +1,42 @@
+// What a rank of `concerto train` keeps of a run that cannot go on, and what it says of that.
+#pragma once
+
+#include <exception>
+#include <optional>
+
+#include "concerto/data/dataset.hpp"
+#include "concerto/model/model.hpp"
+
+#include "app/commands/train_run.hpp"
+#include "results/publication.hpp"
+#include "runtime/ranked_training.hpp"
+#include "runtime/survivors.hpp"
+
+namespace concerto {
+
+/// How far a rank has come.
+struct RankAchievement {
+  std::optional<Model> model;  ///< training is over
+  std::optional<Fate> fate;    ///< and the model is judged
+};
+
+class LastEpochKeeper {
+ public:
+  /// Before training. What is given outlives this.
+  LastEpochKeeper(const TrainRun& run, const Dataset& data, RankedTraining& training);
+
+  /// Writes the last complete epoch, unless another survivor has, and says where it is or why there is none. What goes
+  /// wrong is a warning: the run ends with `failure`.
+  void keep(const std::exception& failure, RankAchievement achieved);
+
+ private:
+  void write_in_turn(RankAchievement achieved);
+  [[nodiscard]] Model salvaged_model();
+
+  const TrainRun& run_;
+  const Dataset& data_;
+  RankedTraining& training_;
+  ModelPlaces places_;
+};
+
+}  // namespace concerto

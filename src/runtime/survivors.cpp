@@ -1,0 +1,89 @@
+// Turns and marks (see survivors.hpp).
+#include "runtime/survivors.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <thread>
+#include <utility>
+
+#include <fcntl.h>
+#include <nlohmann/json.hpp>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "setup/json_text.hpp"
+
+namespace concerto {
+namespace {
+
+FileIdentity identity_of_manifest(const std::filesystem::path& model) {
+  return identity_of(model_folder(model) / "manifest.json");
+}
+
+}  // namespace
+
+SurvivorsTurn::SurvivorsTurn(std::filesystem::path file, std::chrono::milliseconds limit) : file_(std::move(file)) {
+  const auto end = std::chrono::steady_clock::now() + limit;
+  while (!try_to_take()) {  // flock cannot wait with a limit, and the holder may be frozen
+    if (std::chrono::steady_clock::now() >= end) {
+      throw Error(ErrorCode::kIo, "another rank has begun to keep it, and is not done", file_.string());
+    }
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+}
+
+bool SurvivorsTurn::try_to_take() {
+  descriptor_ = open(file_.c_str(), O_RDWR | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0666);
+  if (descriptor_ < 0) throw io_error("create", file_.string());
+  const bool is_locked = flock(descriptor_, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK;
+  // The one before may have removed the file since it was opened.
+  struct stat held {};
+  struct stat named {};
+  if (is_locked && fstat(descriptor_, &held) == 0 && stat(file_.c_str(), &named) == 0 && held.st_ino == named.st_ino) {
+    return true;
+  }
+  close(descriptor_);
+  return false;
+}
+
+SurvivorsTurn::~SurvivorsTurn() {
+  unlink(file_.c_str());
+  close(descriptor_);
+}
+
+void mark_as_salvaged(Model& model, const std::string& mark) {
+  auto trained = nlohmann::ordered_json::parse(model.trained_json);
+  trained["failed_run"] = mark;
+  model.trained_json = trained.dump();
+}
+
+ModelPlaces::ModelPlaces(std::vector<std::filesystem::path> places) : places_(std::move(places)) {
+  try {
+    for (const std::filesystem::path& model : models()) before_.push_back(identity_of_manifest(model));
+  } catch (const std::exception&) {
+    return;  // only rank 0 must be able to read there
+  }
+}
+
+std::vector<std::filesystem::path> ModelPlaces::models() const {
+  std::vector<std::filesystem::path> found;
+  for (const std::filesystem::path& place : places_) {
+    for (const std::string& name : version_names(place)) found.push_back(ModelTarget(place, name, false).reference());
+    if (!has_versions(place) && is_model(place)) found.push_back(place);
+  }
+  return found;
+}
+
+std::optional<std::filesystem::path> ModelPlaces::newcomer(const std::string& mark) const {
+  for (const std::filesystem::path& model : models()) {
+    if (std::ranges::find(before_, identity_of_manifest(model)) != before_.end()) continue;
+    if (mark.empty() || json_text(read_manifest(model), "/trained/failed_run") == mark) return model;
+  }
+  return std::nullopt;
+}
+
+}  // namespace concerto

@@ -1,0 +1,19 @@
+// Solving the users of all ranks on one, when the others are gone. Both tables are in the backend as they are on the
+// host, and the result is on the host. Entries are read a rank's share at a time: Error{kCorrupt} where they are
+// damaged.
+#pragma once
+
+#include "concerto/base/ids.hpp"
+
+#include "training_run.hpp"
+
+namespace concerto {
+
+/// One more half-sweep of als or subspace over the users of `owner`, without momentum.
+void settle_users_of(TrainingRun& run, Rank owner);
+
+/// Makes the users of `owner` from nothing but the items and their entries, with any solver; returns how many have
+/// entries.
+RowIndex remake_users_of(TrainingRun& run, Rank owner);
+
+}  // namespace concerto

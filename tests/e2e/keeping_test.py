@@ -1,0 +1,72 @@
+#!/usr/bin/env python3
+"""A run of several ranks that cannot go on leaves its last complete epoch, written by one survivor.
+
+Frozen ranks are in cluster_test.py, a cut wire and a lost store in namespaces_test.py.
+"""
+import re
+import shutil
+import signal
+import unittest
+
+from launching import PROGRAM
+from training_jobs import TrainingJobsTest
+
+KEPT = r"epoch (\d+), the last complete one, is kept in ([\w/.@]+)"
+
+
+class KeepingTest(TrainingJobsTest):
+    def await_kept(self, process, place, killer=signal.SIGKILL):
+        """The epoch that exactly one survivor says to have written there, and all that was said."""
+        err = self.await_end(process, 128 + killer)
+        kept = re.findall(KEPT, err)
+        self.assertEqual([where for _, where in kept], [place], err[-4000:])
+        return int(kept[0][0]), err
+
+    def lose(self, rank, *settings, after="epoch 20/"):
+        process = self.start_ranks(3, *settings)
+        self.await_words(process, after)
+        self.signal_rank(rank)
+        return process
+
+    def rmse(self, model):
+        self.call(PROGRAM, "evaluate", model, "--data", "data", "--metrics", "rmse", "--report", "measured.json")
+        return self.read_json("measured.json")["metrics"]["rmse"]
+
+    def test_the_epoch_is_the_model_where_there_is_none_and_else_beside_it(self):
+        epoch, _ = self.await_kept(self.lose(0, "replication.collective=factors"), "out/model")
+        self.assertEqual(self.outputs(), ["model"])
+        self.train(0, f"solver.epochs={epoch}", "output.model=whole")
+        self.assertTrue(self.factors() == self.factors("whole"))
+        _, err = self.await_kept(self.lose(1, "solver.kind=sgd"), "out/model.partial")
+        self.assertIn("which only other ranks had, are solved anew", err)
+        self.assertEqual(self.outputs(), ["model", "model.partial"])
+        self.assertTrue(self.factors() == self.factors("whole"))
+
+    def test_what_has_not_been_judged_is_not_published(self):
+        self.await_kept(self.lose(2, 'output.publish_if=["rmse <= 100"]'), "out/model.partial")
+        self.assertEqual(self.outputs(), ["model.partial"])
+
+    def test_levels_but_strong_keep_a_good_model(self):
+        self.train(0, "solver.epochs=20", "solver.kind=sgd", "output.model=whole")
+        bounded = self.lose(0, "replication.level=bounded", "solver.kind=sgd")
+        self.await_kept(bounded, "out/model")
+        self.assertLess(self.rmse("out/model"), 1.1 * self.rmse("whole"))
+
+    def test_a_rank_that_dies_while_the_model_is_written(self):
+        settings = ("solver.epochs=3", "replication.collective=factors")
+        self.train(0, "solver.epochs=3", "output.model=whole")
+        for rank in (0, 2):
+            dies_of_writing = f'if [ $CONCERTO_RANK = {rank} ]; then ulimit -c 0; ulimit -f 1; fi; exec "$@"'
+            self.await_kept(self.start_ranks(3, *settings, script=dies_of_writing), "out/model", signal.SIGXFSZ)
+            self.assertTrue(self.factors() == self.factors("whole"))
+            self.assertEqual(self.outputs(), ["model"])
+            shutil.rmtree(self.scratch / "out/model")
+
+    def test_nothing_is_kept_of_divergence(self):
+        err = self.train(3, "solver.kind=sgd", "solver.learning_rate=3", status=1)
+        self.assertIn("training diverged", err)
+        self.assertEqual(self.outputs(), [])
+
+
+if __name__ == "__main__":
+    unittest.main()
