@@ -18,6 +18,7 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/folder.hpp"
 
 namespace concerto {
 namespace {
@@ -60,12 +61,6 @@ fs::path parent_of(const fs::path& path) {
 /// A hidden name beside `target` that no other process takes.
 fs::path sibling(const fs::path& target, const char* kind) {
   return parent_of(target) / ("." + target.filename().string() + "." + kind + "-" + std::to_string(::getpid()));
-}
-
-void sync_directory(const fs::path& path) {
-  const Descriptor directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
-  if (directory.get() < 0) throw io_error("open", path.string());
-  if (::fsync(directory.get()) != 0) throw io_error("fsync", path.string());
 }
 
 /// fsync where the file has one (a pipe has none), and close, which may be what reports a failed write.
@@ -153,6 +148,26 @@ void exchange_directories(const fs::path& from, const fs::path& to) {
 }
 
 }  // namespace
+
+void sync_directory(const fs::path& path) {
+  const Descriptor directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
+  if (directory.get() < 0) throw io_error("open", path.string());
+  if (::fsync(directory.get()) != 0) throw io_error("fsync", path.string());
+}
+
+std::optional<FolderLock> FolderLock::take(const fs::path& folder) {
+  const fs::path path = folder / ".lock";  // NFS locks only what is open for writing, which a directory cannot be
+  FolderLock lock(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
+  if (lock.descriptor_ < 0) throw io_error("create", path.string());
+  if (::flock(lock.descriptor_, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) return std::nullopt;
+  return lock;
+}
+
+FolderLock::~FolderLock() {
+  if (descriptor_ >= 0) ::close(descriptor_);
+}
+
+FolderLock::FolderLock(FolderLock&& other) noexcept : descriptor_(std::exchange(other.descriptor_, -1)) {}
 
 std::vector<fs::path> remove_abandoned(const fs::path& target) {
   const fs::path real = real_target(target);

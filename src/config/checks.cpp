@@ -8,6 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/comm/ports.hpp"
+#include "concerto/model/versions.hpp"
 
 namespace concerto::config {
 namespace {
@@ -171,6 +172,9 @@ class Checker {
   }
 
   void output() const {
+    if (!config_.output.tag.empty() && !is_version_name(config_.output.tag)) {
+      fail("output.tag", fmt::format("output.tag must be {}", kVersionNameRule));
+    }
     if (config_.output.model.empty() || config_.output.report.empty()) return;
     const auto model = std::filesystem::path(config_.output.model).lexically_normal();
     const auto report = std::filesystem::path(config_.output.report).lexically_normal();
@@ -178,6 +182,30 @@ class Checker {
     if (report.parent_path() == model) {
       fail("output.report", "output.report lies in output.model, which is written as a whole");
     }
+  }
+
+  void snapshots() const {
+    const OutputConfig& output = config_.output;
+    if (output.snapshots.empty()) {
+      const auto need_folder = [&](const std::string& key, bool is_usual) {
+        if (given(key) && !is_usual) fail(key, key + " needs output.snapshots, a folder");
+      };
+      const OutputConfig usual;
+      need_folder("output.snapshot_every", output.snapshot_every == usual.snapshot_every);
+      need_folder("output.snapshot_keep", output.snapshot_keep == usual.snapshot_keep);
+      return;
+    }
+    const auto lies_in = [&](const std::string& other) {
+      const auto normal = [](const std::string& path) {
+        std::error_code ignored;
+        return (std::filesystem::current_path(ignored) / path / "").lexically_normal().string();
+      };
+      return !other.empty() && normal(output.snapshots).starts_with(normal(other));
+    };
+    if (lies_in(output.model)) {
+      fail("output.snapshots", "output.snapshots lies in output.model, which is written as a whole; put it beside it");
+    }
+    if (lies_in(output.report)) fail("output.snapshots", "output.snapshots lies in output.report, which is a file");
   }
 
   /// Held against a step's CPU time, which is that of one thread.
@@ -222,6 +250,7 @@ void check_consistent(const Config& config, const Places& places) {
   checker.replication();
   checker.cluster();
   checker.output();
+  checker.snapshots();
   checker.emulation();
 }
 

@@ -1,4 +1,4 @@
-// "90 days" in seconds.
+// "90 days" in seconds, and intervals that are such a time or a number of epochs.
 #include <array>
 #include <charconv>
 #include <cmath>
@@ -8,6 +8,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/config/snapshot_interval.hpp"
 
 namespace concerto {
 namespace {
@@ -44,6 +45,15 @@ double parse_duration(const std::string& text, const std::string& where) {
                   "hours (h), days (d), weeks (w), months and years (y)",
                   text),
       where);
+}
+
+SnapshotInterval parse_snapshot_interval(const std::string& text) {
+  if (text.find_first_not_of("-.0123456789") != std::string::npos) return {.seconds = parse_duration(text, "")};
+  std::uint32_t epochs = 0;
+  const char* const end = text.data() + text.size();
+  if (std::from_chars(text.data(), end, epochs).ptr == end && epochs > 0) return {.epochs = epochs};
+  throw Error(ErrorCode::kBadInput,
+              fmt::format(R"("{}" is neither a number of epochs above 0 nor a time such as "60s")", text));
 }
 
 }  // namespace concerto

@@ -300,6 +300,14 @@ const std::vector<KeyRule>& rules() {
       {"output.versions", TextKey{at<&Config::output, &OutputConfig::versions>},
        "a folder to which each rank of several writes its blocks as they change, with times, for judging quality over "
        "time afterwards; by default none"},
+      {"output.tag", TextKey{at<&Config::output, &OutputConfig::tag>},
+       "the name of this version in output.model, which then holds several; by default a plain model"},
+      {"output.snapshots", TextKey{at<&Config::output, &OutputConfig::snapshots>},
+       "a folder for snapshots, from which `concerto train --resume` goes on; by default none are taken"},
+      {"output.snapshot_every", IntervalKey{at<&Config::output, &OutputConfig::snapshot_every>},
+       "between snapshots: a number of epochs, or a time such as \"60s\""},
+      {"output.snapshot_keep", CountKey{at<&Config::output, &OutputConfig::snapshot_keep>, 1, kMostEpochs},
+       "the newest so many snapshots stay"},
       {"emulation.pace", RealKey{at<&Config::emulation, &EmulationConfig::pace>, kNotNegative},
        "ranks on one machine that take the time of machines of their own: each step lasts at least so many times its "
        "CPU "
@@ -319,9 +327,9 @@ constexpr std::array<std::string_view, 14> kTables{
     "data",        "data.split",        "data.columns",      "model",   "solver",   "compute",
     "replication", "replication.items", "replication.users", "cluster", "security", "evaluate",
     "output",      "emulation"};
-constexpr std::array<std::string_view, 7> kPlanned{
-    "replication.placement", "replication.replicas", "replication.control",  "replication.block_rows",
-    "security.audit_log",    "output.snapshots",     "output.snapshot_every"};
+constexpr std::array<std::string_view, 5> kPlanned{"replication.placement", "replication.replicas",
+                                                   "replication.control", "replication.block_rows",
+                                                   "security.audit_log"};
 
 }  // namespace
 

@@ -22,6 +22,10 @@ struct TextKey {
 struct ColumnKey {
   std::string& (*at)(Config&);
 };
+/// A number of epochs or a length of time; held as text.
+struct IntervalKey {
+  std::string& (*at)(Config&);
+};
 /// One of a few words.
 struct WordKey {
   std::string& (*at)(Config&);
@@ -74,8 +78,8 @@ struct FileOrShareKey {
   Range range;
 };
 
-using KeyKind = std::variant<TextKey, ColumnKey, WordKey, MetricKey, MetricListKey, ConditionListKey, FlagKey, CountKey,
-                             LongCountKey, RealKey, OptionalRealKey, FileOrShareKey>;
+using KeyKind = std::variant<TextKey, ColumnKey, IntervalKey, WordKey, MetricKey, MetricListKey, ConditionListKey,
+                             FlagKey, CountKey, LongCountKey, RealKey, OptionalRealKey, FileOrShareKey>;
 
 struct KeyRule {
   std::string_view name;

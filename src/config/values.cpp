@@ -1,6 +1,7 @@
 // One overload a kind of key, for reading and for printing.
 #include "values.hpp"
 
+#include <charconv>
 #include <cmath>
 
 #include <fmt/format.h>
@@ -8,6 +9,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/nearest.hpp"
 #include "concerto/config/condition.hpp"
+#include "concerto/config/snapshot_interval.hpp"
 #include "concerto/train/metrics.hpp"
 
 #include "text.hpp"
@@ -36,6 +38,13 @@ class Reader {
     } else {
       key.at(config_) = text("a column's name, or its number counted from 1");
     }
+  }
+
+  void operator()(const IntervalKey& key) const {
+    const auto* epochs = std::get_if<std::int64_t>(&entry_.value);
+    key.at(config_) =
+        epochs != nullptr ? std::to_string(*epochs) : text("a number of epochs or a time such as \"60s\"");
+    check([&] { (void)parse_snapshot_interval(key.at(config_)); });
   }
 
   void operator()(const WordKey& key) const {
@@ -166,6 +175,12 @@ class Getter {
 
   std::optional<Value> operator()(const TextKey& key) const { return text(key.at(config_)); }
   std::optional<Value> operator()(const ColumnKey& key) const { return text(key.at(config_)); }
+  std::optional<Value> operator()(const IntervalKey& key) const {
+    const std::string& every = key.at(config_);
+    std::int64_t epochs = 0;
+    (void)std::from_chars(every.data(), every.data() + every.size(), epochs);
+    return std::to_string(epochs) == every ? std::optional<Value>(epochs) : text(every);
+  }
   std::optional<Value> operator()(const WordKey& key) const { return text(key.at(config_)); }
   std::optional<Value> operator()(const MetricKey& key) const { return text(key.at(config_)); }
   std::optional<Value> operator()(const MetricListKey& key) const { return texts(key.at(config_)); }

@@ -1,7 +1,7 @@
 // Model directories with a damaged file: loading gives a Model or an Error. The first byte chooses the file. Of the
 // rest, a manifest is taken as it is or (second choice) with a checksum that fits, so that values behind the checksum
 // are reached; another file is replaced, or changed at one place, and the manifest is made to fit its length and
-// checksum.
+// checksum. With a first byte of 240 or more the rest is the manifest of a snapshot, between its frame.
 #include <array>
 #include <cstdint>
 #include <cstdlib>
@@ -13,7 +13,10 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
+#include "concerto/base/little_endian.hpp"
 #include "concerto/model/model.hpp"
+
+#include "snapshot_format.hpp"
 
 namespace {
 
@@ -107,6 +110,23 @@ class Directory {
   std::array<std::string, kFiles.size()> contents_;
 };
 
+/// What is accepted is written as it was, and has as many bytes as its tables.
+void with_snapshot_manifest(std::string_view body) {
+  std::string bytes = "concerto-snapshot\n";
+  concerto::append_numbers(bytes, std::uint32_t{1});
+  bytes += body;
+  concerto::append_numbers(bytes, concerto::checksum(std::as_bytes(std::span(bytes))));
+  try {
+    const concerto::Snapshot snapshot = concerto::snapshots::decode_manifest(bytes, "manifest.bin");
+    std::uint64_t floats = 0;
+    for (const concerto::SnapshotTable& table : snapshot.head.tables) floats += std::uint64_t{table.rows} * table.width;
+    if (concerto::snapshots::encode_manifest(snapshot) != bytes) std::abort();
+    if (snapshot.bytes() != floats * sizeof(float)) std::abort();
+  } catch (const concerto::Error&) {
+    return;
+  }
+}
+
 }  // namespace
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
@@ -114,7 +134,9 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
   if (size == 0) return 0;
   const std::string_view rest(reinterpret_cast<const char*>(data) + 1, size - 1);
   const std::size_t choice = data[0] % (2 + 2 * kFiles.size());
-  if (choice < 2) {
+  if (data[0] >= 240) {
+    with_snapshot_manifest(rest);
+  } else if (choice < 2) {
     directory.with_manifest(std::string(rest), choice == 1);
   } else if (choice < 2 + kFiles.size()) {
     directory.with_file(choice - 2, rest);

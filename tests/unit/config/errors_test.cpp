@@ -232,7 +232,6 @@ TEST(ConfigErrors, TablesOfLaterVersions) {
   const auto unsupported = [](const std::string& text) { return error_of(text, {}, ErrorCode::kUnsupported); };
   EXPECT_EQ(unsupported("[replication]\nreplicas = 2\n"),
             "run.toml:6: replication.replicas is not served by this version yet");
-  EXPECT_EQ(unsupported("snapshots = \"s\"\n"), "run.toml:5: output.snapshots is not served by this version yet");
 }
 
 TEST(ConfigErrors, StoresAndTheirFiles) {

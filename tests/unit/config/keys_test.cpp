@@ -6,6 +6,7 @@
 #include <gmock/gmock.h>
 
 #include "concerto/base/file.hpp"
+#include "concerto/config/snapshot_interval.hpp"
 #include "concerto/config/sweep.hpp"
 #include "concerto/data/reader.hpp"
 
@@ -37,7 +38,7 @@ TEST(ConfigKeys, AreDistinctAndExplained) {
     EXPECT_FALSE(one.help.empty()) << one.name;
     EXPECT_EQ(one.help.find('\n'), std::string::npos) << one.name;
   }
-  EXPECT_EQ(names.size(), 99U);
+  EXPECT_EQ(names.size(), 103U);
 }
 
 TEST(ConfigKeys, DefaultsShownAreThoseOfADefaultConfig) {
@@ -104,8 +105,43 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("private_key": null, "credentials": null}, )"
       R"("evaluate": {"metrics": ["rmse", "mae"], "every": 1, "sampled_users": 300, )"
       R"("clip": "none", "item_to_item": false}, )"
-      R"("output": {"model": "out", "report": null, "publish_if": null, "versions": null}, )"
+      R"("output": {"model": "out", "report": null, "publish_if": null, "versions": null, "tag": null, )"
+      R"("snapshots": null, "snapshot_every": "10m", "snapshot_keep": 3}, )"
       R"("emulation": {"pace": 0.0, "slow_ranks": 0, "slow_factor": 1.0, "slow_share": 1.0, "seed": 1}})");
+}
+
+TEST(SnapshotKeys, AnIntervalIsEpochsOrATimeAndComesBackAsItWasGiven) {
+  for (const std::string literal : {"5", "\"60s\"", "\"1.5 hours\""}) {
+    const Config config = parse("snapshots = \"s\"\nsnapshot_every = " + literal + "\n");
+    const std::string& every = config.output.snapshot_every;
+    EXPECT_THAT(config_to_json(config), HasSubstr("\"snapshot_every\": " + literal + ","));
+    EXPECT_EQ(parse_config(config_to_toml(config), "again.toml", {}).output.snapshot_every, every);
+    EXPECT_EQ(make_config(config_to_settings(config)).output.snapshot_every, every);
+    EXPECT_EQ(parse("", {"output.snapshots=s", "output.snapshot_every=" + every}).output.snapshot_every, every);
+  }
+  EXPECT_EQ(parse_snapshot_interval("5").epochs, 5U);
+  EXPECT_EQ(parse_snapshot_interval("5").seconds, 0.0);
+  EXPECT_EQ(parse_snapshot_interval("2m").epochs, 0U);
+  EXPECT_EQ(parse_snapshot_interval("2m").seconds, 120.0);
+}
+
+TEST(SnapshotKeys, WhatCannotBeMeantIsRefused) {
+  for (const std::string literal : {"0", "-1", "1.5", "true", "99999999999", "\"\"", "\"0s\"", "\"often\""}) {
+    EXPECT_THAT(error_of("snapshots = \"s\"\nsnapshot_every = " + literal + "\n"),
+                HasSubstr("run.toml:6: output.snapshot_every "));
+  }
+  EXPECT_EQ(error_of("snapshot_every = 2\n"), "run.toml:5: output.snapshot_every needs output.snapshots, a folder");
+  EXPECT_EQ(error_of("snapshot_keep = 2\n"), "run.toml:5: output.snapshot_keep needs output.snapshots, a folder");
+  EXPECT_THAT(error_of("snapshots = \"s\"\nsnapshot_keep = 0\n"), HasSubstr("must be from 1 to"));
+  for (const std::string folder : {"out", "./out/", "out/a/b"}) {
+    EXPECT_THAT(error_of("", {"output.snapshots=" + folder}), HasSubstr("lies in output.model"));
+  }
+  EXPECT_EQ(parse("", {"output.snapshots=out.snapshots"}).output.snapshots, "out.snapshots");
+}
+
+TEST(VersionKeys, ATagIsTheNameOfAVersion) {
+  EXPECT_EQ(parse("", {"output.tag=2026-12-24"}).output.tag, "2026-12-24");
+  EXPECT_THAT(error_of("tag = \"../up\"\n"), HasSubstr("run.toml:5: output.tag "));
 }
 
 TEST(Columns, AreNamesOrNumbers) {

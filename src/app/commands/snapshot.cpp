@@ -1,0 +1,228 @@
+// `concerto snapshot list|show|verify|rollback`. All but the last may look at a folder while a run writes there.
+#include "app/commands/snapshot.hpp"
+
+#include <algorithm>
+#include <ctime>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/model/snapshot.hpp"
+
+#include "app/output/summary.hpp"
+#include "setup/json_text.hpp"
+#include "setup/memory.hpp"
+
+namespace concerto {
+namespace {
+
+struct SeenSnapshot {
+  SnapshotEntry entry;
+  std::optional<Snapshot> snapshot{};  ///< nothing where the manifest or a length is wrong
+  std::string damage{};
+};
+
+/// The named one, or all.
+std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) {
+  const std::filesystem::path folder = arguments.folder;
+  std::error_code ignored;
+  if (!std::filesystem::is_directory(folder, ignored)) {
+    throw Error(ErrorCode::kBadInput, "is not a folder; give the one that output.snapshots names", arguments.folder);
+  }
+  if (std::filesystem::exists(folder / "manifest.bin", ignored)) {
+    throw Error(ErrorCode::kBadInput, "is one snapshot; give its folder, and its name after that", arguments.folder);
+  }
+  if (arguments.name.empty()) return list_snapshots(folder);
+  return {find_snapshot(folder, arguments.name)};
+}
+
+/// With a pool every byte is verified. What a run removes meanwhile is left out.
+std::vector<SeenSnapshot> look_at_snapshots(const SnapshotArguments& arguments, ThreadPool* pool) {
+  std::vector<SeenSnapshot> all;
+  for (const SnapshotEntry& entry : chosen_snapshots(arguments)) {
+    SeenSnapshot seen{entry};
+    try {
+      seen.snapshot = read_snapshot(entry.path);
+      if (pool != nullptr) load_snapshot(*seen.snapshot, {}, *pool);
+    } catch (const Error& error) {
+      std::error_code unknown;
+      if (!std::filesystem::exists(entry.path, unknown) && !unknown) continue;
+      seen.damage = error.what();
+    }
+    all.push_back(std::move(seen));
+  }
+  return all;
+}
+
+std::string snapshot_time(const Snapshot& snapshot) {
+  return fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(std::time_t{snapshot.finished}));
+}
+
+std::string snapshot_members(const SeenSnapshot& seen) {
+  std::string text =
+      fmt::format(R"("name":"{}","number":{},"set_aside":{},"damage":{})", seen.entry.name, seen.entry.number,
+                  seen.entry.is_set_aside, seen.damage.empty() ? "null" : json_quote(seen.damage));
+  if (const auto& one = seen.snapshot) {
+    text += fmt::format(R"(,"epoch":{},"finished":"{}","run":"{}","ranks":{},"parts":{},"bytes":{})", one->head.epoch,
+                        snapshot_time(*one), checksum_text(one->run), one->head.ranks, one->parts.size(), one->bytes());
+  }
+  return text;
+}
+
+/// The first that is neither damaged nor set aside, or null.
+const SeenSnapshot* resumed_snapshot(const std::vector<SeenSnapshot>& all) {
+  const auto found =
+      std::ranges::find_if(all, [](const SeenSnapshot& one) { return one.damage.empty() && !one.entry.is_set_aside; });
+  return found == all.end() ? nullptr : &*found;
+}
+
+void print_snapshots_json(std::ostream& out, const std::vector<SeenSnapshot>& all, bool are_all) {
+  std::vector<std::string> objects;
+  objects.reserve(all.size());
+  for (const SeenSnapshot& seen : all) objects.push_back("{" + snapshot_members(seen) + "}");
+  out << fmt::format(R"({{"snapshots":[{}])", fmt::join(objects, ","));
+  const SeenSnapshot* const resumed = resumed_snapshot(all);
+  if (are_all) out << R"(,"resume":)" << (resumed != nullptr ? json_quote(resumed->entry.name) : "null");
+  out << "}\n";
+}
+
+void print_snapshot_table(std::ostream& out, const std::vector<SeenSnapshot>& all) {
+  out << fmt::format("{:<22}{:<22}{:>5}{:>12}\n", "snapshot", "finished", "ranks", "size");
+  for (const SeenSnapshot& seen : all) {
+    out << fmt::format("{:<22}", seen.entry.name);
+    if (const auto& one = seen.snapshot) {
+      out << fmt::format("{:<22}{:>5}{:>12}", snapshot_time(*one), one->head.ranks, bytes_text(one->bytes()));
+    } else {
+      out << "damaged: " << seen.damage;
+    }
+    if (seen.entry.is_set_aside) out << "  set aside";
+    if (&seen == resumed_snapshot(all)) out << "  --resume takes this";
+    out << '\n';
+  }
+}
+
+/// With their writers, by rows.
+std::vector<std::pair<Rank, SnapshotBlock>> snapshot_blocks(const Snapshot& snapshot, const SnapshotTable& table) {
+  std::vector<std::pair<Rank, SnapshotBlock>> blocks;
+  for (const StoredPart& part : snapshot.parts) {
+    for (const StoredBlock& stored : part.blocks) {
+      if (stored.block.table == table.name) blocks.emplace_back(part.writer, stored.block);
+    }
+  }
+  std::ranges::sort(blocks, {}, [](const auto& one) { return one.second.rows.begin; });
+  return blocks;
+}
+
+std::string snapshot_tables_json(const Snapshot& snapshot) {
+  std::vector<std::string> tables;
+  for (const SnapshotTable& table : snapshot.head.tables) {
+    std::string blocks;
+    for (const auto& [writer, block] : snapshot_blocks(snapshot, table)) {
+      blocks += fmt::format(R"({}{{"begin":{},"end":{},"term":{},"serial":{},"clock":{},"writer":{}}})",
+                            blocks.empty() ? "" : ",", block.rows.begin, block.rows.end, block.term, block.serial,
+                            block.clock, writer);
+    }
+    tables.push_back(fmt::format(R"({{"name":{},"rows":{},"width":{},"blocks":[{}]}})", json_quote(table.name),
+                                 table.rows, table.width, blocks));
+  }
+  return fmt::format("[{}]", fmt::join(tables, ","));
+}
+
+void print_snapshot(std::ostream& out, const Snapshot& snapshot) {
+  print_row(out, "snapshot", snapshot.path.string());
+  print_row(out, "epoch", std::to_string(snapshot.head.epoch));
+  print_row(out, "finished", snapshot_time(snapshot));
+  print_row(out, "run", checksum_text(snapshot.run));
+  print_row(out, "ranks", fmt::format("{}, of which {} wrote", snapshot.head.ranks, snapshot.parts.size()));
+  print_row(out, "size", bytes_text(snapshot.bytes()));
+  print_row(out, "data", snapshot.head.data);
+  out << fmt::format("\n{:<20}{:>12}{:>8}{:>8}  clocks\n", "table", "rows", "width", "blocks");
+  for (const SnapshotTable& table : snapshot.head.tables) {
+    const auto blocks = snapshot_blocks(snapshot, table);
+    out << fmt::format("{:<20}{:>12}{:>8}{:>8}", table.name, table.rows, table.width, blocks.size());
+    const auto ends = std::ranges::minmax_element(blocks, {}, [](const auto& one) { return one.second.clock; });
+    if (!blocks.empty()) out << fmt::format("  {} to {}", ends.min->second.clock, ends.max->second.clock);
+    out << '\n';
+  }
+}
+
+}  // namespace
+
+int run_snapshot_list(const SnapshotArguments& arguments, Console& console) {
+  const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, nullptr);
+  if (arguments.is_json) {
+    print_snapshots_json(console.out, all, true);
+  } else if (all.empty()) {
+    console.out << arguments.folder << " has no snapshots\n";
+  } else {
+    print_snapshot_table(console.out, all);
+  }
+  console.out << std::flush;
+  return 0;
+}
+
+int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
+  const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, nullptr);
+  if (all.empty()) throw Error(ErrorCode::kBadInput, "has no snapshots", arguments.folder);
+  const SeenSnapshot* const resumed = resumed_snapshot(all);
+  const SeenSnapshot& seen = resumed != nullptr ? *resumed : all.front();
+  if (!seen.snapshot) throw Error(ErrorCode::kCorrupt, seen.damage);
+  const SnapshotHead& head = seen.snapshot->head;
+  const std::string config = head.config.empty() ? "{}" : head.config;
+  const auto settings = json_leaves(config, seen.entry.path.string() + ": its configuration");
+  if (arguments.is_json) {
+    console.out << fmt::format(R"({{{},"data":{},"tables":{},"config":{}}})", snapshot_members(seen),
+                               json_quote(head.data), snapshot_tables_json(*seen.snapshot), config)
+                << '\n';
+  } else {
+    print_snapshot(console.out, *seen.snapshot);
+    console.out << "\nconfiguration\n";
+    for (const auto& [name, value] : settings) console.out << fmt::format("  {:<32}{}\n", name, value);
+  }
+  console.out << std::flush;
+  return 0;
+}
+
+int run_snapshot_verify(const SnapshotArguments& arguments, Console& console) {
+  ThreadPool pool;
+  const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, &pool);
+  if (all.empty()) throw Error(ErrorCode::kBadInput, "has no snapshots", arguments.folder);
+  if (arguments.is_json) {
+    print_snapshots_json(console.out, all, arguments.name.empty());
+  } else {
+    for (const SeenSnapshot& seen : all) {
+      console.out << fmt::format("{:<22}{}\n", seen.entry.name,
+                                 seen.damage.empty() ? "whole" : "damaged: " + seen.damage);
+    }
+  }
+  console.out << std::flush;
+  const bool are_whole = std::ranges::all_of(all, [](const SeenSnapshot& one) { return one.damage.empty(); });
+  return are_whole ? 0 : exit_status(ErrorCode::kCorrupt);
+}
+
+int run_snapshot_rollback(const SnapshotArguments& arguments, Console& console) {
+  if (arguments.name.empty()) throw Error(ErrorCode::kBadInput, "is empty; `concerto snapshot list` has names", "NAME");
+  const std::string name = chosen_snapshots(arguments).front().name;
+  ThreadPool pool;
+  std::vector<std::string> set_aside = roll_back_snapshots(arguments.folder, name, pool);
+  if (arguments.is_json) {
+    std::ranges::transform(set_aside, set_aside.begin(), json_quote);
+    console.out << fmt::format(R"({{"resume":"{}","set_aside":[{}]}})", name, fmt::join(set_aside, ",")) << '\n';
+  } else {
+    console.out << fmt::format("`concerto train --resume` goes on from {}\n", name);
+    if (!set_aside.empty()) console.out << fmt::format("set aside, and kept: {}\n", fmt::join(set_aside, ", "));
+  }
+  console.out << std::flush;
+  return 0;
+}
+
+}  // namespace concerto

@@ -1,0 +1,107 @@
+// A library for LD_PRELOAD that makes one process's disk fail, or kills the process at a chosen call.
+//
+//   DISK_FAULT="KIND N WORD"
+//
+// Calls that change a path with WORD in it are counted from 1. KIND is what happens at the Nth:
+//   kill         SIGKILL before it; of a write, half is written
+//   eio          it fails with EIO
+//   enospc       it and all later ones that need room fail with ENOSPC
+//   unreadable   reads are counted instead, and it and all later ones fail with EIO
+//   trace        nothing, and every call is told
+// Each fault is a line "disk fault: CALL PATH" on standard error. bench/end_to_end/damage_trials.py compiles it.
+#include <cerrno>
+#include <climits>
+#include <csignal>
+#include <cstdio>
+#include <cstdlib>
+#include <cstring>
+
+#include <dlfcn.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace {
+
+enum class Call { kNeedsRoom, kRemoves, kReads };
+enum class Fault { kNone, kFails, kKills };
+
+Fault fault_at(const char* name, Call call, const char* path) {
+  static long calls = 0;
+  const char* const wish = std::getenv("DISK_FAULT");
+  if (wish == nullptr) return Fault::kNone;
+  const auto is = [&](const char* kind) { return std::strncmp(wish, kind, std::strlen(kind)) == 0; };
+  char* word = nullptr;
+  const long chosen = std::strtol(std::strchr(wish, ' '), &word, 10);
+  if (std::strstr(path, word + 1) == nullptr || is("unreadable") != (call == Call::kReads)) return Fault::kNone;
+  const long count = __atomic_add_fetch(&calls, 1, __ATOMIC_SEQ_CST);
+  const bool lasts = is("enospc") || is("unreadable") || is("trace");
+  if (count < chosen || (count > chosen && !lasts) || (is("enospc") && call == Call::kRemoves)) return Fault::kNone;
+  ::dprintf(STDERR_FILENO, "disk fault: %s %s\n", name, path);
+  if (is("trace")) return Fault::kNone;
+  errno = is("enospc") ? ENOSPC : EIO;
+  return is("kill") ? Fault::kKills : Fault::kFails;
+}
+
+Fault fault_at(const char* name, Call call, int descriptor) {
+  char link[32];
+  char path[PATH_MAX] = {};
+  std::snprintf(link, sizeof link, "/proc/self/fd/%d", descriptor);
+  return ::readlink(link, path, sizeof path - 1) > 0 ? fault_at(name, call, path) : Fault::kNone;
+}
+
+template <class Result, class... Arguments>
+Result perform(Fault fault, const char* name, Arguments... arguments) {
+  if (fault == Fault::kKills) ::raise(SIGKILL);
+  if (fault == Fault::kFails) return -1;
+  return reinterpret_cast<Result (*)(Arguments...)>(::dlsym(RTLD_NEXT, name))(arguments...);
+}
+
+template <class Where, class... Rest>
+int change(const char* name, Call call, Where where, Rest... rest) {
+  return perform<int>(fault_at(name, call, where), name, where, rest...);
+}
+
+template <class... Offset>
+ssize_t put(const char* name, int descriptor, const void* bytes, size_t count, Offset... offset) {
+  const Fault fault = fault_at(name, Call::kNeedsRoom, descriptor);
+  if (fault == Fault::kKills) perform<ssize_t>(Fault::kNone, name, descriptor, bytes, count / 2, offset...);
+  return perform<ssize_t>(fault, name, descriptor, bytes, count, offset...);
+}
+
+}  // namespace
+
+extern "C" {
+
+ssize_t write(int descriptor, const void* bytes, size_t count) {
+  return put("write", descriptor, bytes, count);
+}
+ssize_t pwrite(int descriptor, const void* bytes, size_t count, off_t offset) {
+  return put("pwrite", descriptor, bytes, count, offset);
+}
+ssize_t pread(int descriptor, void* bytes, size_t count, off_t offset) {
+  return perform<ssize_t>(fault_at("pread", Call::kReads, descriptor), "pread", descriptor, bytes, count, offset);
+}
+int fsync(int descriptor) {
+  return change("fsync", Call::kNeedsRoom, descriptor);
+}
+int mkdir(const char* path, mode_t mode) noexcept {
+  const bool changes_nothing = ::access(path, F_OK) == 0;
+  return perform<int>(changes_nothing ? Fault::kNone : fault_at("mkdir", Call::kNeedsRoom, path), "mkdir", path, mode);
+}
+int rename(const char* from, const char* to) noexcept {
+  return change("rename", Call::kNeedsRoom, from, to);
+}
+int renameat2(int from_folder, const char* from, int to_folder, const char* to, unsigned flags) noexcept {
+  return perform<int>(fault_at("rename", Call::kNeedsRoom, from), "renameat2", from_folder, from, to_folder, to, flags);
+}
+int remove(const char* path) noexcept {
+  return change("remove", Call::kRemoves, path);
+}
+int unlink(const char* path) noexcept {
+  return change("unlink", Call::kRemoves, path);
+}
+int unlinkat(int folder, const char* name, int flags) noexcept {
+  return change("unlinkat", Call::kRemoves, folder, name, flags);
+}
+
+}  // extern "C"
