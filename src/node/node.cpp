@@ -1,6 +1,8 @@
 // A rank's life between schedules.
 #include "concerto/node/node.hpp"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
@@ -11,6 +13,7 @@ namespace concerto {
 Node::Node(const NodeOptions& options, Incarnation incarnation, Tick now)
     : options_(options), incarnation_(incarnation), judge_(options.rank, options.ranks, options.judge, now) {
   CONCERTO_CHECK(options.epochs > 0 && options.rounds > 0, "a run of no epochs or no rounds");
+  epoch_ = std::min(options.first_epoch, options.epochs);
   schedule_ = make_schedule(options);
 }
 Node::~Node() = default;
@@ -46,7 +49,10 @@ void Node::start_at_end(std::uint32_t epochs, Tick now) {
 // Every event may have been overtaken by a failure: then it says nothing any more.
 
 void Node::facts_exchanged() {
-  if (phase_ == Phase::kExchangingFacts) begin_epoch();
+  if (phase_ != Phase::kExchangingFacts) return;
+  if (options_.first_epoch <= options_.epochs) return begin_epoch();
+  phase_ = Phase::kPreparingResult;
+  out_.push(PrepareResult{});
 }
 
 void Node::begin_epoch() {

@@ -1,6 +1,8 @@
 // What comes before and after the epochs of one process.
 #include "results/local_training.hpp"
 
+#include <utility>
+
 #include "results/trained_model.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
@@ -16,11 +18,11 @@ LocalTraining::LocalTraining(const LocalInputs& inputs, Engine& engine, const Lo
 }
 
 Trained LocalTraining::train(const TrainObserver& observer, const std::stop_token& stop, const DataSource& source,
-                             const Config& remembered) const {
+                             const Config& remembered, Continuity continuity) const {
   const Dataset& data = inputs_.train;
   Trained trained;
   trained.result = concerto::train(engine_.backend(), data, inputs_.test, inputs_.validation, inputs_.options,
-                                   start_from(warm_), observer, stop);
+                                   start_from(warm_), observer, stop, std::move(continuity));
   trained.model = trained_model(trained.result, inputs_.options, data, remembered);
   add_training_facts(source, data, trained.result.kept_epoch, trained.model);
   trained.model.trained_pairs = sample_pairs(data.by_user(), data.users(), data.items(), engine_.pool());

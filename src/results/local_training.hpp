@@ -11,6 +11,7 @@
 #include "concerto/config/config.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/train/state.hpp"
 #include "concerto/train/trainer.hpp"
 
 #include "setup/engine.hpp"
@@ -42,7 +43,7 @@ class LocalTraining {
   /// `source` and `remembered` are what the model says it was trained from and with. The errors of train() in
   /// concerto/train/trainer.hpp.
   [[nodiscard]] Trained train(const TrainObserver& observer, const std::stop_token& stop, const DataSource& source,
-                              const Config& remembered) const;
+                              const Config& remembered, Continuity continuity = {}) const;
 
  private:
   LocalInputs inputs_;

@@ -13,6 +13,7 @@
 #include "concerto/base/little_endian.hpp"
 #include "concerto/train/salvage.hpp"
 
+#include "runtime/block_snapshots.hpp"
 #include "runtime/heartbeat_link.hpp"
 #include "runtime/rank_steps.hpp"
 #include "runtime/work_queue.hpp"
@@ -26,6 +27,7 @@ using Clock = std::chrono::steady_clock;
 constexpr std::uint16_t kReplicaType = 0x5200;
 constexpr std::uint16_t kRunType = 0x5201;
 constexpr std::uint16_t kMarkerType = 0x5202;
+constexpr std::uint16_t kSnapshotType = 0x5203;
 constexpr auto kTickEvery = std::chrono::milliseconds(100);
 
 double seconds_since(Clock::time_point begin) {
@@ -102,6 +104,11 @@ class Driver {
   void watch();
   void look_at_meeting();
   void send_marker_if_due();
+  [[nodiscard]] BlockSnapshots::Send snapshot_sender() {
+    return [this](Rank peer, std::vector<std::byte> message) {
+      if (!send(peer, Outgoing(kSnapshotType, membership(), std::move(message)))) node_.refused(peer);
+    };
+  }
   void take_sample(std::uint64_t number, double seconds, std::int64_t sent_us);
   void fail(const std::string& message, Rank blamed) { node_.judge().failed(message, blamed); }
 
@@ -188,6 +195,8 @@ void Driver::receive(Rank peer, ConnectionNumber connection, const Message& mess
     const bool is_whole = message.payload.size() == 8 && peer == 0 && !run_.sampling.rows.empty();
     const std::uint64_t number = is_whole ? LittleEndianReader(message.payload).number<std::uint64_t>() : 0;
     if (samples_.may_follow(number)) return take_sample(number, 0.0, 0);
+  } else if (message.type == kSnapshotType && run_.snapshots != nullptr) {
+    if (run_.snapshots->receive(peer, message.payload, node_.replicator(), snapshot_sender())) return;
   } else if (message.type == kReplicaType) {
     if (const auto parsed = parse_replica_message(message.payload)) {
       if (parsed->message.kind == ReplicaMessageKind::kStatus) {
@@ -368,6 +377,9 @@ void Driver::watch() {
   look_at_meeting();
   act([&](AsynchronousEffects& out) { node_.watch(time, out); });
   send_marker_if_due();
+  if (run_.snapshots != nullptr && node_.phase() == RunPhase::kTraining && !node_.is_over()) {
+    run_.snapshots->tick(time, node_.replicator(), snapshot_sender());
+  }
 }
 
 void Driver::look_at_meeting() {

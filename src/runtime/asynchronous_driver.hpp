@@ -44,6 +44,8 @@ struct ConsistencySampling {
   std::vector<SampledRow> rows;  ///< the same on all ranks; none: never
 };
 
+class BlockSnapshots;
+
 struct AsynchronousRun {
   AsynchronousOptions node;
   Membership record;
@@ -55,6 +57,7 @@ struct AsynchronousRun {
   std::function<std::unique_ptr<Mesh>(MeshEvents)> make_mesh;
   std::string reached_at;                ///< where others connect to the mesh; empty: where it listens
   Communicator* communicator = nullptr;  ///< in which ranks meet at the end of training
+  BlockSnapshots* snapshots = nullptr;   ///< nullptr: none are taken
 };
 
 /// Runs this rank's part to the end, or to the first failure of any rank. Blocks. The node decides about failures too;

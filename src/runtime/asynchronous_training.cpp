@@ -9,6 +9,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "runtime/block_snapshots.hpp"
 #include "runtime/gathered_metrics.hpp"
 #include "runtime/metrics/replication_facts.hpp"
 #include "runtime/rank_steps.hpp"
@@ -66,6 +67,36 @@ void take_up(const AsynchronousOutcome& outcome, ReplicationFacts& facts) {
   facts.bytes_sent = {std::accumulate(outcome.bytes_sent.begin(), outcome.bytes_sent.end(), std::uint64_t{0})};
 }
 
+std::vector<BlockId> blocks_owned_by(const Membership& record, Rank rank) {
+  std::vector<BlockId> own;
+  for (BlockId b = 0; b < record.places.size(); ++b) {
+    if (record.places[b].owner == rank) own.push_back(b);
+  }
+  return own;
+}
+
+AsynchronousOutcome drive_over_mesh(const AsynchronousSetup& setup, AsynchronousTrainer& trainer,
+                                    const BlockPlan& blocks, AsynchronousRun run) {
+  Store& store = setup.meeting_place.store();
+  const auto network = make_rank_network(setup.job, setup.meeting_place, setup.inputs.config);
+  const ClusterConfig& cluster = setup.inputs.config.cluster;
+  const ReservedPort port(setup.links.addresses.at(setup.job.rank), parse_port_range(cluster.ports));
+  const MeshOptions mesh = mesh_options(setup.job, cluster, setup.links, port);
+  run.reached_at = mesh.reached_at;
+  run.make_mesh = [&](MeshEvents events) { return make_mesh(*network, store, mesh, std::move(events)); };
+  run.communicator = &setup.communicator;
+  return drive_asynchronous(trainer, blocks, run);
+}
+
+/// Seconds are this rank's own sweeps; what was measured belongs to the end.
+std::vector<EpochRecord> with_last_measured(std::vector<EpochRecord> epochs, EpochRecord last) {
+  if (epochs.empty()) epochs.emplace_back();
+  last.epoch = epochs.back().epoch;
+  last.seconds = epochs.back().seconds;
+  epochs.back() = std::move(last);
+  return epochs;
+}
+
 }  // namespace
 
 void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
@@ -82,13 +113,12 @@ void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
   }
 }
 
-TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer& trainer, const TrainObserver& observer,
+TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer& trainer,
+                                 std::optional<TrainingState> from, const TrainObserver& observer,
                                  const std::stop_token& stop, ReplicationFacts& facts) {
-  const auto exchange = [](RankSteps& steps, const Exchange& what) {
-    if (!what.blocks.empty()) steps.all_gather(what.buffer, what.blocks);
-  };
   RankSteps beginning(setup.communicator, kFirstMembership, Purpose::kReadiness);
-  exchange(beginning, trainer.facts());
+  const Exchange of_data = trainer.facts();
+  beginning.all_gather(of_data.buffer, of_data.blocks);
   trainer.take_facts();
 
   const Dataset& data = setup.inputs.data.train;
@@ -100,54 +130,53 @@ TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer&
   require_messages_that_pass(blocks, setup.job.world_size);
   AsynchronousRun run;
   run.node = node_options(setup, blocks);
+  const std::uint32_t before = from ? from->course.epoch : 0;  // clocks count from there
+  std::vector<EpochRecord> epochs = from ? std::move(from->course.epochs) : std::vector<EpochRecord>{};
+  run.node.epochs -= before;
   run.record = record_of(trainer.plan(), blocks, setup.incarnations);
-  std::vector<BlockId> own;
-  for (BlockId b = 0; b < blocks.rows.size(); ++b) {
-    if (run.record.places[b].owner == setup.job.rank) own.push_back(b);
-  }
   // All begin together, however long each takes to make its blocks ready.
   std::optional<AsynchronousTrainer> ready;
   beginning.work_together([&] {
     ready.emplace(setup.backend, data, options, setup.inputs.warm_start, blocks);
-    ready->own(own);
+    if (from) ready->resume(*std::move(from));
+    ready->own(blocks_owned_by(run.record, setup.job.rank));
   });
   AsynchronousTrainer& asynchronous = *ready;
   run.watch = setup.end.watch;
   run.stop = stop;
   run.sampling.every_seconds = setup.inputs.config.replication.sample_seconds;
   if (run.sampling.every_seconds > 0.0) run.sampling.rows = sampled_rows(blocks, options.seed);
-  std::vector<EpochRecord> epochs;
   run.on_sweep = [&](SweepClock sweep, double seconds) {
     EpochRecord& record = epochs.emplace_back();
-    record.epoch = sweep;
+    record.epoch = before + sweep;
     record.seconds = seconds;
     // What a fast rank does beyond its share is not progress of the run.
-    if (observer.on_epoch && sweep <= options.epochs) observer.on_epoch(record);
+    if (observer.on_epoch && record.epoch <= options.epochs) observer.on_epoch(record);
   };
-  Store& store = setup.meeting_place.store();
-  Heartbeats heartbeats(store, setup.job.rank, setup.job.world_size, setup.judge.limits.dead_after);
+  std::optional<BlockSnapshots> snapshots;
+  if (setup.end.snapshots != nullptr) {
+    run.snapshots = &snapshots.emplace(BlockSnapshots::Setup{*setup.end.snapshots, asynchronous, blocks, options,
+                                                             epochs, before, setup.job.rank, setup.job.world_size});
+  }
+  Heartbeats heartbeats(setup.meeting_place.store(), setup.job.rank, setup.job.world_size,
+                        setup.judge.limits.dead_after);
   run.heartbeats = &heartbeats;
-  const auto network = make_rank_network(setup.job, setup.meeting_place, setup.inputs.config);
-  const ClusterConfig& cluster = setup.inputs.config.cluster;
-  const ReservedPort port(setup.links.addresses.at(setup.job.rank), parse_port_range(cluster.ports));
-  const MeshOptions mesh = mesh_options(setup.job, cluster, setup.links, port);
-  run.reached_at = mesh.reached_at;
-  run.make_mesh = [&](MeshEvents events) { return make_mesh(*network, store, mesh, std::move(events)); };
-  run.communicator = &setup.communicator;
-  const AsynchronousOutcome outcome = drive_asynchronous(asynchronous, blocks, run);
+  const AsynchronousOutcome outcome = drive_over_mesh(setup, asynchronous, blocks, run);
   const bool is_adding = run.node.is_adding;
-  const std::uint32_t complete = std::min(outcome.sweeps, options.epochs);
+  const std::uint32_t complete = std::min(before + outcome.sweeps, options.epochs);
   const auto adopt = [&] {
     trainer.adopt(asynchronous.table(Side::kUsers), asynchronous.table(Side::kItems), is_adding);
+    trainer.adopt_course({epochs.begin(), std::ranges::lower_bound(epochs, complete, {}, &EpochRecord::epoch)},
+                         asynchronous.rates(Side::kUsers), asynchronous.rates(Side::kItems));
   };
   const auto end_if_failed = [&](const std::optional<FailRun>& failure) {
     if (!failure) return;
     adopt();
-    trainer.keep_adopted(complete);
+    trainer.keep_adopted(failure->is_stopped ? 0 : complete);
     throw error_of(*failure, setup.job.rank);
   };
   end_if_failed(outcome.failure);
-  if (outcome.sweeps == 0) {
+  if (complete == 0) {
     heartbeats.finish();  // or ranks that end later take this one's silence for its death
     throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete");
   }
@@ -163,13 +192,7 @@ TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer&
       gathering, outcome, run,
       shares_of_entries(data.lengths(Side::kUsers), data.lengths(Side::kItems), blocks, run.record, is_adding));
   TrainResult result = trainer.finish();
-  // Seconds are this rank's own sweeps; what was measured belongs to the end.
-  EpochRecord last = ended.epochs.back();
-  if (epochs.empty()) epochs.emplace_back();
-  last.epoch = epochs.back().epoch;
-  last.seconds = epochs.back().seconds;
-  epochs.back() = last;
-  result.epochs = std::move(epochs);
+  result.epochs = with_last_measured(std::move(epochs), ended.epochs.back());
   return result;
 }
 

@@ -2,6 +2,7 @@
 // it.
 #pragma once
 
+#include <optional>
 #include <stop_token>
 
 #include "concerto/comm/communicator.hpp"
@@ -31,9 +32,9 @@ void require_messages_that_pass(const BlockPlan& plan, Rank ranks);
 
 /// Exchanges the facts of the data, trains, and measures the result by `trainer`, whose plan says who owns what. Every
 /// rank calls it; the result is the same on all. Error{kIo} naming the rank to blame; Error{kCancelled} where training
-/// was stopped before every block was in one sweep.
+/// was stopped before every block was in one sweep. `from`: a state that has epochs left, or nothing.
 [[nodiscard]] TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer& trainer,
-                                               const TrainObserver& observer, const std::stop_token& stop,
-                                               ReplicationFacts& facts);
+                                               std::optional<TrainingState> from, const TrainObserver& observer,
+                                               const std::stop_token& stop, ReplicationFacts& facts);
 
 }  // namespace concerto

@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "runtime/heartbeat_link.hpp"
+#include "runtime/run_snapshots.hpp"
 #include "runtime/work_queue.hpp"
 
 namespace concerto {
@@ -33,6 +34,7 @@ class Driver {
   void loop();
   void look_at_exchanges();
   void perform_effects();
+  void gather_snapshot(std::uint32_t epoch);
 
   void perform(const ExchangeFacts& e) {
     exchange(trainer_.facts(), e.operation, Purpose::kDataFacts, [this] {
@@ -176,8 +178,18 @@ void Driver::perform(const DecideEpoch& e) {
             outcome_.bytes_sent.push_back(counters.bytes_sent - bytes_before_);
             bytes_before_ = counters.bytes_sent;
             if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
+            gather_snapshot(outcome_.epochs.back().epoch);
             node_.epoch_decided(*goes_on);
           });
+}
+
+/// Beside the next epoch, before whose exchanges it ends.
+void Driver::gather_snapshot(std::uint32_t epoch) {
+  const auto gather = run_.snapshots != nullptr ? run_.snapshots->gathering() : std::nullopt;
+  if (!gather) return;
+  const OperationTag tag{run_.membership, Purpose::kUserRows, epoch, 1};
+  await(communicator_.gather(tag, 0, gather->mine, gather->received, gather->sizes),
+        [this] { compute([this] { run_.snapshots->gathered(); }, [] {}); });
 }
 
 void Driver::exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done) {

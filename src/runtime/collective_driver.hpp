@@ -39,6 +39,8 @@ struct TrainedElsewhere {
   std::function<void()> adopt;  ///< gives the trainer the factors
 };
 
+class RunSnapshots;
+
 struct RankRun {
   NodeOptions node;
   Incarnation incarnation = 1;
@@ -48,6 +50,7 @@ struct RankRun {
   StepWatch watch;
   std::optional<TrainedElsewhere> trained;  ///< then only the end of the run is left
   Heartbeats* heartbeats = nullptr;         ///< nullptr: nobody listens
+  RunSnapshots* snapshots = nullptr;        ///< that the trainer is tied to, if any
 };
 
 /// Runs the trainer to its end: exchanges its facts unless it was trained elsewhere, then does what the node says.

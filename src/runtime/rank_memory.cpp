@@ -50,6 +50,10 @@ std::uint64_t predict_rank_bytes(const Config& config, const MemoryShape& shape,
     // users.
     if (config.solver.stop_after == 0) bytes += users + items;
     bytes += shape.entries * (shape.values ? 8 : 4) / ranks;
+    // Users on their way to a first rank that writes snapshots alone.
+    const bool may_be_apart = shape.sums_systems || shape.solver == MemoryShape::Solver::kSgd;
+    if (may_be_apart && !config.output.snapshots.empty())
+      bytes += (users + users / ranks) * (config.solver.stop_after > 0 ? 2 : 1);
   }
   if (config.replication.level == "strong") return bytes;
   bytes += predict_asynchronous_bytes(shape, ranks);

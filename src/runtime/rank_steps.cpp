@@ -53,6 +53,14 @@ void RankSteps::broadcast(Rank root, std::span<std::byte> buffer) {
   if (ranks() > 1) wait(communicator_.broadcast(next_tag(), root, buffer));
 }
 
+std::string RankSteps::text_of_first(std::string mine) {
+  std::uint64_t length = mine.size();
+  broadcast(0, std::as_writable_bytes(std::span(&length, 1)));
+  mine.resize(length);
+  if (length > 0) broadcast(0, std::as_writable_bytes(std::span(mine)));
+  return mine;
+}
+
 void RankSteps::work_together(const std::function<void()>& work) {
   std::exception_ptr error;
   // Ends before this returns, also by an exception: whoever unwinds may take away what the work uses.

@@ -30,6 +30,8 @@ class RankSteps {
   /// one that was lost, and possibly those that gave up before for the same reason.
   void all_gather(std::span<std::byte> buffer, std::span<const GatherBlock> blocks);
   void broadcast(Rank root, std::span<std::byte> buffer);
+  /// All get what rank 0 gives.
+  [[nodiscard]] std::string text_of_first(std::string mine);
 
   /// Does `work` on a thread of its own; returns when every rank's is done. An Error of this rank's work is thrown once
   /// all have stopped; where another's failed, Error{kIo} naming that rank with its message. A rank that dies meanwhile

@@ -20,6 +20,7 @@
 #include "runtime/cluster/rendezvous.hpp"
 #include "runtime/collective_driver.hpp"
 #include "runtime/rank_steps.hpp"
+#include "runtime/run_snapshots.hpp"
 
 namespace concerto {
 namespace {
@@ -120,6 +121,9 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
   const std::string why = links_.why_not_nccl.empty() ? "" : fmt::format(" (not NCCL: {})", links_.why_not_nccl);
   log.info(fmt::format("rank {} of {} has met the others; {} connects them{}", job.rank, job.world_size,
                        connections_->communicator().name(), why));
+  if (inputs.snapshots == nullptr) return;
+  RankSteps beginning(connections_->communicator(), kFirstMembership, Purpose::kDataFacts);
+  resumed_ = inputs.snapshots->begin_together(inputs.data, *trainer_, beginning);
 }
 
 TrainResult RankedTraining::train(const TrainObserver& observer, const std::stop_token& stop, ReplicationFacts& facts) {
@@ -139,6 +143,9 @@ TrainResult RankedTraining::train(const TrainObserver& observer, const std::stop
     end_watch_ = watch_the_end(connections_->communicator(), stop, milliseconds(config.cluster.dead_after_ms));
   }
   if (versions) versions->finish();
+  if (inputs_.snapshots != nullptr) {
+    publishing_->work_together([this] { inputs_.snapshots->wait(); });
+  }
   if (pace) facts.pacing = pacing_of_all(*pace);
   return *std::exchange(result_, std::nullopt);
 }
@@ -198,13 +205,17 @@ TrainResult RankedTraining::train_watched(const StepWatch& watch, const TrainObs
   run.membership = kFirstMembership;
   run.stop = stop;
   run.watch = watch;
-  if (facts.level != "strong" && job_.world_size > 1) {
+  run.snapshots = inputs_.snapshots;
+  const bool has_epochs_left = !resumed_ || resumed_->course.epoch < inputs_.options.epochs;
+  if (facts.level != "strong" && job_.world_size > 1 && has_epochs_left) {
+    trainer_->tie({std::nullopt, inputs_.snapshots});
     facts.schedule = "asynchronous";
     facts.collective = "messages: puts of blocks, and with sgd deltas to their owners";
     return train_asynchronously(
         {job_, meeting_place_, inputs_, links_, backend_, connections_->communicator(), incarnations_, judge, run},
-        *trainer_, observer, stop, facts);
+        *trainer_, std::exchange(resumed_, std::nullopt), observer, stop, facts);
   }
+  run.node.first_epoch = trainer_->tie({std::exchange(resumed_, std::nullopt), inputs_.snapshots});
   run.on_epoch = observer.on_epoch;
   Heartbeats heartbeats(store_, job_.rank, job_.world_size, judge.limits.dead_after);
   run.heartbeats = &heartbeats;
@@ -220,9 +231,7 @@ TrainResult RankedTraining::train_watched(const StepWatch& watch, const TrainObs
   facts.least_bytes_per_epoch = moves.least_bytes_per_epoch;
   facts.seconds = outcome.seconds;
   facts.compute_seconds = outcome.compute_seconds;
-  TrainResult result = trainer_->finish();
-  result.epochs = outcome.epochs;
-  return result;
+  return trainer_->finish();
 }
 
 WritingFacts RankedTraining::write_model(const Model& model, const ModelTarget& target) {
@@ -248,12 +257,7 @@ std::uint8_t RankedTraining::decision_of_first(const std::function<std::uint8_t(
 }
 
 std::string RankedTraining::word_of_first(const std::string& mine) {
-  std::uint64_t length = mine.size();
-  publishing_->broadcast(0, std::as_writable_bytes(std::span(&length, 1)));
-  std::string word = mine;
-  word.resize(length);
-  if (length > 0) publishing_->broadcast(0, std::as_writable_bytes(std::span(word)));
-  return word;
+  return publishing_->text_of_first(mine);
 }
 
 PairSample RankedTraining::sample_pairs(ThreadPool& pool) {

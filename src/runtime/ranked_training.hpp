@@ -30,12 +30,15 @@
 
 namespace concerto {
 
+class RunSnapshots;
+
 /// The arguments of train() on this rank.
 struct RankedInputs {
   const Config& config;
   const SharedData& data;
   const TrainOptions& options;
   const std::optional<WarmStart>& warm_start;
+  RunSnapshots* snapshots = nullptr;  ///< not yet begun; nullptr: none are taken
 };
 
 /// A rank's part of a run. Every rank calls the same members in the same order; each returns when all ranks have done
@@ -43,7 +46,7 @@ struct RankedInputs {
 class RankedTraining {
  public:
   /// Loads this rank's rows, meets the others and connects. The errors of ShardedTrainer, which the others are told of,
-  /// and of meet() (rendezvous.hpp). What is given outlives this.
+  /// of meet() (rendezvous.hpp) and of RunSnapshots. What is given outlives this.
   RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs, Backend& backend,
                  const Log& log);
 
@@ -99,7 +102,8 @@ class RankedTraining {
   std::vector<Incarnation> incarnations_;  ///< by rank
   std::unique_ptr<ShardedTrainer> trainer_;
   std::optional<RankConnections> connections_;
-  std::optional<RankSteps> publishing_;  ///< once connected
+  std::optional<RankSteps> publishing_;   ///< once connected
+  std::optional<TrainingState> resumed_;  ///< until training begins
   std::string mark_;
   std::optional<TrainResult> result_;  ///< between the end of training and that of train()
   std::jthread end_watch_;

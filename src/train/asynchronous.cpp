@@ -97,6 +97,7 @@ class AsynchronousTrainer::Impl {
   Impl(Backend& backend, const Dataset& data, const TrainOptions& options, const std::optional<WarmStart>& warm_start,
        const BlockPlan& plan);
 
+  void resume(TrainingState state);
   void own(std::span<const BlockId> blocks);
   void prepare(const BlockStep& step, const Replicator& replicator);
   void run(const BlockStep& step);
@@ -107,6 +108,7 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] std::uint64_t digest(BlockId block) const;
   [[nodiscard]] std::span<const float> state(BlockId block) const noexcept { return states_[block]; }
   [[nodiscard]] const FactorTable& table(Side side);
+  [[nodiscard]] std::span<const float> rates(Side side) const noexcept { return sides_[index(side)].transit.state; }
 
  private:
   struct TableSide {
@@ -163,6 +165,7 @@ class AsynchronousTrainer::Impl {
   std::vector<bool> is_stale_;     ///< the backend has something else than what is to be read
   std::vector<bool> is_own_;
   std::vector<Grid> grids_;
+  std::uint32_t epochs_before_ = 0;
 };
 
 AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const TrainOptions& options,
@@ -196,6 +199,20 @@ void AsynchronousTrainer::Impl::load(const Dataset& data, Side side, const Facto
   if (is_sgd()) mine.transit.state.assign(shape.rows, 1.0F);
   mine.table = backend_.create_table(shape);
   backend_.write_rows(*mine.table, {0, shape.rows}, mine.transit.factors);
+}
+
+void AsynchronousTrainer::Impl::resume(TrainingState state) {
+  epochs_before_ = state.course.epoch;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    HostRows& transit = sides_[index(side)].transit;
+    CONCERTO_CHECK(state.of(side).factors.shape() == transit.factors.shape(), "the state of another training");
+    transit = {std::move(state.of(side).factors), std::move(state.of(side).rates)};
+  }
+  for (BlockId b = 0; b < plan_.rows.size(); ++b) {
+    gather(b, side_of(b).transit, states_[b]);
+    write(std::span(&b, 1));
+    round_state(b);
+  }
 }
 
 void AsynchronousTrainer::Impl::own(std::span<const BlockId> blocks) {
@@ -359,7 +376,7 @@ AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockS
 void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
   const auto count = static_cast<std::uint32_t>(plan_.rows.size());
   backend_.sgd_epoch(sgd_step(
-      options_, options_.objective, step.clock, step.blocks.front(), count,
+      options_, options_.objective, epochs_before_ + step.clock, step.blocks.front(), count,
       {grid_of(step).buffer.get(), sides_[index(Side::kUsers)].table.get(), sides_[index(Side::kItems)].table.get()}));
   std::vector<Floats> before;
   for (const BlockId b : step.blocks) before.push_back(std::move(results_[b]));
@@ -470,6 +487,12 @@ AsynchronousTrainer::AsynchronousTrainer(Backend& backend, const Dataset& data, 
                                          const std::optional<WarmStart>& warm_start, const BlockPlan& plan)
     : impl_(std::make_unique<Impl>(backend, data, options, warm_start, plan)) {}
 AsynchronousTrainer::~AsynchronousTrainer() = default;
+void AsynchronousTrainer::resume(TrainingState state) {
+  impl_->resume(std::move(state));
+}
+std::span<const float> AsynchronousTrainer::rates(Side side) const noexcept {
+  return impl_->rates(side);
+}
 void AsynchronousTrainer::own(std::span<const BlockId> blocks) {
   impl_->own(blocks);
 }

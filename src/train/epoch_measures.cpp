@@ -18,6 +18,8 @@ namespace {
 /// What the first word of a rank's segment says.
 constexpr std::uint64_t kStops = 1;
 constexpr std::uint64_t kNotFinite = 2;
+constexpr std::uint64_t kStateIsDue = 4;
+constexpr std::uint64_t kTakerIsBusy = 8;
 
 bool ranks_items(const TrainOptions& options) {
   return std::ranges::any_of(options.metrics, &Metric::is_ranking) ||
@@ -40,7 +42,7 @@ std::size_t EpochMeasures::sums_of(const TableShards& shards) const noexcept {
   return (shards.rows + size - 1) / size;
 }
 
-void EpochMeasures::measure(MeasurePlan plan, bool stop) {
+void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish) {
   plan_ = std::move(plan);
   loss_seconds_ = 0.0;
   layout_ = {};
@@ -66,7 +68,9 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop) {
   sums_.assign(layout_.bytes(), std::byte{0});
   if (plan_.has_loss) measure_loss();
   std::size_t at = layout_.segment(run_.sharding.rank);
-  put_word(sums_, at, (stop ? kStops : 0) | (are_own_finite() ? 0 : kNotFinite));
+  put_word(sums_, at,
+           (stop ? kStops : 0) | (are_own_finite() ? 0 : kNotFinite) | (wish.is_due ? kStateIsDue : 0) |
+               (wish.is_busy ? kTakerIsBusy : 0));
   at += sizeof(std::uint64_t);
   if (test) test->write(std::span(sums_).subspan(at, layout_.test_bytes));
   at += layout_.test_bytes;
@@ -241,6 +245,10 @@ bool EpochMeasures::does_any_say(std::uint64_t flag) const {
 
 bool EpochMeasures::does_anyone_stop() const {
   return does_any_say(kStops);
+}
+
+bool EpochMeasures::is_state_wanted() const {
+  return does_any_say(kStateIsDue) && !does_any_say(kTakerIsBusy);
 }
 
 bool EpochMeasures::is_finite() const {

@@ -163,13 +163,24 @@ const ShardPlan& ShardedTrainer::plan() const noexcept {
 }
 RankShare ShardedTrainer::share() const noexcept {
   const TrainingRun& run = impl_->run_;
-  return {run.users.entries, run.items.entries, run.test.own, run.test.whole};
+  return {run.users.entries, run.items.entries, run.test.own, run.test.whole, run.validation.own};
 }
 const Objective& ShardedTrainer::objective() const noexcept {
   return impl_->run_.objective;
 }
 void ShardedTrainer::adopt(const FactorTable& users, const FactorTable& items, bool are_users_apart) {
   impl_->adopt(users, items, are_users_apart);
+}
+void ShardedTrainer::adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
+                                  std::span<const float> item_rates) {
+  TrainingRun& run = impl_->run_;
+  run.users.write_rates(run.backend, user_rates);
+  run.items.write_rates(run.backend, item_rates);
+  impl_->training_->adopt_records(std::move(epochs));
+}
+std::uint32_t ShardedTrainer::tie(Continuity continuity) {
+  impl_->training_->tie(std::move(continuity));
+  return impl_->training_->next_epoch();
 }
 Exchange ShardedTrainer::facts() {
   return impl_->training_->facts();

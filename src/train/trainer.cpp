@@ -2,6 +2,10 @@
 // after an epoch, and what is kept, is in training.hpp.
 #include "concerto/train/trainer.hpp"
 
+#include <utility>
+
+#include "concerto/train/state.hpp"
+
 #include "local_way.hpp"
 #include "training.hpp"
 
@@ -29,6 +33,12 @@ bool run_epoch(Training& training, LocalWay& way, std::uint32_t epoch, const Tra
 TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, const HeldOut* validation,
                   const TrainOptions& options, const std::optional<WarmStart>& warm_start,
                   const TrainObserver& observer, const std::stop_token& stop) {
+  return train(backend, data, test, validation, options, warm_start, observer, stop, Continuity{});
+}
+
+TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, const HeldOut* validation,
+                  const TrainOptions& options, const std::optional<WarmStart>& warm_start,
+                  const TrainObserver& observer, const std::stop_token& stop, Continuity continuity) {
   TrainingRun run(backend, data, test, validation, options, {});
   run.users.entries = data.by_user();
   run.items.entries = data.by_item();
@@ -39,25 +49,22 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
   Training training(run, *way);
   (void)training.facts();
   training.take_facts();
+  training.tie(std::move(continuity));
 
-  std::vector<EpochRecord> epochs;
-  for (bool goes_on = true; goes_on && epochs.size() < options.epochs;) {
-    const auto epoch = static_cast<std::uint32_t>(epochs.size() + 1);
+  for (bool goes_on = true; goes_on && training.next_epoch() <= options.epochs;) {
+    const std::uint32_t epoch = training.next_epoch();
     if (!run_epoch(training, *way, epoch, observer, stop)) {
       training.stop_within_epoch();
       break;
     }
     training.measure(epoch, false);
     goes_on = training.decide(epoch);
-    epochs.push_back(training.last_epoch());
-    if (observer.on_epoch) observer.on_epoch(epochs.back());
+    if (observer.on_epoch) observer.on_epoch(training.last_epoch());
   }
   (void)training.restore_kept();
   training.measure_result();
   training.take_result();
-  TrainResult result = training.finish();
-  result.epochs = std::move(epochs);
-  return result;
+  return training.finish();
 }
 
 }  // namespace concerto

@@ -6,6 +6,7 @@
 #include <limits>
 #include <utility>
 
+#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
@@ -66,6 +67,7 @@ void Training::take_facts() {
     run_.objective.mean = tree_sum(doubles_at(facts_, 0, chunks)) / static_cast<double>(run_.data.entries());
   }
   if (run_.data.has_values()) take_range(chunks);
+  has_facts_ = true;
   require_meaning(run_.objective, values_);
   highest_loss_ = highest_loss(run_.objective, values_, run_.data.entries());
 }
@@ -89,7 +91,7 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
   if (side == Side::kItems) {
     epoch_begin_ = Clock::now();
     has_backend_kept_ = false;
-    run_.momentum = epoch < run_.options.epochs && !loss_rose_ ? run_.options.momentum : 0.0;
+    run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
     if (run_.options.accelerate) run_.momentum = accelerating_momentum(run_.options, epoch);
   }
   way_.begin_sweep(side);
@@ -136,7 +138,7 @@ void Training::measure(std::uint32_t epoch, bool stop) {
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
   MeasurePlan plan = plan_of(epoch);
   record_.ranked_one_in = plan.test_one_in;
-  measures_.measure(std::move(plan), stop);
+  measures_.measure(std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{});
 }
 
 bool Training::decide(std::uint32_t epoch) {
@@ -145,10 +147,11 @@ bool Training::decide(std::uint32_t epoch) {
   if (!measures_.is_finite()) throw diverged_error(options, values_, epoch);
   record_.loss = measures_.loss();
   if (record_.loss && !std::isfinite(*record_.loss)) throw diverged_error(options, values_, epoch);
-  loss_rose_ = record_.loss && last_loss_ && *record_.loss > *last_loss_;
-  const bool may_recover = stops_early() || (!loss_rose_ && epoch < options.epochs);  // the former keeps a better one
+  course_.loss_rose = record_.loss && course_.last_loss && *record_.loss > *course_.last_loss;
+  const bool may_recover =
+      stops_early() || (!course_.loss_rose && epoch < options.epochs);  // the former keeps a better one
   if (record_.loss.value_or(0.0) > highest_loss_ && !may_recover) throw diverged_error(options, values_, epoch);
-  if (record_.loss) last_loss_ = record_.loss;
+  if (record_.loss) course_.last_loss = record_.loss;
   std::optional<MetricValues> test = measures_.test();
   std::optional<MetricValues> validation = measures_.validation();
   if (test) record_.test = test->values;
@@ -158,14 +161,72 @@ bool Training::decide(std::uint32_t epoch) {
   if (is_best(score)) keep(epoch, score, std::move(test), std::move(validation));
   const bool is_last = epoch == options.epochs;
   was_stopped_ = !is_last && measures_.does_anyone_stop();
-  stopped_early_ = !is_last && stops_early() && epoch - kept_.epoch >= options.stop_after;
+  course_.epoch = epoch;
+  stopped_early_ = has_waited_in_vain();
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
   if (options.momentum > 0.0) {  // which the loss guards: it is part of the method
     record_.seconds += measures_.loss_seconds();
     record_.eval_seconds -= measures_.loss_seconds();
   }
+  course_.epochs.push_back(record_);
+  if (was_stopped_ || measures_.is_state_wanted()) show_state();
   return !was_stopped_ && !stopped_early_;
+}
+
+bool Training::has_waited_in_vain() const {
+  return course_.epoch < run_.options.epochs && stops_early() && course_.epoch - kept_.epoch >= run_.options.stop_after;
+}
+
+/// Also within the next epoch of one process: its steps leave the host's tables alone, and that of sgd is one step.
+void Training::show_state() {
+  if (taker_ == nullptr) return;
+  course_.best_epoch = kept_.epoch;
+  course_.best_score = kept_.score;
+  StateView view{course_, {}, run_.are_users_apart};
+  FactorTable none;
+  const auto append = [&](Side side, FactorTable& kept, std::vector<float>& rates) {
+    TrainedTable& mine = run_.table(side);
+    if (run_.options.solver == SolverKind::kSgd) {
+      rates.resize(mine.shards->rows);
+      run_.backend.read_state(*mine.table, mine.all_rows(), rates);
+    }
+    const bool is_kept = kept_.epoch == course_.epoch;
+    append_arrays(side, is_kept && kept_.is_aside ? kept : mine.host.factors, rates, is_kept ? none : kept,
+                  view.arrays);
+  };
+  std::vector<float> user_rates;
+  std::vector<float> item_rates;
+  append(Side::kUsers, kept_.users, user_rates);
+  append(Side::kItems, kept_.items, item_rates);
+  taker_->take(view);
+}
+
+void Training::tie(Continuity continuity) {
+  taker_ = continuity.taker;
+  if (continuity.from) resume(*std::move(continuity.from));
+}
+
+/// What was measured of the kept epoch is measured again, should it be the result.
+void Training::resume(TrainingState state) {
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TrainedTable& mine = run_.table(side);
+    CONCERTO_CHECK(state.of(side).factors.shape() == mine.host.factors.shape(), "the state of another training");
+    mine.host.factors = std::move(state.of(side).factors);
+    mine.write(run_.backend, mine.all_rows());
+    mine.write_rates(run_.backend, state.of(side).rates);
+  }
+  course_ = std::move(state.course);
+  if (course_.best_epoch == course_.epoch) {
+    keep(course_.epoch, course_.best_score, std::nullopt, std::nullopt);
+  } else {
+    kept_.epoch = course_.best_epoch;
+    kept_.score = course_.best_score;
+    kept_.is_aside = true;
+    kept_.users = std::move(state.users.best);
+    kept_.items = std::move(state.items.best);
+  }
+  stopped_early_ = has_waited_in_vain();
 }
 
 bool Training::is_best(double score) const {
@@ -207,6 +268,7 @@ void Training::stop_within_epoch() {
     throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete; there is nothing to keep");
   }
   was_stopped_ = true;
+  show_state();
 }
 
 MeasurePlan Training::plan_of_result() const {
@@ -302,6 +364,7 @@ TrainResult Training::finish() {
   result.mean = run_.objective.mean;
   result.lowest_value = values_.low;
   result.highest_value = values_.high;
+  result.epochs = std::move(course_.epochs);
   result.kept_epoch = kept_.epoch;
   result.was_stopped = was_stopped_;
   result.stopped_early = stopped_early_;

@@ -10,6 +10,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <utility>
 #include <vector>
 
 #include "epoch_measures.hpp"
@@ -28,6 +29,15 @@ class Training {
   [[nodiscard]] Exchange facts();
   void take_facts();
 
+  /// Before the first epoch.
+  void tie(Continuity continuity);
+  /// The epoch that is to be trained next; one after the last where none is.
+  [[nodiscard]] std::uint32_t next_epoch() const noexcept {
+    return (stopped_early_ ? run_.options.epochs : course_.epoch) + 1;
+  }
+  /// Of epochs that were trained elsewhere.
+  void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
+
   /// Items come first in an epoch.
   void begin_sweep(std::uint32_t epoch, Side side);
   /// The steps of the epoch are done. `stop`: this rank has been asked to stop; then all do, after this epoch.
@@ -45,13 +55,13 @@ class Training {
   /// Measures what is kept, where that has not been done; then come sums() and take_result().
   void measure_result();
   void take_result();
-  /// All but the records of epochs. Once.
+  /// Once.
   [[nodiscard]] TrainResult finish();
 
   /// The host's tables are blocks of different sweeps, each of `epoch` at least, and nothing more will be measured.
   void keep_unmeasured(std::uint32_t epoch);
   /// 0: none.
-  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return kept_.epoch; }
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return has_facts_ ? kept_.epoch : 0; }
   /// Instead of whatever is left to do, on a rank of several: the result, without the others. Error on divergence.
   [[nodiscard]] Salvage salvage();
 
@@ -77,6 +87,9 @@ class Training {
   [[nodiscard]] MeasurePlan plan_of(std::uint32_t epoch) const;
   [[nodiscard]] MeasurePlan plan_of_result() const;
   [[nodiscard]] bool is_best(double score) const;
+  void resume(TrainingState state);
+  void show_state();
+  [[nodiscard]] bool has_waited_in_vain() const;
   void set_kept_aside();
   void take_kept_back();
   [[nodiscard]] bool is_kept_unsettled() const;
@@ -93,9 +106,10 @@ class Training {
   std::chrono::steady_clock::time_point epoch_begin_ = std::chrono::steady_clock::now();
   std::chrono::steady_clock::time_point measure_begin_;
   EpochRecord record_;
-  std::optional<double> last_loss_;
+  TrainingCourse course_;
+  StateTaker* taker_ = nullptr;
+  bool has_facts_ = false;
   double highest_loss_ = 0.0;  ///< a loss that still grows above it has no bound
-  bool loss_rose_ = false;
   Kept kept_;
   bool has_backend_kept_ = false;  ///< the backend's tables are those of the kept epoch
   bool was_stopped_ = false;

@@ -47,6 +47,11 @@ struct TrainedTable {
     backend.write_rows(*table, rows, host.factors);
     if (has_state()) backend.write_state(*table, rows, std::span(host.state).subspan(rows.begin, rows.size()));
   }
+  /// Of all rows, after write(); none unless the solver is sgd.
+  void write_rates(Backend& backend, std::span<const float> rates) {
+    if (!rates.empty()) backend.write_state(*table, all_rows(), rates);
+    if (has_state()) host.state.assign(rates.begin(), rates.end());
+  }
 };
 
 /// A held-out part: what is true of all of it, and the entries that this rank measures.

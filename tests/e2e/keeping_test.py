@@ -15,9 +15,9 @@ KEPT = r"epoch (\d+), the last complete one, is kept in ([\w/.@]+)"
 
 
 class KeepingTest(TrainingJobsTest):
-    def await_kept(self, process, place, killer=signal.SIGKILL):
+    def await_kept(self, process, place, statuses=(128 + signal.SIGKILL,)):
         """The epoch that exactly one survivor says to have written there, and all that was said."""
-        err = self.await_end(process, 128 + killer)
+        err = self.await_end(process, *statuses)
         kept = re.findall(KEPT, err)
         self.assertEqual([where for _, where in kept], [place], err[-4000:])
         return int(kept[0][0]), err
@@ -30,7 +30,7 @@ class KeepingTest(TrainingJobsTest):
 
     def rmse(self, model):
         self.call(PROGRAM, "evaluate", model, "--data", "data", "--metrics", "rmse", "--report", "measured.json")
-        return self.read_json("measured.json")["metrics"]["rmse"]
+        return self.read_json("measured.json")["final"]["metrics"]["rmse"]
 
     def test_the_epoch_is_the_model_where_there_is_none_and_else_beside_it(self):
         epoch, _ = self.await_kept(self.lose(0, "replication.collective=factors"), "out/model")
@@ -51,15 +51,22 @@ class KeepingTest(TrainingJobsTest):
         bounded = self.lose(0, "replication.level=bounded", "solver.kind=sgd")
         self.await_kept(bounded, "out/model")
         self.assertLess(self.rmse("out/model"), 1.1 * self.rmse("whole"))
+        # Only a snapshot tells that the slowest rank has come so far.
+        eventual = self.lose(1, "replication.level=eventual", "output.snapshots=snaps", "output.snapshot_every=20",
+                             after="is written")
+        self.await_kept(eventual, "out/model.partial")
+        self.assertLess(self.rmse("out/model.partial"), 1.1 * self.rmse("whole"))
 
     def test_a_rank_that_dies_while_the_model_is_written(self):
         settings = ("solver.epochs=3", "replication.collective=factors")
         self.train(0, "solver.epochs=3", "output.model=whole")
         for rank in (0, 2):
             dies_of_writing = f'if [ $CONCERTO_RANK = {rank} ]; then ulimit -c 0; ulimit -f 1; fi; exec "$@"'
-            self.await_kept(self.start_ranks(3, *settings, script=dies_of_writing), "out/model", signal.SIGXFSZ)
+            process = self.start_ranks(3, *settings, script=dies_of_writing)
+            # Survivors may be done before the system has cleared the dead one away, and its lock on what it began.
+            self.await_kept(process, "out/model", (1, 128 + signal.SIGXFSZ))
             self.assertTrue(self.factors() == self.factors("whole"))
-            self.assertEqual(self.outputs(), ["model"])
+            self.assertEqual([name for name in self.outputs() if ".tmp-" not in name], ["model"])
             shutil.rmtree(self.scratch / "out/model")
 
     def test_nothing_is_kept_of_divergence(self):

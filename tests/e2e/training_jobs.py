@@ -17,7 +17,8 @@ output = {model = "out/model", report = "report.json"}
 
 def train_command(*settings):
     """A setting is "table.key=value", or an option."""
-    return [PROGRAM, "train", "run.toml", *(word for one in settings for word in (["--set", one] if "=" in one else [one]))]
+    words = [word for one in settings for word in (["--set", one] if "=" in one else [one])]
+    return [PROGRAM, "train", "run.toml", *words]
 
 
 class TrainingJobsTest(LaunchingTest):
@@ -38,10 +39,10 @@ class TrainingJobsTest(LaunchingTest):
         return self.start("--nproc-per-node", ranks, "--grace", 600, "--", "sh", "-c",
                           f"echo $$ > pid.$CONCERTO_RANK; {script}", "sh", *train_command(*settings))
 
-    def await_end(self, process, status):
+    def await_end(self, process, *statuses):
         """What it has said on standard error."""
         _, err = process.communicate(timeout=SECONDS)
-        self.assertEqual(process.returncode, status, err[-4000:])
+        self.assertIn(process.returncode, statuses, err[-4000:])
         return err
 
     def train(self, ranks, *settings, status=0, script='exec "$@"'):

@@ -41,6 +41,7 @@ struct NodeOptions {
   std::uint32_t rounds = 16;  ///< kAlternating, kSumming: of a sweep; the same on all ranks
   Rotation rotation;          ///< kRotating: of as many ranks
   JudgeOptions judge;
+  std::uint32_t first_epoch = 1;  ///< above `epochs`: only the result is left to make
 };
 
 class EpochSchedule;

@@ -23,6 +23,7 @@
 #include "concerto/compute/backend.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/node/asynchronous.hpp"
+#include "concerto/train/state.hpp"
 #include "concerto/train/trainer.hpp"
 
 namespace concerto {
@@ -55,6 +56,9 @@ class AsynchronousTrainer {
                       const std::optional<WarmStart>& warm_start, const BlockPlan& plan);
   ~AsynchronousTrainer();
 
+  /// Before all else: blocks begin as in `state`, and sweep 1 is the epoch after its last.
+  void resume(TrainingState state);
+
   /// The entries of these blocks, and no others, are kept from here on: those that this rank owns. Reads them from the
   /// data. Error{kCorrupt} where they are damaged.
   void own(std::span<const BlockId> blocks);
@@ -78,6 +82,8 @@ class AsynchronousTrainer {
   /// The states, while no step runs, valid until the next. With sgd users that nobody gave to this rank are as at the
   /// start.
   [[nodiscard]] const FactorTable& table(Side side);
+  /// With sgd the adaptive rates that go with the last table() of that side; else none.
+  [[nodiscard]] std::span<const float> rates(Side side) const noexcept;
 
  private:
   class Impl;

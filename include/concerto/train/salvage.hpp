@@ -9,7 +9,7 @@
 namespace concerto {
 
 struct Salvage {
-  TrainResult result;         ///< without records of epochs; with metrics only where they are of these very factors
+  TrainResult result;         ///< with metrics only where they are of these very factors
   RowIndex remade_users = 0;  ///< that only other ranks had, and that were solved from the items and the data
 };
 

@@ -29,6 +29,7 @@
 #include "concerto/train/collective.hpp"
 #include "concerto/train/salvage.hpp"
 #include "concerto/train/shards.hpp"
+#include "concerto/train/state.hpp"
 #include "concerto/train/trainer.hpp"
 
 namespace concerto {
@@ -82,6 +83,7 @@ struct RankShare {
   CompressedRows by_item;
   const HeldOut* test = nullptr;  ///< own users'; unknown users' on rank 0. nullptr: there is no test part
   HeldOutFacts whole_test;
+  const HeldOut* validation = nullptr;  ///< as `test`
 };
 
 /// Rows of one of the tables.
@@ -106,6 +108,9 @@ class ShardedTrainer {
   [[nodiscard]] Exchange facts();
   void take_facts();
 
+  /// Before the first epoch, alike on all ranks. Returns the node's first_epoch.
+  std::uint32_t tie(Continuity continuity);
+
   // The node's compute effects, one at a time.
   void begin_sweep(std::uint32_t epoch, Side side);
   void run_step(const StepId& step);
@@ -121,6 +126,9 @@ class ShardedTrainer {
   /// Training was done elsewhere (asynchronous.hpp): these are the factors after `epoch`; of users at least own rows,
   /// and all where they are the same on all ranks. measure() and decide() follow, as after an epoch.
   void adopt(const FactorTable& users, const FactorTable& items, bool are_users_apart);
+  /// After adopt(), what else belongs to the state: records of the epochs before, and with sgd the rates of all rows.
+  void adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
+                    std::span<const float> item_rates);
   /// What is kept becomes the result, exchanged where not all have it and measured where it has not been.
   void prepare_result();
   void measure_result();

@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/error.hpp"
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
@@ -18,6 +19,7 @@
 #include "app/commands/train_run.hpp"
 #include "app/signals.hpp"
 #include "runtime/cluster/job_store.hpp"
+#include "runtime/snapshot_fit.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
 #include "setup/paths.hpp"
@@ -56,6 +58,10 @@ int run_train(const TrainArguments& arguments, Console& console) {
   const Config kept = config;
   const TrainOptions options = train_options(config);  // what is wrong with them is said before data is read
   check_paths(config, arguments.config, !job || job->rank == 0);
+  if (!job || job->rank == 0) require_own_snapshots(config.output, arguments.resume);
+  if (arguments.resume && !config.output.versions.empty()) {
+    throw Error(ErrorCode::kUnsupported, "is the log of a whole run; leave it out with --resume", "output.versions");
+  }
   Engine engine(config.compute, console.log, job ? job->local_size : 1);
   if (job) config.compute.threads = engine.pool().size();
   check_abilities(config, options, job.has_value(), engine);
@@ -64,7 +70,8 @@ int run_train(const TrainArguments& arguments, Console& console) {
     if (!config.output.report.empty()) clear_abandoned(config.output.report, console.log);
   }
   const ReadingRules rules = reading_rules(config.model);
-  TrainRun run{config, kept, options, rules, engine, signals, console, look_at_source(config.data.train)};
+  TrainRun run{config,          kept, options, rules, engine, signals, console, look_at_source(config.data.train),
+               arguments.resume};
   return job ? train_as_rank(run, *job) : train_alone(run);
 }
 

@@ -13,6 +13,7 @@
 #include "app/commands/train_run.hpp"
 #include "results/item_to_item.hpp"
 #include "results/local_training.hpp"
+#include "runtime/run_snapshots.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/file_layout.hpp"
 #include "setup/training_data.hpp"
@@ -23,13 +24,19 @@ namespace {
 constexpr const char* kLeavesFirstModel = "the model of the first part is kept";
 
 /// `leaves`: what a stop leaves after the first epoch.
-Trained train_on(TrainRun& run, const LoadedData& data, const TrainOptions& options, const char* leaves) {
+Trained train_on(TrainRun& run, const LoadedData& data, const TrainOptions& options, const char* leaves,
+                 RunSnapshots* snapshots = nullptr) {
   const LocalTraining training({run.config, options, data.train, data.test ? &*data.test : nullptr,
                                 data.validation ? &*data.validation : nullptr},
                                run.engine, run.console.log);
   require_disk(predict_model_size(data.train, options), disk_of_model(run.config.output.model), run.console.log);
+  Continuity continuity{std::nullopt, snapshots};
+  if (snapshots != nullptr)
+    continuity.from = snapshots->begin_alone(data.train, data.validation ? &*data.validation : nullptr);
+  if (continuity.from) run.signals.leaves(leaves);
   Progress progress(run.console, options.epochs, data.train.entries());
-  return training.train(run.observer(progress, true, leaves), run.signals.token(), run.source, run.kept);
+  return training.train(run.observer(progress, true, leaves), run.signals.token(), run.source, run.kept,
+                        std::move(continuity));
 }
 
 /// Trains once more, for as many epochs as were found, on all that is not the test part. Where that fails or is
@@ -41,6 +48,8 @@ bool refit(TrainRun& run, std::optional<LoadedData>& data, Trained& trained, Tra
   options.stop_after = 0;
   options.stop_metric.reset();
   log.info(fmt::format("trains again for {} epochs, on training and validation entries together", options.epochs));
+  if (!run.config.output.snapshots.empty())
+    log.info("of this second part no snapshots are taken: --resume does it anew");
   run.signals.leaves(kLeavesFirstModel);
   run.config.solver.refit = false;  // whose memory is taken by now
   data.reset();
@@ -99,7 +108,9 @@ int train_alone(TrainRun& run) {
   }
   report.data = data_facts(data->train, data->test ? &*data->test : nullptr,
                            data->validation ? &*data->validation : nullptr, data->counts);
-  Trained trained = train_on(run, *data, run.options, kLeavesLastEpoch);
+  std::optional<RunSnapshots> snapshots;
+  if (!config.output.snapshots.empty()) snapshots.emplace(config, run.options, run.resumes, run.engine.pool(), log);
+  Trained trained = train_on(run, *data, run.options, kLeavesLastEpoch, snapshots ? &*snapshots : nullptr);
 
   SharedHeldOut test;
   std::optional<MeasuredRun> measured;
@@ -138,6 +149,7 @@ int train_alone(TrainRun& run) {
                                                 data->train.items().rank_order(), run.options.metrics, run.budget(),
                                                 run.engine.pool(), log, run.signals.token());
   }
+  if (snapshots) report.snapshots = snapshots->finish();
   return report_run(run, trained.result, report);
 }
 

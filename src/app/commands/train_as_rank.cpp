@@ -19,6 +19,7 @@
 #include "runtime/cluster/job_store.hpp"
 #include "runtime/rank_memory.hpp"
 #include "runtime/ranked_training.hpp"
+#include "runtime/run_snapshots.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/file_layout.hpp"
 #include "setup/machine.hpp"
@@ -129,8 +130,12 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
                      log);
   }
   const std::optional<WarmStart> warm_start = start_from(warm);
+  std::optional<RunSnapshots> snapshots;
+  if (!config.output.snapshots.empty()) snapshots.emplace(config, run.options, run.resumes, run.engine.pool(), log);
   JobStore meeting_place(job, config);
-  RankedTraining training(job, meeting_place, {config, data, run.options, warm_start}, run.engine.backend(), log);
+  RankedTraining training(job, meeting_place,
+                          {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr},
+                          run.engine.backend(), log);
   run.signals.cuts_short(nullptr);
   run.signals.leaves(kLeavesEpochOfAll);
   report.load_seconds += training.load_seconds();
@@ -145,6 +150,7 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
   }
   if (!is_first)
     return 0;  // the launcher ends a run at the first rank that fails, and the first one has still to report
+  if (snapshots) report.snapshots = snapshots->finish();
   report.data = data_facts(data.train, data.test, data.validation, data.counts);
   return report_run(run, result, report);
 }

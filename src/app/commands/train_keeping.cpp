@@ -46,6 +46,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved) {
   const std::filesystem::path partial = partial_path(output.model);
   const SurvivorsTurn turn(partial.string() + ".lock",
                            std::chrono::milliseconds(run_.config.cluster.operation_limit_ms));
+  clear_abandoned(output.model, log);
   // Rank 0 may have put the judged model in its place, which bears no mark.
   if (const auto kept = places_.newcomer(achieved.fate ? "" : training_.mark())) {
     log.info(fmt::format("what the run has trained is in {} already", kept->string()));
@@ -60,7 +61,6 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved) {
   if (is_unjudged) beside = ", since output.publish_if has not judged it";
   if (is_model(output.model)) beside = fmt::format("; {} is as it was", output.model);
   const ModelTarget target = is_unjudged ? ModelTarget(partial) : unfinished_target(output);
-  clear_abandoned(output.model, log);
   save_model(model, target);
   log.warn(fmt::format("the run has failed: epoch {}, the {} one, is kept in {}{}", training_.kept_epoch(),
                        run_.options.stop_after > 0 ? "best" : "last complete", target.reference().string(), beside));

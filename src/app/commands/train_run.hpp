@@ -32,6 +32,7 @@ struct TrainRun {
   StopSignals& signals;
   Console& console;
   DataSource source;
+  bool resumes = false;
   Clock::time_point begin = Clock::now();
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }

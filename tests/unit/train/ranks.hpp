@@ -39,6 +39,7 @@ struct Case {
   std::uint32_t digest_every = 1;
   Collective collective = Collective::kFactors;
   std::function<std::unique_ptr<Backend>(Rank)> backend = {};  ///< empty: the cpu's
+  std::function<Continuity(Rank)> continuity = {};
 };
 
 /// All ranks of a run.
@@ -48,10 +49,11 @@ class Ranks {
     for (Rank r = 0; r < ranks; ++r) {
       const ShardedOptions sharding{r, ranks, rounds, c.digest_every, c.collective};
       backends_.push_back(c.backend ? c.backend(r) : make_cpu_backend(pool_));
-      members_.push_back(
-          std::make_unique<Member>(node_options(c.options, sharding),
-                                   std::make_unique<ShardedTrainer>(*backends_.back(), *c.data, c.test, c.validation,
-                                                                    c.options, std::nullopt, sharding)));
+      auto trainer = std::make_unique<ShardedTrainer>(*backends_.back(), *c.data, c.test, c.validation, c.options,
+                                                      std::nullopt, sharding);
+      NodeOptions node = node_options(c.options, sharding);
+      if (c.continuity) node.first_epoch = trainer->tie(c.continuity(r));
+      members_.push_back(std::make_unique<Member>(node, std::move(trainer)));
     }
     for (auto& m : members_) m->node.start(Tick{0});
     if (ranks > 1) return;

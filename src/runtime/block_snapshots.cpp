@@ -1,0 +1,133 @@
+// Questions, answers and copies of blocks (see block_snapshots.hpp). A question is an epoch and a subject; its answer
+// repeats them, and has of a block its term, serial, clock and state.
+#include "runtime/block_snapshots.hpp"
+
+#include <algorithm>
+#include <iterator>
+#include <limits>
+#include <string>
+#include <utility>
+
+#include "concerto/base/little_endian.hpp"
+
+namespace concerto {
+namespace {
+
+/// The subject that is no block: has the rank written its own?
+constexpr BlockId kOwnBlocksWritten = std::numeric_limits<BlockId>::max();
+
+}  // namespace
+
+BlockSnapshots::BlockSnapshots(const Setup& setup)
+    : setup_(setup), round_(setup.snapshots.do_all_write() ? Tick{20} : Tick{5'000}) {}
+
+void BlockSnapshots::tick(Tick now, const Replicator& replicator, const Send& send) {
+  if (setup_.rank != 0) return;
+  if (round_.is_over() && std::exchange(looked_at_, now) != now) begin_if_due(replicator);
+  for (const auto& [peer, epoch, subject] : round_.due(now)) {
+    std::vector<std::byte> message;
+    append_numbers(message, epoch, subject);
+    send(peer, std::move(message));
+  }
+}
+
+void BlockSnapshots::begin_if_due(const Replicator& replicator) {
+  const auto& blocks = setup_.plan.blocks;
+  std::uint32_t epoch = setup_.options.epochs;
+  for (BlockId b = 0; b < blocks.size(); ++b) {
+    if (blocks[b].is_read_by_all) epoch = std::min(epoch, setup_.epochs_before + replicator.clock(b));
+  }
+  // That of the last epoch is taken when replicas have settled.
+  if (epoch == setup_.options.epochs || !setup_.snapshots.is_due(epoch) || setup_.snapshots.is_busy()) return;
+  epoch_ = epoch;
+  const bool is_alone = !setup_.snapshots.do_all_write();
+  for (BlockId b = 0; b < blocks.size(); ++b) {
+    if (replicator.owns(b) || (is_alone && blocks[b].is_read_by_all)) {
+      copy(b, replicator.version(b), replicator.clock(b), setup_.trainer.state(b));
+    } else if (is_alone) {
+      round_.add({replicator.owner(b), epoch, b});
+    }
+  }
+  if (round_.is_over()) write();
+  for (Rank peer = 1; peer < setup_.ranks && !is_alone; ++peer) round_.add({peer, epoch, kOwnBlocksWritten});
+}
+
+bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, const Replicator& replicator,
+                             const Send& send) {
+  LittleEndianReader in(message);
+  const auto epoch = in.number<std::uint32_t>();
+  const auto subject = in.number<BlockId>();
+  const bool is_of_block = subject != kOwnBlocksWritten;
+  if (is_of_block && subject >= setup_.plan.blocks.size()) return false;
+  Version version;
+  SweepClock clock = 0;
+  std::vector<float> state;
+  if (setup_.rank == 0 && is_of_block) {
+    in.read(version.term, version.serial, clock);
+    state = in.array<float>(setup_.trainer.state(subject).size());
+  }
+  if (!in.ok() || !in.rest().empty() || (setup_.rank != 0 && peer != 0)) return false;
+  if (setup_.rank != 0) {
+    answer(epoch, subject, replicator, send);
+  } else if (round_.answered({peer, epoch, subject}) && is_of_block) {
+    copy(subject, version, clock, state);
+    if (round_.is_over()) write();
+  }
+  return true;
+}
+
+void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, const Replicator& replicator, const Send& send) {
+  if (setup_.snapshots.is_busy()) return;
+  if (subject == kOwnBlocksWritten && epoch > epoch_) {
+    epoch_ = epoch;
+    for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
+      if (replicator.owns(b)) copy(b, replicator.version(b), replicator.clock(b), setup_.trainer.state(b));
+    }
+    write();
+    return;
+  }
+  std::vector<std::byte> message;
+  append_numbers(message, epoch, subject);
+  if (subject != kOwnBlocksWritten) {
+    const Version version = replicator.version(subject);
+    append_numbers(message, version.term, version.serial, replicator.clock(subject));
+    append_array(message, setup_.trainer.state(subject));
+  }
+  send(0, std::move(message));
+}
+
+std::vector<SnapshotTable> BlockSnapshots::tables_of(Side side, RowIndex rows) const {
+  const std::string name = side == Side::kUsers ? "users" : "items";
+  std::vector<SnapshotTable> tables = {{name, rows, setup_.options.rank}};
+  if (setup_.options.objective.biases) tables.push_back({name + ".biases", rows, 1});
+  if (setup_.options.solver == SolverKind::kSgd) tables.push_back({name + ".rates", rows, 1});
+  return tables;
+}
+
+void BlockSnapshots::copy(BlockId block, const Version& version, SweepClock clock, std::span<const float> state) {
+  const RowRange rows = setup_.plan.rows[block];
+  const float* first = state.data();
+  for (const SnapshotTable& table : tables_of(setup_.plan.blocks[block].table, rows.size())) {
+    part_.add({table.name, rows, version.term, version.serial, setup_.epochs_before + clock}, table.width, first,
+              state.size() / rows.size());
+    first += table.width;
+  }
+}
+
+void BlockSnapshots::write() {
+  TrainingCourse course;
+  course.epoch = course.best_epoch = epoch_;
+  std::ranges::copy_if(setup_.records, std::back_inserter(course.epochs),
+                       [this](const EpochRecord& record) { return record.epoch <= epoch_; });
+  std::vector<SnapshotTable> tables;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    RowIndex rows = 0;
+    for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
+      if (setup_.plan.blocks[b].table == side) rows += setup_.plan.rows[b].size();
+    }
+    std::ranges::move(tables_of(side, rows), std::back_inserter(tables));
+  }
+  setup_.snapshots.write_blocks(course, std::move(tables), std::exchange(part_, {}));
+}
+
+}  // namespace concerto
