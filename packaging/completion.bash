@@ -16,6 +16,11 @@ _concerto() {
   elif [[ -z $command && $program != *launch ]]; then
     mapfile -t COMPREPLY < <(compgen -W "$("$program" --help 2>/dev/null |
       sed -n '/^Subcommands:/,/^$/s/^  \([a-z-]*\) .*/\1/p')" -- "$word")
+  elif [[ $command:$((COMP_CWORD - place)) =~ ^(snapshot:1|versions:2)$ ]]; then
+    mapfile -t COMPREPLY < <(compgen -W "$("$program" "$command" --help 2>/dev/null |
+      sed -n '/^Actions:/,/^$/s/^  \([a-z]*\) .*/\1/p')" -- "$word")
+  elif [[ $command == versions ]] && ((COMP_CWORD > place + 2)); then
+    mapfile -t COMPREPLY < <(cd -- "${COMP_WORDS[place + 1]}/versions" &>/dev/null && compgen -d -- "$word")
   fi
 }
 complete -o default -F _concerto concerto concerto-launch

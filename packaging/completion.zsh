@@ -13,6 +13,9 @@ if [[ ${words[CURRENT]} == -* ]]; then
 elif [[ -z $command && $program != *launch ]]; then
   found=(${(f)"$($program --help 2>/dev/null | sed -n '/^Subcommands:/,/^$/s/^  \([a-z-]*\) .*/\1/p')"})
   compadd -a found
+elif [[ $command:$((CURRENT - ${words[(ie)$command]})) == (snapshot:1|versions:2) ]]; then
+  found=(${(f)"$($program $command --help 2>/dev/null | sed -n '/^Actions:/,/^$/s/^  \([a-z]*\) .*/\1/p')"})
+  compadd -a found
 else
   _files
 fi

@@ -302,13 +302,17 @@ class Factorization:
 
     # -- keeping --
 
-    def save(self, path: str | os.PathLike[str]) -> None:
-        """Writes a model directory, which `open` reads, and the program `concerto` too. Whole, or not at all."""
-        self._fitted().save(os.fsdecode(path))
+    def save(self, path: str | os.PathLike[str], *, tag: str | None = None) -> None:
+        """Writes a model directory, which `open` reads, and the program `concerto` too. Whole, or not at all.
+
+        With a tag it adds a version of that name to the directory, and makes it current. ValueError where the tag is
+        taken, or where the directory holds versions and no tag is given.
+        """
+        self._fitted().save(os.fsdecode(path), tag or "")
 
     @classmethod
     def open(cls, path: str | os.PathLike[str], *, threads: int = 0) -> Factorization:
-        """A model that `save` or `concerto train` wrote."""
+        """A model that `save` or `concerto train` wrote; "folder@name" for one of its versions."""
         engine_model = _engine.Recommender.open(os.fsdecode(path), threads)
         model = cls(threads=threads)
         model._model, model._has_numbers, model._known_ids = engine_model, (None, None), {}

@@ -315,8 +315,11 @@ void bind_contents(nb::class_<Recommender>& model) {
           "of_users"_a)
       .def("knows_entries", [](const Recommender& self) { return self.trained().rows > 0; })
       .def(
-          "save", [](const Recommender& self, const std::string& path) { unlocked([&] { self.save(path); }); },
-          "path"_a)
+          "save",
+          [](const Recommender& self, const std::string& path, const std::string& tag) {
+            unlocked([&] { self.save(path, tag); });
+          },
+          "path"_a, "tag"_a = "")
       .def_static(
           "open",
           [](const std::string& path, std::uint32_t threads) {

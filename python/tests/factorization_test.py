@@ -253,6 +253,22 @@ def test_is_kept_in_files_and_pickles(tmp_path):
         Factorization.open(tmp_path / "absent")
 
 
+def test_a_folder_holds_versions(tmp_path):
+    folder = tmp_path / "m"
+    models = {rank: Factorization(rank=rank).fit(ratings()) for rank in (2, 3, 4)}
+    models[2].save(folder)
+    models[3].save(folder, tag="monday")
+    models[4].save(folder, tag="tuesday")
+    with pytest.raises(ValueError, match="holds versions"):
+        models[2].save(folder)
+    with pytest.raises(ValueError, match="has a version monday already"):
+        models[2].save(folder, tag="monday")
+    with pytest.raises(ValueError, match="has no version friday"):
+        Factorization.open(f"{folder}@friday")
+    for end, rank in (("@untagged", 2), ("@monday", 3), ("@tuesday", 4), ("", 4)):
+        assert np.array_equal(Factorization.open(f"{folder}{end}").item_factors_, models[rank].item_factors_)
+
+
 def test_opens_models_of_earlier_releases():
     folder = pathlib.Path(os.environ["CONCERTO_RELEASED_MODELS"])
     models = [manifest.parent for manifest in folder.rglob("manifest.json")]

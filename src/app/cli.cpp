@@ -21,6 +21,7 @@
 #include "concerto/data/reader.hpp"
 
 #include "app/commands/commands.hpp"
+#include "app/commands/snapshot.hpp"
 #include "app/log.hpp"
 
 namespace concerto {
@@ -35,6 +36,9 @@ struct AllArguments {
   SimilarArguments similar;
   InspectArguments inspect;
   ExportArguments exporting;
+  VersionsArguments versions;
+  std::string snapshot_action;
+  SnapshotArguments snapshot;
   PrepareArguments prepare;
   SynthArguments synth;
   DoctorArguments doctor;
@@ -42,6 +46,7 @@ struct AllArguments {
   BenchPageArguments bench_page;
 };
 
+constexpr const char* kModelHelp = "model directory, or MODEL@VERSION";
 constexpr std::uint64_t kMost32 = std::numeric_limits<std::uint32_t>::max();
 constexpr std::uint64_t kMost64 = std::numeric_limits<std::uint64_t>::max();
 
@@ -116,6 +121,7 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
   command.add_option("--report", arguments.report, "write the report to this file (overrides output.report)");
   command.add_flag("--refit", arguments.refit,
                    "once the best epoch is found, train again on training and validation entries (solver.refit)");
+  command.add_flag("--resume", arguments.resume, "go on from the newest whole snapshot in output.snapshots");
   command.footer(
       "Ctrl-C keeps the last complete epoch; twice ends at once. SIGTERM does so too, but leaves a model that stands\n"
       "there: the epoch is then in MODEL.partial.\n"
@@ -142,7 +148,7 @@ void add_tune(CLI::App& program, TuneArguments& arguments) {
 
 void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
   CLI::App& command = *program.add_subcommand("evaluate", "Measure a model on held-out entries, beside popularity");
-  command.add_option("MODEL", arguments.model, "model directory")->required();
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
   command.add_option("--data", arguments.data, "held-out entries: a file, or a prepared directory's test part")
       ->required();
   command.add_option("--exclude", arguments.exclude, "training entries, left out of rankings; needed to rank");
@@ -177,7 +183,7 @@ void add_list_output(CLI::App& command, std::string& out) {
 
 void add_recommend(CLI::App& program, RecommendArguments& arguments) {
   CLI::App& command = *program.add_subcommand("recommend", "The best items for users, as lines `user item score`");
-  command.add_option("MODEL", arguments.model, "model directory")->required();
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_ids(command, "--users", arguments.users, "ids of users, separated by commas; or all");
   command.add_option("--users-file", arguments.users_file,
                      "users of this file: an id a line, or a table; ids that the model does not know are counted");
@@ -206,7 +212,7 @@ void add_recommend(CLI::App& program, RecommendArguments& arguments) {
 
 void add_explain(CLI::App& program, ExplainArguments& arguments) {
   CLI::App& command = *program.add_subcommand("explain", "Which of a user's entries speak for an item, as `item adds`");
-  command.add_option("MODEL", arguments.model, "model directory")->required();
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
   command.add_option("--user", arguments.user, "id of a user")->required();
   command.add_option("--item", arguments.item, "id of an item")->required();
   command.add_option("--history", arguments.history,
@@ -220,7 +226,7 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
 
 void add_similar(CLI::App& program, SimilarArguments& arguments) {
   CLI::App& command = *program.add_subcommand("similar", "Items with the most similar factors, as `item item cosine`");
-  command.add_option("MODEL", arguments.model, "model directory")->required();
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
   add_ids(command, "--items", arguments.items, "ids of items, separated by commas; or all")->required();
   command.add_option("--top", arguments.top, "items for each item")->check(whole(1, kMost32))->capture_default_str();
   add_min_count(command, arguments.min_count);
@@ -231,7 +237,8 @@ void add_similar(CLI::App& program, SimilarArguments& arguments) {
 
 void add_inspect(CLI::App& program, InspectArguments& arguments) {
   CLI::App& command = *program.add_subcommand("inspect", "What a model or a data set is");
-  command.add_option("PATH", arguments.path, "model directory, prepared directory or data file")->required();
+  command.add_option("PATH", arguments.path, "model directory or MODEL@VERSION, prepared directory or data file")
+      ->required();
   add_layout(command, "--format", arguments.files);
   command.add_flag(
       "--json", arguments.is_json,
@@ -241,9 +248,55 @@ void add_inspect(CLI::App& program, InspectArguments& arguments) {
 
 void add_export(CLI::App& program, ExportArguments& arguments) {
   CLI::App& command = *program.add_subcommand("export", "Write a model's factors for other programs");
-  command.add_option("MODEL", arguments.model, "model directory")->required();
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
   command.add_option("--format", arguments.format, "npy, safetensors or text")->required();
   command.add_option("--out", arguments.out, "directory to write (npy, text) or file (safetensors)")->required();
+}
+
+void add_versions(CLI::App& program, VersionsArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("versions", "List and compare a model's versions, or go back to one");
+  command.add_option("MODEL", arguments.model, "model directory that runs with output.tag have written")->required();
+  command.add_option("ACTION", arguments.action, "one of those below; by default list");
+  command.add_option("NAME", arguments.names, "names of versions");
+  command.add_option("--ids", arguments.ids, "diff: ids to name of those gained, and of those lost")
+      ->check(whole(0, kMost32))
+      ->capture_default_str();
+  command.add_flag("--json", arguments.is_json, "one line of JSON: the difference, or the versions as they are then");
+  command.footer(
+      "Actions:\n"
+      "  list            when and from what each was trained, and which one is current\n"
+      "  diff A [B]      what changed from A to B, or to the current one: settings, data, metrics, ids\n"
+      "  use NAME        verify a version and make it current\n"
+      "  back            the same for the one that was current before\n"
+      "  remove NAME...  remove versions; never the current one\n\n"
+      "Other commands take MODEL for the current version, and MODEL@NAME for any.");
+}
+
+void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("snapshot", "List and verify the snapshots of a run, or go back to one");
+  command.add_option("ACTION", action, "one of those below")->required();
+  command.add_option("FOLDER", arguments.folder, "folder of snapshots, as output.snapshots names it")->required();
+  command.add_option("NAME", arguments.name, "name of a snapshot, or its number");
+  command.add_flag("--json", arguments.is_json, "JSON, for programs");
+  command.footer(
+      "Actions:\n"
+      "  list FOLDER           the snapshots that are there\n"
+      "  show FOLDER [NAME]    what one holds; by default the newest\n"
+      "  verify FOLDER [NAME]  check every byte; by default of all\n"
+      "  rollback FOLDER NAME  make it the one that train --resume goes on from\n\n"
+      "Exit status: 2 if verify finds damage.");
+}
+
+int run_snapshot_action(const std::string& action, const SnapshotArguments& arguments, Console& console) {
+  const bool has_name = !arguments.name.empty();
+  if (action == "list" && !has_name) return run_snapshot_list(arguments, console);
+  if (action == "show") return run_snapshot_show(arguments, console);
+  if (action == "verify") return run_snapshot_verify(arguments, console);
+  if (action == "rollback" && has_name) return run_snapshot_rollback(arguments, console);
+  std::string problem = fmt::format("snapshot has no action {}; there are list, show, verify, rollback", action);
+  if (action == "list") problem = "list takes no NAME; show does";
+  if (action == "rollback") problem = "NAME is required: the snapshot to go back to";
+  throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
 }
 
 void add_prepare(CLI::App& program, PrepareArguments& arguments) {
@@ -364,6 +417,8 @@ int run_chosen(const CLI::App& program, const AllArguments& arguments, Console& 
   if (name == "similar") run_similar(arguments.similar, console);
   if (name == "inspect") run_inspect(arguments.inspect, console);
   if (name == "export") run_export(arguments.exporting, console);
+  if (name == "versions") run_versions(arguments.versions, console);
+  if (name == "snapshot") return run_snapshot_action(arguments.snapshot_action, arguments.snapshot, console);
   if (name == "prepare") run_prepare(arguments.prepare, console);
   if (name == "synth") run_synth(arguments.synth, console);
   if (name == "bench") return run_bench(arguments.bench, console);
@@ -435,6 +490,8 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   add_similar(program, arguments.similar);
   add_inspect(program, arguments.inspect);
   add_export(program, arguments.exporting);
+  add_versions(program, arguments.versions);
+  add_snapshot(program, arguments.snapshot_action, arguments.snapshot);
   add_prepare(program, arguments.prepare);
   add_synth(program, arguments.synth);
   add_doctor(program, arguments.doctor);

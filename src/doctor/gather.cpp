@@ -168,7 +168,7 @@ void look_at_files(const Config& config, Rank ranks, Facts& facts) {
   });
   if (facts.rank != 0) return;
   facts.output_problem = problem_of([&] {
-    require_model_target(config.output.model, "output.model");
+    require_model_target(config.output.model, config.output.tag, "output.model");
     if (!config.output.report.empty()) require_file_target(config.output.report, "output.report");
     facts.disk = disk_of_model(config.output.model);
   });

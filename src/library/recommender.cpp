@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
@@ -91,6 +92,12 @@ Recommender Recommender::open(const std::filesystem::path& model, const ComputeC
 
 void Recommender::save(const std::filesystem::path& model) const {
   save_model(state_->model, model);
+}
+
+void Recommender::save(const std::filesystem::path& model, const std::string& tag) const {
+  const ModelTarget target(model, tag, true);
+  check_model_target(target);
+  save_model(state_->model, target);
 }
 
 std::vector<ScoredItem> Recommender::recommend(std::string_view user, std::size_t count, const Ratings* seen) const {

@@ -78,6 +78,10 @@ class Training {
       throw Error(ErrorCode::kUnsupported, "files of their own are for the program; hold out a share, or use evaluate",
                   config.data.test.empty() ? "data.validation" : "data.test");
     }
+    if (!config.output.snapshots.empty()) {
+      throw Error(ErrorCode::kUnsupported, "snapshots are taken by `concerto train`; leave it empty here",
+                  "output.snapshots");
+    }
     return as_given(config, default_config(config.model.objective));
   }
 

@@ -274,8 +274,9 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
   return manifest;
 }
 
-void check_manifest_version(std::string_view text, std::string_view where) {
+void check_manifest_text(std::string_view text, std::string_view where) {
   (void)checked_version(text, where);
+  check_checksum(text, where);
 }
 
 }  // namespace concerto::model

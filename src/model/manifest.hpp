@@ -43,7 +43,7 @@ struct Manifest {
 /// piece a file; versions 1 and 2 do not say when and from what a model was trained.
 [[nodiscard]] Manifest parse_manifest(std::string_view text, std::string_view where);
 
-/// Checks only that the text is the JSON of a model's manifest in a known version; the same errors.
-void check_manifest_version(std::string_view text, std::string_view where);
+/// Checks only that the text is the JSON of a model's manifest in a known version, and unaltered; the same errors.
+void check_manifest_text(std::string_view text, std::string_view where);
 
 }  // namespace concerto::model

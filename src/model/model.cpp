@@ -17,6 +17,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "manifest.hpp"
 #include "model_files.hpp"
@@ -243,14 +244,36 @@ auto read_while_it_stands(const fs::path& path, const Read& read) {
   }
 }
 
+/// Likewise of the version that `path` means, which may cease to be current and be removed while it is read.
+template <class Read>
+auto read_what_is_meant(const fs::path& path, const Read& read) {
+  for (;;) {
+    const fs::path folder = model_folder(path);
+    try {
+      return read_while_it_stands(folder, read);
+    } catch (const std::exception&) {
+      if (model_folder(path) == folder) throw;
+    }
+  }
+}
+
 }  // namespace
 
 Model load_model(const fs::path& path) {
-  return read_while_it_stands(path, read_model);
+  return read_what_is_meant(path, read_model);
+}
+
+IdMap load_model_ids(const fs::path& path, Side side) {
+  return read_what_is_meant(path, [side](const fs::path& folder) {
+    const Manifest manifest = model::parse_manifest(manifest_of(folder), (folder / model::kManifestName).string());
+    const Loader loader(folder, manifest);
+    loader.check_file_list();
+    return loader.ids(model::names_of(side), side == Side::kUsers ? manifest.users : manifest.items);
+  });
 }
 
 bool is_model(const fs::path& path) {
-  if (identity_of(path) == FileIdentity{}) return false;
+  if (identity_of(split_reference(path).directory) == FileIdentity{}) return false;
   try {
     (void)read_manifest(path);
   } catch (const Error& error) {
@@ -261,9 +284,11 @@ bool is_model(const fs::path& path) {
 }
 
 std::string read_manifest(const fs::path& path) {
-  std::string text = read_while_it_stands(path, manifest_of);
-  model::check_manifest_version(text, (path / model::kManifestName).string());
-  return text;
+  return read_what_is_meant(path, [](const fs::path& folder) {
+    std::string text = manifest_of(folder);
+    model::check_manifest_text(text, (folder / model::kManifestName).string());
+    return text;
+  });
 }
 
 }  // namespace concerto

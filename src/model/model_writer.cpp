@@ -12,6 +12,7 @@
 
 #include "manifest.hpp"
 #include "model_files.hpp"
+#include "version_files.hpp"
 
 namespace concerto {
 namespace {
@@ -49,6 +50,12 @@ void check_shapes(const Model& model) {
   CONCERTO_CHECK(model.user_ids.size() == users.rows && model.item_ids.size() == items.rows,
                  "every row of a model has an id");
   CONCERTO_CHECK(model.item_counts.empty() || model.item_counts.size() == items.rows, "a count for each item");
+}
+
+fs::path place_to_stage(const ModelTarget& target) {
+  if (!target.tag.empty()) return model::begin_version(target);
+  model::require_no_versions(target.directory);
+  return target.directory;
 }
 
 }  // namespace
@@ -140,7 +147,10 @@ void ModelRowFiles::finish() {
   }
 }
 
-StagedModel::StagedModel(const fs::path& target) : directory_(target, model::kModelFiles) {}
+StagedModel::StagedModel(const fs::path& target) : StagedModel(ModelTarget(target)) {}
+
+StagedModel::StagedModel(ModelTarget target)
+    : target_(std::move(target)), directory_(place_to_stage(target_), model::kModelFiles) {}
 
 void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
   check_shapes(model);
@@ -177,12 +187,22 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
   OutputFile file(folder() / model::kManifestName);
   file.write(model::manifest_text(manifest));
   file.finish();
+  if (!target_.tag.empty()) {
+    model::place_version(folder(), target_);
+    return;
+  }
+  const LockFile turn = model::turn_to_replace(target_.directory);
+  model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
   directory_.commit();
 }
 
 void save_model(const Model& model, const fs::path& path) {
+  save_model(model, ModelTarget(path));
+}
+
+void save_model(const Model& model, const ModelTarget& target) {
   check_shapes(model);
-  StagedModel staged(path);
+  StagedModel staged(target);
   const ModelShape shape{model.users.shape(), model.items.shape()};
   ModelRowFiles files(staged.folder(), shape, ModelRowFiles::Open::kMake);
   PieceChecksums checksums(shape);
@@ -193,6 +213,7 @@ void save_model(const Model& model, const fs::path& path) {
 }
 
 void check_model_target(const fs::path& path) {
+  model::require_no_versions(path);
   require_replaceable(path, model::kModelFiles);
 }
 

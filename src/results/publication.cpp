@@ -129,16 +129,25 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   return doubts;
 }
 
+bool is_written(Fate fate, const OutputConfig& output) {
+  return fate != Fate::kRefused || !output.tag.empty();
+}
+
+ModelTarget unfinished_target(const OutputConfig& output) {
+  if (is_model(output.model)) return partial_path(output.model);
+  return {output.model, output.tag.empty() ? "" : free_version_name(output.model, output.tag + ".partial"), true};
+}
+
 Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts, const TrainOptions& options,
                                bool was_terminated, const Compare& compare, const Log& log) {
   Publication publication;
-  publication.model = output.model;
+  publication.target = was_terminated ? unfinished_target(output) : ModelTarget(output.model, output.tag, true);
+  publication.model = publication.target.reference();
   const std::vector<std::string> doubts = doubts_about(facts, options);
   if (output.publish_if.empty() || was_terminated)
     std::ranges::for_each(doubts, [&](const auto& one) { log.warn(one); });
-  if (was_terminated && is_model(output.model)) {
+  if (publication.target.directory != output.model) {
     publication.fate = Fate::kPartial;
-    publication.model = partial_path(output.model);
     return publication;
   }
   if (output.publish_if.empty()) return publication;
@@ -153,11 +162,16 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
   publication.previous = std::move(previous.comparison.previous);
   if (publication.reasons.empty()) return publication;
   publication.fate = Fate::kRefused;
-  publication.model.clear();
+  publication.target.becomes_current = false;
+  if (!is_written(publication.fate, output)) publication.model.clear();
   return publication;
 }
 
 std::string refusal_text(const std::string& model, const Publication& publication) {
+  if (!publication.target.tag.empty()) {
+    return fmt::format("{} is kept, but not made current: {}", publication.model.string(),
+                       fmt::join(publication.reasons, "; "));
+  }
   return fmt::format("{} is not {}: {}", model, is_model(model) ? "replaced" : "written",
                      fmt::join(publication.reasons, "; "));
 }

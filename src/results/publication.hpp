@@ -10,6 +10,7 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/model/versions.hpp"
 #include "concerto/train/trainer.hpp"
 
 #include "results/measuring.hpp"
@@ -18,7 +19,7 @@ namespace concerto {
 
 enum class Fate : std::uint8_t {
   kPublished,
-  kRefused,  ///< a condition of output.publish_if does not hold: it is thrown away
+  kRefused,  ///< a condition of output.publish_if does not hold: it is thrown away, or a version that is not current
   kPartial,  ///< SIGTERM ended the run, and a model stands there: the new one is put beside it
 };
 
@@ -31,11 +32,19 @@ struct JudgedCondition {
 
 struct Publication {
   Fate fate = Fate::kPublished;
-  std::filesystem::path model;  ///< where it is written; empty: nowhere
+  std::filesystem::path model;  ///< what it is read by once it is written; empty: it is not written
   std::vector<JudgedCondition> conditions;
   std::optional<MetricValues> previous;  ///< of the model that stood there, where a condition asks for it
   std::vector<std::string> reasons;      ///< why it is refused, a sentence each
+  ModelTarget target{};                  ///< what it is written to
 };
+
+/// A version is written though it is refused.
+[[nodiscard]] bool is_written(Fate fate, const OutputConfig& output);
+
+/// Where the last epoch of a run goes that could not go on: to MODEL.partial if a model stands there, else to MODEL. As
+/// a version it is named TAG.partial, which leaves the tag to the run that finishes.
+[[nodiscard]] ModelTarget unfinished_target(const OutputConfig& output);
 
 /// What a run is judged by.
 struct TrainedFacts {
@@ -61,7 +70,7 @@ using Compare = std::function<Comparison(const Log& log)>;
                                              const TrainOptions& options, bool was_terminated, const Compare& compare,
                                              const Log& log);
 
-/// Of a refused model: "my.model is not replaced: " and why.
+/// Of a refused model: "my.model is not replaced: " or "my.model@b is kept, but not made current: ", and why.
 [[nodiscard]] std::string refusal_text(const std::string& model, const Publication& publication);
 
 /// MODEL.partial, whatever slashes MODEL ends with.

@@ -50,7 +50,7 @@ class Writing {
         shape_{model.users.shape(), model.items.shape()},
         checksums_(shape_) {}
 
-  void make(const fs::path& target);
+  void make(const ModelTarget& target);
   void find();
   void write_rows();
   void exchange_checksums();
@@ -77,7 +77,7 @@ class Writing {
 };
 
 /// Rank 0's. The path is absolute: others may work elsewhere.
-void Writing::make(const fs::path& target) {
+void Writing::make(const ModelTarget& target) {
   staged_.emplace(target);
   const std::string folder = fs::absolute(staged_->folder()).string();
   if (folder.size() >= announcement_.folder.size()) throw Error(ErrorCode::kBadInput, "is too long a path", folder);
@@ -148,7 +148,7 @@ void Writing::commit() {
 
 }  // namespace
 
-WritingFacts write_model_together(const Model& model, const fs::path& target, const ShardPlan& plan,
+WritingFacts write_model_together(const Model& model, const ModelTarget& target, const ShardPlan& plan,
                                   Communicator& communicator, std::uint32_t membership) {
   RankSteps steps(communicator, membership, Purpose::kModelFiles);
   const bool is_first = communicator.rank() == 0;

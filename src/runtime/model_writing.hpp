@@ -18,10 +18,10 @@
 #pragma once
 
 #include <cstdint>
-#include <filesystem>
 
 #include "concerto/comm/communicator.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 #include "concerto/train/shards.hpp"
 
 namespace concerto {
@@ -34,7 +34,7 @@ struct WritingFacts {
 
 /// Called by every rank, which all have the same tables; objective, id maps and the rest of `model` are rank 0's. Waits
 /// on this thread, works on another. Error{kIo} naming the rank that failed or was lost; on that rank its own error.
-WritingFacts write_model_together(const Model& model, const std::filesystem::path& target, const ShardPlan& plan,
+WritingFacts write_model_together(const Model& model, const ModelTarget& target, const ShardPlan& plan,
                                   Communicator& communicator, std::uint32_t membership);
 
 }  // namespace concerto

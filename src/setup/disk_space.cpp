@@ -10,6 +10,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "setup/memory.hpp"
 #include "setup/paths.hpp"
@@ -32,8 +33,10 @@ ModelDisk disk_of_model(const std::filesystem::path& model) {
   std::error_code error;
   const std::filesystem::path real = std::filesystem::weakly_canonical(named, error);
   ModelDisk disk;
-  disk.folder = (error ? named : real).parent_path().string();
-  disk.has_old_model = is_model(model);
+  const std::filesystem::path& place = error ? named : real;
+  disk.has_versions = has_versions(model);
+  disk.folder = (disk.has_versions ? place : place.parent_path()).string();
+  disk.has_old_model = !disk.has_versions && is_model(model);
   struct statfs told {};
   if (::statfs(disk.folder.c_str(), &told) != 0 || told.f_blocks == 0) return disk;
   const std::uint64_t blocks = geteuid() == 0 ? told.f_bfree : told.f_bavail;  // root may use the reserve
@@ -48,6 +51,7 @@ DiskVerdict judge_disk(const ModelSize& size, const ModelDisk& disk) {
   DiskVerdict verdict{fmt::format("{}, and {} are free in {}", need, bytes_text(disk.free_bytes), disk.folder), ""};
   if (size.bytes() <= disk.free_bytes) return verdict;
   if (disk.has_old_model) verdict.what += " (the old model stays until the new one is whole)";
+  if (disk.has_versions) verdict.what += " (versions stay until `concerto versions MODEL remove NAME`)";
   // Advice errs the other way: it leaves room for the manifest, and for files that end within a block.
   const std::uint64_t spare = (std::uint64_t{64} << 10U) + size.column_bytes / 64;
   const std::uint64_t for_factors = disk.free_bytes - std::min(disk.free_bytes, size.other_bytes + spare);

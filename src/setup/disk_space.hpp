@@ -30,6 +30,7 @@ struct ModelDisk {
   std::uint64_t free_bytes = 0;
   bool may_compress = false;  ///< so that more may fit than is free
   bool has_old_model = false;
+  bool has_versions = false;  ///< `folder` is the model's own then
 };
 
 /// What cannot be asked is not known, and no error.

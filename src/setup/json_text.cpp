@@ -19,6 +19,23 @@ void collect_leaves(const Json& json, const std::string& name, std::vector<std::
   for (const auto& [key, value] : json.items()) collect_leaves(value, prefix + key, out);
 }
 
+void collect_changes(const Json& from, const Json& to, const std::string& name, std::vector<JsonChange>& out) {
+  if (from == to) return;
+  const auto is_leaf = [](const Json& json) { return !json.is_object() && !json.is_null(); };
+  if (is_leaf(from) || is_leaf(to)) {
+    out.push_back({name, from.dump(), to.dump()});
+    return;
+  }
+  const std::string prefix = name.empty() ? "" : name + ".";
+  const Json missing;
+  for (const auto& [key, value] : from.items()) {
+    collect_changes(value, to.contains(key) ? to.at(key) : missing, prefix + key, out);
+  }
+  for (const auto& [key, value] : to.items()) {
+    if (!from.contains(key)) collect_changes(missing, value, prefix + key, out);
+  }
+}
+
 /// null where there is nothing at the pointer.
 Json json_at(const std::string& text, const std::string& pointer) {
   const Json json = Json::parse(text, nullptr, false);
@@ -54,6 +71,17 @@ std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& 
   std::vector<std::pair<std::string, std::string>> leaves;
   collect_leaves(json, "", leaves);
   return leaves;
+}
+
+std::string json_object(const std::string& text, const std::string& pointer) {
+  const Json value = json_at(text, pointer);
+  return value.is_object() ? value.dump() : "{}";
+}
+
+std::vector<JsonChange> json_changes(const std::string& from, const std::string& to) {
+  std::vector<JsonChange> changes;
+  collect_changes(json_at(from, ""), json_at(to, ""), "", changes);
+  return changes;
 }
 
 }  // namespace concerto

@@ -21,5 +21,15 @@ namespace concerto {
 /// The leaves of a JSON object as ("table.key", "value"); Error{kCorrupt} naming `where` if it is none.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& text,
                                                                            const std::string& where);
+/// The object at a JSON pointer, as text; "{}" where there is none.
+[[nodiscard]] std::string json_object(const std::string& text, const std::string& pointer);
+
+/// A leaf in which two objects differ. Its values are JSON text: "null" where it is missing.
+struct JsonChange {
+  std::string name;  ///< "table.key"
+  std::string from;
+  std::string to;
+};
+[[nodiscard]] std::vector<JsonChange> json_changes(const std::string& from, const std::string& to);
 
 }  // namespace concerto

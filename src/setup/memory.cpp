@@ -10,6 +10,7 @@
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/reader.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "setup/machine.hpp"
 
@@ -45,7 +46,7 @@ std::uint64_t predict_part_bytes(const std::filesystem::path& file, bool use_val
 }
 
 std::uint64_t predict_model_bytes(const std::filesystem::path& directory) {
-  return directory_bytes(directory);
+  return directory_bytes(model_folder(directory));
 }
 
 std::uint64_t predict_training_bytes(const MemoryShape& shape, unsigned copies, std::string_view backend) {

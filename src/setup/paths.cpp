@@ -1,6 +1,8 @@
 // Looking at paths: what is read is there, what is written can be put there and overwrites nothing that is read.
 #include "setup/paths.hpp"
 
+#include <algorithm>
+#include <iterator>
 #include <system_error>
 
 #include <fmt/format.h>
@@ -10,6 +12,7 @@
 #include "concerto/base/file.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 
 namespace concerto {
 namespace {
@@ -50,7 +53,21 @@ void require_data(const fs::path& path, const std::string& what) {
               fmt::format("{} is neither a regular file nor prepared data: {}", path.string(), problem), what);
 }
 
+bool means_model(const fs::path& path) {
+  const fs::path directory = split_reference(path).directory;
+  return is_model(directory) || has_versions(directory);
+}
+
 void require_model(const fs::path& path, const std::string& what) {
+  const ModelReference named = split_reference(path);
+  if (has_versions(named.directory) || (!named.version.empty() && is_model(named.directory))) {
+    try {
+      (void)version_folder(named.directory, named.version.empty() ? "current" : named.version);
+    } catch (const Error& error) {
+      throw Error(error.code(), error.where() + " " + error.message(), what);
+    }
+    return;
+  }
   require_readable(path, what);
   if (!is_model(path)) throw Error(ErrorCode::kBadInput, fmt::format("{} is not a model", path.string()), what);
 }
@@ -75,17 +92,19 @@ void require_file_target(const fs::path& path, const std::string& what) {
   }
 }
 
-void require_model_target(const fs::path& path, const std::string& what) {
-  require_output_parent(path, what);
+void require_model_target(const fs::path& path, const std::string& tag, const std::string& what) {
+  require_output_parent(has_versions(path) ? path / "version" : path, what);
   try {
-    check_model_target(path);
+    check_model_target(ModelTarget(path, tag, true));
   } catch (const Error& error) {
-    throw Error(ErrorCode::kBadInput, path.string() + " " + error.message(), what);
+    throw Error(ErrorCode::kBadInput, error.where() + " " + error.message(), what);
   }
 }
 
 void clear_abandoned(const fs::path& target, const Log& log) {
-  for (const fs::path& path : remove_abandoned(target)) {
+  std::vector<fs::path> removed = remove_abandoned(target);
+  if (has_versions(target)) std::ranges::copy(remove_abandoned_versions(target), std::back_inserter(removed));
+  for (const fs::path& path : removed) {
     log.info(fmt::format("removed {}, which a run that was killed had left", path.string()));
   }
 }
@@ -102,7 +121,9 @@ bool is_same_place(const fs::path& one, const fs::path& other) {
 void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs) {
   if (output.path.empty()) return;
   for (const NamedPath& input : inputs) {
-    if (input.path.empty() || (!lies_in(output.path, input.path) && !lies_in(input.path, output.path))) continue;
+    const fs::path directory = split_reference(input.path).directory;
+    const fs::path& read = has_versions(directory) ? directory : input.path;
+    if (read.empty() || (!lies_in(output.path, read) && !lies_in(read, output.path))) continue;
     throw Error(ErrorCode::kBadInput,
                 fmt::format("writing {} would overwrite what {} reads, {}", output.path.string(), input.what,
                             input.path.string()),

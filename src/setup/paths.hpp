@@ -13,6 +13,9 @@ namespace concerto {
 /// Error{kBadInput} unless a readable file or a prepared directory is there. `what` names the argument, as below.
 void require_data(const std::filesystem::path& path, const std::string& what);
 
+/// Does the path mean a model or a version of one, be that there or not?
+[[nodiscard]] bool means_model(const std::filesystem::path& path);
+
 /// Error{kBadInput} unless a model is there, be it damaged.
 void require_model(const std::filesystem::path& path, const std::string& what);
 
@@ -22,10 +25,10 @@ void require_output_parent(const std::filesystem::path& path, const std::string&
 /// The same for a file, and that no directory stands there.
 void require_file_target(const std::filesystem::path& path, const std::string& what);
 
-/// The same for a model directory, and that nothing foreign stands there.
-void require_model_target(const std::filesystem::path& path, const std::string& what);
+/// The same for a model directory, that nothing foreign stands there, and that `tag` (empty: none) fits what does.
+void require_model_target(const std::filesystem::path& path, const std::string& tag, const std::string& what);
 
-/// Removes what killed runs left on the way to `target` (remove_abandoned), and says so.
+/// Removes what killed runs left on the way to `target` (remove_abandoned) or to its versions, and says so.
 void clear_abandoned(const std::filesystem::path& target, const Log& log);
 
 /// A path and the argument that gives it; an empty path: not given.

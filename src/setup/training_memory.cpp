@@ -14,7 +14,8 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
   const bool compares = std::ranges::any_of(config.output.publish_if, [](const std::string& condition) {
     return condition.find("previous") != std::string::npos;
   });
-  const unsigned copies = (config.solver.stop_after > 0 ? 2 : 1) + (config.model.warm_start.empty() ? 0 : 2) +
+  const unsigned kept = config.solver.stop_after > 0 ? 2 : 1;  // which a snapshot copies while it is written
+  const unsigned copies = kept * (config.output.snapshots.empty() ? 1 : 2) + (config.model.warm_start.empty() ? 0 : 2) +
                           (config.solver.refit ? 1 : 0) + (compares ? 2 : 0);
   const std::uint64_t bytes = predict_training_bytes(shape, copies, backend);
   return compares ? bytes + shape.entries * (shape.values ? 8 : 4) : bytes;

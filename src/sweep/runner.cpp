@@ -181,6 +181,10 @@ class Runner::Impl {
       Config config = load_config(sweep_.train, settings);
       require_data(config.data.train, "data.train");
       if (!config.data.test.empty()) require_data(config.data.test, "data.test");
+      if (!config.output.snapshots.empty()) {
+        throw Error(ErrorCode::kBadInput, "the runs of a sweep would share this folder; leave the key out",
+                    "output.snapshots");
+      }
       if (config.data.test.empty() && !config.data.split) {
         throw Error(ErrorCode::kBadInput, "a sweep needs data.test or data.split: runs are judged on held-out entries",
                     "data.test");

@@ -39,10 +39,14 @@ class Recommender {
   Recommender(Recommender&&) noexcept;
   Recommender& operator=(Recommender&&) noexcept;
 
-  /// A model directory, of this library or of the program. Error{kBadInput, kCorrupt}.
+  /// A model directory, of this library or of the program; MODEL@NAME for one of its versions.
+  /// Error{kBadInput, kCorrupt}.
   [[nodiscard]] static Recommender open(const std::filesystem::path& model, const ComputeConfig& compute = {});
-  /// Writes the directory whole, or leaves what stands there.
+  /// Writes the directory whole, or leaves what stands there. Error{kBadInput} where that holds versions.
   void save(const std::filesystem::path& model) const;
+  /// Adds the version `tag` to the directory and makes it current (model/versions.hpp). Error{kBadInput} where the tag
+  /// is taken or is no name; an empty one is none.
+  void save(const std::filesystem::path& model, const std::string& tag) const;
 
   /// The best items for a user, best first, without those that `seen` has of them. Error{kBadInput} for a user who is
   /// not known.

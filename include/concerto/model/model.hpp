@@ -7,6 +7,8 @@
 // (a sample of the pairs that were trained on). Files of rows have a checksum for each chunk of rows, so that parts of
 // them can be written and verified apart. It is written under a temporary name, fsynced and renamed; loading verifies
 // every length and checksum.
+//
+// A directory may hold named versions instead (versions.hpp): what reads a model here takes MODEL and MODEL@NAME.
 #pragma once
 
 #include <cstdint>
@@ -38,7 +40,7 @@ struct Model {
 };
 
 /// Error{kBadInput} unless a model may be written to `path`: nothing is there, an empty directory, or a model directory
-/// into which nobody has put anything else.
+/// into which nobody has put anything else. Never a directory of versions, or one of them.
 void check_model_target(const std::filesystem::path& path);
 
 /// Writes the directory atomically, replacing a model that stands there. Error{kIo}, or Error{kBadInput} as above.
@@ -49,10 +51,13 @@ void save_model(const Model& model, const std::filesystem::path& path);
 /// Error{kBadInput} if there is no model.
 [[nodiscard]] Model load_model(const std::filesystem::path& path);
 
-/// Is there a model directory at `path` (a manifest is there)?
+/// The ids of one side alone, verified; the same errors.
+[[nodiscard]] IdMap load_model_ids(const std::filesystem::path& path, Side side);
+
+/// Is there a model directory at `path` (a manifest is there)? Of versions: is the one there that `path` means?
 [[nodiscard]] bool is_model(const std::filesystem::path& path);
 
-/// The manifest as text, verified only as JSON of a known version; cheap, for `inspect`.
+/// The manifest as text, verified as JSON of a known version and by its checksum; cheap, for `inspect`.
 [[nodiscard]] std::string read_manifest(const std::filesystem::path& path);
 
 enum class ExportFormat { kNpy, kSafetensors, kText };

@@ -15,6 +15,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/model/factors.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 
 namespace concerto {
 
@@ -79,12 +80,15 @@ class StagedModel {
  public:
   /// Error{kBadInput} where `target` may not be replaced (check_model_target).
   explicit StagedModel(const std::filesystem::path& target);
+  /// With a tag it is a version on its way, within the directory; as save_model of versions.hpp says.
+  explicit StagedModel(ModelTarget target);
   [[nodiscard]] const std::filesystem::path& folder() const noexcept { return directory_.path(); }
   /// All rows are written. Writes id maps and the manifest, and puts the directory in place. Nothing but a model's
   /// files may be in the folder any more.
   void commit(const Model& model, const PieceChecksums& checksums);
 
  private:
+  ModelTarget target_;
   StagedDirectory directory_;
 };
 

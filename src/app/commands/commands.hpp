@@ -17,8 +17,9 @@ namespace concerto {
 struct TrainArguments {
   std::string config;
   std::vector<std::string> overrides;
-  std::string report;  ///< overrides output.report
-  bool refit = false;  ///< sets solver.refit
+  std::string report;   ///< overrides output.report
+  bool refit = false;   ///< sets solver.refit
+  bool resume = false;  ///< goes on from the newest snapshot
 };
 /// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 where SIGTERM ended the run and
 /// a model that stood there was left.
@@ -116,6 +117,15 @@ struct ExportArguments {
   std::string out;
 };
 void run_export(const ExportArguments& arguments, Console& console);
+
+struct VersionsArguments {
+  std::string model;
+  std::string action = "list";  ///< "diff", "use", "back", "remove"
+  std::vector<std::string> names;
+  std::uint32_t ids = 5;  ///< diff names so many of those gained, and of those lost
+  bool is_json = false;
+};
+void run_versions(const VersionsArguments& arguments, Console& console);
 
 struct DoctorArguments {
   std::string config;  ///< empty: what needs no configuration

@@ -6,6 +6,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "app/commands/commands.hpp"
 #include "app/output/data_json.hpp"
@@ -45,15 +46,20 @@ std::string id_text(const IdMap& ids) {
 void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
   std::string manifest;
   Model model;
+  std::filesystem::path folder;
+  require_model(path, "PATH");
   do {  // until both are of one model, should it be replaced meanwhile
+    folder = model_folder(path);
     manifest = is_json ? read_manifest(path) : "";
     model = open_model(path, "PATH", 1);
-  } while (is_json && read_manifest(path) != manifest);
+  } while ((is_json && read_manifest(path) != manifest) || model_folder(path) != folder);
+  const std::string tag = folder == path ? "" : folder.filename().string();
   if (is_json) {
-    out << model_to_json(model, manifest) << '\n';
+    out << model_to_json(model, manifest, tag) << '\n';
     return;
   }
   print_row(out, "model", path);
+  if (!tag.empty()) print_row(out, "version", tag);
   print_row(out, "users", id_text(model.user_ids));
   print_row(out, "items", id_text(model.item_ids));
   print_row(out, "rank", std::to_string(model.users.rank()));
@@ -145,7 +151,7 @@ Inspected load_for_inspection(const InspectArguments& arguments, ThreadPool& poo
 }  // namespace
 
 void run_inspect(const InspectArguments& arguments, Console& console) {
-  if (is_model(arguments.path)) {
+  if (means_model(arguments.path)) {
     inspect_model(arguments.path, arguments.is_json, console.out);
   } else {
     const bool is_folder = std::filesystem::is_directory(arguments.path) && !Dataset::is_prepared(arguments.path);

@@ -52,7 +52,7 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   require_data(config.data.train, "data.train");
   if (!config.data.test.empty()) require_data(config.data.test, "data.test");
   if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
-  if (is_first) require_model_target(config.output.model, "output.model");
+  if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
   if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
   std::vector<NamedPath> inputs = {{"CONFIG", config_file},
                                    {"data.train", config.data.train},
@@ -62,6 +62,7 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   inputs.push_back({"model.warm_start", config.model.warm_start});  // which a model may replace
   require_apart({"output.report", config.output.report}, inputs);
   require_apart({"output.versions", config.output.versions}, inputs);
+  require_apart({"output.snapshots", config.output.snapshots}, inputs);
   if (!config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
 }
 

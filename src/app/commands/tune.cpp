@@ -151,6 +151,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const Targets targets = targets_of(arguments, config);
   require_data(config.data.train, "data.train");
   require_validation(config);
+  if (!config.output.snapshots.empty()) console.log.info("output.snapshots is for train: trials take none");
   Engine engine(config.compute, console.log);
 
   const DataConfig source = search_data(config);

@@ -37,16 +37,19 @@ void Progress::clear_bar() {
 }
 
 void Progress::step(std::uint32_t epoch_number, double share) {
+  if (first_epoch_ == 0) first_epoch_ = epoch_number;
   const Clock::time_point now = Clock::now();
   if (!console_.shows_bar || now - last_drawn_ < kRedraw) return;
   last_drawn_ = now;
   const double done = epoch_number - 1 + share;
+  const double done_here = done - (first_epoch_ - 1);
   const double elapsed = seconds_between(begin_, now);
   const auto filled = static_cast<std::size_t>(done / epochs_ * kBarWidth);
-  const std::string bar = fmt::format(
-      "epoch {}/{} [{}{}] {:.0f} %  {} updates/s  {} left", epoch_number, epochs_, std::string(filled, '='),
-      std::string(kBarWidth - filled, ' '), 100.0 * done / epochs_,
-      count_text(static_cast<double>(entries_) * done / elapsed), duration_text(elapsed / done * (epochs_ - done)));
+  const std::string bar =
+      fmt::format("epoch {}/{} [{}{}] {:.0f} %  {} updates/s  {} left", epoch_number, epochs_, std::string(filled, '='),
+                  std::string(kBarWidth - filled, ' '), 100.0 * done / epochs_,
+                  count_text(static_cast<double>(entries_) * done_here / elapsed),
+                  duration_text(elapsed / done_here * (epochs_ - done)));
   const std::size_t erased = drawn_width_ > bar.size() ? drawn_width_ - bar.size() : 0;
   console_.err << '\r' << bar << std::string(erased, ' ') << std::flush;
   drawn_width_ = bar.size();
@@ -54,6 +57,7 @@ void Progress::step(std::uint32_t epoch_number, double share) {
 
 void Progress::epoch(const EpochRecord& record) {
   clear_bar();
+  if (first_epoch_ == 0 || record.epoch < first_epoch_) first_epoch_ = record.epoch;
   std::string line = fmt::format("epoch {}/{}  {}  {} updates/s", record.epoch, epochs_, duration_text(record.seconds),
                                  count_text(static_cast<double>(entries_) / std::max(record.seconds, 1e-9)));
   if (record.loss) line += fmt::format("  loss {:.6g}", *record.loss);
@@ -66,7 +70,7 @@ void Progress::epoch(const EpochRecord& record) {
     for (const auto& [name, value] : record.validation) line += fmt::format(" {} {:.4f}", name, value);
   }
   if (record.epoch < epochs_) {
-    const double each = seconds_between(begin_, Clock::now()) / record.epoch;
+    const double each = seconds_between(begin_, Clock::now()) / (record.epoch - first_epoch_ + 1);
     line += fmt::format("  {} left", duration_text(each * (epochs_ - record.epoch)));
   }
   console_.log.info(line);

@@ -29,6 +29,7 @@ class Progress {
 
   Console& console_;
   std::uint32_t epochs_;
+  std::uint32_t first_epoch_ = 0;  ///< that it was told of: not 1 in a resumed run
   std::uint64_t entries_;
   std::chrono::steady_clock::time_point begin_;
   std::chrono::steady_clock::time_point last_drawn_;

@@ -71,6 +71,7 @@ Json condition_json(const JudgedCondition& condition) {
 void add_publication(const Publication& publication, Json& json) {
   json["published"] = publication.fate == Fate::kPublished;
   json["model"] = publication.model.empty() ? Json(nullptr) : Json(publication.model.string());
+  if (!publication.target.tag.empty()) json["tag"] = publication.target.tag;
   if (publication.previous) json["previous"] = pairs_json(publication.previous->values);
   if (publication.conditions.empty()) return;
   json["conditions"] = Json::array();
@@ -106,6 +107,17 @@ Json final_json(const TrainReport& report) {
   json["device_bytes"] = report.device_bytes;
   add_publication(report.publication, json);
   return json;
+}
+
+Json snapshot_facts_json(const SnapshotFacts& facts) {
+  const auto named = [](const std::string& name) { return name.empty() ? Json(nullptr) : Json(name); };
+  return {{"finished", facts.finished},
+          {"failed", facts.failed},
+          {"bytes", facts.bytes},
+          {"seconds", facts.seconds},
+          {"newest", named(facts.newest)},
+          {"resumed_from", named(facts.resumed_from)},
+          {"resumed_epoch", facts.resumed_epoch}};
 }
 
 Json common_replication_json(const ReplicationFacts& facts) {
@@ -205,6 +217,7 @@ std::string to_json(const TrainReport& report) {
   json["final"] = final_json(report);
   if (!report.trained_json.empty()) json["trained"] = Json::parse(report.trained_json);
   if (report.replication) json["replication"] = replication_json(*report.replication);
+  if (report.snapshots) json["snapshots"] = snapshot_facts_json(*report.snapshots);
   return text_of(json);
 }
 

@@ -12,6 +12,7 @@
 
 #include "results/publication.hpp"
 #include "runtime/metrics/replication_facts.hpp"
+#include "runtime/metrics/snapshot_facts.hpp"
 
 namespace concerto {
 
@@ -63,6 +64,7 @@ struct TrainReport {
   std::uint64_t peak_rss_bytes = 0;
   std::uint64_t device_bytes = 0;               ///< the most GPU memory that was in use at a time; 0 where no GPU ran
   std::optional<ReplicationFacts> replication;  ///< of a run of several ranks
+  std::optional<SnapshotFacts> snapshots;       ///< of a run with output.snapshots
 };
 
 /// Sum over epochs, and the median without the first epoch (of the first alone where there is no other).

@@ -1,0 +1,119 @@
+// `concerto versions MODEL [list|diff|use|back|remove]`: the named versions in a model directory.
+#include "concerto/model/versions.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cstddef>
+#include <limits>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "app/commands/commands.hpp"
+#include "app/output/model_json.hpp"
+#include "app/output/version_tables.hpp"
+#include "setup/version_facts.hpp"
+
+namespace concerto {
+namespace {
+
+struct VersionsAction {
+  std::string_view word;
+  std::size_t least_names;
+  std::size_t most_names;
+  std::string_view takes;
+};
+constexpr std::array<VersionsAction, 5> kVersionsActions{
+    {{"list", 0, 0, "no name"},
+     {"diff", 1, 2, "the names of two versions, or of one to compare with the current one"},
+     {"use", 1, 1, "the name of one version"},
+     {"back", 0, 0, "no name; `use NAME` goes to a certain version"},
+     {"remove", 1, std::numeric_limits<std::size_t>::max(), "the names of versions"}}};
+
+const VersionsAction* versions_action(std::string_view word) {
+  const auto* const found = std::ranges::find(kVersionsActions, word, &VersionsAction::word);
+  return found == kVersionsActions.end() ? nullptr : found;
+}
+
+/// The action may stand first, as that of `concerto snapshot` does, and a version may be named as MODEL@NAME.
+VersionsArguments settled_versions_arguments(VersionsArguments arguments) {
+  const bool is_action_first =
+      versions_action(arguments.model) != nullptr && versions_action(arguments.action) == nullptr;
+  if (is_action_first) std::swap(arguments.model, arguments.action);
+  const VersionsAction* const action = versions_action(arguments.action);
+  if (action == nullptr) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("versions has no action {}; there are list, diff, use, back, remove", arguments.action),
+                "command line");
+  }
+  const ModelReference named = split_reference(arguments.model);
+  arguments.model = named.directory.string();
+  for (std::string& name : arguments.names) {
+    if (name.starts_with(arguments.model + "@")) name.erase(0, arguments.model.size() + 1);
+  }
+  if (!named.version.empty()) arguments.names.insert(arguments.names.begin(), named.version);
+  if (arguments.names.size() < action->least_names || arguments.names.size() > action->most_names) {
+    throw Error(ErrorCode::kBadInput, fmt::format("{} takes {} (see --help)", action->word, action->takes),
+                "command line");
+  }
+  return arguments;
+}
+
+/// What is whole is listed before what is damaged becomes an error.
+void show_versions(const VersionsArguments& arguments, Console& console) {
+  const VersionList list = list_versions(arguments.model);
+  if (arguments.is_json) {
+    console.out << versions_to_json(list) << '\n';
+  } else {
+    print_versions(console.out, list);
+  }
+  console.out.flush();
+  if (!list.problem.empty()) throw Error(ErrorCode::kCorrupt, list.problem);
+  for (const VersionFacts& version : list.versions) {
+    if (!version.problem.empty()) throw Error(ErrorCode::kCorrupt, version.problem);
+  }
+}
+
+void show_difference(const VersionsArguments& arguments, Console& console) {
+  const std::vector<std::string>& names = arguments.names;
+  const VersionDifference difference =
+      compare_versions(arguments.model, names.front(), names.size() > 1 ? names.back() : "current", arguments.ids);
+  if (arguments.is_json) {
+    console.out << difference_to_json(difference) << '\n';
+  } else {
+    print_difference(console.out, difference);
+  }
+}
+
+/// Returns what was done, in words.
+std::string change_versions(const VersionsArguments& arguments) {
+  if (arguments.action == "back") return use_earlier_version(arguments.model) + " is current again";
+  if (arguments.action == "use") {
+    use_version(arguments.model, arguments.names.front());
+    return arguments.names.front() + " is current";
+  }
+  remove_versions(arguments.model, arguments.names);
+  return fmt::format("removed {}", fmt::join(arguments.names, ", "));
+}
+
+}  // namespace
+
+void run_versions(const VersionsArguments& arguments, Console& console) {
+  const VersionsArguments settled = settled_versions_arguments(arguments);
+  if (settled.action == "list") {
+    show_versions(settled, console);
+  } else if (settled.action == "diff") {
+    show_difference(settled, console);
+  } else if (const std::string done = change_versions(settled); settled.is_json) {
+    console.out << versions_to_json(list_versions(settled.model)) << '\n';
+  } else if (!console.is_quiet) {
+    console.out << settled.model << ": " << done << '\n';
+  }
+}
+
+}  // namespace concerto

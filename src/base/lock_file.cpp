@@ -1,0 +1,39 @@
+// flock on a file that its holder removes.
+#include "concerto/base/lock_file.hpp"
+
+#include <cerrno>
+#include <utility>
+
+#include <fcntl.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+namespace concerto {
+
+LockFile::LockFile(std::filesystem::path path) : path_(std::move(path)) {
+  constexpr int kFlags = O_CREAT | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC;
+  for (;;) {
+    // NFS locks only what is open for writing; another user's file may open for reading alone.
+    descriptor_ = ::open(path_.c_str(), O_RDWR | kFlags, 0666);
+    if (descriptor_ < 0) descriptor_ = ::open(path_.c_str(), O_RDONLY | kFlags, 0666);
+    if (descriptor_ < 0) return;
+    while (::flock(descriptor_, LOCK_EX) != 0) {
+      if (errno != EINTR && errno != ESTALE) return;
+      if (errno == ESTALE) break;
+    }
+    struct stat held {};
+    struct stat there {};
+    if (::fstat(descriptor_, &held) == 0 && ::stat(path_.c_str(), &there) == 0 && held.st_ino == there.st_ino) return;
+    ::close(descriptor_);  // the holder before has removed it
+  }
+}
+
+LockFile::~LockFile() {
+  if (descriptor_ < 0) return;
+  ::unlink(path_.c_str());
+  (void)::flock(descriptor_, LOCK_UN);  // a child that was forked meanwhile has the descriptor too
+  ::close(descriptor_);
+}
+
+}  // namespace concerto

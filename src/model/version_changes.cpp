@@ -1,0 +1,285 @@
+// Adding versions, choosing the current one, and removing them (see versions.hpp).
+#include <algorithm>
+#include <cctype>
+#include <exception>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <system_error>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+#include "concerto/base/folder.hpp"
+#include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "model_files.hpp"
+#include "version_files.hpp"
+
+namespace concerto {
+namespace {
+
+namespace fs = std::filesystem;
+
+constexpr const char* kUntagged = "untagged";
+/// All versions are staged beside this one name, so that a run finds what a killed run with another tag has left.
+constexpr const char* kIncomingVersion = "incoming";
+constexpr const char* kRemovedVersion = ".removed";
+
+/// Within the directory, which may be all that two machines share.
+LockFile turn_to_change(const fs::path& directory) {
+  return LockFile(directory / ".turn");
+}
+
+/// Links followed, and no slash at the end.
+fs::path real_model_place(const fs::path& path) {
+  std::error_code error;
+  fs::path real = fs::weakly_canonical(path, error);
+  if (error) real = path;
+  return real.has_filename() ? real : real.parent_path();
+}
+
+void require_done(const std::error_code& error, const char* action, const fs::path& path) {
+  if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
+}
+
+/// Capitals make no difference: a copy may come to a file system where they make none.
+std::optional<std::string> version_named_like(const fs::path& directory, const std::string& name) {
+  const auto is_alike = [](unsigned char a, unsigned char b) { return std::tolower(a) == std::tolower(b); };
+  std::vector<std::string> names = version_names(directory);
+  if (!has_versions(directory) && is_model(directory)) names.emplace_back(kUntagged);
+  for (const std::string& other : names) {
+    if (std::ranges::equal(name, other, is_alike)) return other;
+  }
+  return std::nullopt;
+}
+
+void require_version_name(const std::string& tag) {
+  if (is_version_name(tag)) return;
+  throw Error(ErrorCode::kBadInput, fmt::format("is no name of a version, which is {}", kVersionNameRule), tag);
+}
+
+/// MODEL@NAME and MODEL/versions/NAME are no places to write to.
+void require_outside_versions(const fs::path& path) {
+  const ModelReference named = split_reference(path);
+  const fs::path parent = real_model_place(path).parent_path();
+  std::error_code ignored;
+  const bool is_inside =
+      parent.filename() == model::kVersionsFolder && fs::exists(parent.parent_path() / model::kPointerName, ignored);
+  if (!is_inside && (named.version.empty() || !has_versions(named.directory))) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("names a version; write to {} and give the name as a tag (output.tag)",
+                          (is_inside ? parent.parent_path() : named.directory).string()),
+              path.string());
+}
+
+/// Second names take no room; where the file system has none, copies.
+void duplicate_model_files(const fs::path& from, const fs::path& to) {
+  std::error_code error;
+  fs::create_directories(to, error);
+  require_done(error, "create", to);
+  for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
+    fs::create_hard_link(real_model_place(entry.path()), to / entry.path().filename(), error);
+    if (!error) continue;
+    OutputFile copy(to / entry.path().filename());
+    copy.write(MappedFile(entry.path()).bytes());
+    copy.finish();
+  }
+  sync_directory(to);
+  sync_directory(to.parent_path());
+}
+
+/// For those who write it anew: a damaged one is empty.
+model::History history_or_none(const fs::path& directory) {
+  try {
+    return model::read_history(directory);
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kCorrupt) throw;
+    return {};
+  }
+}
+
+model::History without_removed(const fs::path& directory, model::History history) {
+  const std::vector<std::string> names = version_names(directory);
+  std::erase_if(history, [&](const std::string& name) { return !std::ranges::binary_search(names, name); });
+  return history;
+}
+
+void point_at_version(const fs::path& directory, const std::string& name) {
+  model::History history = without_removed(directory, history_or_none(directory));
+  std::erase(history, name);
+  history.insert(history.begin(), name);
+  model::write_history(directory, history);
+}
+
+/// A new version must not pass for the removed one of its name, which was current once. Removing itself writes nothing,
+/// so that it works on a full disk.
+void forget_version(const fs::path& directory, const std::string& name) {
+  model::History history = history_or_none(directory);
+  if (!history.empty() && history.front() == name) history = {name};  // and no earlier one becomes current unasked
+  if (std::erase(history, name) > 0) model::write_history(directory, history);
+}
+
+}  // namespace
+
+LockFile model::turn_to_replace(const fs::path& directory) {
+  const fs::path real = real_model_place(directory);
+  return LockFile(real.parent_path() / ("." + real.filename().string() + ".turn"));
+}
+
+void model::require_no_versions(const fs::path& path) {
+  require_outside_versions(path);
+  if (!has_versions(path)) return;
+  throw Error(
+      ErrorCode::kBadInput,
+      "holds versions, which a plain model would replace; give the new one a tag (output.tag), or write elsewhere",
+      path.string());
+}
+
+fs::path model::begin_version(const ModelTarget& target) {
+  const fs::path& directory = target.directory;
+  require_version_name(target.tag);
+  require_outside_versions(directory);
+  const LockFile turn = turn_to_replace(directory);
+  if (has_versions(directory)) return directory / kIncomingVersion;
+  // Made beside the plain model and exchanged with it, so that there is no state between the two.
+  StagedDirectory staged(directory, kModelFiles);
+  History history;
+  if (fs::exists(directory) && !fs::is_empty(directory)) {
+    duplicate_model_files(directory, staged.path() / kVersionsFolder / kUntagged);
+    history.emplace_back(kUntagged);
+  }
+  write_history(staged.path(), history);
+  staged.commit();
+  return directory / kIncomingVersion;
+}
+
+void model::place_version(const fs::path& staged, const ModelTarget& target) {
+  const fs::path& directory = target.directory;
+  const fs::path versions = directory / kVersionsFolder;
+  sync_directory(staged);
+  const LockFile turn = turn_to_change(directory);
+  const std::string name = free_version_name(directory, target.tag);
+  forget_version(directory, name);
+  std::error_code error;
+  fs::create_directory(versions, error);
+  require_done(error, "create", versions);
+  fs::rename(staged, versions / name, error);
+  require_done(error, "move into place", versions / name);
+  sync_directory(versions);
+  sync_directory(directory);
+  const std::string kept = "; the new model is kept as " + ModelTarget(directory, name, false).reference().string();
+  if (name != target.tag) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("has got a version {} meanwhile{}, and is not current", target.tag, kept),
+                directory.string());
+  }
+  try {
+    if (target.becomes_current) point_at_version(directory, name);
+  } catch (const Error& failed) {
+    throw Error(failed.code(), failed.message() + kept, failed.where());
+  }
+}
+
+void check_model_target(const ModelTarget& target) {
+  const fs::path& directory = target.directory;
+  if (target.tag.empty()) {
+    check_model_target(directory);
+    return;
+  }
+  require_version_name(target.tag);
+  try {
+    check_model_target(directory);
+  } catch (const std::exception&) {
+    if (!has_versions(directory)) throw;  // asked second, since another run may be making it so
+    (void)current_version(directory);
+  }
+  const std::optional<std::string> taken = version_named_like(directory, target.tag);
+  if (!taken) return;
+  throw Error(ErrorCode::kBadInput,
+              has_versions(directory)
+                  ? fmt::format("has a version {0} already; choose another tag (output.tag), or `concerto versions {1} "
+                                "remove {0}`",
+                                *taken, directory.string())
+                  : fmt::format("holds a model that will be the version {}; choose another tag (output.tag)", *taken),
+              directory.string());
+}
+
+std::string free_version_name(const fs::path& directory, const std::string& wanted) {
+  for (unsigned number = 1;; ++number) {
+    const std::string end = number == 1 && wanted.size() <= kLongestVersionName ? "" : fmt::format("-{}", number);
+    std::string name = wanted.substr(0, kLongestVersionName - end.size()) + end;
+    if (!version_named_like(directory, name)) return name;
+  }
+}
+
+void use_version(const fs::path& directory, const std::string& name) {
+  model::require_versions(directory);
+  const LockFile turn = turn_to_change(directory);
+  const fs::path folder = version_folder(directory, name);
+  (void)load_model(folder);
+  point_at_version(directory, folder.filename().string());
+}
+
+std::string use_earlier_version(const fs::path& directory) {
+  model::require_versions(directory);
+  const LockFile turn = turn_to_change(directory);
+  model::History history = model::read_history(directory);
+  if (!history.empty()) history.erase(history.begin());
+  history = without_removed(directory, history);
+  if (history.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("has no version that was current before; `concerto versions {} use NAME` takes any",
+                            directory.string()),
+                directory.string());
+  }
+  (void)load_model(version_folder(directory, history.front()));
+  model::write_history(directory, history);
+  return history.front();
+}
+
+void remove_versions(const fs::path& directory, const std::vector<std::string>& names) {
+  model::require_versions(directory);
+  const LockFile turn = turn_to_change(directory);
+  const std::optional<std::string> current = current_version(directory);
+  std::vector<fs::path> folders;
+  for (const std::string& name : names) {
+    const fs::path folder = version_folder(directory, name);
+    if (current && fs::equivalent(folder, version_folder(directory, *current))) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("the current version stays, and that is {}; `concerto versions {} use NAME` first",
+                              *current, directory.string()),
+                  directory.string());
+    }
+    for (const fs::directory_entry& entry : fs::directory_iterator(folder)) {
+      if (std::ranges::count(model::kModelFiles, entry.path().filename().string()) > 0) continue;
+      throw Error(ErrorCode::kBadInput, "is no file of a model; take it out before the version is removed",
+                  entry.path().string());
+    }
+    if (std::ranges::count(folders, folder) == 0) folders.push_back(folder);
+  }
+  const fs::path removed = directory / kRemovedVersion;
+  std::error_code error;
+  fs::remove_all(removed, error);
+  for (const fs::path& folder : folders) {
+    fs::rename(folder, removed, error);  // so that no half of a version bears its name
+    require_done(error, "remove", folder);
+    sync_directory(folder.parent_path());
+    fs::remove_all(removed, error);
+    require_done(error, "remove", removed);
+  }
+}
+
+std::vector<fs::path> remove_abandoned_versions(const fs::path& directory) {
+  model::require_versions(directory);
+  std::vector<fs::path> removed = remove_abandoned(directory / kIncomingVersion);
+  const LockFile turn = turn_to_change(directory);
+  std::error_code error;
+  if (fs::remove_all(directory / kRemovedVersion, error) > 0 && !error) removed.push_back(directory / kRemovedVersion);
+  return removed;
+}
+
+}  // namespace concerto

@@ -1,0 +1,38 @@
+// The files of a directory of versions (versions.hpp), and the steps by which StagedModel adds a version.
+#pragma once
+
+#include <filesystem>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "concerto/base/lock_file.hpp"
+#include "concerto/model/versions.hpp"
+
+namespace concerto::model {
+
+inline constexpr std::string_view kVersionsFolder = "versions";
+inline constexpr std::string_view kPointerName = "current_version";
+
+/// What current_version says: the current name, then those that were current before, the latest first.
+using History = std::vector<std::string>;
+
+/// Error{kCorrupt} where the file is missing or altered.
+[[nodiscard]] History read_history(const std::filesystem::path& directory);
+/// Atomic and durable. Error{kIo}.
+void write_history(const std::filesystem::path& directory, const History& history);
+
+/// Error{kBadInput} unless has_versions.
+void require_versions(const std::filesystem::path& directory);
+
+/// Held by whoever replaces a model directory as a whole, while it looks at what stands there and replaces it.
+[[nodiscard]] LockFile turn_to_replace(const std::filesystem::path& directory);
+/// Error{kBadInput} where a plain model at `path` would replace, change or hide versions.
+void require_no_versions(const std::filesystem::path& path);
+
+/// Makes the target's directory one of versions, if it is none. Returns the path beside which a version is staged.
+[[nodiscard]] std::filesystem::path begin_version(const ModelTarget& target);
+/// Gives the whole model in `staged` its name, and makes it current if it is to be. The errors of save_model.
+void place_version(const std::filesystem::path& staged, const ModelTarget& target);
+
+}  // namespace concerto::model

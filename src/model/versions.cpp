@@ -1,0 +1,152 @@
+// Which versions a directory has, and which one a path means. What changes them is in version_changes.cpp.
+#include "concerto/model/versions.hpp"
+
+#include <algorithm>
+#include <cstdint>
+#include <span>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+
+#include "manifest.hpp"
+#include "version_files.hpp"
+
+namespace concerto {
+namespace {
+
+namespace fs = std::filesystem;
+
+/// A name a line, and a last line that is no name. Without a checksum a flipped bit would make v2 of v3.
+std::string history_text(const model::History& history) {
+  std::string text;
+  for (const std::string& name : history) text += name + '\n';
+  return text + "# concerto-versions 1 " + checksum_text(checksum(std::as_bytes(std::span(text)))) + '\n';
+}
+
+Error pointer_error(const fs::path& directory, const std::string& problem) {
+  return {ErrorCode::kCorrupt,
+          fmt::format("{}; `concerto versions {} use NAME` says anew which version is current", problem,
+                      directory.string()),
+          (directory / model::kPointerName).string()};
+}
+
+bool is_version_there(const fs::path& directory, const std::string& name) {
+  std::error_code ignored;
+  return is_version_name(name) && fs::is_directory(directory / model::kVersionsFolder / name, ignored);
+}
+
+/// "it has a, b, c"; of many, the last.
+std::string versions_in_words(const fs::path& directory) {
+  constexpr std::size_t kMostNamed = 8;
+  const std::vector<std::string> names = version_names(directory);
+  if (names.empty()) return "it has none";
+  const auto named = std::span(names).last(std::min(names.size(), kMostNamed));
+  return fmt::format("it has {}{}", fmt::join(named, ", "),
+                     names.size() > kMostNamed ? fmt::format(" and {} more", names.size() - kMostNamed) : "");
+}
+
+}  // namespace
+
+model::History model::read_history(const fs::path& directory) {
+  constexpr std::uintmax_t kMostBytes = std::uintmax_t{1} << 26U;
+  const fs::path file = directory / kPointerName;
+  std::error_code ignored;
+  if (!fs::is_regular_file(file, ignored)) throw pointer_error(directory, "is missing");
+  const std::string text = fs::file_size(file, ignored) <= kMostBytes ? read_file(file) : "";
+  History history;
+  for (std::size_t at = 0; at < text.size();) {
+    std::string line = text.substr(at, text.find('\n', at) - at);
+    if (!is_version_name(line)) break;
+    at += line.size() + 1;
+    history.push_back(std::move(line));
+  }
+  if (text != history_text(history)) throw pointer_error(directory, "was altered: its checksum does not match");
+  return history;
+}
+
+void model::write_history(const fs::path& directory, const History& history) {
+  write_file(directory / kPointerName, history_text(history));
+}
+
+void model::require_versions(const fs::path& directory) {
+  if (has_versions(directory)) return;
+  std::error_code ignored;
+  throw Error(ErrorCode::kBadInput,
+              fs::exists(directory, ignored) ? "has no versions; a run with output.tag = \"NAME\" writes one"
+                                             : "there is no such model",
+              directory.string());
+}
+
+fs::path version_folder(const fs::path& directory, const std::string& name) {
+  model::require_versions(directory);
+  if (name == "current") {
+    if (const auto current = current_version(directory)) return directory / model::kVersionsFolder / *current;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("has no current version ({1}); name one as {0}@NAME, or `concerto versions {0} use NAME`",
+                            directory.string(), versions_in_words(directory)),
+                directory.string());
+  }
+  if (is_version_there(directory, name)) return directory / model::kVersionsFolder / name;
+  throw Error(ErrorCode::kBadInput, fmt::format("has no version {}; {}", name, versions_in_words(directory)),
+              directory.string());
+}
+
+fs::path ModelTarget::reference() const {
+  if (tag.empty()) return directory;
+  return (directory.has_filename() ? directory : directory.parent_path()).string() + "@" + tag;
+}
+
+bool has_versions(const fs::path& directory) {
+  std::error_code ignored;
+  if (directory.empty()) return false;
+  if (fs::exists(directory / model::kPointerName, ignored)) return true;
+  if (fs::exists(directory / model::kManifestName, ignored)) return false;
+  return std::ranges::any_of(version_names(directory), [&](const std::string& name) {
+    return fs::exists(directory / model::kVersionsFolder / name / model::kManifestName, ignored);
+  });
+}
+
+ModelReference split_reference(const fs::path& path) {
+  const std::string text = (path.has_filename() ? path : path.parent_path()).string();
+  const std::size_t at = text.find_last_of("@/");
+  if (at == std::string::npos || text[at] != '@' || at + 1 == text.size()) return {path, {}};
+  std::error_code ignored;
+  if (fs::exists(fs::symlink_status(text, ignored)) || !fs::is_directory(text.substr(0, at), ignored))
+    return {path, {}};
+  return {text.substr(0, at), text.substr(at + 1)};
+}
+
+fs::path model_folder(const fs::path& path) {
+  const ModelReference named = split_reference(path);
+  if (!has_versions(named.directory)) return path;
+  return version_folder(named.directory, named.version.empty() ? "current" : named.version);
+}
+
+std::vector<std::string> version_names(const fs::path& directory) {
+  std::vector<std::string> names;
+  std::error_code ignored;  // object stores keep no empty folder
+  for (const fs::directory_entry& entry : fs::directory_iterator(directory / model::kVersionsFolder, ignored)) {
+    std::string name = entry.path().filename().string();
+    if (is_version_there(directory, name)) names.push_back(std::move(name));
+  }
+  std::ranges::sort(names);
+  return names;
+}
+
+std::optional<std::string> current_version(const fs::path& directory) {
+  model::require_versions(directory);
+  for (;;) {
+    const model::History history = model::read_history(directory);
+    if (history.empty()) return std::nullopt;
+    if (is_version_there(directory, history.front())) return history.front();
+    // Between the two looks another may have become current, and this one been removed.
+    if (model::read_history(directory) != history) continue;
+    throw pointer_error(directory, fmt::format("names the version {}, which is not there", history.front()));
+  }
+}
+
+}  // namespace concerto
