@@ -17,6 +17,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/base/folder.hpp"
+#include "concerto/base/uncached_file.hpp"
 #include "concerto/model/snapshot.hpp"
 #include "concerto/model/snapshot_writer.hpp"
 
@@ -108,7 +109,7 @@ FolderLock make_and_lock(const Path& folder) {
   return lock_or_refuse(folder, "another run takes its snapshots here; end it, or choose another output.snapshots");
 }
 
-StoredBlock write_block(OutputFile& file, const SnapshotPart::Rows& rows) {
+StoredBlock write_block(UncachedFile& file, const SnapshotPart::Rows& rows) {
   StoredBlock stored{rows.block, rows.width, std::max(1U, kPieceFloats / rows.width)};
   for (std::span<const float> rest = rows.values; !rest.empty();) {
     const auto piece = rest.first(std::min(rest.size(), std::size_t{stored.piece_rows} * rows.width));
@@ -232,7 +233,7 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
   const std::filesystem::path directory = snapshots::turn_directory(folder, run, turn);
   try {
     StoredPart stored{writer};
-    OutputFile file(directory / snapshots::part_file(writer));
+    UncachedFile file(directory / snapshots::part_file(writer), UncachedFile::Open::kMake);
     for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(file, rows));
     file.finish();
     // A receipt appears whole, but need not be durable: it is of no use after its run.

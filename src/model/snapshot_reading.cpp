@@ -1,6 +1,7 @@
 // Reading a snapshot: its manifest, then its pieces on all threads, each checked while it is in the processor's cache.
 #include <algorithm>
 #include <chrono>
+#include <cstring>
 #include <optional>
 #include <span>
 #include <vector>
@@ -11,6 +12,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
+#include "concerto/base/uncached_file.hpp"
 #include "concerto/model/snapshot.hpp"
 
 #include "snapshot_format.hpp"
@@ -27,6 +29,7 @@ struct Piece {
   RowRange rows;
   std::uint64_t sum = 0;
   const SnapshotTarget* target = nullptr;  ///< null: it is only verified
+  [[nodiscard]] std::uint64_t end() const { return offset + sizeof(float) * rows.size() * stored->width; }
 };
 
 /// In the order in which they lie on the disk.
@@ -41,7 +44,7 @@ std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotT
       for (const std::uint64_t sum : stored.checksums) {
         const RowRange rows{row, row + std::min(stored.piece_rows, stored.block.rows.end - row)};
         pieces.push_back({part.writer, offset, &stored, rows, sum, target == targets.end() ? nullptr : &*target});
-        offset += std::uint64_t{rows.size()} * stored.width * sizeof(float);
+        offset = pieces.back().end();
         row = rows.end;
       }
     }
@@ -49,35 +52,52 @@ std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotT
   return pieces;
 }
 
+/// Neighbours in a file, as many together as are read at once.
+std::vector<std::span<const Piece>> transfers_of(std::span<const Piece> pieces) {
+  static_assert(kMostPieceFloats * sizeof(float) <= UncachedFile::kTransferBytes);
+  std::vector<std::span<const Piece>> transfers;
+  while (!pieces.empty()) {
+    const auto end = std::ranges::find_if(pieces, [&first = pieces.front()](const Piece& piece) {
+      return piece.writer != first.writer || piece.end() - first.offset > UncachedFile::kTransferBytes;
+    });
+    pieces = pieces.subspan(transfers.emplace_back(pieces.begin(), end).size());
+  }
+  return transfers;
+}
+
+void verify_and_place(const Piece& piece, std::span<const std::byte> bytes, const std::filesystem::path& file) {
+  if (checksum(bytes) != piece.sum) {
+    throw Error(ErrorCode::kCorrupt,
+                fmt::format("rows {} to {} of {} do not match their checksum", piece.rows.begin, piece.rows.end - 1,
+                            piece.stored->block.table),
+                file.string());
+  }
+  if (piece.target == nullptr) return;
+  const std::size_t stride = piece.target->stride;
+  const std::size_t row_bytes = piece.stored->width * sizeof(float);
+  const std::size_t together = stride == piece.stored->width ? piece.rows.size() : 1;
+  for (std::size_t row = 0; row < piece.rows.size(); row += together) {
+    std::memcpy(piece.target->data + (piece.rows.begin + row) * stride, &bytes[row * row_bytes], together * row_bytes);
+  }
+}
+
 /// One thread's. It has one file open at a time: there may be more parts than a process has descriptors.
 class PieceReader {
  public:
-  void read(const std::filesystem::path& directory, const Piece& piece) {
-    if (!file_ || writer_ != piece.writer) file_.emplace(directory / part_file(piece.writer));
-    writer_ = piece.writer;
-    const std::size_t width = piece.stored->width;
-    const std::size_t floats = piece.rows.size() * width;
-    const SnapshotTarget* const target = piece.target;
-    const bool is_straight = target != nullptr && target->stride == width;
-    if (!is_straight && buffer_.size() < floats) buffer_.resize(floats);
-    const std::span values(is_straight ? target->data + piece.rows.begin * width : buffer_.data(), floats);
-    file_->read_at(piece.offset, std::as_writable_bytes(values));
-    if (checksum(std::as_bytes(values)) != piece.sum) {
-      throw Error(ErrorCode::kCorrupt,
-                  fmt::format("rows {} to {} of {} do not match their checksum", piece.rows.begin, piece.rows.end - 1,
-                              piece.stored->block.table),
-                  (directory / part_file(piece.writer)).string());
-    }
-    if (is_straight || target == nullptr) return;
-    for (std::size_t row = 0; row < piece.rows.size(); ++row) {
-      std::copy_n(&values[row * width], width, target->data + (piece.rows.begin + row) * target->stride);
+  void read(const std::filesystem::path& directory, std::span<const Piece> transfer) {
+    const Piece& first = transfer.front();
+    const std::filesystem::path path = directory / part_file(first.writer);
+    if (!file_ || writer_ != first.writer) file_.emplace(path, UncachedFile::Open::kRead);
+    writer_ = first.writer;
+    const std::span<const std::byte> bytes = file_->read_at(first.offset, transfer.back().end() - first.offset);
+    for (const Piece& piece : transfer) {
+      verify_and_place(piece, bytes.subspan(piece.offset - first.offset, piece.end() - piece.offset), path);
     }
   }
 
  private:
-  std::optional<InputFile> file_;
+  std::optional<UncachedFile> file_;
   Rank writer_ = 0;
-  std::vector<float> buffer_;
 };
 
 /// False, and a warning, where `read` finds the snapshot damaged or unreadable.
@@ -122,7 +142,7 @@ Snapshot read_snapshot(const std::filesystem::path& path) {
 }
 
 void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> targets, ThreadPool& pool) {
-  constexpr std::size_t kPiecesInARow = 64;  // the system reads ahead of a thread that goes on where it was
+  constexpr unsigned kFewestReaders = 6;  // while some compute, others keep the disk busy
   for (const SnapshotTarget& target : targets) {
     const SnapshotTable& table = target.table;
     CONCERTO_CHECK(target.stride >= table.width, "the rows of a snapshot's target overlap");
@@ -134,9 +154,13 @@ void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> tar
     }
   }
   const std::vector<snapshots::Piece> pieces = snapshots::pieces_of(snapshot, targets);
-  std::vector<snapshots::PieceReader> readers(pool.size());
-  pool.parallel_for(pieces.size(), kPiecesInARow, [&](std::size_t begin, std::size_t end, unsigned worker) {
-    for (std::size_t piece = begin; piece < end; ++piece) readers[worker].read(snapshot.path, pieces[piece]);
+  const auto transfers = snapshots::transfers_of(pieces);
+  std::optional<ThreadPool> more;
+  ThreadPool& threads =
+      pool.size() < kFewestReaders && transfers.size() >= kFewestReaders ? more.emplace(kFewestReaders) : pool;
+  std::vector<snapshots::PieceReader> readers(threads.size());
+  threads.parallel_for(transfers.size(), 1, [&](std::size_t begin, std::size_t end, unsigned worker) {
+    for (std::size_t k = begin; k < end; ++k) readers[worker].read(snapshot.path, transfers[k]);
   });
 }
 

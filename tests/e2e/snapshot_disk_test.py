@@ -29,8 +29,7 @@ class SnapshotDiskTest(ProgramTest):
         folder = pathlib.Path(scratch.name)
         cls.scene = Scene(pathlib.Path(PROGRAM), compile_faults(folder), folder, ranks=1)
         cls.calls = cls.scene.calls(SNAPSHOTS)
-        # Of several writes to one file in a row, the last.
-        cls.points = [n for n, call in enumerate(cls.calls, 1) if [call] != cls.calls[n:n + 1] or "write" not in call]
+        cls.points = range(1, len(cls.calls) + 1)
 
     def setUp(self):
         self.scene.reset()

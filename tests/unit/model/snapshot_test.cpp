@@ -96,7 +96,8 @@ TEST_F(Snapshots, ComeBackHoweverTheyWereCutAndWhoeverWroteThem) {
   for (std::uint32_t seed = 1; seed <= 12; ++seed) {
     Random random(seed);
     SnapshotHead head = head_of(seed);
-    head.tables = {{"wide", 3, 65'537}, {"empty", 0, 4}, {"biases", 900, 1}};
+    // Some are large enough to pass the page cache, at offsets within sectors.
+    head.tables = {{"wide", seed % 6 == 0 ? 90U : 3U, 65'537}, {"empty", 0, 4}, {"biases", 900, 1}};
     head.tables.push_back({"factors", RowIndex(1 + random.below(4000)), std::uint32_t(1 + random.below(70))});
     std::vector<SnapshotPart> parts(1 + random.below(4));
     std::vector<std::vector<float>> written, read;

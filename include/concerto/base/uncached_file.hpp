@@ -1,0 +1,48 @@
+// Large files that are written or read once, past the page cache (O_DIRECT): filling the cache takes more processor
+// time than all else, and pushes out mapped training data. Small files, and file systems that refuse, go through the
+// cache.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <filesystem>
+#include <memory>
+#include <span>
+
+namespace concerto {
+
+/// Either written from its beginning or read, by one thread. Error{kIo} naming the path.
+class UncachedFile {
+ public:
+  /// What is moved at a time, and about the memory that this takes.
+  static constexpr std::size_t kTransferBytes = std::size_t{1} << 22U;
+  enum class Open : std::uint8_t { kRead, kMake };
+
+  UncachedFile(std::filesystem::path path, Open open);
+  ~UncachedFile();
+  UncachedFile(const UncachedFile&) = delete;
+  UncachedFile& operator=(const UncachedFile&) = delete;
+
+  /// At most kTransferBytes, valid until the next call; Error{kCorrupt} where the file ends before.
+  [[nodiscard]] std::span<const std::byte> read_at(std::uint64_t offset, std::size_t count);
+
+  void write(std::span<const std::byte> bytes);
+  /// Writes the rest; fsync and close.
+  void finish();
+
+ private:
+  struct Unmap {
+    void operator()(std::byte* buffer) const noexcept;
+  };
+  void pass_cache(bool passes);
+  [[nodiscard]] bool may_try_again();
+  void flush();
+
+  std::filesystem::path path_;
+  std::unique_ptr<std::byte, Unmap> buffer_;
+  std::size_t filled_ = 0;
+  int descriptor_;
+  bool passes_cache_ = false;
+};
+
+}  // namespace concerto

@@ -1,0 +1,103 @@
+// O_DIRECT takes only whole sectors at aligned addresses, so all bytes pass through one buffer that has both.
+#include "concerto/base/uncached_file.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <new>
+#include <utility>
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/large_array.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::size_t kSectorBytes = 4096;
+/// A read may begin and end within sectors; a whole large page more, so that Linux aligns the mapping to those.
+constexpr std::size_t kTransferRoom = UncachedFile::kTransferBytes + (std::size_t{1} << 21U);
+
+std::byte* map_transfer_room() {
+  void* const room = ::mmap(nullptr, kTransferRoom, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  if (room == MAP_FAILED) throw std::bad_alloc();  // NOLINT(*-cstyle-cast,*-no-int-to-ptr): the system's macro
+  return static_cast<std::byte*>(room);
+}
+
+}  // namespace
+
+void UncachedFile::Unmap::operator()(std::byte* buffer) const noexcept {
+  ::munmap(buffer, kTransferRoom);
+}
+
+UncachedFile::UncachedFile(std::filesystem::path path, Open open)
+    : path_(std::move(path)),
+      buffer_(map_transfer_room()),
+      descriptor_(
+          ::open(path_.c_str(), O_CLOEXEC | (open == Open::kRead ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC), 0666)) {
+  if (descriptor_ < 0) throw io_error(open == Open::kRead ? "open" : "create", path_.string());
+  if (open == Open::kRead && std::cmp_less(::lseek(descriptor_, 0, SEEK_END), kTransferBytes)) return;
+  prefer_large_pages(buffer_.get(), kTransferBytes);  // a disk takes only so many pages in one request
+  pass_cache(true);
+}
+
+UncachedFile::~UncachedFile() {
+  if (descriptor_ >= 0) ::close(descriptor_);
+}
+
+void UncachedFile::pass_cache(bool passes) {
+  passes_cache_ = ::fcntl(descriptor_, F_SETFL, passes ? O_DIRECT : 0) == 0 && passes;
+}
+
+/// After a call has failed. EINVAL: the file system has larger sectors, or the call before ended within one.
+bool UncachedFile::may_try_again() {
+  if (errno != EINVAL || !passes_cache_) return errno == EINTR;
+  pass_cache(false);
+  return true;
+}
+
+std::span<const std::byte> UncachedFile::read_at(std::uint64_t offset, std::size_t count) {
+  CONCERTO_CHECK(count <= kTransferBytes, "more is read at once than the buffer holds");
+  const std::size_t before = offset % kSectorBytes;
+  const std::size_t whole = (before + count + kSectorBytes - 1) / kSectorBytes * kSectorBytes;
+  for (std::size_t done = 0; done < before + count;) {
+    const ssize_t moved =
+        ::pread(descriptor_, buffer_.get() + done, whole - done, static_cast<off_t>(offset - before + done));
+    if (moved == 0) throw Error(ErrorCode::kCorrupt, "is truncated", path_.string());
+    if (moved < 0 && !may_try_again()) throw io_error("read", path_.string());
+    if (moved > 0) done += static_cast<std::size_t>(moved);
+  }
+  return {buffer_.get() + before, count};
+}
+
+void UncachedFile::write(std::span<const std::byte> bytes) {
+  while (!bytes.empty()) {
+    const std::size_t count = std::min(bytes.size(), kTransferBytes - filled_);
+    std::memcpy(buffer_.get() + filled_, bytes.data(), count);
+    filled_ += count;
+    bytes = bytes.subspan(count);
+    if (filled_ == kTransferBytes) flush();
+  }
+}
+
+void UncachedFile::flush() {
+  for (std::size_t done = 0; done < filled_;) {
+    const ssize_t moved = ::write(descriptor_, buffer_.get() + done, filled_ - done);
+    if (moved < 0 && !may_try_again()) throw io_error("write", path_.string());
+    if (moved > 0) done += static_cast<std::size_t>(moved);
+  }
+  filled_ = 0;
+}
+
+void UncachedFile::finish() {
+  pass_cache(false);  // the rest is no whole number of sectors
+  flush();
+  if (::fsync(descriptor_) != 0) throw io_error("fsync", path_.string());
+  if (::close(std::exchange(descriptor_, -1)) != 0) throw io_error("close", path_.string());
+}
+
+}  // namespace concerto
