@@ -149,6 +149,10 @@ struct OutputConfig {
   std::string report;    ///< empty: no report file
   std::string versions;  ///< a folder for the versions of factors over time (model/version_log.hpp); empty: none
   std::vector<std::string> publish_if;  ///< conditions (condition.hpp) without which the model is not written
+  std::string tag{};                    ///< the name of this version in the model's directory; empty: a plain model
+  std::string snapshots{};              ///< a folder; empty: none are taken
+  std::string snapshot_every = "10m";   ///< a number of epochs, or a time as parse_duration reads it
+  std::uint32_t snapshot_keep = 3;      ///< the newest so many stay
 };
 
 /// How ranks of one machine are made to take the time of machines of their own, fast and slow.
