@@ -3,10 +3,14 @@
 
 #include <algorithm>
 #include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <utility>
 
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/comm/stores.hpp"
 #include "concerto/train/sharded_popularity.hpp"
@@ -16,6 +20,7 @@
 #include "runtime/cluster/rendezvous.hpp"
 #include "runtime/collective_driver.hpp"
 #include "runtime/rank_steps.hpp"
+#include "runtime/run_snapshots.hpp"
 
 namespace concerto {
 namespace {
@@ -52,6 +57,25 @@ RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, con
   return facts;
 }
 
+/// After training nobody listens to heartbeats, and an exchange with a lost machine waits for its limit. A launcher
+/// that has missed the machine asks to stop, and kills long before that. So once a stop is asked for, exchanges end
+/// when nothing has moved for `limit`.
+std::jthread watch_the_end(Communicator& communicator, const std::stop_token& stop, std::chrono::milliseconds limit) {
+  return std::jthread([&communicator, stop, limit](const std::stop_token& over) {
+    constexpr std::chrono::milliseconds kLookEvery{100};
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    std::condition_variable_any pause;
+    std::chrono::milliseconds still{0};
+    for (std::uint64_t received = 0; still < limit;) {
+      if (pause.wait_for(lock, over, kLookEvery, [&] { return over.stop_requested(); })) return;
+      const std::uint64_t before = std::exchange(received, communicator.counters().bytes_received);
+      still = received == before && stop.stop_requested() ? still + kLookEvery : milliseconds(0);
+    }
+    communicator.abort("this rank is asked to stop, and nothing comes from the others");
+  });
+}
+
 }  // namespace
 
 RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
@@ -86,6 +110,8 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
   for (const RankFacts& rank : ranks) {
     places.push_back(rank.place);
     incarnations_.push_back(rank.incarnation);
+    const std::string marked = mark_ + facts_to_json(rank);
+    mark_ = checksum_text(checksum(std::as_bytes(std::span(marked))));
   }
   links_ = choose_links(places, config);
   if (links_.collectives == "channel" && config.security.plain_channel) {
@@ -97,6 +123,9 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
   const std::string why = links_.why_not_nccl.empty() ? "" : fmt::format(" (not NCCL: {})", links_.why_not_nccl);
   log.info(fmt::format("rank {} of {} has met the others; {} connects them{}", job.rank, job.world_size,
                        connections_->communicator().name(), why));
+  if (inputs.snapshots == nullptr) return;
+  RankSteps beginning(connections_->communicator(), kFirstMembership, Purpose::kDataFacts);
+  resumed_ = inputs.snapshots->begin_together(inputs.data, *trainer_, beginning);
 }
 
 TrainResult RankedTraining::train(const TrainObserver& observer, const std::stop_token& stop, ReplicationFacts& facts) {
@@ -111,10 +140,20 @@ TrainResult RankedTraining::train(const TrainObserver& observer, const std::stop
     };
     versions.emplace(config.output.versions, job_.rank, job_.world_size, shape(Side::kUsers), shape(Side::kItems));
   }
-  TrainResult result = train_watched({pace ? &*pace : nullptr, versions ? &*versions : nullptr}, observer, stop, facts);
+  result_ = train_watched({pace ? &*pace : nullptr, versions ? &*versions : nullptr}, observer, stop, facts);
+  if (!result_->was_stopped && job_.world_size > 1) {
+    end_watch_ = watch_the_end(connections_->communicator(), stop, milliseconds(config.cluster.dead_after_ms));
+  }
   if (versions) versions->finish();
+  if (inputs_.snapshots != nullptr) {
+    publishing_->work_together([this] { inputs_.snapshots->wait(); });
+  }
   if (pace) facts.pacing = pacing_of_all(*pace);
-  return result;
+  return *std::exchange(result_, std::nullopt);
+}
+
+Salvage RankedTraining::salvage() {
+  return result_ ? Salvage{*std::exchange(result_, std::nullopt)} : trainer_->salvage();
 }
 
 PacingFacts RankedTraining::pacing_of_all(const Pace& pace) {
@@ -168,13 +207,17 @@ TrainResult RankedTraining::train_watched(const StepWatch& watch, const TrainObs
   run.membership = kFirstMembership;
   run.stop = stop;
   run.watch = watch;
-  if (facts.level != "strong" && job_.world_size > 1) {
+  run.snapshots = inputs_.snapshots;
+  const bool has_epochs_left = !resumed_ || resumed_->course.epoch < inputs_.options.epochs;
+  if (facts.level != "strong" && job_.world_size > 1 && has_epochs_left) {
+    trainer_->tie({std::nullopt, inputs_.snapshots});
     facts.schedule = "asynchronous";
     facts.collective = "messages: puts of blocks, and with sgd deltas to their owners";
     return train_asynchronously(
         {job_, meeting_place_, inputs_, links_, backend_, connections_->communicator(), incarnations_, judge, run},
-        *trainer_, observer, stop, facts);
+        *trainer_, std::exchange(resumed_, std::nullopt), observer, stop, facts);
   }
+  run.node.first_epoch = trainer_->tie({std::exchange(resumed_, std::nullopt), inputs_.snapshots});
   run.on_epoch = observer.on_epoch;
   Heartbeats heartbeats(store_, job_.rank, job_.world_size, judge.limits.dead_after);
   run.heartbeats = &heartbeats;
@@ -190,12 +233,10 @@ TrainResult RankedTraining::train_watched(const StepWatch& watch, const TrainObs
   facts.least_bytes_per_epoch = moves.least_bytes_per_epoch;
   facts.seconds = outcome.seconds;
   facts.compute_seconds = outcome.compute_seconds;
-  TrainResult result = trainer_->finish();
-  result.epochs = outcome.epochs;
-  return result;
+  return trainer_->finish();
 }
 
-WritingFacts RankedTraining::write_model(const Model& model, const std::filesystem::path& target) {
+WritingFacts RankedTraining::write_model(const Model& model, const ModelTarget& target) {
   return write_model_together(model, target, trainer_->plan(), connections_->communicator(), kFirstMembership);
 }
 
@@ -218,12 +259,7 @@ std::uint8_t RankedTraining::decision_of_first(const std::function<std::uint8_t(
 }
 
 std::string RankedTraining::word_of_first(const std::string& mine) {
-  std::uint64_t length = mine.size();
-  publishing_->broadcast(0, std::as_writable_bytes(std::span(&length, 1)));
-  std::string word = mine;
-  word.resize(length);
-  if (length > 0) publishing_->broadcast(0, std::as_writable_bytes(std::span(word)));
-  return word;
+  return publishing_->text_of_first(mine);
 }
 
 PairSample RankedTraining::sample_pairs(ThreadPool& pool) {

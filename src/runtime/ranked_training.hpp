@@ -2,12 +2,12 @@
 #pragma once
 
 #include <cstdint>
-#include <filesystem>
 #include <functional>
 #include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
+#include <thread>
 #include <vector>
 
 #include "concerto/base/log.hpp"
@@ -16,6 +16,7 @@
 #include "concerto/comm/store.hpp"
 #include "concerto/config/config.hpp"
 #include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
 #include "concerto/node/failure_judge.hpp"
 #include "concerto/train/sharded.hpp"
 
@@ -29,12 +30,15 @@
 
 namespace concerto {
 
+class RunSnapshots;
+
 /// The arguments of train() on this rank.
 struct RankedInputs {
   const Config& config;
   const SharedData& data;
   const TrainOptions& options;
   const std::optional<WarmStart>& warm_start;
+  RunSnapshots* snapshots = nullptr;  ///< not yet begun; nullptr: none are taken
 };
 
 /// A rank's part of a run. Every rank calls the same members in the same order; each returns when all ranks have done
@@ -42,7 +46,7 @@ struct RankedInputs {
 class RankedTraining {
  public:
   /// Loads this rank's rows, meets the others and connects. The errors of ShardedTrainer, which the others are told of,
-  /// and of meet() (rendezvous.hpp). What is given outlives this.
+  /// of meet() (rendezvous.hpp) and of RunSnapshots. What is given outlives this.
   RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs, Backend& backend,
                  const Log& log);
 
@@ -54,7 +58,7 @@ class RankedTraining {
   [[nodiscard]] TrainResult train(const TrainObserver& observer, const std::stop_token& stop, ReplicationFacts& facts);
 
   /// All ranks write the model, each its own rows (model_writing.hpp).
-  WritingFacts write_model(const Model& model, const std::filesystem::path& target);
+  WritingFacts write_model(const Model& model, const ModelTarget& target);
 
   /// Is this so on any rank?
   [[nodiscard]] bool is_any(bool mine);
@@ -67,6 +71,17 @@ class RankedTraining {
 
   /// The popularity baseline on the test part, the same on all ranks; nothing where there is none.
   [[nodiscard]] std::optional<MetricValues> popularity();
+
+  // After any of the above has thrown; each rank by itself.
+  /// Has an exchange failed, rather than some rank's own work?
+  [[nodiscard]] bool has_lost_touch() const { return connections_->communicator().failure().has_value(); }
+  /// Ends all exchanges, so that nobody waits for this rank.
+  void leave() { connections_->communicator().abort("the run has failed"); }
+  /// The same on all ranks: made of their machines and processes.
+  [[nodiscard]] const std::string& mark() const noexcept { return mark_; }
+  /// As of ShardedTrainer, where train() has thrown.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return trainer_->kept_epoch(); }
+  [[nodiscard]] Salvage salvage();
 
  private:
   [[nodiscard]] TrainResult train_watched(const StepWatch& watch, const TrainObserver& observer,
@@ -87,7 +102,11 @@ class RankedTraining {
   std::vector<Incarnation> incarnations_;  ///< by rank
   std::unique_ptr<ShardedTrainer> trainer_;
   std::optional<RankConnections> connections_;
-  std::optional<RankSteps> publishing_;  ///< once connected
+  std::optional<RankSteps> publishing_;   ///< once connected
+  std::optional<TrainingState> resumed_;  ///< until training begins
+  std::string mark_;
+  std::optional<TrainResult> result_;  ///< between the end of training and that of train()
+  std::jthread end_watch_;
 };
 
 }  // namespace concerto

@@ -6,9 +6,12 @@
 #include <limits>
 #include <utility>
 
+#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
+
+#include "lone_users.hpp"
 
 namespace concerto {
 namespace {
@@ -64,6 +67,7 @@ void Training::take_facts() {
     run_.objective.mean = tree_sum(doubles_at(facts_, 0, chunks)) / static_cast<double>(run_.data.entries());
   }
   if (run_.data.has_values()) take_range(chunks);
+  has_facts_ = true;
   require_meaning(run_.objective, values_);
   highest_loss_ = highest_loss(run_.objective, values_, run_.data.entries());
 }
@@ -87,7 +91,7 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
   if (side == Side::kItems) {
     epoch_begin_ = Clock::now();
     has_backend_kept_ = false;
-    run_.momentum = epoch < run_.options.epochs && !loss_rose_ ? run_.options.momentum : 0.0;
+    run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
     if (run_.options.accelerate) run_.momentum = accelerating_momentum(run_.options, epoch);
   }
   way_.begin_sweep(side);
@@ -134,7 +138,7 @@ void Training::measure(std::uint32_t epoch, bool stop) {
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
   MeasurePlan plan = plan_of(epoch);
   record_.ranked_one_in = plan.test_one_in;
-  measures_.measure(std::move(plan), stop);
+  measures_.measure(std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{});
 }
 
 bool Training::decide(std::uint32_t epoch) {
@@ -143,10 +147,11 @@ bool Training::decide(std::uint32_t epoch) {
   if (!measures_.is_finite()) throw diverged_error(options, values_, epoch);
   record_.loss = measures_.loss();
   if (record_.loss && !std::isfinite(*record_.loss)) throw diverged_error(options, values_, epoch);
-  loss_rose_ = record_.loss && last_loss_ && *record_.loss > *last_loss_;
-  const bool may_recover = stops_early() || (!loss_rose_ && epoch < options.epochs);  // the former keeps a better one
+  course_.loss_rose = record_.loss && course_.last_loss && *record_.loss > *course_.last_loss;
+  const bool may_recover =
+      stops_early() || (!course_.loss_rose && epoch < options.epochs);  // the former keeps a better one
   if (record_.loss.value_or(0.0) > highest_loss_ && !may_recover) throw diverged_error(options, values_, epoch);
-  if (record_.loss) last_loss_ = record_.loss;
+  if (record_.loss) course_.last_loss = record_.loss;
   std::optional<MetricValues> test = measures_.test();
   std::optional<MetricValues> validation = measures_.validation();
   if (test) record_.test = test->values;
@@ -156,14 +161,72 @@ bool Training::decide(std::uint32_t epoch) {
   if (is_best(score)) keep(epoch, score, std::move(test), std::move(validation));
   const bool is_last = epoch == options.epochs;
   was_stopped_ = !is_last && measures_.does_anyone_stop();
-  stopped_early_ = !is_last && stops_early() && epoch - kept_.epoch >= options.stop_after;
+  course_.epoch = epoch;
+  stopped_early_ = has_waited_in_vain();
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
   if (options.momentum > 0.0) {  // which the loss guards: it is part of the method
     record_.seconds += measures_.loss_seconds();
     record_.eval_seconds -= measures_.loss_seconds();
   }
+  course_.epochs.push_back(record_);
+  if (was_stopped_ || measures_.is_state_wanted()) show_state();
   return !was_stopped_ && !stopped_early_;
+}
+
+bool Training::has_waited_in_vain() const {
+  return course_.epoch < run_.options.epochs && stops_early() && course_.epoch - kept_.epoch >= run_.options.stop_after;
+}
+
+/// Also within the next epoch of one process: its steps leave the host's tables alone, and that of sgd is one step.
+void Training::show_state() {
+  if (taker_ == nullptr) return;
+  course_.best_epoch = kept_.epoch;
+  course_.best_score = kept_.score;
+  StateView view{course_, {}, run_.are_users_apart};
+  FactorTable none;
+  const auto append = [&](Side side, FactorTable& kept, std::vector<float>& rates) {
+    TrainedTable& mine = run_.table(side);
+    if (run_.options.solver == SolverKind::kSgd) {
+      rates.resize(mine.shards->rows);
+      run_.backend.read_state(*mine.table, mine.all_rows(), rates);
+    }
+    const bool is_kept = kept_.epoch == course_.epoch;
+    append_arrays(side, is_kept && kept_.is_aside ? kept : mine.host.factors, rates, is_kept ? none : kept,
+                  view.arrays);
+  };
+  std::vector<float> user_rates;
+  std::vector<float> item_rates;
+  append(Side::kUsers, kept_.users, user_rates);
+  append(Side::kItems, kept_.items, item_rates);
+  taker_->take(view);
+}
+
+void Training::tie(Continuity continuity) {
+  taker_ = continuity.taker;
+  if (continuity.from) resume(*std::move(continuity.from));
+}
+
+/// What was measured of the kept epoch is measured again, should it be the result.
+void Training::resume(TrainingState state) {
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TrainedTable& mine = run_.table(side);
+    CONCERTO_CHECK(state.of(side).factors.shape() == mine.host.factors.shape(), "the state of another training");
+    mine.host.factors = std::move(state.of(side).factors);
+    mine.write(run_.backend, mine.all_rows());
+    mine.write_rates(run_.backend, state.of(side).rates);
+  }
+  course_ = std::move(state.course);
+  if (course_.best_epoch == course_.epoch) {
+    keep(course_.epoch, course_.best_score, std::nullopt, std::nullopt);
+  } else {
+    kept_.epoch = course_.best_epoch;
+    kept_.score = course_.best_score;
+    kept_.is_aside = true;
+    kept_.users = std::move(state.users.best);
+    kept_.items = std::move(state.items.best);
+  }
+  stopped_early_ = has_waited_in_vain();
 }
 
 bool Training::is_best(double score) const {
@@ -184,8 +247,14 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
     kept_.validation.reset();
   }
   has_backend_kept_ = true;
-  if (!stops_early()) return;
-  // Aside from where the next epoch goes; that writes the whole of the host's tables.
+  kept_.is_aside = false;
+  // On ranks rows pass through the host's tables all through the next epoch, in which another rank may be lost.
+  if (stops_early() || (run_.sharding.ranks > 1 && epoch < run_.options.epochs)) set_kept_aside();
+}
+
+/// Aside from where the next epoch goes; that writes the whole of the host's tables.
+void Training::set_kept_aside() {
+  kept_.is_aside = true;
   if (kept_.users.shape() != run_.users.host.factors.shape()) {
     kept_.users = FactorTable(run_.users.host.factors.shape());
     kept_.items = FactorTable(run_.items.host.factors.shape());
@@ -199,6 +268,7 @@ void Training::stop_within_epoch() {
     throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete; there is nothing to keep");
   }
   was_stopped_ = true;
+  show_state();
 }
 
 MeasurePlan Training::plan_of_result() const {
@@ -211,15 +281,25 @@ MeasurePlan Training::plan_of_result() const {
   return plan;
 }
 
-bool Training::restore_kept() {
-  if (stops_early()) {
-    run_.users.host.factors = std::move(kept_.users);
-    run_.items.host.factors = std::move(kept_.items);
+void Training::take_kept_back() {
+  if (std::exchange(kept_.is_aside, false)) {
+    std::swap(kept_.users, run_.users.host.factors);
+    std::swap(kept_.items, run_.items.host.factors);
   }
-  // An epoch that was not the last one may have moved rows past their solutions: as after a last epoch, what is kept is
-  // one.
-  const bool is_unsettled = (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
-                            accelerating_momentum(run_.options, kept_.epoch) > 0.0;
+  kept_.users = {};
+  kept_.items = {};
+}
+
+/// An epoch that was not the last one may have moved rows past their solutions: as after a last epoch, what is kept is
+/// one.
+bool Training::is_kept_unsettled() const {
+  return kept_.is_mixed || (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
+         accelerating_momentum(run_.options, kept_.epoch) > 0.0;
+}
+
+bool Training::restore_kept() {
+  take_kept_back();
+  const bool is_unsettled = is_kept_unsettled();
   if (is_unsettled) {
     kept_.test.reset();
     kept_.validation.reset();
@@ -244,11 +324,47 @@ void Training::take_result() {
   if (auto validation = measures_.validation()) kept_.validation = std::move(validation);
 }
 
+void Training::keep_unmeasured(std::uint32_t epoch) {
+  kept_ = {};
+  kept_.epoch = epoch;
+  kept_.is_mixed = run_.options.solver != SolverKind::kSgd;
+}
+
+Salvage Training::salvage() {
+  take_kept_back();
+  TrainedTable& users = run_.users;
+  users.write(run_.backend, users.all_rows());
+  run_.items.write(run_.backend, run_.items.all_rows());
+  // The loss of this epoch may not have been looked at. That of own users tells as much.
+  double loss = 0.0;
+  for (const RowRange rows : users.own) {
+    loss += run_.backend.entry_loss(*users.ratings, rows, *users.table, *run_.items.table, run_.objective);
+  }
+  const bool is_sound = users.is_finite && run_.items.is_finite &&
+                        all_finite(run_.items.host.factors, run_.items.all_rows()) &&
+                        loss <= highest_loss(run_.objective, values_, users.entries.entries());
+  if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
+  RowIndex remade = 0;
+  for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
+    if (run_.are_users_apart && owner != run_.sharding.rank) {
+      remade += remake_users_of(run_, owner);
+    } else if (is_kept_unsettled()) {
+      settle_users_of(run_, owner);
+    }
+  }
+  if (remade > 0 || is_kept_unsettled() || kept_.is_sampled) {
+    kept_.test.reset();
+    kept_.validation.reset();
+  }
+  return {finish(), remade};
+}
+
 TrainResult Training::finish() {
   TrainResult result;
   result.mean = run_.objective.mean;
   result.lowest_value = values_.low;
   result.highest_value = values_.high;
+  result.epochs = std::move(course_.epochs);
   result.kept_epoch = kept_.epoch;
   result.was_stopped = was_stopped_;
   result.stopped_early = stopped_early_;

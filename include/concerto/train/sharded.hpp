@@ -27,7 +27,9 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/node/node.hpp"
 #include "concerto/train/collective.hpp"
+#include "concerto/train/salvage.hpp"
 #include "concerto/train/shards.hpp"
+#include "concerto/train/state.hpp"
 #include "concerto/train/trainer.hpp"
 
 namespace concerto {
@@ -81,6 +83,7 @@ struct RankShare {
   CompressedRows by_item;
   const HeldOut* test = nullptr;  ///< own users'; unknown users' on rank 0. nullptr: there is no test part
   HeldOutFacts whole_test;
+  const HeldOut* validation = nullptr;  ///< as `test`
 };
 
 /// Rows of one of the tables.
@@ -105,6 +108,9 @@ class ShardedTrainer {
   [[nodiscard]] Exchange facts();
   void take_facts();
 
+  /// Before the first epoch, alike on all ranks. Returns the node's first_epoch.
+  std::uint32_t tie(Continuity continuity);
+
   // The node's compute effects, one at a time.
   void begin_sweep(std::uint32_t epoch, Side side);
   void run_step(const StepId& step);
@@ -120,6 +126,9 @@ class ShardedTrainer {
   /// Training was done elsewhere (asynchronous.hpp): these are the factors after `epoch`; of users at least own rows,
   /// and all where they are the same on all ranks. measure() and decide() follow, as after an epoch.
   void adopt(const FactorTable& users, const FactorTable& items, bool are_users_apart);
+  /// After adopt(), what else belongs to the state: records of the epochs before, and with sgd the rates of all rows.
+  void adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
+                    std::span<const float> item_rates);
   /// What is kept becomes the result, exchanged where not all have it and measured where it has not been.
   void prepare_result();
   void measure_result();
@@ -148,6 +157,16 @@ class ShardedTrainer {
   [[nodiscard]] const EpochRecord& last_epoch() const;
   /// What was kept, measured; the same on all ranks. After take_result(), once.
   [[nodiscard]] TrainResult finish();
+
+  // Where a run of several ranks cannot go on, at any point before finish().
+  /// What adopt() was given is what there is: every block has been in `epoch` sweeps at least.
+  void keep_adopted(std::uint32_t epoch);
+  /// The last epoch that was decided here, with early stopping the best; 0: none.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
+  /// Makes the result of that epoch without the other ranks. Where users are apart, or a stop would have solved them
+  /// once more, it costs a half-sweep over all users, whose entries are read a rank's share at a time. Error on
+  /// divergence; Error{kCorrupt} where those entries are damaged.
+  [[nodiscard]] Salvage salvage();
 
   /// Seconds in compute effects since the start: steps, measuring and all else that is not waiting for others.
   [[nodiscard]] double compute_seconds() const noexcept;
