@@ -101,7 +101,8 @@ class ContainerTest(ImageTest):
         self.assert_is_of_the_reported_epoch("model.partial")
 
     def test_a_container_is_killed(self):
-        finish = self.follow(self.podman.start(*self.job("--", *TRAIN, *ENDLESS)))
+        # The others keep the last epoch once they miss it.
+        finish = self.follow(self.podman.start(*self.job("--lost-after=5", "--", *TRAIN, *ENDLESS)))
         self.podman.run("podman", "kill", "job-0")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
