@@ -114,7 +114,8 @@ class ContainerTest(ImageTest):
                            "ip link set end up; ip route add default dev out; "
                            "iptables -t mangle -A POSTROUTING -o out -d 198.19.128.0/17")
         self.addCleanup(self.podman.run, "ip", "link", "delete", "out")
-        finish = self.follow(self.podman.start(*self.job("--", *TRAIN, *ENDLESS)))
+        # The others keep the last epoch once they miss it.
+        finish = self.follow(self.podman.start(*self.job("--lost-after=5", "--", *TRAIN, *ENDLESS)))
         self.podman.run("podman", "kill", "job-0")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
