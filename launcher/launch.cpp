@@ -162,6 +162,7 @@ int run_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& gu
   options.supervisor.node = plan.assignment.node_rank;
   options.supervisor.nodes = plan.assignment.nodes;
   options.supervisor.grace = plan.options.grace;
+  if (!plan.options.is_grace_given) options.supervisor.keeping_grace = std::chrono::minutes(10) - plan.options.grace;
   options.supervisor.fails_on_sigterm = plan.options.fails_on_sigterm;
   options.supervisor.time_limit = plan.options.time_limit;
   for (const RankPlan& rank : plan.ranks) options.supervisor.ranks.push_back(rank.job.rank);

@@ -155,7 +155,9 @@ void declare(CLI::App& program, LauncherOptions& options) {
                   "at which a log becomes rank-R.log.1; three older ones are kept; 0: never (default 64)")
       ->type_name("MIB")
       ->check(whole(0, 1U << 20U));
-  add_seconds(program, "--grace", options.grace, "after SIGTERM, when a rank has failed, before SIGKILL (default 10)");
+  add_seconds(
+      program, "--grace", options.grace,
+      "after SIGTERM, when a rank has failed, before SIGKILL (default 10; up to 600 while a rank keeps its epoch)");
   add_seconds(program, "--time-limit", options.time_limit, "for the whole job; 0: none (default)");
   program.add_flag("--fail-on-sigterm", options.fails_on_sigterm,
                    "end with 143 where SIGTERM to any launcher has stopped the job, so that a scheduler tries again");
@@ -188,6 +190,7 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
     if (!out.flush()) throw Error(ErrorCode::kIo, "cannot be written", "standard output");
     return std::nullopt;
   }
+  options.is_grace_given = program.count("--grace") > 0;
   if (dashes != words.end()) options.command.assign(dashes + 1, words.end());
   if (options.command.empty()) {
     throw Error(ErrorCode::kBadInput, "no program to run: concerto-launch [OPTIONS] -- PROGRAM [ARGUMENTS]",

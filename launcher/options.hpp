@@ -29,6 +29,7 @@ struct LauncherOptions {
   std::optional<std::chrono::milliseconds> lost_after;  ///< nothing: by the size of the job
   std::chrono::milliseconds store_silence{60'000};
   std::chrono::milliseconds grace{10'000};
+  bool is_grace_given = false;
   std::chrono::milliseconds time_limit{0};
   bool fails_on_sigterm = false;
   bool is_dry_run = false;

@@ -169,11 +169,18 @@ void Supervisor::start_failed(Rank rank, int status, const std::string& message,
 
 void Supervisor::output(Rank rank, OutputStream stream, std::string line) {
   Member& member = members_.at(rank);
+  // The words of `concerto train` (train_keeping.cpp).
+  if (line.find("this rank begins to write epoch") != std::string::npos) member.is_keeping = true;
   if (options_.last_lines > 0) {
     if (member.last_lines.size() == options_.last_lines) member.last_lines.pop_front();
     member.last_lines.push_back(shortened(line, options_.line_bytes));
   }
   effects_.push_back(PrintLine{rank, stream, std::move(line)});
+}
+
+bool Supervisor::is_anyone_keeping() const {
+  return std::ranges::any_of(
+      members_, [](const auto& one) { return one.second.is_keeping && one.second.state == Member::State::kRunning; });
 }
 
 JobFailure Supervisor::failure_of(Rank rank, const ExitStatus& status) const {
@@ -193,6 +200,7 @@ JobFailure Supervisor::failure_of(Rank rank, const ExitStatus& status) const {
 void Supervisor::exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause) {
   if (members_.at(rank).is_given_up) return;  // it ended after all
   running(rank).state = Member::State::kOver;
+  if (kill_at_ && !is_anyone_keeping()) kill_at_ = std::min(*kill_at_, now + options_.grace);
   if (status != ExitStatus{} && !failure_) {
     JobFailure failure = failure_of(rank, status);
     if (!cause.empty()) failure.message += ": " + cause;
@@ -379,6 +387,12 @@ void Supervisor::tick(Tick now) {
     effects_.push_back(
         Notice{fmt::format("waiting for {} to join at {}",
                            numbered("launcher", {absent_nodes_.begin(), absent_nodes_.end()}), options_.rendezvous)});
+  }
+  if (kill_at_ && now >= *kill_at_ && options_.keeping_grace > Tick{0} && is_anyone_keeping()) {
+    effects_.push_back(
+        Notice{fmt::format("a rank still writes its last epoch: waiting up to {} s more (--grace sets a limit)",
+                           options_.keeping_grace.count() / 1000)});
+    kill_at_ = now + std::exchange(options_.keeping_grace, Tick{0});
   }
   if (kill_at_ && now >= *kill_at_) {
     if (is_anyone_running) effects_.push_back(Notice{"the grace period is over: ending every rank at once"});

@@ -39,6 +39,7 @@ struct SupervisorOptions {
   std::uint32_t node = 0;         ///< which launcher this is
   std::uint32_t nodes = 1;        ///< how many there are
   Tick grace{10'000};             ///< between SIGTERM and SIGKILL
+  Tick keeping_grace{0};          ///< more of it, once, while a rank that has said so writes its last epoch
   Tick kill_limit{10'000};        ///< after SIGKILL, until a process is given up
   Tick time_limit{0};             ///< for the whole job; 0: none
   Tick peers_limit{30'000};       ///< after the end here of a failed job, until other launchers are given up
@@ -170,6 +171,7 @@ class Supervisor {
   struct Member {
     enum class State : std::uint8_t { kWaiting, kStarting, kRunning, kOver } state = State::kWaiting;
     bool is_given_up = false;
+    bool is_keeping = false;
     std::int64_t process = 0;
     std::deque<std::string> last_lines;
   };
@@ -186,6 +188,7 @@ class Supervisor {
   void give_up_on_survivors(Tick now);
   [[nodiscard]] JobFailure failure_of(Rank rank, const ExitStatus& status) const;
   [[nodiscard]] std::size_t count(Member::State state) const;
+  [[nodiscard]] bool is_anyone_keeping() const;
   [[nodiscard]] bool may_leave_peers(Tick now) const;
   void finish_if_done(Tick now);
 

@@ -199,6 +199,11 @@ void check_model_target(const ModelTarget& target) {
   }
   const std::optional<std::string> taken = version_named_like(directory, target.tag);
   if (!taken) return;
+  if (has_versions(directory) && current_version(directory) == taken) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("has a version {} already, finished and current; choose another tag (output.tag)", *taken),
+                directory.string());
+  }
   throw Error(ErrorCode::kBadInput,
               has_versions(directory)
                   ? fmt::format("has a version {0} already; choose another tag (output.tag), or `concerto versions {1} "

@@ -117,6 +117,7 @@ void BlockSnapshots::copy(BlockId block, const Version& version, SweepClock cloc
 void BlockSnapshots::write() {
   TrainingCourse course;
   course.epoch = course.best_epoch = epoch_;
+  course.is_unsettled = setup_.options.solver != SolverKind::kSgd;
   std::ranges::copy_if(setup_.records, std::back_inserter(course.epochs),
                        [this](const EpochRecord& record) { return record.epoch <= epoch_; });
   std::vector<SnapshotTable> tables;

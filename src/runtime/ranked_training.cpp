@@ -59,7 +59,7 @@ RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, con
 
 /// After training nobody listens to heartbeats, and an exchange with a lost machine waits for its limit. A launcher
 /// that has missed the machine asks to stop, and kills long before that. So once a stop is asked for, exchanges end
-/// when nothing has moved for `limit`.
+/// when nothing has moved for `limit`. Whatever takes time must therefore be done in work_together().
 std::jthread watch_the_end(Communicator& communicator, const std::stop_token& stop, std::chrono::milliseconds limit) {
   return std::jthread([&communicator, stop, limit](const std::stop_token& over) {
     constexpr std::chrono::milliseconds kLookEvery{100};
@@ -144,10 +144,7 @@ TrainResult RankedTraining::train(const TrainObserver& observer, const std::stop
   if (!result_->was_stopped && job_.world_size > 1) {
     end_watch_ = watch_the_end(connections_->communicator(), stop, milliseconds(config.cluster.dead_after_ms));
   }
-  if (versions) versions->finish();
-  if (inputs_.snapshots != nullptr) {
-    publishing_->work_together([this] { inputs_.snapshots->wait(); });
-  }
+  if (versions) work_together([&] { versions->finish(); });
   if (pace) facts.pacing = pacing_of_all(*pace);
   return *std::exchange(result_, std::nullopt);
 }
@@ -266,7 +263,8 @@ PairSample RankedTraining::sample_pairs(ThreadPool& pool) {
   constexpr std::size_t kNumbers = PairSample::kMost + 1;  // how many there are, and they
   std::vector<std::uint64_t> numbers(kNumbers * job_.world_size);
   const Dataset& train = inputs_.data.train;
-  const PairSample mine = concerto::sample_pairs(trainer_->share().by_user, train.users(), train.items(), pool);
+  PairSample mine;
+  work_together([&] { mine = concerto::sample_pairs(trainer_->share().by_user, train.users(), train.items(), pool); });
   const std::span<std::uint64_t> own = std::span(numbers).subspan(kNumbers * job_.rank, kNumbers);
   own.front() = mine.lowest.size();
   std::ranges::copy(mine.lowest, own.begin() + 1);
@@ -288,9 +286,11 @@ std::optional<MetricValues> RankedTraining::popularity() {
   if (share.test == nullptr) return std::nullopt;
   RankSteps steps(connections_->communicator(), kFirstMembership, Purpose::kPopularity);
   ShardedPopularity measured(inputs_.data.train, trainer_->plan(), job_.rank, share, inputs_.options.metrics);
-  const Exchange items = measured.item_sums();
+  Exchange items;
+  steps.work_together([&] { items = measured.item_sums(); });
   steps.all_gather(items.buffer, items.blocks);
-  const Exchange users = measured.user_sums();
+  Exchange users;
+  steps.work_together([&] { users = measured.user_sums(); });
   steps.all_gather(users.buffer, users.blocks);
   return measured.values();
 }

@@ -60,6 +60,9 @@ class RankedTraining {
   /// All ranks write the model, each its own rows (model_writing.hpp).
   WritingFacts write_model(const Model& model, const ModelTarget& target);
 
+  /// For whatever takes time after training: the others hear from this rank meanwhile. `work` is done even if one is
+  /// lost.
+  void work_together(const std::function<void()>& work) { publishing_->work_together(work); }
   /// Is this so on any rank?
   [[nodiscard]] bool is_any(bool mine);
   /// Rank 0 does `decide` while the others wait; all get what it returns.

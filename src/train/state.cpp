@@ -48,7 +48,7 @@ NamedScores read_scores(LittleEndianReader& in) {
 std::string encode_course(const TrainingCourse& course) {
   std::string out;
   append_numbers(out, kCourseFormat, course.epoch, course.best_epoch, course.best_score,
-                 static_cast<std::uint8_t>(course.loss_rose));
+                 static_cast<std::uint8_t>(course.loss_rose), static_cast<std::uint8_t>(course.is_unsettled));
   put_loss(out, course.last_loss);
   append_numbers(out, static_cast<std::uint32_t>(course.epochs.size()));
   for (const EpochRecord& record : course.epochs) {
@@ -66,6 +66,7 @@ std::optional<TrainingCourse> parse_course(std::string_view bytes) {
   TrainingCourse course;
   in.read(course.epoch, course.best_epoch, course.best_score);
   course.loss_rose = read_course_flag(in);
+  course.is_unsettled = read_course_flag(in);
   course.last_loss = read_loss(in);
   for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left) {
     EpochRecord& record = course.epochs.emplace_back();

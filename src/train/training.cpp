@@ -183,6 +183,7 @@ void Training::show_state() {
   if (taker_ == nullptr) return;
   course_.best_epoch = kept_.epoch;
   course_.best_score = kept_.score;
+  course_.is_unsettled = is_kept_unsettled();
   StateView view{course_, {}, run_.are_users_apart};
   FactorTable none;
   const auto append = [&](Side side, FactorTable& kept, std::vector<float>& rates) {
@@ -226,6 +227,7 @@ void Training::resume(TrainingState state) {
     kept_.users = std::move(state.users.best);
     kept_.items = std::move(state.items.best);
   }
+  kept_.is_mixed = course_.is_unsettled;  // the options cannot tell: this epoch may have become the last one since
   stopped_early_ = has_waited_in_vain();
 }
 
@@ -238,6 +240,7 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
                     std::optional<MetricValues> validation) {
   kept_.epoch = epoch;
   kept_.score = score;
+  kept_.is_mixed = false;
   kept_.is_sampled = record_.ranked_one_in > 1;
   kept_.test = std::move(test);
   kept_.validation = std::move(validation);

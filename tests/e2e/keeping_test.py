@@ -20,6 +20,7 @@ class KeepingTest(TrainingJobsTest):
         err = self.await_end(process, *statuses)
         kept = re.findall(KEPT, err)
         self.assertEqual([where for _, where in kept], [place], err[-4000:])
+        self.assertIn("this rank begins to write epoch", err)  # the words on which the launcher extends its grace
         return int(kept[0][0]), err
 
     def lose(self, rank, *settings, after="epoch 20/"):
@@ -68,6 +69,13 @@ class KeepingTest(TrainingJobsTest):
             self.assertTrue(self.factors() == self.factors("whole"))
             self.assertEqual([name for name in self.outputs() if ".tmp-" not in name], ["model"])
             shutil.rmtree(self.scratch / "out/model")
+
+    def test_a_refused_version_is_kept_though_a_rank_dies_writing_it(self):
+        dies_of_writing = 'if [ $CONCERTO_RANK = 2 ]; then ulimit -c 0; ulimit -f 1; fi; exec "$@"'
+        process = self.start_ranks(3, "solver.epochs=3", "output.tag=monday", 'output.publish_if=["rmse >= 100"]',
+                                   script=dies_of_writing)
+        _, err = self.await_kept(process, "out/model@monday.partial", (1, 128 + signal.SIGXFSZ))
+        self.assertIn("is not current", err)
 
     def test_nothing_is_kept_of_divergence(self):
         err = self.train(3, "solver.kind=sgd", "solver.learning_rate=3", status=1)

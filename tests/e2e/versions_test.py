@@ -109,7 +109,7 @@ class VersionsTest(ProgramTest):
         self.train("a")
         before = self.names()
         self.refused("m holds versions", *tagged(None))
-        self.refused("m has a version a already", *tagged("a"))
+        self.refused("m has a version a already, finished and current", *tagged("a"))
         self.refused("output.tag", *tagged("../x"))
         self.refused("m@b names a version", *tagged(None), *settings(output={"model": "m@b"}))
         self.refused("would overwrite", "recommend", "m@a", "--users", "u1", "--out", "m/current_version")

@@ -23,7 +23,8 @@ struct TrainingCourse {
   std::uint32_t best_epoch = 0;  ///< `epoch`, unless training stops early
   double best_score = 0.0;       ///< its stop metric
   std::optional<double> last_loss;
-  bool loss_rose = false;  ///< then the next epoch has no momentum
+  bool loss_rose = false;     ///< then the next epoch has no momentum
+  bool is_unsettled = false;  ///< the users of the best epoch must be solved once more to be a result
   std::vector<EpochRecord> epochs;
 };
 

@@ -8,6 +8,7 @@
 #include <vector>
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/job_environment.hpp"
@@ -18,6 +19,7 @@
 #include "app/commands/train_checks.hpp"
 #include "app/commands/train_run.hpp"
 #include "app/signals.hpp"
+#include "results/publication.hpp"
 #include "runtime/cluster/job_store.hpp"
 #include "runtime/snapshot_fit.hpp"
 #include "setup/engine.hpp"
@@ -37,6 +39,14 @@ void begin_without_warm_start(Config& config, const Log& log) {
   if (has_versions(start) ? is_model(start) : std::filesystem::exists(start)) return;
   log.info(fmt::format("there is no {} yet to start from", start));
   start.clear();
+}
+
+/// Versions are written inside their directory, an unfinished run's epoch beside it.
+void warn_of_no_place_beside(const std::string& model, const Log& log) {
+  const std::filesystem::path partial = std::filesystem::absolute(partial_path(model));
+  if (!has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
+  log.warn(fmt::format("after SIGTERM or a lost rank the last epoch cannot be kept in {}; make {} writable",
+                       partial.string(), partial.parent_path().string()));
 }
 
 /// `output.report` as an override, whatever characters the path has.
@@ -66,6 +76,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (job) config.compute.threads = engine.pool().size();
   check_abilities(config, options, job.has_value(), engine);
   if (!job || job->rank == 0) {
+    warn_of_no_place_beside(config.output.model, console.log);
     clear_abandoned(config.output.model, console.log);
     if (!config.output.report.empty()) clear_abandoned(config.output.report, console.log);
   }

@@ -1,6 +1,7 @@
 // A run of `concerto train` by this process as one rank of several.
 #include <cstdint>
 #include <exception>
+#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -20,6 +21,7 @@
 #include "runtime/rank_memory.hpp"
 #include "runtime/ranked_training.hpp"
 #include "runtime/run_snapshots.hpp"
+#include "runtime/survivors.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/file_layout.hpp"
 #include "setup/machine.hpp"
@@ -57,6 +59,10 @@ void publish_together(const TrainRun& run, const JobEnvironment& job, RankedTrai
   std::string word = training.word_of_first(job.rank == 0 ? whereabouts(target, publication) : "");
   std::string writers;
   if (is_written(fate, run.config.output)) {
+    std::unique_ptr<SurvivorsTurn> turn;
+    training.work_together([&] {
+      if (job.rank == 0 && job.world_size > 1) turn = hold_off_survivors(run.config);
+    });
     const WritingFacts written = training.write_model(model, publication.target);
     writers = fmt::format(", its rows by {} of {} ranks", written.writers, job.world_size);
     if (!written.is_seen_here) word += ", in a folder that this machine does not share";
@@ -81,12 +87,15 @@ TrainResult train_and_publish(TrainRun& run, const JobEnvironment& job, const Sh
     result = training.train(run.observer(progress, is_first, kLeavesEpochOfAll), run.signals.token(),
                             report.replication.emplace());
   }
-  Model& model = achieved.model.emplace(trained_model(result, run.options, data.train, run.kept));
+  Model* made = nullptr;
+  training.work_together(
+      [&] { made = &achieved.model.emplace(trained_model(result, run.options, data.train, run.kept)); });
+  Model& model = *made;
   model.trained_pairs = training.sample_pairs(run.engine.pool());
-  if (is_first) add_training_facts(run.source, data.train, result.kept_epoch, model);
   report.popularity = training.popularity();
   const bool was_terminated = training.is_any(result.was_stopped && run.signals.was_terminated());
   const auto fate = static_cast<Fate>(training.decision_of_first([&] {
+    add_training_facts(run.source, data.train, result.kept_epoch, model);
     std::optional<MeasuredRun> measured;
     if (data.test.is_there()) {
       measured.emplace(MeasuredRun{data.train, data.test, run.options.metrics, run.options.clip_to_range,
@@ -99,6 +108,15 @@ TrainResult train_and_publish(TrainRun& run, const JobEnvironment& job, const Sh
   publish_together(run, job, training, model, report.publication, fate);
   report.trained_json = model.trained_json;
   return result;
+}
+
+/// After the model, which a slow or lost disk of snapshots must not cost.
+void await_snapshots(RunSnapshots& snapshots, RankedTraining& training, const Log& log) {
+  try {
+    training.work_together([&] { snapshots.wait(); });
+  } catch (const std::exception& failure) {
+    log.warn(fmt::format("the last snapshot may be missing: {}", failure.what()));
+  }
 }
 
 }  // namespace
@@ -148,6 +166,7 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
     if (job.world_size > 1) keeper.keep(failure, std::move(achieved));
     throw;
   }
+  if (snapshots) await_snapshots(*snapshots, training, log);
   if (!is_first)
     return 0;  // the launcher ends a run at the first rank that fails, and the first one has still to report
   if (snapshots) report.snapshots = snapshots->finish();

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <exception>
+#include <memory>
 #include <optional>
 
 #include "concerto/data/dataset.hpp"
@@ -19,6 +20,10 @@ struct RankAchievement {
   std::optional<Model> model;  ///< training is over
   std::optional<Fate> fate;    ///< and the model is judged
 };
+
+/// For rank 0 while all write the model: a survivor must not look at its place during a commit. nullptr where the turn
+/// cannot be had, which is no reason not to write.
+[[nodiscard]] std::unique_ptr<SurvivorsTurn> hold_off_survivors(const Config& config);
 
 class LastEpochKeeper {
  public:

@@ -104,6 +104,25 @@ TEST(Supervisor, TheFirstFailureStopsTheOthersAndIsTheStatus) {
   EXPECT_THAT(finish.failure->last_lines, ElementsAre("b", std::string(1000, 'c') + " [...]", "d"));
 }
 
+TEST(Supervisor, GraceIsExtendedOnceAndOnlyWhileARankKeepsItsEpoch) {
+  SupervisorOptions options = options_of(3);
+  options.keeping_grace = 9 * kGrace;
+  Supervisor supervisor = running(options);
+  supervisor.exited(1, {false, 7}, Tick{0});
+  supervisor.output(0, OutputStream::kErr, "the run cannot go on; this rank begins to write epoch 3");
+  (void)supervisor.take_effects();
+  supervisor.tick(kGrace);
+  EXPECT_THAT(log_of(supervisor), ElementsAre("notice"));
+  Supervisor done = supervisor;
+  done.exited(0, {false, 1}, 2 * kGrace);
+  EXPECT_EQ(done.next_deadline(), 3 * kGrace);
+  Supervisor interrupted = supervisor;
+  interrupted.signalled(SIGINT, 2 * kGrace);
+  EXPECT_THAT(log_of(interrupted), ElementsAre("notice", "SIGKILL 0", "SIGKILL 2"));
+  supervisor.tick(10 * kGrace);
+  EXPECT_THAT(log_of(supervisor), ElementsAre("notice", "SIGKILL 0", "SIGKILL 2"));
+}
+
 TEST(Supervisor, ARankThatEndsBySignalGivesTheShellsStatus) {
   Supervisor supervisor = running(options_of(1));
   supervisor.exited(0, {true, SIGSEGV}, Tick{1});

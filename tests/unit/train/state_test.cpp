@@ -128,6 +128,18 @@ TEST_F(TrainingStates, GoOnFromAnyEpochWithTheSameBytes) {
   }
 }
 
+TEST_F(TrainingStates, AnEpochThatBecomesTheLastIsSettledAsAfterAStop) {
+  for (const char* name : {"momentum", "accelerated"}) {
+    SCOPED_TRACE(name);
+    test::Case c = cases()[name];
+    AllStates taker(c);
+    const TrainResult stopped = alone(c, {std::nullopt, &taker}, 2);
+    EXPECT_FALSE(test::same_bytes(stopped.users, taker.states.back().users.factors));
+    c.options.epochs = 2;
+    expect_same(alone(c, {taker.states.back(), nullptr}), stopped);
+  }
+}
+
 TEST_F(TrainingStates, AreTakenByNoRankWhileOneIsBusyUnlessTheRunIsStopped) {
   test::Case c = cases()["exact"];
   AllStates eager(c);
