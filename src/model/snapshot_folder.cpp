@@ -157,15 +157,6 @@ void put_in_place(Snapshot& snapshot, const Path& folder) {
   sync_directory(folder);
 }
 
-bool has_sound_manifest(const Path& directory) {
-  try {
-    (void)read_snapshot(directory);
-    return true;
-  } catch (const Error&) {
-    return false;
-  }
-}
-
 bool holds_only_a_snapshot(const Path& directory) {
   std::error_code ignored;
   const std::vector<std::string> names = names_in(directory);
@@ -305,7 +296,21 @@ void SnapshotFolder::discard(std::uint64_t first, std::uint64_t last) const {
   }
 }
 
-void SnapshotFolder::remove_oldest() const {
+/// An earlier run's snapshot is read in full before it counts: a damaged one must not push out a good one.
+bool SnapshotFolder::is_whole(const SnapshotEntry& entry) {
+  try {
+    const Snapshot snapshot = read_snapshot(entry.path);
+    if (snapshot.run == run_ || verified_.contains(entry.name)) return true;
+    ThreadPool alone(1);
+    load_snapshot(snapshot, {}, alone);
+    verified_.insert(entry.name);
+    return true;
+  } catch (const Error&) {
+    return false;
+  }
+}
+
+void SnapshotFolder::remove_oldest() {
   const std::filesystem::path leaving = snapshots::run_directory(path_, run_) / "leaving";
   const std::vector<SnapshotEntry> entries = list_snapshots(path_);
   if (entries.size() <= keep_) return;
@@ -314,7 +319,7 @@ void SnapshotFolder::remove_oldest() const {
     std::error_code ignored;
     if (entry.is_set_aside || !std::filesystem::is_directory(entry.path, ignored)) continue;
     if (kept < keep_) {
-      if (snapshots::has_sound_manifest(entry.path)) ++kept;
+      if (is_whole(entry)) ++kept;
     } else if (snapshots::holds_only_a_snapshot(entry.path)) {
       snapshots::remove_quietly(leaving);  // of an attempt that failed
       snapshots::move_to(entry.path, leaving);

@@ -2,6 +2,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstring>
+#include <exception>
 #include <optional>
 #include <span>
 #include <vector>
@@ -100,15 +101,18 @@ class PieceReader {
   Rank writer_ = 0;
 };
 
-/// False, and a warning, where `read` finds the snapshot damaged or unreadable.
+/// False, and a warning, where `read` finds the snapshot damaged or unreadable. Keeps the first error of the system.
 template <class Read>
-bool can_be_read(const SnapshotEntry& entry, const Log& log, const Read& read) {
+bool can_be_read(const SnapshotEntry& entry, const Log& log, std::exception_ptr& refusal, const Read& read) {
   try {
     read();
     return true;
   } catch (const Error& error) {
     if (error.code() != ErrorCode::kCorrupt && error.code() != ErrorCode::kIo) throw;
-    log.warn(fmt::format("snapshot {} is damaged, looking for the one before: {}", entry.name, error.what()));
+    const bool is_damaged = error.code() == ErrorCode::kCorrupt;
+    if (!is_damaged && !refusal) refusal = std::current_exception();
+    log.warn(fmt::format("snapshot {} {}, looking for the one before: {}", entry.name,
+                         is_damaged ? "is damaged" : "cannot be read", error.what()));
     return false;
   }
 }
@@ -168,18 +172,20 @@ std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder, co
                                          ThreadPool& pool, const Log& log) {
   const std::vector<SnapshotEntry> entries = list_snapshots(folder);
   if (entries.empty()) return std::nullopt;
+  std::exception_ptr refusal;
   for (const SnapshotEntry& entry : entries) {
     if (entry.is_set_aside) continue;
     Snapshot snapshot;
-    if (!snapshots::can_be_read(entry, log, [&] { snapshot = read_snapshot(entry.path); })) continue;
+    if (!snapshots::can_be_read(entry, log, refusal, [&] { snapshot = read_snapshot(entry.path); })) continue;
     const std::vector<SnapshotTarget> targets = targets_of(snapshot);
     const auto begin = std::chrono::steady_clock::now();
-    if (!snapshots::can_be_read(entry, log, [&] { load_snapshot(snapshot, targets, pool); })) continue;
+    if (!snapshots::can_be_read(entry, log, refusal, [&] { load_snapshot(snapshot, targets, pool); })) continue;
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
     log.info(fmt::format("read snapshot {}: {:.1f} MB in {:.3f} s", entry.name,
                          static_cast<double>(snapshot.bytes()) / 1e6, took.count()));
     return snapshot;
   }
+  if (refusal) std::rethrow_exception(refusal);  // that snapshot may well be whole
   throw Error(ErrorCode::kCorrupt,
               std::ranges::any_of(entries, &SnapshotEntry::is_set_aside)
                   ? "every snapshot is damaged or set aside; `concerto snapshot rollback` takes one back"

@@ -111,7 +111,8 @@ void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> tar
 using SnapshotTargets = std::function<std::vector<SnapshotTarget>(const Snapshot&)>;
 
 /// Loads the newest snapshot that is whole, with a warning for each newer one. Nothing where the folder has none at
-/// all; Error{kCorrupt} where all are damaged. What `targets_of` throws ends the search.
+/// all; Error{kCorrupt} where all are damaged, Error{kIo} where one of them could not be read. What `targets_of` throws
+/// ends the search.
 [[nodiscard]] std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder,
                                                        const SnapshotTargets& targets_of, ThreadPool& pool,
                                                        const Log& log);

@@ -16,6 +16,7 @@
 #include <filesystem>
 #include <memory>
 #include <optional>
+#include <set>
 #include <span>
 #include <string>
 #include <vector>
@@ -67,13 +68,15 @@ class SnapshotFolder {
   void discard(std::uint64_t first, std::uint64_t last) const;
 
  private:
-  void remove_oldest() const;
+  [[nodiscard]] bool is_whole(const SnapshotEntry& entry);
+  void remove_oldest();
 
   std::filesystem::path path_;
   std::uint32_t keep_;
   Log log_;
   FolderLock lock_;
   std::uint64_t run_;
+  std::set<std::string> verified_;  ///< names of earlier runs' snapshots that were found whole
 };
 
 /// Is `folder` the one that this run holds, and may this process write there? Host names say nothing of it.

@@ -153,8 +153,10 @@ TEST_F(Snapshots, EveryFlippedByteAndEveryOtherLengthLeadsToTheOneBefore) {
     EXPECT_EQ(restored(), 2U);
   }
   fs::rename(older / "part-1.bin", newer / "part-1.bin");
+  EXPECT_THAT(message_of([&] { restored(); }), HasSubstr("part-1.bin: cannot open"));
+  EXPECT_THAT(warnings, ElementsAre(HasSubstr("rows 4 to 5 of users"), HasSubstr("cannot be read")));
+  fs::remove_all(older);
   EXPECT_THAT(message_of([&] { restored(); }), HasSubstr("every snapshot is damaged"));
-  EXPECT_THAT(warnings, ElementsAre(HasSubstr("rows 4 to 5 of users"), HasSubstr("No such file")));
 }
 
 TEST_F(Snapshots, AManifestAlteredBehindItsChecksumGivesAnErrorOrTheSameRows) {
@@ -206,7 +208,7 @@ TEST_F(Snapshots, TheNewestStayAndWhatIsNotOnlyASnapshot) {
   fs::create_directory(path / ".run-mine");
   take(3);
   take(4);
-  fs::resize_file(take(5) / "part-0.bin", 1);
+  overwrite(take(5) / "part-1.bin", std::string(16, 'x'));
   folder.emplace(path, 2, log);
   take(5);  // the damaged one does not count
   EXPECT_EQ(names(), "000006-epoch-5 000005-epoch-5 000004-epoch-4 000002-epoch-2 000001-epoch-1");
