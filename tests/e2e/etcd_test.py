@@ -231,7 +231,7 @@ class TrainingTest(EtcdTest):
     def test_ranks_that_meet_in_etcd_have_encrypted_channels_at_every_level(self):
         for level in ("strong", "bounded", "eventual"):
             finished = self.train("--set", "cluster.collectives=channel", "--set", f"replication.level={level}",
-                                  launcher=("--rendezvous", self.etcd.address))
+                                  "--set", "compute.deterministic=false", launcher=("--rendezvous", self.etcd.address))
             self.assertEqual(finished.returncode, 0, finished.stderr)
             self.assertIn("channel connects them", finished.stderr)
             self.assertNotIn("NOT encrypted", finished.stderr)
@@ -272,6 +272,7 @@ class CertificatesTest(TrainingTest):
 
     test_ranks_meet_in_etcd_and_write_the_model_of_one_process = None
     test_a_store_that_is_not_the_launchers_is_refused = None
+    test_ranks_that_meet_in_etcd_have_encrypted_channels_at_every_level = None
     test_a_rank_without_a_launcher_takes_the_configured_store = None
 
     def train_with(self, *options, authority="authority", certificate="client"):
@@ -307,6 +308,7 @@ class PasswordsTest(TrainingTest):
 
     test_ranks_meet_in_etcd_and_write_the_model_of_one_process = None
     test_a_store_that_is_not_the_launchers_is_refused = None
+    test_ranks_that_meet_in_etcd_have_encrypted_channels_at_every_level = None
     test_a_rank_without_a_launcher_takes_the_configured_store = None
 
     def train_as(self, login, *options, job="night"):
