@@ -191,7 +191,7 @@ enum class ConfigUse {
 /// text, `a,b` is a list where the key takes one; nothing after `=` puts the key back to its default). Relative paths
 /// in the file are relative to the working directory. Validates: every problem is Error{kBadInput} naming file and line
 /// (or the override) and, for an unknown key, the nearest known one. What the design names and this version does not
-/// serve yet (placement, control; output.snapshots) is Error{kUnsupported}. Defaults that depend
+/// serve yet (placement, control) is Error{kUnsupported}. Defaults that depend
 /// on other keys are filled in as by resolve_defaults.
 [[nodiscard]] Config load_config(const std::filesystem::path& file, const std::vector<std::string>& overrides,
                                  ConfigUse use = ConfigUse::kTraining);
