@@ -219,7 +219,7 @@ file(GLOB launcher_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/launcher/*.cp
 list(REMOVE_ITEM launcher_sources ${PROJECT_SOURCE_DIR}/launcher/main.cpp)
 add_library(concerto_launcher STATIC ${launcher_sources})
 target_precompile_headers(concerto_launcher REUSE_FROM concerto_base)
-target_link_libraries(concerto_launcher PUBLIC concerto_flags PRIVATE
+target_link_libraries(concerto_launcher PUBLIC concerto_flags PRIVATE concerto_node
   concerto_comm_etcd concerto_comm_embedded concerto_comm_tls concerto_comm concerto_base CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
   Threads::Threads)
 target_compile_definitions(concerto_launcher PRIVATE CONCERTO_VERSION="${PROJECT_VERSION}")

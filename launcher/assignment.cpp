@@ -81,9 +81,26 @@ std::string told_rendezvous(const SchedulerView* scheduler) {
   return fmt::format("{}:{}", scheduler->first_host, scheduler->port == 0 ? kDefaultPort : scheduler->port);
 }
 
+/// The job gives it its numbers. A scheduler's variables are those of another job, which has only lent the machine.
+Assignment assign_late(const LauncherOptions& options) {
+  Assignment assignment;
+  assignment.job = options.job;
+  assignment.rendezvous = options.rendezvous.value_or("");
+  if (is_etcd(assignment.rendezvous) && assignment.job.empty()) {
+    throw bad("--job", "is needed with --join and etcd: it names the job to join");
+  }
+  if (options.nodes || options.node_rank || options.max_restarts || options.min_ranks || options.max_ranks) {
+    assignment.notices.emplace_back(
+        "--join follows the job: --nnodes, --node-rank, --max-restarts, --min-ranks and --max-ranks are not used");
+  }
+  choose_ranks(options, nullptr, assignment);
+  return assignment;
+}
+
 }  // namespace
 
 Assignment assign(const LauncherOptions& options, const EnvironmentVariables& variables) {
+  if (options.joins) return assign_late(options);
   check_step(options, variables);
   Assignment assignment;
   const std::optional<SchedulerView> view = read_scheduler(options, variables, assignment.notices);
@@ -121,6 +138,8 @@ Assignment assign(const LauncherOptions& options, const EnvironmentVariables& va
       throw bad("--rendezvous", fmt::format("is needed with --nnodes {}", assignment.nodes));
     }
     assignment.rendezvous = chosen("--rendezvous", options.rendezvous, told, scheduler, assignment);
+  } else {
+    assignment.rendezvous = options.rendezvous.value_or("");  // for those who join later
   }
   return assignment;
 }

@@ -15,12 +15,15 @@
 
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/comm/run_keys.hpp"
 
 #include "error_lines.hpp"
 #include "line_buffer.hpp"
 #include "memory_kills.hpp"
 #include "output_sink.hpp"
 #include "rank_log.hpp"
+#include "run_link.hpp"
+#include "witness.hpp"
 
 namespace concerto {
 namespace {
@@ -29,6 +32,12 @@ namespace {
 constexpr Tick kOneWish{200};
 /// After the end of the job, how long a reader who reads nothing is waited for.
 constexpr Tick kFlushPatience{5'000};
+/// For the store to take the job's failure, before ranks are signalled all the same.
+constexpr Tick kTellingPatience{1'000};
+/// Larger runs have second observers among their ranks; their heartbeats are followed only while one is suspected.
+constexpr std::size_t kMostAlwaysFollowed = 8;
+/// From the kernel's kill of a process until it has given all its memory back, and can be reaped.
+constexpr Tick kLongestDying{60'000};
 constexpr int kCleaning_ms = 10'000;
 constexpr int kIncomplete = 1;
 
@@ -62,9 +71,11 @@ class Loop {
   Loop(const DriveOptions& options, JobServices& services, const Descriptor& guard)
       : options_(options),
         services_(services),
+        run_(*services.run_link()),
         guard_(guard.get()),
         signals_(signal_descriptor()),
         supervisor_(options.supervisor),
+        recovery_(options.recovery, supervisor_, now()),
         out_(STDOUT_FILENO),
         err_(STDERR_FILENO),
         is_one_sink_(is_same_file(STDOUT_FILENO, STDERR_FILENO)) {
@@ -83,6 +94,7 @@ class Loop {
       perform();
     }
     kill_descendants(kCleaning_ms);
+    if (finish_->job_goes_on) services_.bequeath_job();
     say_how_it_ended();
     return flush() || finish_->status != 0 ? finish_->status : kIncomplete;
   }
@@ -99,6 +111,12 @@ class Loop {
   // -- effects --
 
   void perform() {
+    recovery_.tick(now());
+    for (const RecoveryEffect& effect : recovery_.take_effects()) {
+      std::visit([this](const auto& what) { perform(what); }, effect);
+    }
+    bear_witness();
+    tell_ranks_of_failure();
     for (auto effects = supervisor_.take_effects(); !effects.empty(); effects = supervisor_.take_effects()) {
       for (SupervisorEffect& effect : effects) {
         std::visit([this](auto& what) { perform(what); }, effect);
@@ -108,23 +126,48 @@ class Loop {
     pump();
   }
 
-  void perform(const SpawnRank& effect) {
-    std::string problem;
-    int status = exit_status(ErrorCode::kIo);
+  /// Ranks read why before they are signalled, so that they take it neither for a wish to stop nor for a loss to
+  /// survive. A time limit is such a wish.
+  void tell_ranks_of_failure() {
+    const std::optional<JobFailure>& failure = supervisor_.failure();
+    if (!failure || std::exchange(have_ranks_been_told_, true)) return;
+    if (supervisor_.has_withdrawn() || supervisor_.is_store_away() || supervisor_.is_guest()) return;
+    const bool is_time_over = failure->rank == kNoRank && failure->status == kTimedOut;
+    if (is_time_over || !recovery_.view().roster() || recovery_.view().is_done()) return;
+    const bool is_death = failure->rank != kNoRank && supervisor_.stop_signal() == 0;
+    const std::string verdict = is_death ? fmt::format("rank {} is dead: ", failure->rank) : "";
+    run_.create({std::string(run_keys::kFailure), verdict + failure->message});
+    run_.flush(kTellingPatience);
+  }
+
+  struct Refusal {
+    int status = 0;
+    std::string message;
+  };
+
+  /// `launch` returns what start_process() does, and may throw.
+  template <class Launch>
+  std::optional<Refusal> start_rank(Rank rank, const Launch& launch) {
     try {
-      const RankGrant grant = services_.admit(effect.rank);
-      Result<StartedProcess> started = start_process(options_.process_of(effect.rank, grant));
+      if (!options_.log_folder.empty() && !logs_.contains(rank)) open_log(rank);
+      Result<StartedProcess> started = launch();
       if (started.ok()) {
-        add_process(effect.rank, std::move(started).value());
-        return;
+        add_process(rank, std::move(started).value());
+        return std::nullopt;
       }
-      problem = started.failure().message;
-      if (started.failure().kind == FailureKind::kRefused) status = exit_status(ErrorCode::kBadInput);
+      const bool is_wrong = started.failure().kind == FailureKind::kRefused;
+      return Refusal{exit_status(is_wrong ? ErrorCode::kBadInput : ErrorCode::kIo), started.failure().message};
     } catch (const Error& error) {
-      problem = error.what();
-      status = exit_status(error.code());
+      return Refusal{exit_status(error.code()), error.what()};
     }
-    supervisor_.start_failed(effect.rank, status, problem, now());
+  }
+
+  void perform(const SpawnRank& effect) {
+    const Rank rank = effect.rank;
+    const auto refusal =
+        start_rank(rank, [&] { return start_process(options_.process_of(rank, services_.admit(rank))); });
+    if (refusal) return supervisor_.start_failed(rank, refusal->status, refusal->message, now());
+    supervisor_.started(rank, processes_.at(rank).id, now());
   }
 
   void add_process(Rank rank, StartedProcess started) {
@@ -136,7 +179,6 @@ class Loop {
       log->second.file.write_line(
           fmt::format("=== rank {}, node {}, process {}", rank, options_.supervisor.node, started.id));
     }
-    supervisor_.started(rank, started.id, now());
   }
 
   void perform(const SignalRank& effect) {
@@ -154,6 +196,25 @@ class Loop {
   void perform(const PublishEnded& /*effect*/) { services_.publish_ended(); }
   void perform(const PublishLeft& /*effect*/) { services_.publish_left(); }
   void perform(const Finish& effect) { finish_ = effect; }
+  void perform(const ReadRun& effect) { run_.read(effect); }
+  void perform(const CreateKey& effect) { run_.create(effect); }
+  void perform(const StartLife& effect) { run_.admit(effect); }
+  void perform(const InheritJob& /*effect*/) { services_.inherit_job(); }
+
+  void bear_witness() {
+    const std::optional<Roster>& roster = recovery_.view().roster();
+    if (!roster || recovery_.view().is_done() || supervisor_.is_failing() || supervisor_.is_guest()) return;
+    run_.follow_heartbeats(roster->members.size() <= kMostAlwaysFollowed ||
+                           (supervisor_.is_first_remaining() && witness_.has_suspects(*roster)));
+    const auto is_stopped_here = [this](const LifeId& life) {
+      const auto found = processes_.find(life.first);
+      return found != processes_.end() && recovery_.is_running(life) && is_stopped(found->second.id);
+    };
+    for (const auto& [suspect, evidence] : witness_.review(*roster, is_stopped_here)) {
+      const std::string key = run_keys::witness(suspect.first, suspect.second);
+      evidence ? run_.create({key, *evidence}) : run_.erase(key);
+    }
+  }
 
   void say(std::string_view text) { notices().write_line(options_.name + ": ", text); }
   void show(const PrintLine& line) { sink_of(line.stream).write_line(fmt::format("[rank {}] ", line.rank), line.text); }
@@ -182,10 +243,11 @@ class Loop {
 
   Waits waits() {
     Waits waits;
+    waits.add(run_.wake_descriptor(), POLLIN, [this] { take_run_events(); });
     if (guard_ >= 0 && !is_abandoned_) {
       waits.add(guard_, POLLIN, [this] {
         is_abandoned_ = true;
-        supervisor_.abandoned("the process that guards the launcher is gone", now());
+        recovery_.abandoned("the process that guards the launcher is gone", now());
       });
     }
     if (services_.wake_descriptor() >= 0) {
@@ -211,7 +273,7 @@ class Loop {
   void wait() {
     Waits waiting = waits();
     Tick patience{60'000};
-    for (const auto& deadline : {supervisor_.next_deadline(), errors_.deadline()}) {
+    for (const auto& deadline : {supervisor_.next_deadline(), recovery_.next_deadline(), errors_.deadline()}) {
       if (deadline) patience = std::clamp(*deadline - now(), Tick{0}, patience);
     }
     const int count = poll(waiting.descriptors.data(), waiting.descriptors.size(), static_cast<int>(patience.count()));
@@ -220,6 +282,10 @@ class Loop {
       if (waiting.descriptors[i].revents != 0) waiting.actions[i]();
     }
     supervisor_.tick(now());
+    if (now() - kills_aged_at_ >= kLongestDying) {
+      memory_kills_.age();
+      kills_aged_at_ = now();
+    }
   }
 
   void take_peer_events() {
@@ -228,16 +294,50 @@ class Loop {
     }
   }
   void take(const PeerJoined& event) { supervisor_.node_joined(event.node, event.host, now()); }
-  void take(const PeerStopping& event) { supervisor_.node_stopping(event.node, event.signal); }
+  void take(const PeerStopping& event) {
+    supervisor_.node_stopping(event.node, event.signal, recovery_.view().roster().has_value());
+  }
   void take(const PeerHeard& event) { supervisor_.node_heard(event.node, now()); }
   void take(const PeerEnded& event) { supervisor_.node_ended(event.node, now()); }
   void take(const PeerLeft& event) { supervisor_.node_left(event.node, now()); }
-  void take(const PeerLost& event) { supervisor_.node_lost(event.node, event.evidence, now()); }
+  void take(const PeerLost& event) { recovery_.node_lost(event.node, event.evidence, now()); }
   void take(const JobFailed& event) { supervisor_.job_failed(event.failure, now()); }
-  void take(const StoreGone& event) { supervisor_.store_gone(event.is_first_launcher, event.evidence, now()); }
+  void take(const StoreGone& event) {
+    is_store_gone_ = true;
+    supervisor_.store_gone(event.is_first_launcher, event.evidence, now());
+  }
   void take(const StoreWavers& event) {
     say(event.words);
     supervisor_.store_wavers(event.is_silent, now());
+    if (!event.is_silent) run_.watch_anew();
+  }
+
+  void take_run_events() {
+    for (RunEvent& event : run_.take_events()) {
+      std::visit([this](auto& what) { take(what); }, event);
+    }
+  }
+  void take(const StoreWatch::Batch& batch) {
+    if (batch.is_reset) witness_.forget_suspicions();
+    for (const auto& [is_deletion, entry] : batch.events) {
+      witness_.take(entry.key, is_deletion);
+      if (!is_deletion) recovery_.key_written(entry.key, entry.value);
+    }
+  }
+  void take(const KeysFound& found) {
+    for (const StoreEntry& entry : found.entries) recovery_.key_written(entry.key, entry.value);
+    if (found.ticket != 0) recovery_.read_done(found.ticket);
+  }
+  void take(LifeAdmitted& event) {
+    if (!recovery_.is_awaited(event.start.life)) return;
+    const Rank rank = event.start.life.first;
+    const RankGrant grant{event.start.life.second, std::move(event.credentials)};
+    const auto refusal = start_rank(rank, [&] {
+      if (event.refusal) throw Error(*event.refusal);
+      return start_process(options_.joining_process_of(event.start, grant));
+    });
+    if (refusal) return recovery_.start_failed(rank, refusal->status, refusal->message);
+    recovery_.started(rank, processes_.at(rank).id, now());
   }
 
   /// Returns whether there may be more.
@@ -262,9 +362,10 @@ class Loop {
       const Tick when = now();
       if (last_signal_ && when - *last_signal_ < kOneWish) continue;
       last_signal_ = when;
-      supervisor_.signalled(static_cast<int>(info.ssi_signo), when);
+      recovery_.signalled(static_cast<int>(info.ssi_signo), when);
     }
     take_deaths();
+    for (const auto& [rank, process] : processes_) recovery_.seen_stopped(rank, is_stopped(process.id), now());
   }
 
   void take_deaths() {
@@ -282,7 +383,7 @@ class Loop {
       processes_.erase(found);
       // Also as the status of a shell around the program.
       const bool is_killed = dead.status.code() == ExitStatus{true, SIGKILL}.code();
-      supervisor_.exited(rank, dead.status, now(), is_killed ? memory_kills_.explain_kill() : "");
+      recovery_.exited(rank, dead.status, now(), is_killed ? memory_kills_.explain_kill() : "");
     }
   }
 
@@ -316,12 +417,26 @@ class Loop {
     if (out_.is_broken()) {
       say(fmt::format("error: standard output: cannot be written: {}; it is not whole", std::strerror(out_.error())));
     }
+    if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_begun() && !recovery_.view().is_done()) {
+      advise(*finish_->failure);
+    }
     if (finish_->failure) say_failure(*finish_->failure);
     for (const JobFailure& loss : finish_->losses) say_failure(loss);
   }
 
+  /// From here a store that is gone looks like one from which this machine alone is cut off.
+  void advise(const JobFailure& failure) {
+    constexpr const char* kResume = "`concerto train --resume` goes on from the last finished snapshot";
+    const bool is_launcher_killed = failure.rank == kNoRank && failure.status == ExitStatus{true, SIGKILL}.code();
+    if (is_launcher_killed) {
+      say(kResume);
+    } else if (is_store_gone_) {
+      say(fmt::format("the job ends with its store, unless only this launcher was cut off; {}", kResume));
+    }
+  }
+
   void say_failure(const JobFailure& failure) {
-    const std::string where = options_.supervisor.nodes > 1 ? supervisor_.name_of(failure.node) + ": " : "";
+    const std::string where = supervisor_.peers() > 0 ? supervisor_.name_of(failure.node) + ": " : "";
     const std::vector<std::string> lines = errors_.to_quote(failure, failure.node == options_.supervisor.node);
     say(fmt::format("error: {}{}{}", where, failure.message, lines.empty() ? "" : "; its last lines:"));
     for (const std::string& line : lines) say("  | " + line);
@@ -352,24 +467,31 @@ class Loop {
 
   const DriveOptions& options_;
   JobServices& services_;
+  RunLink& run_;
   int guard_;
   Descriptor signals_;
   Supervisor supervisor_;
+  JobRecovery recovery_;
+  Witness witness_;
   OutputSink out_;
   OutputSink err_;
   bool is_one_sink_;
   ErrorLines errors_;
   MemoryKills memory_kills_{control_groups("memory")};
+  Tick kills_aged_at_ = now();
   std::map<Rank, Log> logs_;
   std::map<Rank, Process> processes_;
   std::optional<Tick> last_signal_;
   bool is_abandoned_ = false;
+  bool is_store_gone_ = false;
+  bool have_ranks_been_told_ = false;
   std::optional<Finish> finish_;
 };
 
 }  // namespace
 
 int drive(const DriveOptions& options, JobServices& services, const Descriptor& guard) {
+  CONCERTO_CHECK(services.run_link() != nullptr, "a job has a store");
   return Loop(options, services, guard).run();
 }
 

@@ -9,14 +9,18 @@
 #include "descriptor.hpp"
 #include "job_services.hpp"
 #include "process_posix.hpp"
+#include "recovery.hpp"
 #include "supervisor.hpp"
 
 namespace concerto {
 
 struct DriveOptions {
   SupervisorOptions supervisor;
+  RecoveryOptions recovery;
   /// What to start for a rank; the credentials of its grant are filled in.
   std::function<ProcessSpec(Rank, const RankGrant&)> process_of;
+  /// The same for a life that joins the run.
+  std::function<ProcessSpec(const StartLife&, const RankGrant&)> joining_process_of;
   std::filesystem::path log_folder;  ///< empty: no files
   std::uint64_t log_bytes = 0;       ///< of one file; 0: any
   std::string name = "concerto-launch";

@@ -4,12 +4,16 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <stop_token>
 
 #include <fmt/format.h>
+#include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/control_file.hpp"
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/networks.hpp"
+#include "concerto/comm/renewal.hpp"
 #include "concerto/comm/stores.hpp"
 #include "concerto/comm/trust.hpp"
 
@@ -17,6 +21,7 @@
 #include "joining.hpp"
 #include "lookout.hpp"
 #include "store_services.hpp"
+#include "succession.hpp"
 
 namespace concerto {
 namespace {
@@ -50,12 +55,15 @@ std::string local_address(const std::string& address) {
 
 /// The token made in advance that launcher 0 is given; nothing where it is to write one of its own.
 std::optional<AdvanceToken> advance_token_of(const ServiceOptions& options) {
-  if (options.assignment.nodes == 1) return std::nullopt;
-  if (is_advance_token(options.join_token) || options.join_file.empty()) {
+  // A lone launcher takes one for those who join, if they can find it; it needs none.
+  const bool is_alone = options.assignment.nodes == 1;
+  if (is_alone && options.assignment.rendezvous.empty()) return std::nullopt;
+  if (is_advance_token(options.join_token) || (options.join_file.empty() && !is_alone)) {
     return parse_advance_token(options.join_token, kJoinTokenVariable);
   }
-  if (!is_given_join_file(options.join_file)) return std::nullopt;
+  if (options.join_file.empty() || !is_given_join_file(options.join_file)) return std::nullopt;
   const Result<AnyToken> given = read_join_file(options.join_file);
+  if (!given && is_alone) return std::nullopt;
   if (!given) throw Error(ErrorCode::kBadInput, given.failure().message, "--join-file");
   const auto* token = std::get_if<AdvanceToken>(&given.value());
   return token != nullptr ? std::optional(*token) : std::nullopt;
@@ -82,24 +90,24 @@ class EmbeddedServices : public StoreServices {
   [[nodiscard]] std::string store() const final { return "embedded://" + address_; }
 
  protected:
-  void connect(const ServiceOptions& options, const Credentials& credentials, const std::string& address,
-               const std::string& job) {
+  void connect(const ServiceOptions& options, const std::string& address, const std::string& job) {
     job_ = job;
     address_ = address;
-    network_ = make_tls_network(credentials, limits_for(options.assignment));
+    network_ = make_keyring_network(keyring_, limits_for(options.assignment));
     StoreLimits limits;
     limits.call = store_patience(options.assignment.nodes);
     client_ = make_embedded_store(*network_, address, Identity{job, Role::kLauncher, 0, 0}, limits);
   }
 
   std::string address_;
+  std::shared_ptr<Keyring> keyring_;
   std::unique_ptr<Network> network_;
 };
 
 class FirstServices final : public EmbeddedServices {
  public:
   FirstServices(const ServiceOptions& options, const std::optional<AdvanceToken>& advance)
-      : authority_(options.assignment.job, advance ? advance->secret : ""),
+      : authority_(options.assignment.job, advance ? advance->secret : "", options.certificate_life),
         desk_(
             authority_, token_for(options, advance), {options.assignment.nodes, options.assignment.ranks_per_node},
             [this](const std::string& what) { refuse_job(ErrorCode::kBadInput, what); },
@@ -108,14 +116,19 @@ class FirstServices final : public EmbeddedServices {
     const Assignment& assignment = options.assignment;
     const bool writes_token = assignment.nodes > 1 && !advance;
     if (writes_token && is_announced(options)) require_to_be_the_only(assignment);
-    const Credentials own = authority_.issue({assignment.job, Role::kLauncher, 0, 0});
-    listen(assignment, own);
+    keyring_ = std::make_shared<Keyring>(authority_.issue({assignment.job, Role::kLauncher, 0, 0}));
+    const std::string control_secret = draw_join_secret();
+    desk_.stay_open(control_secret, advance.has_value());
+    const std::string reached_at = listen(assignment);
     try {
-      connect(options, own, local_address(server_->address()), assignment.job);
+      renewer_.emplace(keyring_, authority_);
+      connect(options, local_address(server_->address()), assignment.job);
       meet_peers(options);
+      signer_.emplace(authority_, job_, *client_);
+      options.done_waiting();
+      control_file_.emplace(contact_for(options, reached_at, control_secret), options.control_file);
       if (assignment.nodes == 1) return;
       set_linked(true);
-      options.done_waiting();
       if (writes_token) {
         write_join_file(options.join_file, desk_.token());
         join_file_ = options.join_file;
@@ -140,23 +153,38 @@ class FirstServices final : public EmbeddedServices {
             std::chrono::ceil<std::chrono::seconds>(expires.time_since_epoch()).count()};
   }
 
+  [[nodiscard]] JobContact contact_for(const ServiceOptions& options, const std::string& reached_at,
+                                       const std::string& secret) const {
+    return {.job = job_,
+            .address = reached_at,
+            .local_address = address_,
+            .fingerprint = authority_.fingerprint(),
+            .secret = secret,
+            .host = options.host,
+            .process = static_cast<std::uint32_t>(::getpid())};
+  }
+
   void require_to_be_the_only(const Assignment& assignment) const {
     const auto other = other_first_launcher(assignment.rendezvous, authority_.fingerprint(), std::chrono::seconds(5));
     if (other) throw Error(ErrorCode::kIo, *other, "--rendezvous");
   }
 
-  void listen(const Assignment& assignment, const Credentials& own) {
-    StrangerHandler strangers;
-    if (assignment.nodes > 1) {
-      strangers = [this](std::shared_ptr<Channel> channel) { return desk_.accept(std::move(channel)); };
-    }
-    serving_ = make_tls_network(own, limits_for(assignment), std::move(strangers));
+  /// Returns where others find it. A lone launcher does without a rendezvous, also where its port is taken.
+  [[nodiscard]] std::string listen(const Assignment& assignment) {
+    serving_ = make_keyring_network(keyring_, limits_for(assignment), [this](std::shared_ptr<Channel> channel) {
+      return desk_.accept(std::move(channel));
+    });
     try {
-      server_ = serve(*serving_, assignment.rendezvous.empty() ? "127.0.0.1:0" : assignment.rendezvous, assignment.job);
+      if (!assignment.rendezvous.empty()) server_ = serve(*serving_, assignment.rendezvous, assignment.job);
     } catch (const Error&) {
-      if (assignment.nodes > 1) require_to_be_the_only(assignment);  // the better answer to a port that is taken
-      throw;
+      if (assignment.nodes > 1) {
+        require_to_be_the_only(assignment);  // the better answer to a port that is taken
+        throw;
+      }
     }
+    if (server_) return assignment.rendezvous;
+    server_ = serve(*serving_, "127.0.0.1:0", assignment.job);
+    return server_->address();
   }
 
   Descriptor credentials_of(Rank rank, Incarnation incarnation) override {
@@ -186,6 +214,8 @@ class FirstServices final : public EmbeddedServices {
   void close() {
     is_ending_ = true;
     stop_inviting();
+    control_file_.reset();
+    signer_.reset();
     set_linked(false);
     publish_left();
     leave();
@@ -201,29 +231,63 @@ class FirstServices final : public EmbeddedServices {
   std::filesystem::path join_file_;  ///< while it is to be removed
   std::unique_ptr<Network> serving_;
   std::unique_ptr<StoreServer> server_;
+  std::optional<CertificateRenewer> renewer_;
+  std::optional<CertificateSigner> signer_;
+  std::optional<ControlFile> control_file_;
 };
 
 class JoinedServices final : public EmbeddedServices {
  public:
   /// Error{kIo} where the store does not answer.
-  JoinedServices(const ServiceOptions& options, const std::string& job, JoinedCredentials credentials)
-      : ranks_(std::move(credentials.ranks)) {
-    connect(options, credentials.launcher, credentials.address, job);
+  JoinedServices(ServiceOptions options, JoinedJob joined)
+      : first_lives_(std::move(joined.credentials.ranks)),
+        fresh_until_(renewal_time(validity_of(joined.credentials.launcher.certificate, "credentials"),
+                                  std::chrono::system_clock::now())),
+        patience_(store_patience(options.assignment.world_size())) {
+    keyring_ = std::make_shared<Keyring>(joined.credentials.launcher);
+    connect(options, joined.credentials.address, joined.job);
+    renewer_.emplace(keyring_, *client_);
+    if (!joined.refusal.empty()) {
+      if (!await_succession(*client_, options)) throw Error(ErrorCode::kIo, joined.refusal, "--rendezvous");
+      options.is_late = true;
+    }
     meet_peers(options);
   }
+  ~JoinedServices() override {
+    ending_.request_stop();
+    renewer_.reset();
+    leave();
+  }
+  JoinedServices(const JoinedServices&) = delete;
+  JoinedServices& operator=(const JoinedServices&) = delete;
 
  private:
-  Descriptor credentials_of(Rank rank, Incarnation /*first*/) override { return in_memory(to_text(ranks_.at(rank))); }
+  Descriptor credentials_of(Rank rank, Incarnation incarnation) override {
+    if (incarnation == 1 && first_lives_.contains(rank) && std::chrono::system_clock::now() < fresh_until_) {
+      return in_memory(to_text(first_lives_.at(rank)));
+    }
+    const Result<Credentials> granted = repeat_until(std::chrono::steady_clock::now() + 2 * patience_, [&] {
+      return request_credentials(*client_, {job_, Role::kRank, rank, incarnation}, keyring_->credentials().authority,
+                                 patience_, ending_.get_token());
+    });
+    if (!granted) throw Error(ErrorCode::kIo, granted.failure().message, fmt::format("certificate of rank {}", rank));
+    return in_memory(to_text(granted.value()));
+  }
 
-  std::map<Rank, Credentials> ranks_;
+  std::map<Rank, Credentials> first_lives_;
+  WallTime fresh_until_;  ///< those grow old while other launchers are waited for
+  std::chrono::milliseconds patience_;
+  std::stop_source ending_;
+  std::optional<CertificateRenewer> renewer_;
 };
 
 }  // namespace
 
 std::unique_ptr<JobServices> make_embedded_services(const ServiceOptions& options) {
-  if (options.assignment.node_rank == 0) return std::make_unique<FirstServices>(options, advance_token_of(options));
-  JoinedJob joined = join_job(options);
-  return std::make_unique<JoinedServices>(options, joined.job, std::move(joined.credentials));
+  if (options.is_late || options.assignment.node_rank > 0) {
+    return std::make_unique<JoinedServices>(options, join_job(options));
+  }
+  return std::make_unique<FirstServices>(options, advance_token_of(options));
 }
 
 }  // namespace concerto

@@ -4,6 +4,7 @@
 
 #include "job_claim.hpp"
 #include "store_services.hpp"
+#include "succession.hpp"
 
 namespace concerto {
 namespace {
@@ -15,40 +16,57 @@ class EtcdServices final : public StoreServices {
     job_ = assignment.job;
     const auto config = etcd_config(address_, job_, options.store_files, options.is_trusted_fabric);
     client_ = open_etcd_store(config, {"--rendezvous", "--store-credentials"});
-    if (assignment.node_rank == 0) {
-      ClaimLimits limits;
-      limits.time_to_live = options.lost_after;
-      limits.patience = 2 * options.lost_after;
-      limits.store_silence = options.store_silence;
-      limits.pause = options.pause;
-      claim_client_ = make_etcd_store(config);
-      claim_ = std::make_unique<JobClaim>(*claim_client_, assignment, limits);
+    claim_client_ = make_etcd_store(config);
+    limits_.time_to_live = options.lost_after;
+    limits_.patience = 2 * options.lost_after;
+    limits_.store_silence = options.store_silence;
+    ServiceOptions meeting = options;
+    if (options.is_late) {
+      require_running_job(options);
+    } else if (await_succession(*client_, options)) {
+      meeting.is_late = true;
+    } else if (assignment.node_rank == 0) {
+      ClaimLimits waiting = limits_;
+      waiting.pause = options.pause;
+      claim_ = std::make_unique<JobClaim>(*claim_client_, assignment, waiting);
     } else {
       await_claim(*client_, assignment, options.join_limit, options.pause);
     }
-    meet_peers(options);
+    meet_peers(meeting);
   }
   ~EtcdServices() override {
-    peers_.reset();
-    claim_.reset();
     leave();
+    claim_.reset();
   }
   EtcdServices(const EtcdServices&) = delete;
   EtcdServices& operator=(const EtcdServices&) = delete;
 
   [[nodiscard]] std::string store() const override { return address_; }
+  void inherit_job() override { claim_ = std::make_unique<JobClaim>(*claim_client_, job_revision_, limits_); }
+  void bequeath_job() override {
+    if (claim_) claim_->bequeath();
+  }
 
  private:
+  void require_running_job(const ServiceOptions& options) {
+    const auto list = [this] { return working_launchers(*client_); };
+    if (!patiently("listing launchers", options.store_silence, options.pause, list).empty()) return;
+    throw Error(ErrorCode::kBadInput, "no job " + job_ + " runs at " + address_ + "; check --job, or start it first",
+                "--join");
+  }
   /// Ranks show etcd what the configuration or the launcher's options name.
   Descriptor credentials_of(Rank /*rank*/, Incarnation /*incarnation*/) override { return {}; }
   void overhear(const PeerEvent& event) override {
-    if (claim_client_ && std::holds_alternative<StoreGone>(event)) claim_client_->limit_calls(Tick{1});
+    if (!std::holds_alternative<StoreGone>(event)) return;
+    claim_client_->limit_calls(Tick{1});
+    bequeath_job();
   }
   void stop_inviting() override {
     if (claim_) claim_->stop_announcing();
   }
 
   std::string address_;
+  ClaimLimits limits_;
   std::unique_ptr<Store> claim_client_;  ///< of its own: the link gives its client up when last words are slow
   std::unique_ptr<JobClaim> claim_;
 };

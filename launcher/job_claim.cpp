@@ -65,17 +65,27 @@ JobClaim::JobClaim(Store& store, const Assignment& assignment, const ClaimLimits
   is_announcing_ = true;
 }
 
+JobClaim::JobClaim(Store& store, Revision job_revision, const ClaimLimits& limits)
+    : store_(store), limits_(limits), holder_(this_process()), inherited_job_(job_revision) {
+  keeper_ = std::jthread([this](const std::stop_token& stop) {
+    (void)hold();
+    keep(stop);
+  });
+}
+
 JobClaim::~JobClaim() {
   keeper_.request_stop();
   // A store that is silent is not waited for: the lease ends by itself, and the next run of this name clears up.
-  auto asked = std::async(std::launch::async, [this] { return store_.get(kHolder); });
+  auto asked = std::async(std::launch::async, [this] {
+    keeper_.join();
+    return store_.get(kHolder);
+  });
   if (asked.wait_for(std::chrono::seconds(3)) == std::future_status::timeout)
     store_.limit_calls(std::chrono::milliseconds(1));
   const auto present = asked.get();
-  keeper_.join();
   if (!present) return;
   // Whoever slept through the end of its lease has nothing to clear away any more.
-  if (present.value() && present.value()->value == holder_ && !erase_all()) return;
+  if (!is_bequeathed_ && present.value() && present.value()->value == holder_ && !erase_all()) return;
   (void)store_.revoke(lease_);
 }
 
@@ -84,7 +94,8 @@ Result<std::string> JobClaim::hold() {
   if (lease_ != 0) {
     const auto left = store_.keep_alive(lease_);
     if (!left && left.failure().kind != FailureKind::kLost) return left.failure();
-    if (left && has_name_) return holder_;
+    // An heir looks each time: one that was given up in its turn may have woken and taken the name for a moment.
+    if (left && has_name_ && inherited_job_ == 0) return holder_;
     if (!left) lease_ = 0;
   }
   has_name_ = false;
@@ -93,12 +104,27 @@ Result<std::string> JobClaim::hold() {
     if (!granted) return granted.failure();
     lease_ = granted.value();
   }
-  const auto outcome = store_.compare_and_swap(kHolder, 0, holder_, lease_);
+  const Result<Revision> replaced = revision_to_replace();
+  if (!replaced) return replaced.failure();
+  const auto outcome = store_.compare_and_swap(kHolder, replaced.value(), holder_, lease_);
   if (!outcome) return outcome.failure();
   const std::optional<StoreEntry>& present = outcome.value().present;
   has_name_ = outcome.value().swapped || (present && present->lease == lease_);
   if (has_name_) return holder_;
   return present ? present->value.substr(0, present->value.find('\n')) : std::string("another process");
+}
+
+/// An heir does not wait for the lease of the launcher before it, as the job may end sooner.
+Result<Revision> JobClaim::revision_to_replace() {
+  if (inherited_job_ == 0) return Revision{0};
+  const auto holder = store_.get(kHolder);
+  if (!holder) return holder.failure();
+  const auto policy = store_.get(kPolicyKey);
+  if (!policy) return policy.failure();
+  if (!policy.value() || policy.value()->created != inherited_job_) {
+    return Failure{FailureKind::kConflict, "the job has ended"};
+  }
+  return holder.value() ? holder.value()->modified : 0;
 }
 
 void JobClaim::take_name(const Assignment& assignment) {

@@ -27,22 +27,28 @@ struct ClaimLimits {
   Pause pause;
 };
 
-/// The first launcher's.
+/// The first launcher's, or that of the first that remains.
 class JobClaim {
  public:
   /// Takes the name, waiting for the lease of a holder that may be dead, and erases what is left under it. `store`
   /// outlives it. Error{kBadInput} where somebody living has the name; Error{kIo} where the store does not answer.
   JobClaim(Store& store, const Assignment& assignment, const ClaimLimits& limits);
+  /// Takes the name over from a launcher that is gone, in the background, unless the store holds another job by then
+  /// than the one whose policy was written at `job_revision`.
+  JobClaim(Store& store, Revision job_revision, const ClaimLimits& limits);
   /// Erases what the job has written, while the name is still its own, and gives the name back.
   ~JobClaim();
   JobClaim(const JobClaim&) = delete;
   JobClaim& operator=(const JobClaim&) = delete;
   /// All launchers have come: from now on the name is only kept.
   void stop_announcing();
+  /// The job goes on without this launcher: the destructor erases nothing.
+  void bequeath() noexcept { is_bequeathed_ = true; }
 
  private:
   void take_name(const Assignment& assignment);
   [[nodiscard]] Result<std::string> hold();
+  [[nodiscard]] Result<Revision> revision_to_replace();
   [[nodiscard]] Result<std::size_t> erase_all();
   void keep(const std::stop_token& stop);
   [[nodiscard]] bool is_announcing();
@@ -51,6 +57,8 @@ class JobClaim {
   ClaimLimits limits_;
   std::string shape_;
   std::string holder_;
+  Revision inherited_job_ = 0;  ///< 0: this is launcher 0
+  bool is_bequeathed_ = false;
   std::atomic<LeaseId> lease_ = 0;
   bool has_name_ = false;  ///< the keeper's, once it runs
   std::mutex mutex_;

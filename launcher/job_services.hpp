@@ -8,11 +8,20 @@
 #include <vector>
 
 #include "concerto/base/ids.hpp"
+#include "concerto/comm/job_policy.hpp"
 
 #include "descriptor.hpp"
 #include "supervisor.hpp"
 
 namespace concerto {
+
+class RunLink;
+
+/// A launcher's place in its job.
+struct JobSeat {
+  JobPolicy policy;
+  std::uint32_t node = 0;  ///< `policy.nodes` or more: it has come late
+};
 
 /// What a rank is given before it starts.
 struct RankGrant {
@@ -66,8 +75,16 @@ class JobServices {
   [[nodiscard]] virtual std::string job() const = 0;
   /// Value of CONCERTO_STORE.
   [[nodiscard]] virtual std::string store() const = 0;
-  /// Before each start of a rank. Error{kIo} where its credentials cannot be handed over.
+  /// Before the first life of a rank that founds the run. Error{kIo} where its credentials cannot be handed over.
   [[nodiscard]] virtual RankGrant admit(Rank rank) = 0;
+
+  [[nodiscard]] virtual JobSeat seat() const { return {}; }
+  /// Lives as long as this; null where there is no store.
+  [[nodiscard]] virtual RunLink* run_link() { return nullptr; }
+  /// From now on this launcher keeps what launcher 0 has kept, and clears it away in the end. Never waits.
+  virtual void inherit_job() {}
+  /// The job goes on: nothing is cleared away when this launcher ends.
+  virtual void bequeath_job() {}
 
   // Publishing never waits; what cannot be published is lost, and others see this launcher's lease end.
   virtual void publish_failure(const JobFailure& failure) = 0;

@@ -69,7 +69,8 @@ Failure unopened(const std::filesystem::path& path) {
   if (error != ENOENT && error != ESTALE) return refused(path, std::strerror(error));
   return {FailureKind::kUnreachable,
           fmt::format("{}: {}; launcher 0 keeps it until each --node-rank is taken; without a shared file system, put "
-                      "its line into CONCERTO_JOIN_TOKEN",
+                      "its line into CONCERTO_JOIN_TOKEN; a job that runs already is entered with --join and the line "
+                      "of concerto job token",
                       path.string(), std::strerror(error))};
 }
 

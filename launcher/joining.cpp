@@ -9,6 +9,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/control_file.hpp"
 #include "concerto/comm/stores.hpp"
 
 #include "join_file.hpp"
@@ -67,9 +68,66 @@ Result<JoinedJob> try_to_join(const JoinApplicant& applicant, const Result<AnyTo
   return JoinedJob{token.value().job, std::move(joined).value()};
 }
 
+/// With the place that it is from.
+std::pair<AnyToken, const char*> late_token_of(const ServiceOptions& options) {
+  if (!options.join_token.empty()) return {parse_any_token(options.join_token, kJoinTokenVariable), kJoinTokenVariable};
+  if (!options.join_file.empty()) {
+    const Result<AnyToken> given = read_join_file(options.join_file);
+    if (given) return {given.value(), "--join-file"};
+    const bool is_missing = given.failure().kind == FailureKind::kUnreachable;
+    throw Error(ErrorCode::kBadInput,
+                is_missing ? options.join_file.string() + " is not there; write the line of concerto job token into it"
+                           : given.failure().message,
+                "--join-file");
+  }
+  if (options.assignment.job.empty() && options.control_file.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("needs the line of concerto job token in {} or --join-file; on the machine of launcher 0, "
+                            "--job or --control-file will do",
+                            kJoinTokenVariable),
+                "--join");
+  }
+  const JobContact contact = find_control_file(options.assignment.job, options.control_file).contact;
+  JoinToken token = make_late_token(contact, std::chrono::system_clock::now() + options.join_limit + kBackdating);
+  token.address = contact.address_from(options.host);
+  return {token, "--join"};
+}
+
+JoinedJob join_late(const ServiceOptions& options) {
+  const auto [given, source] = late_token_of(options);
+  const bool is_advance = std::holds_alternative<AdvanceToken>(given);
+  if (is_advance && options.assignment.rendezvous.empty()) {
+    throw Error(ErrorCode::kBadInput, "is needed with a token made in advance, which names no address", "--rendezvous");
+  }
+  const JoinApplicant applicant(JoinPurpose::kLate);
+  const auto end = std::chrono::steady_clock::now() + options.join_limit;
+  for (;;) {
+    Result<JoinedJob> joined = try_to_join(applicant, given, options.assignment, kFirstTry);
+    if (joined) return std::move(joined).value();
+    const Failure& failure = joined.failure();
+    if (!may_pass(failure)) throw Error(ErrorCode::kBadInput, failure.message, source);
+    // Only a token made in advance can be older than its job.
+    if ((!is_advance && failure.kind == FailureKind::kUnreachable) || std::chrono::steady_clock::now() >= end) {
+      throw Error(ErrorCode::kIo,
+                  "the job has ended, or its launcher 0 cannot be reached from here: " + failure.message, "--join");
+    }
+    options.pause("launcher 0: " + failure.message);
+  }
+}
+
+/// The token is right, and another launcher has had this one's number. That may be its dead forerunner, so the failure
+/// is one that a scheduler retries.
+JoinedJob join_as_successor(const AnyToken& given, const Assignment& assignment, const std::string& refusal) {
+  Result<JoinedJob> joined = try_to_join(JoinApplicant(JoinPurpose::kLate), given, assignment, kFirstTry);
+  if (!joined) throw Error(ErrorCode::kIo, refusal, "--rendezvous");
+  joined.value().refusal = refusal;
+  return std::move(joined).value();
+}
+
 }  // namespace
 
 JoinedJob join_job(const ServiceOptions& options) {
+  if (options.is_late) return join_late(options);
   const Assignment& assignment = options.assignment;
   const auto end = std::chrono::steady_clock::now() + options.join_limit;
   const auto left = [end] {
@@ -90,8 +148,7 @@ JoinedJob join_job(const ServiceOptions& options) {
     if (kind == FailureKind::kTimeout) longest = std::max(longest, store_patience(assignment.nodes));
     if (kind == FailureKind::kConflict) throw Error(ErrorCode::kBadInput, reason);
     if (kind == FailureKind::kRefused && given && std::holds_alternative<AdvanceToken>(given.value())) {
-      // The token is right, and launcher 0 may not know yet that this one's forerunner is dead: worth a retry.
-      throw Error(ErrorCode::kIo, reason, "--rendezvous");
+      return join_as_successor(given.value(), assignment, reason);
     }
     const bool is_other_job = given && is_of_another_job(given.value(), assignment);
     const char* const place = is_other_job ? "--job" : source;

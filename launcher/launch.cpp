@@ -16,6 +16,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/machine_name.hpp"
 #include "concerto/base/processors.hpp"
+#include "concerto/comm/control_file.hpp"
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/stores.hpp"
 
@@ -124,6 +125,10 @@ std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& mac
   // In a large job a sign of life may queue behind the handshakes of all others.
   serving.lost_after = plan.options.lost_after.value_or(std::min(store_patience(plan.assignment.nodes), Tick{25'000}));
   serving.store_silence = plan.options.store_silence;
+  serving.control_file = plan.options.control_file;
+  serving.is_late = plan.options.joins;
+  serving.policy = plan.policy;
+  if (const auto life = plan.options.certificate_life_s) serving.certificate_life = std::chrono::seconds(*life);
   serving.host = machine_name();
   auto remind_at = std::chrono::steady_clock::now() + kFirstReminder;
   serving.pause = [&](const std::string& awaited) {
@@ -151,21 +156,46 @@ void allow_connections(const Assignment& assignment) {
               "open files");
 }
 
-int run_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
+RecoveryOptions recovery_of(const LaunchPlan& plan, const JobSeat& seat) {
+  RecoveryOptions options;
+  options.policy = seat.policy;
+  options.node = seat.node;
+  if (seat.node >= seat.policy.nodes) options.entries = plan.assignment.ranks_per_node;
+  options.is_successor = options.entries > 0 && !plan.options.joins;
+  options.serves_store = seat.node == 0 && !is_etcd(plan.assignment.rendezvous);
+  if (has_devices(plan)) options.slots = plan.assignment.ranks_per_node;
+  options.join_limit = plan.options.join_limit;
+  return options;
+}
+
+int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   allow_connections(plan.assignment);
   std::unique_ptr<JobServices> services = find_job(plan, machine, guard);
+  const JobSeat seat = services->seat();
+  const bool has_own_limits = plan.options.max_restarts || plan.options.min_ranks || plan.options.max_ranks;
+  if (has_own_limits && !plan.options.joins && seat.policy != plan.policy) {
+    std::cerr << fmt::format("{}: launcher 0 has other --max-restarts, --min-ranks or --max-ranks; its are used\n",
+                             kName);
+  }
+  take_seat(plan, seat);
   DriveOptions options;
+  options.recovery = recovery_of(plan, seat);
   options.name = kName;
   options.log_folder = plan.options.log_folder;
   options.log_bytes = std::uint64_t{plan.options.log_size_mib} << 20U;
   options.supervisor.rendezvous = plan.assignment.rendezvous;
-  options.supervisor.node = plan.assignment.node_rank;
-  options.supervisor.nodes = plan.assignment.nodes;
+  options.supervisor.node = seat.node;
+  options.supervisor.nodes = seat.policy.nodes;
   options.supervisor.grace = plan.options.grace;
   if (!plan.options.is_grace_given) options.supervisor.keeping_grace = std::chrono::minutes(10) - plan.options.grace;
   options.supervisor.fails_on_sigterm = plan.options.fails_on_sigterm;
   options.supervisor.time_limit = plan.options.time_limit;
-  for (const RankPlan& rank : plan.ranks) options.supervisor.ranks.push_back(rank.job.rank);
+  if (options.recovery.entries == 0) {
+    for (const RankPlan& rank : plan.ranks) options.supervisor.ranks.push_back(rank.job.rank);
+  }
+  options.joining_process_of = [&](const StartLife& start, const RankGrant& grant) {
+    return process_of(plan, plan_joining(plan, start.life.first, start.slot), machine, *services, grant);
+  };
   options.process_of = [&](Rank rank, const RankGrant& grant) {
     return process_of(plan, plan.ranks[rank - plan.assignment.first_rank()], machine, *services, grant);
   };
@@ -184,7 +214,9 @@ int launch(const std::vector<std::string>& arguments) {
   const LaunchPlan plan = make_plan(*options, machine, random_job_name(), found_program(*options, machine));
   for (const std::string& notice : plan.notices) std::cerr << kName << ": " << notice << std::endl;
   if (options->is_dry_run) {
-    print_plan(plan, machine, std::cout);
+    LaunchPlan seated = plan;
+    take_seat(seated, {plan.policy, plan.assignment.node_rank});
+    print_plan(seated, machine, std::cout);
     if (!std::cout.flush()) throw Error(ErrorCode::kIo, "cannot be written", "standard output");
     return 0;
   }
@@ -192,7 +224,11 @@ int launch(const std::vector<std::string>& arguments) {
   const auto body = [&](Descriptor guard) {
     return with_errors_reported([&] { return run_job(plan, machine, guard); });
   };
-  return run_guarded(body, [](const char* line) { std::cerr << kName << ": error: " << line << std::endl; });
+  const int status =
+      run_guarded(body, [](const char* line) { std::cerr << kName << ": error: " << line << std::endl; });
+  // A launcher that was killed has left its own. One that joins has only read its file, which may be a copy.
+  if (!options->joins) remove_stale_control_files(options->control_file);
+  return status;
 }
 
 }  // namespace

@@ -23,6 +23,10 @@ std::uint64_t MemoryKills::kills() const {
   return 0;
 }
 
+void MemoryKills::age() {
+  explained_ = std::max(explained_, std::exchange(aged_, kills()));
+}
+
 std::string MemoryKills::explain_kill() {
   if (kills() <= explained_) return {};
   ++explained_;

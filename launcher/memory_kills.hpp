@@ -16,12 +16,15 @@ class MemoryKills {
   /// For a process that SIGKILL has ended: the cause, with the least limit and the remedy, if there has been a kill
   /// that explains no other yet. Else empty, also where nothing can be read.
   [[nodiscard]] std::string explain_kill();
+  /// Forgets the kills from before the last call: they have hit other processes of the group.
+  void age();
 
  private:
   [[nodiscard]] std::uint64_t kills() const;
 
   std::vector<ControlGroup> groups_;
   std::uint64_t explained_;
+  std::uint64_t aged_ = 0;  ///< kills at the last age()
 };
 
 }  // namespace concerto

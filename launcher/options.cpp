@@ -11,7 +11,9 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/job_policy.hpp"
 #include "concerto/comm/join.hpp"
+#include "concerto/comm/trust.hpp"
 
 #include "variables.hpp"
 
@@ -22,12 +24,13 @@ constexpr const char* kAbout =
     "concerto-launch [OPTIONS] -- PROGRAM [ARGUMENTS]\n\n"
     "Starts the ranks of a Concerto run, here or as part of a job on several machines, passes their output and "
     "signals\n"
-    "on, and ends them all when one fails.";
+    "on, starts again those that are lost, and ends them all when one fails.";
 
 constexpr const char* kFooter = R"(Examples:
   concerto-launch --nproc-per-node 4 -- concerto train run.toml
   srun --ntasks-per-node=1 concerto-launch --nproc-per-node 8 -- concerto train run.toml
   srun -n 8 concerto-launch -- concerto train run.toml
+  concerto-launch --join --job NAME -- concerto train run.toml
   concerto-launch --dry-run --nproc-per-node 2 -- concerto train run.toml
 
 Under Slurm (srun) and in a Kubernetes Indexed Job, nodes, node rank and rendezvous come from the environment;
@@ -36,12 +39,12 @@ Rank r of a machine gets the r-th visible GPU and an equal share of the processo
 Each rank finds in its environment who it is: CONCERTO_JOB,
 CONCERTO_RANK, CONCERTO_WORLD_SIZE, CONCERTO_LOCAL_RANK, CONCERTO_LOCAL_SIZE, CONCERTO_NODE_RANK, CONCERTO_INCARNATION,
 CONCERTO_STORE, CONCERTO_CREDENTIALS; with etcd the files that were named here, as CONCERTO_STORE_AUTHORITY,
-CONCERTO_STORE_CERTIFICATE, CONCERTO_STORE_KEY, CONCERTO_STORE_CREDENTIALS.
+CONCERTO_STORE_CERTIFICATE, CONCERTO_STORE_KEY, CONCERTO_STORE_CREDENTIALS; and CONCERTO_JOINS where the run has begun.
 
 Ctrl-C and SIGTERM are passed on to the ranks and waited for; a second one kills them.
-Exit status: 0 if all ranks ended with 0; otherwise that of the rank that failed first (128 + signal where it was ended
-by one, 130 on Ctrl-C); 124 when the time limit was over; 2 where the command is wrong; 1 where the system refused
-something.)";
+Exit status: 0 if all ranks ended with 0, or the job survived those that did not; otherwise that of the rank that
+failed first (128 + signal where it was ended by one, 130 on Ctrl-C); 124 when the time limit was over; 2 where the
+command is wrong; 1 where the system refused something.)";
 
 CLI::Validator whole(std::uint32_t lowest, std::uint32_t highest) {
   const auto problem = [lowest, highest](const std::string& text) -> std::string {
@@ -104,6 +107,39 @@ void add_store_files(CLI::App& program, LauncherOptions& options) {
                    "etcd on another machine without certificates: nobody listens on this network");
 }
 
+void add_membership(CLI::App& program, LauncherOptions& options) {
+  program
+      .add_option("--max-restarts", options.max_restarts,
+                  "how often, in the whole job, a rank of a run that has died by a signal or with its machine is "
+                  "started again (default 3 times the ranks)")
+      ->type_name("N")
+      ->check(whole(0, 1'000'000'000));
+  program
+      .add_option("--min-ranks", options.min_ranks,
+                  "go on with fewer ranks, down to so many, when a machine is lost or no restart is left")
+      ->type_name("M")
+      ->check(whole(1, kHighestMaxRanks));
+  program
+      .add_option("--max-ranks", options.max_ranks,
+                  "to which --join may let the job grow (default twice the ranks, at least 8 more)")
+      ->type_name("M")
+      ->check(whole(1, kHighestMaxRanks));
+  program.add_flag("--join", options.joins,
+                   "add ranks to a job that runs: by a token of `concerto job token`, or by --job, with etcd or on the "
+                   "machine of launcher 0");
+  program
+      .add_option(
+          "--control-file", options.control_file,
+          "where launcher 0 keeps what `concerto job` needs to reach the job (default: found by the job's name)")
+      ->type_name("FILE");
+  program
+      .add_option("--certificate-life", options.certificate_life_s,
+                  "of the certificates of ranks and launchers, which are renewed in time (default 7 days)")
+      ->type_name("SECONDS")
+      ->check(whole(static_cast<std::uint32_t>(std::chrono::seconds(kShortestCertificateLife).count()),
+                    static_cast<std::uint32_t>(std::chrono::seconds(kAuthorityLife).count())));
+}
+
 void declare(CLI::App& program, LauncherOptions& options) {
   constexpr std::uint32_t kMostNodes = 65'536;
   constexpr std::uint32_t kMostRanks = 4'096;
@@ -131,8 +167,10 @@ void declare(CLI::App& program, LauncherOptions& options) {
       ->envname("CONCERTO_JOIN_FILE");
   program.add_flag("--new-join-token")
       ->description("print a token to give to every launcher, the first too, in CONCERTO_JOIN_TOKEN or as --join-file");
+  add_membership(program, options);
   add_store_files(program, options);
-  add_seconds(program, "--join-limit", options.join_limit, "until every launcher must have come (default 300)");
+  add_seconds(program, "--join-limit", options.join_limit,
+              "until every launcher must have come, and a rank that starts later have joined (default 300)");
   add_seconds(program, "--lost-after", options.lost_after,
               "until a launcher that is not heard of counts as lost (default 5; up to 25 above 100 launchers)");
   add_seconds(program, "--store-silence", options.store_silence,

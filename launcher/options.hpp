@@ -33,6 +33,12 @@ struct LauncherOptions {
   std::chrono::milliseconds time_limit{0};
   bool fails_on_sigterm = false;
   bool is_dry_run = false;
+  std::optional<std::uint32_t> max_restarts;  ///< these three: nothing where they are not given
+  std::optional<Rank> min_ranks;
+  std::optional<Rank> max_ranks;
+  bool joins = false;
+  std::string control_file;
+  std::optional<std::uint32_t> certificate_life_s;
   std::vector<std::string> command;  ///< the program to run and its arguments, never empty
 };
 

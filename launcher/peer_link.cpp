@@ -75,13 +75,26 @@ std::optional<std::string> host_of_launcher(Store& store, std::uint32_t node) {
   return found && found.value() ? std::optional(found.value()->value) : std::nullopt;
 }
 
+Result<std::set<std::uint32_t>> working_launchers(Store& store) {
+  const auto listing = store.list(kPrefix);
+  if (!listing) return listing.failure();
+  std::set<std::uint32_t> nodes;
+  for (const StoreEntry& entry : listing.value().entries) {
+    if (entry.key == kFailureKey) return std::set<std::uint32_t>();
+    const std::string_view rest = std::string_view(entry.key).substr(kPrefix.size());
+    const auto node = whole_number(rest.substr(0, rest.find('/')));
+    if (node && rest.ends_with("/alive")) nodes.insert(*node);
+    if (node && rest.ends_with("/ended")) nodes.erase(*node);
+  }
+  return nodes;
+}
+
 class PeerLink::Impl {
  public:
   Impl(Store& store, const PeerLinkOptions& options)
       : store_(store),
         options_(options),
         wake_(eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK)),
-        seat_(fmt::format("seats/{}", options.node)),
         // Numbers of processes repeat in containers.
         occupant_(fmt::format("process {} on {}\n{}", ::getpid(), options.host, std::random_device()())),
         judge_(options.lost_after, options.store_silence, link_time()) {
@@ -91,14 +104,9 @@ class PeerLink::Impl {
     const auto required = [&](const char* doing, const auto& call) {
       return patiently(doing, patience, options_.pause, call);
     };
-    const SwapOutcome seat = required("taking a seat", [&] { return store_.compare_and_swap(seat_, 0, occupant_); });
-    if (!seat.swapped && seat.present && seat.present->value != occupant_) {
-      const std::string& other = seat.present->value;
-      throw Error(ErrorCode::kBadInput,
-                  fmt::format("{} is launcher {} of this job already; each launcher needs a number of its own",
-                              other.substr(0, other.find('\n')), options_.node),
-                  "--node-rank");
-    }
+    take_seat(patience);
+    // Those that have no key any more are not waited for.
+    for (std::uint32_t node = 0; options_.is_late && node < options_.nodes; ++node) take_presence(node, nullptr);
     take_presence(options_.node, &options_.host);
     Store::Listing listing = required("listing launchers", [&] { return store_.list(kPrefix); });
     std::ranges::sort(listing.entries, {}, &StoreEntry::modified);
@@ -139,6 +147,7 @@ class PeerLink::Impl {
   void say(std::string_view word, int value = 1) { publish(key_of(options_.node, word), std::to_string(value)); }
 
   [[nodiscard]] int wake_descriptor() const noexcept { return wake_.get(); }
+  [[nodiscard]] std::uint32_t node() const noexcept { return options_.node; }
   [[nodiscard]] bool have_all_joined() const noexcept { return have_all_joined_.load(); }
 
   std::vector<PeerEvent> take_events() {
@@ -149,6 +158,27 @@ class PeerLink::Impl {
   }
 
  private:
+  void take_seat(Tick patience) {
+    if (options_.is_late) options_.node = options_.nodes;
+    for (;; ++options_.node) {
+      seat_ = fmt::format("seats/{}", options_.node);
+      const SwapOutcome seat = patiently("taking a seat", patience, options_.pause,
+                                         [&] { return store_.compare_and_swap(seat_, 0, occupant_); });
+      if (seat.swapped || !seat.present || seat.present->value == occupant_) return;
+      if (options_.is_late) continue;
+      const std::string& other = seat.present->value;
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("{} is launcher {} of this job already; each launcher needs a number of its own",
+                              other.substr(0, other.find('\n')), options_.node),
+                  "--node-rank");
+    }
+  }
+
+  /// A launcher that has started its job alone leaves it to the ranks to judge the store, until others depend on it.
+  [[nodiscard]] bool is_alone() const {
+    return options_.nodes == 1 && options_.node == 0 && (is_embedded() || !has_late_peers_);
+  }
+
   void tell(PeerEvent event) {
     const std::lock_guard lock(mutex_);
     if (events_.empty()) eventfd_write(wake_.get(), 1);
@@ -170,6 +200,7 @@ class PeerLink::Impl {
       if (is_gone_) return;
       give_store_up();
     }
+    if (is_alone()) return;
     const bool is_peer = is_embedded() && options_.node > 0;
     tell(StoreGone{
         is_peer, is_peer ? evidence : fmt::format("the job's store, {}, is lost: {}", store_.description(), evidence)});
@@ -235,7 +266,7 @@ class PeerLink::Impl {
     if (lease_ != 0) {
       const auto left = store_.keep_alive(lease_);
       if (left) return {};
-      if (left.failure().kind != FailureKind::kLost || is_embedded()) return left.failure();
+      if (left.failure().kind != FailureKind::kLost || (is_embedded() && !is_alone())) return left.failure();
       lease_ = 0;
     }
     // The job may have ended meanwhile, and another may have its name.
@@ -263,7 +294,7 @@ class PeerLink::Impl {
         take(event.entry.key, event.is_deletion ? nullptr : &event.entry.value);
         seen_ = std::max(seen_, event.entry.modified);
       }
-      judge_store();
+      if (!is_alone()) judge_store();
       judge_peers();
       if (!have_all_joined_ && !is_late_ && link_time() > late_at) report_late();
       if (is_embedded() && options_.node > 0 && !batch.value().events.empty()) {
@@ -287,7 +318,7 @@ class PeerLink::Impl {
     const std::string_view rest = std::string_view(key).substr(kPrefix.size());
     const std::size_t slash = rest.find('/');
     const auto node = whole_number(rest.substr(0, slash));
-    if (slash == std::string_view::npos || !node || *node >= options_.nodes) return;
+    if (slash == std::string_view::npos || !node) return;
     const std::string_view what = rest.substr(slash + 1);
     if (what == "alive") take_presence(*node, value);
     if (value == nullptr) return;
@@ -302,7 +333,8 @@ class PeerLink::Impl {
 
   void take_presence(std::uint32_t node, const std::string* host) {
     if (host != nullptr && joined_.insert(node).second) {
-      have_all_joined_ = joined_.size() == options_.nodes;
+      if (node >= options_.nodes) has_late_peers_ = true;
+      if (options_.is_late || (node < options_.nodes && ++founders_ == options_.nodes)) have_all_joined_ = true;
       tell(PeerJoined{node, *host});
     }
     if (node == options_.node || left_.contains(node)) return;
@@ -358,6 +390,7 @@ class PeerLink::Impl {
   std::string seat_;
   std::string occupant_;
   std::atomic<bool> have_all_joined_{false};
+  std::atomic<bool> has_late_peers_{false};
   std::atomic<bool> has_failed_{false};
   std::atomic<bool> is_gone_{false};  ///< the store, or this launcher from it
   LeaseId lease_ = 0;                 ///< the writing thread's
@@ -365,6 +398,7 @@ class PeerLink::Impl {
   // The watching thread's.
   std::set<std::uint32_t> joined_;
   std::set<std::uint32_t> left_;
+  std::uint32_t founders_ = 0;  ///< among those that have joined
   Revision seen_ = 0;
   StoreHealth health_ = StoreHealth::kAnswering;
   bool is_late_ = false;
@@ -406,6 +440,10 @@ int PeerLink::wake_descriptor() const noexcept {
 
 std::vector<PeerEvent> PeerLink::take_events() {
   return impl_->take_events();
+}
+
+std::uint32_t PeerLink::node() const noexcept {
+  return impl_->node();
 }
 
 bool PeerLink::have_all_joined() const noexcept {

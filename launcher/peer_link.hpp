@@ -10,6 +10,7 @@
 #include <cstdint>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <vector>
 
@@ -28,7 +29,8 @@ struct PeerLinkOptions {
   /// How long a store that does not answer is waited for; nothing: it is in launcher 0.
   std::optional<std::chrono::milliseconds> store_silence;
   std::string host;
-  Pause pause;  ///< during the construction
+  Pause pause;           ///< during the construction
+  bool is_late = false;  ///< it takes the first free number from `nodes` on, in the place of `node`
 };
 
 /// Two threads: one writes, one watches. Publishing is in the order of the calls.
@@ -50,6 +52,8 @@ class PeerLink {
   /// Readable when take_events() has something.
   [[nodiscard]] int wake_descriptor() const noexcept;
   [[nodiscard]] std::vector<PeerEvent> take_events();
+  /// Which launcher this is.
+  [[nodiscard]] std::uint32_t node() const noexcept;
   /// Whether every launcher has been there.
   [[nodiscard]] bool have_all_joined() const noexcept;
 
@@ -62,6 +66,8 @@ class PeerLink {
 void fail_job(Store& store, const JobFailure& failure);
 /// The machine on which launcher `node` lives now; nothing also where the store does not answer.
 [[nodiscard]] std::optional<std::string> host_of_launcher(Store& store, std::uint32_t node);
+/// Those whose leases last and whose ranks have not ended; none where the job has failed. One call.
+[[nodiscard]] Result<std::set<std::uint32_t>> working_launchers(Store& store);
 
 [[nodiscard]] std::string to_json(const JobFailure& failure);
 /// Error{kCorrupt} for what to_json did not write.

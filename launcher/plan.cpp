@@ -6,8 +6,10 @@
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/comm/join.hpp"
+#include "concerto/comm/trust.hpp"
 
 #include "devices.hpp"
 
@@ -39,6 +41,23 @@ void share_processors(const LaunchPlan& plan, const Machine& machine, std::uint3
   if (!rank.processors.empty()) rank.threads = rank.processors.size();
 }
 
+JobPolicy policy_of(const LauncherOptions& options, const Assignment& assignment) {
+  const Rank ranks = assignment.world_size();
+  const JobPolicy policy{assignment.nodes, assignment.ranks_per_node, options.max_restarts.value_or(3 * ranks),
+                         options.min_ranks.value_or(0), options.max_ranks.value_or(std::max(2 * ranks, ranks + 8))};
+  if (policy.min_ranks > ranks) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("must be at most the {} that the job starts with, not {}", ranks, policy.min_ranks),
+                "--min-ranks");
+  }
+  if (policy.max_ranks < ranks) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("must be at least the {} that the job starts with, not {}", ranks, policy.max_ranks),
+                "--max-ranks");
+  }
+  return policy;
+}
+
 }  // namespace
 
 LaunchPlan make_plan(const LauncherOptions& options, const Machine& machine, const std::string& job,
@@ -47,9 +66,12 @@ LaunchPlan make_plan(const LauncherOptions& options, const Machine& machine, con
   plan.options = options;
   plan.assignment = assign(options, machine.environment);
   Assignment& assignment = plan.assignment;
-  if (assignment.job.empty() && assignment.node_rank == 0) assignment.job = job;
+  if (assignment.job.empty() && assignment.node_rank == 0 && !options.joins) assignment.job = job;
   plan.program = program;
   plan.notices = assignment.notices;
+  if (!options.control_file.empty() && is_etcd(assignment.rendezvous)) {
+    plan.notices.emplace_back("--control-file is not used with etcd: `concerto job` takes the name and --rendezvous");
+  }
   const DevicePlan devices = plan_devices(options.devices, machine.environment, machine.devices, assignment.local_rank,
                                           assignment.ranks_per_node, assignment.local_size);
   plan.notices.insert(plan.notices.end(), devices.notices.begin(), devices.notices.end());
@@ -66,7 +88,34 @@ LaunchPlan make_plan(const LauncherOptions& options, const Machine& machine, con
     share_processors(plan, machine, i, rank);
     plan.ranks.push_back(std::move(rank));
   }
+  if (!options.joins) plan.policy = policy_of(options, assignment);
   return plan;
+}
+
+void take_seat(LaunchPlan& plan, const JobSeat& seat) {
+  plan.policy = seat.policy;
+  for (RankPlan& rank : plan.ranks) {
+    rank.job.node_rank = seat.node;
+  }
+}
+
+bool has_devices(const LaunchPlan& plan) {
+  return !plan.ranks.front().device.value_or("").empty();
+}
+
+RankPlan plan_joining(const LaunchPlan& plan, Rank rank, std::uint32_t slot) {
+  const auto planned = static_cast<std::uint32_t>(plan.ranks.size());
+  RankPlan life = plan.ranks[slot % planned];
+  if (slot >= planned) {
+    life.job.local_size = std::min(life.job.local_size + slot + 1 - planned, plan.policy.max_ranks);
+    life.job.local_rank = life.job.local_size - 1;
+    life.threads = std::max<std::size_t>(life.threads * planned / (slot + 1), 1);
+    life.processors.clear();
+  }
+  life.job.rank = rank;
+  life.job.world_size = std::max({plan.policy.world_size(), rank + 1, life.job.local_size});
+  life.job.joins = true;
+  return life;
 }
 
 namespace {
@@ -98,6 +147,8 @@ ProcessSpec process_of(const LaunchPlan& plan, const RankPlan& rank, const Machi
   erase_job_environment(spec.environment);  // of a job that the launcher itself may be part of
   spec.environment.erase(kJoinTokenVariable);
   for (auto& [name, value] : additions(rank, job, machine)) spec.environment[name] = value;
+  if (const auto life = plan.options.certificate_life_s)
+    spec.environment[kCertificateLifeVariable] = std::to_string(*life);
   spec.processors = rank.processors;
   spec.credentials = grant.credentials.get();
   return spec;
@@ -106,14 +157,19 @@ ProcessSpec process_of(const LaunchPlan& plan, const RankPlan& rank, const Machi
 void print_plan(const LaunchPlan& plan, const Machine& machine, std::ostream& out) {
   const Assignment& assignment = plan.assignment;
   out << fmt::format("job         {}\n", assignment.job.empty() ? "as launcher 0 names it" : assignment.job);
+  if (plan.options.joins) {
+    out << fmt::format("ranks       {}, with the lowest numbers that are free in the running job\n", plan.ranks.size());
+    out << fmt::format("program     {}\n", plan.program);
+    return;
+  }
   out << fmt::format("launchers   {}, this is {}\n", assignment.nodes, assignment.node_rank);
   out << fmt::format("ranks       {} to {} of {}\n", plan.ranks.front().job.rank, plan.ranks.back().job.rank,
                      assignment.world_size());
   if (!assignment.rendezvous.empty()) out << fmt::format("rendezvous  {}\n", assignment.rendezvous);
-  const std::string store = is_etcd(assignment.rendezvous) ? "etcd, at the rendezvous"
-                            : assignment.nodes == 1        ? "in this launcher, at a free port of 127.0.0.1"
-                            : assignment.node_rank == 0    ? "in this launcher, at the rendezvous"
-                                                           : "in launcher 0, at the rendezvous";
+  const std::string store = is_etcd(assignment.rendezvous)  ? "etcd, at the rendezvous"
+                            : assignment.rendezvous.empty() ? "in this launcher, at a free port of 127.0.0.1"
+                            : assignment.node_rank == 0     ? "in this launcher, at the rendezvous"
+                                                            : "in launcher 0, at the rendezvous";
   out << fmt::format("store       {}\n", store);
   if (!plan.options.join_file.empty()) out << fmt::format("join file   {}\n", plan.options.join_file);
   out << fmt::format("program     {}\n", plan.program);
@@ -121,6 +177,10 @@ void print_plan(const LaunchPlan& plan, const Machine& machine, std::ostream& ou
   for (const std::string& word : plan.options.command) command += (command.empty() ? "" : " ") + word;
   out << fmt::format("command     {}\n", command);
   out << fmt::format("grace       {} s\n", static_cast<double>(plan.options.grace.count()) / 1000.0);
+  out << fmt::format("restarts    up to {}, then {}\n", plan.policy.max_restarts,
+                     plan.policy.min_ranks == 0
+                         ? "a loss ends the job"
+                         : fmt::format("on with fewer ranks, down to {}", plan.policy.min_ranks));
   if (plan.options.time_limit.count() > 0) {
     out << fmt::format("time limit  {} s\n", static_cast<double>(plan.options.time_limit.count()) / 1000.0);
   }

@@ -35,11 +35,22 @@ struct LaunchPlan {
   std::string program;  ///< path
   std::vector<RankPlan> ranks;
   std::vector<std::string> notices;
+  JobPolicy policy;
 };
 
 /// `job` names the job where nothing else does and this is its first launcher; the program has been found at `program`.
 [[nodiscard]] LaunchPlan make_plan(const LauncherOptions& options, const Machine& machine, const std::string& job,
                                    const std::string& program);
+
+/// Launcher 0's policy in the place of this one's, and the number that this launcher has got.
+void take_seat(LaunchPlan& plan, const JobSeat& seat);
+
+/// Whether each rank has a GPU, so that there is no room for more of them than were planned.
+[[nodiscard]] bool has_devices(const LaunchPlan& plan);
+
+/// A life that joins a run, with the GPU and the processors of the plan's rank at `slot`. Beyond these it is bound to
+/// nothing, and has the threads of an equal share among all.
+[[nodiscard]] RankPlan plan_joining(const LaunchPlan& plan, Rank rank, std::uint32_t slot);
 
 /// What to start for a rank of the plan, now that names, store and grant are known.
 [[nodiscard]] ProcessSpec process_of(const LaunchPlan& plan, const RankPlan& rank, const Machine& machine,

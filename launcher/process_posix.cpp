@@ -229,6 +229,11 @@ void signal_group(pid_t leader, int number) noexcept {
   ::kill(-leader, number);
 }
 
+bool is_stopped(pid_t child) noexcept {
+  siginfo_t info{};
+  return ::waitid(P_PID, static_cast<id_t>(child), &info, WSTOPPED | WNOHANG | WNOWAIT) == 0 && info.si_pid == child;
+}
+
 std::vector<DeadProcess> collect_dead_children(const std::function<void(pid_t)>& before_reaping) {
   std::vector<DeadProcess> dead;
   for (;;) {

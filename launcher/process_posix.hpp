@@ -51,6 +51,9 @@ struct StartedProcess {
 /// Signals the group that `leader` leads. Nothing happens where it is gone.
 void signal_group(pid_t leader, int number) noexcept;
 
+/// Whether a signal has stopped that child, and none has continued it.
+[[nodiscard]] bool is_stopped(pid_t child) noexcept;
+
 struct DeadProcess {
   pid_t id = 0;
   ExitStatus status;

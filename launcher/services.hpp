@@ -8,6 +8,9 @@
 #include <memory>
 #include <string>
 
+#include "concerto/comm/job_policy.hpp"
+#include "concerto/comm/trust.hpp"
+
 #include "assignment.hpp"
 #include "job_services.hpp"
 #include "patience.hpp"
@@ -28,6 +31,10 @@ struct ServiceOptions {
   Pause pause;
   /// Called before something is made that must be cleared away; nobody is waited for after it.
   std::function<void()> done_waiting = [] {};
+  std::filesystem::path control_file{};  ///< empty: the default for the job's name
+  bool is_late = false;                  ///< the job has begun without this launcher, whatever `assignment` says
+  JobPolicy policy{};                    ///< counts in launcher 0 alone
+  std::chrono::seconds certificate_life = kCertificateLife;
 };
 
 /// With etcd: launcher 0 claims the job's name and clears what an earlier run has left under it, the others wait for

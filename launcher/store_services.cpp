@@ -6,6 +6,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "succession.hpp"
+
 namespace concerto {
 namespace {
 
@@ -56,15 +58,22 @@ std::vector<PeerEvent> StoreServices::take_events() {
 
 void StoreServices::meet_peers(const ServiceOptions& options) {
   const Assignment& assignment = options.assignment;
-  if (assignment.nodes == 1) return;
+  const auto [policy, revision] = agree_on_policy(*client_, options);
   const auto silence = is_etcd(assignment.rendezvous) ? std::optional(options.store_silence) : std::nullopt;
-  peers_ =
-      std::make_unique<PeerLink>(*client_, PeerLinkOptions{assignment.node_rank, assignment.nodes, options.lost_after,
-                                                           options.join_limit, silence, options.host, options.pause});
+  peers_ = std::make_unique<PeerLink>(
+      *client_, PeerLinkOptions{assignment.node_rank, policy.nodes, options.lost_after, options.join_limit, silence,
+                                options.host, options.pause, options.is_late});
+  seat_ = {policy, peers_->node()};
+  job_revision_ = revision;
+  run_ = std::make_unique<RunLink>(*client_, revision,
+                                   [this](Rank rank, Incarnation life) { return credentials_of(rank, life); });
 }
 
 void StoreServices::leave() noexcept {
+  if (run_) run_->stop();
   peers_.reset();
+  if (client_) client_->limit_calls(Tick{1});
+  run_.reset();
   client_.reset();
 }
 

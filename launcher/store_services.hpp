@@ -9,6 +9,7 @@
 
 #include "job_services.hpp"
 #include "peer_link.hpp"
+#include "run_link.hpp"
 #include "services.hpp"
 
 namespace concerto {
@@ -19,6 +20,8 @@ class StoreServices : public JobServices {
   [[nodiscard]] std::string job() const final { return job_; }
   /// Its first life: nobody else has this launcher's seat, so nobody else has started this rank.
   [[nodiscard]] RankGrant admit(Rank rank) final;
+  [[nodiscard]] JobSeat seat() const final { return seat_; }
+  [[nodiscard]] RunLink* run_link() final { return run_.get(); }
   void publish_failure(const JobFailure& failure) final;
   void publish_stopping(int signal) final;
   void publish_ended() final;
@@ -27,7 +30,7 @@ class StoreServices : public JobServices {
   [[nodiscard]] std::vector<PeerEvent> take_events() final;
 
  protected:
-  /// To be read from a descriptor; none where ranks need none.
+  /// To be read from a descriptor; none where ranks need none. For later lives from a thread that leave() ends.
   [[nodiscard]] virtual Descriptor credentials_of(Rank rank, Incarnation incarnation) = 0;
   /// When all launchers have been there, perhaps again and again.
   virtual void stop_inviting() {}
@@ -40,6 +43,11 @@ class StoreServices : public JobServices {
   std::string job_;
   std::unique_ptr<Store> client_;
   std::unique_ptr<PeerLink> peers_;
+  Revision job_revision_ = 0;  ///< at which the job's policy was written
+
+ private:
+  JobSeat seat_;
+  std::unique_ptr<RunLink> run_;
 };
 
 /// A text that a child can read from a descriptor and nobody finds in a file system.

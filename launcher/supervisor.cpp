@@ -13,7 +13,6 @@
 namespace concerto {
 namespace {
 
-constexpr int kTimedOut = 124;  // as timeout(1) has it
 constexpr int kRefused = 1;
 constexpr int kSignalBase = 128;
 /// For those who have joined to hear that the job is called off.
@@ -80,8 +79,10 @@ std::string numbered(const std::string& noun, const std::vector<std::uint32_t>& 
   return begin == numbers.size() ? text : fmt::format("{} and {} more", text, numbers.size() - begin);
 }
 
-Supervisor::Supervisor(SupervisorOptions options) : options_(std::move(options)) {
-  CONCERTO_CHECK(!options_.ranks.empty() && options_.node < options_.nodes, "a launcher of no ranks or of no job");
+Supervisor::Supervisor(SupervisorOptions options)
+    : options_(std::move(options)), is_guest_(options_.node >= options_.nodes) {
+  CONCERTO_CHECK(options_.ranks.empty() == is_guest_, "a launcher of no ranks or of no job");
+  if (is_guest_) late_nodes_.insert(options_.node);
   for (const Rank rank : options_.ranks) members_.emplace(rank, Member{});
   CONCERTO_CHECK(members_.size() == options_.ranks.size(), "a rank is given twice");
 }
@@ -108,6 +109,7 @@ std::string Supervisor::name_of(std::uint32_t node) const {
 }
 
 std::string Supervisor::ranks_of(std::uint32_t node) const {
+  if (!late_nodes_.empty() || !given_up_nodes_.empty()) return "its ranks";  // the ledger knows which
   std::vector<Rank> ranks(options_.ranks.size());
   std::iota(ranks.begin(), ranks.end(), static_cast<Rank>(node * ranks.size()));
   return numbered("rank", ranks);
@@ -115,7 +117,7 @@ std::string Supervisor::ranks_of(std::uint32_t node) const {
 
 void Supervisor::gather(Tick now) {
   for (std::uint32_t node = 0; node < options_.nodes; ++node) {
-    if (node != options_.node) absent_nodes_.insert(node);
+    if (node != options_.node && !is_guest_) absent_nodes_.insert(node);
   }
   remind_at_ = now + kFirstReminder;
   start(now);
@@ -123,6 +125,11 @@ void Supervisor::gather(Tick now) {
 
 void Supervisor::node_joined(std::uint32_t node, const std::string& host, Tick now) {
   hosts_[node] = host;
+  if (node >= options_.nodes && late_nodes_.insert(node).second && peers() == 1 && !is_over_) {
+    // Until now there was nobody to tell.
+    if (stop_signal_ != 0) effects_.push_back(PublishStopping{stop_signal_});
+    if (failure_) effects_.push_back(PublishFailure{*failure_});
+  }
   if (absent_nodes_.erase(node) > 0 && !is_over_) spawn_next(now);
 }
 
@@ -211,6 +218,7 @@ void Supervisor::exited(Rank rank, const ExitStatus& status, Tick now, const std
 
 void Supervisor::fail(JobFailure failure, Tick now) {
   if (failure_) return;
+  if (is_guest_) return withdraw(std::move(failure), now);
   failure_ = std::move(failure);
   // Ranks that were asked to stop have been told; a second signal would make them drop what they are saving.
   if (phase_ == Phase::kAskedToStop) {
@@ -219,7 +227,7 @@ void Supervisor::fail(JobFailure failure, Tick now) {
   } else if (phase_ == Phase::kRunning) {
     stop_all(now);
   }
-  if (options_.nodes > 1) effects_.push_back(PublishFailure{*failure_});
+  if (peers() > 0) effects_.push_back(PublishFailure{*failure_});
 }
 
 void Supervisor::signal_all(int number) {
@@ -242,15 +250,18 @@ void Supervisor::kill_all(Tick now) {
 }
 
 void Supervisor::signalled(int number, Tick now) {
-  if (is_over_) return;
+  if (is_over_ || std::exchange(stops_for_others_, false)) return;
   const int passed_on = number == SIGHUP ? SIGTERM : number;
   const std::size_t running = count(Member::State::kRunning);
-  if (is_stop_announced_ && stop_signal_ == 0 && (has_published_end_ || phase_ == Phase::kStopping)) {
+  if (is_guest_) {
+    const std::string words = fmt::format("interrupted by {} before a rank had joined", signal_name(number));
+    withdraw(launcher_failure(options_.node, kSignalBase + passed_on, words), now);
+  } else if (is_stop_announced_ && stop_signal_ == 0 && (has_published_end_ || phase_ == Phase::kStopping)) {
     stop_signal_ = passed_on;  // all launchers are stopped in turn: others may still be writing the model
   } else if (has_published_end_ || is_gathering()) {
     leave_peers_at_ = has_published_end_ ? now : now + kCallingOff;
     // Where all have ended success is decided, and only the store is still held for the others.
-    if (ended_nodes_.size() < options_.nodes - 1) {
+    if (ended_nodes_.size() < peers()) {
       fail({options_.node,
             kNoRank,
             kSignalBase + passed_on,
@@ -265,7 +276,7 @@ void Supervisor::signalled(int number, Tick now) {
     effects_.push_back(Notice{fmt::format("{}: passed on to {} rank{}; again to end {} at once", signal_name(number),
                                           running, running == 1 ? "" : "s", running == 1 ? "it" : "them")});
     signal_all(passed_on);
-    if (options_.nodes > 1) effects_.push_back(PublishStopping{number});
+    if (peers() > 0) effects_.push_back(PublishStopping{number});
   } else if (phase_ != Phase::kKilling) {
     if (stop_signal_ == 0) stop_signal_ = passed_on;
     effects_.push_back(Notice{fmt::format("{} again: ending every rank at once", signal_name(number))});
@@ -278,7 +289,7 @@ void Supervisor::abandoned(const std::string& reason, Tick now) {
   if (is_over_) return;
   if (!failure_) {
     failure_ = JobFailure{options_.node, kNoRank, kSignalBase + SIGKILL, reason, {}};
-    if (options_.nodes > 1) effects_.push_back(PublishFailure{*failure_});
+    if (peers() > 0) effects_.push_back(PublishFailure{*failure_});
   }
   is_failure_agreed_ = true;
   leave_peers_at_ = now;
@@ -307,14 +318,18 @@ void Supervisor::job_failed(const JobFailure& failure, Tick now) {
   finish_if_done(now);
 }
 
-void Supervisor::node_stopping(std::uint32_t node, int signal) {
+void Supervisor::node_stopping(std::uint32_t node, int signal, bool is_run) {
+  if (given_up_nodes_.contains(node)) return;
+  stopping_nodes_.emplace(node, signal);
   if (signal == SIGTERM || signal == SIGHUP) is_terminated_ = true;
   if (is_over_ || node == options_.node || std::exchange(is_stop_announced_, true) || stop_signal_ != 0) return;
-  effects_.push_back(Notice{fmt::format("{} got {} and stops {}", name_of(node), signal_name(signal), ranks_of(node))});
+  effects_.push_back(Notice{fmt::format("{} got {} and stops {}{}", name_of(node), signal_name(signal), ranks_of(node),
+                                        is_run ? "; this stops the whole job" : "")});
 }
 
 void Supervisor::node_heard(std::uint32_t node, Tick now) {
   if (is_over_ || node == options_.node) return;
+  if (node >= options_.nodes) late_nodes_.insert(node);
   settled_nodes_.insert(node);
   finish_if_done(now);
 }
@@ -350,6 +365,7 @@ void Supervisor::node_lost(std::uint32_t node, const std::string& evidence, Tick
     fail(loss, now);
   }
   absent_nodes_.erase(node);
+  if (!given_up_nodes_.contains(node)) fatal_nodes_.insert(node);
   node_left(node, now);
 }
 
@@ -378,7 +394,7 @@ void Supervisor::tick(Tick now) {
   if (time_limit_at_ && now >= *time_limit_at_) {
     time_limit_at_.reset();
     const auto seconds = static_cast<double>(options_.time_limit.count()) / 1000.0;
-    if (is_anyone_running || is_gathering()) {
+    if (is_anyone_running || is_gathering() || expects_lives_ || (!late_nodes_.empty() && !working_nodes().empty())) {
       fail({options_.node, kNoRank, kTimedOut, fmt::format("the time limit of {} s is over", seconds), {}}, now);
     }
   }
@@ -399,49 +415,54 @@ void Supervisor::tick(Tick now) {
     kill_all(now);
   }
   if (give_up_at_ && now >= *give_up_at_) give_up_on_survivors(now);
+  give_up_on_killed(now);
   finish_if_done(now);
+}
+
+std::string Supervisor::give_up_on(Rank rank) {
+  Member& member = running(rank);
+  member.state = Member::State::kOver;
+  member.is_given_up = true;
+  return fmt::format("rank {} (process {}) does not even end by SIGKILL and is left: it hangs in the system", rank,
+                     member.process);
 }
 
 void Supervisor::give_up_on_survivors(Tick now) {
   give_up_at_.reset();
   for (auto& [rank, member] : members_) {
     if (member.state != Member::State::kRunning) continue;
-    member.state = Member::State::kOver;
-    member.is_given_up = true;
-    const std::string text = fmt::format(
-        "rank {} (process {}) does not even end by SIGKILL and is left: it hangs in "
-        "the system",
-        rank, member.process);
+    const std::string text = give_up_on(rank);
     effects_.push_back(Notice{text});
     fail({options_.node, rank, kSignalBase + SIGKILL, text, {}}, now);
   }
 }
 
 bool Supervisor::may_leave_peers(Tick now) const {
-  if (options_.nodes == 1 || (leave_peers_at_ && now >= *leave_peers_at_)) return true;
+  if (peers() == 0 || (leave_peers_at_ && now >= *leave_peers_at_)) return true;
   if (is_store_away_ && (failure_ || stop_signal_ != 0 || (leave_store_at_ && now >= *leave_store_at_))) return true;
   if (failure_ && !is_failure_agreed_) return false;  // which failure is the job's, the store has yet to say
-  const std::size_t others = options_.nodes - 1 - absent_nodes_.size();
-  if (options_.node == 0) return left_nodes_.size() >= others;  // it holds the store that the others read
+  const std::size_t others = peers() - absent_nodes_.size();
+  if (is_first_remaining()) return left_nodes_.size() >= others;  // it holds the store that the others read
   return (failure_ ? settled_nodes_ : ended_nodes_).size() >= others;
 }
 
 void Supervisor::finish_if_done(Tick now) {
   if (is_over_ || count(Member::State::kStarting) + count(Member::State::kRunning) > 0) return;
   if (phase_ == Phase::kRunning && next_to_spawn_ < options_.ranks.size()) return;  // not even started
-  if (options_.nodes > 1) {
+  if (expects_lives_ || finish_alone()) return;
+  if (peers() > 0) {
     if (!has_published_end_) effects_.push_back(PublishEnded{});
     has_published_end_ = true;
     if (is_store_away_ && !failure_ && !leave_store_at_) {
       has_ended_unheard_ = true;
       leave_store_at_ = now + kAfterTheEnd;
     }
-    const bool is_decided = failure_ || ended_nodes_.size() == options_.nodes - 1;
+    const bool is_decided = failure_ || ended_nodes_.size() == peers();
     if (is_decided && !leave_peers_at_) leave_peers_at_ = now + options_.peers_limit;
   }
   if (!may_leave_peers(now)) return;
   is_over_ = true;
-  if (!failure_ && ended_nodes_.size() < options_.nodes - 1) {
+  if (!failure_ && ended_nodes_.size() < peers()) {
     effects_.push_back(
         Notice{"warning: the ranks here have ended well; without the store it is not known how the others have"});
   }
@@ -452,7 +473,7 @@ void Supervisor::finish_if_done(Tick now) {
     status = kSignalBase + SIGTERM;
     effects_.push_back(Notice{fmt::format("the job was stopped by SIGTERM: status {} (--fail-on-sigterm)", status)});
   }
-  if (options_.nodes > 1 && options_.node > 0) effects_.push_back(PublishLeft{});
+  if (peers() > 0 && options_.node > 0) effects_.push_back(PublishLeft{});
   std::erase_if(losses_, [this](const JobFailure& loss) { return failure_ && loss.node == failure_->node; });
   effects_.push_back(Finish{status, failure_, losses_});
 }
@@ -467,6 +488,9 @@ std::optional<Tick> Supervisor::next_deadline() const {
   if (is_gathering()) consider(remind_at_);
   consider(kill_at_);
   consider(give_up_at_);
+  for (const auto& [rank, member] : members_) {
+    if (member.state == Member::State::kRunning) consider(member.give_up_at);
+  }
   if (has_published_end_) consider(leave_store_at_);
   if (has_published_end_) consider(leave_peers_at_);  // before, it is not this that is waited for
   return next;

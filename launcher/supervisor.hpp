@@ -12,6 +12,8 @@
 // a machine is gone, before its lease has ended: so a failed job is left only when each launcher has answered or is
 // lost, and those that are lost are named beside the failure.
 //
+// Losses that a job survives never get here: recovery.hpp judges them first.
+//
 // Effects come in the order in which they must be begun: lines before the notice that explains them, signals before
 // publishing, Finish last and once.
 #pragma once
@@ -35,9 +37,9 @@ inline constexpr Tick kFirstReminder{5'000};
 inline constexpr Tick kNextReminder{30'000};
 
 struct SupervisorOptions {
-  std::vector<Rank> ranks;        ///< to start here, ascending, at least one
-  std::uint32_t node = 0;         ///< which launcher this is
-  std::uint32_t nodes = 1;        ///< how many there are
+  std::vector<Rank> ranks;        ///< to start here, ascending; none only in a late launcher
+  std::uint32_t node = 0;         ///< which launcher this is; `nodes` or more: a late one
+  std::uint32_t nodes = 1;        ///< how many start the job
   Tick grace{10'000};             ///< between SIGTERM and SIGKILL
   Tick keeping_grace{0};          ///< more of it, once, while a rank that has said so writes its last epoch
   Tick kill_limit{10'000};        ///< after SIGKILL, until a process is given up
@@ -73,6 +75,11 @@ struct JobFailure {
   std::vector<std::string> last_lines;
   friend bool operator==(const JobFailure&, const JobFailure&) = default;
 };
+
+/// One that is no rank's doing.
+[[nodiscard]] JobFailure launcher_failure(std::uint32_t node, int status, std::string message);
+/// The status of a job whose time limit is over, as timeout(1) has it.
+inline constexpr int kTimedOut = 124;
 
 enum class OutputStream : std::uint8_t { kOut, kErr };
 
@@ -114,6 +121,7 @@ struct Finish {
   int status = 0;
   std::optional<JobFailure> failure;  ///< none: success, or an orderly end on request
   std::vector<JobFailure> losses;     ///< launchers that were lost and that `failure` does not name; the first few
+  bool job_goes_on = false;           ///< perhaps, without this launcher: nothing of it may be cleared away
 };
 using SupervisorEffect = std::variant<SpawnRank, SignalRank, PrintLine, Notice, PublishFailure, PublishStopping,
                                       PublishEnded, PublishLeft, Finish>;
@@ -147,7 +155,8 @@ class Supervisor {
   /// The store's word on the first failure of the job, this launcher's own or another's.
   void job_failed(const JobFailure& failure, Tick now);
   void node_joined(std::uint32_t node, const std::string& host, Tick now);
-  void node_stopping(std::uint32_t node, int signal);
+  /// `is_run`: the ranks train together, so all stop when some do.
+  void node_stopping(std::uint32_t node, int signal, bool is_run = false);
   /// It has heard of the job's failure.
   void node_heard(std::uint32_t node, Tick now);
   void node_ended(std::uint32_t node, Tick now);
@@ -160,6 +169,52 @@ class Supervisor {
   /// For good. `is_first_launcher`: it was in that one, and this is another.
   void store_gone(bool is_first_launcher, const std::string& evidence, Tick now);
 
+  // -- what recovery decides --
+  /// While further lives are expected, it is not the end that no rank runs.
+  void expect_lives(bool is_expected, Tick now);
+  /// A later life, of any rank that does not run here; not while is_stopping().
+  void started_anew(Rank rank, std::int64_t process);
+  /// Kills one rank that runs, and does not wait for it beyond the kill limit.
+  void kill(Rank rank, Tick now);
+  void notice(std::string text);
+  /// Unless it has failed before. A guest only withdraws.
+  void fail_job(JobFailure failure, Tick now);
+  /// Kills the ranks here and ends with `failure`, without a word to the others, to whom this launcher is then lost.
+  void withdraw(JobFailure failure, Tick now);
+  /// Ends when its ranks have, without waiting for the job.
+  void depart() noexcept { is_departing_ = true; }
+  /// A rank of this launcher has joined: it is no guest any more.
+  void settle_in() noexcept { is_guest_ = false; }
+  /// In the place of signalled(), where the ranks here have ended and others train. False: it is not so, or this is
+  /// not the first signal.
+  [[nodiscard]] bool ask_others_to_stop(int number);
+  /// Passes on the signal of another launcher, which has no rank that could tell the run.
+  void stop_for_others();
+  /// Another launcher is lost, and that is no failure. One that never took part goes without a word.
+  void node_given_up(std::uint32_t node, bool has_taken_part, Tick now);
+
+  // -- what is so --
+  [[nodiscard]] const std::optional<JobFailure>& failure() const noexcept { return failure_; }
+  [[nodiscard]] bool is_failing() const noexcept { return failure_ || phase_ == Phase::kKilling; }
+  /// Failing, or asked to stop, here or at another launcher.
+  [[nodiscard]] bool is_stopping() const noexcept { return phase_ != Phase::kRunning || is_stop_announced_; }
+  /// That was passed on to the ranks; 0: none.
+  [[nodiscard]] int stop_signal() const noexcept { return stop_signal_; }
+  /// Launchers that have been asked to stop, with their signals.
+  [[nodiscard]] const std::map<std::uint32_t, int>& stopping_nodes() const noexcept { return stopping_nodes_; }
+  [[nodiscard]] bool is_store_away() const noexcept { return is_store_away_; }
+  [[nodiscard]] bool is_guest() const noexcept { return is_guest_; }
+  [[nodiscard]] bool has_withdrawn() const noexcept { return is_withdrawn_; }
+  /// Other launchers that the job has had.
+  [[nodiscard]] std::size_t peers() const;
+  /// Those of them whose ranks have not ended, ascending.
+  [[nodiscard]] std::vector<std::uint32_t> working_nodes() const;
+  /// Whether the ranks of all launchers that started the job have; never so in one of these.
+  [[nodiscard]] bool have_founders_ended() const;
+  /// Whether the job has gone on without all launchers before this one, which then ends last.
+  [[nodiscard]] bool is_first_remaining() const;
+  /// The words and last lines for that end of a rank that has been started.
+  [[nodiscard]] JobFailure failure_of(Rank rank, const ExitStatus& status) const;
   /// "node 1 (HOST)"; without a host where it has not joined.
   [[nodiscard]] std::string name_of(std::uint32_t node) const;
   [[nodiscard]] bool is_over() const noexcept { return is_over_; }
@@ -173,6 +228,7 @@ class Supervisor {
     bool is_given_up = false;
     bool is_keeping = false;
     std::int64_t process = 0;
+    std::optional<Tick> give_up_at;  ///< where it alone was killed
     std::deque<std::string> last_lines;
   };
 
@@ -186,7 +242,10 @@ class Supervisor {
   void kill_all(Tick now);
   void signal_all(int number);
   void give_up_on_survivors(Tick now);
-  [[nodiscard]] JobFailure failure_of(Rank rank, const ExitStatus& status) const;
+  void give_up_on_killed(Tick now);
+  /// Returns the words for it.
+  [[nodiscard]] std::string give_up_on(Rank rank);
+  [[nodiscard]] bool finish_alone();
   [[nodiscard]] std::size_t count(Member::State state) const;
   [[nodiscard]] bool is_anyone_keeping() const;
   [[nodiscard]] bool may_leave_peers(Tick now) const;
@@ -197,6 +256,11 @@ class Supervisor {
   std::vector<SupervisorEffect> effects_;
   Phase phase_ = Phase::kRunning;
   bool is_over_ = false;
+  bool is_guest_ = false;
+  bool is_withdrawn_ = false;
+  bool is_departing_ = false;
+  bool expects_lives_ = false;
+  bool stops_for_others_ = false;  ///< and has had no signal of its own
   bool has_published_end_ = false;
   bool is_failure_agreed_ = false;  ///< the store has named it
   bool is_store_away_ = false;
@@ -213,11 +277,15 @@ class Supervisor {
   std::optional<Tick> leave_store_at_;
   Tick remind_at_{0};
   std::map<std::uint32_t, std::string> hosts_;
+  std::map<std::uint32_t, int> stopping_nodes_;
   std::vector<JobFailure> losses_;
-  std::set<std::uint32_t> absent_nodes_;   ///< that are still to join
-  std::set<std::uint32_t> settled_nodes_;  ///< other launchers that have heard of the failure, have ended, or are lost
-  std::set<std::uint32_t> ended_nodes_;    ///< other launchers whose ranks have ended, or that are lost
-  std::set<std::uint32_t> left_nodes_;     ///< of these, those that need the store no more
+  std::set<std::uint32_t> absent_nodes_;    ///< that are still to join
+  std::set<std::uint32_t> settled_nodes_;   ///< other launchers that have heard of the failure, have ended, or are lost
+  std::set<std::uint32_t> ended_nodes_;     ///< other launchers whose ranks have ended, or that are lost
+  std::set<std::uint32_t> left_nodes_;      ///< of these, those that need the store no more
+  std::set<std::uint32_t> late_nodes_;      ///< this one too, if it is one
+  std::set<std::uint32_t> given_up_nodes_;  ///< lost, and the job has gone on
+  std::set<std::uint32_t> fatal_nodes_;     ///< lost, and it has not
 };
 
 }  // namespace concerto

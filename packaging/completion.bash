@@ -16,9 +16,11 @@ _concerto() {
   elif [[ -z $command && $program != *launch ]]; then
     mapfile -t COMPREPLY < <(compgen -W "$("$program" --help 2>/dev/null |
       sed -n '/^Subcommands:/,/^$/s/^  \([a-z-]*\) .*/\1/p')" -- "$word")
-  elif [[ $command:$((COMP_CWORD - place)) =~ ^(snapshot:1|versions:2)$ ]]; then
+  elif [[ $command:$((COMP_CWORD - place)) =~ ^(job:1|snapshot:1|versions:2)$ ]]; then
     mapfile -t COMPREPLY < <(compgen -W "$("$program" "$command" --help 2>/dev/null |
       sed -n '/^Actions:/,/^$/s/^  \([a-z]*\) .*/\1/p')" -- "$word")
+  elif [[ $command:$((COMP_CWORD - place)) == job:2 ]]; then
+    mapfile -t COMPREPLY < <(compgen -W "$("$program" job list 2>/dev/null | sed '1d; s/ .*//')" -- "$word")
   elif [[ $command == versions ]] && ((COMP_CWORD > place + 2)); then
     mapfile -t COMPREPLY < <(cd -- "${COMP_WORDS[place + 1]}/versions" &>/dev/null && compgen -d -- "$word")
   fi

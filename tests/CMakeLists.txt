@@ -19,7 +19,8 @@ set(sanitizer_settings ASAN_OPTIONS=detect_stack_use_after_return=0:external_sym
 # As in the project's CMakeLists.txt: sources that are compiled alone.
 set_source_files_properties(unit/comm_tls/network_test.cpp unit/config/sweep_test.cpp unit/kernels_cpu/sgd_epoch_test.cpp
   unit/launcher/plan_test.cpp unit/launcher/schedulers_test.cpp unit/replication/replicator_test.cpp unit/runtime/collective_driver_test.cpp
-  unit/train/sharded_test.cpp conformance/store/store_test.cpp support/allocations.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  unit/train/sharded_test.cpp conformance/store/store_test.cpp support/allocations.cpp
+  ${PROJECT_SOURCE_DIR}/src/node/failure_judge.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # The conformance suite of the backends is compiled once, and so are the headers of all tests.
 file(GLOB conformance_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/*_test.cpp)
@@ -121,7 +122,7 @@ concerto_test(train unit/train concerto_node concerto_train concerto_kernels_cpu
 # The public headers as an earlier release declared them.
 concerto_test(compatibility_headers compatibility/headers concerto_config concerto_train concerto_kernels_cuda
   concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
-concerto_test(launcher unit/launcher concerto_launcher concerto_comm_embedded concerto_comm)
+concerto_test(launcher unit/launcher concerto_launcher concerto_node concerto_comm_embedded concerto_comm)
 target_sources(launcher_test PRIVATE support/inproc_network.cpp)
 target_include_directories(launcher_test PRIVATE ${PROJECT_SOURCE_DIR}/launcher)
 concerto_test(runtime "unit/runtime;unit/runtime/cluster;unit/runtime/metrics" concerto_runtime concerto_setup
@@ -239,11 +240,12 @@ set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kern
   train configs_test container_test joining_test outages_test PROPERTIES PROCESSORS 2)
 set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda PROPERTIES COST 1000)
 set_tests_properties(cluster_test configs_test conformance_communicator conformance_store container_test
-  outages_test PROPERTIES COST 500)
+  outages_test stress_test PROPERTIES COST 500)
 set_tests_properties(comm_tls conformance_channel runtime bench_sweep_test gpu_check_test interrupt_test levels_test
   namespaces_test PROPERTIES RUN_SERIAL ON)
 # These look for a free port and give it to a server.
-set_tests_properties(conformance_store cluster_test etcd_test slurm_test PROPERTIES RESOURCE_LOCK free_ports)
+set_tests_properties(conformance_store cluster_test etcd_test job_test lost_launchers_test slurm_test
+  PROPERTIES RESOURCE_LOCK free_ports)
 
 # What a merge need not wait for (scripts/test --long runs it): more orders of threads, and groups of eight ranks.
 if(NOT CONCERTO_LONG_TESTS)
@@ -258,4 +260,6 @@ if(CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT CONCERTO_LONG_TESTS)
     app_cuda_test PROPERTIES EXCLUDE_FROM_ALL ON)
   set_tests_properties(conformance conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda app_cuda
     PROPERTIES DISABLED ON)
+  # These are about example files and scripts, and spend minutes in those kernels.
+  set_tests_properties(configs_test bench_test PROPERTIES DISABLED ON)
 endif()

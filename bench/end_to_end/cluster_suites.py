@@ -51,8 +51,8 @@ def launch(bench, ranks, settings, folder):
     everything = {"compute.threads": 1, "output.model": str(folder / "model"), "output.report": str(folder / "report.json"),
                   **settings}
     launcher = bench.concerto.program.with_name("concerto-launch")
-    finished = run_process([launcher, "--nproc-per-node", ranks, "--", bench.concerto.program, "train", config,
-                            *settings_words(everything)])
+    finished = run_process([launcher, "--nproc-per-node", ranks, "--max-restarts", 0, "--", bench.concerto.program,
+                            "train", config, *settings_words(everything)])
     return finished, json.loads((folder / "report.json").read_text())
 
 
@@ -119,7 +119,7 @@ def launch_on_two(bench, machines, settings, folder):
     processes = []
     for machine in (0, 1):
         words = [*machines.within(machine), launcher, "--nnodes", 2, "--node-rank", machine, "--rendezvous",
-                 f"{machines.addresses[0]}:4711", "--join-file", join, "--nproc-per-node", 1, "--",
+                 f"{machines.addresses[0]}:4711", "--join-file", join, "--nproc-per-node", 1, "--max-restarts", 0, "--",
                  bench.concerto.program, "train", config, *settings_words(everything)]
         processes.append(subprocess.Popen([str(word) for word in words], text=True, stdin=subprocess.DEVNULL,
                                           stdout=subprocess.DEVNULL, stderr=subprocess.PIPE))

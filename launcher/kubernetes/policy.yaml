@@ -4,7 +4,8 @@ kind: Job
 metadata:
   name: concerto-train
 spec:
-  # When one pod fails all do, so all are replaced and the run begins anew. The first rule that matches decides. What
+  # A pod that is lost is replaced and joins the run again. When the run fails, as with the loss of pod 0, all pods do,
+  # and it begins anew. The first rule that matches decides. What
   # matches none counts towards backoffLimit: 1 (a peer or a disk is lost), 4, 130 and 143 (SIGTERM), 137 (killed).
   podFailurePolicy:
     rules:

@@ -21,6 +21,7 @@
 #include "concerto/data/reader.hpp"
 
 #include "app/commands/commands.hpp"
+#include "app/commands/job.hpp"
 #include "app/commands/snapshot.hpp"
 #include "app/log.hpp"
 
@@ -39,6 +40,7 @@ struct AllArguments {
   VersionsArguments versions;
   std::string snapshot_action;
   SnapshotArguments snapshot;
+  JobArguments job;
   PrepareArguments prepare;
   SynthArguments synth;
   DoctorArguments doctor;
@@ -299,6 +301,38 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
   throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
 }
 
+void add_job(CLI::App& program, JobArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("job", "Look at a running job, let ranks join or leave, or roll it back");
+  command.add_option("ACTION", arguments.action, "one of those below")->required();
+  command.add_option("NAME", arguments.words, "name of the job, then what the action takes");
+  auto* file =
+      command.add_option("--control-file", arguments.control_file, "as given to launcher 0; NAME may then be left out");
+  command.add_option("--rendezvous", arguments.rendezvous, "etcd://HOST:PORT[,HOST:PORT...] of a job in etcd")
+      ->excludes(file);
+  const auto add = [&command](const char* name, const char* variable, std::string& path, const char* help) {
+    command.add_option(name, path, help)->envname(variable);
+  };
+  StoreFiles& files = arguments.store_files;
+  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "etcd: certificate authority (PEM)");
+  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "etcd: certificate to show (PEM)");
+  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "etcd: its private key (PEM)");
+  add("--store-credentials", "CONCERTO_STORE_CREDENTIALS", files.credentials, "etcd: file with USER:PASSWORD");
+  command.add_flag("--trusted-fabric", arguments.is_trusted_fabric, "etcd on another machine without certificates");
+  command.add_option("--expires", arguments.token_life_s, "token: seconds for which it is good")
+      ->check(whole(1, kMost32))
+      ->capture_default_str();
+  command.add_flag("--json", arguments.is_json, "list, status: one line of JSON");
+  command.footer(
+      "Actions:\n"
+      "  list                    your jobs whose launcher 0 runs here, without etcd or --control-file\n"
+      "  status NAME             its stage, its ranks, and how they have changed\n"
+      "  token NAME              a line for CONCERTO_JOIN_TOKEN or --join-file of one concerto-launch --join\n"
+      "  leave NAME RANK         the rank hands its blocks over and ends\n"
+      "  rollback NAME SNAPSHOT  training goes on from that snapshot\n\n"
+      "leave and rollback wait until it is done; Ctrl-C withdraws what the job has not begun.\n"
+      "Exit status: 2 if there is no such job or it refuses, 1 if it does not answer or ends first.");
+}
+
 void add_prepare(CLI::App& program, PrepareArguments& arguments) {
   CLI::App& command = *program.add_subcommand("prepare", "Read a data set once, for `train` to map into memory");
   command.add_option("DATA", arguments.data.train, "data file")->required();
@@ -419,6 +453,7 @@ int run_chosen(const CLI::App& program, const AllArguments& arguments, Console& 
   if (name == "export") run_export(arguments.exporting, console);
   if (name == "versions") run_versions(arguments.versions, console);
   if (name == "snapshot") return run_snapshot_action(arguments.snapshot_action, arguments.snapshot, console);
+  if (name == "job") run_job_action(arguments.job, console);
   if (name == "prepare") run_prepare(arguments.prepare, console);
   if (name == "synth") run_synth(arguments.synth, console);
   if (name == "bench") return run_bench(arguments.bench, console);
@@ -492,6 +527,7 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   add_export(program, arguments.exporting);
   add_versions(program, arguments.versions);
   add_snapshot(program, arguments.snapshot_action, arguments.snapshot);
+  add_job(program, arguments.job);
   add_prepare(program, arguments.prepare);
   add_synth(program, arguments.synth);
   add_doctor(program, arguments.doctor);

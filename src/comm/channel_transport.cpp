@@ -14,6 +14,7 @@
 #include <map>
 #include <mutex>
 #include <optional>
+#include <stop_token>
 #include <utility>
 #include <vector>
 
@@ -42,7 +43,7 @@ class ChannelLink;
 class MeshTransport final : public ChannelTransport {
  public:
   MeshTransport(Network& network, Store& store, const MeshOptions& options)
-      : self_(options.self.index), peers_(options.size) {
+      : self_(options.self.index), formation_{options.peers.value(), options.stop}, peers_(options.size) {
     MeshEvents events;
     events.on_connected = [this](Rank peer, Incarnation, ConnectionNumber connection) { begin(peer, connection); };
     events.on_message = [this](Rank peer, ConnectionNumber connection, Message message) {
@@ -124,14 +125,16 @@ class MeshTransport final : public ChannelTransport {
   // With the mutex held.
   void push(Rank rank, Stream stream, Lane& lane);
   void match(Rank rank, Stream stream, Lane& lane);
+  [[nodiscard]] std::vector<Rank> absent() const;
   [[nodiscard]] Failure missing() const;
   void end_peer(Rank rank, const std::string& why);
   void reject(Rank rank, const std::string& what);
 
   const Rank self_;
+  const Formation formation_;
   std::mutex mutex_;
   std::condition_variable changed_;  ///< a peer has come or gone
-  std::vector<Peer> peers_;
+  std::vector<Peer> peers_;          ///< by rank of the run, as the mesh has them
   std::vector<ChannelLink*> links_;
   std::string last_refusal_;
   std::map<Rank, Unreached> unreached_;
@@ -305,7 +308,7 @@ void MeshTransport::interrupt(ChannelLink& link) {
 }
 
 std::unique_ptr<Link> MeshTransport::link(Rank peer) {
-  auto made = std::make_unique<ChannelLink>(*this, peer);
+  auto made = std::make_unique<ChannelLink>(*this, formation_.rank_at(peer));
   const std::lock_guard lock(mutex_);
   links_.push_back(made.get());
   return made;
@@ -328,35 +331,39 @@ std::string MeshTransport::loss(Rank peer) {
 std::vector<Rank> MeshTransport::lost_peers() {
   // Of connections that ended together the network tells one after another, and who fell first may be told last.
   constexpr std::chrono::milliseconds kTogether{50};
-  const auto is_gone = [this](const Peer& peer) { return &peer == &peers_[self_] || peer.is_lost; };
+  const auto is_gone = [this](const RankLife& member) { return member.rank == self_ || peers_[member.rank].is_lost; };
   std::unique_lock lock(mutex_);
-  changed_.wait_for(lock, kTogether, [&] { return std::ranges::all_of(peers_, is_gone); });
+  changed_.wait_for(lock, kTogether, [&] { return std::ranges::all_of(formation_.members, is_gone); });
   std::vector<Rank> lost;
-  for (Rank rank = 0; rank < peers_.size(); ++rank) {
-    if (rank != self_ && peers_[rank].is_lost) lost.push_back(rank);
+  for (Rank place = 0; place < formation_.members.size(); ++place) {
+    if (peers_[formation_.rank_at(place)].is_lost) lost.push_back(place);
   }
   return lost;
 }
 
-Failure MeshTransport::missing() const {
+std::vector<Rank> MeshTransport::absent() const {
   std::vector<Rank> ranks;
-  for (Rank rank = 0; rank < peers_.size(); ++rank) {
-    if (rank != self_ && peers_[rank].connection == 0) ranks.push_back(rank);
+  for (const RankLife& member : formation_.members) {
+    if (member.rank != self_ && peers_[member.rank].connection == 0) ranks.push_back(member.rank);
   }
+  return ranks;
+}
+
+Failure MeshTransport::missing() const {
+  const std::vector<Rank> ranks = absent();
   return {FailureKind::kTimeout,
           fmt::format("no connection with {} {} in time{}", ranks.size() == 1 ? "rank" : "ranks",
                       fmt::join(ranks, ", "), last_refusal_.empty() ? "" : "; " + last_refusal_)};
 }
 
 Result<void> MeshTransport::await_all(Deadline deadline, const std::vector<std::string>& hosts) {
+  const std::stop_callback wake(formation_.stop, [this] {
+    const std::lock_guard lock(mutex_);
+    changed_.notify_all();
+  });
   std::unique_lock lock(mutex_);
-  const auto all_here = [&] {
-    for (Rank rank = 0; rank < peers_.size(); ++rank) {
-      if (rank != self_ && peers_[rank].connection == 0) return false;
-    }
-    return true;
-  };
-  while (!all_here()) {
+  while (!absent().empty()) {
+    if (formation_.stop.stop_requested()) return called_off();
     if (time_until(deadline).count() == 0) return missing();
     Deadline next = deadline;
     for (const auto& [peer, attempt] : unreached_) {

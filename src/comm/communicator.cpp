@@ -42,6 +42,10 @@ std::string_view to_string(Purpose purpose) noexcept {
       return "consistency metrics";
     case Purpose::kLinkProbe:
       return "a probe of links";
+    case Purpose::kRecovery:
+      return "recovery";
+    case Purpose::kSnapshots:
+      return "snapshots";
   }
   return "an unknown purpose";
 }

@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/run_keys.hpp"
 
 namespace concerto {
 namespace {
@@ -33,10 +34,17 @@ std::optional<Number> parse_number(std::string_view text) {
   return value;
 }
 
+std::string_view name_of_role(Role role) {
+  if (role == Role::kRank) return "rank";
+  return role == Role::kLauncher ? "launcher" : "operator";
+}
+
 }  // namespace
 
 std::string to_uri(const Identity& identity) {
-  if (identity.role == Role::kLauncher) return fmt::format("{}{}/launcher/{}", kScheme, identity.job, identity.index);
+  if (identity.role != Role::kRank) {
+    return fmt::format("{}{}/{}/{}", kScheme, identity.job, name_of_role(identity.role), identity.index);
+  }
   return fmt::format("{}{}/rank/{}/{}", kScheme, identity.job, identity.index, identity.incarnation);
 }
 
@@ -48,10 +56,10 @@ std::optional<Identity> parse_identity(std::string_view uri) {
   const auto role = take_part(uri);
   if (!job || !role || !is_job_name(*job)) return std::nullopt;
   identity.job = *job;
-  if (*role == "launcher") {
+  if (*role == "launcher" || *role == "operator") {
     const auto index = parse_number<std::uint32_t>(uri);
     if (!index) return std::nullopt;
-    identity.role = Role::kLauncher;
+    identity.role = *role == "launcher" ? Role::kLauncher : Role::kOperator;
     identity.index = *index;
     return identity;
   }
@@ -66,16 +74,17 @@ std::optional<Identity> parse_identity(std::string_view uri) {
 }
 
 std::string to_string(const Identity& identity) {
-  return fmt::format("{} {}", identity.role == Role::kLauncher ? "launcher" : "rank", identity.index);
+  return fmt::format("{} {}", name_of_role(identity.role), identity.index);
 }
 
 bool may_write(const Identity& who, std::string_view key) {
   if (who.role == Role::kLauncher) return true;
-  const auto is_under = [&](const char* folder) {
-    const std::string own = fmt::format("{}/{}/", folder, who.index);
-    return key.size() > own.size() && key.starts_with(own);
-  };
-  return is_under("ranks") || is_under("details");
+  const auto is_under = [&](std::string_view folder) { return key.size() > folder.size() && key.starts_with(folder); };
+  if (who.role == Role::kOperator) return is_under(run_keys::kRequests);
+  const auto is_own = [&](std::string_view folder) { return is_under(fmt::format("{}{}/", folder, who.index)); };
+  return is_own("ranks/") || is_own("details/") || is_own(run_keys::kSuspicions) || is_own(run_keys::kRanks) ||
+         is_under(run_keys::kRosters) || is_under(run_keys::kAnswers) ||
+         key == std::string(kCertificateRequests) + to_uri(who);
 }
 
 }  // namespace concerto

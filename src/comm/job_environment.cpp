@@ -23,6 +23,7 @@ constexpr const char* kNodeRank = "CONCERTO_NODE_RANK";
 constexpr const char* kIncarnation = "CONCERTO_INCARNATION";
 constexpr const char* kStore = "CONCERTO_STORE";
 constexpr const char* kCredentials = "CONCERTO_CREDENTIALS";
+constexpr const char* kJoins = "CONCERTO_JOINS";
 
 struct FileVariable {
   const char* name;
@@ -135,7 +136,8 @@ std::optional<JobEnvironment> parse_job_environment(const EnvironmentVariables& 
   job.rank = small_number_of(variables, kRank, 0, job.world_size - 1);
   job.local_size = small_number_of(variables, kLocalSize, 1, job.world_size);
   job.local_rank = small_number_of(variables, kLocalRank, 0, job.local_size - 1);
-  job.node_rank = small_number_of(variables, kNodeRank, 0, job.world_size - 1);
+  job.joins = variables.contains(kJoins) && number_of(variables, kJoins, 0, 1) == 1;
+  job.node_rank = small_number_of(variables, kNodeRank, 0, job.joins ? kMost : job.world_size - 1);
   job.incarnation = number_of(variables, kIncarnation, 1, std::numeric_limits<Incarnation>::max());
   job.store = optional_text(variables, kStore);
   if (!job.store.empty()) check_store(job.store);
@@ -160,6 +162,7 @@ EnvironmentVariables format_job_environment(const JobEnvironment& job) {
       {kNodeRank, std::to_string(job.node_rank)},
       {kIncarnation, std::to_string(job.incarnation)},
   };
+  if (job.joins) variables.emplace(kJoins, "1");
   if (!job.store.empty()) variables.emplace(kStore, job.store);
   if (!job.credentials.empty()) variables.emplace(kCredentials, job.credentials);
   for (const auto& [name, file] : kStoreFiles) {
@@ -170,8 +173,7 @@ EnvironmentVariables format_job_environment(const JobEnvironment& job) {
 
 void erase_job_environment(EnvironmentVariables& variables) {
   for (const char* name : kIdentity) variables.erase(name);
-  variables.erase(kStore);
-  variables.erase(kCredentials);
+  for (const char* name : {kStore, kCredentials, kJoins}) variables.erase(name);
   for (const FileVariable& variable : kStoreFiles) variables.erase(variable.name);
 }
 

@@ -116,7 +116,7 @@ class Execution {
   [[nodiscard]] bool judge_header(Rank peer) {
     Partner& partner = partners_.at(peer);
     partner.awaits_header = false;
-    if (const auto failure = disagreement(work_.header, partner.received, peer)) {
+    if (const auto failure = disagreement(work_.header, partner.received, peer, lane_.book_.formation())) {
       // It has a place for this rank's header, since its own has come: it is to see the same, not an ended connection.
       if (partner.owes_header) (void)partner.link->wait_send();
       lane_.fail_(*work_.record, failure->kind, failure->message, peer);
@@ -158,8 +158,9 @@ class Execution {
     if (status == LinkStatus::kDone) return true;
     if (status == LinkStatus::kLost && !tells_why(peer)) {
       const std::string why = partners_.at(peer).link->loss();
-      lane_.fail_(*work_.record, FailureKind::kLost,
-                  "the connection with rank " + std::to_string(peer) + " ended: " + why, peer);
+      lane_.fail_(
+          *work_.record, FailureKind::kLost,
+          "the connection with rank " + std::to_string(lane_.book_.formation().rank_at(peer)) + " ended: " + why, peer);
     }
     return false;
   }

@@ -1,12 +1,12 @@
 // Greetings, one connection a pair, and connecting anew.
 //
 // A connection begins with a greeting of each side: the one that connected sends it first, the other answers. Only then
-// is it told of; so all of a connection's events come from the network's thread, in their order.
+// is it told of; so all of a connection's events come from the network's thread, in their order. A life that is
+// not wanted yet gets no answer; once it is, an empty message asks it to greet again.
 #include "concerto/comm/mesh.hpp"
 
 #include <algorithm>
 #include <atomic>
-#include <condition_variable>
 #include <mutex>
 #include <thread>
 #include <utility>
@@ -20,7 +20,9 @@
 #include "concerto/base/little_endian.hpp"
 #include "concerto/base/rng.hpp"
 
+#include "callback_gate.hpp"
 #include "mesh_directory.hpp"
+#include "mesh_peer.hpp"
 #include "threads.hpp"
 
 namespace concerto {
@@ -31,68 +33,8 @@ using std::chrono::milliseconds;
 
 constexpr milliseconds kForever = std::chrono::hours(1);
 
-enum class Phase : std::uint8_t { kGreeting, kOpen, kOver };
-
-/// A connection of a pair, from its first attempt to its end. Guarded by the mesh's mutex.
-struct Link {
-  Rank peer = 0;
-  bool is_dialed = false;
-  Phase phase = Phase::kGreeting;
-  ConnectionNumber number = 0;
-  Clock::time_point since;  ///< of the phase
-  std::shared_ptr<Channel> channel;
-  std::optional<Failure> verdict;  ///< why this side has ended it
-};
-using LinkOwner = std::shared_ptr<Link>;
-
-struct Peer {
-  MeshPlace place;  ///< as published; of lower ranks only
-  LinkOwner current;
-  bool is_dialing = false;
-  Clock::time_point next_attempt;
-  std::uint32_t failures = 0;   ///< since a connection lasted
-  Incarnation incarnation = 0;  ///< the highest that was met
-  ConnectionNumber number = 0;
-  MeshCounters counters;  ///< of what is over
-  Random random{0};       ///< of pauses
-};
-
-/// Lets callbacks in until it is shut.
-class Gate {
- public:
-  class Pass {
-   public:
-    explicit Pass(Gate& gate) : gate_(gate) {
-      const std::lock_guard lock(gate_.mutex_);
-      is_in_ = !gate_.is_shut_;
-      if (is_in_) ++gate_.inside_;
-    }
-    ~Pass() {
-      if (!is_in_) return;
-      const std::lock_guard lock(gate_.mutex_);
-      if (--gate_.inside_ == 0) gate_.empty_.notify_all();
-    }
-    Pass(const Pass&) = delete;
-    Pass& operator=(const Pass&) = delete;
-    explicit operator bool() const noexcept { return is_in_; }
-
-   private:
-    Gate& gate_;
-    bool is_in_ = false;
-  };
-  /// Waits for those inside.
-  void shut() {
-    std::unique_lock lock(mutex_);
-    is_shut_ = true;
-    empty_.wait(lock, [&] { return inside_ == 0; });
-  }
-
- private:
-  std::mutex mutex_;
-  std::condition_variable empty_;
-  int inside_ = 0;
-  bool is_shut_ = false;
-};
+using Phase = MeshLink::Phase;
+using LinkOwner = std::shared_ptr<MeshLink>;
 
 class MeshState : public std::enable_shared_from_this<MeshState> {
  public:
@@ -110,6 +52,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
   }
 
   void start(Store& store) {
+    if (options_.peers) set_peers(*options_.peers);
     listener_ = network_.listen(options_.listen_address, [weak = weak_from_this()](std::shared_ptr<Channel> channel) {
       const auto self = weak.lock();
       return self ? self->accept(std::move(channel)) : ChannelEvents{};
@@ -117,7 +60,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     address_ = listener_->address();
     publish_place(store, options_.self.index, options_.prefix,
                   {options_.self.incarnation, options_.reached_at.empty() ? address_ : options_.reached_at},
-                  options_.store_limit);
+                  options_.store_limit, options_.stop);
     thread_ = start_thread([this] { run(); });
   }
   void stop() {
@@ -126,6 +69,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     if (thread_.joinable()) thread_.join();
     gate_.shut();
     listener_.reset();
+    cut_links([](const MeshLink& link) { return link.phase == Phase::kGreeting; }, "is not waited for");
     std::vector<std::shared_ptr<Channel>> channels;
     {
       const std::lock_guard lock(mutex_);
@@ -133,16 +77,17 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
         const auto link = weak.lock();
         if (link && link->channel) channels.push_back(link->channel);
       }
-      for (Peer& peer : peers_) peer.current.reset();
+      for (MeshPeer& peer : peers_) peer.current.reset();
     }
     for (const auto& channel : channels) channel->close();
   }
 
+  void set_peers(const std::vector<RankLife>& lives);
   [[nodiscard]] const std::string& address() const { return address_; }
   [[nodiscard]] std::optional<ConnectionNumber> connection(Rank peer) const {
     const std::lock_guard lock(mutex_);
     const LinkOwner& current = peers_.at(peer).current;
-    return current ? std::optional(current->number) : std::nullopt;
+    return current && !is_dropped(*current) ? std::optional(current->number) : std::nullopt;
   }
   [[nodiscard]] Result<void> send(Rank rank, ConnectionNumber number, Outgoing message) {
     CONCERTO_CHECK(message.type != kMeshMessage, "a type of message that is the mesh's own");
@@ -174,7 +119,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     std::shared_ptr<Channel> channel;
     {
       const std::lock_guard lock(mutex_);
-      const Peer& peer = peers_.at(rank);
+      const MeshPeer& peer = peers_.at(rank);
       all = peer.counters;
       if (peer.current) channel = peer.current->channel;
     }
@@ -195,6 +140,9 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     const LinkOwner& current = peers_.at(rank).current;
     return current && current->number == number ? current->channel : nullptr;
   }
+  [[nodiscard]] bool is_dropped(const MeshLink& link) const {  // with the mutex held
+    return peers_[link.peer].has_dropped(link.place.incarnation);
+  }
   [[nodiscard]] Message greeting() const {
     Message message{kMeshMessage, 0, {}};
     append_numbers(message.payload, group_);
@@ -206,20 +154,15 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
   /// A link that did not come to be: `why` in the words of who was asked.
   void not_linked(const LinkOwner& link, const Failure& told, const Failure& why) const {
     refused(told);
-    if (!link->is_dialed || !events_.on_not_reached) return;
-    std::string address;
-    {
-      const std::lock_guard lock(mutex_);
-      address = peers_[link->peer].place.address;
-    }
-    events_.on_not_reached(link->peer, address, why);
+    if (link->is_dialed && events_.on_not_reached) events_.on_not_reached(link->peer, link->place.address, why);
   }
 
-  [[nodiscard]] LinkOwner new_link(Rank peer, bool is_dialed) {  // with the mutex held
+  [[nodiscard]] LinkOwner new_link(Rank peer, const MeshPlace& place) {  // with the mutex held
     std::erase_if(links_, [](const auto& weak) { return weak.expired(); });
-    auto link = std::make_shared<Link>();
+    auto link = std::make_shared<MeshLink>();
     link->peer = peer;
-    link->is_dialed = is_dialed;
+    link->is_dialed = !place.address.empty();
+    link->place = place;
     link->since = Clock::now();
     links_.push_back(link);
     return link;
@@ -243,9 +186,11 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
   void receive(const LinkOwner& link, Message message);
   void greet(const LinkOwner& link, const Message& message);
   /// Why a greeting is refused; with the mutex held.
-  [[nodiscard]] std::optional<Failure> objection(const Link& link, const Message& message) const;
+  [[nodiscard]] std::optional<Failure> objection(const MeshLink& link, const Message& message) const;
   void close(const LinkOwner& link, const Failure& failure);
   void tell_room(const LinkOwner& link);
+  /// Ends the links that are chosen, with the mutex held, because "rank R `why`". Only open ones are told of.
+  void cut_links(const std::function<bool(const MeshLink&)>& is_chosen, const std::string& why);
 
   void run();
   [[nodiscard]] bool has_met_all() const;
@@ -254,10 +199,10 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
   [[nodiscard]] Clock::time_point end_slow_greetings();
   /// Connects to whom it is time to; when it next will be.
   [[nodiscard]] Clock::time_point dial_those_due();
-  void dial(Rank rank);
+  void dial(const LinkOwner& link);
   void dialed(const LinkOwner& link, Result<std::shared_ptr<Channel>> result);
   /// With the mutex held: the next attempt comes after a pause.
-  void schedule_attempt(Rank rank, bool has_lasted);
+  void schedule_attempt(const MeshLink& link, bool has_lasted);
 
   Network& network_;
   const MeshOptions options_;
@@ -265,18 +210,18 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
   std::uint64_t group_ = 0;
   std::string address_;
   MeshDirectory directory_;
-  Gate gate_;
+  CallbackGate gate_;
   std::atomic<bool> is_stopping_{false};
   std::unique_ptr<Listener> listener_;
   std::thread thread_;
 
   mutable std::mutex mutex_;  // of what follows
-  std::vector<Peer> peers_;
-  std::vector<std::weak_ptr<Link>> links_;
+  std::vector<MeshPeer> peers_;
+  std::vector<std::weak_ptr<MeshLink>> links_;
 };
 
 ChannelEvents MeshState::accept(std::shared_ptr<Channel> channel) {
-  const Gate::Pass pass(gate_);
+  const CallbackGate::Pass pass(gate_);
   const Identity peer = channel->peer();
   const bool is_expected = peer.role == Role::kRank && peer.index > options_.self.index && peer.index < options_.size;
   if (!pass || !is_expected) {
@@ -289,7 +234,7 @@ ChannelEvents MeshState::accept(std::shared_ptr<Channel> channel) {
   LinkOwner link;
   {
     const std::lock_guard lock(mutex_);
-    link = new_link(peer.index, false);
+    link = new_link(peer.index, {peer.incarnation, ""});
     link->channel = std::move(channel);
   }
   directory_.wake();  // its greeting has a deadline now
@@ -297,20 +242,24 @@ ChannelEvents MeshState::accept(std::shared_ptr<Channel> channel) {
 }
 
 void MeshState::receive(const LinkOwner& link, Message message) {
-  const Gate::Pass pass(gate_);
+  const CallbackGate::Pass pass(gate_);
   if (!pass) return;
   Phase phase{};
   {
     const std::lock_guard lock(mutex_);
     phase = link->phase;
+    if (phase == Phase::kOpen && is_dropped(*link)) return;
   }
   if (phase == Phase::kOver) return;
+  if (phase == Phase::kGreeting && link->is_dialed && message.type == kMeshMessage && message.payload.empty()) {
+    return (void)link->channel->send(greeting());
+  }
   if (phase == Phase::kGreeting) return greet(link, message);
   if (message.type == kMeshMessage) return reject(link->peer, link->number, "a second greeting");
   if (events_.on_message) events_.on_message(link->peer, link->number, std::move(message));
 }
 
-std::optional<Failure> MeshState::objection(const Link& link, const Message& message) const {
+std::optional<Failure> MeshState::objection(const MeshLink& link, const Message& message) const {
   const Identity& peer = link.channel->peer();
   const std::string who = fmt::format("rank {} at {}", link.peer, link.channel->peer_address());
   if (message.type != kMeshMessage || message.payload.size() != sizeof group_) {
@@ -325,6 +274,9 @@ std::optional<Failure> MeshState::objection(const Link& link, const Message& mes
     return Failure{FailureKind::kRefused,
                    fmt::format("{} is of life {}, and has been met in life {}", who, peer.incarnation, known)};
   }
+  if (is_dropped(link)) {
+    return Failure{FailureKind::kRefused, fmt::format("{} is no member any more in life {}", who, peer.incarnation)};
+  }
   return std::nullopt;
 }
 
@@ -335,11 +287,14 @@ void MeshState::greet(const LinkOwner& link, const Message& message) {
   const Incarnation incarnation = channel->peer().incarnation;
   {
     const std::lock_guard lock(mutex_);
-    Peer& peer = peers_.at(link->peer);
+    MeshPeer& peer = peers_.at(link->peer);
+    if (link->phase == Phase::kOver) return;
     refusal = objection(*link, message);
+    link->is_early = !refusal && !peer.wants(incarnation);
+    if (link->is_early) return;
     if (refusal) {
       link->phase = Phase::kOver;
-      if (link->is_dialed) schedule_attempt(link->peer, false);
+      if (link->is_dialed) schedule_attempt(*link, false);
     } else {
       before = std::exchange(peer.current, link);
       if (before) {
@@ -369,7 +324,7 @@ void MeshState::greet(const LinkOwner& link, const Message& message) {
 }
 
 void MeshState::close(const LinkOwner& link, const Failure& failure) {
-  const Gate::Pass pass(gate_);
+  const CallbackGate::Pass pass(gate_);
   if (!pass) return;
   Phase was{};
   Failure told = failure;
@@ -378,13 +333,13 @@ void MeshState::close(const LinkOwner& link, const Failure& failure) {
     was = std::exchange(link->phase, Phase::kOver);
     if (was == Phase::kOver) return;
     if (link->verdict) told = *link->verdict;
-    Peer& peer = peers_.at(link->peer);
+    MeshPeer& peer = peers_.at(link->peer);
     if (peer.current == link) {
       add(peer.counters.channel, link->channel->counters());
       peer.current.reset();
     }
     if (link->is_dialed) {
-      schedule_attempt(link->peer, was == Phase::kOpen && Clock::now() - link->since >= options_.longest_pause);
+      schedule_attempt(*link, was == Phase::kOpen && Clock::now() - link->since >= options_.longest_pause);
     }
   }
   if (link->is_dialed) directory_.wake();
@@ -393,13 +348,49 @@ void MeshState::close(const LinkOwner& link, const Failure& failure) {
 }
 
 void MeshState::tell_room(const LinkOwner& link) {
-  const Gate::Pass pass(gate_);
+  const CallbackGate::Pass pass(gate_);
   if (!pass || !events_.on_room) return;
   {
     const std::lock_guard lock(mutex_);
     if (link->phase != Phase::kOpen) return;
   }
   events_.on_room(link->peer, link->number);
+}
+
+void MeshState::cut_links(const std::function<bool(const MeshLink&)>& is_chosen, const std::string& why) {
+  std::vector<std::pair<std::shared_ptr<Channel>, Failure>> ended;
+  {
+    const std::lock_guard lock(mutex_);
+    for (const auto& weak : links_) {
+      const LinkOwner link = weak.lock();
+      if (!link || link->phase == Phase::kOver || !is_chosen(*link)) continue;
+      link->verdict = Failure{FailureKind::kLost, fmt::format("rank {} {}", link->peer, why)};
+      if (link->channel) ended.emplace_back(link->channel, *link->verdict);
+      if (link->phase == Phase::kOpen) continue;
+      // An attempt at a stopped process lasts until its limit, for which the next one does not wait.
+      link->phase = Phase::kOver;
+      if (link->is_dialed) peers_[link->peer].is_dialing = false;
+    }
+  }
+  for (const auto& [channel, verdict] : ended) channel->cut(verdict);
+}
+
+void MeshState::set_peers(const std::vector<RankLife>& lives) {
+  std::vector<std::optional<Incarnation>> wanted(options_.size);
+  for (const RankLife& life : lives) wanted.at(life.rank) = life.incarnation;
+  std::vector<std::shared_ptr<Channel>> called;
+  {
+    const std::lock_guard lock(mutex_);
+    for (Rank rank = 0; rank < options_.size; ++rank) peers_[rank].want(wanted[rank]);
+    for (const auto& weak : links_) {
+      const LinkOwner link = weak.lock();
+      if (!link || !peers_[link->peer].wants(link->place.incarnation)) continue;
+      if (std::exchange(link->is_early, false)) called.push_back(link->channel);
+    }
+  }
+  cut_links([this](const MeshLink& link) { return is_dropped(link); }, "is no member any more");
+  for (const auto& channel : called) (void)channel->send(Message{kMeshMessage, 0, {}});
+  directory_.wake();
 }
 
 void MeshState::run() {
@@ -414,28 +405,23 @@ void MeshState::run() {
 bool MeshState::has_met_all() const {
   const std::lock_guard lock(mutex_);
   for (Rank rank = 0; rank < peers_.size(); ++rank) {
-    if (rank != options_.self.index && peers_[rank].number == 0) return false;
+    if (rank != options_.self.index && peers_[rank].wanted && peers_[rank].number == 0) return false;
   }
   return true;
 }
 
 void MeshState::learn(Rank rank, const MeshPlace& place) {
   if (rank >= options_.self.index) return;
-  std::shared_ptr<Channel> outlived;
   {
     const std::lock_guard lock(mutex_);
-    Peer& peer = peers_.at(rank);
+    MeshPeer& peer = peers_.at(rank);
     if (place == peer.place || place.incarnation < peer.place.incarnation) return;
     peer.place = place;
     peer.failures = 0;
     peer.next_attempt = Clock::now();
-    if (peer.current && place.incarnation > peer.incarnation) {
-      outlived = peer.current->channel;
-      peer.current->verdict =
-          Failure{FailureKind::kLost, fmt::format("rank {} has begun life {}", rank, place.incarnation)};
-    }
   }
-  if (outlived) outlived->cut({FailureKind::kLost, "the rank has begun another life"});
+  cut_links([&](const MeshLink& link) { return link.peer == rank && link.place.incarnation < place.incarnation; },
+            fmt::format("has begun life {}", place.incarnation));
 }
 
 Clock::time_point MeshState::end_slow_greetings() {
@@ -463,34 +449,29 @@ Clock::time_point MeshState::end_slow_greetings() {
 Clock::time_point MeshState::dial_those_due() {
   const Clock::time_point now = Clock::now();
   Clock::time_point next = now + kForever;
-  std::vector<Rank> due;
+  std::vector<LinkOwner> due;
   {
     const std::lock_guard lock(mutex_);
     for (Rank rank = 0; rank < options_.self.index; ++rank) {
-      Peer& peer = peers_[rank];
+      MeshPeer& peer = peers_[rank];
       if (peer.place.address.empty() || peer.current || peer.is_dialing) continue;
+      if (!peer.wants(peer.place.incarnation)) continue;
       if (!options_.connects_anew && peer.number > 0) continue;
       if (peer.next_attempt > now) {
         next = std::min(next, peer.next_attempt);
         continue;
       }
       peer.is_dialing = true;
-      due.push_back(rank);
+      due.push_back(new_link(rank, peer.place));
     }
   }
-  for (const Rank rank : due) dial(rank);
+  for (const LinkOwner& link : due) dial(link);
   return next;
 }
 
-void MeshState::dial(Rank rank) {
-  LinkOwner link;
-  MeshPlace place;
-  {
-    const std::lock_guard lock(mutex_);
-    link = new_link(rank, true);
-    place = peers_[rank].place;
-  }
-  const Identity expected{options_.self.job, Role::kRank, rank, place.incarnation};
+void MeshState::dial(const LinkOwner& link) {
+  const MeshPlace& place = link->place;
+  const Identity expected{options_.self.job, Role::kRank, link->peer, place.incarnation};
   try {
     network_.start_connect(place.address, expected, events_of(link), options_.connect_limit,
                            [weak = weak_from_this(), link](Result<std::shared_ptr<Channel>> result) {
@@ -504,21 +485,21 @@ void MeshState::dial(Rank rank) {
 }
 
 void MeshState::dialed(const LinkOwner& link, Result<std::shared_ptr<Channel>> result) {
-  const Gate::Pass pass(gate_);
+  const CallbackGate::Pass pass(gate_);
   if (!pass) {
     if (result) result.value()->close();
     return;
   }
   {
     const std::lock_guard lock(mutex_);
-    if (link->phase == Phase::kOver) return;  // has ended at once
+    if (link->phase == Phase::kOver) return;  // has ended at once, or was given up
     if (result) {
       link->channel = result.value();
       link->since = Clock::now();
     } else {
       link->phase = Phase::kOver;
       ++peers_[link->peer].counters.failed_attempts;
-      schedule_attempt(link->peer, false);
+      schedule_attempt(*link, false);
     }
   }
   directory_.wake();
@@ -530,9 +511,10 @@ void MeshState::dialed(const LinkOwner& link, Result<std::shared_ptr<Channel>> r
   (void)result.value()->send(greeting());  // if it is lost by now, its end follows
 }
 
-void MeshState::schedule_attempt(Rank rank, bool has_lasted) {
-  Peer& peer = peers_[rank];
+void MeshState::schedule_attempt(const MeshLink& link, bool has_lasted) {
+  MeshPeer& peer = peers_[link.peer];
   peer.is_dialing = false;
+  if (link.place != peer.place) return;  // which is tried at once
   peer.failures = has_lasted ? 0 : std::min(peer.failures + 1, 20U);
   const auto longest =
       std::min(options_.longest_pause, options_.first_pause * (std::int64_t{1} << std::max(peer.failures, 1U)) / 2);
@@ -561,6 +543,7 @@ class NetworkMesh final : public Mesh {
     state_->reject(peer, connection, why);
   }
   [[nodiscard]] MeshCounters counters(Rank peer) const override { return state_->counters(peer); }
+  void set_peers(const std::vector<RankLife>& peers) override { state_->set_peers(peers); }
 
  private:
   std::shared_ptr<MeshState> state_;

@@ -41,13 +41,14 @@ std::optional<MeshPlace> parse_mesh_place(std::string_view text) {
 }
 
 void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshPlace& place,
-                   std::chrono::milliseconds limit) {
+                   std::chrono::milliseconds limit, const std::stop_token& stop) {
   const std::string key = rendezvous_key(rank, prefix);
   const auto refuse = [&](const Failure& failure) {
     throw Error(ErrorCode::kIo, failure.message, "the store, " + key);
   };
   const Deadline deadline = std::chrono::steady_clock::now() + limit;
-  const auto before = repeat_until(deadline, [&] { return store.get(key); });
+  const auto before = repeat_until(
+      deadline, [&] { return store.get(key); }, stop);
   if (!before) refuse(before.failure());
   if (before.value()) {
     const auto other = parse_mesh_place(before.value()->value);
@@ -58,7 +59,8 @@ void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshP
           "the store, " + key);
     }
   }
-  const auto written = repeat_until(deadline, [&] { return store.put(key, to_text(place)); });
+  const auto written = repeat_until(
+      deadline, [&] { return store.put(key, to_text(place)); }, stop);
   if (!written) refuse(written.failure());
 }
 

@@ -7,6 +7,7 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -29,7 +30,7 @@ struct MeshPlace {
 /// Writes where `rank` is. Error{kIo} where the store does not take it within `limit`; Error{kBadInput} where a later
 /// incarnation of the rank has been there.
 void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshPlace& place,
-                   std::chrono::milliseconds limit = {});
+                   std::chrono::milliseconds limit = {}, const std::stop_token& stop = {});
 
 /// Follows what ranks publish, over failures of the store. For one thread, but for wake().
 class MeshDirectory {

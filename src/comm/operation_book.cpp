@@ -22,6 +22,7 @@ Record OperationBook::open(OperationKind kind, const OperationTag& tag) {
       changed_.notify_all();
       return record;
     }
+    ++interrupted_;
     record->state_.store(OperationState::kFailed, std::memory_order_release);
     notify = notify_;
   }
@@ -73,6 +74,7 @@ void OperationBook::drop(const Record& record) {
 bool OperationBook::fail_locked(CommFailure failure) {
   if (failure_) return false;
   failure_ = std::move(failure);
+  interrupted_ += pending_.size();
   failed_.store(true, std::memory_order_release);
   changed_.notify_all();
   return true;
@@ -123,7 +125,7 @@ bool OperationBook::expire_locked() {
   late.tag = oldest.tag();
   std::string whom = "not finished";
   if (const Rank awaited = oldest.awaited(); awaited != kNoRank) {
-    whom = fmt::format("nothing from rank {}", awaited);
+    whom = fmt::format("nothing from rank {}", formation_.rank_at(awaited));
     late.suspects = {awaited};
   }
   late.failure.kind = FailureKind::kTimeout;
@@ -161,6 +163,7 @@ CommCounters OperationBook::counters() const noexcept {
   counters.bytes_received = received_.load(std::memory_order_relaxed);
   counters.header_bytes_sent = headers_.load(std::memory_order_relaxed);
   counters.operations = operations_.load(std::memory_order_relaxed);
+  counters.interrupted_operations = interrupted_;
   return counters;
 }
 

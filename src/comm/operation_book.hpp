@@ -15,11 +15,13 @@
 #include <mutex>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
 #include "concerto/comm/communicator.hpp"
+#include "concerto/comm/formation.hpp"
 
 namespace concerto {
 
@@ -60,7 +62,11 @@ using Record = std::shared_ptr<OperationRecord>;
 /// Thread-safe.
 class OperationBook {
  public:
-  explicit OperationBook(const CommLimits& limits) : limits_(limits) {}
+  explicit OperationBook(const CommLimits& limits, Formation formation = {})
+      : limits_(limits), formation_(std::move(formation)) {}
+
+  /// By which failures name ranks.
+  [[nodiscard]] const Formation& formation() const noexcept { return formation_; }
 
   /// A new operation: pending, or failed where the communicator has failed.
   [[nodiscard]] Record open(OperationKind kind, const OperationTag& tag);
@@ -102,6 +108,7 @@ class OperationBook {
   bool expire_locked();
 
   const CommLimits limits_;
+  const Formation formation_;
   mutable std::mutex mutex_;
   std::condition_variable changed_;
   std::deque<Record> pending_;  ///< in the order in which they were opened, which is that of their deadlines
@@ -114,6 +121,7 @@ class OperationBook {
   std::atomic<std::uint64_t> received_{0};
   std::atomic<std::uint64_t> headers_{0};
   std::atomic<std::uint64_t> operations_{0};
+  std::atomic<std::uint64_t> interrupted_{0};
 };
 
 }  // namespace concerto

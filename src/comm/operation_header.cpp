@@ -21,9 +21,11 @@ std::string describe(const OperationHeader& header) {
 }
 
 /// What differs between two headers of the same kind and tag.
-std::string difference(const OperationHeader& mine, const OperationHeader& theirs) {
+std::string difference(const OperationHeader& mine, const OperationHeader& theirs, const Formation& formation) {
   if (mine.group != theirs.group) return "they belong to different groups";
-  if (mine.root != theirs.root) return fmt::format("the roots are {} and {}", mine.root, theirs.root);
+  if (mine.root != theirs.root) {
+    return fmt::format("the roots are {} and {}", formation.rank_at(mine.root), formation.rank_at(theirs.root));
+  }
   if (mine.bytes != theirs.bytes) return fmt::format("the sizes are {} and {} bytes", mine.bytes, theirs.bytes);
   return fmt::format("its {} bytes are divided in different ways", mine.bytes);
 }
@@ -76,21 +78,24 @@ std::uint64_t layout_digest(std::span<const std::size_t> sizes) {
   return checksum(std::as_bytes(std::span(numbers)));
 }
 
-std::optional<Failure> disagreement(const OperationHeader& mine, const HeaderBytes& received, Rank peer) {
+std::optional<Failure> disagreement(const OperationHeader& mine, const HeaderBytes& received, Rank peer,
+                                    const Formation& formation) {
+  const Rank self = formation.rank_at(mine.sender);
+  const Rank other = formation.rank_at(peer);
   const std::optional<OperationHeader> theirs = decode(received);
   if (!theirs || theirs->sender != peer) {
-    return Failure{FailureKind::kCorrupt,
-                   fmt::format("{}: what came from rank {} is no header of an operation of its", describe(mine), peer)};
+    return Failure{FailureKind::kCorrupt, fmt::format("{}: what came from rank {} is no header of an operation of its",
+                                                      describe(mine), other)};
   }
   OperationHeader expected = mine;
   expected.sender = peer;
   if (*theirs == expected) return std::nullopt;
   if (theirs->kind != mine.kind || !(theirs->tag == mine.tag)) {
-    return Failure{FailureKind::kMismatch, fmt::format("rank {} is at {}, rank {} at {}", mine.sender, describe(mine),
-                                                       peer, describe(*theirs))};
+    return Failure{FailureKind::kMismatch,
+                   fmt::format("rank {} is at {}, rank {} at {}", self, describe(mine), other, describe(*theirs))};
   }
-  return Failure{FailureKind::kMismatch, fmt::format("ranks {} and {} do not agree on {}: {}", mine.sender, peer,
-                                                     describe(mine), difference(mine, *theirs))};
+  return Failure{FailureKind::kMismatch, fmt::format("ranks {} and {} do not agree on {}: {}", self, other,
+                                                     describe(mine), difference(mine, *theirs, formation))};
 }
 
 }  // namespace concerto

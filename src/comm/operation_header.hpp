@@ -15,6 +15,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
 #include "concerto/comm/communicator.hpp"
+#include "concerto/comm/formation.hpp"
 
 namespace concerto {
 
@@ -43,7 +44,8 @@ using HeaderBytes = std::array<std::byte, kHeaderBytes>;
 
 /// Nothing if `received`, from `peer`, belongs to the same operation as `mine`; else kMismatch, naming both ranks and
 /// both operations, or kCorrupt.
-[[nodiscard]] std::optional<Failure> disagreement(const OperationHeader& mine, const HeaderBytes& received, Rank peer);
+[[nodiscard]] std::optional<Failure> disagreement(const OperationHeader& mine, const HeaderBytes& received, Rank peer,
+                                                  const Formation& formation = {});
 
 /// "all-gather (epoch 1, step 12, table 0, operation 3)"
 [[nodiscard]] std::string describe(OperationKind kind, const OperationTag& tag);

@@ -20,18 +20,16 @@ Failure of_store(Failure failure) {
   return failure;
 }
 
-Failure late(Rank rank, std::string_view prefix) {
-  return {FailureKind::kTimeout, fmt::format("rank {} did not come to {} in time", rank, prefix)};
-}
-
-/// What `keys` hold by the deadline. They all begin with `common`.
+/// What `keys` hold by the deadline.
 Result<std::map<std::string, std::string>> gather_announcements(Store& store, std::set<std::string> keys,
-                                                                const std::string& common, Deadline deadline) {
+                                                                Deadline deadline, const std::stop_token& stop) {
   std::map<std::string, std::string> found;
-  const Result<void> followed = follow_until(store, common, deadline, [&](const StoreEntry& entry) {
+  const auto take = [&](const StoreEntry& entry) {
     if (keys.erase(entry.key) > 0) found[entry.key] = entry.value;
     return keys.empty();
-  });
+  };
+  const Result<void> followed = follow_until(store, "ranks/", deadline, take, stop);
+  if (stop.stop_requested()) return called_off();
   if (!followed) return of_store(followed.failure());
   return found;
 }
@@ -47,32 +45,27 @@ std::string rendezvous_key(Rank rank, std::string_view prefix) {
   return fmt::format("ranks/{}/{}", rank, prefix);
 }
 
-Result<void> announce(Store& store, Rank rank, std::string_view prefix, std::string_view value, Deadline deadline) {
+Result<void> announce(Store& store, Rank place, std::string_view prefix, std::string_view value, Deadline deadline,
+                      const Formation& formation) {
+  const Rank rank = formation.rank_at(place);
   const std::string key = rendezvous_key(rank, prefix);
-  const Result<std::string> held = write_once(store, key, value, deadline);
+  const Result<std::string> held = write_once(store, key, value, deadline, formation.stop);
   if (!held) return of_store(held.failure());
   // The same bytes are this call's: they hold ports that nobody else has.
   if (held.value() == value) return {};
   return Failure{FailureKind::kConflict, fmt::format("{} is taken: rank {} is there already", key, rank)};
 }
 
-Result<std::string> await_announcement(Store& store, Rank rank, std::string_view prefix, Deadline deadline) {
-  const std::string key = rendezvous_key(rank, prefix);
-  const auto found = gather_announcements(store, {key}, key, deadline);
-  if (!found) return found.failure();
-  if (found.value().empty()) return late(rank, prefix);
-  return found.value().at(key);
-}
-
 Result<std::vector<std::string>> await_announcements(Store& store, Rank size, std::string_view prefix,
-                                                     Deadline deadline) {
+                                                     Deadline deadline, const Formation& formation) {
   std::set<std::string> keys;
-  for (Rank rank = 0; rank < size; ++rank) keys.insert(rendezvous_key(rank, prefix));
-  auto found = gather_announcements(store, std::move(keys), "ranks/", deadline);
+  for (Rank place = 0; place < size; ++place) keys.insert(rendezvous_key(formation.rank_at(place), prefix));
+  auto found = gather_announcements(store, std::move(keys), deadline, formation.stop);
   if (!found) return found.failure();
   std::vector<std::string> announcements;
   std::vector<Rank> missing;
-  for (Rank rank = 0; rank < size; ++rank) {
+  for (Rank place = 0; place < size; ++place) {
+    const Rank rank = formation.rank_at(place);
     if (auto one = found.value().extract(rendezvous_key(rank, prefix))) {
       announcements.push_back(std::move(one.mapped()));
     } else {
@@ -82,6 +75,10 @@ Result<std::vector<std::string>> await_announcements(Store& store, Rank size, st
   if (missing.empty()) return announcements;
   return Failure{FailureKind::kTimeout, fmt::format("{} of {} ranks did not come to {} in time: {}", missing.size(),
                                                     size, prefix, fmt::join(missing, ", "))};
+}
+
+Failure called_off() {
+  return {FailureKind::kAborted, "connecting was called off"};
 }
 
 std::string rank_name(Rank rank, const std::vector<std::string>& hosts) {

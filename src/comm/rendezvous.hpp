@@ -8,6 +8,7 @@
 
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
+#include "concerto/comm/formation.hpp"
 #include "concerto/comm/store.hpp"
 
 namespace concerto {
@@ -20,18 +21,17 @@ using Deadline = std::chrono::steady_clock::time_point;
 /// "ranks/3/collectives/7": where rank 3 writes, and nobody else may.
 [[nodiscard]] std::string rendezvous_key(Rank rank, std::string_view prefix);
 
-/// Writes `value` for `rank`, once. kConflict if something else is there; answers that leave open whether it was
-/// written are asked again until `deadline`.
-[[nodiscard]] Result<void> announce(Store& store, Rank rank, std::string_view prefix, std::string_view value,
-                                    Deadline deadline);
+/// Writes `value` for the rank at `place`, once. kConflict if something else is there; answers that leave open whether
+/// it was written are asked again until `deadline`.
+[[nodiscard]] Result<void> announce(Store& store, Rank place, std::string_view prefix, std::string_view value,
+                                    Deadline deadline, const Formation& formation = {});
 
-/// What `rank` has announced, as soon as it does; kTimeout at the deadline.
-[[nodiscard]] Result<std::string> await_announcement(Store& store, Rank rank, std::string_view prefix,
-                                                     Deadline deadline);
-
-/// What ranks 0..size-1 have announced, by rank. kTimeout names all that have not.
+/// What the ranks at places 0..size-1 have announced, by place. kTimeout names all that have not.
 [[nodiscard]] Result<std::vector<std::string>> await_announcements(Store& store, Rank size, std::string_view prefix,
-                                                                   Deadline deadline);
+                                                                   Deadline deadline, const Formation& formation = {});
+
+/// kAborted: Formation::stop has ended connecting.
+[[nodiscard]] Failure called_off();
 
 /// "rank 3 on second"; without `hosts`, "rank 3".
 [[nodiscard]] std::string rank_name(Rank rank, const std::vector<std::string>& hosts);

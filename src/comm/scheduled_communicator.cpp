@@ -13,8 +13,9 @@
 namespace concerto {
 
 ScheduledCommunicator::ScheduledCommunicator(std::string_view name, Rank rank, Rank size, std::uint64_t group,
-                                             std::unique_ptr<Transport> transport, const CommLimits& limits)
-    : name_(name), rank_(rank), size_(size), group_(group), book_(limits), transport_(std::move(transport)) {
+                                             std::unique_ptr<Transport> transport, const CommLimits& limits,
+                                             const Formation& formation)
+    : name_(name), rank_(rank), size_(size), group_(group), book_(limits, formation), transport_(std::move(transport)) {
   CONCERTO_CHECK(rank < size, "a rank outside its group");
   watcher_ = start_thread([this] { watch(); });
 }

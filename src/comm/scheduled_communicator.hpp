@@ -28,12 +28,14 @@ class ScheduledCommunicator final : public Communicator {
  public:
   /// `group`: a digest of the group's name, which all ranks share. `name` is a literal.
   ScheduledCommunicator(std::string_view name, Rank rank, Rank size, std::uint64_t group,
-                        std::unique_ptr<Transport> transport, const CommLimits& limits);
+                        std::unique_ptr<Transport> transport, const CommLimits& limits,
+                        const Formation& formation = {});
   ~ScheduledCommunicator() override;
 
   [[nodiscard]] std::string_view name() const noexcept override { return name_; }
   [[nodiscard]] Rank rank() const noexcept override { return rank_; }
   [[nodiscard]] Rank size() const noexcept override { return size_; }
+  [[nodiscard]] Rank rank_at(Rank place) const noexcept override { return book_.formation().rank_at(place); }
   [[nodiscard]] OperationHandle all_gather(const OperationTag& tag, std::span<std::byte> buffer,
                                            std::span<const GatherBlock> blocks) override;
   [[nodiscard]] OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,

@@ -7,13 +7,13 @@
 #include <chrono>
 #include <cstdint>
 #include <cstring>
-#include <span>
 #include <system_error>
 
 #include <netdb.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <poll.h>
+#include <sys/eventfd.h>
 #include <unistd.h>
 
 #include "concerto/comm/ports.hpp"
@@ -25,13 +25,21 @@ Failure socket_failure(int number = errno) {
   return {FailureKind::kUnreachable, std::generic_category().message(number)};
 }
 
-bool poll_until(std::span<pollfd> waits, Deadline deadline) {
+bool poll_until(std::vector<pollfd>& waits, Deadline deadline, const std::stop_token& stop) {
   constexpr std::chrono::milliseconds kLongestPoll = std::chrono::hours(1);
-  while (true) {
-    const auto left = static_cast<int>(std::min(time_until(deadline), kLongestPoll).count());
-    if (::poll(waits.data(), waits.size(), left) > 0) return true;
-    if (left == 0) return false;
+  const int bell = ::eventfd(0, EFD_CLOEXEC);  // where there is none to be had, poll skips it
+  waits.push_back({bell, POLLIN, 0});
+  bool is_ready = false;
+  {
+    const std::stop_callback ring(stop, [bell] { (void)::eventfd_write(bell, 1); });
+    for (int left = 1; !is_ready && left > 0;) {
+      left = static_cast<int>(std::min(time_until(deadline), kLongestPoll).count());
+      is_ready = ::poll(waits.data(), waits.size(), left) > 0;
+    }
   }
+  waits.pop_back();
+  if (bell >= 0) (void)::close(bell);
+  return is_ready && !stop.stop_requested();
 }
 
 void switch_on(const Socket& socket, int level, int option) {
@@ -89,15 +97,15 @@ Result<Socket> Socket::listen(const std::string& address) {
   return socket;
 }
 
-Result<Socket> Socket::connect(const std::string& address, Deadline deadline) {
+Result<Socket> Socket::connect(const std::string& address, Deadline deadline, const std::stop_token& stop) {
   const auto place = SocketAddress::resolve(address);
   if (!place) return socket_failure(EADDRNOTAVAIL);
   Socket socket(place->storage.ss_family, SOCK_STREAM);
   if (socket.descriptor_ < 0) return socket_failure();
   switch_on(socket, IPPROTO_TCP, TCP_NODELAY);
   if (::connect(socket.descriptor_, place->get(), place->size) != 0 && errno != EINPROGRESS) return socket_failure();
-  std::array waits{pollfd{socket.descriptor_, POLLOUT, 0}};
-  if (!poll_until(waits, deadline)) return Failure{FailureKind::kTimeout, "no answer"};
+  std::vector waits{pollfd{socket.descriptor_, POLLOUT, 0}};
+  if (!poll_until(waits, deadline, stop)) return Failure{FailureKind::kTimeout, "no answer"};
   int error = 0;
   socklen_t size = sizeof error;
   if (::getsockopt(socket.descriptor_, SOL_SOCKET, SO_ERROR, &error, &size) != 0) return socket_failure();
@@ -105,11 +113,12 @@ Result<Socket> Socket::connect(const std::string& address, Deadline deadline) {
   return socket;
 }
 
-std::optional<std::size_t> Socket::await_any(const std::vector<const Socket*>& sockets, Deadline deadline) {
+std::optional<std::size_t> Socket::await_any(const std::vector<const Socket*>& sockets, Deadline deadline,
+                                             const std::stop_token& stop) {
   std::vector<pollfd> waits;
   waits.reserve(sockets.size());
   for (const Socket* socket : sockets) waits.push_back({socket->descriptor_, POLLIN, 0});
-  if (!poll_until(waits, deadline)) return std::nullopt;
+  if (!poll_until(waits, deadline, stop)) return std::nullopt;
   const auto ready = std::ranges::find_if(waits, [](const pollfd& wait) { return wait.revents != 0; });
   return static_cast<std::size_t>(ready - waits.begin());
 }
@@ -127,10 +136,10 @@ Result<void> Socket::write(std::string_view bytes) const {
   return {};
 }
 
-Result<std::string> Socket::read(std::size_t bytes, Deadline deadline) const {
+Result<std::string> Socket::read(std::size_t bytes, Deadline deadline, const std::stop_token& stop) const {
   std::string all(bytes, '\0');
   for (std::size_t have = 0; have < bytes;) {
-    if (!await_any({this}, deadline)) return Failure{FailureKind::kTimeout, "no answer"};
+    if (!await_any({this}, deadline, stop)) return Failure{FailureKind::kTimeout, "no answer"};
     const ssize_t got = ::recv(descriptor_, &all[have], bytes - have, 0);
     if (got < 0 && errno == EAGAIN) continue;
     if (got <= 0) return Failure{FailureKind::kLost, "it has ended the connection"};

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <optional>
+#include <stop_token>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -29,7 +30,7 @@ struct SocketAddress {
   [[nodiscard]] std::string text() const;
 };
 
-/// Failures have the system's words; kTimeout at a deadline.
+/// Failures have the system's words; kTimeout at a deadline, which a `stop` brings forward.
 class Socket {
  public:
   Socket() = default;
@@ -42,16 +43,17 @@ class Socket {
   ~Socket();
 
   [[nodiscard]] static Result<Socket> listen(const std::string& address);
-  [[nodiscard]] static Result<Socket> connect(const std::string& address, Deadline deadline);
+  [[nodiscard]] static Result<Socket> connect(const std::string& address, Deadline deadline,
+                                              const std::stop_token& stop = {});
   /// Which of them has something to read or to accept; nothing at the deadline.
   [[nodiscard]] static std::optional<std::size_t> await_any(const std::vector<const Socket*>& sockets,
-                                                            Deadline deadline);
+                                                            Deadline deadline, const std::stop_token& stop = {});
 
   /// Does not wait.
   [[nodiscard]] Result<Socket> accept() const;
   /// No more than the system takes at once.
   [[nodiscard]] Result<void> write(std::string_view bytes) const;
-  [[nodiscard]] Result<std::string> read(std::size_t bytes, Deadline deadline) const;
+  [[nodiscard]] Result<std::string> read(std::size_t bytes, Deadline deadline, const std::stop_token& stop = {}) const;
 
   [[nodiscard]] SocketAddress address() const;
   [[nodiscard]] int descriptor() const noexcept { return descriptor_; }

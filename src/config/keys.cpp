@@ -211,6 +211,9 @@ const std::vector<KeyRule>& rules() {
        "fewer (at least 4) where they would be too short to be worth an exchange"},
       {"replication.digest_every", CountKey{at<&Config::replication, &ReplicationConfig::digest_every>, 0, kMostEpochs},
        "epochs between comparisons of all copies on all ranks; 0: never"},
+      {"replication.replicas", CountKey{at<&Config::replication, &ReplicationConfig::replicas>, 1, 1024, "all"},
+       "copies of rows that not all ranks read (users under sgd), the owner's included, or \"all\"; so many ranks less "
+       "one can be lost at once without losing such a row"},
       {"replication.window_kib", CountKey{at<&Config::replication, &ReplicationConfig::window_kib>, 64, kMostWindowKib},
        "bounded, eventual: KiB of blocks on their way to one rank and not acknowledged yet; bandwidth times twice the "
        "round trip is enough, and with more, newer versions queue in the network behind older ones"},
@@ -261,7 +264,7 @@ const std::vector<KeyRule>& rules() {
        "a rank that others wait for, and that solves no row and moves no byte for so long, is stalled"},
       {"cluster.store_silence_ms",
        CountKey{at<&Config::cluster, &ClusterConfig::store_silence_ms>, 100, kMostMilliseconds},
-       "how long a run goes on while etcd does not answer"},
+       "how long a run waits for an etcd that does not answer"},
       {"cluster.ports", TextKey{at<&Config::cluster, &ClusterConfig::ports>},
        "the ports of which each rank takes free ones, such as \"29400-29499\"; by default any"},
       {"security.require_encryption", FlagKey{at<&Config::security, &SecurityConfig::require_encryption>},
@@ -327,9 +330,8 @@ constexpr std::array<std::string_view, 14> kTables{
     "data",        "data.split",        "data.columns",      "model",   "solver",   "compute",
     "replication", "replication.items", "replication.users", "cluster", "security", "evaluate",
     "output",      "emulation"};
-constexpr std::array<std::string_view, 5> kPlanned{"replication.placement", "replication.replicas",
-                                                   "replication.control", "replication.block_rows",
-                                                   "security.audit_log"};
+constexpr std::array<std::string_view, 4> kPlanned{"replication.placement", "replication.control",
+                                                   "replication.block_rows", "security.audit_log"};
 
 }  // namespace
 

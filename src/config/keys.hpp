@@ -50,6 +50,7 @@ struct CountKey {
   std::uint32_t& (*at)(Config&);
   std::uint32_t lowest;
   std::uint32_t highest;
+  std::string_view word{};  ///< that may stand for `highest`
 };
 struct LongCountKey {
   std::uint64_t& (*at)(Config&);

@@ -84,6 +84,12 @@ class Reader {
   }
 
   void operator()(const CountKey& key) const {
+    const std::string* word = std::get_if<std::string>(&entry_.value);
+    if (word != nullptr && !key.word.empty()) {
+      if (*word != key.word) fail(fmt::format("must be a whole number or \"{}\"", key.word));
+      key.at(config_) = key.highest;
+      return;
+    }
     key.at(config_) = static_cast<std::uint32_t>(count(key.lowest, key.highest));
   }
   void operator()(const LongCountKey& key) const { key.at(config_) = count(0, key.highest); }

@@ -54,6 +54,7 @@ PreparedDirectory::PreparedDirectory(fs::path folder, ThreadPool& pool) : folder
   header_ = prepared::parse_header(file.bytes(), where);
   digest_ = checksum(file.bytes());
   for (const prepared::FileRecord& one : header_.files) require_length(folder_ / one.name, one.bytes);
+  for (const char* name : {"users.ids", "items.ids"}) ids_.emplace_back(path(record(name).name));
 }
 
 const prepared::FileRecord& PreparedDirectory::record(const std::string& name) const {
@@ -63,13 +64,17 @@ const prepared::FileRecord& PreparedDirectory::record(const std::string& name) c
 }
 
 /// A file that is one piece.
-MappedFile PreparedDirectory::map_piece(const std::string& name) const {
+void PreparedDirectory::verify_piece(const std::string& name, std::span<const std::byte> bytes) const {
   const prepared::FileRecord& listed = record(name);
-  MappedFile file(path(name));
-  if (file.bytes().size() != listed.bytes) corrupt(path(name), "is truncated or altered: its length has changed");
-  if (listed.checksums.size() != 1 || checksum(file.bytes()) != listed.checksums.front()) {
+  if (bytes.size() != listed.bytes) corrupt(path(name), "is truncated or altered: its length has changed");
+  if (listed.checksums.size() != 1 || checksum(bytes) != listed.checksums.front()) {
     corrupt(path(name), "is altered: its checksum differs");
   }
+}
+
+MappedFile PreparedDirectory::map_piece(const std::string& name) const {
+  MappedFile file(path(record(name).name));
+  verify_piece(name, file.bytes());
   return file;
 }
 
@@ -103,6 +108,8 @@ PreparedDirectory::Matrix PreparedDirectory::open_matrix(const std::string& name
   }
   require_pieces(matrix, name + ".columns", sizeof(RowIndex));
   if (has_values) require_pieces(matrix, name + ".values", sizeof(float));
+  matrix.columns = std::make_unique<InputFile>(path(name + ".columns"));
+  if (has_values) matrix.values = std::make_unique<InputFile>(path(name + ".values"));
   return matrix;
 }
 
@@ -151,9 +158,6 @@ CompressedMatrix PreparedDirectory::rows(const Matrix& matrix, std::span<const R
   CompressedMatrix kept{matrix.lengths.rows, matrix.column_count, kept_offsets(matrix.lengths, rows), {}, {}};
   kept.columns.resize(kept.offsets.back());
   if (reads_values) kept.values.resize(kept.offsets.back());
-  const InputFile columns(path(matrix.name + ".columns"));
-  std::optional<InputFile> values;
-  if (reads_values) values.emplace(path(matrix.name + ".values"));
   const std::vector<RowIndex> chunks = chunks_of(matrix.lengths.rows, rows);
   pool_.parallel_for(chunks.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
     const RowRange chunk = chunk_range(matrix.lengths.rows, chunks[k]);
@@ -161,11 +165,11 @@ CompressedMatrix PreparedDirectory::rows(const Matrix& matrix, std::span<const R
     const EntryIndex to = kept.offsets[chunk.begin];
     const EntryIndex count = matrix.lengths.offsets[chunk.end] - from;
     const std::span<RowIndex> own_columns = std::span(kept.columns).subspan(to, count);
-    columns.read_at(from * sizeof(RowIndex), std::as_writable_bytes(own_columns));
+    matrix.columns->read_at(from * sizeof(RowIndex), std::as_writable_bytes(own_columns));
     std::span<float> own_values;
-    if (values) {
+    if (reads_values) {
       own_values = std::span(kept.values).subspan(to, count);
-      values->read_at(from * sizeof(float), std::as_writable_bytes(own_values));
+      matrix.values->read_at(from * sizeof(float), std::as_writable_bytes(own_values));
     }
     verify_chunk(matrix, chunks[k], own_columns, own_values);
   });
@@ -245,8 +249,11 @@ std::vector<UnknownEntry> PreparedDirectory::test_unknown() const {
 IdMap PreparedDirectory::ids(Side side) const {
   const std::string name = side == Side::kUsers ? "users.ids" : "items.ids";
   const RowIndex rows = side == Side::kUsers ? header_.users : header_.items;
-  const MappedFile file = map_piece(name);
-  IdMap map = IdMap::deserialize(file.bytes(), path(name));
+  const InputFile& file = ids_[side == Side::kUsers ? 0 : 1];
+  std::vector<std::byte> bytes(file.size());
+  file.read_at(0, bytes);
+  verify_piece(name, bytes);
+  IdMap map = IdMap::deserialize(bytes, path(name));
   if (map.size() != rows) corrupt(path(name), fmt::format("has {} ids, not {}", map.size(), rows));
   return map;
 }

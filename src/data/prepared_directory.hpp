@@ -2,6 +2,7 @@
 #pragma once
 
 #include <filesystem>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -32,6 +33,9 @@ class PreparedDirectory {
     bool has_values = false;
     MappedFile offsets;
     RowLengths lengths;
+    /// Held open: a rank takes rows over long after its start, when the directory may have been prepared anew.
+    std::unique_ptr<InputFile> columns;
+    std::unique_ptr<InputFile> values;
   };
   /// Its row lengths, verified: they ascend from 0 to the number of entries.
   [[nodiscard]] Matrix by_user() const;
@@ -50,6 +54,7 @@ class PreparedDirectory {
  private:
   [[nodiscard]] const prepared::FileRecord& record(const std::string& name) const;
   [[nodiscard]] std::string path(const std::string& name) const { return (folder_ / name).string(); }
+  void verify_piece(const std::string& name, std::span<const std::byte> bytes) const;
   [[nodiscard]] MappedFile map_piece(const std::string& name) const;
   [[nodiscard]] Matrix open_matrix(const std::string& name, Side rows, EntryIndex entries, bool has_values) const;
   void require_pieces(const Matrix& matrix, const std::string& name, std::size_t bytes_per_entry) const;
@@ -62,6 +67,7 @@ class PreparedDirectory {
   ThreadPool& pool_;
   prepared::Header header_;
   std::uint64_t digest_ = 0;
+  std::vector<InputFile> ids_;  ///< of users and items; held open, since a rank reads them when training is over
 };
 
 }  // namespace concerto

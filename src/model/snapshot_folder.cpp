@@ -2,7 +2,8 @@
 //
 // Whatever is on its way in or out lies in the run's own directory, `.run-ID`, and crosses by one rename: under a
 // snapshot's name there is never half of one. The next run removes that directory, which also fences off writers of
-// this run that are still alive, even where locks do not reach from one machine to another.
+// this run that are still alive, even where locks do not reach from one machine to another. So does the next
+// term of the same run.
 #include <algorithm>
 #include <chrono>
 #include <functional>
@@ -33,6 +34,7 @@ using Path = std::filesystem::path;
 constexpr std::string_view kRunPrefix = ".run-";
 constexpr std::string_view kReceiptPrefix = "receipt-";
 constexpr std::string_view kFailedPrefix = "failed-";
+constexpr const char* kInUse = "another run takes its snapshots here; end it, or choose another output.snapshots";
 constexpr std::uint32_t kPieceFloats = 1U << 16U;  // 256 KiB stay in the cache between checksum and copy
 
 void require_done(const std::error_code& error, std::string_view action, const Path& path) {
@@ -99,14 +101,64 @@ FolderLock lock_or_refuse(const Path& folder, const std::string& refusal) {
   return std::move(*lock);
 }
 
-FolderLock make_and_lock(const Path& folder) {
+void make_folder(const Path& folder) {
   std::error_code error;
   if (std::filesystem::exists(folder, error) && !std::filesystem::is_directory(folder, error)) {
     throw Error(ErrorCode::kBadInput, "is not a folder; choose another output.snapshots", folder.string());
   }
   if (std::filesystem::create_directories(folder, error)) sync_directory(folder / "..");
   require_done(error, "create", folder);
-  return lock_or_refuse(folder, "another run takes its snapshots here; end it, or choose another output.snapshots");
+}
+
+FolderLock make_and_lock(const Path& folder) {
+  make_folder(folder);
+  return lock_or_refuse(folder, kInUse);
+}
+
+/// That have a directory there.
+std::vector<std::uint64_t> runs_in(const Path& folder) {
+  std::vector<std::uint64_t> runs;
+  for (const std::string& name : names_in(folder)) {
+    if (is_run_name(name)) runs.push_back(std::stoull(name.substr(kRunPrefix.size()), nullptr, 16));
+  }
+  return runs;
+}
+
+void require_no_later_term(const Path& folder, std::uint64_t run) {
+  const auto is_later = [run](std::uint64_t other) { return is_same_run(run, other) && other > run; };
+  if (std::ranges::none_of(runs_in(folder), is_later)) return;
+  remove_quietly(run_directory(folder, run));
+  throw Error(ErrorCode::kIo, "has passed to another rank of this run", folder.string());
+}
+
+/// The holder before may be frozen: it is left with a lock on a file that has no name.
+FolderLock take_lock_over(const Path& folder, std::uint64_t run) {
+  make_folder(folder);
+  require_no_later_term(folder, run);
+  if (std::optional<FolderLock> lock = FolderLock::take(folder)) return std::move(*lock);
+  if (std::ranges::all_of(runs_in(folder), [run](std::uint64_t other) { return is_same_run(run, other); })) {
+    remove_quietly(folder / ".lock");
+  }
+  return lock_or_refuse(folder, kInUse);
+}
+
+/// Removes the directories of other runs and of earlier terms, and makes that of `run`.
+void begin_term(const Path& folder, std::uint64_t run) {
+  const Path fenced = run_directory(folder, run_in_term(run, 0));
+  std::error_code error;
+  for (const std::uint64_t other : runs_in(folder)) {
+    if (is_same_run(run, other) && other >= run) continue;
+    // Renamed first: a run that is still alive must not put in place what is half removed.
+    std::filesystem::rename(run_directory(folder, other), fenced, error);
+    if (error == std::errc::directory_not_empty) {  // NFS keeps files that somebody has open
+      std::filesystem::rename(run_directory(folder, other), fenced / checksum_text(other), error);
+    }
+    if (error != std::errc::no_such_file_or_directory) require_done(error, "rename", run_directory(folder, other));
+    remove_quietly(fenced);
+  }
+  std::filesystem::create_directory(run_directory(folder, run), error);
+  require_done(error, "write", folder);
+  require_no_later_term(folder, run);
 }
 
 StoredBlock write_block(UncachedFile& file, const SnapshotPart::Rows& rows) {
@@ -167,6 +219,21 @@ bool holds_only_a_snapshot(const Path& directory) {
   return !std::filesystem::is_symlink(directory, ignored) && !names.empty() && std::ranges::all_of(names, is_own);
 }
 
+std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry& chosen) {
+  // The newest goes last: until then it is the one that is resumed from.
+  std::vector<SnapshotEntry> entries = list_snapshots(folder);
+  std::ranges::reverse(entries);
+  std::vector<std::string> set_aside;
+  for (auto at = std::ranges::find(entries, chosen.path, &SnapshotEntry::path); at != entries.end(); ++at) {
+    const bool is_newer = at->path != chosen.path;
+    if (at->is_set_aside == is_newer) continue;
+    move_to(at->path, folder / (is_newer ? at->name + std::string(kSetAside) : at->name));
+    sync_directory(folder);
+    if (is_newer) set_aside.push_back(at->name);
+  }
+  return set_aside;
+}
+
 }  // namespace
 }  // namespace snapshots
 
@@ -196,21 +263,10 @@ std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder
                                              ThreadPool& pool) {
   (void)find_snapshot(folder, name);  // a mistaken folder gets no lock file
   const FolderLock lock = snapshots::lock_or_refuse(
-      folder, "a running job takes its snapshots here; stop it, roll back, and go on with `concerto train --resume`");
+      folder, "a running job takes its snapshots here; `concerto job rollback JOB SNAPSHOT` takes it back as it runs");
   const SnapshotEntry chosen = find_snapshot(folder, name);
   load_snapshot(read_snapshot(chosen.path), {}, pool);
-  // The newest goes last: until then it is the one that is resumed from.
-  std::vector<SnapshotEntry> entries = list_snapshots(folder);
-  std::ranges::reverse(entries);
-  std::vector<std::string> set_aside;
-  for (auto at = std::ranges::find(entries, chosen.path, &SnapshotEntry::path); at != entries.end(); ++at) {
-    const bool is_newer = at->path != chosen.path;
-    if (at->is_set_aside == is_newer) continue;
-    snapshots::move_to(at->path, folder / (is_newer ? at->name + std::string(snapshots::kSetAside) : at->name));
-    sync_directory(folder);
-    if (is_newer) set_aside.push_back(at->name);
-  }
-  return set_aside;
+  return snapshots::set_aside_after(folder, chosen);
 }
 
 bool sees_snapshot_folder(const std::filesystem::path& folder, std::uint64_t run) {
@@ -244,21 +300,21 @@ SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t 
       keep_(keep),
       log_(std::move(log)),
       lock_(snapshots::make_and_lock(path)),
-      run_(snapshots::drawn_number()) {
+      run_(run_in_term(snapshots::drawn_number(), 1)) {
   CONCERTO_CHECK(keep > 0, "at least one snapshot is kept");
-  for (const std::string& name : snapshots::names_in(path_)) {
-    if (!snapshots::is_run_name(name)) continue;
-    // Renamed first: a run that is still alive must not put in place what is half removed.
-    const std::filesystem::path fenced = snapshots::run_directory(path_, snapshots::drawn_number());
-    snapshots::move_to(path_ / name, fenced);
-    snapshots::remove_quietly(fenced);
-  }
-  std::error_code error;
-  std::filesystem::create_directory(snapshots::run_directory(path_, run_), error);
-  snapshots::require_done(error, "write", path_);
+  snapshots::begin_term(path_, run_);
+}
+
+SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run)
+    : path_(path), keep_(keep), log_(std::move(log)), lock_(snapshots::take_lock_over(path, run)), run_(run) {
+  CONCERTO_CHECK(keep > 0, "at least one snapshot is kept");
+  snapshots::begin_term(path_, run_);
 }
 
 SnapshotFolder::~SnapshotFolder() {
+  // A writer that was being fenced off may have made one more file there.
+  const std::filesystem::path fenced = snapshots::run_directory(path_, run_in_term(run_, 0));
+  if (std::error_code ignored; std::filesystem::exists(fenced, ignored)) snapshots::remove_quietly(fenced);
   snapshots::remove_quietly(snapshots::run_directory(path_, run_));
 }
 
@@ -296,11 +352,21 @@ void SnapshotFolder::discard(std::uint64_t first, std::uint64_t last) const {
   }
 }
 
+void SnapshotFolder::spare(std::string name) {
+  const std::scoped_lock lock(sparing_);
+  spared_ = std::move(name);
+}
+
+void SnapshotFolder::roll_back(const SnapshotEntry& chosen) const {
+  snapshots::require_no_later_term(path_, run_);
+  snapshots::set_aside_after(path_, chosen);
+}
+
 /// An earlier run's snapshot is read in full before it counts: a damaged one must not push out a good one.
 bool SnapshotFolder::is_whole(const SnapshotEntry& entry) {
   try {
     const Snapshot snapshot = read_snapshot(entry.path);
-    if (snapshot.run == run_ || verified_.contains(entry.name)) return true;
+    if (is_same_run(snapshot.run, run_) || verified_.contains(entry.name)) return true;
     ThreadPool alone(1);
     load_snapshot(snapshot, {}, alone);
     verified_.insert(entry.name);
@@ -321,6 +387,8 @@ void SnapshotFolder::remove_oldest() {
     if (kept < keep_) {
       if (is_whole(entry)) ++kept;
     } else if (snapshots::holds_only_a_snapshot(entry.path)) {
+      const std::scoped_lock lock(sparing_);
+      if (entry.name == spared_) continue;
       snapshots::remove_quietly(leaving);  // of an attempt that failed
       snapshots::move_to(entry.path, leaving);
       sync_directory(path_);

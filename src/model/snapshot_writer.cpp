@@ -2,6 +2,7 @@
 #include "concerto/model/snapshot_writer.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <condition_variable>
 #include <exception>
@@ -69,6 +70,8 @@ class SnapshotWriter::Impl {
     ask([] {});
     wait_until([&] { return served_ == asked_; });
   }
+
+  void retire() { is_retired_ = true; }
 
   [[nodiscard]] SnapshotCounts counts() const {
     const std::scoped_lock lock(mutex_);
@@ -180,7 +183,7 @@ class SnapshotWriter::Impl {
   }
 
   void give_up(const std::string& why) {
-    log_.warn("a snapshot is not written, and the run goes on: " + why);
+    if (!is_retired_) log_.warn("a snapshot is not written, and the run goes on: " + why);
     const std::scoped_lock lock(mutex_);
     ++counts_.failed;
   }
@@ -190,6 +193,7 @@ class SnapshotWriter::Impl {
   std::uint64_t run_;
   Rank writer_;
   Log log_;
+  std::atomic<bool> is_retired_ = false;
 
   // The thread's own.
   std::map<std::uint64_t, Turn> waiting_;
@@ -229,6 +233,10 @@ void SnapshotWriter::finish(std::uint64_t turn, SnapshotHead head, Rank writers)
 
 void SnapshotWriter::wait() {
   impl_->wait();
+}
+
+void SnapshotWriter::retire() {
+  impl_->retire();
 }
 
 SnapshotCounts SnapshotWriter::counts() const {

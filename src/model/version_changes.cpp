@@ -28,18 +28,11 @@ constexpr const char* kUntagged = "untagged";
 /// All versions are staged beside this one name, so that a run finds what a killed run with another tag has left.
 constexpr const char* kIncomingVersion = "incoming";
 constexpr const char* kRemovedVersion = ".removed";
+constexpr const char* kTurnFile = ".turn";
 
 /// Within the directory, which may be all that two machines share.
 LockFile turn_to_change(const fs::path& directory) {
-  return LockFile(directory / ".turn");
-}
-
-/// Links followed, and no slash at the end.
-fs::path real_model_place(const fs::path& path) {
-  std::error_code error;
-  fs::path real = fs::weakly_canonical(path, error);
-  if (error) real = path;
-  return real.has_filename() ? real : real.parent_path();
+  return LockFile(model::file_of_turn_to_change(directory));
 }
 
 void require_done(const std::error_code& error, const char* action, const fs::path& path) {
@@ -65,7 +58,7 @@ void require_version_name(const std::string& tag) {
 /// MODEL@NAME and MODEL/versions/NAME are no places to write to.
 void require_outside_versions(const fs::path& path) {
   const ModelReference named = split_reference(path);
-  const fs::path parent = real_model_place(path).parent_path();
+  const fs::path parent = model::real_place(path).parent_path();
   std::error_code ignored;
   const bool is_inside =
       parent.filename() == model::kVersionsFolder && fs::exists(parent.parent_path() / model::kPointerName, ignored);
@@ -82,7 +75,7 @@ void duplicate_model_files(const fs::path& from, const fs::path& to) {
   fs::create_directories(to, error);
   require_done(error, "create", to);
   for (const fs::directory_entry& entry : fs::directory_iterator(from)) {
-    fs::create_hard_link(real_model_place(entry.path()), to / entry.path().filename(), error);
+    fs::create_hard_link(model::real_place(entry.path()), to / entry.path().filename(), error);
     if (!error) continue;
     OutputFile copy(to / entry.path().filename());
     copy.write(MappedFile(entry.path()).bytes());
@@ -125,9 +118,24 @@ void forget_version(const fs::path& directory, const std::string& name) {
 
 }  // namespace
 
+fs::path model::real_place(const fs::path& path) {
+  std::error_code error;
+  fs::path real = fs::weakly_canonical(path, error);
+  if (error) real = path;
+  return real.has_filename() ? real : real.parent_path();
+}
+
 LockFile model::turn_to_replace(const fs::path& directory) {
-  const fs::path real = real_model_place(directory);
-  return LockFile(real.parent_path() / ("." + real.filename().string() + ".turn"));
+  return LockFile(file_of_turn_to_replace(directory));
+}
+
+fs::path model::file_of_turn_to_replace(const fs::path& directory) {
+  const fs::path real = real_place(directory);
+  return real.parent_path() / ("." + real.filename().string() + kTurnFile);
+}
+
+fs::path model::file_of_turn_to_change(const fs::path& directory) {
+  return directory / kTurnFile;
 }
 
 void model::require_no_versions(const fs::path& path) {

@@ -25,6 +25,11 @@ void write_history(const std::filesystem::path& directory, const History& histor
 /// Error{kBadInput} unless has_versions.
 void require_versions(const std::filesystem::path& directory);
 
+/// Links followed, and no slash at the end.
+[[nodiscard]] std::filesystem::path real_place(const std::filesystem::path& path);
+/// The files that are locked to replace the directory, and to change its versions.
+[[nodiscard]] std::filesystem::path file_of_turn_to_replace(const std::filesystem::path& directory);
+[[nodiscard]] std::filesystem::path file_of_turn_to_change(const std::filesystem::path& directory);
 /// Held by whoever replaces a model directory as a whole, while it looks at what stands there and replaces it.
 [[nodiscard]] LockFile turn_to_replace(const std::filesystem::path& directory);
 /// Error{kBadInput} where a plain model at `path` would replace, change or hide versions.

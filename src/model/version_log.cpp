@@ -40,8 +40,21 @@ std::int64_t now() {
       .count();
 }
 
-std::filesystem::path file_of(const std::filesystem::path& folder, Rank rank) {
+std::filesystem::path file_of(const std::filesystem::path& folder, Rank rank, Incarnation joined_as = 0) {
+  if (joined_as != 0) return folder / fmt::format("joined-{}-{}.versions", rank, joined_as);
   return folder / fmt::format("rank-{}.versions", rank);
+}
+
+/// Those of lives that joined the run.
+std::vector<std::filesystem::path> files_of_newcomers(const std::filesystem::path& folder) {
+  std::vector<std::filesystem::path> files;
+  std::error_code unreadable;  // opening the others' files says so
+  for (const auto& entry : std::filesystem::directory_iterator(folder, unreadable)) {
+    const std::string name = entry.path().filename().string();
+    if (name.starts_with("joined-") && name.ends_with(".versions")) files.push_back(entry.path());
+  }
+  std::ranges::sort(files);
+  return files;
 }
 
 std::size_t floats_of(const TableShape& shape) {
@@ -59,9 +72,16 @@ const std::filesystem::path& made(const std::filesystem::path& folder) {
 }  // namespace
 
 VersionLog::VersionLog(const std::filesystem::path& folder, Rank rank, Rank ranks, const TableShape& users,
-                       const TableShape& items)
-    : rank_(rank), ranks_(ranks), shapes_{users, items}, file_(file_of(made(folder), rank)) {
+                       const TableShape& items, Incarnation joined_as)
+    : rank_(rank), ranks_(ranks), shapes_{users, items}, file_(file_of(made(folder), rank, joined_as)) {
   static_assert(static_cast<int>(Side::kUsers) == 0, "shapes are by Side");
+  if (rank != 0 || joined_as != 0) return;
+  for (const auto& older : files_of_newcomers(folder)) {
+    std::error_code error;
+    std::filesystem::remove(older, error);
+    if (error)
+      throw Error(ErrorCode::kIo, "cannot remove the file of an earlier run: " + error.message(), older.string());
+  }
 }
 
 void VersionLog::begin() {
@@ -115,6 +135,7 @@ class VersionHistory::Impl {
     RowRange rows;
     const std::byte* floats = nullptr;
   };
+  /// `rank`: kNoRank for one that joined.
   Header read_header(const std::filesystem::path& path, Rank rank);
   void read_records(const MappedFile& file, const std::filesystem::path& path);
 
@@ -130,7 +151,9 @@ Header VersionHistory::Impl::read_header(const std::filesystem::path& path, Rank
   Header header;
   in.read(magic, header.rank, header.ranks, header.factors, header.has_biases, header.users, header.items,
           header.begin);
-  if (!in.ok() || magic != kMagic || header.rank != rank || header.ranks <= rank) {
+  if (rank == kNoRank) {
+    if (!in.ok() || magic != kMagic) throw Error(ErrorCode::kCorrupt, "is not the versions of a rank", path.string());
+  } else if (!in.ok() || magic != kMagic || header.rank != rank || header.ranks <= rank) {
     throw Error(ErrorCode::kCorrupt, fmt::format("is not the versions of rank {}", rank), path.string());
   }
   const Header& first = first_ ? *first_ : header;
@@ -171,6 +194,12 @@ VersionHistory::Impl::Impl(const std::filesystem::path& folder) {
   for (Rank r = 0; r < first_->ranks; ++r) {
     const auto path = file_of(folder, r);
     if (r > 0) begin = std::max(begin, read_header(path, r).begin);
+    read_records(files_.back(), path);
+  }
+  for (const auto& path : files_of_newcomers(folder)) {
+    std::error_code unreadable;
+    if (std::filesystem::is_empty(path, unreadable)) continue;  // it was lost before it had made anything
+    read_header(path, kNoRank);
     read_records(files_.back(), path);
   }
   std::ranges::stable_sort(records_, {}, &Record::time);

@@ -26,41 +26,19 @@ AsynchronousNode::AsynchronousNode(AsynchronousOptions options, std::span<const 
       replicator_(options_.replicator, blocks),
       refused_(options_.replicator.ranks),
       connected_(options_.replicator.ranks),
-      members_(options_.replicator.ranks),
-      completed_(options_.replicator.ranks),
+      record_{0, std::vector<Incarnation>(options_.replicator.ranks), {}},
+      standings_(options_.replicator.ranks),
+      shifts_(blocks.size()),
       judge_(options_.replicator.self, options_.replicator.ranks, options_.judge, now) {
   levels_.push_back({0, options_.levels});
   CONCERTO_CHECK(options_.weights.size() == blocks.size(), "a weight for each block");
   CONCERTO_CHECK(options_.blocks_per_step > 0, "a step has a block");
-  std::vector<BlockId> added_to;
   for (BlockId b = 0; b < blocks.size(); ++b) {
     if (!options_.is_adding || blocks_[b].has_many_writers) total_weight_ += options_.weights[b];
-    if (options_.is_adding && blocks_[b].has_many_writers) added_to.push_back(b);
   }
-  // Ranks that add begin at different blocks, so that few of them write to one at a time.
-  if (!added_to.empty()) first_ = added_to[added_to.size() * options_.replicator.self / options_.replicator.ranks];
 }
 
 // ---- events ----
-
-void AsynchronousNode::membership(const Membership& record, AsynchronousEffects& out) {
-  if (record.epoch <= record_) return;
-  replicator_.membership(record, out.replica);
-  if (!replicator_.is_member()) return;
-  record_ = record.epoch;
-  members_ = record.members;
-  std::ranges::fill(completed_, RunPhase::kTraining);
-  // What was finished is so whoever goes or comes; anything less is looked at anew.
-  if (phase_ != RunPhase::kFinished) {
-    reported_ = RunPhase::kTraining;
-    phase_ = std::min(phase_, RunPhase::kDraining);
-  }
-  waits_for_.reset();
-  // The coordinator may be new and not know that the run is ending, or this rank may be, and it answers.
-  report(out);
-  go_on(out);
-  if (is_coordinator()) direct(kNoRank, out);
-}
 
 void AsynchronousNode::connected(Rank peer, Incarnation incarnation, AsynchronousEffects& out) {
   replicator_.connected(peer, incarnation, out.replica);
@@ -101,14 +79,19 @@ bool AsynchronousNode::received(Rank peer, const ReplicaMessage& message, std::s
 }
 
 void AsynchronousNode::received(Rank peer, const RunMessage& message, AsynchronousEffects& out) {
-  if (message.record != record_) return;
+  if (message.record != record_.epoch) return;
+  Standing& standing = standings_[peer];
+  standing.is_backed_up |= message.is_backed_up;
+  standing.has_caught_up |= message.has_caught_up;
+  is_asked_to_end_ |= message.asks_for_end;  // the request outlives the rank that got it
   if (message.is_directive) {
-    if (peer == coordinator() && message.phase > phase_) enter(message.phase, out);
+    if (peer == coordinator() && message.phase > phase_) {
+      was_stopped_ = message.asks_for_end;
+      enter(message.phase, out);
+    }
     report(out);
   } else if (is_coordinator()) {
-    completed_[peer] = std::max(completed_[peer], message.complete);  // a late report says less
-    const bool is_ending = message.asks_for_end || message.phase > phase_;
-    if (phase_ == RunPhase::kTraining && is_ending) enter(RunPhase::kDraining, out);
+    standing.completed = std::max(standing.completed, message.complete);  // a late report says less
     if (message.phase < phase_) direct(peer, out);
   }
   go_on(out);
@@ -118,16 +101,17 @@ void AsynchronousNode::step_finished(AsynchronousEffects& out) {
   CONCERTO_CHECK(running_.has_value(), "a step finished that was not begun");
   const BlockStep step = *std::exchange(running_, std::nullopt);
   ++progress_;
+  const SweepClock written_before = options_.is_adding ? written_to_all() : 0;
   for (const BlockId b : step.blocks) {
     if (blocks_[b].has_many_writers) {
       // While it worked, this rank may have learnt that an earlier life had done so much and more, or that what it had
       // done before is lost; then this is not what comes next.
       if (replicator_.written(b) + 1 == step.clock) replicator_.wrote(b, step.clock, out.replica);
-    } else if (replicator_.owns(b) && replicator_.clock(b) < step.clock) {
+    } else if (replicator_.is_at_work(b)) {
       replicator_.published(b, step.clock, level(step).level, out.replica);
     }
   }
-  if (options_.is_adding) publish_own_users(out);
+  if (options_.is_adding && written_to_all() > written_before) publish_own_users(out);
   go_on(out);
 }
 
@@ -155,16 +139,19 @@ void AsynchronousNode::end_training(AsynchronousEffects& out) {
   if (!judge_.has_met_all()) return judge_.stopped("stopped before all ranks were connected; nothing is kept");
   is_asked_to_end_ = true;
   judge_.hurry();
-  if (phase_ != RunPhase::kTraining || record_ == 0) return;
+  if (phase_ != RunPhase::kTraining || record_.epoch == 0) return;
   report(out);
   go_on(out);
 }
 
+Heartbeat AsynchronousNode::heartbeat() const noexcept {
+  return {options_.replicator.incarnation, sweep_, 0, progress_, is_working()};
+}
+
 void AsynchronousNode::watch(Tick now, AsynchronousEffects& out) {
   if (is_over_) return;
-  const Heartbeat mine{options_.replicator.incarnation, running_ ? running_->clock : 0, 0, progress_, is_working()};
   is_over_ = judge_.watch(
-      now, mine, [this] { return place(); }, out.run);
+      now, heartbeat(), [this] { return place(); }, out.run);
 }
 
 void AsynchronousNode::meeting_failed(const Failure& failure, const std::vector<Rank>& suspects, Tick now,
@@ -221,6 +208,8 @@ TableLevel AsynchronousNode::level(const BlockStep& step) const noexcept {
 }
 
 TableLevel AsynchronousNode::permission(const BlockStep& step) const noexcept {
+  // Its sweeps take no time, and would end the run.
+  if (is_idle_writer_ && level(step).level == Level::kEventual) return {Level::kBounded, 0};
   TableLevel strictest = level(step);
   for (std::size_t i = 1; i < levels_.size(); ++i) {
     if (levels_[i].first != step.clock) continue;
@@ -248,22 +237,26 @@ std::optional<BlockStep> AsynchronousNode::next_step() const {
     const BlockId b = (first_ + i) % count;
     if (!is_mine_to_do(b)) continue;
     // Items before users.
-    const std::uint64_t order = std::uint64_t{due(b)} * 2 + (blocks_[b].table == Side::kUsers ? 1 : 0);
+    const std::uint64_t order = std::uint64_t{turn(b)} * 2 + (blocks_[b].table == Side::kUsers ? 1 : 0);
     if (order < lowest) {
       lowest = order;
       step.blocks.clear();
       step.table = blocks_[b].table;
       step.clock = due(b);
     }
-    if (order == lowest && step.blocks.size() < options_.blocks_per_step) step.blocks.push_back(b);
+    if (order == lowest && due(b) == step.clock && step.blocks.size() < options_.blocks_per_step)
+      step.blocks.push_back(b);
   }
   if (step.blocks.empty()) return std::nullopt;
   return step;
 }
 
 void AsynchronousNode::go_on(AsynchronousEffects& out) {
+  follow_change(out);
   end_if_due(out);
   if (running_ || phase_ != RunPhase::kTraining || !replicator_.is_member() || !judge_.has_met_all()) return;
+  // A step that adds goes over all own users.
+  if (is_paused_ || is_leaving() || !has_all_to_read_ || (options_.is_adding && !in_place_at_)) return;
   const bool owns_the_same = waits_since_ == replicator_.ownership_changes();
   if (waits_for_ && owns_the_same && replicator_.clock(*waits_for_) == waits_at_) return;
   waits_for_.reset();
@@ -278,9 +271,19 @@ void AsynchronousNode::go_on(AsynchronousEffects& out) {
     waits_since_ = replicator_.ownership_changes();
     return;
   }
-  begun_ = std::max(begun_, step->clock);
+  begin(*std::move(step), out);
+}
+
+void AsynchronousNode::begin(BlockStep step, AsynchronousEffects& out) {
+  begun_ = std::max(begun_, step.clock);
+  sweep_ = turn(step.blocks.front());
   if (options_.is_adding) {
-    for (const BlockId b : step->blocks) replicator_.reads(b);
+    for (const BlockId b : step.blocks) replicator_.reads(b);
+    for (BlockId b = 0; b < blocks_.size(); ++b) {
+      if (!blocks_[b].has_many_writers && replicator_.owns(b)) replicator_.works_on(b);
+    }
+  } else {
+    for (const BlockId b : step.blocks) replicator_.works_on(b);
   }
   running_ = step;
   out.step = std::move(step);
@@ -295,23 +298,26 @@ std::optional<BlockId> AsynchronousNode::first_lagging(const BlockStep& step) co
   return lagging == step.blocks.end() ? std::nullopt : std::optional(*lagging);
 }
 
-/// Those whose users all have been in a whole sweep.
-void AsynchronousNode::publish_own_users(AsynchronousEffects& out) {
+SweepClock AsynchronousNode::written_to_all() const noexcept {
   SweepClock complete = std::numeric_limits<SweepClock>::max();
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (blocks_[b].has_many_writers) complete = std::min(complete, replicator_.written(b));
   }
+  return complete;
+}
+
+/// A sweep is complete. Their clocks count those that they have been in, with whichever owner.
+void AsynchronousNode::publish_own_users(AsynchronousEffects& out) {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (blocks_[b].has_many_writers || !replicator_.owns(b) || replicator_.clock(b) >= complete) continue;
-    replicator_.published(b, complete, Level::kEventual, out.replica);
+    if (replicator_.is_at_work(b)) replicator_.published(b, replicator_.clock(b) + 1, Level::kEventual, out.replica);
   }
 }
 
 // ---- the end ----
 
 Rank AsynchronousNode::coordinator() const noexcept {
-  const auto first = std::ranges::find_if(members_, [](Incarnation i) { return i != 0; });
-  return first == members_.end() ? kNoRank : static_cast<Rank>(first - members_.begin());
+  const auto first = std::ranges::find_if(record_.members, [](Incarnation i) { return i != 0; });
+  return first == record_.members.end() ? kNoRank : static_cast<Rank>(first - record_.members.begin());
 }
 
 /// Enough in the mean; and nothing is left as it was drawn, however slow the rank that is to work on it.
@@ -327,8 +333,8 @@ bool AsynchronousNode::has_trained_enough() const noexcept {
     // Of many writers: the mean of theirs.
     std::uint64_t sum = 0;
     std::uint64_t writers = 0;
-    for (Rank w = 0; w < members_.size(); ++w) {
-      if (members_[w] == 0) continue;
+    for (Rank w = 0; w < record_.members.size(); ++w) {
+      if (!replicator_.is_writer(b, w)) continue;
       sum += replicator_.frontier(b)[w].clock;
       ++writers;
     }
@@ -343,7 +349,8 @@ bool AsynchronousNode::has_completed(RunPhase phase) const noexcept {
     case RunPhase::kTraining:
       return true;
     case RunPhase::kDraining:
-      return !running_ && replicator_.is_drained() && (judge_.has_met_all() || planted(NodeBug::kEndUnconnected));
+      return !running_ && in_place_at_.has_value() && replicator_.is_drained() &&
+             (judge_.has_met_all() || planted(NodeBug::kEndUnconnected));
     case RunPhase::kSettling:
       return replicator_.is_settled();
     case RunPhase::kFinished:
@@ -355,8 +362,11 @@ bool AsynchronousNode::has_completed(RunPhase phase) const noexcept {
 void AsynchronousNode::end_if_due(AsynchronousEffects& out) {
   if (!replicator_.is_member() || phase_ == RunPhase::kFinished) return;
   if (phase_ == RunPhase::kTraining) {
-    const bool is_due = is_asked_to_end_ || (!running_ && has_trained_enough());
-    if (is_coordinator() && is_due) enter(RunPhase::kDraining, out);
+    if (!is_coordinator()) return;
+    const auto has_caught_up = [&](const Standing& member) { return member.has_caught_up || record_.epoch == 1; };
+    was_stopped_ = is_asked_to_end_;
+    if (was_stopped_ || (!running_ && is_of_all(has_caught_up) && has_trained_enough()))
+      enter(RunPhase::kDraining, out);
     return;
   }
   if (reported_ < phase_ && has_completed(phase_)) {
@@ -364,38 +374,33 @@ void AsynchronousNode::end_if_due(AsynchronousEffects& out) {
     report(out);
   }
   if (!is_coordinator()) return;
-  const bool is_complete = [&] {
-    for (Rank r = 0; r < members_.size(); ++r) {
-      if (members_[r] != 0 && completed_[r] < phase_) return false;
-    }
-    return true;
-  }();
+  const bool is_complete = is_of_all([&](const Standing& member) { return member.completed >= phase_; });
   if (is_complete) enter(phase_ == RunPhase::kDraining ? RunPhase::kSettling : RunPhase::kFinished, out);
 }
 
 void AsynchronousNode::tell(Rank peer, AsynchronousEffects& out) {
-  if (record_ == 0) return;
-  if (is_coordinator()) {
-    direct(peer, out);
-  } else if (peer == coordinator()) {
-    report(out);
-  }
+  if (record_.epoch == 0) return;
+  if (is_coordinator() || is_leaving()) direct(peer, out);
+  if (peer == coordinator() || record_.is_leaving(peer)) report(out);
 }
 
 void AsynchronousNode::report(AsynchronousEffects& out) {
-  if (is_coordinator()) {
-    completed_[options_.replicator.self] = reported_;
-  } else {
-    out.sends.push_back({coordinator(), {false, record_, phase_, reported_, is_asked_to_end_}});
+  Standing& mine = standings_[options_.replicator.self];
+  mine.completed = reported_;
+  const RunMessage message{
+      false, record_.epoch, phase_, reported_, is_asked_to_end_, mine.is_backed_up, mine.has_caught_up};
+  if (!is_coordinator()) out.sends.push_back({coordinator(), message});
+  for (const Rank leaver : record_.leaving) {
+    if (leaver != options_.replicator.self && leaver != coordinator()) out.sends.push_back({leaver, message});
   }
 }
 
 void AsynchronousNode::direct(Rank whom, AsynchronousEffects& out) {
-  if (phase_ == RunPhase::kTraining) return;
-  for (Rank r = 0; r < members_.size(); ++r) {
+  if (phase_ == RunPhase::kTraining && record_.epoch == 1) return;
+  for (Rank r = 0; r < record_.members.size(); ++r) {
     const bool is_meant = whom == kNoRank || whom == r;
-    if (members_[r] != 0 && r != options_.replicator.self && is_meant) {
-      out.sends.push_back({r, {true, record_, phase_, reported_}});
+    if (record_.members[r] != 0 && r != options_.replicator.self && is_meant) {
+      out.sends.push_back({r, {true, record_.epoch, phase_, reported_, was_stopped_}});
     }
   }
 }
@@ -425,6 +430,8 @@ std::string AsynchronousNode::place() const {
     case RunPhase::kFinished:
       return "meeting the others";
   }
+  if (is_leaving()) return "handing over";
+  if (record_.epoch > 1 && !in_place_at_) return "taking over";
   const auto step = running_ ? running_ : next_step();
   if (!step) return "training, no blocks";
   return fmt::format("training, {}, sweep {}", step->table == Side::kItems ? "items" : "users", step->clock);

@@ -37,7 +37,7 @@ FailureJudge::FailureJudge(Rank self, Rank ranks, JudgeOptions options, Tick now
   if (options_.store_silence > Tick{0}) detector_.excuse_all(now, now);  // the store may be silent already
   const std::vector<Rank> followed = followed_ranks(self, ranks);
   for (Rank rank = 0; rank < ranks; ++rank) {
-    if (std::ranges::find(followed, rank) == followed.end()) detector_.retire(rank);
+    if (!options_.judges_others || std::ranges::find(followed, rank) == followed.end()) detector_.retire(rank);
   }
   if (options_.connect_within == Tick{0}) return;
   links_.resize(ranks);
@@ -95,6 +95,7 @@ void FailureJudge::collective_failed(const Failure& failure, const std::vector<R
   detector_.withdraw_vouching();
   abort(failure.message, out);
   if (is_certain(failure)) decide({failure, suspects.size() == 1 ? suspects.front() : kNoRank});
+  if (!options_.judges_others) decide({failure});
 }
 
 void FailureJudge::connected(Rank peer) {

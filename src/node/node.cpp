@@ -132,6 +132,10 @@ void Node::epoch_decided(bool goes_on) {
   }
 }
 
+void Node::adjourn() {
+  if (phase_ == Phase::kDeciding) exchange(Phase::kMeeting, MeetAtEnd{}, &Node::met_at_end);
+}
+
 void Node::result_prepared() {
   if (phase_ == Phase::kPreparingResult) {
     exchange(Phase::kExchangingResult, ExchangeResult{}, &Node::result_exchanged);

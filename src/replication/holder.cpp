@@ -18,6 +18,7 @@ void Replicator::Impl::learn_term(BlockId block, Term term, Rank owner, ReplicaE
   if (b.role != Role::kHolder && owner != options_.self) report(ReplicaEffectKind::kFenced, owner, block, out);
   b.role = Role::kHolder;
   b.fetching_from = kNoRank;
+  b.lacks_copy = false;
   b.term = term;
   b.owner = owner;
 }
@@ -31,6 +32,7 @@ void Replicator::Impl::install(const ReplicaMessage& message, std::span<const Fr
   effect.message = message;
   b.version = message.version;
   b.clock = message.clock;
+  b.is_at_work = false;  // others have gone on without this rank
   for (Rank w = 0; w < options_.ranks; ++w) entry(message.block, w) = frontier[w];
   drop_sealed_if_over(message.block, out);
 }
@@ -61,7 +63,8 @@ void Replicator::Impl::on_fence(Rank peer, const ReplicaMessage& message, Replic
 
 void Replicator::Impl::on_fetch(Rank peer, const ReplicaMessage& message) {
   const Block& b = blocks_[message.block];
-  mark(peer, message.block, message.term == b.term && b.owner == peer ? kStateBit : kStatusBit);
+  const bool holds = b.version.term != 0;  // else an earlier life was meant
+  mark(peer, message.block, holds && message.term == b.term && b.owner == peer ? kStateBit : kStatusBit);
 }
 
 void Replicator::Impl::on_status(Rank peer, const ReplicaMessage& message, ReplicaEffects& out) {
@@ -74,6 +77,7 @@ void Replicator::Impl::on_status(Rank peer, const ReplicaMessage& message, Repli
   answered(peer, block, answers);
   if (message.asks) mark(peer, block, kStatusBit);
   learn_term(block, message.term, message.is_owner ? peer : kNoRank, out);
+  b.served = std::max(b.served, message.served);
   if (pb.acked < message.version) pb.acked = message.version;
   compare_with(peer, message, out);
   if (message.answers_fence && message.term == b.term) pb.has_answered_fence = true;

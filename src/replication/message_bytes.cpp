@@ -44,7 +44,7 @@ std::vector<std::byte> encode(const ReplicaMessage& message, std::span<const Fro
   append_numbers(out, message.kind, bits, message.block, message.term, message.version.term, message.version.serial,
                  message.clock);
   append(out, message.writer);
-  append_numbers(out, message.stable, digest, static_cast<std::uint32_t>(frontier.size()));
+  append_numbers(out, message.stable, message.served, digest, static_cast<std::uint32_t>(frontier.size()));
   for (const FrontierEntry& entry : frontier) append(out, entry);
   return out;
 }
@@ -58,7 +58,7 @@ std::optional<ParsedReplicaMessage> parse_replica_message(std::span<const std::b
   std::uint32_t entries = 0;
   in.read(kind, bits, message.block, message.term, message.version.term, message.version.serial, message.clock);
   read(in, message.writer);
-  in.read(message.stable, parsed.digest, entries);
+  in.read(message.stable, message.served, parsed.digest, entries);
   if (!in.ok() || kind > kLastKind || entries > kMostEntries) return std::nullopt;
   message.kind = static_cast<ReplicaMessageKind>(kind);
   const auto flags = flags_of(message);

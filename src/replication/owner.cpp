@@ -29,13 +29,21 @@ void Replicator::Impl::put_to_holders(BlockId block) {
 
 void Replicator::Impl::published(BlockId block, SweepClock clock, Level level, ReplicaEffects& out) {
   Block& b = blocks_[block];
-  CONCERTO_CHECK(b.role == Role::kOwner && !b.what.has_many_writers, "a block is published by its owner");
+  CONCERTO_CHECK((b.role == Role::kOwner || b.is_at_work) && !b.what.has_many_writers,
+                 "a block is published by its owner");
   ++b.version.serial;
   b.clock = clock;
   b.is_stored_first = level == Level::kStrong && !planted(Bug::kSendBeforeStored);
   report(ReplicaEffectKind::kReplace, options_.self, block, out);
   out.list.back().message.clock = clock;
-  put_to_holders(block);
+  b.is_at_work = false;
+  if (b.role == Role::kOwner) {
+    put_to_holders(block);
+  } else if (b.role == Role::kTakingOver) {  // it has come back meanwhile
+    go_on_taking_over(block, out);
+  } else {
+    answer_held_fences(block);
+  }
   flush(out);
 }
 

@@ -114,10 +114,12 @@ void Replicator::Impl::send_status(Rank peer, BlockId block, ReplicaEffects& out
   ReplicaMessage& message = send(peer, block, ReplicaMessageKind::kStatus, out);
   message.answers_put = (pb.answers & kAnswersPut) != 0;
   message.answers_delta = (pb.answers & kAnswersDelta) != 0;
-  message.answers_fence = (pb.answers & kAnswersFence) != 0;
+  const bool holds_fence = b.is_at_work && b.role == Role::kHolder && !planted(Bug::kAnswerFenceAtWork);
+  message.answers_fence = (pb.answers & kAnswersFence) != 0 && !holds_fence;
   message.asks = (pb.answers & kAsks) != 0;
   message.carries_digest = (pb.answers & kDigest) != 0;
-  pb.answers = 0;
+  pb.answers &= holds_fence && !planted(Bug::kForgetHeldFence) ? kAnswersFence : std::uint8_t{0};
+  message.served = b.served;
   // Deltas are taken only of the life that is in the run, so to another this rank is no owner yet.
   message.is_owner = b.role == Role::kOwner && peers_[peer].member == peers_[peer].connected;
   message.term = b.term;
@@ -138,7 +140,8 @@ bool Replicator::Impl::send_state_of(Rank peer, BlockId block, ReplicaMessageKin
   const bool may_put = b.role == Role::kOwner || (planted(Bug::kRepairFromAnyone) && pb.is_forced);
   const bool is_to_disk = peer == options_.self;
   if (is_put && (!may_put || (pb.acked >= b.version && !pb.is_forced))) return false;
-  if (is_put && b.is_stored_first && !is_to_disk && !is_on_disk(block)) return false;  // stored() has it sent
+  if (is_put && !is_to_disk && !pb.is_forced && !is_holder(peer, block)) return false;  // it was one when this was due
+  if (is_put && b.is_stored_first && !is_to_disk && !is_on_disk(block)) return false;   // stored() has it sent
   if (!is_put && b.owner != peer) return false;
   ReplicaMessage& message = send(peer, block, kind, out);
   if (is_to_disk) out.list.back().kind = ReplicaEffectKind::kStore;
@@ -181,7 +184,10 @@ void Replicator::Impl::meet_life(Rank peer, Incarnation incarnation) {
   if (incarnation <= p.known) return;
   p.known = incarnation;
   if (planted(Bug::kStaleAcknowledgement)) return;
-  for (BlockId b = 0; b < blocks_.size(); ++b) at(peer, b) = {};
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    at(peer, b) = {.acked = first_version(peer, incarnation)};
+    if (blocks_[b].fetching_from == peer) blocks_[b].fetching_from = kNoRank;
+  }
   p.control.clear();
   p.data.clear();
   p.in_flight_bytes = 0;
@@ -197,6 +203,7 @@ void Replicator::Impl::greet(Rank peer) {
     }
     // A writer whose delta came before its life was in the record was refused, and waits to hear of the owner.
     if (b.role == Role::kOwner && b.what.has_many_writers) mark(peer, block, kStatusBit);
+    if (b.role == Role::kOwner && b.served > 1 && !is_holder(peer, block)) mark(peer, block, kStatusBit);
     if (b.role == Role::kTakingOver && is_member(peer)) {
       if (!pb.has_answered_fence) mark(peer, block, kFenceBit);
       if (b.fetching_from == peer) mark(peer, block, kFetchBit);

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <functional>
+#include <limits>
+#include <map>
 
 #include "concerto/base/check.hpp"
 #include "concerto/base/rng.hpp"
@@ -57,15 +59,9 @@ Loads loads_of(std::span<const PlacedBlock> blocks, std::size_t members) {
   return loads;
 }
 
-}  // namespace
-
-double placement_capacity(std::span<const PlacedBlock> blocks, std::size_t members) {
-  const Loads loads = loads_of(blocks, members);
-  return std::max(kSlack * loads.mean, loads.mean + loads.largest);
-}
-
-std::vector<Rank> place_blocks(std::span<const PlacedBlock> blocks, std::span<const Rank> members,
-                               std::span<const Rank> previous) {
+/// A block stays with its previous owner up to the load `allowed`.
+std::vector<Rank> place_on_ring(std::span<const PlacedBlock> blocks, std::span<const Rank> members,
+                                std::span<const Rank> previous, double allowed) {
   CONCERTO_CHECK(!members.empty(), "nobody to place blocks on");
   CONCERTO_CHECK(previous.empty() || previous.size() == blocks.size(), "a previous owner for each block, or none");
   std::vector<Rank> sorted(members.begin(), members.end());
@@ -82,7 +78,6 @@ std::vector<Rank> place_blocks(std::span<const PlacedBlock> blocks, std::span<co
 
   std::vector<Rank> owners(blocks.size(), kNoRank);
   std::vector<double> load(sorted.size(), 0.0);
-  const double allowed = placement_capacity(blocks, sorted.size());
   for (const auto& [point, b] : order) {
     if (previous.empty() || previous[b] == kNoRank) continue;
     const auto owner = std::ranges::lower_bound(sorted, previous[b]);
@@ -111,6 +106,60 @@ std::vector<Rank> place_blocks(std::span<const PlacedBlock> blocks, std::span<co
     load[chosen] += blocks[b].weight;
     owners[b] = sorted[chosen];
   }
+  return owners;
+}
+
+/// What a member owns.
+struct Holding {
+  double load = 0.0;
+  std::multimap<double, std::size_t> blocks;  ///< by weight
+};
+
+void give_fair_share(std::span<const PlacedBlock> blocks, std::size_t members, Rank newcomer, std::span<Rank> owners) {
+  std::map<Rank, Holding> givers;
+  for (std::size_t b = 0; b < blocks.size(); ++b) {
+    givers[owners[b]].load += blocks[b].weight;
+    givers[owners[b]].blocks.emplace(blocks[b].weight, b);
+  }
+  Holding taken = std::move(givers[newcomer]);
+  givers.erase(newcomer);
+  const double mean = loads_of(blocks, members).mean;
+  const auto most =
+      static_cast<std::size_t>(kSlack * static_cast<double>(blocks.size()) / static_cast<double>(members));
+  while (!givers.empty() && taken.load < mean && taken.blocks.size() < most) {
+    const auto richest = std::ranges::max_element(givers, {}, [](const auto& giver) { return giver.second.load; });
+    Holding& giver = richest->second;
+    // The heaviest that takes neither of them past the mean, so that few move; else the lightest.
+    auto block = giver.blocks.upper_bound(std::min(giver.load - mean, mean - taken.load));
+    if (block != giver.blocks.begin()) --block;
+    const double load = taken.load + block->first;
+    if (giver.blocks.size() == 1 || load >= giver.load || load > kSlack * mean) {
+      givers.erase(richest);
+      continue;
+    }
+    owners[block->second] = newcomer;
+    giver.load -= block->first;
+    taken.load = load;
+    taken.blocks.insert(giver.blocks.extract(block));
+  }
+}
+
+}  // namespace
+
+double placement_capacity(std::span<const PlacedBlock> blocks, std::size_t members) {
+  const Loads loads = loads_of(blocks, members);
+  return std::max(kSlack * loads.mean, loads.mean + loads.largest);
+}
+
+std::vector<Rank> place_blocks(std::span<const PlacedBlock> blocks, std::span<const Rank> members,
+                               std::span<const Rank> previous) {
+  return place_on_ring(blocks, members, previous, placement_capacity(blocks, members.size()));
+}
+
+std::vector<Rank> place_after_change(std::span<const PlacedBlock> blocks, std::span<const Rank> members,
+                                     std::span<const Rank> previous, std::span<const Rank> newcomers) {
+  std::vector<Rank> owners = place_on_ring(blocks, members, previous, std::numeric_limits<double>::infinity());
+  for (const Rank newcomer : newcomers) give_fair_share(blocks, members.size(), newcomer, owners);
   return owners;
 }
 

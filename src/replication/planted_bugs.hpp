@@ -42,6 +42,14 @@ enum class Bug : std::uint8_t {
   kRestoreWithoutFrontier,  ///< a disk's bytes are taken without their frontier
   kContinueSequence,        ///< a new life numbers its deltas on from those that the disk knows of
   kTakeTorn,                ///< a record whose checksum is wrong is taken
+  kMoveInSameTerm,          ///< a block goes from one living owner to another without a new term
+  kAnswerFenceAtWork,       ///< a block is handed over without the step that is under way
+  kForgetHeldFence,         ///< a fence that had to wait for a step is never answered
+  kNewcomerHasDrawn,        ///< a newcomer takes the values that it has drawn for a copy
+  kEnrollAtZero,            ///< a new writer begins at sweep 1, and clocks fall with it
+  kLeaveBeforeBackup,       ///< a rank leaves when its blocks have owners, but no second copies
+  kTakeOutdatedCopy,        ///< where all current copies are lost, an old one is taken in silence
+  kSuccessorAlone,          ///< copies beyond the second are not made
   kCount
 };
 

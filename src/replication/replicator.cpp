@@ -13,9 +13,11 @@ Replicator::Impl::Impl(const ReplicatorOptions& options, std::span<const Replica
       merged_at_(blocks.size() * options.ranks),
       peer_blocks_(blocks.size() * options.ranks) {
   CONCERTO_CHECK(options.self < options.ranks && options.incarnation != 0, "a rank of a run, in one of its lives");
+  CONCERTO_CHECK(options.founders.empty() || options.founders.size() == options.ranks, "founders are by rank");
   for (std::size_t b = 0; b < blocks.size(); ++b) {
     CONCERTO_CHECK(!blocks[b].has_many_writers || blocks[b].is_read_by_all, "writers hold replicas");
     blocks_[b].what = blocks[b];
+    blocks_[b].version = first_version(options.self, options.incarnation);
   }
   peers_.reserve(options.ranks);
   for (Rank r = 0; r < options.ranks; ++r) peers_.emplace_back(blocks.size());
@@ -33,13 +35,18 @@ void Replicator::Impl::membership(const Membership& record, ReplicaEffects& out)
   if (record.epoch <= record_ || is_expelled_ || (mine < options_.incarnation && !is_self_member())) return;
   record_ = record.epoch;
   for (Rank r = 0; r < options_.ranks; ++r) {
+    peers_[r].is_leaving = record.is_leaving(r);
     if (peers_[r].member == record.members[r]) continue;
+    peers_[r].gone = std::max(peers_[r].gone, peers_[r].member);
     peers_[r].member = record.members[r];
     if (r != options_.self) meet_life(r, record.members[r]);
   }
   if (mine != options_.incarnation) {
     is_expelled_ = true;
-    for (Block& block : blocks_) block.role = Role::kHolder;
+    for (Block& block : blocks_) {
+      block.role = Role::kHolder;
+      block.is_at_work = block.lacks_copy = false;
+    }
     report(ReplicaEffectKind::kExpelled, options_.self, 0, out);
     return;
   }
@@ -50,6 +57,8 @@ void Replicator::Impl::membership(const Membership& record, ReplicaEffects& out)
     if (place.term > before) learn_term(b, place.term, place.owner, out);
     if (place.term == block.term) block.owner = place.owner;
     block.successor = place.successor;
+    block.further = place.further;
+    block.placed = block.version;
     if (place.owner == options_.self && place.term == block.term && block.role == Role::kHolder) {
       if (place.term == 1) {
         block.role = Role::kOwner;  // initial values are everywhere
@@ -63,6 +72,7 @@ void Replicator::Impl::membership(const Membership& record, ReplicaEffects& out)
     } else if (block.role == Role::kOwner) {
       successor_changed(b);
     }
+    if (block.role == Role::kOwner) enroll_newcomers(b, out);
   }
   for_each_other_member([&](Rank r) { greet(r); });
   flush(out);
@@ -94,7 +104,9 @@ bool Replicator::Impl::received(Rank peer, const ReplicaMessage& message, std::s
     return false;
   }
   // An earlier life's words count no more; this one's have to wait until it is in the run.
-  const bool is_past = peers_[peer].connected < peers_[peer].member && !planted(Bug::kIgnoreIncarnation);
+  const Peer& p = peers_[peer];
+  const bool is_past =
+      (p.connected < p.member || (p.gone != 0 && p.connected <= p.gone)) && !planted(Bug::kIgnoreIncarnation);
   if (is_past || is_expelled_) return true;
   switch (message.kind) {
     case ReplicaMessageKind::kPut:
@@ -127,7 +139,7 @@ SweepClock Replicator::Impl::clock(BlockId b) const noexcept {
   SweepClock least = kNone;
   SweepClock most = 0;
   for (Rank w = 0; w < options_.ranks; ++w) {
-    if (!is_member(w)) continue;
+    if (!is_writer(b, w)) continue;
     const SweepClock clock = w == options_.self ? written(b) : entry(b, w).clock;
     least = std::min(least, clock);
     most = std::max(most, clock);
@@ -145,6 +157,8 @@ bool Replicator::Impl::may_read(BlockId b, SweepClock need, TableLevel level) co
   if (level.level == Level::kStrong && block.role == Role::kOwner && has_second_copy && block.stable < block.version) {
     return false;
   }
+  // Nor has anybody else the last version of what is being handed over.
+  if (level.level == Level::kStrong && !options_.founders.empty() && block.version.term < block.term) return false;
   return allows(level, need, clock(b));
 }
 
@@ -213,6 +227,30 @@ void Replicator::stored(BlockId block, const Version& version, ReplicaEffects& o
 }
 void Replicator::disk_failed(ReplicaEffects& out) {
   impl_->disk_failed(out);
+}
+void Replicator::works_on(BlockId block) noexcept {
+  impl_->blocks_[block].is_at_work = true;
+}
+void Replicator::recovered(BlockId block, std::optional<SweepClock> clock, ReplicaEffects& out) {
+  impl_->recovered(block, clock, out);
+}
+bool Replicator::is_at_work(BlockId block) const noexcept {
+  return impl_->blocks_[block].is_at_work;
+}
+bool Replicator::is_taking_over(BlockId block) const noexcept {
+  return impl_->blocks_[block].role == Impl::Role::kTakingOver;
+}
+bool Replicator::lacks_copy(BlockId block) const noexcept {
+  return impl_->blocks_[block].lacks_copy;
+}
+bool Replicator::holds(BlockId block) const noexcept {
+  return impl_->blocks_[block].version.term != 0;
+}
+bool Replicator::is_writer(BlockId block, Rank rank) const noexcept {
+  return impl_->is_writer(block, rank);
+}
+bool Replicator::is_backed_up() const noexcept {
+  return impl_->is_backed_up();
 }
 bool Replicator::owns(BlockId block) const noexcept {
   return impl_->blocks_[block].role == Impl::Role::kOwner;

@@ -5,10 +5,13 @@
 //   holder.cpp      taking puts, answering
 //   writer.cpp      deltas from writing to stable
 //   take_over.cpp   from fencing to owning
+//   hand_over.cpp   what joining and leaving add to that
 //   disk.cpp        what is stored, and what comes back of it
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -37,6 +40,7 @@ class Replicator::Impl {
                               std::span<const FrontierEntry> frontier);
   void stored(BlockId block, const Version& version, ReplicaEffects& out);
   void disk_failed(ReplicaEffects& out);
+  void recovered(BlockId block, std::optional<SweepClock> clock, ReplicaEffects& out);
 
   [[nodiscard]] SweepClock clock(BlockId block) const noexcept;
   [[nodiscard]] SweepClock written(BlockId block) const noexcept;
@@ -46,6 +50,8 @@ class Replicator::Impl {
                                                      const TableLevel& level) const noexcept;
   [[nodiscard]] bool is_drained() const noexcept;
   [[nodiscard]] bool is_settled() const noexcept;
+  [[nodiscard]] bool is_backed_up() const noexcept;
+  [[nodiscard]] bool is_writer(BlockId block, Rank rank) const noexcept;
 
  private:
   friend class Replicator;
@@ -64,10 +70,15 @@ class Replicator::Impl {
     bool has_open = false;
     bool is_sealed_stable = false;
     bool is_stored_first = false;  ///< kOwner: others get the version only when the disk has it
+    bool is_at_work = false;       ///< steps have changed it since it was last published here
+    bool lacks_copy = false;       ///< kTakingOver
     Rank owner = kNoRank;
     Rank successor = kNoRank;
+    std::vector<Rank> further;
     Rank fetching_from = kNoRank;  ///< kTakingOver
     Term term = 0;                 ///< the highest known; messages of lower ones are refused
+    Term served = 1;               ///< the highest whose take-over is known to have ended
+    Version placed;                ///< kOwner: the version at the last record, or at the take-over
     Version version{1, 0};         ///< of the state held here
     SweepClock clock = 0;          ///< of the state held here, where one writes
     SweepClock open_clock = 0;
@@ -144,6 +155,8 @@ class Replicator::Impl {
     Incarnation member = 0;     ///< as the record says
     Incarnation connected = 0;  ///< of who is at the other end; 0: nobody
     Incarnation known = 0;      ///< the latest life, of which the peer's blocks tell
+    Incarnation gone = 0;       ///< the latest life that was a member and is none any more
+    bool is_leaving = false;
     std::uint64_t in_flight_bytes = 0;
     Ring control;
     Ring data;
@@ -198,7 +211,9 @@ class Replicator::Impl {
 
   // owner.cpp
   [[nodiscard]] bool is_holder(Rank peer, BlockId block) const noexcept {
-    return blocks_[block].what.is_read_by_all || blocks_[block].successor == peer;
+    const Block& b = blocks_[block];
+    return b.what.is_read_by_all || b.successor == peer ||
+           (std::ranges::find(b.further, peer) != b.further.end() && !planted(Bug::kSuccessorAlone));
   }
   /// There is a new version.
   void put_to_holders(BlockId block);
@@ -253,6 +268,18 @@ class Replicator::Impl {
   void on_state(Rank peer, const ReplicaMessage& message, std::span<const FrontierEntry> frontier, ReplicaEffects& out);
   void become_owner(BlockId block, ReplicaEffects& out);
   void merge_own_deltas(BlockId block, ReplicaEffects& out);
+
+  // hand_over.cpp
+  [[nodiscard]] bool is_founder(Rank rank, Incarnation life) const noexcept {
+    return options_.founders.empty() || options_.founders[rank] == life;
+  }
+  /// What a life holds of every block before anything is sent to it.
+  [[nodiscard]] Version first_version(Rank rank, Incarnation life) const noexcept;
+  [[nodiscard]] bool is_enrolled(BlockId block, Rank member) const noexcept;
+  [[nodiscard]] SweepClock clock_of_newcomers(BlockId block) const noexcept;
+  void enroll_newcomers(BlockId block, ReplicaEffects& out);
+  void answer_held_fences(BlockId block);
+  [[nodiscard]] bool is_outdated(const Block& block) const noexcept;
 
   ReplicatorOptions options_;
   std::vector<Block> blocks_;

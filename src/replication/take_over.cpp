@@ -35,7 +35,8 @@ void Replicator::Impl::go_on_taking_over(BlockId block, ReplicaEffects& out) {
     is_complete = true;
     best = options_.self;
   }
-  if (!is_complete) return;
+  b.lacks_copy = is_complete && best == options_.self && is_outdated(b);
+  if (!is_complete || b.lacks_copy) return;
   if (best == options_.self) {
     become_owner(block, out);
   } else if (b.fetching_from != best) {
@@ -63,11 +64,19 @@ void Replicator::Impl::become_owner(BlockId block, ReplicaEffects& out) {
   b.fetching_from = kNoRank;
   b.version = planted(Bug::kKeepOldSerial) ? Version{b.version.term, b.version.serial + 1} : Version{b.term, 1};
   b.stable = {};
+  b.placed = b.version;
+  b.served = b.term;
+  b.lacks_copy = false;
   b.is_stored_first = false;
   for (Rank w = 0; w < options_.ranks; ++w) merged_at(block, w) = entry(block, w).sequence > 0 ? b.version.serial : 0;
   report(ReplicaEffectKind::kTookOver, kNoRank, block, out);
   merge_own_deltas(block, out);
+  enroll_newcomers(block, out);
   put_to_holders(block);
+  // Whatever the others hold is outdated from here on, and they must know.
+  for_each_other_member([&](Rank r) {
+    if (!is_holder(r, block)) mark(r, block, kStatusBit);
+  });
 }
 
 void Replicator::Impl::merge_own_deltas(BlockId block, ReplicaEffects& out) {

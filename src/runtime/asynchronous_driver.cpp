@@ -2,6 +2,7 @@
 #include "runtime/asynchronous_driver.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <limits>
 #include <map>
@@ -11,11 +12,12 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
+#include "concerto/node/link_watch.hpp"
 #include "concerto/train/salvage.hpp"
 
+#include "runtime/asynchronous_messages.hpp"
+#include "runtime/asynchronous_meter.hpp"
 #include "runtime/block_snapshots.hpp"
-#include "runtime/heartbeat_link.hpp"
-#include "runtime/rank_steps.hpp"
 #include "runtime/work_queue.hpp"
 
 namespace concerto {
@@ -23,50 +25,16 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
-/// Types of messages on the mesh.
-constexpr std::uint16_t kReplicaType = 0x5200;
-constexpr std::uint16_t kRunType = 0x5201;
-constexpr std::uint16_t kMarkerType = 0x5202;
-constexpr std::uint16_t kSnapshotType = 0x5203;
 constexpr auto kTickEvery = std::chrono::milliseconds(100);
+constexpr std::uint64_t kTicksASignOfLife = 10;
 
-double seconds_since(Clock::time_point begin) {
-  return std::chrono::duration<double>(Clock::now() - begin).count();
+bool has_frontier(const ReplicaMessage& message) {
+  return message.kind == ReplicaMessageKind::kPut || message.kind == ReplicaMessageKind::kState;
 }
 
-std::int64_t microseconds_since_1970() {
-  const auto time = std::chrono::system_clock::now().time_since_epoch();
-  return std::chrono::duration_cast<std::chrono::microseconds>(time).count();
-}
-
-/// The first byte of a run's message.
-constexpr std::byte kReport{0};
-constexpr std::byte kDirective{1};
-constexpr std::byte kReportThatAsks{2};
-
-std::vector<std::byte> bytes_of(const RunMessage& message) {
-  std::vector<std::byte> bytes;
-  const std::byte kind = message.is_directive ? kDirective : message.asks_for_end ? kReportThatAsks : kReport;
-  append_numbers(bytes, kind, message.phase, message.complete, message.record);
-  return bytes;
-}
-
-std::optional<RunMessage> parse_run_message(std::span<const std::byte> bytes) {
-  LittleEndianReader in(bytes);
-  std::byte kind{};
-  RunMessage message;
-  in.read(kind, message.phase, message.complete, message.record);
-  const bool is_known =
-      kind <= kReportThatAsks && message.phase <= RunPhase::kFinished && message.complete <= RunPhase::kFinished;
-  if (!in.ok() || !in.rest().empty() || !is_known) return std::nullopt;
-  message.is_directive = kind == kDirective;
-  message.asks_for_end = kind == kReportThatAsks;
-  return message;
-}
-
-bool changes_state(ReplicaEffectKind kind) {
+bool makes_version(ReplicaEffectKind kind) {
   using Kind = ReplicaEffectKind;
-  return kind == Kind::kInstall || kind == Kind::kReplace || kind == Kind::kMergeReceived ||
+  return kind == Kind::kTookOver || kind == Kind::kReplace || kind == Kind::kMergeReceived ||
          kind == Kind::kMergeWritten || kind == Kind::kMergeSealed || kind == Kind::kMergeOpen;
 }
 
@@ -77,84 +45,101 @@ class Driver {
         plan_(plan),
         run_(run),
         self_(run.node.replicator.self),
-        node_(run.node, plan.blocks, now()),
-        propagation_(plan.blocks.size(), run.node.replicator.ranks),
-        samples_(most_samples(run.sampling.rows.size() * trainer.row_values() * sizeof(float))) {}
+        members_(*run.members),
+        node_(run.node, plan.blocks),
+        links_(self_, run.first_message_within, run.link_silence) {}
 
   AsynchronousOutcome run();
 
  private:
-  [[nodiscard]] Tick now() const { return std::chrono::duration_cast<Tick>(Clock::now() - origin_); }
-  [[nodiscard]] MeshEvents mesh_events();
+  [[nodiscard]] Tick now() const { return std::chrono::duration_cast<Tick>(awake_); }
+  [[nodiscard]] std::uint32_t membership() const { return static_cast<std::uint32_t>(outcome_.record.epoch); }
   /// Gives the node an event and performs what comes of it. `received`: the message that the event is.
   void act(const std::function<void(AsynchronousEffects&)>& event, const ParsedReplicaMessage* received = nullptr);
   void perform(const ReplicaEffect& effect, const ParsedReplicaMessage* received);
+  /// The block's state, which this rank has made.
+  void log(BlockId block);
+  void fail(const std::string& message, Rank blamed) { node_.judge().failed(message, blamed); }
+
+  [[nodiscard]] MeshEvents mesh_events();
+  void receive(Rank peer, ConnectionNumber connection, const Message& message);
+  /// False: it makes no sense.
+  [[nodiscard]] bool take(Rank peer, const Message& message);
+  [[nodiscard]] bool take_of_replicator(Rank peer, const Message& message);
   void send(const ReplicaEffect& effect, std::span<const FrontierEntry> frontiers);
   /// False: the queue is full, and on_room follows.
   [[nodiscard]] bool send(Rank peer, Outgoing outgoing);
-  [[nodiscard]] std::uint32_t membership() const { return static_cast<std::uint32_t>(run_.record.epoch); }
-  /// What the effect means for propagation delays.
-  void note(const ReplicaEffect& effect);
-  void receive(Rank peer, ConnectionNumber connection, const Message& message);
-  void begin(const BlockStep& step);
-  /// The block's state, if this rank says what it is.
-  void log(BlockId block);
-  void count_lags(const BlockStep& step);
-  void step_done();
-  void watch();
-  void look_at_meeting();
-  void send_marker_if_due();
+  /// Where the queue is full it is lost.
+  void send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) {
+    if (!send(peer, Outgoing(type, membership(), std::move(payload)))) node_.refused(peer);
+  }
+  void send_sign_of_life(Rank peer) { send(peer, mesh_type::kSignOfLife, outcome_.recovered.encode()); }
   [[nodiscard]] BlockSnapshots::Send snapshot_sender() {
-    return [this](Rank peer, std::vector<std::byte> message) {
-      if (!send(peer, Outgoing(kSnapshotType, membership(), std::move(message)))) node_.refused(peer);
-    };
+    return [this](Rank peer, std::vector<std::byte> message) { send(peer, mesh_type::kSnapshot, std::move(message)); };
   }
-  void take_sample(std::uint64_t number, double seconds, std::int64_t sent_us);
-  void fail(const std::string& message, Rank blamed) { node_.judge().failed(message, blamed); }
 
-  void perform(const PublishHeartbeat& effect) { heartbeats_.perform(effect); }
-  void perform(const FailRun& effect) {
-    heartbeats_.perform(effect);
-    outcome_.failure = effect;
-  }
-  void perform(const AbortCollectives& effect) {
-    if (run_.communicator != nullptr) run_.communicator->abort(effect.reason);
-  }
-  /// FinishRun: the rank lives on, and makes the result with the others. No other comes from this node.
-  template <class Other>
-  void perform(const Other& /*effect*/) {}
+  void on_lane(std::function<void()> work);
+  void begin(const BlockStep& step);
+  void step_done(Side table);
+  void sweep_done(SweepClock sweep);
+  void recover(const BlockStep& step);
+
+  /// False: training is over.
+  [[nodiscard]] bool follow_members();
+  void answer_members();
+  void watch();
+  void tick();
+  void send_marker_if_due();
+  /// That every block is in.
+  [[nodiscard]] SweepClock complete_sweeps() const;
+  void finish();
 
   AsynchronousTrainer& trainer_;
   const BlockPlan& plan_;
   const AsynchronousRun& run_;
   Rank self_;
-  Clock::time_point origin_ = Clock::now();
+  RunMembers& members_;
   WorkQueue events_;
   AsynchronousNode node_;
-  HeartbeatLink heartbeats_{run_.heartbeats, node_.judge(), events_, [this] { return now(); }};
-  PropagationDelay propagation_;
-  ConsistencySamples samples_;
+  LinkWatch links_;
   std::map<Rank, ConnectionNumber> connections_;
+  std::map<Rank, Incarnation> lives_;  ///< at their other ends
   AsynchronousOutcome outcome_;
-  bool is_finished_ = false;
+  AsynchronousMeter meter_{trainer_, plan_, run_, outcome_};
+  std::atomic<bool> has_news_{true};  ///< of the members
+  std::size_t peers_ = 0;
+  bool owns_users_ = false;
+  bool is_paused_ = false;
   bool is_stopping_ = false;
-  Tick last_tick_{0};
-  std::optional<Clock::time_point> blocked_since_;
-  std::optional<BlockStep> step_;
-  Clock::time_point begun_ = Clock::now();
-  Clock::time_point sweep_begin_ = Clock::now();
+  // The last record under which each was told.
+  std::uint64_t told_record_ = 0;
+  std::uint64_t told_resumed_ = 0;
+  std::uint64_t told_departure_ = 0;
+  std::uint64_t told_lost_deltas_ = 0;
+  Clock::time_point watched_ = Clock::now();
+  Clock::time_point ticked_ = watched_;
+  Clock::duration awake_{0};  ///< the time in which a verdict on a silent rank could have come
+  std::uint64_t ticks_ = 0;
+  SweepClock swept_ = 0;
+  double swept_at_ = 0.0;
   std::vector<std::function<void()>> deferred_;
-  OperationHandle meeting_;
   std::unique_ptr<Mesh> mesh_;
   std::optional<ComputeLane> lane_;
 };
+
+// ---- messages ----
 
 MeshEvents Driver::mesh_events() {
   MeshEvents events;
   events.on_connected = [this](Rank peer, Incarnation incarnation, ConnectionNumber connection) {
     events_.push([this, peer, incarnation, connection] {
       connections_[peer] = connection;
+      lives_[peer] = incarnation;
+      if (run_.epochs != nullptr && run_.node.replicator.founders.at(peer) != incarnation) {
+        send(peer, mesh_type::kEpochs, run_.epochs->encode(kMaxPayload / 4));
+      }
       act([&](AsynchronousEffects& out) { node_.connected(peer, incarnation, out); });
+      send_sign_of_life(peer);
     });
   };
   events.on_message = [this](Rank peer, ConnectionNumber connection, Message message) {
@@ -166,8 +151,11 @@ MeshEvents Driver::mesh_events() {
     events_.push([this, peer, connection] {
       const auto known = connections_.find(peer);
       if (known == connections_.end() || known->second != connection) return;
+      const bool was_member = outcome_.record.members[peer] == lives_[peer];
       connections_.erase(known);
       node_.disconnected(peer);
+      // Once all have settled, whoever learns of it first closes its connections.
+      if (was_member && node_.phase() < RunPhase::kSettling) members_.lost_touch(peer);
     });
   };
   events.on_room = [this](Rank peer, ConnectionNumber connection) {
@@ -186,56 +174,46 @@ MeshEvents Driver::mesh_events() {
 void Driver::receive(Rank peer, ConnectionNumber connection, const Message& message) {
   const auto known = connections_.find(peer);
   if (known == connections_.end() || known->second != connection) return;
-  if (message.type == kRunType) {
-    if (const auto parsed = parse_run_message(message.payload)) {
-      act([&](AsynchronousEffects& out) { node_.received(peer, *parsed, out); });
-      return;
-    }
-  } else if (message.type == kMarkerType) {
-    const bool is_whole = message.payload.size() == 8 && peer == 0 && !run_.sampling.rows.empty();
-    const std::uint64_t number = is_whole ? LittleEndianReader(message.payload).number<std::uint64_t>() : 0;
-    if (samples_.may_follow(number)) return take_sample(number, 0.0, 0);
-  } else if (message.type == kSnapshotType && run_.snapshots != nullptr) {
-    if (run_.snapshots->receive(peer, message.payload, node_.replicator(), snapshot_sender())) return;
-  } else if (message.type == kReplicaType) {
-    if (const auto parsed = parse_replica_message(message.payload)) {
-      if (parsed->message.kind == ReplicaMessageKind::kStatus) {
-        propagation_.acknowledged(parsed->message.block, peer, parsed->message.version, Clock::now() - origin_);
-      }
-      bool is_sound = true;
-      act([&](AsynchronousEffects& out) { is_sound = node_.received(peer, parsed->message, parsed->frontier, out); },
-          &*parsed);
-      if (is_sound) return;
-    }
-  }
+  if (take(peer, message)) return links_.heard(peer, now());
   mesh_->reject(peer, connection, fmt::format("a message of type {:#x} that makes no sense", message.type));
 }
 
-void Driver::act(const std::function<void(AsynchronousEffects&)>& event, const ParsedReplicaMessage* received) {
-  AsynchronousEffects out;
-  event(out);
-  for (const ReplicaEffect& effect : out.replica.list) {
-    if (effect.kind == ReplicaEffectKind::kSend) {
-      send(effect, out.replica.frontiers);
-    } else {
-      note(effect);
-      perform(effect, received);
+bool Driver::take(Rank peer, const Message& message) {
+  // Samples and snapshots are of blocks with their owners; while these change, none are taken.
+  const bool is_timely = message.epoch == membership() && node_.is_in_place();
+  switch (message.type) {
+    case mesh_type::kReplica:
+      return take_of_replicator(peer, message);
+    case mesh_type::kRun: {
+      const auto parsed = parse_run_message(message.payload);
+      if (parsed) act([&](AsynchronousEffects& out) { node_.received(peer, *parsed, out); });
+      return parsed.has_value();
     }
+    case mesh_type::kMarker:
+      return !is_timely || (message.payload.size() == sizeof(std::uint64_t) && peer == node_.coordinator() &&
+                            meter_.sample_at_marker(LittleEndianReader(message.payload).number<std::uint64_t>()));
+    case mesh_type::kSnapshot:
+      return run_.snapshots != nullptr &&
+             (!is_timely || run_.snapshots->receive(peer, message.payload, node_.replicator(), snapshot_sender()));
+    case mesh_type::kEpochs:
+      return run_.epochs != nullptr && run_.epochs->merge(message.payload);
+    case mesh_type::kSignOfLife:
+      return outcome_.recovered.merge(message.payload);
+    default:
+      return false;
   }
-  for (const auto& [peer, message] : out.sends) {
-    if (!send(peer, Outgoing(kRunType, membership(), bytes_of(message)))) node_.refused(peer);
-  }
-  if (out.is_finished) {
-    is_finished_ = true;
-    outcome_.seconds = seconds_since(begun_);
-    meeting_ = run_.communicator->barrier({kFirstMembership, Purpose::kEndOfTraining, 0, 0});
-  }
-  for (const Effect& effect : out.run) std::visit([this](const auto& e) { perform(e); }, effect);
-  if (out.step) begin(*out.step);
-  const bool is_blocked = node_.phase() == RunPhase::kTraining && node_.waits_for().has_value();
-  if (is_blocked && !blocked_since_) blocked_since_ = Clock::now();
-  if (!is_blocked && blocked_since_) outcome_.blocked_seconds += seconds_since(*std::exchange(blocked_since_, {}));
-  for (const auto& next : std::exchange(deferred_, {})) next();
+}
+
+bool Driver::take_of_replicator(Rank peer, const Message& message) {
+  auto parsed = parse_replica_message(message.payload);
+  if (!parsed) return false;
+  const Rank ranks = run_.node.replicator.ranks;
+  if (has_frontier(parsed->message) && parsed->frontier.size() < ranks) parsed->frontier.resize(ranks);
+  meter_.received(peer, parsed->message);
+  bool is_sound = true;
+  act([&](AsynchronousEffects& out) { is_sound = node_.received(peer, parsed->message, parsed->frontier, out); },
+      &*parsed);
+  return is_sound;
 }
 
 bool Driver::send(Rank peer, Outgoing outgoing) {
@@ -249,10 +227,11 @@ void Driver::send(const ReplicaEffect& effect, std::span<const FrontierEntry> fr
   const ReplicaMessage& message = effect.message;
   if (!connections_.contains(effect.peer)) return;
   if (node_.is_full(effect.peer)) return node_.refused(effect.peer, message);
-  const bool has_frontier = message.kind == ReplicaMessageKind::kPut || message.kind == ReplicaMessageKind::kState;
-  const auto frontier = frontiers.subspan(effect.frontier, has_frontier ? run_.node.replicator.ranks : 0);
+  auto frontier = frontiers.subspan(effect.frontier, has_frontier(message) ? run_.node.replicator.ranks : 0);
+  // Most ranks that there is room for never come.
+  while (!frontier.empty() && frontier.back() == FrontierEntry{}) frontier = frontier.first(frontier.size() - 1);
   const std::uint64_t digest = message.carries_digest ? trainer_.digest(effect.block) : 0;
-  Outgoing outgoing(kReplicaType, membership(), encode(message, frontier, digest));
+  Outgoing outgoing(mesh_type::kReplica, membership(), encode(message, frontier, digest));
   // What is queued must not change while it is written.
   const auto payload = trainer_.payload(message);
   const auto copy = std::make_shared<const std::vector<std::byte>>(payload.begin(), payload.end());
@@ -260,39 +239,47 @@ void Driver::send(const ReplicaEffect& effect, std::span<const FrontierEntry> fr
   outgoing.owner = copy;
   const std::size_t bytes = outgoing.payload_bytes();
   if (!send(effect.peer, std::move(outgoing))) return node_.refused(effect.peer, message);
-  outcome_.bytes_sent[static_cast<std::size_t>(message.kind)] += bytes;
-  if (message.kind == ReplicaMessageKind::kPut) propagation_.sent(effect.block, effect.peer);
+  meter_.sent(effect.peer, message, bytes);
 }
 
-void Driver::note(const ReplicaEffect& effect) {
-  const auto time = Clock::now() - origin_;
-  switch (effect.kind) {
-    case ReplicaEffectKind::kReplace:
-    case ReplicaEffectKind::kMergeReceived:
-    case ReplicaEffectKind::kMergeWritten:
-    case ReplicaEffectKind::kMergeSealed:
-    case ReplicaEffectKind::kMergeOpen:
-      for (Rank r = 0; r < run_.node.replicator.ranks; ++r) {
-        const bool holds = plan_.blocks[effect.block].is_read_by_all || run_.record.places[effect.block].successor == r;
-        if (r != self_ && holds) propagation_.published(effect.block, r, effect.message.version, time);
-      }
-      break;
-    default:
-      break;
+// ---- effects ----
+
+void Driver::act(const std::function<void(AsynchronousEffects&)>& event, const ParsedReplicaMessage* received) {
+  AsynchronousEffects out;
+  event(out);
+  for (const ReplicaEffect& effect : out.replica.list) {
+    if (effect.kind == ReplicaEffectKind::kSend) {
+      send(effect, out.replica.frontiers);
+    } else {
+      perform(effect, received);
+    }
   }
+  for (const auto& [peer, message] : out.sends) send(peer, mesh_type::kRun, encode_run_message(message));
+  for (const Effect& effect : out.run) {
+    if (const auto* failure = std::get_if<FailRun>(&effect)) outcome_.failure = *failure;
+  }
+  if (out.step) begin(*out.step);
+  meter_.set_blocked(node_.phase() == RunPhase::kTraining && node_.waits_for().has_value());
+  for (const auto& next : std::exchange(deferred_, {})) next();
 }
 
 void Driver::perform(const ReplicaEffect& effect, const ParsedReplicaMessage* received) {
   switch (effect.kind) {
     case ReplicaEffectKind::kCompareDigest: {
       const bool is_equal = trainer_.digest(effect.block) == received->digest;
-      deferred_.push_back([this, effect, is_equal] {
+      deferred_.emplace_back([this, effect, is_equal] {
         act([&](AsynchronousEffects& out) {
           node_.digest_compared(effect.peer, effect.block, effect.message.version, is_equal, out);
         });
       });
       break;
     }
+    case ReplicaEffectKind::kLostDeltas:
+      if (run_.on_loss && std::exchange(told_lost_deltas_, membership()) != membership()) {
+        run_.on_loss(fmt::format("the last changes of rank {} to some items are lost with the ranks that had them",
+                                 effect.peer));
+      }
+      break;
     case ReplicaEffectKind::kDamaged:
       fail(fmt::format("{}: block {} at rank {} has other bytes than rank {} published", kCopiesDiffer, effect.block,
                        effect.peer, self_),
@@ -301,150 +288,212 @@ void Driver::perform(const ReplicaEffect& effect, const ParsedReplicaMessage* re
     default:
       if (!trainer_.perform(effect, received != nullptr ? received->body : std::span<const std::byte>{})) {
         fail(fmt::format("block {} came with another length than it has", effect.block), kNoRank);
-      } else if (changes_state(effect.kind)) {
+      } else if (makes_version(effect.kind)) {
+        meter_.published(effect.block, effect.message.version);
         log(effect.block);
       }
   }
 }
 
 void Driver::log(BlockId block) {
-  if (run_.watch.versions == nullptr || !node_.replicator().owns(block)) return;
+  if (run_.watch.versions == nullptr) return;
   const RowRange rows = plan_.rows[block];
   const auto state = trainer_.state(block);
   run_.watch.versions->add(plan_.blocks[block].table, rows, std::as_bytes(state), state.size() / rows.size());
 }
 
-/// Of the blocks that the step reads: by what replicas say, as the bound is.
-void Driver::count_lags(const BlockStep& step) {
-  const Replicator& replicator = node_.replicator();
-  const SweepClock need = node_.need(step);
-  const auto count = [&](BlockId b) {
-    const std::uint32_t lag = lag_of(need, replicator.clock(b));
-    if (outcome_.lags.size() <= lag) outcome_.lags.resize(lag + std::size_t{1});
-    ++outcome_.lags[lag];
-  };
-  if (run_.node.is_adding) {
-    for (const BlockId b : step.blocks) count(b);
-    return;
-  }
-  for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
-    if (plan_.blocks[b].table == node_.reads(step)) count(b);
-  }
-}
+// ---- steps ----
 
-void Driver::begin(const BlockStep& step) {
-  count_lags(step);
-  trainer_.prepare(step, node_.replicator());
-  step_ = step;
-  lane_->push([this, step] {
-    const Clock::time_point began = Clock::now();
+void Driver::on_lane(std::function<void()> work) {
+  lane_->push([this, work = std::move(work)] {
     try {
-      run_.watch.paced(step.clock, step.table, [&] { trainer_.run(step); });
-      events_.push([this, took = seconds_since(began)] {
-        outcome_.compute_seconds += took;
-        step_done();
-      });
+      work();
     } catch (const std::exception& error) {
       events_.push([this, message = std::string(error.what())] { fail(message, self_); });
     }
   });
 }
 
-void Driver::step_done() {
-  const BlockStep step = *std::exchange(step_, std::nullopt);
-  // The last step of a sweep of this rank's work: the next one that is begun is of a later sweep.
+void Driver::begin(const BlockStep& step) {
+  trainer_.prepare(step, node_.replicator());
+  if (step.is_recovery) return on_lane([this, step] { recover(step); });
+  meter_.step_begins(node_, step);
+  const bool resumes = node_.is_in_place() && std::exchange(told_resumed_, membership()) != membership();
+  on_lane([this, step, resumes, record = membership(), sweep = node_.sweep()] {
+    const Clock::time_point began = Clock::now();
+    trainer_.load(step);
+    if (resumes) events_.push([this, record] { members_.resumed(record); });
+    run_.watch.paced(sweep, step.table, [&] { trainer_.run(step); });
+    events_.push([this, table = step.table, took = std::chrono::duration<double>(Clock::now() - began)] {
+      outcome_.compute_seconds += took.count();
+      step_done(table);
+    });
+  });
+}
+
+void Driver::step_done(Side table) {
+  const SweepClock sweep = node_.sweep();
   act([&](AsynchronousEffects& out) { node_.step_finished(out); });
-  const bool is_last_side = run_.node.is_adding || step.table == Side::kUsers;
-  if (is_last_side && (!step_ || step_->clock > step.clock) && outcome_.sweep_seconds.size() < step.clock) {
-    outcome_.sweep_seconds.push_back(seconds_since(sweep_begin_));
-    sweep_begin_ = Clock::now();
-    if (run_.on_sweep) run_.on_sweep(step.clock, outcome_.sweep_seconds.back());
+  // The last step of a sweep of this rank's work: the next one that is begun is of a later sweep.
+  const bool is_last_side = run_.node.is_adding || table == Side::kUsers;
+  if (is_last_side && (!node_.is_working() || node_.sweep() > sweep)) sweep_done(sweep);
+}
+
+void Driver::sweep_done(SweepClock sweep) {
+  if (sweep <= swept_) return;
+  swept_ = sweep;
+  const double began = std::exchange(swept_at_, meter_.seconds());
+  if (run_.on_sweep) run_.on_sweep(sweep, swept_at_ - began);
+}
+
+/// On the lane.
+void Driver::recover(const BlockStep& step) {
+  const auto snapshot = run_.last_snapshot ? run_.last_snapshot() : std::nullopt;
+  events_.push([this, table = step.table, made = trainer_.recover(step, snapshot ? &*snapshot : nullptr)] {
+    const std::size_t recomputed = made.clocks.size() - made.restored;
+    outcome_.recovered.add(self_, run_.node.replicator.incarnation, {made.restored, recomputed});
+    for (const auto& [peer, connection] : connections_) send_sign_of_life(peer);
+    if (run_.on_loss) {
+      run_.on_loss(
+          fmt::format("no copy is left of {} of the blocks of {}: {} restored from the last snapshot, {} recomputed",
+                      made.clocks.size(), table == Side::kUsers ? "users" : "items", made.restored, recomputed));
+    }
+    act([&](AsynchronousEffects& out) { node_.recovery_finished(made.clocks, out); });
+  });
+}
+
+// ---- members and time ----
+
+bool Driver::follow_members() {
+  // Before every event: a rank that wakes has lost its lease before anybody has told it so.
+  if (members_.is_paused() != is_paused_) {
+    is_paused_ = !is_paused_;
+    act([&](AsynchronousEffects& out) { node_.pause(is_paused_, out); });
+  }
+  if (!has_news_.exchange(false)) return true;
+  const Membership* const record = members_.follow();
+  if (record == nullptr) return false;
+  if (std::exchange(told_record_, record->epoch) == record->epoch) return true;
+  outcome_.record = *record;
+  std::vector<RankLife> lives;
+  for (Rank r = 0; r < record->members.size(); ++r) {
+    if (r != self_ && record->has(r)) lives.push_back({r, record->members[r]});
+  }
+  peers_ = lives.size();
+  mesh_->set_peers(lives);
+  links_.members(record->members, now());
+  meter_.members_changed();
+  owns_users_ = false;
+  for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
+    if (record->places[b].owner != self_) continue;
+    owns_users_ |= plan_.blocks[b].table == Side::kUsers;
+    if (record->places[b].term == 1 && !node_.replicator().is_member()) log(b);
+  }
+  act([&](AsynchronousEffects& out) { node_.membership(*record, out); });
+  return true;
+}
+
+void Driver::answer_members() {
+  if (told_departure_ != membership() && node_.may_leave()) {
+    told_departure_ = membership();
+    members_.depart();
+  }
+  const bool has_nothing_to_do = node_.is_in_place() && !node_.is_working() && !node_.waits_for() && !is_paused_;
+  if (has_nothing_to_do && std::exchange(told_resumed_, membership()) != membership()) members_.resumed(membership());
+  if (node_.phase() == RunPhase::kFinished && node_.is_coordinator()) {
+    members_.conclude();
+    has_news_ = true;
+    events_.push([] {});
   }
 }
 
 /// Time has passed, or something was heard.
 void Driver::watch() {
-  if (run_.stop.stop_requested() && !is_stopping_) {
-    is_stopping_ = true;
-    outcome_.was_stopped = true;
+  if (run_.stop.stop_requested() && !std::exchange(is_stopping_, true)) {
     act([&](AsynchronousEffects& out) { node_.end_training(out); });
   }
-  const Tick time = now();
-  if (time - last_tick_ >= kTickEvery) {
-    last_tick_ = time;
-    act([&](AsynchronousEffects& out) { node_.tick(out); });
-  }
-  look_at_meeting();
-  act([&](AsynchronousEffects& out) { node_.watch(time, out); });
+  const Clock::time_point before = std::exchange(watched_, Clock::now());
+  // For longer than a second it was this rank that stood still.
+  if (!is_paused_) awake_ += std::min<Clock::duration>(watched_ - before, std::chrono::seconds(1));
+  if (watched_ - ticked_ >= kTickEvery) tick();
+  act([&](AsynchronousEffects& out) { node_.watch(now(), out); });
+  if (node_.is_over()) return;
   send_marker_if_due();
-  if (run_.snapshots != nullptr && node_.phase() == RunPhase::kTraining && !node_.is_over()) {
-    run_.snapshots->tick(time, node_.replicator(), snapshot_sender());
+  if (run_.snapshots != nullptr && node_.phase() == RunPhase::kTraining && node_.is_in_place() && !is_paused_) {
+    run_.snapshots->tick(now(), node_.replicator(), snapshot_sender());
   }
+  answer_members();
 }
 
-void Driver::look_at_meeting() {
-  if (!meeting_ || meeting_->state() == OperationState::kPending) return;
-  const bool is_done = std::exchange(meeting_, nullptr)->state() == OperationState::kDone;
-  act([&](AsynchronousEffects& out) {
-    if (is_done) return node_.met_at_end(out);
-    const auto failure = run_.communicator->failure();
-    node_.meeting_failed(failure ? failure->failure : Failure{FailureKind::kLost, "a collective failed"},
-                         failure ? failure->suspects : std::vector<Rank>{}, now(), out);
-  });
+void Driver::tick() {
+  ticked_ = watched_;
+  act([&](AsynchronousEffects& out) { node_.tick(out); });
+  members_.report(node_.heartbeat(), node_.place());
+  if (!owns_users_) sweep_done(complete_sweeps());  // it may be the one that shows progress
+  if (++ticks_ % kTicksASignOfLife != 0) return;
+  for (const auto& [peer, connection] : connections_) send_sign_of_life(peer);
+  if (const auto dead = links_.dead_link(now())) {
+    members_.miss_link({dead->peer, outcome_.record.members[dead->peer]}, dead->silent_for);
+  } else {
+    members_.miss_link({}, {});
+  }
 }
 
 /// While all are connected: a sample that one of them lacks is of no use.
 void Driver::send_marker_if_due() {
-  const std::size_t peers = run_.node.replicator.ranks - 1;
-  if (self_ != 0 || run_.sampling.rows.empty() || is_finished_ || connections_.size() < peers) return;
-  const double seconds = seconds_since(begun_);
-  constexpr double kMost = 1e15;  // far below what the number holds
-  const auto number = samples_.due(static_cast<std::uint64_t>(std::min(seconds / run_.sampling.every_seconds, kMost)));
+  if (!node_.is_coordinator() || !node_.is_in_place() || connections_.size() < peers_) return;
+  const auto number = meter_.sample_if_due();
   if (!number) return;
-  const std::int64_t sent_us = microseconds_since_1970();
   std::vector<std::byte> payload;
   append_numbers(payload, *number);
-  for (const auto& [peer, connection] : connections_) {
-    // Where its queue is full the sample is left out.
-    if (!send(peer, Outgoing(kMarkerType, membership(), payload))) node_.refused(peer);
-  }
-  take_sample(*number, seconds, sent_us);
+  for (const auto& [peer, connection] : connections_) send(peer, mesh_type::kMarker, payload);
 }
 
-void Driver::take_sample(std::uint64_t number, double seconds, std::int64_t sent_us) {
-  ConsistencySample* const sample = samples_.add(number);
-  if (sample == nullptr) return;
-  sample->seconds = seconds;
-  sample->sent_us = sent_us;
-  sample->values.resize(run_.sampling.rows.size() * trainer_.row_values());
-  std::span<float> rest(sample->values);
-  for (const auto& [block, row] : run_.sampling.rows) {
-    trainer_.copy_row(block, row, rest.first(trainer_.row_values()));
-    rest = rest.subspan(trainer_.row_values());
+SweepClock Driver::complete_sweeps() const {
+  SweepClock sweeps = std::numeric_limits<SweepClock>::max();
+  for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
+    if (plan_.blocks[b].is_read_by_all) sweeps = std::min(sweeps, node_.replicator().clock(b));
   }
-  sample->copied_us = microseconds_since_1970();
+  return sweeps;
+}
+
+void Driver::finish() {
+  meter_.finish();
+  outcome_.was_stopped = node_.was_stopped();
+  outcome_.sweeps = complete_sweeps();
+  const Replicator& replicator = node_.replicator();
+  outcome_.holds_all = !outcome_.record.places.empty();
+  for (BlockId b = 0; b < outcome_.record.places.size(); ++b) {
+    if (plan_.blocks[b].is_read_by_all && !replicator.holds(b)) outcome_.holds_all = false;
+    const BlockPlace& place = outcome_.record.places[b];
+    const bool is_backup = place.is_backup(self_) && replicator.version(b) > Version{place.term, 0};
+    if (plan_.blocks[b].is_read_by_all || replicator.owns(b) || is_backup) outcome_.current.push_back(b);
+  }
 }
 
 AsynchronousOutcome Driver::run() {
+  const auto listening = members_.on_change([this] {
+    has_news_ = true;
+    events_.push([] {});
+  });
   lane_.emplace();
-  begun_ = Clock::now();
   mesh_ = run_.make_mesh(mesh_events());
   node_.judge().reached_at(run_.reached_at.empty() ? mesh_->address() : run_.reached_at);
-  sweep_begin_ = Clock::now();
-  act([&](AsynchronousEffects& out) { node_.membership(run_.record, out); });
-  for (BlockId b = 0; b < plan_.blocks.size(); ++b) log(b);
-  while (!node_.is_over()) {
-    if (const auto event = events_.pop(std::chrono::milliseconds(20))) (*event)();
+  swept_at_ = meter_.seconds();
+  for (std::optional<std::function<void()>> event; follow_members();
+       event = events_.pop(std::chrono::milliseconds(20))) {
+    if (event) (*event)();
     watch();
+    if (node_.is_over()) break;
   }
+  // The others learn why before they see connections end.
+  if (outcome_.failure) members_.give_up(*outcome_.failure);
+  members_.miss_link({}, {});
+  finish();
   lane_.reset();  // a step that is under way ends first
+  members_.report(Heartbeat{run_.node.replicator.incarnation, node_.sweep(), 0, node_.heartbeat().progress, false}, "");
+  mesh_->set_peers({});  // nothing that is queued matters any more
   mesh_.reset();
-  outcome_.propagation = propagation_.durations();
-  outcome_.samples = samples_.take();
-  outcome_.sweeps = std::numeric_limits<SweepClock>::max();
-  for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
-    if (plan_.blocks[b].is_read_by_all) outcome_.sweeps = std::min(outcome_.sweeps, node_.replicator().clock(b));
-  }
   return std::move(outcome_);
 }
 

@@ -4,23 +4,29 @@
 #include <algorithm>
 #include <numeric>
 #include <optional>
+#include <utility>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
 #include "runtime/block_snapshots.hpp"
+#include "runtime/cluster/connections.hpp"
 #include "runtime/gathered_metrics.hpp"
+#include "runtime/group_members.hpp"
 #include "runtime/metrics/replication_facts.hpp"
 #include "runtime/rank_steps.hpp"
 
 namespace concerto {
 namespace {
 
-Membership record_of(const ShardPlan& plan, const BlockPlan& blocks, std::vector<Incarnation> incarnations) {
-  std::vector<Rank> owners = plan.items.owners;
-  owners.insert(owners.end(), plan.users.owners.begin(), plan.users.owners.end());
-  return first_membership(blocks.placed, std::move(incarnations), owners);
+/// The last roster up to `roster` in which all were given the state to begin with.
+Roster last_start(const Group& group, const Roster& roster) {
+  Roster start;
+  for (Roster& each : group.rosters_after(0)) {
+    if (each.epoch <= roster.epoch && each.stage == RunStage::kStarting) start = std::move(each);
+  }
+  return start;
 }
 
 TableLevel level_of(const ReplicationConfig& run, const TableReplicationConfig& table) {
@@ -40,31 +46,54 @@ Precision precision_of(const ReplicationConfig& config, SolverKind solver) {
   return is_exact ? Precision::kFp32 : Precision::kInt16;
 }
 
+/// Every block has bookkeeping for every rank that may come, so room "for any number" would take all memory.
+void require_modest_capacity(Rank capacity, std::size_t founders) {
+  const std::size_t most = std::max<std::size_t>(4096, 2 * founders);
+  if (capacity <= most) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("must be at most {} under the levels bounded and eventual, not {}: each rank that may come "
+                          "takes memory on all others",
+                          most, capacity),
+              "--max-ranks");
+}
+
+BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start) {
+  if (start.epoch == 1) require_modest_capacity(setup.group.capacity(), start.members.size());
+  BlockPlan plan = plan_blocks(setup.data.lengths(Side::kUsers), setup.data.lengths(Side::kItems), setup.options,
+                               static_cast<Rank>(start.members.size()),
+                               precision_of(setup.group.setup().config.replication, setup.options.solver));
+  require_messages_that_pass(plan, setup.group.capacity());
+  return plan;
+}
+
+/// The node judges its first connections; all else is the group's.
+JudgeOptions judge_of_connections(const Group& group, const RankLinks& links, bool is_founder) {
+  const ClusterConfig& cluster = group.setup().config.cluster;
+  JudgeOptions judge = group.judge_options();
+  judge.hosts = links.hosts;
+  if (!judge.hosts.empty()) judge.hosts.resize(group.capacity());
+  if (is_founder) judge.connect_within = Tick(cluster.meet_limit_ms);
+  judge.retry_for = Tick{3'000};
+  // Who is not reached may have died, and the run may go on after the verdict.
+  if (group.setup().job.min_ranks > 0) judge.retry_for += Tick(cluster.dead_after_ms);
+  judge.connect_remedy = firewall_remedy(cluster, links);
+  return judge;
+}
+
 AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan& blocks) {
-  const ReplicationConfig& config = setup.inputs.config.replication;
+  const ReplicationConfig& config = setup.group.setup().config.replication;
   AsynchronousOptions node;
-  node.replicator.self = setup.job.rank;
-  node.replicator.ranks = setup.job.world_size;
-  node.replicator.incarnation = setup.job.incarnation;
+  node.replicator.self = setup.group.setup().job.rank;
+  node.replicator.ranks = setup.group.capacity();
+  node.replicator.incarnation = setup.group.setup().job.incarnation;
   node.replicator.window_bytes = std::uint64_t{config.window_kib} << 10;
-  node.is_adding = setup.inputs.options.solver == SolverKind::kSgd;
-  node.epochs = setup.inputs.options.epochs;
+  node.is_adding = setup.options.solver == SolverKind::kSgd;
+  node.epochs = setup.options.epochs - setup.epochs_before;  // clocks count from there
   node.blocks_per_step = blocks.blocks_per_step;
   static_assert(static_cast<int>(Side::kUsers) == 0, "levels are by Side");
   node.levels = {level_of(config, config.users), level_of(config, config.items)};
   node.weights = blocks.weights;
-  node.judge = setup.judge;
-  node.judge.connect_within = Tick(setup.inputs.config.cluster.meet_limit_ms);
-  node.judge.retry_for = Tick{3'000};
-  node.judge.connect_remedy = firewall_remedy(setup.inputs.config.cluster, setup.links);
   return node;
-}
-
-/// What this rank has measured of itself.
-void take_up(const AsynchronousOutcome& outcome, ReplicationFacts& facts) {
-  facts.seconds = outcome.seconds;
-  facts.compute_seconds = outcome.compute_seconds;
-  facts.bytes_sent = {std::accumulate(outcome.bytes_sent.begin(), outcome.bytes_sent.end(), std::uint64_t{0})};
 }
 
 std::vector<BlockId> blocks_owned_by(const Membership& record, Rank rank) {
@@ -75,20 +104,8 @@ std::vector<BlockId> blocks_owned_by(const Membership& record, Rank rank) {
   return own;
 }
 
-AsynchronousOutcome drive_over_mesh(const AsynchronousSetup& setup, AsynchronousTrainer& trainer,
-                                    const BlockPlan& blocks, AsynchronousRun run) {
-  Store& store = setup.meeting_place.store();
-  const auto network = make_rank_network(setup.job, setup.meeting_place, setup.inputs.config, setup.links);
-  const ClusterConfig& cluster = setup.inputs.config.cluster;
-  const ReservedPort port(setup.links.addresses.at(setup.job.rank), parse_port_range(cluster.ports));
-  const MeshOptions mesh = mesh_options(setup.job, cluster, setup.links, port);
-  run.reached_at = mesh.reached_at;
-  run.make_mesh = [&](MeshEvents events) { return make_mesh(*network, store, mesh, std::move(events)); };
-  run.communicator = &setup.communicator;
-  return drive_asynchronous(trainer, blocks, run);
-}
+}  // namespace
 
-/// Seconds are this rank's own sweeps; what was measured belongs to the end.
 std::vector<EpochRecord> with_last_measured(std::vector<EpochRecord> epochs, EpochRecord last) {
   if (epochs.empty()) epochs.emplace_back();
   last.epoch = epochs.back().epoch;
@@ -96,8 +113,6 @@ std::vector<EpochRecord> with_last_measured(std::vector<EpochRecord> epochs, Epo
   epochs.back() = std::move(last);
   return epochs;
 }
-
-}  // namespace
 
 void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
   ReplicaMessage put;
@@ -113,87 +128,159 @@ void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
   }
 }
 
-TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer& trainer,
-                                 std::optional<TrainingState> from, const TrainObserver& observer,
-                                 const std::stop_token& stop, ReplicationFacts& facts) {
-  RankSteps beginning(setup.communicator, kFirstMembership, Purpose::kReadiness);
-  const Exchange of_data = trainer.facts();
-  beginning.all_gather(of_data.buffer, of_data.blocks);
-  trainer.take_facts();
+class AsynchronousTraining::Impl {
+ public:
+  Impl(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from);
 
-  const Dataset& data = setup.inputs.data.train;
-  TrainOptions options = setup.inputs.options;
-  options.objective = trainer.objective();
-  const BlockPlan blocks =
-      plan_blocks(data.lengths(Side::kUsers), data.lengths(Side::kItems), options, setup.job.world_size,
-                  precision_of(setup.inputs.config.replication, options.solver));
-  require_messages_that_pass(blocks, setup.job.world_size);
-  AsynchronousRun run;
-  run.node = node_options(setup, blocks);
-  const std::uint32_t before = from ? from->course.epoch : 0;  // clocks count from there
-  std::vector<EpochRecord> epochs = from ? std::move(from->course.epochs) : std::vector<EpochRecord>{};
-  run.node.epochs -= before;
-  run.record = record_of(trainer.plan(), blocks, setup.incarnations);
-  // All begin together, however long each takes to make its blocks ready.
-  std::optional<AsynchronousTrainer> ready;
-  beginning.work_together([&] {
-    ready.emplace(setup.backend, data, options, setup.inputs.warm_start, blocks);
-    if (from) ready->resume(*std::move(from));
-    ready->own(blocks_owned_by(run.record, setup.job.rank));
-  });
-  AsynchronousTrainer& asynchronous = *ready;
-  run.watch = setup.end.watch;
-  run.stop = stop;
-  run.sampling.every_seconds = setup.inputs.config.replication.sample_seconds;
-  if (run.sampling.every_seconds > 0.0) run.sampling.rows = sampled_rows(blocks, options.seed);
-  run.on_sweep = [&](SweepClock sweep, double seconds) {
-    EpochRecord& record = epochs.emplace_back();
-    record.epoch = before + sweep;
-    record.seconds = seconds;
-    // What a fast rank does beyond its share is not progress of the run.
-    if (observer.on_epoch && record.epoch <= options.epochs) observer.on_epoch(record);
-  };
-  std::optional<BlockSnapshots> snapshots;
-  if (setup.end.snapshots != nullptr) {
-    run.snapshots = &snapshots.emplace(BlockSnapshots::Setup{*setup.end.snapshots, asynchronous, blocks, options,
-                                                             epochs, before, setup.job.rank, setup.job.world_size});
+  Roster train(const TrainObserver& observer, const std::stop_token& stop);
+  [[nodiscard]] TrainedBlocks blocks();
+  BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
+  [[nodiscard]] std::vector<BlockMoves> moves() const { return members_.moves(); }
+
+ private:
+  [[nodiscard]] const JobEnvironment& job() const { return setup_.group.setup().job; }
+  [[nodiscard]] const Config& config() const { return setup_.group.setup().config; }
+  [[nodiscard]] bool is_founder() const { return start_.has(job().rank, job().incarnation); }
+  [[nodiscard]] bool is_adding() const { return setup_.options.solver == SolverKind::kSgd; }
+  [[nodiscard]] std::uint32_t complete_epochs() const;
+  void drive_over_mesh(AsynchronousRun run);
+
+  AsynchronousSetup setup_;
+  Roster start_;
+  BlockPlan plan_;
+  GroupMembers members_;
+  AsynchronousTrainer trainer_;
+  EpochHistory epochs_;
+  std::optional<BlockSnapshots> snapshots_;
+  std::vector<SampledRow> sampled_;
+  AsynchronousOutcome outcome_;
+};
+
+AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from)
+    : setup_(std::move(setup)),
+      start_(last_start(setup_.group, roster)),
+      plan_(plan_of(setup_, start_)),
+      members_(setup_, plan_, start_),
+      trainer_(setup_.backend, setup_.data, setup_.options, setup_.warm_start, plan_) {
+  trainer_.resume_after(setup_.epochs_before);
+  if (from) {
+    epochs_ = EpochHistory(std::move(from->course.epochs));
+    trainer_.resume(*std::move(from));
   }
-  Heartbeats heartbeats(setup.meeting_place.store(), setup.job.rank, setup.job.world_size,
-                        setup.judge.limits.dead_after);
-  run.heartbeats = &heartbeats;
-  const AsynchronousOutcome outcome = drive_over_mesh(setup, asynchronous, blocks, run);
-  const bool is_adding = run.node.is_adding;
-  const std::uint32_t complete = std::min(before + outcome.sweeps, options.epochs);
-  const auto adopt = [&] {
-    trainer.adopt(asynchronous.table(Side::kUsers), asynchronous.table(Side::kItems), is_adding);
-    trainer.adopt_course({epochs.begin(), std::ranges::lower_bound(epochs, complete, {}, &EpochRecord::epoch)},
-                         asynchronous.rates(Side::kUsers), asynchronous.rates(Side::kItems));
+  if (is_founder()) trainer_.own(blocks_owned_by(members_.owners().record(), job().rank));
+  if (config().replication.sample_seconds > 0.0) sampled_ = sampled_rows(plan_, setup_.options.seed);
+}
+
+Roster AsynchronousTraining::Impl::train(const TrainObserver& observer, const std::stop_token& stop) {
+  AsynchronousRun run;
+  run.node = node_options(setup_, plan_);
+  run.node.replicator.founders = members_.owners().founders();
+  run.members = &members_;
+  run.epochs = &epochs_;
+  run.watch = setup_.watch;
+  run.stop = stop;
+  run.sampling = {config().replication.sample_seconds, sampled_};
+  run.last_snapshot = setup_.last_snapshot;
+  run.on_loss = [this](const std::string& line) { setup_.group.setup().log.warn(line); };
+  run.on_sweep = [&](SweepClock sweep, double seconds) {
+    const EpochRecord& record = epochs_.add(setup_.epochs_before + sweep, seconds);
+    // What a fast rank does beyond its share is not progress of the run.
+    if (observer.on_epoch && record.epoch <= setup_.options.epochs) observer.on_epoch(record);
   };
-  const auto end_if_failed = [&](const std::optional<FailRun>& failure) {
-    if (!failure) return;
-    adopt();
-    trainer.keep_adopted(failure->is_stopped ? 0 : complete);
-    throw error_of(*failure, setup.job.rank);
-  };
-  end_if_failed(outcome.failure);
-  if (complete == 0) {
-    heartbeats.finish();  // or ranks that end later take this one's silence for its death
+  if (setup_.snapshots != nullptr) {
+    run.snapshots = &snapshots_.emplace(BlockSnapshots::Setup{*setup_.snapshots, trainer_, plan_, setup_.options,
+                                                              epochs_.records(), setup_.epochs_before, job().rank});
+    members_.lead(*run.snapshots);
+  }
+  if (members_.follow() != nullptr) drive_over_mesh(std::move(run));
+  const Roster& last = members_.roster();
+  if (last.stage == RunStage::kConcluding && complete_epochs() == 0 && last.has(job().rank, job().incarnation)) {
     throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete");
   }
-  take_up(outcome, facts);
-  RankRun end = setup.end;
-  end.heartbeats = &heartbeats;
-  end.watch = {};
-  end.trained = {complete, outcome.was_stopped, adopt};
-  const RankOutcome ended = drive_rank(trainer, setup.communicator, end);
-  end_if_failed(ended.failure);
-  RankSteps gathering(setup.communicator, kFirstMembership, Purpose::kConsistencyMetrics);
-  facts.consistency = gather_consistency_metrics(
-      gathering, outcome, run,
-      shares_of_entries(data.lengths(Side::kUsers), data.lengths(Side::kItems), blocks, run.record, is_adding));
-  TrainResult result = trainer.finish();
-  result.epochs = with_last_measured(std::move(epochs), ended.epochs.back());
-  return result;
+  if (const auto end = setup_.group.end()) throw error_of(end->why, job().rank);
+  return last;
+}
+
+void AsynchronousTraining::Impl::drive_over_mesh(AsynchronousRun run) {
+  const Group& group = setup_.group;
+  const ClusterConfig& cluster = config().cluster;
+  const RankLinks links = group.links(members_.roster());
+  const ReservedPort port(links.addresses.at(job().rank), parse_port_range(cluster.ports));
+  const auto network = group.make_network();
+  MeshOptions mesh = mesh_options(group, members_.roster(), port);
+  mesh.prefix = fmt::format("mesh-{}", start_.epoch);  // what was sent before a rollback must not arrive after it
+  run.node.judge = judge_of_connections(group, links, is_founder());
+  // Long enough for a verdict to come first, and for several attempts to connect anew.
+  run.link_silence = std::max(Tick(cluster.stalled_after_ms), 2 * (Tick(cluster.dead_after_ms) + mesh.longest_pause));
+  run.first_message_within = run.link_silence + Tick(cluster.meet_limit_ms);
+  run.reached_at = mesh.reached_at;
+  run.make_mesh = [&](MeshEvents events) {
+    return make_mesh(*network, group.setup().meeting_place.store(), mesh, std::move(events));
+  };
+  outcome_ = drive_asynchronous(trainer_, plan_, run);
+}
+
+std::uint32_t AsynchronousTraining::Impl::complete_epochs() const {
+  if (!is_founder() && !outcome_.holds_all) return 0;
+  return std::min(setup_.epochs_before + outcome_.sweeps, setup_.options.epochs);
+}
+
+TrainedBlocks AsynchronousTraining::Impl::blocks() {
+  TrainedBlocks blocks;
+  const auto end = setup_.group.end();
+  blocks.epoch = end && end->why.is_stopped ? 0 : complete_epochs();
+  blocks.was_stopped = outcome_.was_stopped;
+  blocks.users = &trainer_.table(Side::kUsers);
+  blocks.items = &trainer_.table(Side::kItems);
+  blocks.user_rates = trainer_.rates(Side::kUsers);
+  blocks.item_rates = trainer_.rates(Side::kItems);
+  blocks.are_users_apart = is_adding();
+  for (const BlockId b : outcome_.current) {
+    if (plan_.blocks[b].table == Side::kUsers) blocks.current_users.push_back(plan_.rows[b]);
+  }
+  epochs_.extend_to(blocks.epoch);
+  blocks.epochs = epochs_.records();
+  return blocks;
+}
+
+BlocksWithoutCopy AsynchronousTraining::Impl::gather_metrics(RankSteps& steps, const Roster& roster,
+                                                             ReplicationFacts& facts) const {
+  facts.schedule = "asynchronous";
+  facts.collective = "messages: puts of blocks, and with sgd deltas to their owners";
+  facts.seconds = outcome_.seconds;
+  facts.compute_seconds = outcome_.compute_seconds;
+  facts.bytes_sent = {std::accumulate(outcome_.bytes_sent.begin(), outcome_.bytes_sent.end(), std::uint64_t{0})};
+  const Membership& record = members_.owners().record();
+  const std::vector<double> by_rank = shares_of_entries(setup_.data.lengths(Side::kUsers),
+                                                        setup_.data.lengths(Side::kItems), plan_, record, is_adding());
+  std::vector<double> shares;
+  for (const Rank rank : roster.ranks()) shares.push_back(by_rank[rank]);
+  SampledOwners owners;
+  // Of a rank that was lost since, the samples are gone with which the others' are to be compared.
+  if (roster.ranks() == members_.roster().ranks()) {
+    for (const SampledRow& row : sampled_)
+      owners.push_back(roster.index_of(record.places[row.block].owner).value_or(0));
+  }
+  facts.consistency = gather_consistency_metrics(steps, outcome_, owners, shares);
+  return outcome_.recovered.sum();
+}
+
+AsynchronousTraining::AsynchronousTraining(AsynchronousSetup setup, const Roster& roster,
+                                           std::optional<TrainingState> from)
+    : impl_(std::make_unique<Impl>(std::move(setup), roster, std::move(from))) {}
+AsynchronousTraining::~AsynchronousTraining() = default;
+Roster AsynchronousTraining::train(const TrainObserver& observer, const std::stop_token& stop) {
+  return impl_->train(observer, stop);
+}
+TrainedBlocks AsynchronousTraining::blocks() {
+  return impl_->blocks();
+}
+BlocksWithoutCopy AsynchronousTraining::gather_metrics(RankSteps& steps, const Roster& roster,
+                                                       ReplicationFacts& facts) const {
+  return impl_->gather_metrics(steps, roster, facts);
+}
+std::vector<BlockMoves> AsynchronousTraining::moves() const {
+  return impl_->moves();
 }
 
 }  // namespace concerto

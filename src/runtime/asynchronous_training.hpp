@@ -1,40 +1,103 @@
-// A rank's run under a level but strong, put together: messages beside the collectives, which then only begin and end
-// it.
+// A rank's training under a level but strong, put together. It uses no collectives, and follows the rosters in place:
+// while blocks change hands, work on all others goes on.
 #pragma once
 
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
 #include <optional>
+#include <span>
 #include <stop_token>
+#include <vector>
 
-#include "concerto/comm/communicator.hpp"
-#include "concerto/train/sharded.hpp"
+#include "concerto/node/roster.hpp"
+#include "concerto/train/asynchronous.hpp"
 
-#include "runtime/asynchronous_driver.hpp"
-#include "runtime/collective_driver.hpp"
+#include "runtime/asynchronous_messages.hpp"
+#include "runtime/cluster/group.hpp"
 #include "runtime/metrics/replication_facts.hpp"
-#include "runtime/ranked_training.hpp"
+#include "runtime/rank_steps.hpp"
+#include "runtime/step_watch.hpp"
 
 namespace concerto {
 
+class RunSnapshots;
+
+/// What a roster has done to the blocks of both tables; the same on all ranks.
+struct BlockMoves {
+  std::uint32_t roster = 0;  ///< its epoch
+  std::size_t blocks = 0;
+  std::size_t moved = 0;  ///< have another owner
+};
+
+/// What is referred to outlives the training.
 struct AsynchronousSetup {
-  const JobEnvironment& job;
-  const JobStore& meeting_place;
-  const RankedInputs& inputs;
-  const RankLinks& links;
+  Group& group;
   Backend& backend;
-  Communicator& communicator;
-  std::vector<Incarnation> incarnations;  ///< by rank
-  JudgeOptions judge;
-  const RankRun& end;  ///< by which the run ends, as one under strong does
+  const Dataset& data;
+  TrainOptions options;  ///< with the mean in its objective
+  const std::optional<WarmStart>& warm_start;
+  std::uint32_t epochs_before = 0;  ///< of the state that the last kStarting gave out; fewer than the options'
+  StepWatch watch{};
+  RunSnapshots* snapshots = nullptr;  ///< nullptr: none are taken
+  /// The newest snapshot of this run that can be read here, if any. From the thread that computes. May be empty.
+  std::function<std::optional<TrainingState>()> last_snapshot{};
+  /// Once for each roster that changes the members, from the one by which this rank joined on: when its first step
+  /// under that roster or a later one begins, or it has none to do. May be empty.
+  std::function<void(const Roster&, const BlockMoves&)> on_resumed{};
+};
+
+/// What a rank holds when training is over. Views, valid as long as the AsynchronousTraining.
+struct TrainedBlocks {
+  std::uint32_t epoch = 0;   ///< that every block is in, at most the options'; 0: there is nothing to keep
+  bool was_stopped = false;  ///< some rank was asked to stop
+  const FactorTable* users = nullptr;
+  const FactorTable* items = nullptr;
+  std::span<const float> user_rates;  ///< sgd
+  std::span<const float> item_rates;
+  bool are_users_apart = false;         ///< sgd
+  std::vector<RowRange> current_users;  ///< that are here as their owners have them, in order; all unless apart
+  std::vector<EpochRecord> epochs;      ///< from 1 without a gap, as far as this rank has swept; seconds alone
 };
 
 /// Error{kBadInput} where a block is longer than a message may be.
 void require_messages_that_pass(const BlockPlan& plan, Rank ranks);
 
-/// Exchanges the facts of the data, trains, and measures the result by `trainer`, whose plan says who owns what. Every
-/// rank calls it; the result is the same on all. Error{kIo} naming the rank to blame; Error{kCancelled} where training
-/// was stopped before every block was in one sweep. `from`: a state that has epochs left, or nothing.
-[[nodiscard]] TrainResult train_asynchronously(const AsynchronousSetup& setup, ShardedTrainer& trainer,
-                                               std::optional<TrainingState> from, const TrainObserver& observer,
-                                               const std::stop_token& stop, ReplicationFacts& facts);
+/// From one kStarting to the next, or to the end. From one thread.
+class AsynchronousTraining {
+ public:
+  /// In kStarting, of which `roster` is one, this reads the rank's entries; `from` is the state to begin with, nothing:
+  /// initial values. In kTraining, for a rank that has joined, the blocks come from the others and `from` is not
+  /// needed. Waits for nobody. The errors of require_messages_that_pass(); Error{kCorrupt} for damaged entries.
+  AsynchronousTraining(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from);
+  ~AsynchronousTraining();
+  AsynchronousTraining(const AsynchronousTraining&) = delete;
+  AsynchronousTraining& operator=(const AsynchronousTraining&) = delete;
+
+  /// Once, in kTraining. Returns the first roster of another stage: kConcluding, or kStarting after a rollback. Every
+  /// rank tells `observer` of its own sweeps. Throws the group's end, of which it has told the group where it began
+  /// here; Error{kCancelled}, on all ranks, where they were stopped before every block was in one sweep.
+  Roster train(const TrainObserver& observer, const std::stop_token& stop);
+
+  /// After train(), also where that has thrown. In kConcluding `epoch`, `was_stopped` and the items are the same on all
+  /// ranks, and every user is current on some. Copies both tables.
+  [[nodiscard]] TrainedBlocks blocks();
+
+  /// Fills in what was measured: schedule, seconds, bytes and `consistency`. All members of `roster` call it, whose
+  /// places are the ranks of `steps`; again after a loss. Returns the count since the start. Error{kIo} as of
+  /// RankSteps.
+  BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
+
+  /// Of every roster since the start, also those before this rank joined.
+  [[nodiscard]] std::vector<BlockMoves> moves() const;
+
+ private:
+  class Impl;
+  std::unique_ptr<Impl> impl_;
+};
+
+/// For the result: the records of TrainedBlocks, the last of them with what was measured at the end.
+[[nodiscard]] std::vector<EpochRecord> with_last_measured(std::vector<EpochRecord> epochs, EpochRecord last);
 
 }  // namespace concerto

@@ -1,5 +1,5 @@
-// Questions, answers and copies of blocks (see block_snapshots.hpp). A question is an epoch and a subject; its answer
-// repeats them, and has of a block its term, serial, clock and state.
+// Questions, answers and copies of blocks (see block_snapshots.hpp). A question is a formation, an epoch and a subject;
+// its answer repeats them, and has of a block its term, serial, clock and state.
 #include "runtime/block_snapshots.hpp"
 
 #include <algorithm>
@@ -15,18 +15,46 @@ namespace {
 
 /// The subject that is no block: has the rank written its own?
 constexpr BlockId kOwnBlocksWritten = std::numeric_limits<BlockId>::max();
+/// Another: does it see the folder, whose path follows? The answer has a byte.
+constexpr BlockId kSeesFolder = kOwnBlocksWritten - 1;
+
+constexpr Tick kRepeatShortQuestion{20};
+constexpr Tick kRepeatQuestionForBlock{5'000};
 
 }  // namespace
 
-BlockSnapshots::BlockSnapshots(const Setup& setup)
-    : setup_(setup), round_(setup.snapshots.do_all_write() ? Tick{20} : Tick{5'000}) {}
+BlockSnapshots::BlockSnapshots(const Setup& setup) : setup_(setup), round_(kRepeatShortQuestion) {}
+
+void BlockSnapshots::follow(const Roster& roster) {
+  if (std::exchange(formed_, roster.formed) == roster.formed) return;
+  members_ = roster.ranks();
+  epoch_ = blind_ = 0;
+  part_ = {};
+  round_ = SnapshotRound(kRepeatShortQuestion);
+  setup_.snapshots.follow(roster);
+  if (!is_first()) return;
+  if (!setup_.snapshots.are_writers_known()) ask_all(kSeesFolder);
+  if (round_.is_over()) begin_rounds();
+}
+
+void BlockSnapshots::ask_all(std::uint32_t subject) {
+  for (const Rank peer : members_) {
+    if (peer != setup_.rank) round_.add({peer, epoch_, subject});
+  }
+}
+
+void BlockSnapshots::begin_rounds() {
+  if (!setup_.snapshots.are_writers_known()) setup_.snapshots.choose_writers(blind_);
+  if (!setup_.snapshots.do_all_write()) round_ = SnapshotRound(kRepeatQuestionForBlock);
+}
 
 void BlockSnapshots::tick(Tick now, const Replicator& replicator, const Send& send) {
-  if (setup_.rank != 0) return;
+  if (!is_first()) return;
   if (round_.is_over() && std::exchange(looked_at_, now) != now) begin_if_due(replicator);
   for (const auto& [peer, epoch, subject] : round_.due(now)) {
     std::vector<std::byte> message;
-    append_numbers(message, epoch, subject);
+    append_numbers(message, formed_, epoch, subject);
+    if (subject == kSeesFolder) append_array(message, setup_.snapshots.folder());
     send(peer, std::move(message));
   }
 }
@@ -49,29 +77,49 @@ void BlockSnapshots::begin_if_due(const Replicator& replicator) {
     }
   }
   if (round_.is_over()) write();
-  for (Rank peer = 1; peer < setup_.ranks && !is_alone; ++peer) round_.add({peer, epoch, kOwnBlocksWritten});
+  if (!is_alone) ask_all(kOwnBlocksWritten);
 }
 
 bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, const Replicator& replicator,
                              const Send& send) {
   LittleEndianReader in(message);
+  const auto formed = in.number<std::uint32_t>();
   const auto epoch = in.number<std::uint32_t>();
   const auto subject = in.number<BlockId>();
-  const bool is_of_block = subject != kOwnBlocksWritten;
-  if (is_of_block && subject >= setup_.plan.blocks.size()) return false;
+  if (!in.ok() || (subject < kSeesFolder && subject >= setup_.plan.blocks.size())) return false;
+  if (formed != formed_) return true;
+  if (is_first()) return take_answer({peer, epoch, subject}, in);
+  if (peer != members_.front()) return false;
+  if (subject == kSeesFolder) {
+    const bool sees = setup_.snapshots.look_at(std::string(in.text(in.rest().size())));
+    std::vector<std::byte> reply;
+    append_numbers(reply, formed_, epoch, subject, static_cast<std::uint8_t>(sees));
+    send(peer, std::move(reply));
+  } else if (in.rest().empty()) {
+    answer(epoch, subject, replicator, send);
+  }
+  return in.rest().empty();
+}
+
+bool BlockSnapshots::take_answer(const SnapshotRound::Question& question, LittleEndianReader& in) {
+  const BlockId subject = question.subject;
+  const bool is_of_block = subject < kSeesFolder;
+  const bool is_blind = subject == kSeesFolder && in.number<std::uint8_t>() == 0;
   Version version;
   SweepClock clock = 0;
   std::vector<float> state;
-  if (setup_.rank == 0 && is_of_block) {
+  if (is_of_block) {
     in.read(version.term, version.serial, clock);
     state = in.array<float>(setup_.trainer.state(subject).size());
   }
-  if (!in.ok() || !in.rest().empty() || (setup_.rank != 0 && peer != 0)) return false;
-  if (setup_.rank != 0) {
-    answer(epoch, subject, replicator, send);
-  } else if (round_.answered({peer, epoch, subject}) && is_of_block) {
+  if (!in.ok() || !in.rest().empty()) return false;
+  if (!round_.answered(question)) return true;
+  if (is_of_block) {
     copy(subject, version, clock, state);
     if (round_.is_over()) write();
+  } else if (subject == kSeesFolder) {
+    if (is_blind) ++blind_;
+    if (round_.is_over()) begin_rounds();
   }
   return true;
 }
@@ -87,13 +135,13 @@ void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, const Replicat
     return;
   }
   std::vector<std::byte> message;
-  append_numbers(message, epoch, subject);
+  append_numbers(message, formed_, epoch, subject);
   if (subject != kOwnBlocksWritten) {
     const Version version = replicator.version(subject);
     append_numbers(message, version.term, version.serial, replicator.clock(subject));
     append_array(message, setup_.trainer.state(subject));
   }
-  send(0, std::move(message));
+  send(members_.front(), std::move(message));
 }
 
 std::vector<SnapshotTable> BlockSnapshots::tables_of(Side side, RowIndex rows) const {

@@ -2,8 +2,9 @@
 // with its version and clock. The snapshot's epoch is the one that all blocks have reached. Deltas on their way are not
 // in it.
 //
-// Rank 0 says when. Where all see the folder it asks each rank to write its own blocks, until that says it has. Else it
-// takes its replicas, and asks the owners for the blocks of which it has none: the users of sgd. Nobody waits.
+// The first member says when. Where all see the folder it asks each rank to write its own blocks, until that says it
+// has. Else it takes its replicas, and asks the owners for the blocks of which it has none: the users of sgd. After a
+// change of members it first asks who sees the folder. Nobody waits.
 #pragma once
 
 #include <cstddef>
@@ -12,6 +13,8 @@
 #include <span>
 #include <vector>
 
+#include "concerto/base/little_endian.hpp"
+#include "concerto/node/roster.hpp"
 #include "concerto/node/snapshot_round.hpp"
 #include "concerto/replication/replicator.hpp"
 #include "concerto/train/asynchronous.hpp"
@@ -32,13 +35,14 @@ class BlockSnapshots {
     const std::vector<EpochRecord>& records;  ///< as they grow
     std::uint32_t epochs_before = 0;          ///< of a run that was resumed: its clocks count from there
     Rank rank = 0;
-    Rank ranks = 1;
   };
   /// May lose the message.
   using Send = std::function<void(Rank peer, std::vector<std::byte> message)>;
 
   explicit BlockSnapshots(const Setup& setup);
 
+  /// Before the first tick, and with every later roster. What was begun under an earlier formation is dropped.
+  void follow(const Roster& roster);
   /// Often, while the run trains.
   void tick(Tick now, const Replicator& replicator, const Send& send);
   /// False: it makes no sense.
@@ -46,6 +50,10 @@ class BlockSnapshots {
                              const Send& send);
 
  private:
+  [[nodiscard]] bool is_first() const { return setup_.rank == members_.front(); }
+  void ask_all(std::uint32_t subject);
+  void begin_rounds();
+  [[nodiscard]] bool take_answer(const SnapshotRound::Question& question, LittleEndianReader& in);
   void begin_if_due(const Replicator& replicator);
   void answer(std::uint32_t epoch, BlockId subject, const Replicator& replicator, const Send& send);
   /// What a row of a block's state consists of, in its order.
@@ -54,6 +62,9 @@ class BlockSnapshots {
   void write();
 
   Setup setup_;
+  std::uint32_t formed_ = 0;
+  std::vector<Rank> members_;
+  Rank blind_ = 0;  ///< members that have said that they do not see the folder
   SnapshotRound round_;
   Tick looked_at_{0};
   std::uint32_t epoch_ = 0;  ///< of the last one that was begun

@@ -1,15 +1,16 @@
 // The loop around a node: events from threads into one queue, effects out of the node to whoever performs them.
 #include "runtime/collective_driver.hpp"
 
+#include <atomic>
 #include <chrono>
 #include <deque>
 #include <exception>
+#include <future>
 #include <memory>
+#include <thread>
+#include <utility>
 #include <vector>
 
-#include <fmt/format.h>
-
-#include "runtime/heartbeat_link.hpp"
 #include "runtime/run_snapshots.hpp"
 #include "runtime/work_queue.hpp"
 
@@ -18,10 +19,13 @@ namespace {
 
 using Clock = std::chrono::steady_clock;
 
+/// Between two reports to the group, and two looks at it where nothing else wakes the driver.
+constexpr Tick kLookEvery{20};
+
 class Driver {
  public:
   Driver(ShardedTrainer& trainer, Communicator& communicator, const RankRun& run)
-      : trainer_(trainer), communicator_(communicator), run_(run), node_(run.node, run.incarnation, now()) {}
+      : trainer_(trainer), communicator_(communicator), run_(run), node_(run.node, run.group.incarnation, now()) {}
   RankOutcome run();
 
  private:
@@ -34,9 +38,17 @@ class Driver {
   void loop();
   void look_at_exchanges();
   void perform_effects();
+  void report(bool is_last);
+  void fail(Failure failure);
+  void keep_what_came();
   void gather_snapshot(std::uint32_t epoch);
+  void exchange_replicas(std::uint32_t epoch);
+  void hold_replicas();
+  /// On the compute lane, before a step. False: the run has failed meanwhile.
+  [[nodiscard]] bool sit_out_pause() const;
 
   void perform(const ExchangeFacts& e) {
+    if (trainer_.has_facts()) return node_.facts_exchanged();
     exchange(trainer_.facts(), e.operation, Purpose::kDataFacts, [this] {
       trainer_.take_facts();
       node_.facts_exchanged();
@@ -48,13 +60,18 @@ class Driver {
   void perform(const RunStep& e) {
     compute(
         [this, e] {
+          if (!sit_out_pause()) return;
           run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.run_step(e.step); });
           if (!has_systems(e.step)) log(trainer_.changed_rows(e.step));
         },
         [this, e] { node_.step_finished(e.step); });
   }
   void perform(const InstallRows& e) {
-    compute([this, e] { trainer_.install(e.step); }, [this, e] { node_.rows_installed(e.step); });
+    compute([this, e] { trainer_.install(e.step); },
+            [this, e] {
+              std::erase(uninstalled_, e.step);
+              node_.rows_installed(e.step);
+            });
   }
   /// Done when the last of the gathers is: they end in their order.
   void perform(const ExchangePartials& e) {
@@ -85,19 +102,14 @@ class Driver {
   void perform(const InstallBlock& e) {
     compute([this, e] { trainer_.install_block(e.pass); }, [] {});
   }
-  void perform(const MeasureEpoch& e) {
-    compute(
-        [this, e] {
-          if (run_.trained) run_.trained->adopt();
-          trainer_.measure(e.epoch, run_.trained ? run_.trained->was_stopped : run_.stop.stop_requested());
-          log(trainer_.changed_rows_of_epoch());
-        },
-        [this] { node_.epoch_measured(); });
-  }
+  void perform(const MeasureEpoch& e);
   void perform(const DecideEpoch& e);
   void perform(const ExchangeRows& e) {
     exchange(trainer_.rows(e.step), e.operation, e.step.side == Side::kUsers ? Purpose::kUserRows : Purpose::kItemRows,
-             [this, step = e.step] { node_.rows_exchanged(step); });
+             [this, step = e.step] {
+               uninstalled_.push_back(step);
+               node_.rows_exchanged(step);
+             });
   }
   void perform(const ExchangeSums& e) {
     exchange(trainer_.sums(), e.operation, Purpose::kEpochSums, [this] { node_.sums_exchanged(); });
@@ -118,13 +130,11 @@ class Driver {
     const OperationTag tag{run_.membership, Purpose::kEndOfTraining, e.operation, 0};
     await(communicator_.barrier(tag), [this] { node_.met_at_end(); });
   }
-  void perform(const PublishHeartbeat& e) { heartbeats_.perform(e); }
-  void perform(const AbortCollectives& e) { communicator_.abort(e.reason); }
-  void perform(const FinishRun& e) { heartbeats_.perform(e); }
-  void perform(const FailRun& e) {
-    heartbeats_.perform(e);
-    outcome_.failure = e;
-  }
+  // Of the node's own judge, which is given no evidence here.
+  static void perform(const PublishHeartbeat&) {}
+  static void perform(const AbortCollectives&) {}
+  static void perform(const FailRun&) {}
+  static void perform(const FinishRun&) {}
 
   /// Does `work` on the compute lane, then `finished` on this thread.
   void compute(std::function<void()> work, std::function<void()> finished);
@@ -151,8 +161,15 @@ class Driver {
   WorkQueue events_;
   Doorbell bell_{events_};
   Node node_;
-  HeartbeatLink heartbeats_{run_.heartbeats, node_.judge(), events_, [this] { return now(); }};
   std::deque<PendingExchange> exchanges_;
+  std::vector<StepId> uninstalled_;  ///< whose rows have come
+  ReplicaExchange replicas_;
+  std::vector<OperationHandle> replica_receipts_;  ///< of replicas_.others
+  std::size_t replicas_under_way_ = 0;
+  bool awaits_replicas_ = false;         ///< the epoch is measured
+  std::atomic<bool> has_failed_{false};  ///< the compute lane begins nothing more
+  std::optional<Failure> failed_work_;   ///< written by the compute lane before it sets that
+  Tick next_report_{0};
   std::uint64_t bytes_before_ = 0;
   RankOutcome outcome_;
   std::optional<ComputeLane> lane_;
@@ -160,13 +177,69 @@ class Driver {
 
 void Driver::compute(std::function<void()> work, std::function<void()> finished) {
   lane_->push([this, work = std::move(work), finished = std::move(finished)] {
+    if (has_failed_) return;
     try {
       work();
       events_.push(finished);
     } catch (const std::exception& error) {
-      events_.push([this, message = std::string(error.what())] { node_.work_failed(message); });
+      failed_work_ = {FailureKind::kAborted, error.what()};
+      has_failed_ = true;
+      events_.push([this] { fail(*failed_work_); });
     }
   });
+}
+
+bool Driver::sit_out_pause() const {
+  while (run_.group.is_paused() && !has_failed_) std::this_thread::sleep_for(kLookEvery);
+  return !has_failed_;
+}
+
+/// Replicas travel while the epoch is measured. A rank gives its sums only when it has them, so that an epoch which
+/// anyone has decided outlives any rank.
+void Driver::perform(const MeasureEpoch& e) {
+  if (run_.successors) {
+    compute(
+        [this, e] {
+          hold_replicas();
+          replicas_ = trainer_.save_epoch(e.epoch, *run_.successors);
+        },
+        [this, e] { exchange_replicas(e.epoch); });
+  }
+  compute(
+      [this, e] {
+        const bool stop = run_.trained ? run_.trained->was_stopped : run_.stop.stop_requested();
+        trainer_.measure(e.epoch, stop, run_.group.is_superseded());
+        log(trainer_.changed_rows_of_epoch());
+      },
+      [this] {
+        awaits_replicas_ = replicas_under_way_ > 0;
+        if (!awaits_replicas_) node_.epoch_measured();
+      });
+}
+
+void Driver::exchange_replicas(std::uint32_t epoch) {
+  const OperationTag tag{run_.membership, Purpose::kRecovery, epoch, 2};
+  const auto done = [this] {
+    if (--replicas_under_way_ == 0 && std::exchange(awaits_replicas_, false)) node_.epoch_measured();
+  };
+  const Rank place = run_.node.rank;
+  const Rank ranks = run_.node.ranks;
+  for (std::size_t k = 0; k < replicas_.others.size(); ++k) {
+    const Rank distance = (*run_.successors)[k];
+    replicas_under_way_ += 2;
+    replica_receipts_.push_back(
+        communicator_.receive(tag, (place + ranks - distance) % ranks, replicas_.others[k].bytes()));
+    await(replica_receipts_.back(), done);
+    await(communicator_.send(tag, (place + distance) % ranks, replicas_.own.bytes()), done);
+  }
+}
+
+void Driver::hold_replicas() {
+  for (std::size_t k = 0; k < replica_receipts_.size(); ++k) {
+    if (replica_receipts_[k]->state() == OperationState::kDone) trainer_.holdings().put(replicas_.others[k]);
+  }
+  replica_receipts_.clear();
+  replicas_ = {};
 }
 
 void Driver::perform(const DecideEpoch& e) {
@@ -179,7 +252,8 @@ void Driver::perform(const DecideEpoch& e) {
             bytes_before_ = counters.bytes_sent;
             if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
             gather_snapshot(outcome_.epochs.back().epoch);
-            node_.epoch_decided(*goes_on);
+            outcome_.is_adjourned = trainer_.is_adjourned();
+            outcome_.is_adjourned ? node_.adjourn() : node_.epoch_decided(*goes_on);
           });
 }
 
@@ -216,9 +290,7 @@ void Driver::look_at_exchanges() {
     if (state == OperationState::kFailed) {
       exchanges_.clear();
       const auto failure = communicator_.failure();
-      node_.collective_failed(failure ? failure->failure : Failure{FailureKind::kLost, "a collective failed"},
-                              failure ? failure->suspects : std::vector<Rank>{}, now());
-      return;
+      return fail(failure ? failure->failure : Failure{FailureKind::kLost, "a collective failed"});
     }
     const auto done = std::move(exchanges_[next].done);
     exchanges_.erase(exchanges_.begin() + static_cast<std::ptrdiff_t>(next));
@@ -232,48 +304,76 @@ void Driver::perform_effects() {
   }
 }
 
+void Driver::fail(Failure failure) {
+  has_failed_ = true;
+  if (!outcome_.failure) outcome_.failure = std::move(failure);
+}
+
+void Driver::report(bool is_last) {
+  next_report_ = now() + kLookEvery;
+  const CommCounters counters = communicator_.counters();
+  outcome_.progress = run_.progress + trainer_.progress() + counters.bytes_sent + counters.bytes_received;
+  node_.progress(outcome_.progress);
+  Heartbeat heartbeat = node_.heartbeat();
+  if (is_last || awaits_replicas_ || run_.group.is_paused()) heartbeat.owes = false;
+  run_.group.report(heartbeat, "in " + node_.place());
+}
+
 void Driver::loop() {
-  const auto patience = std::min<Tick>(Tick{200}, run_.node.judge.limits.heartbeat_every / 2);
   run_.trained ? node_.start_at_end(run_.trained->epochs, now()) : node_.start(now());
-  perform_effects();
-  while (!node_.is_over()) {
-    if (const auto event = events_.pop(patience)) (*event)();
-    look_at_exchanges();
-    std::uint64_t moved = trainer_.progress();
-    const CommCounters counters = communicator_.counters();
-    moved += counters.bytes_sent + counters.bytes_received;
-    node_.progress(moved);
-    if (run_.stop.stop_requested()) node_.judge().hurry();
-    node_.tick(now());
+  while (!node_.is_over() && !outcome_.failure) {
+    if (run_.group.is_void()) return fail({FailureKind::kAborted, "the members of the run have changed"});
     perform_effects();
+    if (now() >= next_report_) report(false);
+    if (const auto event = events_.pop(kLookEvery)) (*event)();
+    look_at_exchanges();
   }
-  perform_effects();
+}
+
+/// Rows that have come may be all that is left of a lost rank's work.
+void Driver::keep_what_came() {
+  hold_replicas();
+  if (failed_work_) return;
+  for (const StepId& step : uninstalled_) trainer_.install(step);
 }
 
 RankOutcome Driver::run() {
   communicator_.on_change(bell_.ringer());
-  if (run_.node.ranks == 1) {
+  if (run_.node.ranks == 1 && !trainer_.has_facts()) {
     (void)trainer_.facts();
     trainer_.take_facts();
   }
   const Clock::time_point begin = Clock::now();
   if (!run_.trained) log(trainer_.own_rows());
+  const double computed_before = trainer_.compute_seconds() + run_.watch.held_seconds();
   lane_.emplace();
-  loop();
-  lane_.reset();  // a step that is under way ends first
+  try {
+    loop();
+  } catch (const std::exception& error) {
+    has_failed_ = true;
+    communicator_.abort(error.what());  // before the replicas are freed
+    throw;
+  }
+  report(true);
+  if (outcome_.failure) {
+    lane_.reset();  // a step that is under way ends first
+    if (failed_work_) run_.group.give_up(*failed_work_);
+    communicator_.abort(outcome_.failure->message);
+  } else {
+    std::promise<void> idle;  // a gathered snapshot may still wait for its turn
+    const std::future<void> is_idle = idle.get_future();
+    lane_->push([&idle] { idle.set_value(); });
+    is_idle.wait();
+    lane_.reset();
+  }
+  keep_what_came();
   outcome_.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
-  outcome_.compute_seconds = trainer_.compute_seconds() + run_.watch.held_seconds();
+  outcome_.compute_seconds = trainer_.compute_seconds() + run_.watch.held_seconds() - computed_before;
   outcome_.bytes_sent_at_end = communicator_.counters().bytes_sent - bytes_before_;
   return std::move(outcome_);
 }
 
 }  // namespace
-
-Error error_of(const FailRun& failure, Rank rank) {
-  // Of others, and of itself among them, the judge speaks by name.
-  return {failure.is_stopped ? ErrorCode::kCancelled : ErrorCode::kIo, failure.failure.message,
-          failure.blamed == rank ? fmt::format("rank {}", rank) : ""};
-}
 
 RankOutcome drive_rank(ShardedTrainer& trainer, Communicator& communicator, const RankRun& run) {
   return Driver(trainer, communicator, run).run();

@@ -70,11 +70,10 @@ std::vector<std::uint64_t> common_numbers(const std::vector<std::vector<SampleHe
 }
 
 /// Which rank's copy of which part of a sample is the owner's.
-std::vector<GatherBlock> owners_parts(const AsynchronousRun& run, std::size_t row_bytes) {
+std::vector<GatherBlock> owners_parts(const SampledOwners& owners, std::size_t row_bytes) {
   std::vector<GatherBlock> parts;
   std::size_t offset = 0;
-  for (const SampledRow& row : run.sampling.rows) {
-    const Rank owner = run.record.places[row.block].owner;
+  for (const Rank owner : owners) {
     if (parts.empty() || parts.back().owner != owner) parts.push_back({owner, offset, 0});
     parts.back().bytes += row_bytes;
     offset += row_bytes;
@@ -82,17 +81,17 @@ std::vector<GatherBlock> owners_parts(const AsynchronousRun& run, std::size_t ro
   return parts;
 }
 
-void gather_consistency(RankSteps& steps, const AsynchronousOutcome& outcome, const AsynchronousRun& run,
+void gather_consistency(RankSteps& steps, const AsynchronousOutcome& outcome, const SampledOwners& of_rows,
                         const std::vector<double>& shares, const std::vector<std::vector<SampleHead>>& heads,
                         ConsistencyMetrics& report) {
   const std::vector<std::uint64_t> numbers = common_numbers(heads);
-  if (numbers.empty()) return;
+  if (numbers.empty() || of_rows.empty()) return;
   std::vector<double> agreements;
   for (const std::uint64_t number : numbers) {
     const auto sample = std::ranges::find(outcome.samples, number, &ConsistencySample::number);
     std::vector<float> owners = sample->values;
     const auto bytes = std::as_writable_bytes(std::span(owners));
-    steps.all_gather(bytes, owners_parts(run, bytes.size() / run.sampling.rows.size()));
+    steps.all_gather(bytes, owners_parts(of_rows, bytes.size() / of_rows.size()));
     agreements.push_back(agreement(sample->values, owners));
   }
   const auto by_rank = gather_all(steps, agreements, std::vector<std::size_t>(steps.ranks(), numbers.size()));
@@ -154,7 +153,7 @@ std::vector<double> shares_of_entries(const RowLengths& by_user, const RowLength
 }
 
 ConsistencyMetrics gather_consistency_metrics(RankSteps& steps, const AsynchronousOutcome& outcome,
-                                              const AsynchronousRun& run, const std::vector<double>& shares) {
+                                              const SampledOwners& owners, const std::vector<double>& shares) {
   Measured mine{outcome.blocked_seconds, outcome.compute_seconds, outcome.bytes_sent,
                 outcome.lags.size(),     outcome.samples.size(),  outcome.propagation};
   const auto measured = gather_all(steps, std::vector{mine}, std::vector<std::size_t>(steps.ranks(), 1));
@@ -176,7 +175,7 @@ ConsistencyMetrics gather_consistency_metrics(RankSteps& steps, const Asynchrono
   report.propagation_samples = propagation.samples();
   report.propagation_p50_ms = propagation.quantile_ms(0.5);
   report.propagation_p99_ms = propagation.quantile_ms(0.99);
-  gather_consistency(steps, outcome, run, shares, heads, report);
+  gather_consistency(steps, outcome, owners, shares, heads, report);
   return report;
 }
 

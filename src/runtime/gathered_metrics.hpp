@@ -23,11 +23,14 @@ namespace concerto {
 [[nodiscard]] std::vector<double> shares_of_entries(const RowLengths& by_user, const RowLengths& by_item,
                                                     const BlockPlan& plan, const Membership& record, bool is_adding);
 
+/// For each sampled row, which of the ranks that gather has owned it; none: samples are left out.
+using SampledOwners = std::vector<Rank>;
+
 /// What was measured on all ranks, the same on each. Every rank calls it with its own outcome; the rest is equal on
 /// all. Moves each sample (most_samples() of them) once from the owners of its rows to all. Samples that a rank lacks
 /// are left out. Error{kIo} as of RankSteps.
 [[nodiscard]] ConsistencyMetrics gather_consistency_metrics(RankSteps& steps, const AsynchronousOutcome& outcome,
-                                                            const AsynchronousRun& run,
+                                                            const SampledOwners& owners,
                                                             const std::vector<double>& shares);
 
 }  // namespace concerto

@@ -59,6 +59,7 @@ class Writing {
     return 1 + static_cast<Rank>(std::count(sees_.begin() + 1, sees_.end(), std::uint8_t{1}));
   }
   [[nodiscard]] bool is_seen_here() const { return files_.has_value(); }
+  [[nodiscard]] fs::path folder() const { return announcement_.folder.data(); }
 
  private:
   /// Who writes the blocks of a rank.
@@ -149,7 +150,7 @@ void Writing::commit() {
 }  // namespace
 
 WritingFacts write_model_together(const Model& model, const ModelTarget& target, const ShardPlan& plan,
-                                  Communicator& communicator, std::uint32_t membership) {
+                                  Communicator& communicator, std::uint32_t membership, const WritingHooks& hooks) {
   RankSteps steps(communicator, membership, Purpose::kModelFiles);
   const bool is_first = communicator.rank() == 0;
   Writing writing(model, plan, steps);
@@ -157,8 +158,10 @@ WritingFacts write_model_together(const Model& model, const ModelTarget& target,
     if (is_first) writing.make(target);
   });
   writing.find();
+  if (hooks.on_staged) hooks.on_staged(writing.folder());
   steps.work_together([&] { writing.write_rows(); });
   writing.exchange_checksums();
+  if (is_first && hooks.before_commit) hooks.before_commit();
   steps.work_together([&] {
     if (is_first) writing.commit();
   });

@@ -1,5 +1,5 @@
 // How the ranks of a run write one model: rank 0 makes the directory, every rank that sees it writes the rows it owns
-// in place, rank 0 writes the rest and puts the directory in its place.
+// in place, rank 0 writes the rest and puts the directory in its place. Ranks are places in the roster here.
 //
 // The protocol, each step a collective that all ranks take part in:
 //   1. Rank 0 makes a temporary directory beside the target, with files of full length and a token drawn at random, and
@@ -18,6 +18,8 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
+#include <functional>
 
 #include "concerto/comm/communicator.hpp"
 #include "concerto/model/model.hpp"
@@ -32,9 +34,17 @@ struct WritingFacts {
   bool is_seen_here = true;  ///< this rank is one of them
 };
 
+/// For runs that survive the loss of rank 0. Each may be empty; both are called on the caller's thread.
+struct WritingHooks {
+  /// On all ranks, before the temporary directory can be put in place.
+  std::function<void(const std::filesystem::path&)> on_staged{};
+  /// On rank 0, before step 4; it may throw.
+  std::function<void()> before_commit{};
+};
+
 /// Called by every rank, which all have the same tables; objective, id maps and the rest of `model` are rank 0's. Waits
 /// on this thread, works on another. Error{kIo} naming the rank that failed or was lost; on that rank its own error.
 WritingFacts write_model_together(const Model& model, const ModelTarget& target, const ShardPlan& plan,
-                                  Communicator& communicator, std::uint32_t membership);
+                                  Communicator& communicator, std::uint32_t membership, const WritingHooks& hooks = {});
 
 }  // namespace concerto

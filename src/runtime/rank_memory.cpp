@@ -4,6 +4,7 @@
 #include <algorithm>
 
 #include "concerto/model/factors.hpp"
+#include "concerto/train/collective.hpp"
 #include "concerto/train/sharded.hpp"
 
 #include "runtime/metrics/consistency_index.hpp"
@@ -61,12 +62,35 @@ std::uint64_t predict_rank_bytes(const Config& config, const MemoryShape& shape,
   return bytes;
 }
 
+std::uint64_t predict_elastic_bytes(const Config& config, const MemoryShape& shape, Rank ranks) {
+  const bool keeps_best = config.solver.stop_after > 0;
+  if (ranks == 1 && !keeps_best) {  // the last complete epoch, as on several
+    return FactorTable::bytes({shape.users, shape.rank, shape.biases}) +
+           FactorTable::bytes({shape.items, shape.rank, shape.biases});
+  }
+  const bool is_sgd = shape.solver == MemoryShape::Solver::kSgd;
+  if (ranks <= 1 || config.replication.level != "strong" || !(is_sgd || shape.sums_systems)) return 0;
+  const std::uint64_t shares = is_sgd ? std::min<std::uint64_t>(config.replication.replicas, ranks) : 0;
+  const std::uint64_t rows = shape.items + shares * shape.users / ranks;
+  return (keeps_best ? 3 : 2) * rows * (shape.rank + (shape.biases ? 1 : 0) + (is_sgd ? 1 : 0)) * sizeof(float);
+}
+
 void require_rank_memory(const Config& config, const TrainOptions& options, const Dataset& data, Engine& engine,
-                         Rank ranks, unsigned local_ranks) {
+                         Rank ranks, unsigned local_ranks, bool is_elastic) {
   MemoryShape shape = memory_shape(options, data, engine.pool().size());
   shape.sums_systems = ranks > 1 && options.solver == SolverKind::kAls && config.replication.collective != "factors";
-  const auto rank_bytes = [&](const MemoryShape& one) { return predict_rank_bytes(config, one, ranks); };
-  require_training_memory(config, shape, engine, rank_bytes, local_ranks);
+  const CollectiveWish left_to_choose{CollectiveWish::Kind::kAuto, config.compute.deterministic};
+  const bool will_sum = shape.sums_systems && (config.replication.collective == "grams" ||
+                                               choose_collective(shape.users, shape.items, options, ranks,
+                                                                 left_to_choose) == Collective::kGrams);
+  const auto elastic_bytes = [&](MemoryShape one) {
+    one.sums_systems = will_sum;
+    return is_elastic ? predict_elastic_bytes(config, one, ranks) : 0;
+  };
+  const auto rank_bytes = [&](const MemoryShape& one) {
+    return predict_rank_bytes(config, one, ranks) + elastic_bytes(one);
+  };
+  require_training_memory(config, shape, engine, rank_bytes, local_ranks, elastic_bytes(shape));
 }
 
 }  // namespace concerto

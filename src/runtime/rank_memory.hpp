@@ -18,7 +18,11 @@ namespace concerto {
 
 /// require_training_memory for one rank of so many, of which `local_ranks` share its machine. Error{kOutOfMemory}.
 void require_rank_memory(const Config& config, const TrainOptions& options, const Dataset& data, Engine& engine,
-                         Rank ranks, unsigned local_ranks);
+                         Rank ranks, unsigned local_ranks, bool is_elastic = false);
+
+/// What it takes more that members may change, as long as they are so many: saved epochs and replicas (holdings.hpp).
+/// A recovery works in the memory of the rows on their way; a share that grows by a loss is not in it.
+[[nodiscard]] std::uint64_t predict_elastic_bytes(const Config& config, const MemoryShape& shape, Rank ranks);
 
 /// A rank's share of the entries of both orientations, if shares are equal, with offsets of all rows, and the rows of
 /// both tables on their way; for sgd the entries once more, by parts of the items (train/sharded.hpp).

@@ -39,7 +39,9 @@ void RankSteps::wait(const OperationHandle& operation) {
   const std::optional<CommFailure> failure = communicator_.failure();
   std::string who;
   if (failure) {
-    for (const Rank suspect : failure->suspects) who += fmt::format("{}rank {}", who.empty() ? "" : " or ", suspect);
+    for (const Rank suspect : failure->suspects) {
+      who += fmt::format("{}rank {}", who.empty() ? "" : " or ", rank_at(suspect));
+    }
   }
   throw Error(ErrorCode::kIo, fmt::format("{} was lost: {}", who.empty() ? "a rank" : who, done.failure().message),
               std::string(to_string(purpose_)));
@@ -59,6 +61,15 @@ std::string RankSteps::text_of_first(std::string mine) {
   mine.resize(length);
   if (length > 0) broadcast(0, std::as_writable_bytes(std::span(mine)));
   return mine;
+}
+
+void RankSteps::meet_for_the_last_time() {
+  if (ranks() > 1) (void)communicator_.wait(communicator_.barrier(next_tag()));
+}
+
+void RankSteps::fail_together(const Error& error) {
+  meet_for_the_last_time();
+  throw SharedError(error.code(), error.message(), error.where(), error.cause());
 }
 
 void RankSteps::work_together(const std::function<void()>& work) {
@@ -85,12 +96,19 @@ void RankSteps::work_together(const std::function<void()>& work) {
     }
     all_gather(std::as_writable_bytes(std::span(states)), blocks);
   } while (any(Progress::kWorking));
-  if (error) std::rethrow_exception(error);
+  try {
+    if (error) std::rethrow_exception(error);
+  } catch (const Error& own) {
+    fail_together(own);
+  } catch (const std::exception&) {
+    meet_for_the_last_time();
+    throw;
+  }
   for (Rank r = 0; r < ranks(); ++r) {
     if (states[r].progress != Progress::kFailed) continue;
     states[r].message.back() = '\0';
-    throw Error(ErrorCode::kIo, fmt::format("rank {} gave up: {}", r, states[r].message.data()),
-                std::string(to_string(purpose_)));
+    fail_together(Error(ErrorCode::kIo, fmt::format("rank {} gave up: {}", rank_at(r), states[r].message.data()),
+                        std::string(to_string(purpose_))));
   }
 }
 

@@ -9,12 +9,19 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/error.hpp"
 #include "concerto/comm/communicator.hpp"
 
 namespace concerto {
 
 /// Of the ranks that a run begins with.
 inline constexpr std::uint32_t kFirstMembership = 1;
+
+/// An error of some rank's work, of which all ranks know.
+class SharedError : public Error {
+ public:
+  using Error::Error;
+};
 
 /// The operations of one purpose, outside of training. From one thread. Every rank calls the same members in the same
 /// order, of one object for each purpose.
@@ -25,22 +32,29 @@ class RankSteps {
 
   [[nodiscard]] Rank rank() const noexcept { return communicator_.rank(); }
   [[nodiscard]] Rank ranks() const noexcept { return communicator_.size(); }
+  /// As Communicator::rank_at.
+  [[nodiscard]] Rank rank_at(Rank place) const noexcept { return communicator_.rank_at(place); }
 
   /// Each waits until it is done. Error{kIo} naming the purpose and the ranks that are suspected: the
   /// one that was lost, and possibly those that gave up before for the same reason.
   void all_gather(std::span<std::byte> buffer, std::span<const GatherBlock> blocks);
   void broadcast(Rank root, std::span<std::byte> buffer);
-  /// All get what rank 0 gives.
+  /// All get what the first gives.
   [[nodiscard]] std::string text_of_first(std::string mine);
 
   /// Does `work` on a thread of its own; returns when every rank's is done. An Error of this rank's work is thrown once
   /// all have stopped; where another's failed, Error{kIo} naming that rank with its message. A rank that dies meanwhile
   /// is an error as above; how long a living one takes is nobody's limit.
   void work_together(const std::function<void()>& work);
+  /// Where all have learnt of an error, as in work_together(): throws it as a SharedError once none can miss it. The
+  /// first rank to give up ends the exchanges of all, and what the others say of it would else depend on a race.
+  [[noreturn]] void fail_together(const Error& error);
 
  private:
   [[nodiscard]] OperationTag next_tag();
   void wait(const OperationHandle& operation);
+  /// Until all have come here, or one is gone.
+  void meet_for_the_last_time();
 
   Communicator& communicator_;
   std::uint32_t membership_;

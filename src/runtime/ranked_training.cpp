@@ -3,33 +3,27 @@
 
 #include <algorithm>
 #include <chrono>
-#include <condition_variable>
-#include <mutex>
+#include <span>
 #include <utility>
 
 #include <fmt/format.h>
 #include <unistd.h>
 
-#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/comm/stores.hpp"
-#include "concerto/train/sharded_popularity.hpp"
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/run_keys.hpp"
 
-#include "runtime/asynchronous_training.hpp"
 #include "runtime/cluster/fabric.hpp"
 #include "runtime/cluster/rendezvous.hpp"
-#include "runtime/collective_driver.hpp"
+#include "runtime/gathered_values.hpp"
 #include "runtime/rank_steps.hpp"
 #include "runtime/run_snapshots.hpp"
+#include "setup/machine.hpp"
 
 namespace concerto {
 namespace {
 
-std::chrono::milliseconds milliseconds(std::uint32_t count) {
-  return std::chrono::milliseconds(count);
-}
-
-Collective collective_of(const JobEnvironment& job, const RankedInputs& inputs) {
+Collective collective_of(Rank founders, const RankedInputs& inputs) {
   using Kind = CollectiveWish::Kind;
   const std::string& word = inputs.config.replication.collective;
   const CollectiveWish wish{word == "grams"     ? Kind::kGrams
@@ -37,8 +31,8 @@ Collective collective_of(const JobEnvironment& job, const RankedInputs& inputs) 
                                                 : Kind::kAuto,
                             inputs.config.compute.deterministic};
   const Dataset& train = inputs.data.train;
-  return choose_collective(train.lengths(Side::kUsers).rows, train.lengths(Side::kItems).rows, inputs.options,
-                           job.world_size, wish);
+  return choose_collective(train.lengths(Side::kUsers).rows, train.lengths(Side::kItems).rows, inputs.options, founders,
+                           wish);
 }
 
 RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
@@ -57,242 +51,366 @@ RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, con
   return facts;
 }
 
-/// After training nobody listens to heartbeats, and an exchange with a lost machine waits for its limit. A launcher
-/// that has missed the machine asks to stop, and kills long before that. So once a stop is asked for, exchanges end
-/// when nothing has moved for `limit`. Whatever takes time must therefore be done in work_together().
-std::jthread watch_the_end(Communicator& communicator, const std::stop_token& stop, std::chrono::milliseconds limit) {
-  return std::jthread([&communicator, stop, limit](const std::stop_token& over) {
-    constexpr std::chrono::milliseconds kLookEvery{100};
-    std::mutex mutex;
-    std::unique_lock lock(mutex);
-    std::condition_variable_any pause;
-    std::chrono::milliseconds still{0};
-    for (std::uint64_t received = 0; still < limit;) {
-      if (pause.wait_for(lock, over, kLookEvery, [&] { return over.stop_requested(); })) return;
-      const std::uint64_t before = std::exchange(received, communicator.counters().bytes_received);
-      still = received == before && stop.stop_requested() ? still + kLookEvery : milliseconds(0);
-    }
-    communicator.abort("this rank is asked to stop, and nothing comes from the others");
-  });
+PacingFacts pacing_of_all(RankSteps& steps, const Pace& pace) {
+  return {values_of_ranks(steps, pace.error()), values_of_ranks(steps, pace.held_seconds())};
+}
+
+void take_costs_of(Rank place, RankSteps& steps, ReplicationFacts& facts) {
+  facts.seconds = values_of_ranks(steps, facts.seconds)[place];
+  facts.compute_seconds = values_of_ranks(steps, facts.compute_seconds)[place];
+  facts.bytes_sent_at_end = values_of_ranks(steps, facts.bytes_sent_at_end)[place];
+  std::vector<std::uint64_t> sent = facts.bytes_sent;  // an exchange that fails leaves half a list
+  broadcast_list(steps, place, sent);
+  facts.bytes_sent = std::move(sent);
+}
+
+double wall_clock_seconds() {
+  return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
 }
 
 }  // namespace
 
+// -- becoming a member --
+
+std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cluster) {
+  std::optional<Roster> second;
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(cluster.meet_limit_ms);
+  (void)follow_until(store, std::string(run_keys::kAll), deadline, [&](const StoreEntry& entry) {
+    if (entry.key == run_keys::roster(2)) second = parse_roster(entry.value);
+    return second || entry.key == run_keys::kFailure;
+  });
+  if (!second || second->stage != RunStage::kTraining) return std::nullopt;
+  return parse_origin(second->note).founder;
+}
+
 RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
-                               Backend& backend, const Log& log)
-    : job_(job),
-      store_(meeting_place.store()),
-      inputs_(inputs),
-      log_(log),
-      meeting_place_(meeting_place),
-      backend_(backend) {
-  const Config& config = inputs.config;
-  sharding_.rank = job.rank;
-  sharding_.ranks = job.world_size;
-  const Dataset& train = inputs.data.train;
-  sharding_.rounds = config.replication.rounds > 0 ? config.replication.rounds
-                                                   : best_rounds(inputs.options, train.lengths(Side::kUsers),
-                                                                 train.lengths(Side::kItems), job.world_size);
-  sharding_.digest_every = config.replication.digest_every;
-  sharding_.collective = collective_of(job, inputs);
-  const auto begin = std::chrono::steady_clock::now();
-  try {
-    trainer_ = std::make_unique<ShardedTrainer>(backend, inputs.data.train, inputs.data.test, inputs.data.validation,
-                                                inputs.options, inputs.warm_start, sharding_);
-  } catch (const std::exception& error) {
-    publish_failure(store_, job.rank, {job.rank, error.what()});  // the others wait to meet this rank
-    throw;
-  }
-  load_seconds_ = std::chrono::duration<double>(std::chrono::steady_clock::now() - begin).count();
-  const std::vector<RankFacts> ranks =
-      meet(store_, job, facts_of(job, meeting_place, inputs, backend), milliseconds(config.cluster.meet_limit_ms));
-  std::vector<RankPlace> places;
-  for (const RankFacts& rank : ranks) {
-    places.push_back(rank.place);
-    incarnations_.push_back(rank.incarnation);
-    const std::string marked = mark_ + facts_to_json(rank);
-    mark_ = checksum_text(checksum(std::as_bytes(std::span(marked))));
-  }
-  links_ = choose_links(places, config);
-  if (links_.collectives == "channel" && config.security.plain_channel) {
+                               Backend& backend, const Log& log, std::stop_token stop)
+    : job_(job), inputs_(inputs), backend_(backend), log_(log), stop_(std::move(stop)), founders_(job.world_size) {
+  if (!job.joins) load_as_founder(meeting_place.store());
+  group_ = std::make_unique<Group>(
+      GroupSetup{job, meeting_place, inputs.config, log, facts_of(job, meeting_place, inputs, backend), stop_,
+                 [this](const std::string& snapshot) { return refuse_rollback(snapshot); }});
+  if (has_ended(GroupEnd::Kind::kTooLate)) return;
+  changes_ = std::make_unique<MembershipLog>(*group_);
+  assembly_ = std::make_unique<Assembly>(*group_);
+  if (group_->links(roster()).collectives == "channel" && inputs.config.security.plain_channel) {
     log.warn(
         "security.plain_channel: what ranks send each other is NOT encrypted, and they believe who they say they are");
   }
-  connections_.emplace(job, meeting_place, config, links_, fmt::format("collectives/{}", kFirstMembership));
-  publishing_.emplace(connections_->communicator(), kFirstMembership, Purpose::kPublication);
-  const std::string why = links_.why_not_nccl.empty() ? "" : fmt::format(" (not NCCL: {})", links_.why_not_nccl);
-  log.info(fmt::format("rank {} of {} has met the others; {} connects them{}", job.rank, job.world_size,
-                       connections_->communicator().name(), why));
-  if (inputs.snapshots == nullptr) return;
-  RankSteps beginning(connections_->communicator(), kFirstMembership, Purpose::kDataFacts);
-  resumed_ = inputs.snapshots->begin_together(inputs.data, *trainer_, beginning);
+  attempt([&] {
+    if (job.joins) take_origin();
+    watch_steps();
+    if (!job.joins) start(roster());
+  });
+  origin_promise_.set_value();
 }
 
-TrainResult RankedTraining::train(const TrainObserver& observer, const std::stop_token& stop, ReplicationFacts& facts) {
+/// All that shapes the factors follows from the number of founders, whoever trains later.
+void RankedTraining::make_strong_training() {
+  const ReplicationConfig& config = inputs_.config.replication;
+  const SharedData& data = inputs_.data;
+  ShardedOptions sharding;
+  sharding.rank = job_.rank;
+  sharding.ranks = founders_;
+  sharding.rounds = config.rounds > 0 ? config.rounds
+                                      : best_rounds(inputs_.options, data.train.lengths(Side::kUsers),
+                                                    data.train.lengths(Side::kItems), founders_);
+  sharding.digest_every = config.digest_every;
+  sharding.collective = collective_of(founders_, inputs_);
+  strong_ = std::make_unique<StrongTraining>(StrongSetup{backend_, data.train, data.test, data.validation,
+                                                         inputs_.options, inputs_.warm_start, sharding,
+                                                         job_.min_ranks > 0 ? std::max(1U, config.replicas) : 0});
+}
+
+void RankedTraining::load_as_founder(Store& store) {
+  make_strong_training();
+  const auto begin = std::chrono::steady_clock::now();
+  try {
+    strong_->load_as_founder();
+  } catch (const std::exception& error) {
+    decline_meeting(store, job_.rank, error.what());
+    throw;
+  }
+  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
+  origin_.founder = {wall_clock_seconds() - seconds_since_process_start(), inputs_.load_seconds + took.count(),
+                     model_address(inputs_.config.output.model), inputs_.warm_start ? inputs_.options.rank : 0,
+                     inputs_.options.objective.biases};
+}
+
+void RankedTraining::take_origin() {
+  const std::vector<Roster> history = group_->rosters_after(0);
+  founders_ = static_cast<Rank>(history.front().members.size());
+  const auto is_training = [](const Roster& one) { return one.stage == RunStage::kTraining; };
+  origin_ = parse_origin(std::find_if(history.rbegin(), history.rend(), is_training)->note);
+  if (inputs_.snapshots != nullptr) inputs_.snapshots->begin_late(origin_.snapshots);
+  make_strong_training();
+}
+
+void RankedTraining::watch_steps() {
   const Config& config = inputs_.config;
-  std::optional<Pace> pace;
-  if (config.emulation.pace > 0.0) pace.emplace(config.emulation, job_.rank, job_.world_size);
-  std::optional<VersionLog> versions;
-  if (!config.output.versions.empty()) {
-    const Dataset& data = inputs_.data.train;
-    const auto shape = [&](Side side) {
-      return TableShape{data.lengths(side).rows, inputs_.options.rank, inputs_.options.objective.biases};
-    };
-    versions.emplace(config.output.versions, job_.rank, job_.world_size, shape(Side::kUsers), shape(Side::kItems));
-  }
-  result_ = train_watched({pace ? &*pace : nullptr, versions ? &*versions : nullptr}, observer, stop, facts);
-  if (!result_->was_stopped && job_.world_size > 1) {
-    end_watch_ = watch_the_end(connections_->communicator(), stop, milliseconds(config.cluster.dead_after_ms));
-  }
-  if (versions) work_together([&] { versions->finish(); });
-  if (pace) facts.pacing = pacing_of_all(*pace);
-  return *std::exchange(result_, std::nullopt);
+  if (config.emulation.pace > 0.0) pace_ = std::make_unique<Pace>(config.emulation, job_.rank, founders_);
+  if (config.output.versions.empty()) return;
+  const auto shape = [&](Side side) {
+    return TableShape{inputs_.data.train.lengths(side).rows, inputs_.options.rank, inputs_.options.objective.biases};
+  };
+  versions_ = std::make_unique<VersionLog>(config.output.versions, job_.rank, founders_, shape(Side::kUsers),
+                                           shape(Side::kItems), job_.joins ? job_.incarnation : 0);
 }
 
-Salvage RankedTraining::salvage() {
-  return result_ ? Salvage{*std::exchange(result_, std::nullopt)} : trainer_->salvage();
+std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
+  if (inputs_.snapshots == nullptr) return "the run takes no snapshots: its configuration has no output.snapshots";
+  // The group may ask a moment before the constructor is through.
+  if (has_origin_.wait_for(std::chrono::seconds(10)) != std::future_status::ready) {
+    return fmt::format("rank {} is still starting; ask again", job_.rank);
+  }
+  return inputs_.snapshots->refuse_rollback(snapshot);
 }
 
-PacingFacts RankedTraining::pacing_of_all(const Pace& pace) {
-  std::vector<double> numbers(2 * std::size_t{job_.world_size});
-  std::vector<GatherBlock> blocks;
-  for (Rank r = 0; r < job_.world_size; ++r) blocks.push_back({r, r * 2 * sizeof(double), 2 * sizeof(double)});
-  numbers[2 * std::size_t{job_.rank}] = pace.error();
-  numbers[2 * std::size_t{job_.rank} + 1] = pace.held_seconds();
-  RankSteps steps(connections_->communicator(), kFirstMembership, Purpose::kPacing);
-  steps.all_gather(std::as_writable_bytes(std::span(numbers)), blocks);
-  PacingFacts facts;
-  for (Rank r = 0; r < job_.world_size; ++r) {
-    facts.errors.push_back(numbers[2 * std::size_t{r}]);
-    facts.held_seconds.push_back(numbers[2 * std::size_t{r} + 1]);
+// -- the loop --
+
+void RankedTraining::run(const TrainObserver& observer, const Publish& publish) {
+  if (!job_.joins) {
+    const std::string why = group_->links(roster()).why_not_nccl;
+    log_.info(fmt::format("rank {} of {} has met the others; {} connects them{}", job_.rank, founders_,
+                          facts_.collectives, why.empty() ? "" : fmt::format(" (not NCCL: {})", why)));
+  }
+  for (bool is_done = false; !is_done;) {
+    attempt([&] {
+      const Roster now = roster();
+      is_done = now.stage == RunStage::kDone && now.has(job_.rank, job_.incarnation);
+      if (is_done) return;
+      if (const std::optional<GroupEnd> end = group_->end()) throw error_of(end->why, job_.rank);
+      if (!now.has(job_.rank, job_.incarnation)) {
+        group_->await_next(now);  // throws the end, which is on its way
+      } else if (now.stage == RunStage::kStarting) {
+        start(now);
+      } else if (now.stage == RunStage::kPublishing) {
+        if (!has_result_) take_result();
+        Communicator& communicator = assembly_->of(now);
+        gather_facts(now, communicator);
+        const int status = publish(now, communicator);
+        is_done = group_->advance(now, RunStage::kDone, std::to_string(status)).stage == RunStage::kDone;
+      } else if (now.stage == RunStage::kTraining && is_asynchronous()) {
+        train_asynchronously(now, observer);
+      } else {
+        train_by_collectives(now, observer);
+      }
+    });
+  }
+}
+
+/// Returns where there is a roster to go on under.
+void RankedTraining::attempt(const std::function<void()>& stage) {
+  try {
+    stage();
+  } catch (const Regroup&) {
+    return;
+  } catch (const SharedError& failure) {
+    has_lost_touch_ = false;
+    give_up(failure);
+    throw;
+  } catch (const std::exception& failure) {
+    const bool is_of_exchange = assembly_ && assembly_->has_failed();
+    has_lost_touch_ = is_of_exchange || group_->end();
+    if (!is_of_exchange) {
+      give_up(failure);
+      throw;
+    }
+    assembly_->await_verdict();
+  }
+}
+
+void RankedTraining::give_up(const std::exception& failure) {
+  const auto* const error = dynamic_cast<const Error*>(&failure);
+  const bool is_stopped = error != nullptr && error->code() == ErrorCode::kCancelled;
+  group_->give_up({{FailureKind::kAborted, failure.what()}, is_stopped ? kNoRank : job_.rank, is_stopped});
+  if (assembly_) assembly_->dissolve();
+  // What fails on a rank that was fenced off has no other cause than that.
+  const std::optional<GroupEnd> end = group_->end();
+  if (end && end->kind == GroupEnd::Kind::kExpelled) throw error_of(end->why, job_.rank);
+}
+
+bool RankedTraining::has_ended(GroupEnd::Kind kind) const {
+  const std::optional<GroupEnd> end = group_->end();
+  return end && end->kind == kind;
+}
+
+void RankedTraining::confirm() {
+  if (job_.min_ranks > 0) group_->confirm();
+}
+
+// -- the stages --
+
+void RankedTraining::start(const Roster& roster) {
+  Communicator& communicator = assembly_->of(roster);
+  facts_.collectives = communicator.name();
+  RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
+  origin_.founder = parse_origin(steps.text_of_first(encode_origin(origin_))).founder;
+  RunSnapshots* const snapshots = inputs_.snapshots;
+  std::optional<TrainingState> state;
+  if (snapshots != nullptr) {  // before anything is dropped, which is kept should this fail
+    state = roster.snapshot.empty() ? snapshots->begin_together(inputs_.data, trainer().share(), steps)
+                                    : snapshots->roll_back_together(roster, steps);
+    origin_.snapshots = snapshots->origin();
+  }
+  asynchronous_.reset();
+  strong_->start(*group_, roster, communicator);
+  follow_with_snapshots(roster, communicator);
+  origin_.mean = trainer().objective().mean;
+  origin_.data_facts = trainer().encode_progress();
+  origin_.epochs_before = state ? state->course.epoch : 0;
+  // Whoever is through this knows that all have the state.
+  steps.work_together([&] {
+    if (is_asynchronous()) {
+      make_asynchronous_training(roster, std::move(state));
+    } else {
+      strong_->begin(std::move(state));
+    }
+  });
+  if (group_->advance(roster, RunStage::kTraining, encode_origin(origin_)).stage != RunStage::kTraining) return;
+  const ShardPlan& plan = trainer().plan();
+  changes_->resumed(roster, {.blocks = plan.users.blocks.size() + plan.items.blocks.size()});
+}
+
+bool RankedTraining::is_asynchronous() const {
+  return inputs_.config.replication.level != "strong" && founders_ > 1 &&
+         origin_.epochs_before < inputs_.options.epochs;
+}
+
+void RankedTraining::make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from) {
+  AsynchronousSetup setup{*group_, backend_, inputs_.data.train, inputs_.options, inputs_.warm_start};
+  setup.options.objective.mean = origin_.mean;
+  setup.epochs_before = origin_.epochs_before;
+  setup.watch = {pace_.get(), versions_.get()};
+  setup.snapshots = inputs_.snapshots;
+  setup.last_snapshot = [this] { return last_snapshot(); };
+  setup.on_resumed = [this](const Roster& changed, const BlockMoves& moves) {
+    changes_->resumed(changed, {.blocks = moves.blocks, .moved = moves.moved});
+  };
+  asynchronous_ = std::make_unique<AsynchronousTraining>(std::move(setup), roster, std::move(from));
+}
+
+void RankedTraining::train_asynchronously(const Roster& roster, const TrainObserver& observer) {
+  if (!asynchronous_) make_asynchronous_training(roster, std::nullopt);
+  Roster next;
+  try {
+    next = asynchronous_->train(observer, stop_);
+  } catch (const std::exception&) {
+    if (has_ended(GroupEnd::Kind::kFailed) || has_ended(GroupEnd::Kind::kCutOff)) adopt_blocks(roster);
+    throw;
+  }
+  adopt_blocks(next.stage == RunStage::kConcluding ? next : roster);
+}
+
+/// For the result, or to be kept should the run fail.
+void RankedTraining::adopt_blocks(const Roster& roster) {
+  TrainedBlocks blocks = asynchronous_->blocks();
+  sweeps_ = std::move(blocks.epochs);
+  if (blocks.epoch == 0) return;
+  strong_->follow(*group_, roster);
+  if (job_.joins) strong_->trainer().take_facts(origin_.data_facts);
+  strong_->adopt({*blocks.users,
+                  *blocks.items,
+                  blocks.user_rates,
+                  blocks.item_rates,
+                  blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
+                  {sweeps_.begin(), std::ranges::lower_bound(sweeps_, blocks.epoch, {}, &EpochRecord::epoch)},
+                  blocks.epoch,
+                  blocks.was_stopped});
+}
+
+void RankedTraining::train_by_collectives(const Roster& roster, const TrainObserver& observer) {
+  StrongHooks hooks;
+  hooks.stop = stop_;
+  hooks.snapshots = inputs_.snapshots;
+  hooks.read_snapshot = [this] { return last_snapshot(); };
+  hooks.on_resumed = [&](Communicator& communicator, const RecoveryFacts& facts) {
+    follow_with_snapshots(roster, communicator);
+    changes_->resumed(roster, {.blocks = facts.blocks,
+                               .moved = facts.blocks_moved,
+                               .recomputed = facts.blocks_recomputed,
+                               .restored = facts.blocks_restored});
+  };
+  if (roster.stage == RunStage::kTraining) {
+    hooks.on_epoch = observer.on_epoch;
+    hooks.watch = {pace_.get(), versions_.get()};
+  }
+  strong_->train(*group_, *assembly_, roster, hooks);
+}
+
+void RankedTraining::follow_with_snapshots(const Roster& roster, Communicator& communicator) const {
+  RankSteps steps(communicator, roster.formed, Purpose::kSnapshots);
+  if (inputs_.snapshots != nullptr) inputs_.snapshots->follow_together(roster, trainer().plan(), steps);
+}
+
+std::optional<TrainingState> RankedTraining::last_snapshot() const {
+  return inputs_.snapshots != nullptr ? inputs_.snapshots->last_state() : std::nullopt;
+}
+
+void RankedTraining::take_result() {
+  if (!asynchronous_) strong_->describe(facts_);
+  const LoadFacts load = trainer().moves().load;
+  facts_.largest_load = load.mean > 0.0 ? load.largest / load.mean : 1.0;
+  result_ = strong_->finish();
+  has_result_ = true;
+  if (asynchronous_) result_.epochs = with_last_measured(std::move(sweeps_), result_.epochs.back());
+}
+
+void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
+  facts_.level = inputs_.config.replication.level;
+  facts_.ranks = communicator.size();
+  facts_.collectives = communicator.name();
+  facts_.links_in_the_clear = group_->links(roster).in_the_clear;
+  RankSteps steps(communicator, roster.formed, Purpose::kConsistencyMetrics);
+  steps.work_together([&] {
+    strong_->follow(*group_, roster);
+    if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
+  });
+  if (asynchronous_) without_copy_ = asynchronous_->gather_metrics(steps, roster, facts_);
+  if (const Rank place = eldest(roster); place != 0) take_costs_of(place, steps, facts_);
+  RankSteps pacing(communicator, roster.formed, Purpose::kPacing);
+  if (pace_) facts_.pacing = pacing_of_all(pacing, *pace_);
+}
+
+// -- what came of it --
+
+Roster RankedTraining::first_of_publishing() const {
+  const std::vector<Roster> history = group_->rosters_after(0);
+  return *std::ranges::find(history, RunStage::kPublishing, &Roster::stage);
+}
+
+Rank RankedTraining::eldest(const Roster& roster) const {
+  for (const Roster& earlier : group_->rosters_after(0)) {
+    for (Rank place = 0; place < roster.members.size(); ++place) {
+      if (earlier.has(roster.members[place].rank, roster.members[place].incarnation)) return place;
+    }
+  }
+  return 0;
+}
+
+double RankedTraining::seconds() const {
+  return wall_clock_seconds() - origin_.founder.began;
+}
+
+MembershipFacts RankedTraining::membership() const {
+  MembershipFacts facts = changes_->facts();
+  facts.blocks_recomputed += without_copy_.recomputed;
+  facts.blocks_restored += without_copy_.restored;
+  if (asynchronous_ || facts.changes.empty()) return facts;
+  // Under strong, ranks go on once for several changes that come together.
+  const std::vector<std::uint32_t> moved = strong_->blocks_moved(group_->rosters_after(0));
+  for (MembershipChange& change : facts.changes) {
+    if (change.resumption) change.resumption->moved = moved.at(change.epoch - 1);
   }
   return facts;
 }
 
-JudgeOptions RankedTraining::judge_options() const {
-  const ClusterConfig& cluster = inputs_.config.cluster;
-  JudgeOptions options;
-  options.limits = {milliseconds(cluster.heartbeat_ms), milliseconds(cluster.dead_after_ms),
-                    milliseconds(cluster.stalled_after_ms)};
-  options.blame_after = options.limits.dead_after + milliseconds(1000);
-  options.hosts = links_.hosts;
-  if (job_.store.starts_with("embedded://")) {
-    // It ends with its launcher, and does not come back.
-    options.store = fmt::format("the first launcher (store {})", store_.description());
-    options.store_silence = std::max(options.limits.dead_after, store_patience(job_.world_size));
-  } else {
-    options.store = store_.description();
-    options.store_silence = milliseconds(cluster.store_silence_ms);
-    options.store_remedy = "; cluster.store_silence_ms says how long it is waited for";
-  }
-  return options;
+std::uint32_t RankedTraining::kept_epoch() const noexcept {
+  return has_result_ ? result_.kept_epoch : strong_->kept_epoch();
 }
 
-TrainResult RankedTraining::train_watched(const StepWatch& watch, const TrainObserver& observer,
-                                          const std::stop_token& stop, ReplicationFacts& facts) {
-  facts.level = inputs_.config.replication.level;
-  facts.collectives = connections_->communicator().name();
-  facts.links_in_the_clear = links_.in_the_clear;
-  facts.ranks = job_.world_size;
-  const LoadFacts load = trainer_->moves().load;
-  facts.largest_load = load.mean > 0.0 ? load.largest / load.mean : 1.0;
-  const JudgeOptions judge = judge_options();
-  RankRun run;
-  run.node = node_options(inputs_.options, sharding_);
-  run.node.judge = judge;
-  run.incarnation = job_.incarnation;
-  run.membership = kFirstMembership;
-  run.stop = stop;
-  run.watch = watch;
-  run.snapshots = inputs_.snapshots;
-  const bool has_epochs_left = !resumed_ || resumed_->course.epoch < inputs_.options.epochs;
-  if (facts.level != "strong" && job_.world_size > 1 && has_epochs_left) {
-    trainer_->tie({std::nullopt, inputs_.snapshots});
-    facts.schedule = "asynchronous";
-    facts.collective = "messages: puts of blocks, and with sgd deltas to their owners";
-    return train_asynchronously(
-        {job_, meeting_place_, inputs_, links_, backend_, connections_->communicator(), incarnations_, judge, run},
-        *trainer_, std::exchange(resumed_, std::nullopt), observer, stop, facts);
-  }
-  run.node.first_epoch = trainer_->tie({std::exchange(resumed_, std::nullopt), inputs_.snapshots});
-  run.on_epoch = observer.on_epoch;
-  Heartbeats heartbeats(store_, job_.rank, job_.world_size, judge.limits.dead_after);
-  run.heartbeats = &heartbeats;
-  const RankOutcome outcome = drive_rank(*trainer_, connections_->communicator(), run);
-  if (outcome.failure) throw error_of(*outcome.failure, job_.rank);
-
-  const MoveFacts moves = trainer_->moves();
-  facts.schedule = moves.schedule;
-  facts.collective = moves.words;
-  facts.rounds = moves.rounds;
-  facts.bytes_sent = outcome.bytes_sent;
-  facts.bytes_sent_at_end = outcome.bytes_sent_at_end;
-  facts.least_bytes_per_epoch = moves.least_bytes_per_epoch;
-  facts.seconds = outcome.seconds;
-  facts.compute_seconds = outcome.compute_seconds;
-  return trainer_->finish();
-}
-
-WritingFacts RankedTraining::write_model(const Model& model, const ModelTarget& target) {
-  return write_model_together(model, target, trainer_->plan(), connections_->communicator(), kFirstMembership);
-}
-
-bool RankedTraining::is_any(bool mine) {
-  std::vector<std::uint8_t> said(job_.world_size);
-  std::vector<GatherBlock> blocks;
-  for (Rank r = 0; r < job_.world_size; ++r) blocks.push_back({r, r, 1});
-  said[job_.rank] = mine ? 1 : 0;
-  publishing_->all_gather(std::as_writable_bytes(std::span(said)), blocks);
-  return std::ranges::find(said, 1) != said.end();
-}
-
-std::uint8_t RankedTraining::decision_of_first(const std::function<std::uint8_t()>& decide) {
-  std::uint8_t decision = 0;
-  publishing_->work_together([&] {
-    if (job_.rank == 0) decision = decide();
-  });
-  publishing_->broadcast(0, std::as_writable_bytes(std::span(&decision, 1)));
-  return decision;
-}
-
-std::string RankedTraining::word_of_first(const std::string& mine) {
-  return publishing_->text_of_first(mine);
-}
-
-PairSample RankedTraining::sample_pairs(ThreadPool& pool) {
-  constexpr std::size_t kNumbers = PairSample::kMost + 1;  // how many there are, and they
-  std::vector<std::uint64_t> numbers(kNumbers * job_.world_size);
-  const Dataset& train = inputs_.data.train;
-  PairSample mine;
-  work_together([&] { mine = concerto::sample_pairs(trainer_->share().by_user, train.users(), train.items(), pool); });
-  const std::span<std::uint64_t> own = std::span(numbers).subspan(kNumbers * job_.rank, kNumbers);
-  own.front() = mine.lowest.size();
-  std::ranges::copy(mine.lowest, own.begin() + 1);
-  std::vector<GatherBlock> blocks;
-  constexpr std::size_t kBytes = kNumbers * sizeof(std::uint64_t);
-  for (Rank r = 0; r < job_.world_size; ++r) blocks.push_back({r, r * kBytes, kBytes});
-  publishing_->all_gather(std::as_writable_bytes(std::span(numbers)), blocks);
-  std::vector<PairSample> all(job_.world_size);
-  for (Rank r = 0; r < job_.world_size; ++r) {
-    const std::span<const std::uint64_t> theirs = std::span(numbers).subspan(kNumbers * r, kNumbers);
-    const auto begin = theirs.begin() + 1;
-    all[r].lowest.assign(begin, begin + static_cast<std::ptrdiff_t>(theirs.front()));
-  }
-  return sample_of_all(all);
-}
-
-std::optional<MetricValues> RankedTraining::popularity() {
-  const RankShare share = trainer_->share();
-  if (share.test == nullptr) return std::nullopt;
-  RankSteps steps(connections_->communicator(), kFirstMembership, Purpose::kPopularity);
-  ShardedPopularity measured(inputs_.data.train, trainer_->plan(), job_.rank, share, inputs_.options.metrics);
-  Exchange items;
-  steps.work_together([&] { items = measured.item_sums(); });
-  steps.all_gather(items.buffer, items.blocks);
-  Exchange users;
-  steps.work_together([&] { users = measured.user_sums(); });
-  steps.all_gather(users.buffer, users.blocks);
-  return measured.values();
+Salvage RankedTraining::salvage() {
+  return has_result_ ? Salvage{std::move(result_)} : strong_->salvage();
 }
 
 }  // namespace concerto

@@ -1,115 +1,123 @@
-// Training as one rank of a job: the store, the meeting of ranks, the communicator, and the driver put together.
+// Training as one rank of a job: the loop that does what the newest roster's stage asks for, and does it anew under
+// the next roster where members have changed meanwhile.
 #pragma once
 
 #include <cstdint>
+#include <exception>
 #include <functional>
+#include <future>
 #include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
-#include <thread>
 #include <vector>
 
 #include "concerto/base/log.hpp"
 #include "concerto/comm/communicator.hpp"
 #include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/store.hpp"
-#include "concerto/config/config.hpp"
-#include "concerto/model/model.hpp"
-#include "concerto/model/versions.hpp"
-#include "concerto/node/failure_judge.hpp"
-#include "concerto/train/sharded.hpp"
+#include "concerto/node/roster.hpp"
 
-#include "runtime/cluster/connections.hpp"
-#include "runtime/cluster/job_store.hpp"
-#include "runtime/metrics/replication_facts.hpp"
-#include "runtime/model_writing.hpp"
-#include "runtime/rank_steps.hpp"
-#include "runtime/step_watch.hpp"
-#include "setup/training_data.hpp"
+#include "runtime/asynchronous_training.hpp"
+#include "runtime/cluster/assembly.hpp"
+#include "runtime/cluster/group.hpp"
+#include "runtime/membership_log.hpp"
+#include "runtime/ranked_inputs.hpp"
+#include "runtime/run_origin.hpp"
+#include "runtime/strong_training.hpp"
 
 namespace concerto {
 
-class RunSnapshots;
+/// For a rank that is to join. Nothing where training does not begin within cluster.meet_limit_ms: joining says why.
+[[nodiscard]] std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cluster);
 
-/// The arguments of train() on this rank.
-struct RankedInputs {
-  const Config& config;
-  const SharedData& data;
-  const TrainOptions& options;
-  const std::optional<WarmStart>& warm_start;
-  RunSnapshots* snapshots = nullptr;  ///< not yet begun; nullptr: none are taken
-};
-
-/// A rank's part of a run. Every rank calls the same members in the same order; each returns when all ranks have done
-/// theirs, or throws Error{kIo} naming the rank to blame.
+/// A rank's part of a run. From one thread.
 class RankedTraining {
  public:
-  /// Loads this rank's rows, meets the others and connects. The errors of ShardedTrainer, which the others are told of,
-  /// of meet() (rendezvous.hpp) and of RunSnapshots. What is given outlives this.
+  /// A founder loads its rows, meets the others and gets the state to begin with; another rank joins. The errors of
+  /// ShardedTrainer, which the others are told of, of Group and of RunSnapshots. What is given outlives this.
   RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs, Backend& backend,
-                 const Log& log);
+                 const Log& log, std::stop_token stop);
 
-  /// What reading this rank's rows, and making what trains on them, took.
-  [[nodiscard]] double load_seconds() const noexcept { return load_seconds_; }
+  /// What all members of a roster do with the result; called again after a loss. Returns the run's exit status, and on
+  /// no member before all is written.
+  using Publish = std::function<int(const Roster&, Communicator&)>;
+  /// Until the run is done. Else throws why it is over for this rank, which the others know by then.
+  void run(const TrainObserver& observer, const Publish& publish);
 
-  /// Runs this rank's part to the end; the result is the same on all ranks. Error{kUnsupported} for what several ranks
-  /// do not do.
-  [[nodiscard]] TrainResult train(const TrainObserver& observer, const std::stop_token& stop, ReplicationFacts& facts);
+  [[nodiscard]] const RankedInputs& inputs() const noexcept { return inputs_; }
+  [[nodiscard]] const FounderOrigin& founder() const noexcept { return origin_.founder; }
+  /// Since the founder's process began, by the clocks of its machine and of this one.
+  [[nodiscard]] double seconds() const;
+  /// As of Group; from any thread.
+  [[nodiscard]] Roster roster() const { return group_->roster(); }
+  [[nodiscard]] const std::string& mark() const noexcept { return group_->mark(); }
+  [[nodiscard]] bool has_ended(GroupEnd::Kind kind) const;
 
-  /// All ranks write the model, each its own rows (model_writing.hpp).
-  WritingFacts write_model(const Model& model, const ModelTarget& target);
+  // From the first call of `publish` on.
+  /// The same on all members.
+  [[nodiscard]] TrainResult& result() noexcept { return result_; }
+  /// With the plan and the share of the roster.
+  [[nodiscard]] const ShardedTrainer& trainer() const { return strong_->trainer(); }
+  /// The roster under which publishing began.
+  [[nodiscard]] Roster first_of_publishing() const;
+  /// The place in `roster` of the member that has seen most of the run: the report has its bytes and seconds.
+  [[nodiscard]] Rank eldest(const Roster& roster) const;
+  [[nodiscard]] const ReplicationFacts& replication() const noexcept { return facts_; }
+  [[nodiscard]] MembershipFacts membership() const;
+  /// Before what cannot be taken back: throws if the run may have gone on without this rank.
+  void confirm();
 
-  /// For whatever takes time after training: the others hear from this rank meanwhile. `work` is done even if one is
-  /// lost.
-  void work_together(const std::function<void()>& work) { publishing_->work_together(work); }
-  /// Is this so on any rank?
-  [[nodiscard]] bool is_any(bool mine);
-  /// Rank 0 does `decide` while the others wait; all get what it returns.
-  [[nodiscard]] std::uint8_t decision_of_first(const std::function<std::uint8_t()>& decide);
-  /// All get what rank 0 gives.
-  [[nodiscard]] std::string word_of_first(const std::string& mine);
-  /// Of all training entries (PairSample), the same on all ranks.
-  [[nodiscard]] PairSample sample_pairs(ThreadPool& pool);
-
-  /// The popularity baseline on the test part, the same on all ranks; nothing where there is none.
-  [[nodiscard]] std::optional<MetricValues> popularity();
-
-  // After any of the above has thrown; each rank by itself.
-  /// Has an exchange failed, rather than some rank's own work?
-  [[nodiscard]] bool has_lost_touch() const { return connections_->communicator().failure().has_value(); }
-  /// Ends all exchanges, so that nobody waits for this rank.
-  void leave() { connections_->communicator().abort("the run has failed"); }
-  /// The same on all ranks: made of their machines and processes.
-  [[nodiscard]] const std::string& mark() const noexcept { return mark_; }
-  /// As of ShardedTrainer, where train() has thrown.
-  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return trainer_->kept_epoch(); }
+  // After run() has thrown; each rank by itself.
+  /// Was a rank or the store lost, rather than some rank's own work in vain?
+  [[nodiscard]] bool has_lost_touch() const noexcept { return has_lost_touch_; }
+  /// As of ShardedTrainer.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
   [[nodiscard]] Salvage salvage();
 
  private:
-  [[nodiscard]] TrainResult train_watched(const StepWatch& watch, const TrainObserver& observer,
-                                          const std::stop_token& stop, ReplicationFacts& facts);
-  [[nodiscard]] JudgeOptions judge_options() const;
-  /// Every rank's, gathered.
-  [[nodiscard]] PacingFacts pacing_of_all(const Pace& pace);
+  void make_strong_training();
+  void load_as_founder(Store& store);
+  void take_origin();
+  void watch_steps();
+  [[nodiscard]] std::string refuse_rollback(const std::string& snapshot) const;
+
+  void attempt(const std::function<void()>& stage);
+  void give_up(const std::exception& failure);
+
+  void start(const Roster& roster);
+  [[nodiscard]] bool is_asynchronous() const;
+  void make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from);
+  void train_asynchronously(const Roster& roster, const TrainObserver& observer);
+  void adopt_blocks(const Roster& roster);
+  void train_by_collectives(const Roster& roster, const TrainObserver& observer);
+  void follow_with_snapshots(const Roster& roster, Communicator& communicator) const;
+  [[nodiscard]] std::optional<TrainingState> last_snapshot() const;
+  void take_result();
+  void gather_facts(const Roster& roster, Communicator& communicator);
 
   const JobEnvironment& job_;
-  Store& store_;
   RankedInputs inputs_;
-  const Log& log_;
-  ShardedOptions sharding_;
-  double load_seconds_ = 0.0;
-  const JobStore& meeting_place_;
   Backend& backend_;
-  RankLinks links_;
-  std::vector<Incarnation> incarnations_;  ///< by rank
-  std::unique_ptr<ShardedTrainer> trainer_;
-  std::optional<RankConnections> connections_;
-  std::optional<RankSteps> publishing_;   ///< once connected
-  std::optional<TrainingState> resumed_;  ///< until training begins
-  std::string mark_;
-  std::optional<TrainResult> result_;  ///< between the end of training and that of train()
-  std::jthread end_watch_;
+  const Log& log_;
+  std::stop_token stop_;
+  Rank founders_;
+  RunOrigin origin_;
+  std::promise<void> origin_promise_;
+  std::shared_future<void> has_origin_ = origin_promise_.get_future();
+  std::unique_ptr<Pace> pace_;
+  std::unique_ptr<VersionLog> versions_;
+  std::vector<EpochRecord> sweeps_;  ///< of levels but strong
+  TrainResult result_;
+  bool has_result_ = false;
+  bool has_lost_touch_ = false;
+  ReplicationFacts facts_;
+  BlocksWithoutCopy without_copy_;
+
+  std::unique_ptr<StrongTraining> strong_;  // outlives the exchanges, which use its buffers
+  std::unique_ptr<Group> group_;
+  std::unique_ptr<MembershipLog> changes_;
+  std::unique_ptr<AsynchronousTraining> asynchronous_;
+  std::unique_ptr<Assembly> assembly_;
 };
 
 }  // namespace concerto

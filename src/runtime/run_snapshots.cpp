@@ -1,6 +1,8 @@
-// Taking snapshots (see run_snapshots.hpp). How a run begins with them is in run_snapshots_start.cpp.
+// Taking snapshots (see run_snapshots.hpp). How a run begins with them is in run_snapshots_start.cpp, how they
+// follow its members in run_snapshots_terms.cpp.
 #include "runtime/run_snapshots.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <span>
 #include <thread>
@@ -8,14 +10,21 @@
 
 namespace concerto {
 
-RunSnapshots::RunSnapshots(const Config& config, const TrainOptions& options, bool resumes, ThreadPool& pool,
-                           const Log& log)
+RunSnapshots::RunSnapshots(const Config& config, const TrainOptions& options, const Dataset& train, bool resumes,
+                           ThreadPool& pool, const Log& log, Rank rank)
     : config_(config),
       options_(options),
+      train_(train),
       resumes_(resumes),
       pool_(pool),
       log_(log),
-      interval_(parse_snapshot_interval(config.output.snapshot_every)) {}
+      interval_(parse_snapshot_interval(config.output.snapshot_every)),
+      rank_(rank),
+      path_(config.output.snapshots) {}
+
+bool RunSnapshots::is_busy() const {
+  return std::ranges::any_of(terms_, [](const Term& term) { return term.writer && term.writer->is_busy(); });
+}
 
 void RunSnapshots::count_from(std::uint64_t turn) {
   last_turn_ = turn;
@@ -35,14 +44,15 @@ StateWish RunSnapshots::wish(std::uint32_t epoch) {
     while (is_busy() && std::chrono::steady_clock::now() < end)
       std::this_thread::sleep_for(std::chrono::milliseconds(1));
   }
-  return {rank_ == 0 && is_due(epoch), is_busy()};
+  return {place_ == 0 && is_due(epoch), is_busy()};
 }
 
 RunSnapshots::Taken& RunSnapshots::begin_turn(std::uint64_t turn, const TrainingCourse& course) {
   count_from(turn);
-  ++begun_;
+  if (place_ == 0) ++begun_;
   Taken& taken = taken_.emplace(Taken{turn, {}, {}});
-  if (rank_ == 0) taken.head = {course.epoch, ranks_, data_line_, config_to_json(config_), encode_course(course), {}};
+  if (place_ == 0)
+    taken.head = {course.epoch, ranks_, origin_.data, config_to_json(config_), encode_course(course), {}};
   return taken;
 }
 
@@ -54,23 +64,24 @@ void RunSnapshots::take(const StateView& state) {
   for (const StateArray& array : state.arrays) {
     taken.head.tables.push_back({array.name, array.rows, array.width});
     const auto copy = [&](RowRange rows) {
-      taken.part.add({array.name, rows, kFirstMembership, epoch, epoch}, array.width,
-                     array.data + rows.begin * array.stride, array.stride);
+      taken.part.add({array.name, rows, formed_, epoch, epoch}, array.width, array.data + rows.begin * array.stride,
+                     array.stride);
     };
     if (do_all_write_) {
-      for (const RowRange rows : owned_rows(plan_->of(array.side), rank_)) copy(rows);
+      for (const RowRange rows : owned_rows(plan_.of(array.side), place_)) copy(rows);
     } else if (state.are_users_apart && array.side == Side::kUsers) {
       gather_.tables.push_back(taken.head.tables.back());
-      for (const RowRange rows : owned_rows(plan_->users, rank_)) {
+      for (const RowRange rows : owned_rows(plan_.users, place_)) {
         for (RowIndex r = rows.begin; r < rows.end; ++r) {
           const float* const row = array.data + r * array.stride;
           gather_.mine.insert(gather_.mine.end(), row, row + array.width);
         }
       }
-    } else if (rank_ == 0) {
+    } else if (place_ == 0) {
       copy({0, array.rows});
     }
   }
+  if (!do_all_write_ && place_ != 0) taken_.reset();
   // Only the snapshot of a stop finds the writer busy. It is left to wait(), where nobody is taken for stalled.
   if (gather_.tables.empty() && !is_busy()) hand_over();
 }
@@ -79,25 +90,25 @@ std::optional<PartialGather> RunSnapshots::gathering() {
   if (gather_.tables.empty()) return std::nullopt;
   std::size_t width = 0;
   for (const SnapshotTable& table : gather_.tables) width += table.width;
-  const TableShards& users = plan_->users;
+  const TableShards& users = plan_.users;
   std::vector<std::size_t> sizes(ranks_);
   for (std::size_t b = 0; b < users.blocks.size(); ++b)
     sizes[users.owners[b]] += users.blocks[b].size() * width * sizeof(float);
-  if (rank_ == 0) gather_.all.resize(users.rows * width);
+  if (place_ == 0) gather_.all.resize(users.rows * width);
   return PartialGather{std::as_bytes(std::span(gather_.mine)), std::as_writable_bytes(std::span(gather_.all)),
                        std::move(sizes)};
 }
 
 void RunSnapshots::gathered() {
   const Gather gather = std::exchange(gather_, {});
-  if (rank_ != 0 || !taken_) return;
+  if (place_ != 0 || !taken_) return;
   Taken& taken = *taken_;
   const std::uint32_t epoch = taken.head.epoch;
   const float* next = gather.all.data();
   for (Rank owner = 0; owner < ranks_; ++owner) {
     for (const SnapshotTable& table : gather.tables) {
-      for (const RowRange rows : owned_rows(plan_->users, owner)) {
-        taken.part.add({table.name, rows, kFirstMembership, epoch, epoch}, table.width, next, table.width);
+      for (const RowRange rows : owned_rows(plan_.users, owner)) {
+        taken.part.add({table.name, rows, formed_, epoch, epoch}, table.width, next, table.width);
         next += std::size_t{rows.size()} * table.width;
       }
     }
@@ -114,26 +125,17 @@ void RunSnapshots::write_blocks(const TrainingCourse& course, std::vector<Snapsh
 
 void RunSnapshots::hand_over() {
   std::optional<Taken> taken = std::exchange(taken_, std::nullopt);
-  if (!taken || !writer_) return;
-  writer_->write(taken->turn, std::move(taken->part));
-  if (rank_ == 0) writer_->finish(taken->turn, std::move(taken->head), do_all_write_ ? ranks_ : 1);
+  std::optional<SnapshotWriter>& writer = terms_.back().writer;
+  if (!taken || !writer) return;
+  writer->write(taken->turn, std::move(taken->part));
+  if (place_ == 0) writer->finish(taken->turn, std::move(taken->head), do_all_write_ ? ranks_ : 1);
 }
 
 void RunSnapshots::wait() {
   hand_over();
-  if (writer_) writer_->wait();
-}
-
-SnapshotFacts RunSnapshots::finish() {
-  wait();
-  const SnapshotCounts counts = writer_ ? writer_->counts() : SnapshotCounts{};
-  SnapshotFacts all = facts_;
-  all.finished = counts.finished;
-  all.failed = begun_ - counts.finished;  // a full disk may not even take another rank's word that it has failed
-  all.bytes = counts.bytes;
-  all.seconds = counts.seconds;
-  all.newest = counts.newest;
-  return all;
+  for (Term& term : terms_) {
+    if (term.writer) term.writer->wait();
+  }
 }
 
 }  // namespace concerto

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <cerrno>
+#include <span>
 #include <thread>
 #include <utility>
 
@@ -12,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 
@@ -22,6 +24,16 @@ namespace {
 
 FileIdentity identity_of_manifest(const std::filesystem::path& model) {
   return identity_of(model_folder(model) / "manifest.json");
+}
+
+/// Returns the kind of lock that the system answers with; F_UNLCK where it refuses.
+int lock_byte(int descriptor, int command, short kind, std::int64_t byte) {
+  struct flock range {};
+  range.l_type = kind;
+  range.l_whence = SEEK_SET;
+  range.l_start = byte;
+  range.l_len = 1;
+  return fcntl(descriptor, command, &range) == 0 ? range.l_type : F_UNLCK;
 }
 
 }  // namespace
@@ -55,6 +67,29 @@ SurvivorsTurn::~SurvivorsTurn() {
   close(descriptor_);
 }
 
+RunPresence::RunPresence(const std::filesystem::path& folder, const std::string& mark)
+    : descriptor_(open(folder.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)),
+      byte_(static_cast<std::int64_t>(checksum(std::as_bytes(std::span(mark))) >> 2U)) {
+  lock_byte(descriptor_, F_OFD_SETLK, F_RDLCK, byte_);
+}
+
+RunPresence::~RunPresence() {
+  if (descriptor_ >= 0) close(descriptor_);
+}
+
+void RunPresence::withdraw() const {
+  lock_byte(descriptor_, F_OFD_SETLK, F_UNLCK, byte_);
+}
+
+bool RunPresence::await_absence(std::chrono::milliseconds limit) const {
+  const auto end = std::chrono::steady_clock::now() + limit;
+  while (lock_byte(descriptor_, F_OFD_GETLK, F_WRLCK, byte_) != F_UNLCK) {
+    if (std::chrono::steady_clock::now() >= end) return false;
+    std::this_thread::sleep_for(std::chrono::milliseconds(20));
+  }
+  return true;
+}
+
 void mark_as_salvaged(Model& model, const std::string& mark) {
   auto trained = nlohmann::ordered_json::parse(model.trained_json);
   trained["failed_run"] = mark;
@@ -81,7 +116,7 @@ std::vector<std::filesystem::path> ModelPlaces::models() const {
 std::optional<std::filesystem::path> ModelPlaces::newcomer(const std::string& mark) const {
   for (const std::filesystem::path& model : models()) {
     if (std::ranges::find(before_, identity_of_manifest(model)) != before_.end()) continue;
-    if (mark.empty() || json_text(read_manifest(model), "/trained/failed_run") == mark) return model;
+    if (json_text(read_manifest(model), "/trained/failed_run").value_or("") == mark) return model;
   }
   return std::nullopt;
 }

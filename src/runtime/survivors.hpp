@@ -3,6 +3,7 @@
 #pragma once
 
 #include <chrono>
+#include <cstdint>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -30,6 +31,27 @@ class SurvivorsTurn {
   int descriptor_ = -1;
 };
 
+/// Shows a rank that has lost the store whether its run goes on without it. Each member holds a shared lock on one
+/// byte of the folder around the model, which the run's mark chooses; so no file is made. Network file systems keep the
+/// locks of folders within a machine.
+class RunPresence {
+ public:
+  /// Where the folder cannot be opened or locked, nobody is seen.
+  RunPresence(const std::filesystem::path& folder, const std::string& mark);
+  ~RunPresence();
+  RunPresence(const RunPresence&) = delete;
+  RunPresence& operator=(const RunPresence&) = delete;
+
+  /// The run is over for this rank.
+  void withdraw() const;
+  /// Waits up to `limit` for all others to withdraw or die. False: some have not.
+  [[nodiscard]] bool await_absence(std::chrono::milliseconds limit) const;
+
+ private:
+  int descriptor_;
+  std::int64_t byte_;
+};
+
 /// The model's manifest will say that the run of this mark has failed.
 void mark_as_salvaged(Model& model, const std::string& mark);
 
@@ -37,7 +59,7 @@ void mark_as_salvaged(Model& model, const std::string& mark);
 class ModelPlaces {
  public:
   explicit ModelPlaces(std::vector<std::filesystem::path> places);
-  /// A model or version that has come since: one that bears `mark`, or any if that is empty.
+  /// A model or version that has come since: one that bears `mark`, or none if that is empty.
   [[nodiscard]] std::optional<std::filesystem::path> newcomer(const std::string& mark) const;
 
  private:

@@ -20,8 +20,9 @@ namespace concerto {
 /// Refuses training that does not fit: by the GPU's memory first, since it may leave the work to the cpu; then by the
 /// host's. `rank_bytes`: what a rank of several takes of that beyond one process; `local_ranks`: how many such
 /// share the host. Error{kOutOfMemory}, which names the rank and the memory that would do.
+/// `elastic_bytes`: the part of `rank_bytes` that a job which ends at its first loss does without.
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine,
                              const std::function<std::uint64_t(const MemoryShape&)>& rank_bytes = {},
-                             unsigned local_ranks = 1);
+                             unsigned local_ranks = 1, std::uint64_t elastic_bytes = 0);
 
 }  // namespace concerto

@@ -352,6 +352,7 @@ class Runner::Impl {
       append(settings, network->settings());
     }
     std::vector<std::string> command = {launcher_.string(), "--nproc-per-node", std::to_string(of.ranks)};
+    append(command, {"--max-restarts", "0"});  // a run that has lost a rank measures something else
     // Ranks that wait for their pace leave processors to others.
     if (config.emulation.pace > 0.0) append(command, {"--bind", "none"});
     append(command, {"--", program_.string(), "train", sweep_.train});

@@ -21,6 +21,7 @@ class AlternatingWay final : public ShardedWay {
     for (const RowRange rows :
          calls_of_round(*mine.shards, run_.sharding.rank, step.round, run_.backend.work_per_second())) {
       solve_own_rows(run_, step.side, rows, gram_.get(), run_.momentum);
+      mine.stamp(rows, step.epoch);
       mine.packed.pack(mine.host, rows);
     }
   }

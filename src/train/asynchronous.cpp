@@ -7,9 +7,9 @@
 #include <cstring>
 
 #include "concerto/base/check.hpp"
-#include "concerto/base/thread_pool.hpp"
 #include "concerto/train/shards.hpp"
 
+#include "asynchronous_impl.hpp"
 #include "packed_rows.hpp"
 #include "quantized_rows.hpp"
 #include "solver_steps.hpp"
@@ -92,82 +92,6 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
   return plan;
 }
 
-class AsynchronousTrainer::Impl {
- public:
-  Impl(Backend& backend, const Dataset& data, const TrainOptions& options, const std::optional<WarmStart>& warm_start,
-       const BlockPlan& plan);
-
-  void resume(TrainingState state);
-  void own(std::span<const BlockId> blocks);
-  void prepare(const BlockStep& step, const Replicator& replicator);
-  void run(const BlockStep& step);
-  bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);
-  void copy_row(BlockId block, RowIndex row, std::span<float> to) const;
-  [[nodiscard]] std::size_t row_values() const noexcept { return options_.rank + (options_.objective.biases ? 1 : 0); }
-  std::span<const std::byte> payload(const ReplicaMessage& message);
-  [[nodiscard]] std::uint64_t digest(BlockId block) const;
-  [[nodiscard]] std::span<const float> state(BlockId block) const noexcept { return states_[block]; }
-  [[nodiscard]] const FactorTable& table(Side side);
-  [[nodiscard]] std::span<const float> rates(Side side) const noexcept { return sides_[index(side)].transit.state; }
-
- private:
-  struct TableSide {
-    CompressedMatrix entries;  ///< of own rows
-    std::unique_ptr<Buffer> ratings;
-    std::unique_ptr<Buffer> table;  ///< what steps read
-    HostRows transit;               ///< room for what goes between states and backend; not to be used beside run()
-    std::vector<EntryIndex> counts;
-  };
-  /// The entries of own users and one step's items, for sgd.
-  struct Grid {
-    std::vector<BlockId> blocks;
-    CompressedMatrix by_user;
-    CompressedMatrix by_item;
-    std::unique_ptr<Buffer> buffer;
-  };
-
-  [[nodiscard]] static std::size_t index(Side side) noexcept { return static_cast<std::size_t>(side); }
-  [[nodiscard]] TableSide& side_of(BlockId block) noexcept { return sides_[index(plan_.blocks[block].table)]; }
-  [[nodiscard]] bool is_quantized() const noexcept { return plan_.precision == Precision::kInt16; }
-  [[nodiscard]] bool is_sgd() const noexcept { return options_.solver == SolverKind::kSgd; }
-  [[nodiscard]] std::size_t floats_of(BlockId block) const noexcept {
-    return std::size_t{plan_.rows[block].size()} * row_floats(options_);
-  }
-  void load(const Dataset& data, Side side, const FactorTable* warm);
-  /// To what other ranks will have of it, where rows are quantized. The backend has it exact, and so is stale.
-  void round_state(BlockId block);
-  /// Rows of a state, and back.
-  void gather(BlockId block, const HostRows& from, std::span<float> to) const;
-  void scatter(BlockId block, std::span<const float> from, HostRows& to) const;
-  /// What steps are to read of the block.
-  [[nodiscard]] Floats view(BlockId block, const Replicator& replicator) const;
-  /// The rows of `blocks`, ascending, from transit to the backend.
-  void write(std::span<const BlockId> blocks);
-  /// What the backend has of the blocks' rows, to results_; take_results: from transit, where it has been read to.
-  void read_results(std::span<const BlockId> blocks);
-  void take_results(std::span<const BlockId> blocks);
-  void begin_read(TableSide& side, RowRange rows);
-  void solve(const BlockStep& step);
-  void descend(const BlockStep& step);
-  Grid& grid_of(const BlockStep& step);
-
-  Backend& backend_;
-  const Dataset& data_;
-  TrainOptions options_;
-  const BlockPlan& plan_;
-  std::array<TableSide, 2> sides_;
-  std::vector<Floats> states_;  ///< by block
-  std::vector<Floats> sealed_;  ///< empty: none
-  std::vector<Floats> open_;
-  /// Of the last step: a result, or with sgd what it has added; there, until it has run, what it reads.
-  std::vector<Floats> results_;
-  std::vector<std::byte> packed_;  ///< the last payload, where rows are quantized
-  std::vector<bool> is_stale_;     ///< the backend has something else than what is to be read
-  std::vector<bool> is_own_;
-  std::vector<Grid> grids_;
-  std::uint32_t epochs_before_ = 0;
-};
-
 AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const TrainOptions& options,
                                 const std::optional<WarmStart>& warm_start, const BlockPlan& plan)
     : backend_(backend),
@@ -178,11 +102,10 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
       sealed_(plan.rows.size()),
       open_(plan.rows.size()),
       results_(plan.rows.size()),
-      is_stale_(plan.rows.size()),
-      is_own_(plan.rows.size()) {
+      is_stale_(plan.rows.size()) {
   check_options(options);
-  load(data, Side::kUsers, warm_start ? warm_start->users : nullptr);
-  load(data, Side::kItems, warm_start ? warm_start->items : nullptr);
+  draw(data, Side::kUsers, warm_start ? warm_start->users : nullptr);
+  draw(data, Side::kItems, warm_start ? warm_start->items : nullptr);
   for (BlockId b = 0; b < plan.rows.size(); ++b) {
     states_[b].resize(floats_of(b));
     gather(b, side_of(b).transit, states_[b]);
@@ -191,7 +114,7 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
   own({});
 }
 
-void AsynchronousTrainer::Impl::load(const Dataset& data, Side side, const FactorTable* warm) {
+void AsynchronousTrainer::Impl::draw(const Dataset& data, Side side, const FactorTable* warm) {
   TableSide& mine = sides_[index(side)];
   mine.transit.factors = start_values(options_, side, data.lengths(side), warm);
   mine.counts = counts_of(data.lengths(side));
@@ -213,39 +136,6 @@ void AsynchronousTrainer::Impl::resume(TrainingState state) {
     write(std::span(&b, 1));
     round_state(b);
   }
-}
-
-void AsynchronousTrainer::Impl::own(std::span<const BlockId> blocks) {
-  std::array<std::vector<RowRange>, 2> rows;
-  std::vector<BlockId> sorted(blocks.begin(), blocks.end());
-  std::ranges::sort(sorted);
-  for (const BlockId b : sorted) {
-    auto& ranges = rows[index(plan_.blocks[b].table)];
-    if (!ranges.empty() && ranges.back().end == plan_.rows[b].begin) {
-      ranges.back().end = plan_.rows[b].end;
-    } else {
-      ranges.push_back(plan_.rows[b]);
-    }
-  }
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    TableSide& mine = sides_[index(side)];
-    mine.ratings.reset();
-    if (is_sgd() && side == Side::kItems) continue;  // its entries are those of own users
-    mine.entries = data_.rows(side, rows[index(side)]);
-    if (!is_sgd()) mine.ratings = backend_.load_ratings(mine.entries.view());
-  }
-  grids_.clear();
-  // With sgd nobody else's users are in the backend; as initial values they are already.
-  std::vector<BlockId> taken_over;
-  for (const BlockId b : sorted) {
-    const bool is_new = !is_own_[b] && is_stale_[b];
-    if (!is_sgd() || plan_.blocks[b].table != Side::kUsers || !is_new) continue;
-    scatter(b, states_[b], side_of(b).transit);
-    taken_over.push_back(b);
-  }
-  write(taken_over);
-  is_own_.assign(plan_.rows.size(), false);
-  for (const BlockId b : sorted) is_own_[b] = true;
 }
 
 void AsynchronousTrainer::Impl::round_state(BlockId block) {
@@ -298,13 +188,16 @@ Floats AsynchronousTrainer::Impl::view(BlockId block, const Replicator& replicat
 }
 
 void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator& replicator) {
+  if (step.is_recovery) return prepare_recovery(step, replicator);
+  note_owners(replicator);
   std::vector<BlockId> stale;
-  // sgd reads the items of the step alone; what is stale of others waits until it is their turn. Only there are deltas.
+  // sgd reads own users and the items of the step; what is stale of others waits until it is their turn. Only there are
+  // deltas.
   for (BlockId b = 0; b < plan_.rows.size(); ++b) {
     const bool is_in_step = std::ranges::find(step.blocks, b) != step.blocks.end();
     if (is_sgd() && is_in_step) results_[b] = view(b, replicator);
-    if (!is_stale_[b] || (is_sgd() && !is_in_step)) continue;
-    scatter(b, is_sgd() ? results_[b] : states_[b], side_of(b).transit);
+    if (!is_stale_[b] || (is_sgd() && !is_in_step && !replicator.is_at_work(b))) continue;
+    scatter(b, is_sgd() && is_in_step ? results_[b] : states_[b], side_of(b).transit);
     stale.push_back(b);
   }
   write(stale);
@@ -356,23 +249,6 @@ void AsynchronousTrainer::Impl::read_results(std::span<const BlockId> blocks) {
   take_results(blocks);
 }
 
-AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockStep& step) {
-  const auto found = std::ranges::find(grids_, step.blocks, &Grid::blocks);
-  if (found != grids_.end()) return *found;
-  Grid& grid = grids_.emplace_back();
-  grid.blocks = step.blocks;
-  std::vector<RowRange> columns;
-  for (const BlockId b : step.blocks) columns.push_back(plan_.rows[b]);
-  std::ranges::sort(columns, {}, &RowRange::begin);
-  ThreadPool one(1);
-  const CompressedMatrix all = transpose(sides_[index(Side::kUsers)].entries.view(), one);
-  grid.by_item = keep_rows(all.view(), columns);
-  grid.by_user = transpose(grid.by_item.view(), one);
-  grid.buffer = backend_.load_grid(grid.by_user.view(), grid.by_item.view(),
-                                   {sides_[index(Side::kUsers)].counts, sides_[index(Side::kItems)].counts});
-  return grid;
-}
-
 void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
   const auto count = static_cast<std::uint32_t>(plan_.rows.size());
   backend_.sgd_epoch(sgd_step(
@@ -407,7 +283,6 @@ bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<c
     merge_into_state(delta);
     delta.clear();
   };
-  is_stale_[b] = effect.kind != ReplicaEffectKind::kReplace;  // which the backend has made
   switch (effect.kind) {
     case ReplicaEffectKind::kInstall:
       if (!received(states_[b])) return false;
@@ -415,6 +290,11 @@ bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<c
     case ReplicaEffectKind::kReplace:
       // sgd's own users are published as the backend has them.
       if (is_sgd()) read_results(std::span(&b, 1));
+      states_[b].swap(results_[b]);
+      is_stale_[b] = false;  // the backend has made it
+      round_state(b);
+      return true;
+    case ReplicaEffectKind::kRecover:
       states_[b].swap(results_[b]);
       round_state(b);
       break;
@@ -445,8 +325,9 @@ bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<c
       sealed_[b].clear();
       break;
     default:
-      break;
+      return true;
   }
+  is_stale_[b] = true;
   return true;
 }
 
@@ -498,6 +379,15 @@ void AsynchronousTrainer::own(std::span<const BlockId> blocks) {
 }
 void AsynchronousTrainer::prepare(const BlockStep& step, const Replicator& replicator) {
   impl_->prepare(step, replicator);
+}
+void AsynchronousTrainer::resume_after(std::uint32_t epochs) noexcept {
+  impl_->resume_after(epochs);
+}
+void AsynchronousTrainer::load(const BlockStep& step) {
+  impl_->load(step);
+}
+Recovery AsynchronousTrainer::recover(const BlockStep& step, const TrainingState* snapshot) {
+  return impl_->recover(step, snapshot);
 }
 void AsynchronousTrainer::run(const BlockStep& step) {
   impl_->run(step);

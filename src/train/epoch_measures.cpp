@@ -20,6 +20,7 @@ constexpr std::uint64_t kStops = 1;
 constexpr std::uint64_t kNotFinite = 2;
 constexpr std::uint64_t kStateIsDue = 4;
 constexpr std::uint64_t kTakerIsBusy = 8;
+constexpr std::uint64_t kAdjourns = 16;
 
 bool ranks_items(const TrainOptions& options) {
   return std::ranges::any_of(options.metrics, &Metric::is_ranking) ||
@@ -42,7 +43,7 @@ std::size_t EpochMeasures::sums_of(const TableShards& shards) const noexcept {
   return (shards.rows + size - 1) / size;
 }
 
-void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish) {
+void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool adjourn) {
   plan_ = std::move(plan);
   loss_seconds_ = 0.0;
   layout_ = {};
@@ -70,7 +71,7 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish) {
   std::size_t at = layout_.segment(run_.sharding.rank);
   put_word(sums_, at,
            (stop ? kStops : 0) | (are_own_finite() ? 0 : kNotFinite) | (wish.is_due ? kStateIsDue : 0) |
-               (wish.is_busy ? kTakerIsBusy : 0));
+               (wish.is_busy ? kTakerIsBusy : 0) | (adjourn ? kAdjourns : 0));
   at += sizeof(std::uint64_t);
   if (test) test->write(std::span(sums_).subspan(at, layout_.test_bytes));
   at += layout_.test_bytes;
@@ -158,13 +159,14 @@ void EpochMeasures::compare_digests(std::uint32_t epoch) const {
       const Rank owner = shards->owners[b];
       std::string differing;
       for (Rank r = 0; r < run_.sharding.ranks; ++r) {
-        if (digest(r) != digest(owner)) differing += fmt::format("{}{}", differing.empty() ? "" : ", ", r);
+        if (digest(r) == digest(owner)) continue;
+        differing += fmt::format("{}{}", differing.empty() ? "" : ", ", run_.sharding.rank_at(r));
       }
       if (differing.empty()) continue;
       throw Error(ErrorCode::kCorrupt,
                   fmt::format("{}: block {} of {} (rows {} to {}) is not what its owner, rank {}, has on rank {}",
                               kCopiesDiffer, b, shards == &run_.plan.users ? "users" : "items", shards->blocks[b].begin,
-                              shards->blocks[b].end, owner, differing),
+                              shards->blocks[b].end, run_.sharding.rank_at(owner), differing),
                   fmt::format("epoch {}", epoch));
     }
   }
@@ -245,6 +247,10 @@ bool EpochMeasures::does_any_say(std::uint64_t flag) const {
 
 bool EpochMeasures::does_anyone_stop() const {
   return does_any_say(kStops);
+}
+
+bool EpochMeasures::does_anyone_adjourn() const {
+  return does_any_say(kAdjourns);
 }
 
 bool EpochMeasures::is_state_wanted() const {

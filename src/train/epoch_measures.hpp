@@ -29,7 +29,7 @@ class EpochMeasures {
   explicit EpochMeasures(TrainingRun& run);
 
   /// Fills in this rank's share; `stop`: it has been asked to stop.
-  void measure(MeasurePlan plan, bool stop, StateWish wish = {});
+  void measure(MeasurePlan plan, bool stop, StateWish wish = {}, bool adjourn = false);
   [[nodiscard]] Exchange exchange() { return {sums_, blocks()}; }
 
   // After the exchange.
@@ -40,6 +40,7 @@ class EpochMeasures {
   [[nodiscard]] std::optional<MetricValues> test() const;
   [[nodiscard]] std::optional<MetricValues> validation() const;
   [[nodiscard]] bool does_anyone_stop() const;
+  [[nodiscard]] bool does_anyone_adjourn() const;
   [[nodiscard]] bool is_state_wanted() const;
   /// All rows of all ranks.
   [[nodiscard]] bool is_finite() const;

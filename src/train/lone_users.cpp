@@ -73,18 +73,10 @@ void settle_users_of(TrainingRun& run, Rank owner) {
   solve_users(run, run.options, entries.view(), users);
 }
 
-RowIndex remake_users_of(TrainingRun& run, Rank owner) {
-  TrainOptions exactly = run.options;
-  exactly.solver = SolverKind::kAls;
-  // Without a penalty, which sgd can do without, a short row's system is singular.
-  const bool can_factor = exactly.rank <= kMaxCholeskyRank && run.objective.regularization > 0.0;
-  exactly.inner = can_factor ? InnerSolver::kCholesky : InnerSolver::kCg;
-  exactly.cg_steps = 64;
-  exactly.cg_tolerance = 1e-3;
-  const std::vector<RowRange> users = owned_rows(run.plan.users, owner);
+RowIndex remake_users(TrainingRun& run, std::span<const RowRange> users) {
   const CompressedMatrix taken = run.data.rows(Side::kUsers, users);
   const CompressedRows entries = taken.view();
-  solve_users(run, exactly, entries, users);
+  solve_users(run, exact_solver(run.options), entries, users);
   if (run.options.nonnegative) {
     ThreadPool pool(run.options.threads > 0 ? run.options.threads : default_threads());
     for (const RowRange rows : users) {
@@ -96,6 +88,19 @@ RowIndex remake_users_of(TrainingRun& run, Rank owner) {
     }
   }
   return RowLengths(entries).rows_with_entries();
+}
+
+std::vector<float> estimate_user_rates(TrainingRun& run) {
+  const std::vector<float> of_items = run.rates(Side::kItems);
+  if (of_items.empty()) return {};
+  const double growth = std::accumulate(of_items.begin(), of_items.end(), -static_cast<double>(of_items.size()));
+  const double of_entry = growth / static_cast<double>(run.data.entries());
+  const RowLengths lengths = run.data.lengths(Side::kUsers);
+  std::vector<float> rates(lengths.rows);
+  for (RowIndex r = 0; r < lengths.rows; ++r) {
+    rates[r] = static_cast<float>(1.0 + of_entry * static_cast<double>(lengths.count(r)));
+  }
+  return rates;
 }
 
 }  // namespace concerto

@@ -3,6 +3,9 @@
 // damaged.
 #pragma once
 
+#include <span>
+#include <vector>
+
 #include "concerto/base/ids.hpp"
 
 #include "training_run.hpp"
@@ -12,8 +15,12 @@ namespace concerto {
 /// One more half-sweep of als or subspace over the users of `owner`, without momentum.
 void settle_users_of(TrainingRun& run, Rank owner);
 
-/// Makes the users of `owner` from nothing but the items and their entries, with any solver; returns how many have
+/// Makes these users from nothing but the items and their entries, with any solver; returns how many have
 /// entries.
-RowIndex remake_users_of(TrainingRun& run, Rank owner);
+RowIndex remake_users(TrainingRun& run, std::span<const RowRange> users);
+
+/// Rates for users that were made so, of all rows; none unless the solver is sgd. An entry is taken to have added as
+/// much to its user's as to its item's: with the rate of a new row, the first steps would undo the solution.
+[[nodiscard]] std::vector<float> estimate_user_rates(TrainingRun& run);
 
 }  // namespace concerto

@@ -39,9 +39,13 @@ class RotatingWay final : public ShardedWay {
     }
   }
 
-  void begin_sweep(Side) override { run_.advance(1); }
+  void begin_sweep(Side) override {
+    stamp(kNoClock);
+    run_.advance(1);
+  }
 
   void run_step(const StepId& step) override {
+    epoch_ = step.epoch;
     const std::uint32_t part = rotation_.part(run_.sharding.rank, step.epoch, step.round);
     run_.backend.sgd_epoch(sgd_step(run_.options, run_.objective, step.epoch, part, rotation_.parts(),
                                     {grids_[part].blocks.get(), run_.users.table.get(), run_.items.table.get()}));
@@ -84,6 +88,7 @@ class RotatingWay final : public ShardedWay {
     for (const RowRange rows : run_.items.own) {
       run_.items.is_finite = run_.items.is_finite && all_finite(run_.items.host.factors, rows);
     }
+    if (epoch_ > 0) stamp(epoch_);
   }
 
   void settle() override { CONCERTO_CHECK(false, "sgd has no momentum to settle"); }
@@ -108,6 +113,12 @@ class RotatingWay final : public ShardedWay {
     std::unique_ptr<Buffer> blocks;
   };
 
+  /// All that an epoch changes here.
+  void stamp(std::uint32_t clock) {
+    run_.items.stamp(run_.items.all_rows(), clock);
+    for (const RowRange rows : run_.users.own) run_.users.stamp(rows, clock);
+  }
+
   void take_up(std::uint32_t part) {
     run_.items.packed.unpack(parts_[part], run_.items.host);
     run_.items.write(run_.backend, parts_[part]);
@@ -116,6 +127,7 @@ class RotatingWay final : public ShardedWay {
 
   TrainingRun& run_;
   Rotation rotation_;
+  std::uint32_t epoch_ = 0;  ///< of the last step
   std::vector<RowRange> parts_;
   std::vector<EntryIndex> user_counts_;
   std::vector<EntryIndex> item_counts_;

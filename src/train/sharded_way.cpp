@@ -52,6 +52,7 @@ void install_rows_of_round(TrainingRun& run, const StepId& step) {
     for (const RowRange rows : rows_of_round(*mine.shards, rank, step.round)) {
       mine.packed.unpack(rows, mine.host);
       mine.write(run.backend, rows);
+      mine.stamp(rows, step.epoch);
       run.advance(rows.size());
     }
   }

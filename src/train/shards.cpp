@@ -3,7 +3,10 @@
 
 #include <algorithm>
 #include <cmath>
+#include <iterator>
 #include <limits>
+#include <numeric>
+#include <utility>
 
 #include "concerto/base/check.hpp"
 #include "concerto/compute/sgd_order.hpp"
@@ -28,25 +31,24 @@ std::vector<double> ends_of_rounds(std::uint32_t rounds) {
   return ends;
 }
 
-/// Gives each of a rank's blocks its round, along ends_of_rounds().
-void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds) {
-  const std::vector<double> ends = ends_of_rounds(rounds);
-  std::vector<double> total(ranks, 0.0);
-  std::vector<double> before(ranks, 0.0);
-  for (std::size_t b = 0; b < shards.blocks.size(); ++b) total[shards.owners[b]] += shards.work[b];
-  shards.rounds.resize(shards.blocks.size());
-  for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
-    const Rank owner = shards.owners[b];
-    const double middle = before[owner] + shards.work[b] / 2;
-    const double share = total[owner] > 0.0 ? middle / total[owner] : 0.0;
-    const auto round = static_cast<std::uint32_t>(std::ranges::upper_bound(ends, share) - ends.begin());
-    shards.rounds[b] = std::min(rounds - 1, round);
-    before[owner] += shards.work[b];
+/// Adds to `moved` what each lineup moves.
+std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::span<const Lineup> lineups,
+                              std::span<std::uint32_t> moved) {
+  std::vector<Rank> owners = place_blocks(blocks, lineups.front());
+  for (std::size_t k = 1; k < lineups.size(); ++k) {
+    if (lineups[k] == lineups[k - 1]) continue;
+    Lineup newcomers;
+    std::ranges::set_difference(lineups[k], lineups[k - 1], std::back_inserter(newcomers));
+    const std::vector<Rank> before = std::exchange(owners, place_after_change(blocks, lineups[k], owners, newcomers));
+    for (std::size_t b = 0; b < owners.size(); ++b) moved[k] += owners[b] != before[b] ? 1 : 0;
   }
+  const Lineup& last = lineups.back();
+  for (Rank& owner : owners) owner = static_cast<Rank>(std::ranges::lower_bound(last, owner) - last.begin());
+  return owners;
 }
 
-TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel& work, Rank ranks,
-                          std::uint32_t rounds) {
+TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel& work, std::span<const Lineup> lineups,
+                          ShardPlan& plan) {
   TableShards shards;
   shards.rows = lengths.rows;
   if (lengths.rows == 0) return shards;
@@ -57,10 +59,8 @@ TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel&
     shards.work.push_back(work_of(lengths, rows, work));
     placed.push_back({static_cast<std::uint64_t>(side) << 32 | chunk, shards.work.back()});
   }
-  std::vector<Rank> members(ranks);
-  for (Rank r = 0; r < ranks; ++r) members[r] = r;
-  shards.owners = place_blocks(placed, members);
-  deal_rounds(shards, ranks, rounds);
+  shards.owners = place_along(placed, lineups, plan.moved);
+  deal_rounds(shards, plan.ranks, plan.rounds);
   return shards;
 }
 
@@ -88,13 +88,39 @@ std::vector<RowRange> joined(const TableShards& shards, Chosen is_chosen,
 
 ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work, Rank ranks,
                       std::uint32_t rounds) {
-  CONCERTO_CHECK(ranks > 0 && rounds > 0, "a run of no ranks or no rounds");
+  Lineup all(ranks);
+  std::iota(all.begin(), all.end(), Rank{0});
+  return plan_shards_after(by_user, by_item, work, std::span(&all, 1), rounds);
+}
+
+ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
+                            std::span<const Lineup> lineups, std::uint32_t rounds) {
+  CONCERTO_CHECK(!lineups.empty() && !lineups.back().empty() && rounds > 0, "a run of no ranks or no rounds");
   ShardPlan plan;
-  plan.ranks = ranks;
+  plan.ranks = static_cast<Rank>(lineups.back().size());
   plan.rounds = rounds;
-  plan.users = cut_and_place(by_user, Side::kUsers, work, ranks, rounds);
-  plan.items = cut_and_place(by_item, Side::kItems, work, ranks, rounds);
+  plan.moved.resize(lineups.size());
+  plan.users = cut_and_place(by_user, Side::kUsers, work, lineups, plan);
+  plan.items = cut_and_place(by_item, Side::kItems, work, lineups, plan);
   return plan;
+}
+
+void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const std::vector<bool>& is_solved) {
+  const auto is_due = [&](std::size_t b) { return is_solved.empty() || !is_solved[b]; };
+  const std::vector<double> ends = ends_of_rounds(rounds);
+  std::vector<double> total(ranks, 0.0);
+  std::vector<double> before(ranks, 0.0);
+  for (std::size_t b = 0; b < shards.blocks.size(); ++b) total[shards.owners[b]] += is_due(b) ? shards.work[b] : 0.0;
+  shards.rounds.assign(shards.blocks.size(), rounds);
+  for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
+    if (!is_due(b)) continue;
+    const Rank owner = shards.owners[b];
+    const double middle = before[owner] + shards.work[b] / 2;
+    const double share = total[owner] > 0.0 ? middle / total[owner] : 0.0;
+    const auto round = static_cast<std::uint32_t>(std::ranges::upper_bound(ends, share) - ends.begin());
+    shards.rounds[b] = std::min(rounds - 1, round);
+    before[owner] += shards.work[b];
+  }
 }
 
 std::vector<RowRange> owned_rows(const TableShards& shards, Rank rank) {

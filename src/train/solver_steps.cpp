@@ -41,6 +41,16 @@ double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch) {
   return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options.epochs - epoch)});
 }
 
+TrainOptions exact_solver(TrainOptions options) {
+  options.solver = SolverKind::kAls;
+  // Without a penalty, which sgd can do without, a short row's system is singular.
+  const bool can_factor = options.rank <= kMaxCholeskyRank && options.objective.regularization > 0.0;
+  options.inner = can_factor ? InnerSolver::kCholesky : InnerSolver::kCg;
+  options.cg_steps = 64;
+  options.cg_tolerance = 1e-3;
+  return options;
+}
+
 void solve_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,
                 RowRange rows, double momentum) {
   if (options.solver == SolverKind::kSubspace) {

@@ -17,6 +17,9 @@ namespace concerto {
 /// still lowers it.
 [[nodiscard]] double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch);
 
+/// The options under which one half-sweep makes rows from nothing but their entries and the other table.
+[[nodiscard]] TrainOptions exact_solver(TrainOptions options);
+
 /// What a half-sweep of als or subspace reads and writes.
 struct HalfSweep {
   const Buffer* ratings = nullptr;  ///< by the rows of `target`

@@ -61,6 +61,7 @@ class SummingWay final : public ShardedWay {
       for (const RowRange rows :
            calls_of_round(run_.plan.users, run_.sharding.rank, step.round, run_.backend.work_per_second())) {
         solve_own_rows(run_, Side::kUsers, rows, items_gram_.get(), run_.momentum);
+        run_.users.stamp(rows, step.epoch);
       }
       return;
     }
@@ -120,6 +121,7 @@ class SummingWay final : public ShardedWay {
                                   .cg_tolerance = run_.options.cg_tolerance});
       systems = systems.subspan(rows.size() * layout_.floats());
       run_.items.read_solved(run_.backend, rows);
+      run_.items.stamp(rows, step.epoch);
       run_.items.packed.pack(run_.items.host, rows);
       run_.advance(rows.size());
     }

@@ -25,7 +25,7 @@ double seconds_between(Clock::time_point begin, Clock::time_point end) {
 }  // namespace
 
 Training::Training(TrainingRun& run, TrainingWay& way)
-    : run_(run), way_(way), measures_(run), stop_metrics_(stop_metrics(run.options)) {}
+    : run_(run), way_(&way), measures_(run), stop_metrics_(stop_metrics(run.options)) {}
 
 /// Doubles: the sum of the values of each chunk of users, for the mean that explicit objectives have; then of each rank
 /// its least and its greatest value.
@@ -63,17 +63,27 @@ Exchange Training::facts() {
 
 void Training::take_facts() {
   const std::size_t chunks = chunk_count(run_.plan.users.rows);
+  double mean = run_.objective.mean;
   if (!run_.objective.is_implicit() && run_.data.entries() > 0) {
-    run_.objective.mean = tree_sum(doubles_at(facts_, 0, chunks)) / static_cast<double>(run_.data.entries());
+    mean = tree_sum(doubles_at(facts_, 0, chunks)) / static_cast<double>(run_.data.entries());
   }
-  if (run_.data.has_values()) take_range(chunks);
+  take_facts(mean, run_.data.has_values() ? range_of_facts(chunks) : ValueRange{});
+}
+
+void Training::take_facts(double mean, ValueRange values) {
+  run_.objective.mean = mean;
+  values_ = values;
+  if (run_.data.has_values() && run_.options.clip_to_range) {
+    run_.low = values_.low;
+    run_.high = values_.high;
+  }
   has_facts_ = true;
   require_meaning(run_.objective, values_);
   highest_loss_ = highest_loss(run_.objective, values_, run_.data.entries());
 }
 
 /// Of the facts, what stands behind the sums of `chunks`.
-void Training::take_range(std::size_t chunks) {
+ValueRange Training::range_of_facts(std::size_t chunks) const {
   double low = std::numeric_limits<double>::infinity();
   double high = -low;
   for (Rank r = 0; r < run_.sharding.ranks; ++r) {
@@ -81,20 +91,18 @@ void Training::take_range(std::size_t chunks) {
     low = std::min(low, range[0]);
     high = std::max(high, range[1]);
   }
-  values_ = {static_cast<float>(low), static_cast<float>(high)};
-  if (!run_.options.clip_to_range) return;
-  run_.low = values_.low;
-  run_.high = values_.high;
+  return {static_cast<float>(low), static_cast<float>(high)};
 }
 
 void Training::begin_sweep(std::uint32_t epoch, Side side) {
   if (side == Side::kItems) {
     epoch_begin_ = Clock::now();
     has_backend_kept_ = false;
+    have_steps_ended_ = false;
     run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
     if (run_.options.accelerate) run_.momentum = accelerating_momentum(run_.options, epoch);
   }
-  way_.begin_sweep(side);
+  way_->begin_sweep(side);
 }
 
 bool Training::is_evaluated(std::uint32_t epoch) const {
@@ -130,15 +138,20 @@ MeasurePlan Training::plan_of(std::uint32_t epoch) const {
   return plan;
 }
 
-void Training::measure(std::uint32_t epoch, bool stop) {
-  way_.end_epoch();
+void Training::end_steps() {
+  if (!std::exchange(have_steps_ended_, true)) way_->end_epoch();
+}
+
+void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
+  end_steps();
+  have_steps_ended_ = false;
   measure_begin_ = Clock::now();
   record_ = {};
   record_.epoch = epoch;
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
   MeasurePlan plan = plan_of(epoch);
   record_.ranked_one_in = plan.test_one_in;
-  measures_.measure(std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{});
+  measures_.measure(std::move(plan), stop, taker_ != nullptr ? taker_->wish(epoch) : StateWish{}, adjourn);
 }
 
 bool Training::decide(std::uint32_t epoch) {
@@ -163,6 +176,7 @@ bool Training::decide(std::uint32_t epoch) {
   was_stopped_ = !is_last && measures_.does_anyone_stop();
   course_.epoch = epoch;
   stopped_early_ = has_waited_in_vain();
+  if (was_stopped_ || phase_ == Standing::Phase::kUnmeasured) phase_ = Standing::Phase::kOver;
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
   if (options.momentum > 0.0) {  // which the loss guards: it is part of the method
@@ -188,10 +202,7 @@ void Training::show_state() {
   FactorTable none;
   const auto append = [&](Side side, FactorTable& kept, std::vector<float>& rates) {
     TrainedTable& mine = run_.table(side);
-    if (run_.options.solver == SolverKind::kSgd) {
-      rates.resize(mine.shards->rows);
-      run_.backend.read_state(*mine.table, mine.all_rows(), rates);
-    }
+    rates = run_.rates(side);
     const bool is_kept = kept_.epoch == course_.epoch;
     append_arrays(side, is_kept && kept_.is_aside ? kept : mine.host.factors, rates, is_kept ? none : kept,
                   view.arrays);
@@ -216,6 +227,8 @@ void Training::resume(TrainingState state) {
     mine.host.factors = std::move(state.of(side).factors);
     mine.write(run_.backend, mine.all_rows());
     mine.write_rates(run_.backend, state.of(side).rates);
+    mine.stamp(mine.all_rows(), state.course.epoch);
+    mine.kept_clocks.assign(mine.clocks.size(), state.course.best_epoch);
   }
   course_ = std::move(state.course);
   if (course_.best_epoch == course_.epoch) {
@@ -232,7 +245,7 @@ void Training::resume(TrainingState state) {
 }
 
 bool Training::is_best(double score) const {
-  if (!stops_early() || kept_.epoch == 0) return true;
+  if (!stops_early() || kept_.epoch == 0 || phase_ == Standing::Phase::kUnmeasured) return true;
   return stop_metrics_.front().higher_is_better() ? score > kept_.score : score < kept_.score;
 }
 
@@ -251,8 +264,10 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   }
   has_backend_kept_ = true;
   kept_.is_aside = false;
+  for (TrainedTable* table : {&run_.users, &run_.items}) table->kept_clocks = table->clocks;
   // On ranks rows pass through the host's tables all through the next epoch, in which another rank may be lost.
-  if (stops_early() || (run_.sharding.ranks > 1 && epoch < run_.options.epochs)) set_kept_aside();
+  const bool has_others = run_.sharding.ranks > 1 || run_.sharding.is_elastic;
+  if (stops_early() || (has_others && epoch < run_.options.epochs)) set_kept_aside();
 }
 
 /// Aside from where the next epoch goes; that writes the whole of the host's tables.
@@ -303,7 +318,9 @@ bool Training::is_kept_unsettled() const {
 bool Training::restore_kept() {
   take_kept_back();
   const bool is_unsettled = is_kept_unsettled();
+  for (TrainedTable* table : {&run_.users, &run_.items}) table->stamp(table->all_rows(), kNoClock);
   if (is_unsettled) {
+    if (run_.sharding.is_elastic) save_kept(Side::kUsers);  // solving them twice would give other bytes
     kept_.test.reset();
     kept_.validation.reset();
   }
@@ -313,7 +330,7 @@ bool Training::restore_kept() {
     run_.users.write(run_.backend, run_.users.all_rows());
     run_.items.write(run_.backend, run_.items.all_rows());
   }
-  if (is_unsettled) way_.settle();
+  if (is_unsettled) way_->settle();
   return is_unsettled;
 }
 
@@ -331,13 +348,28 @@ void Training::keep_unmeasured(std::uint32_t epoch) {
   kept_ = {};
   kept_.epoch = epoch;
   kept_.is_mixed = run_.options.solver != SolverKind::kSgd;
+  phase_ = Standing::Phase::kUnmeasured;
+  for (TrainedTable* table : {&run_.users, &run_.items}) {
+    table->stamp(table->all_rows(), epoch);
+    table->kept_clocks = table->clocks;
+  }
 }
 
 Salvage Training::salvage() {
   take_kept_back();
   TrainedTable& users = run_.users;
-  users.write(run_.backend, users.all_rows());
-  run_.items.write(run_.backend, run_.items.all_rows());
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TrainedTable& mine = run_.table(side);
+    if (is_suspended_) load_kept(side, mine.host.factors);
+    mine.write(run_.backend, mine.all_rows());
+  }
+  // Under other levels blocks may have gone to other owners than the plan's.
+  std::vector<RowRange> lacking;
+  for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
+    const bool is_own = run_.plan.users.owners[b] == run_.sharding.rank;
+    if (is_own && users.kept_clocks[b] != kept_.epoch) lacking.push_back(run_.plan.users.blocks[b]);
+  }
+  RowIndex remade = lacking.empty() ? 0 : remake_users(run_, lacking);
   // The loss of this epoch may not have been looked at. That of own users tells as much.
   double loss = 0.0;
   for (const RowRange rows : users.own) {
@@ -347,10 +379,9 @@ Salvage Training::salvage() {
                         all_finite(run_.items.host.factors, run_.items.all_rows()) &&
                         loss <= highest_loss(run_.objective, values_, users.entries.entries());
   if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
-  RowIndex remade = 0;
   for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
     if (run_.are_users_apart && owner != run_.sharding.rank) {
-      remade += remake_users_of(run_, owner);
+      remade += remake_users(run_, owned_rows(run_.plan.users, owner));
     } else if (is_kept_unsettled()) {
       settle_users_of(run_, owner);
     }

@@ -10,6 +10,9 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <span>
+#include <string>
+#include <string_view>
 #include <utility>
 #include <vector>
 
@@ -28,23 +31,30 @@ class Training {
   /// What all must know of the data before the first epoch: the mean and the range of its values.
   [[nodiscard]] Exchange facts();
   void take_facts();
+  /// Instead, from a rank that has them.
+  void take_facts(double mean, ValueRange values);
+  [[nodiscard]] bool has_facts() const noexcept { return has_facts_; }
 
   /// Before the first epoch.
   void tie(Continuity continuity);
   /// The epoch that is to be trained next; one after the last where none is.
   [[nodiscard]] std::uint32_t next_epoch() const noexcept {
-    return (stopped_early_ ? run_.options.epochs : course_.epoch) + 1;
+    return (stopped_early_ || phase_ == Standing::Phase::kOver ? run_.options.epochs : course_.epoch) + 1;
   }
   /// Of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
 
   /// Items come first in an epoch.
   void begin_sweep(std::uint32_t epoch, Side side);
-  /// The steps of the epoch are done. `stop`: this rank has been asked to stop; then all do, after this epoch.
-  void measure(std::uint32_t epoch, bool stop);
+  /// The steps of the epoch are done: own rows go to the host, unless they have.
+  void end_steps();
+  /// Begins with that. `stop`: this rank has been asked to stop; then all do, after this epoch. `adjourn` likewise.
+  void measure(std::uint32_t epoch, bool stop, bool adjourn = false);
   [[nodiscard]] Exchange sums() { return measures_.exchange(); }
   /// Does training go on after this epoch? Error on divergence, and where copies differ.
   [[nodiscard]] bool decide(std::uint32_t epoch);
+  [[nodiscard]] bool is_adjourned() const { return measures_.does_anyone_adjourn(); }
+  [[nodiscard]] std::span<const EpochRecord> epochs() const noexcept { return course_.epochs; }
   /// The record of the last decided epoch.
   [[nodiscard]] const EpochRecord& last_epoch() const noexcept { return record_; }
   /// Training was stopped within an epoch, of which nothing is kept. Error{kCancelled} if it was the first.
@@ -58,12 +68,28 @@ class Training {
   /// Once.
   [[nodiscard]] TrainResult finish();
 
-  /// The host's tables are blocks of different sweeps, each of `epoch` at least, and nothing more will be measured.
+  /// The host's tables are blocks of different sweeps, each of `epoch` at least. They may yet be measured.
   void keep_unmeasured(std::uint32_t epoch);
   /// 0: none.
   [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return has_facts_ ? kept_.epoch : 0; }
   /// Instead of whatever is left to do, on a rank of several: the result, without the others. Error on divergence.
   [[nodiscard]] Salvage salvage();
+
+  // Where members change, as in sharded.hpp (training_recovery.cpp).
+  struct Progress {
+    double mean = 0.0;
+    ValueRange values;
+    bool was_stopped = false;
+    TrainingCourse course;
+  };
+  [[nodiscard]] std::string encode_progress() const;
+  /// Error{kCorrupt} for other bytes.
+  [[nodiscard]] static Progress parse_progress(std::string_view bytes);
+  [[nodiscard]] Standing standing() const;
+  void suspend();
+  void recompute(std::span<const EpochBlock> users);
+  void restore(const RecoveryPlan& plan, Rank place, Progress progress);
+  void go_by(TrainingWay& way) noexcept { way_ = &way; }
 
  private:
   /// The epoch that is kept. Its factors are in the host's tables, or here where a later epoch may be the worse one, or
@@ -78,9 +104,11 @@ class Training {
     FactorTable items;
     std::optional<MetricValues> test;
     std::optional<MetricValues> validation;
+
+    [[nodiscard]] FactorTable& of(Side side) noexcept { return side == Side::kUsers ? users : items; }
   };
 
-  void take_range(std::size_t chunks);
+  [[nodiscard]] ValueRange range_of_facts(std::size_t chunks) const;
   [[nodiscard]] bool is_evaluated(std::uint32_t epoch) const;
   [[nodiscard]] bool stops_early() const { return run_.options.stop_after > 0 && run_.validation.own != nullptr; }
   [[nodiscard]] RowIndex sampled_one_in() const;
@@ -92,12 +120,15 @@ class Training {
   [[nodiscard]] bool has_waited_in_vain() const;
   void set_kept_aside();
   void take_kept_back();
+  /// From the kept table to the holdings, and back.
+  void save_kept(Side side);
+  void load_kept(Side side, FactorTable& into);
   [[nodiscard]] bool is_kept_unsettled() const;
   void keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
             std::optional<MetricValues> validation);
 
   TrainingRun& run_;
-  TrainingWay& way_;
+  TrainingWay* way_;
   EpochMeasures measures_;
   std::vector<Metric> stop_metrics_;  ///< the one that decides
   std::vector<std::byte> facts_;
@@ -114,6 +145,9 @@ class Training {
   bool has_backend_kept_ = false;  ///< the backend's tables are those of the kept epoch
   bool was_stopped_ = false;
   bool stopped_early_ = false;
+  bool have_steps_ended_ = false;
+  bool is_suspended_ = false;  ///< all is in the holdings, and the tables mean nothing
+  Standing::Phase phase_ = Standing::Phase::kTraining;
 };
 
 }  // namespace concerto

@@ -1,19 +1,19 @@
 // The beginning of a run (see training_run.hpp).
 #include "training_run.hpp"
 
+#include <algorithm>
 #include <future>
-
-#include "solver_steps.hpp"
+#include <utility>
 
 namespace concerto {
 
 TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
                          const SharedHeldOut& validation_part, const TrainOptions& its_options,
-                         const ShardedOptions& its_sharding)
+                         ShardedOptions its_sharding)
     : backend(its_backend),
       data(its_data),
       options(its_options),
-      sharding(its_sharding),
+      sharding(std::move(its_sharding)),
       objective(its_options.objective),
       test{test_part.facts(), nullptr, {}},
       validation{validation_part.facts(), nullptr, {}} {
@@ -24,11 +24,12 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
     require_measurable(validation.whole, options.metrics, "data.validation");
     if (options.stop_after > 0) require_measurable(validation.whole, stop_metrics(options), "data.validation");
   }
-  plan = plan_shards(data.lengths(Side::kUsers), data.lengths(Side::kItems), work_of(options), sharding.ranks,
-                     sharding.rounds);
+  plan = shard_plan(data, options, sharding);
+  holdings = Holdings(plan, options);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     table(side).shards = &plan.of(side);
     table(side).own = owned_rows(plan.of(side), sharding.rank);
+    table(side).clocks.assign(plan.of(side).blocks.size(), 0);
   }
 }
 
@@ -45,6 +46,32 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start) {
     mine.host.factors = values.get();
     mine.write(backend, mine.all_rows());
   }
+}
+
+void TrainedTable::stamp(RowRange rows, std::uint32_t clock) {
+  const std::vector<RowRange>& blocks = shards->blocks;
+  auto b =
+      static_cast<std::size_t>(std::ranges::lower_bound(blocks, rows.begin, {}, &RowRange::begin) - blocks.begin());
+  for (; b < blocks.size() && blocks[b].end <= rows.end; ++b) clocks[b] = clock;
+}
+
+std::vector<float> TrainingRun::rates(Side side) {
+  if (options.solver != SolverKind::kSgd) return {};
+  std::vector<float> all(plan.of(side).rows);
+  backend.read_state(*table(side).table, table(side).all_rows(), all);
+  return all;
+}
+
+void TrainingRun::load_held(Side side, std::span<const std::uint32_t> clocks) {
+  TrainedTable& mine = table(side);
+  std::vector<float> held_rates(options.solver == SolverKind::kSgd ? mine.shards->rows : 0, 1.0F);
+  for (std::uint32_t b = 0; b < clocks.size(); ++b) {
+    const EpochBlock block{side, b, clocks[b]};
+    mine.clocks[b] = holdings.has(block) ? block.epoch : kNoClock;
+    if (holdings.has(block)) holdings.load(block, mine.host.factors, held_rates);
+  }
+  mine.write(backend, mine.all_rows());
+  mine.write_rates(backend, held_rates);
 }
 
 }  // namespace concerto

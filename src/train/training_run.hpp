@@ -8,6 +8,7 @@
 #include <limits>
 #include <memory>
 #include <optional>
+#include <span>
 #include <vector>
 
 #include "concerto/compute/backend.hpp"
@@ -19,6 +20,9 @@
 
 namespace concerto {
 
+/// The clock of a block that is no epoch's version.
+inline constexpr std::uint32_t kNoClock = std::numeric_limits<std::uint32_t>::max();
+
 /// A table: in the backend, on the host, and its rows on their way; with the entries of the rows that this rank owns.
 struct TrainedTable {
   const TableShards* shards = nullptr;
@@ -28,9 +32,13 @@ struct TrainedTable {
   std::unique_ptr<Buffer> ratings;  ///< `entries`, unless they are in the run's grid
   std::unique_ptr<Buffer> table;
   HostRows host;
-  PackedRows packed;      ///< where rows travel
-  bool is_finite = true;  ///< all own rows that were solved so far
+  PackedRows packed;                       ///< where rows travel
+  bool is_finite = true;                   ///< all own rows that were solved so far
+  std::vector<std::uint32_t> clocks;       ///< on ranks, by block: the epoch that left it as it is in the backend
+  std::vector<std::uint32_t> kept_clocks;  ///< the same of the kept table; empty: there is none
 
+  /// Sets the clocks of the blocks within `rows`.
+  void stamp(RowRange rows, std::uint32_t clock);
   [[nodiscard]] bool has_state() const noexcept { return !host.state.empty(); }
   [[nodiscard]] RowRange all_rows() const noexcept { return {0, shards->rows}; }
   /// Rows with all that they are, from the backend to the host, and back.
@@ -65,11 +73,15 @@ struct TrainingRun {
   /// Plans who owns what; tables and entries are still to come. `data` outlives the run. Error for options that
   /// contradict each other, and where a part has nothing to measure on.
   TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
-              const SharedHeldOut& validation_part, const TrainOptions& its_options,
-              const ShardedOptions& its_sharding);
+              const SharedHeldOut& validation_part, const TrainOptions& its_options, ShardedOptions its_sharding);
 
   /// Makes both tables, with their start values.
   void create_tables(const std::optional<WarmStart>& warm_start);
+
+  /// Of all rows, from the backend; none unless the solver is sgd.
+  [[nodiscard]] std::vector<float> rates(Side side);
+  /// Puts these versions, by block, into the host's table and the backend's, as far as they are held.
+  void load_held(Side side, std::span<const std::uint32_t> clocks);
 
   TrainedTable& table(Side side) noexcept { return side == Side::kUsers ? users : items; }
   TrainedTable& other(Side side) noexcept { return table(side == Side::kUsers ? Side::kItems : Side::kUsers); }
@@ -84,6 +96,7 @@ struct TrainingRun {
   float low = std::numeric_limits<float>::lowest();
   float high = std::numeric_limits<float>::max();
   ShardPlan plan;
+  Holdings holdings{plan, options};
   TrainedTable users;
   TrainedTable items;
   std::unique_ptr<Buffer> grid;  ///< of sgd in one process: all entries, and no ratings beside it

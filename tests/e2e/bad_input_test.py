@@ -52,7 +52,7 @@ BAD_SETTINGS = [
     ("unknown precision", {"compute": {"gather": "fp16"}}, ["compute.gather", "fp16", "bf16", "fp32"]),
     ("unknown level", {"replication": {"level": "lazy"}}, ["replication.level", "strong", "bounded", "eventual"]),
     ("a bound of another level", {"replication": {"max_lag": 7}}, ["replication.max_lag", "bounded"]),
-    ("a later key", {"replication": {"replicas": 2}}, ["replication.replicas"]),
+    ("a later key", {"replication": {"block_rows": 2}}, ["replication.block_rows"]),
     ("too little memory", {"compute": {"memory_limit_bytes": 1000000}}, ["memory"]),
 ]
 

@@ -301,7 +301,7 @@ class ClusterTest(LaunchingTest):
     def start_long_run(self, ranks, kind="als"):
         """A run that has reached its third epoch; the launcher and the processes of its ranks by number."""
         self.configure(epochs=1000000, kind=kind)
-        process = self.start("--nproc-per-node", ranks, "--", PROGRAM, "train", "run.toml")
+        process = self.start("--nproc-per-node", ranks, "--max-restarts", 0, "--", PROGRAM, "train", "run.toml")
         seen = []
         while not any("epoch 3/" in line for line in seen):
             line = process.stderr.readline()

@@ -115,13 +115,25 @@ class ContainerTest(ImageTest):
                            "iptables -t mangle -A POSTROUTING -o out -d 198.19.128.0/17")
         self.addCleanup(self.podman.run, "ip", "link", "delete", "out")
         # The others keep the last epoch once they miss it.
-        finish = self.follow(self.podman.start(*self.job("--lost-after=5", "--", *TRAIN, *ENDLESS)))
+        finish = self.follow(self.podman.start(*self.job("--lost-after=5", "--max-restarts=0", "--", *TRAIN, *ENDLESS)))
         self.podman.run("podman", "kill", "job-0")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
                          (137, "run-job: error: container job-0 (ranks 0 to 1) was killed by SIGKILL"), said)
         self.assertIn("-o out -c 0 0", self.podman.output("iptables", "-t", "mangle", "-v", "-S", "POSTROUTING"))
         self.assertTrue((self.scratch / "model" / "manifest.json").exists())
+        self.assert_nothing_is_left()
+
+    def test_a_killed_container_is_survived(self):
+        process = self.podman.start(*self.job("--lost-after=5", "--nproc-per-node=1", "--min-ranks=1", "--",
+                                              *TRAIN, *ENDLESS))
+        finish = self.follow(process)
+        self.podman.run("podman", "kill", "job-1")
+        process.send_signal(signal.SIGINT)  # the survivor cannot write the model before it has got over the loss
+        status, said = finish()
+        self.assertEqual(status, 0, said)
+        self.assertIn("run-job: container job-1 (rank 1) was lost on the way\n", said)
+        self.assertEqual(self.report()["membership"]["ranks_lost"], 1)
         self.assert_nothing_is_left()
 
     def test_a_container_has_half_the_memory_it_needs(self):

@@ -47,14 +47,14 @@ class Etcd:
             shutil.rmtree(self.folder / "data", ignore_errors=True)
         raise RuntimeError("etcd does not start: " + (self.folder / "log").read_text()[-2000:])
 
-    def start(self, peer):
+    def start(self, peer, *more):
         url, peer_url = f"http://127.0.0.1:{self.port}", f"http://127.0.0.1:{peer}"
         with open(self.folder / "log", "ab") as log:
             self.process = subprocess.Popen(
                 ["etcd", "--name", "test", "--data-dir", self.folder / "data", "--heartbeat-interval", "50",
                  "--election-timeout", "250", "--listen-peer-urls", peer_url, "--initial-advertise-peer-urls", peer_url,
                  "--initial-cluster", f"test={peer_url}", "--advertise-client-urls", url, "--listen-client-urls", url,
-                 "--bcrypt-cost", "4", *self.tls_words(url)], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+                 "--bcrypt-cost", "4", *self.tls_words(url), *more], stdin=subprocess.DEVNULL, stdout=log, stderr=log)
 
     def tls_words(self, url):
         if not self.has_tls:
@@ -129,3 +129,29 @@ class Etcd:
         self.post("/v3/auth/user/grant", user="root", role="root")
         self.post("/v3/auth/enable")
         self.token = self.post("/v3/auth/authenticate", name="root", password=self.ROOT_PASSWORD)["token"]
+
+
+class EtcdMember(Etcd):
+    """Member `index` of a cluster, which answers once most of them run."""
+
+    def __init__(self, index, port, peers):
+        self.folder = pathlib.Path(tempfile.mkdtemp(prefix="concerto_etcd_"))
+        self.has_tls, self.token, self.port = False, None, port
+        cluster = ",".join(f"m{i}=http://127.0.0.1:{peer}" for i, peer in enumerate(peers))
+        self.start(peers[index], "--name", f"m{index}", "--initial-cluster", cluster, "--election-timeout", "1000")
+
+    def is_leader(self):
+        status = self.post("/v3/maintenance/status")
+        return status.get("leader") == status["header"]["member_id"]
+
+
+def start_cluster(size):
+    """Its members, each to be removed."""
+    for _ in range(5):  # a port may be taken by somebody else before etcd takes it
+        ports = free_ports(2 * size)
+        members = [EtcdMember(index, ports[index], ports[size:]) for index in range(size)]
+        if all(member.answers() for member in members):
+            return members
+        for member in members:
+            member.remove()
+    raise RuntimeError("a cluster of etcd does not start")

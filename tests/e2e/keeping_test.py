@@ -3,11 +3,13 @@
 
 Frozen ranks are in cluster_test.py, a cut wire and a lost store in namespaces_test.py.
 """
+import os
 import re
 import shutil
 import signal
 import unittest
 
+from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
 from training_jobs import TrainingJobsTest
 
@@ -81,6 +83,23 @@ class KeepingTest(TrainingJobsTest):
         err = self.train(3, "solver.kind=sgd", "solver.learning_rate=3", status=1)
         self.assertIn("training diverged", err)
         self.assertEqual(self.outputs(), [])
+
+
+class CutOffTest(ElasticJobsTest):
+    def test_a_rank_without_the_store_leaves_the_place_of_the_model_to_members_that_live(self):
+        script = 'echo $PPID > launcher; [ $CONCERTO_RANK = 0 ] || exec 2> said; exec "$@"'
+        self.start_job(2, "emulation.pace=20", script=script).await_line("epoch 3/")
+        launcher = self.await_files("launcher")[0]
+        os.kill(launcher, signal.SIGSTOP)
+        self.signal_rank(0, signal.SIGSTOP)
+        try:
+            self.assert_gone(*self.await_files("pid.1"))
+            said = (self.scratch / "said").read_text()
+            self.assertIn("since other ranks may go on without this one", said)
+            self.assertEqual(self.outputs(), ["model.partial"])
+        finally:
+            os.kill(launcher, signal.SIGKILL)
+        self.assert_gone(*self.await_files("pid.0"))
 
 
 if __name__ == "__main__":

@@ -129,7 +129,7 @@ class PodsTest(ImageTest):
         self.podman.output("podman", "secret", "create", "concerto-join", "-", given=json.dumps(secret))
 
         (self.scratch / "run.toml").write_text(CONFIG.replace("epochs = 3", "epochs = 100000"))
-        first = self.play(json.loads(json.dumps(job).replace('"--grace", "60"', '"--grace", "1"')))
+        first = self.play(json.loads(json.dumps(job).replace('"--grace", "60"', '"--grace=1", "--max-restarts=0"')))
         self.await_that(lambda: any(part in self.log_of(first[0]) for part in ("epoch 2/", "error")), "an epoch")
         self.podman.run("podman", "kill", first[1])
         self.assertLessEqual(set(self.statuses_of(first)), {1, 137}, self.log_of(*first))  # both are tried again

@@ -178,7 +178,7 @@ class LevelsTest(LaunchingTest):
 
     def test_a_killed_rank_is_named_and_nothing_is_half_written(self):
         (self.scratch / "run.toml").write_text(CONFIG.format(kind="als", epochs=100000))
-        process = self.start("--nproc-per-node", 3, "--", "sh", "-c",
+        process = self.start("--nproc-per-node", 3, "--max-restarts", 0, "--", "sh", "-c",
                              f"echo $$ > pid.$CONCERTO_RANK; exec {PROGRAM} train run.toml --set replication.level=bounded")
         for line in process.stderr:
             if "epoch 9/" in line:

@@ -64,10 +64,10 @@ class TwoMachinesTest(LaunchingTest):
             finished.append((process.returncode, out, err))
         return finished
 
-    def start_on(self, machine, *command):
+    def start_on(self, machine, *command, options=()):
         process = subprocess.Popen(
             [*self.machines.within(machine), LAUNCHER, "--nnodes", "2", "--node-rank", str(machine), "--rendezvous",
-             f"{self.machines.addresses[0]}:4711", "--join-file", "join", "--nproc-per-node", "1", "--",
+             f"{self.machines.addresses[0]}:4711", "--join-file", "join", "--nproc-per-node", "1", *options, "--",
              *(command or (PROGRAM, "train", "run.toml"))],
             cwd=self.scratch, text=True, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
             env=clean_environment())
@@ -131,7 +131,7 @@ class TwoMachinesTest(LaunchingTest):
 
     def test_a_cut_wire_ends_the_run_on_both(self):
         self.configure(epochs=1000000)
-        processes = [self.start_on(machine) for machine in (0, 1)]
+        processes = [self.start_on(machine, options=("--max-restarts", "0")) for machine in (0, 1)]
         seen = []
         while not any("epoch 3/" in line for line in seen):
             line = processes[0].stderr.readline()

@@ -116,7 +116,7 @@ class NcclTest(LaunchingTest):
     def test_a_killed_rank_ends_the_run_and_is_named(self):
         self.configure(epochs=1000000)
         self.environment["CUDA_VISIBLE_DEVICES"] = "0,1"
-        process = self.start("--nproc-per-node", 2, "--", PROGRAM, "train", "run.toml", *NCCL,
+        process = self.start("--nproc-per-node", 2, "--max-restarts", 0, "--", PROGRAM, "train", "run.toml", *NCCL,
                              environment=self.environment)
         seen = []
         while not any("epoch 3/" in line for line in seen):

@@ -4,10 +4,12 @@ import json
 import os
 import pathlib
 import re
+import signal
 import subprocess
 import tempfile
 import unittest
 
+import etcd_process
 from launching import LAUNCHER, PROGRAM, SOURCE, LaunchingTest
 from slurm_cluster import CAN_BIND, SlurmCluster, free_ports, reason_against
 
@@ -142,6 +144,39 @@ class SlurmTest(LaunchingTest):
         finished = self.submit_example("true", options=("--gpus-per-node=2",))
         self.assertEqual(finished.returncode, 1)
         self.assertIn("Invalid generic resource", finished.stderr)
+
+    def test_the_example_survives_a_killed_launcher(self):
+        self.survive_the_loss_of(1)
+
+    def test_with_etcd_the_example_survives_its_first_launcher_and_can_still_fail(self):
+        if reason := etcd_process.why_not():
+            print(reason)
+            self.skipTest(reason)
+        etcd = etcd_process.Etcd()
+        self.addCleanup(etcd.remove)
+        self.survive_the_loss_of(0, CONCERTO_RENDEZVOUS=etcd.address)
+        self.assertEqual(self.submit_example("false", CONCERTO_RENDEZVOUS=etcd.address).returncode, 1)
+        self.assertEqual(list(self.scratch.glob(".concerto-*")), [])
+
+    def survive_the_loss_of(self, node, **variables):
+        subprocess.run([PROGRAM, "synth", "--users=600", "--items=300", "--entries=20000", "--out=data"],
+                       cwd=self.scratch, check=True, capture_output=True)
+        (self.scratch / "run.toml").write_text(
+            'data.train = "data/train.txt"\nmodel.rank = 4\noutput.model = "model"\nsolver.epochs = 100000\n'
+            'cluster.dead_after_ms = 25000\nemulation.pace = 10\ncompute.threads = 1\n')
+        job = self.submit_example("sh", "-c", "echo $PPID >launcher$CONCERTO_RANK; exec concerto train run.toml",
+                                  nodes=2, options=(), RANKS_PER_NODE="1", LAUNCH_OPTIONS="--min-ranks 1",
+                                  CUDA_VISIBLE_DEVICES="", **variables).stdout.strip()
+        self.addCleanup(self.cluster.call, "scancel", job)
+        log = self.scratch / f"concerto-{job}.log"
+        lost, survivor = self.await_files(f"launcher{node}", f"launcher{1 - node}")
+        self.await_that(lambda: "epoch 1/" in log.read_text(), "an epoch")
+        os.kill(lost, signal.SIGKILL)
+        self.await_that(lambda: "the job goes on without it" in log.read_text(), "the verdict")
+        os.kill(survivor, signal.SIGTERM)
+        self.await_that(lambda: "JobState=COMPLETED" in self.cluster.call("scontrol", "show", "job", job).stdout,
+                        "the job's success")
+        self.assertTrue((self.scratch / "model/manifest.json").exists())
 
     def test_a_job_without_gpus_trains_is_requeued_and_trains_again(self):
         subprocess.run([PROGRAM, "synth", "--users=600", "--items=300", "--entries=20000", "--out=data"],

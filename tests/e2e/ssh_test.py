@@ -30,6 +30,15 @@ class SupervisionTest(unittest.TestCase):
             self.assertEqual(supervise(HOSTS, launchers), 255)
         self.assertEqual([launcher.communicate()[0] for launcher in launchers], [b"TERM\n", b""])
 
+    def test_a_machine_that_the_job_has_given_up_is_not_waited_for_and_gives_no_status(self):
+        supervise = runpy.run_path(str(SOURCE / "launcher/ssh/run-job"))["supervise"]
+        for lost in ("exit 137", "exec sleep 1000"):
+            launchers = [self.enterContext(subprocess.Popen(["sh", "-c", script], stdin=subprocess.PIPE,
+                                                            stderr=subprocess.PIPE, bufsize=0))
+                         for script in ("echo 'concerto-launch: the launcher of node 1 (second) is lost' >&2", lost)]
+            with unittest.mock.patch("signal.signal"):
+                self.assertEqual(supervise(HOSTS, launchers), 0)
+
 
 class SshTest(TrainingTest):
     def setUp(self):

@@ -1,4 +1,4 @@
-"""Small trainings by ranks whose processes are known, for tests that kill them."""
+"""Small trainings by ranks whose processes are known, for tests in which a kill ends the job."""
 import json
 import os
 import signal
@@ -36,7 +36,7 @@ class TrainingJobsTest(LaunchingTest):
         return finished
 
     def start_ranks(self, ranks, *settings, script='exec "$@"'):
-        return self.start("--nproc-per-node", ranks, "--grace", 600, "--", "sh", "-c",
+        return self.start("--nproc-per-node", ranks, "--grace", 600, "--max-restarts", 0, "--", "sh", "-c",
                           f"echo $$ > pid.$CONCERTO_RANK; {script}", "sh", *train_command(*settings))
 
     def await_end(self, process, *statuses):

@@ -19,6 +19,8 @@ void must(bool holds) {
 }
 
 void check_token(const std::string& text) {
+  if (const auto contact = concerto::parse_job_contact(text)) must(concerto::format_job_contact(*contact) == text);
+  must(!concerto::late_token_expiry(text, "a secret that no input has"));
   try {
     if (concerto::is_advance_token(text)) {
       return must(text.starts_with(concerto::format_advance_token(concerto::parse_advance_token(text, "here"))));
@@ -35,7 +37,7 @@ void check_request(const Message& message) {
   if (!request) return;
   const auto again = concerto::tls::parse_join_request(concerto::tls::encode(*request));
   must(again && again->secret == request->secret && again->node == request->node &&
-       again->requests == request->requests);
+       again->purpose == request->purpose && again->requests == request->requests);
 }
 
 void check_answer(const Message& message) {

@@ -30,7 +30,7 @@ const DiskRecord& Disk::synced(BlockId block) {
 void Disk::crash(Random& random) {
   ++life;
   for (Slot& slot : blocks_) {
-    if (!slot.next) continue;
+    if (!slot.next || slot.next->is_torn) continue;
     const std::uint64_t fate = random.below(3);
     if (fate == 0 && slot.is_written) continue;
     if (fate == 1) {

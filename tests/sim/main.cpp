@@ -14,7 +14,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "group_run.hpp"
 #include "planted_names.hpp"
+#include "recovery_run.hpp"
 #include "simulator.hpp"
 #include "whole_run.hpp"
 
@@ -45,9 +47,12 @@ int run_one(const Scenario& scenario, bool trace) {
   return 0;
 }
 
-/// The whole run of a seed, besides its cluster. Whether it ends as it should.
+/// The runs of a seed besides its cluster: a whole one, a recovery, a group of members. Whether they end as they
+/// should.
 bool ends_well(std::uint64_t seed, bool trace) {
-  const auto violation = simulate_whole_run(seed, trace);
+  auto violation = simulate_whole_run(seed, trace);
+  if (!violation) violation = simulate_recovery(seed);
+  if (!violation) violation = simulate_group(seed, trace);
   if (violation) fmt::print("seed {} fails: {}\n  replay: concerto-sim --seed {} --trace\n", seed, *violation, seed);
   return !violation;
 }
@@ -132,7 +137,32 @@ std::uint64_t seeds_to_find(const std::function<void()>& plant, std::uint64_t fi
   return seeds;
 }
 
-int find_planted(std::uint64_t first, std::uint64_t count) {
+bool is_of_members(NodeBug bug) {
+  return bug >= NodeBug::kTrustStarvedClock && bug <= NodeBug::kGrantAgain;
+}
+
+/// By the simulation that runs the code in which `bug` is planted.
+std::optional<std::string> look_for(NodeBug bug, std::uint64_t seed) {
+  if (is_of_members(bug)) return simulate_group(seed);
+  if (bug <= NodeBug::kAwaitStoreForever) return simulate_whole_run(seed);
+  const auto violation = simulate_recovery(seed);
+  return violation ? violation : simulate(draw_scenario(seed)).violation;
+}
+
+/// Groups of members alone.
+int run_groups(std::uint64_t first, std::uint64_t count) {
+  std::uint64_t failed = 0;
+  for (std::uint64_t seed = first; seed < first + count; ++seed) {
+    if (const auto violation = simulate_group(seed)) {
+      ++failed;
+      fmt::print("seed {} fails: {}\n", seed, *violation);
+    }
+  }
+  fmt::print("{} seeds, {} failed\n", count, failed);
+  return failed == 0 ? 0 : 1;
+}
+
+int find_planted(std::uint64_t first, std::uint64_t count, bool groups_only) {
   std::uint32_t found = 0;
   std::uint32_t bugs = 0;
   const auto find = [&](const char* name, const std::function<void()>& plant, const auto& look) {
@@ -145,6 +175,7 @@ int find_planted(std::uint64_t first, std::uint64_t count) {
     std::fflush(stdout);
   };
   for (auto i = static_cast<std::uint8_t>(Bug::kNone) + 1; i < static_cast<std::uint8_t>(Bug::kCount); ++i) {
+    if (groups_only) break;
     const auto bug = static_cast<Bug>(i);
     find(
         name_of(bug), [bug] { planted_bug = bug; },
@@ -152,8 +183,9 @@ int find_planted(std::uint64_t first, std::uint64_t count) {
   }
   for (auto i = static_cast<std::uint8_t>(NodeBug::kNone) + 1; i < static_cast<std::uint8_t>(NodeBug::kCount); ++i) {
     const auto bug = static_cast<NodeBug>(i);
+    if (groups_only && !is_of_members(bug)) continue;
     find(
-        name_of(bug), [bug] { planted_node_bug = bug; }, [](std::uint64_t seed) { return simulate_whole_run(seed); });
+        name_of(bug), [bug] { planted_node_bug = bug; }, [bug](std::uint64_t seed) { return look_for(bug, seed); });
   }
   fmt::print("{} of {} planted bugs found\n", found, bugs);
   return found == bugs ? 0 : 1;
@@ -169,6 +201,7 @@ int run(int argc, char** argv) {
   bool trace = false;
   bool shows = false;
   bool planted = false;
+  bool groups_only = false;
   auto* one = app.add_option("--seed", seed, "simulate this one and print the hash of its events");
   auto* many = app.add_option("--seeds", seeds, "simulate so many; exit 0 only if none fails");
   app.add_option("--first-seed", first, "the first of --seeds")->capture_default_str();
@@ -176,6 +209,7 @@ int run(int argc, char** argv) {
   app.add_flag("--trace", trace, "every event, to standard error");
   app.add_flag("--show", shows, "print the scenario of --seed instead of simulating it");
   app.add_flag("--planted", planted, "plant each known bug in turn, and look for it with up to --seeds");
+  app.add_flag("--members", groups_only, "of --seeds and --planted, only failure detection and membership");
   one->excludes(many)->excludes(file);
   many->excludes(file);
   try {
@@ -183,8 +217,8 @@ int run(int argc, char** argv) {
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;
   }
-  if (planted) return find_planted(first, seeds == 0 ? 2'000 : seeds);
-  if (many->count() > 0) return run_many(first, seeds);
+  if (planted) return find_planted(first, seeds == 0 ? 2'000 : seeds, groups_only);
+  if (many->count() > 0) return groups_only ? run_groups(first, seeds) : run_many(first, seeds);
   if (file->count() > 0) {
     std::ifstream in(scenario);
     if (!in) throw io_error("open", scenario);

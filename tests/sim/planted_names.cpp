@@ -73,6 +73,22 @@ const char* name_of(Bug bug) {
       return "continue-sequence";
     case Bug::kTakeTorn:
       return "take-torn";
+    case Bug::kMoveInSameTerm:
+      return "move-in-same-term";
+    case Bug::kAnswerFenceAtWork:
+      return "answer-fence-at-work";
+    case Bug::kForgetHeldFence:
+      return "forget-held-fence";
+    case Bug::kNewcomerHasDrawn:
+      return "newcomer-has-drawn";
+    case Bug::kEnrollAtZero:
+      return "enroll-at-zero";
+    case Bug::kLeaveBeforeBackup:
+      return "leave-before-backup";
+    case Bug::kTakeOutdatedCopy:
+      return "take-outdated-copy";
+    case Bug::kSuccessorAlone:
+      return "successor-alone";
     case Bug::kNone:
     case Bug::kCount:
       return "none";
@@ -106,6 +122,84 @@ const char* name_of(NodeBug bug) {
       return "no-time-to-return";
     case NodeBug::kAwaitStoreForever:
       return "await-store-forever";
+    case NodeBug::kFollowFirstMember:
+      return "follow-first-member";
+    case NodeBug::kRedoHalfSweep:
+      return "redo-half-sweep";
+    case NodeBug::kForgetBestEpoch:
+      return "forget-best-epoch";
+    case NodeBug::kNoNewCopies:
+      return "no-new-copies";
+    case NodeBug::kTrustUndecidedEpoch:
+      return "trust-undecided-epoch";
+    case NodeBug::kForgetOlderItems:
+      return "forget-older-items";
+    case NodeBug::kTrustStarvedClock:
+      return "trust-starved-clock";
+    case NodeBug::kCountStoreSilence:
+      return "count-store-silence";
+    case NodeBug::kCloseIsDeath:
+      return "close-is-death";
+    case NodeBug::kIgnoreClose:
+      return "ignore-close";
+    case NodeBug::kBeatOfAnyLife:
+      return "beat-of-any-life";
+    case NodeBug::kDeathOfAnyLife:
+      return "death-of-any-life";
+    case NodeBug::kConfirmOneself:
+      return "confirm-oneself";
+    case NodeBug::kCountExpelledObserver:
+      return "count-expelled-observer";
+    case NodeBug::kNeverWithdraw:
+      return "never-withdraw";
+    case NodeBug::kAwaitSecondForever:
+      return "await-second-forever";
+    case NodeBug::kIgnoreAccuser:
+      return "ignore-accuser";
+    case NodeBug::kYieldToDeaf:
+      return "yield-to-deaf";
+    case NodeBug::kIgnoreDeadLink:
+      return "ignore-dead-link";
+    case NodeBug::kObserveNoFurther:
+      return "observe-no-further";
+    case NodeBug::kJudgeOwnOutage:
+      return "judge-own-outage";
+    case NodeBug::kPutRoster:
+      return "put-roster";
+    case NodeBug::kSwapAgainUnread:
+      return "swap-again-unread";
+    case NodeBug::kListInKeyOrder:
+      return "list-in-key-order";
+    case NodeBug::kHeedExpelled:
+      return "heed-expelled";
+    case NodeBug::kNeverPause:
+      return "never-pause";
+    case NodeBug::kResumeUnread:
+      return "resume-unread";
+    case NodeBug::kLeaseFromAnswer:
+      return "lease-from-answer";
+    case NodeBug::kPauseForever:
+      return "pause-forever";
+    case NodeBug::kConfirmByOldRead:
+      return "confirm-by-old-read";
+    case NodeBug::kNeedStoreForDone:
+      return "need-store-for-done";
+    case NodeBug::kIgnoreMinRanks:
+      return "ignore-min-ranks";
+    case NodeBug::kReconnectForever:
+      return "reconnect-forever";
+    case NodeBug::kAdvanceAnyRoster:
+      return "advance-any-roster";
+    case NodeBug::kJoinAtAnyStage:
+      return "join-at-any-stage";
+    case NodeBug::kJoinUnheard:
+      return "join-unheard";
+    case NodeBug::kCountLeavers:
+      return "count-leavers";
+    case NodeBug::kLeaveAfterLoss:
+      return "leave-after-loss";
+    case NodeBug::kGrantAgain:
+      return "grant-again";
     case NodeBug::kNone:
     case NodeBug::kCount:
       return "none";

@@ -33,6 +33,7 @@ void Simulation::act(const std::shared_ptr<Process>& process, const Wire* wire,
     transmit(p, peer, std::move(out));
   }
   if (effects.step) begin_step(process, *effects.step);
+  depart_if_done(process);
 }
 
 void Simulation::compare_digest(const std::shared_ptr<Process>& process, const ReplicaEffect& effect,
@@ -81,6 +82,7 @@ void Simulation::perform(Process& p, const ReplicaEffect& effect, const ReplicaE
       store(p, effect, all);
       break;
     case ReplicaEffectKind::kInstall:
+      p.unpublished.erase(b);
       if (effect.message.term < p.node.replicator().term(b)) {
         oracle_.fail(fmt::format("{} takes block {} from a former owner", p.name(), b));
       }
@@ -88,11 +90,14 @@ void Simulation::perform(Process& p, const ReplicaEffect& effect, const ReplicaE
       oracle_.seen(b, p.state[b].sweep);
       break;
     case ReplicaEffectKind::kReplace: {
+      p.unpublished.erase(b);
       Contents contents = p.results[b];
       if (scenario_.is_adding)
         contents = {mix(mix(scenario_.seed, b), effect.message.clock), effect.message.clock, {}, false};
       now_holds(p, effect, std::move(contents));
       fell_behind(p, b);
+      // A rank that is alone works with what nobody else has, and newcomers may get that work without it.
+      if (is_elastic() && p.record.places[b].successor == kNoRank) oracle_.seen(b, p.state[b].sweep);
       break;
     }
     case ReplicaEffectKind::kMergeReceived:
@@ -127,8 +132,17 @@ void Simulation::perform(Process& p, const ReplicaEffect& effect, const ReplicaE
       p.sealed[b] = {};
       look_at_copies(b);  // of a rank that was expelled they may be gone already
       break;
+    case ReplicaEffectKind::kEnrolled:
+      enroll(p, effect);
+      break;
+    case ReplicaEffectKind::kRecover:
+      p.state[b] = {0, effect.message.clock, {}, false};
+      p.recovered.insert(b);
+      break;
     case ReplicaEffectKind::kTookOver:
-      oracle_.took_over(p.name(), b, p.state[b]);
+      check_take_over(p, b);
+      // One that was expelled in its sleep may end a take-over that others have long repeated; nobody listens to it.
+      if (record_.members[p.rank] == p.incarnation) oracle_.took_over(p.name(), b, p.state[b]);
       oracle_.held(p.name(), b, p.held[b], effect.message.version, p.state[b]);
       p.held[b] = effect.message.version;
       p.behind_since.clear();
@@ -165,6 +179,7 @@ void Simulation::send(Process& p, const ReplicaEffect& effect, const ReplicaEffe
       check_is_stored_first(p, effect.message);
       [[fallthrough]];
     case ReplicaMessageKind::kState: {
+      check_is_held(p, b);
       const auto* first = all.frontiers.data() + effect.frontier;
       wire.frontier.assign(first, first + scenario_.ranks);
       wire.state = std::make_shared<const Contents>(p.state[b]);
@@ -220,8 +235,9 @@ void Simulation::check_promise(Process& p, const ReplicaMessage& message, Rank p
 }
 
 void Simulation::fell_behind(Process& p, BlockId block) {
+  if (!p.node.replicator().owns(block)) return;  // it is being handed over
   for (Rank r = 0; r < scenario_.ranks; ++r) {
-    const bool is_holder = blocks_[block].is_read_by_all || p.record.places[block].successor == r;
+    const bool is_holder = blocks_[block].is_read_by_all || p.record.places[block].is_backup(r);
     if (r != p.rank && p.record.has(r) && is_holder) p.behind_since.try_emplace({r, block}, p.sent[r]);
   }
 }
@@ -262,12 +278,14 @@ void Simulation::check_reads(Process& p, const BlockStep& step) {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     const bool is_read = scenario_.is_adding ? std::ranges::count(step.blocks, b) > 0 : blocks_[b].table == table;
     if (!is_read) continue;
+    check_is_held(p, b);
     const Contents& view = p.state[b];
     SweepClock clock = view.sweep;
+    if (is_elastic() && p.record.places[b].successor == kNoRank) oracle_.seen(b, clock);  // alone, without a backup
     if (scenario_.is_adding) {
       clock = std::numeric_limits<SweepClock>::max();
       for (Rank w = 0; w < scenario_.ranks; ++w) {
-        if (w != p.rank && p.record.has(w)) clock = std::min(clock, view.clock_of(w));
+        if (w != p.rank && counts_for_clock(p, b, w)) clock = std::min(clock, view.clock_of(w));
       }
       const Part* own = view.find(p.rank, p.incarnation);
       std::int64_t seen = own != nullptr ? own->sum : 0;
@@ -292,10 +310,12 @@ void Simulation::check_reads(Process& p, const BlockStep& step) {
 }
 
 void Simulation::begin_step(const std::shared_ptr<Process>& process, const BlockStep& step) {
+  if (step.is_recovery) return begin_recovery(process, step);
   Process& p = *process;
   log(fmt::format("{} begins sweep {} of {}, block {} and {} more", p.name(), step.clock,
                   step.table == Side::kItems ? "items" : "users", step.blocks.front(), step.blocks.size() - 1));
   check_reads(p, step);
+  note_work(p, step);
   if (p.training) p.training->step(step, p.node.replicator());
   for (const BlockId b : step.blocks) {
     const std::uint64_t value =

@@ -14,10 +14,12 @@ namespace concerto::sim {
 namespace {
 
 constexpr std::array<const char*, kFaultKinds> kFaultNames{
-    "cut",     "frame",  "replay", "partition",   "one-way", "slow-link", "pause",      "slow-rank", "ticks",
-    "restart", "remove", "expel",  "late-record", "damage",  "crash",     "power-loss", "disk-fails"};
+    "cut",        "frame",   "replay", "partition", "one-way",     "slow-link", "pause", "slow-rank",
+    "ticks",      "restart", "remove", "expel",     "late-record", "damage",    "crash", "power-loss",
+    "disk-fails", "join",    "leave",  "flap",      "store-down",  "disk-full"};
 /// Of clusters without disks.
 constexpr auto kCommonFaults = static_cast<std::uint64_t>(FaultKind::kCrash);
+constexpr auto kDiskFaults = static_cast<std::uint64_t>(FaultKind::kJoin) - kCommonFaults;
 constexpr std::array<const char*, 3> kLevelNames{"strong", "bounded", "eventual"};
 
 bool kills(FaultKind kind) {
@@ -54,8 +56,29 @@ void draw_disks(Scenario& s, Ticks horizon) {
   }
   const bool has_damage = std::ranges::any_of(s.faults, [](const Fault& f) { return f.kind == FaultKind::kDamage; });
   for (std::uint64_t i = random.below(4); i > 0 && !has_damage; --i) {
-    const auto kind = static_cast<FaultKind>(kCommonFaults + random.below(kFaultKinds - kCommonFaults));
+    const auto kind = static_cast<FaultKind>(kCommonFaults + random.below(kDiskFaults));
     s.faults.push_back(draw_fault(random, s, horizon, kind));
+  }
+  std::ranges::stable_sort(s.faults, {}, &Fault::at);
+}
+
+/// Likewise. Most are set up as the program is: without disks.
+void draw_members(Scenario& s, Ticks horizon) {
+  Random random(s.seed, 5);
+  const bool has_damage = std::ranges::any_of(s.faults, [](const Fault& f) { return f.kind == FaultKind::kDamage; });
+  if (has_damage || random.below(2) == 0) return;
+  s.founders = static_cast<Rank>(s.ranks - random.below(std::min<Rank>(s.ranks, 3)));
+  s.replicas = random.below(2) == 0 ? 2 : static_cast<std::uint32_t>(1 + random.below(4));
+  if (random.below(4) > 0) s.disks.clear();
+  for (Rank r = s.founders; r < s.ranks; ++r) s.faults.push_back({FaultKind::kJoin, random.below(horizon), 0, r, 0, 0});
+  constexpr std::array kKinds{FaultKind::kJoin,   FaultKind::kLeave, FaultKind::kLeave,     FaultKind::kRestart,
+                              FaultKind::kRemove, FaultKind::kFlap,  FaultKind::kStoreDown, FaultKind::kDiskFull};
+  for (std::uint64_t i = 1 + random.below(5); i > 0; --i) {
+    const FaultKind kind = kKinds[random.below(kKinds.size())];
+    Fault fault = draw_fault(random, s, 2 * horizon, kind);
+    // Often while blocks are still on their way after another.
+    if (!s.faults.empty() && random.below(2) == 0) fault.at = s.faults.back().at + random.below(200);
+    s.faults.push_back(fault);
   }
   std::ranges::stable_sort(s.faults, {}, &Fault::at);
 }
@@ -104,6 +127,7 @@ Scenario draw_scenario(std::uint64_t seed) {
     s.change = {random.below(horizon), static_cast<Side>(random.below(2)), draw_level(random, s.is_adding)};
   }
   draw_disks(s, horizon);
+  draw_members(s, horizon);
   return s;
 }
 
@@ -113,6 +137,7 @@ std::string to_text(const Scenario& s) {
       s.ranks, s.is_adding ? "sgd" : "als", s.items, s.users, s.epochs, s.blocks_per_step, s.window_blocks);
   text += fmt::format("delay {} {}\nstep {}\npace {}\ntrains {}\n", s.delay_least, s.delay_most, s.step, s.pace,
                       s.trains ? 1 : 0);
+  if (s.founders > 0) text += fmt::format("founders {}\nreplicas {}\n", s.founders, s.replicas);
   constexpr std::array<const char*, 2> kTables{"users", "items"};
   for (std::size_t t = 0; t < 2; ++t) {
     text += fmt::format("level {} {} {}\n", kTables[t], kLevelNames[static_cast<std::size_t>(s.levels[t].level)],
@@ -160,6 +185,10 @@ Scenario parse_scenario(const std::string& text, const std::string& name) {
       words >> s.seed;
     } else if (key == "ranks") {
       words >> s.ranks;
+    } else if (key == "founders") {
+      words >> s.founders;
+    } else if (key == "replicas") {
+      words >> s.replicas;
     } else if (key == "solver") {
       std::string word;
       words >> word;
@@ -210,7 +239,7 @@ Scenario parse_scenario(const std::string& text, const std::string& name) {
   }
   const bool is_sound = s.ranks >= 2 && s.ranks <= 64 && s.items > 0 && s.users > 0 && s.epochs > 0 &&
                         s.blocks_per_step > 0 && s.step > 0 && s.pace > 0 && s.delay_least > 0 &&
-                        s.delay_most >= s.delay_least;
+                        s.delay_most >= s.delay_least && s.founders <= s.ranks && s.replicas > 0;
   const bool has_ranks =
       std::ranges::all_of(s.faults, [&](const Fault& f) { return f.a < s.ranks && f.b < s.ranks && f.a != f.b; });
   const bool has_disks =

@@ -33,6 +33,12 @@ enum class FaultKind : std::uint8_t {
   kCrash,      ///< `a` dies, or was dead, and comes back after `lasts` with what its disk kept
   kPowerLoss,  ///< the same of all ranks at once
   kDiskFails,  ///< the disk of `a` takes nothing more
+  // Where there are founders.
+  kJoin,       ///< `a` comes with nothing, unless it is a member
+  kLeave,      ///< `a` is asked to hand over and go
+  kFlap,       ///< the connection of `a` and `b` ends 4 times `amount` times within `lasts`
+  kStoreDown,  ///< for `lasts` no record is read, and ranks pause; then they read the newest alone
+  kDiskFull,   ///< what is being written to the disk of `a` is torn or lost, and it takes nothing more
   kCount
 };
 inline constexpr std::size_t kFaultKinds = static_cast<std::size_t>(FaultKind::kCount);
@@ -62,8 +68,11 @@ struct LevelChangeAt {
 struct Scenario {
   std::uint64_t seed = 1;
   Rank ranks = 3;
-  bool is_adding = false;   ///< sgd; else als
-  std::uint32_t items = 6;  ///< blocks
+  /// So many ranks begin, and blocks are rebalanced as others come and go. 0: all begin, and return to their blocks.
+  Rank founders = 0;
+  std::uint32_t replicas = 2;  ///< where there are founders
+  bool is_adding = false;      ///< sgd; else als
+  std::uint32_t items = 6;     ///< blocks
   std::uint32_t users = 6;
   SweepClock epochs = 4;
   std::uint32_t blocks_per_step = 1;

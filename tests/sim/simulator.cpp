@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "concerto/node/block_owners.hpp"
+
 #include "simulator_state.hpp"
 
 namespace concerto::sim {
@@ -37,7 +39,12 @@ Simulation::Simulation(const Scenario& scenario, bool trace)
   for (const RankDisk& disk : scenario.disks) disks_[disk.rank].emplace(disk, blocks_.size());
   if (scenario.trains) training_.emplace(scenario, blocks_, placed_);
   record_ = first_membership(placed_, std::vector<Incarnation>(scenario.ranks, 1));
-  if (scenario.disks.size() == scenario.ranks && std::ranges::none_of(scenario.faults, loses_copies)) {
+  if (is_elastic()) {
+    founders_.assign(scenario.founders, 1);
+    founders_.resize(scenario.ranks);
+    tables_ = placed_tables(placed_, blocks_, scenario.replicas);
+    record_ = balanced_membership(tables_, founders_);
+  } else if (scenario.disks.size() == scenario.ranks && std::ranges::none_of(scenario.faults, loses_copies)) {
     oracle_.expect_all_kept(is_strong(scenario));
   }
 }
@@ -77,8 +84,9 @@ std::shared_ptr<Process> Simulation::living(Rank rank) const {
 
 void Simulation::start_process(Rank rank, Incarnation incarnation) {
   AsynchronousOptions options;
-  options.replicator = {rank, scenario_.ranks, incarnation, std::uint64_t{100} * scenario_.window_blocks,
-                        disks_[rank].has_value()};
+  options.replicator = {
+      rank,     scenario_.ranks, incarnation, std::uint64_t{100} * scenario_.window_blocks, disks_[rank].has_value(),
+      founders_};
   options.levels = scenario_.levels;
   options.is_adding = scenario_.is_adding;
   options.epochs = scenario_.epochs;
@@ -86,6 +94,7 @@ void Simulation::start_process(Rank rank, Incarnation incarnation) {
   for (const PlacedBlock& block : placed_) options.weights.push_back(static_cast<std::uint64_t>(block.weight));
   const auto process = std::make_shared<Process>(rank, incarnation, std::move(options), blocks_);
   if (training_) process->training = std::make_unique<TrainingProcess>(*training_);
+  if (!is_founder(rank, incarnation)) process->held.assign(blocks_.size(), Version{});
   processes_[rank] = process;
   lives_[{rank, incarnation}] = process;
   const Contents initial;
@@ -113,9 +122,10 @@ void Simulation::start_process(Rank rank, Incarnation incarnation) {
 }
 
 void Simulation::give_record(const std::shared_ptr<Process>& process, Ticks late) {
-  const Ticks when = std::max(now_ + late + process->late_by, process->last_record_at);
+  const Ticks when = std::max(std::max(now_, store_back_at_) + late + process->late_by, process->last_record_at);
   process->last_record_at = when;
-  in_process(when, process, [this, process, record = record_](Process& p) {
+  in_process(when, process, [this, process, record = record_, was_down = now_ < store_back_at_](Process& p) {
+    if (was_down && record.epoch < record_.epoch) return;
     log(fmt::format("{} reads record {}", p.name(), record.epoch));
     if (record.epoch > p.record.epoch || p.record.places.empty()) p.record = record;
     p.behind_since.clear();
@@ -124,7 +134,12 @@ void Simulation::give_record(const std::shared_ptr<Process>& process, Ticks late
 }
 
 void Simulation::write_record(std::vector<Incarnation> members) {
-  record_ = next_membership(record_, placed_, std::move(members));
+  std::vector<Rank> leaving;
+  for (const auto& [rank, life] : leaving_) {
+    if (members[rank] == life) leaving.push_back(rank);
+  }
+  record_ = is_elastic() ? rebalanced_membership(record_, tables_, std::move(members), std::move(leaving))
+                         : next_membership(record_, placed_, std::move(members));
   look_at_copies();
   log(fmt::format("record {}", record_.epoch));
   for (Rank r = 0; r < scenario_.ranks; ++r) {
@@ -169,7 +184,7 @@ void Simulation::return_after(Ticks when, Rank rank, bool comes_back) {
   at(now_ + when, [this, rank, comes_back] {
     std::vector<Incarnation> members = record_.members;
     const auto others = std::ranges::count_if(members, [](Incarnation i) { return i != 0; }) - (members[rank] != 0);
-    const Incarnation last = processes_[rank]->incarnation;
+    const Incarnation last = processes_[rank] ? processes_[rank]->incarnation : 0;
     if (comes_back || others == 0) {
       kill(rank);  // where it was only thought dead
       start_process(rank, last + 1);
@@ -235,6 +250,7 @@ void Simulation::begin(const Fault& fault) {
       if (!process) break;
       if (disks_[fault.a]) disks_[fault.a]->clear();
       kill(fault.a);
+      if (is_elastic()) return_after(fault.lasts / 2, fault.a, false);
       return_after(fault.lasts, fault.a, true);
       break;
     case FaultKind::kRemove:
@@ -273,6 +289,24 @@ void Simulation::begin(const Fault& fault) {
       for (Rank r = 0; r < scenario_.ranks; ++r) return_after(fault.lasts + draw(0, 200 * scenario_.pace), r, true);
       break;
     case FaultKind::kDiskFails:
+      fail_disk(fault.a);
+      break;
+    case FaultKind::kJoin:
+      if (!record_.has(fault.a)) return_after(0, fault.a, true);
+      break;
+    case FaultKind::kLeave:
+      ask_to_leave(fault.a);
+      break;
+    case FaultKind::kFlap:
+      for (auto i = 4 * fault.amount; i > 0; --i) {
+        at(now_ + draw(0, fault.lasts), [this, fault] { cut(fault.a, fault.b, false); });
+      }
+      break;
+    case FaultKind::kStoreDown:
+      take_store_down(fault.lasts);
+      break;
+    case FaultKind::kDiskFull:
+      if (disks_[fault.a] && process) disks_[fault.a]->crash(random_);
       fail_disk(fault.a);
       break;
     case FaultKind::kCount:
@@ -361,9 +395,9 @@ bool Simulation::is_over() const {
     if (!record_.has(r)) continue;
     const auto process = living(r);
     if (!process || process->incarnation != record_.members[r]) return false;
-    if (process->node.phase() != RunPhase::kFinished) return false;
+    if (process->node.phase() != RunPhase::kFinished || process->record.epoch != record_.epoch) return false;
   }
-  return true;
+  return record_.leaving.empty();
 }
 
 void Simulation::check_end() {
@@ -377,7 +411,7 @@ void Simulation::check_end() {
     const Process* owner = *std::ranges::max_element(members, {}, [&](const Process* p) { return p->held[b]; });
     for (const Process* p : members) {
       const bool is_holder =
-          blocks_[b].is_read_by_all || p->node.replicator().owns(b) || record_.places[b].successor == p->rank;
+          blocks_[b].is_read_by_all || p->node.replicator().owns(b) || record_.places[b].is_backup(p->rank);
       if (!is_holder) continue;
       if (p->held[b] != owner->held[b] || p->state[b].hash() != owner->state[b].hash()) {
         oracle_.fail(fmt::format("block {} differs at the end: {} has version {}.{}, {} has {}.{}", b, p->name(),
@@ -409,7 +443,7 @@ void Simulation::check_model(const std::vector<const Process*>& members) {
     const Process* owner =
         *std::ranges::find_if(members, [&](const Process* p) { return p->node.replicator().owns(b); });
     for (const Process* p : members) {
-      const bool is_holder = blocks_[b].is_read_by_all || record_.places[b].successor == p->rank;
+      const bool is_holder = blocks_[b].is_read_by_all || record_.places[b].is_backup(p->rank);
       if (is_holder && p->training->trainer().digest(b) != owner->training->trainer().digest(b)) {
         oracle_.fail(fmt::format("block {} of the model differs between {} and {}", b, p->name(), owner->name()));
       }
@@ -439,8 +473,9 @@ void Simulation::check_model(const std::vector<const Process*>& members) {
 }
 
 SimulationResult Simulation::run() {
-  for (Rank r = 0; r < scenario_.ranks; ++r) start_process(r, 1);
-  for (Rank r = 0; r < scenario_.ranks; ++r) give_record(living(r), draw(1, 80));
+  const Rank first_ranks = is_elastic() ? scenario_.founders : scenario_.ranks;
+  for (Rank r = 0; r < first_ranks; ++r) start_process(r, 1);
+  for (Rank r = 0; r < first_ranks; ++r) give_record(living(r), draw(1, 80));
   Ticks faults_end = 0;
   for (const Fault& fault : scenario_.faults) {
     at(fault.at, [this, fault] { begin(fault); });
@@ -450,12 +485,12 @@ SimulationResult Simulation::run() {
   const std::uint64_t steps = std::uint64_t{scenario_.epochs + 8} * (scenario_.items + scenario_.users);
   const Ticks limit =
       2 * faults_end + steps * (kPatience + 10 * scenario_.step + 10 * scenario_.delay_most) + 20'000 * scenario_.pace;
-  std::optional<Ticks> quiet_from;
+  Ticks quiet_from = 0;  // 0: not yet
   while (!queue_.empty() && !oracle_.violation()) {
     const Event next = queue_.top();
     queue_.pop();
     now_ = next.at;
-    if (quiet_from && now_ > *quiet_from + kQuiet * scenario_.pace) break;
+    if (quiet_from > 0 && now_ > quiet_from + kQuiet * scenario_.pace) break;
     if (now_ > limit) {
       oracle_.fail(fmt::format("no end after {} ticks, faults were over at {}", now_, faults_end));
       for (Rank r = 0; r < scenario_.ranks; ++r) {
@@ -468,8 +503,8 @@ SimulationResult Simulation::run() {
     // A loss of power may still end a life that began during it: then all is not over yet.
     if (now_ <= faults_end) continue;
     if (!is_over()) {
-      quiet_from.reset();
-    } else if (!quiet_from) {
+      quiet_from = 0;
+    } else if (quiet_from == 0) {
       quiet_from = now_;
     }
   }
@@ -507,6 +542,7 @@ Scenario shrink(const Scenario& scenario, bool (*is_failing)(const Scenario&)) {
       Scenario less = best;
       if (less.*member <= least) return;
       --(less.*member);
+      less.founders = std::min(less.founders, less.ranks);
       std::erase_if(less.disks, [&](const RankDisk& disk) { return disk.rank >= less.ranks; });
       const bool is_in_reach =
           std::ranges::all_of(less.faults, [&](const Fault& f) { return f.a < less.ranks && f.b < less.ranks; });

@@ -3,6 +3,7 @@
 //   network.cpp    connections
 //   process.cpp    the effects of a node on its memory, and what the oracle is told
 //   disk.cpp       what nodes store and find again
+//   elastic.cpp    joining, leaving and hand-over
 #pragma once
 
 #include <deque>
@@ -65,6 +66,10 @@ struct Process {
   std::vector<std::int64_t> increments;       ///< of the running step, by block
   std::unique_ptr<TrainingProcess> training;  ///< where the scenario has a real model
   Membership record;
+  std::set<BlockId> unpublished;     ///< of one writer, changed by steps
+  std::set<BlockId> recovered;       ///< and about to be taken over
+  std::uint64_t departed_under = 0;  ///< which record
+  bool lacks_lease = false;
   bool is_alive = true;
   bool has_disk = false;
   Ticks paused_until = 0;
@@ -139,6 +144,23 @@ class Simulation {
   void log(const std::string& text);
   void fold(std::uint64_t value) { hash_ = mix(hash_, value); }
 
+  // elastic.cpp
+  [[nodiscard]] bool is_elastic() const { return scenario_.founders > 0; }
+  [[nodiscard]] bool is_founder(Rank rank, Incarnation life) const;
+  /// The life that is in the newest record, if it lives.
+  [[nodiscard]] std::shared_ptr<Process> member(Rank rank) const;
+  /// By the record that `p` has read, and the bytes that it holds.
+  [[nodiscard]] bool counts_for_clock(const Process& p, BlockId block, Rank writer) const;
+  void ask_to_leave(Rank rank);
+  void depart_if_done(const std::shared_ptr<Process>& process);
+  void take_store_down(Ticks lasts);
+  void begin_recovery(const std::shared_ptr<Process>& process, const BlockStep& step);
+  void enroll(Process& p, const ReplicaEffect& effect);
+  void check_is_held(const Process& p, BlockId block);
+  void note_work(Process& p, const BlockStep& step);
+  void check_take_over(Process& p, BlockId block);
+  void check_departure(const Process& p);
+
   // network.cpp
   [[nodiscard]] Connection& connection(Rank a, Rank b) { return connections_[std::minmax(a, b)]; }
   void connect_all(Rank rank);
@@ -187,6 +209,10 @@ class Simulation {
   std::map<std::pair<Rank, Rank>, Connection> connections_;
   std::map<std::pair<Rank, Rank>, Direction> directions_;
   Membership record_;
+  std::vector<PlacedTable> tables_;
+  std::vector<Incarnation> founders_;  ///< by rank, where the scenario has any
+  std::set<std::pair<Rank, Incarnation>> leaving_;
+  Ticks store_back_at_ = 0;
   Oracle oracle_;
   std::optional<Training> training_;
   SimulationResult result_;

@@ -70,15 +70,9 @@ TrainingProcess::TrainingProcess(const Training& training)
                                                      training.plan())) {}
 
 void TrainingProcess::step(const BlockStep& step, const Replicator& replicator) {
-  if (ownership_ != replicator.ownership_changes()) {
-    ownership_ = replicator.ownership_changes();
-    std::vector<BlockId> own;
-    for (BlockId b = 0; b < training_.plan().rows.size(); ++b) {
-      if (replicator.owns(b)) own.push_back(b);
-    }
-    trainer_->own(own);
-  }
   trainer_->prepare(step, replicator);
+  if (step.is_recovery) return static_cast<void>(trainer_->recover(step, nullptr));
+  trainer_->load(step);
   trainer_->run(step);
 }
 

@@ -50,7 +50,6 @@ class TrainingProcess {
   const Training& training_;
   std::unique_ptr<Backend> backend_;
   std::unique_ptr<AsynchronousTrainer> trainer_;
-  std::uint64_t ownership_ = 0;
 };
 
 }  // namespace concerto::sim

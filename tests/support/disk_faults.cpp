@@ -4,6 +4,7 @@
 //
 // Calls that change a path with WORD in it are counted from 1. KIND is what happens at the Nth:
 //   kill         SIGKILL before it; of a write, half is written
+//   stop         SIGSTOP before it
 //   eio          it fails with EIO
 //   enospc       it and all later ones that need room fail with ENOSPC
 //   unreadable   reads are counted instead, and it and all later ones fail with EIO
@@ -37,7 +38,8 @@ Fault fault_at(const char* name, Call call, const char* path) {
   const bool lasts = is("enospc") || is("unreadable") || is("trace");
   if (count < chosen || (count > chosen && !lasts) || (is("enospc") && call == Call::kRemoves)) return Fault::kNone;
   ::dprintf(STDERR_FILENO, "disk fault: %s %s\n", name, path);
-  if (is("trace")) return Fault::kNone;
+  if (is("stop")) ::raise(SIGSTOP);
+  if (is("trace") || is("stop")) return Fault::kNone;
   errno = is("enospc") ? ENOSPC : EIO;
   return is("kill") ? Fault::kKills : Fault::kFails;
 }

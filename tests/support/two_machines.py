@@ -76,6 +76,19 @@ class TwoMachines:
         self._ip("-n", self.names[0], "route", "replace", "blackhole", f"{self.addresses[1]}/32")
         self._ip("-n", self.names[1], "route", "replace", "blackhole", f"{self.addresses[0]}/32")
 
+    def drop_arrivals(self, *machines, ports=None):
+        """What comes to these machines (only to or from `ports`) is lost, and no sender is told. Needs nft."""
+        matches = [f"tcp {end} {ports}" for end in ("sport", "dport")] if ports else [""]
+        rule = "\n".join(f'iifname "{self.INTERFACE}" {match} drop' for match in matches)
+        rules = f"table ip deaf {{\n chain input {{\n type filter hook input priority 0\n {rule}\n }}\n}}\n"
+        for machine in machines:
+            subprocess.run([*self.within(machine), "nft", "-f", "-"], input=rules, text=True, check=True)
+
+    def heal(self):
+        """Undoes drop_arrivals()."""
+        for machine in (0, 1):
+            subprocess.run([*self.within(machine), "nft", "add table ip deaf; delete table ip deaf"], check=True)
+
     @staticmethod
     def _ip(*words):
         subprocess.run(["ip", *words], check=True, capture_output=True, text=True)

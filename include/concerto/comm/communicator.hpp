@@ -44,6 +44,8 @@ enum class Purpose : std::uint32_t {
   kPacing,
   kConsistencyMetrics,
   kLinkProbe,
+  kRecovery,  ///< who has which blocks after a change of members, and the newest of them
+  kSnapshots,
 };
 [[nodiscard]] std::string_view to_string(Purpose purpose) noexcept;
 
@@ -87,6 +89,7 @@ struct CommCounters {
   std::uint64_t bytes_received = 0;
   std::uint64_t header_bytes_sent = 0;  ///< besides: what ranks tell each other of the operation that they are in
   std::uint64_t operations = 0;
+  std::uint64_t interrupted_operations = 0;  ///< of these: pending when the communicator failed, or started later
 };
 
 /// Where an all-gather's block lies in the buffer, and who gives it.
@@ -104,6 +107,9 @@ class Communicator {
   [[nodiscard]] virtual std::string_view name() const noexcept = 0;
   [[nodiscard]] virtual Rank rank() const noexcept = 0;
   [[nodiscard]] virtual Rank size() const noexcept = 0;
+  /// Ranks of a communicator are places, 0 to size() - 1, also as suspects. This is the run's rank at a place: the
+  /// number that people read, and that stands in the messages of failures.
+  [[nodiscard]] virtual Rank rank_at(Rank place) const noexcept { return place; }
 
   // Starting operations. From one thread at a time. Those among all ranks end in the order in which they were started;
   // the next ones begin while the first is under way. Buffers are host memory (nccl, unless staged: device memory,
@@ -146,6 +152,9 @@ class Communicator {
 struct CommLimits {
   std::chrono::milliseconds operation{120'000};
   std::chrono::milliseconds connect{30'000};
+  /// Of that, for one connection of Gloo with a port that is known to be open: the system tries three times in 7 s.
+  std::chrono::milliseconds reach{7'000};
+  std::chrono::milliseconds arrival{0};  ///< how much longer than `connect` ranks may take to come at all
 };
 
 }  // namespace concerto

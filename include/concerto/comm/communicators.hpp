@@ -13,6 +13,7 @@
 #include "concerto/base/result.hpp"
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/communicator.hpp"
+#include "concerto/comm/formation.hpp"
 #include "concerto/comm/identity.hpp"
 #include "concerto/comm/ports.hpp"
 #include "concerto/comm/store.hpp"
@@ -46,7 +47,8 @@ struct GlooOptions {
   /// Below which the group's ranks meet in the store: another one for each membership epoch, used once.
   std::string prefix = "collectives/0";
   std::optional<PortRange> ports{};  ///< of which two are taken while ranks connect; nothing: any
-  std::vector<std::string> hosts{};  ///< names of the ranks' machines, for messages; may be empty
+  std::vector<std::string> hosts{};  ///< names of machines by rank of the run, for messages; may be empty
+  Formation formation{};
 };
 
 /// The number ("10.0.0.2", "::1") at which a rank with these options is reached. Error{kBadInput} for an interface or
@@ -63,12 +65,13 @@ struct GlooOptions {
                                                                            const CommLimits& limits);
 
 struct ChannelOptions {
-  Identity self;  ///< this rank, as the network shows it
+  Identity self;  ///< this rank, as the network shows it: not its place
   Rank size = 1;
   std::string listen_address = "127.0.0.1:0";
   std::string reached_at;                ///< as in MeshOptions; empty: where it listens
   std::string prefix = "collectives/0";  ///< as in GlooOptions
   std::vector<std::string> hosts{};      ///< as in GlooOptions
+  Formation formation{};
 };
 
 /// As make_gloo_communicator over the connections of a network, which is what encrypts them and asks who peers are.
@@ -99,6 +102,7 @@ struct NcclOptions {
   std::optional<Purpose> ring_purpose{};
   std::optional<PortRange> ports{};  ///< of the hosts' own connections; NCCL takes any
   std::vector<std::string> hosts{};  ///< as in GlooOptions
+  Formation formation{};
 };
 
 /// Where on its machine's bus the device is that a communicator with these options would use: "0000:17:00.0". Ranks

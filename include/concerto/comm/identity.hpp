@@ -1,4 +1,5 @@
-// Who a process of a job is, as its certificate says: concerto://JOB/launcher/I, concerto://JOB/rank/R/INCARNATION.
+// Who a process of a job is, as its certificate says: concerto://JOB/launcher/I, concerto://JOB/rank/R/INCARNATION,
+// concerto://JOB/operator/I.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,7 @@
 
 namespace concerto {
 
-enum class Role : std::uint8_t { kLauncher, kRank };
+enum class Role : std::uint8_t { kLauncher, kRank, kOperator };
 
 struct Identity {
   std::string job;  ///< letters, digits, '-' and '_', 1 to 64 of them
@@ -28,8 +29,11 @@ struct Identity {
 /// "launcher 0", "rank 3": for messages.
 [[nodiscard]] std::string to_string(const Identity& identity);
 
-/// May this process write the key? A rank writes only under "ranks/R/" and "details/R/";
-/// membership, terms and configuration belong to launchers. Everybody of the job may read.
+/// Followed by a URI, the key of the store by which a certificate is asked for (renewal.hpp).
+inline constexpr std::string_view kCertificateRequests = "certificates/requests/";
+
+/// May this process write the key? A launcher writes any. A rank writes under "ranks/R/" and "details/R/", and asks for
+/// its own certificate; ranks and operators write what run_keys.hpp gives them. Everybody of the job may read.
 [[nodiscard]] bool may_write(const Identity& who, std::string_view key);
 
 /// What a process shows others: PEM texts. The key never leaves memory or a file that only its user can read.

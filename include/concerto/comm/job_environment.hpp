@@ -14,6 +14,7 @@
 //   CONCERTO_CREDENTIALS  absolute path of a file that only its user can read, or "fd:N"; absent: none
 //   CONCERTO_STORE_AUTHORITY, _CERTIFICATE, _KEY, _CREDENTIALS
 //                         absolute paths: files by which a client shows etcd who it is (stores.hpp); absent: none
+//   CONCERTO_JOINS        1: the run has begun without this process; CONCERTO_WORLD_SIZE then only bounds its rank
 #pragma once
 
 #include <cstdint>
@@ -49,6 +50,10 @@ struct JobEnvironment {
   std::string store;        ///< empty: none
   std::string credentials;  ///< empty: none
   StoreFiles store_files;
+  bool joins = false;
+  // No variables: a rank takes these from the job's policy in the store (job_policy.hpp).
+  Rank min_ranks = 0;  ///< a run goes on while it has so many; 0: its first loss ends it
+  Rank max_ranks = 0;  ///< all ranks are below it; 0: `world_size`
   friend bool operator==(const JobEnvironment&, const JobEnvironment&) = default;
 };
 

@@ -7,6 +7,8 @@
 // A token made in advance is a secret alone, which all launchers have and none sends. The authority's certificate then
 // holds an HMAC of its key under that secret, by which a launcher knows the right authority when it sees it. The secret
 // of the job is an HMAC of that authority's fingerprint, and so worthless with any other. The rest is as above.
+//
+// While the job runs, the secret of its control file lets operators in, and makes tokens for launchers that come late.
 #pragma once
 
 #include <chrono>
@@ -24,6 +26,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
 #include "concerto/comm/channel.hpp"
+#include "concerto/comm/control_file.hpp"
 #include "concerto/comm/trust.hpp"
 
 namespace concerto {
@@ -46,6 +49,11 @@ struct JoinToken {
 [[nodiscard]] std::string format_join_token(const JoinToken& token);
 /// Error{kBadInput} naming `where` and the part that is wrong; never tells the secret.
 [[nodiscard]] JoinToken parse_join_token(std::string_view text, const std::string& where);
+
+/// For one launcher that comes after the start. Nobody is asked: its secret proves who made it, and when it expires.
+[[nodiscard]] JoinToken make_late_token(const JobContact& job, WallTime expires);
+/// JoinToken::expires_s of the late token with `secret`; nothing unless it was made with `control_secret`.
+[[nodiscard]] std::optional<std::int64_t> late_token_expiry(std::string_view secret, std::string_view control_secret);
 
 /// A token made in advance: bound to no address, job or time.
 struct AdvanceToken {
@@ -84,12 +92,21 @@ struct JoinShape {
 [[nodiscard]] std::optional<std::string> shape_conflict(const JoinShape& first, std::uint32_t node,
                                                         const JoinShape& other);
 
+enum class JoinPurpose : std::uint8_t {
+  kFounder,   ///< a launcher of the start
+  kLate,      ///< a launcher after it, which asks for its own certificate alone
+  kOperator,  ///< likewise `concerto job`
+};
+/// From here on a late launcher draws the index in its certificate. Its number in the job is allotted in the store.
+inline constexpr std::uint32_t kFirstLateIndex = std::uint32_t{1} << 31U;
+
 /// What a launcher asks for: certificates of launcher `node` and of its ranks, in their order.
 struct JoinRequest {
   std::string secret;
   std::uint32_t node = 0;
   JoinShape shape;
   std::vector<std::string> requests;  ///< PKCS #10, DER: the launcher's, then one for each rank
+  JoinPurpose purpose{};
 };
 struct JoinGrant {
   std::string authority;                  ///< PEM
@@ -105,6 +122,9 @@ class JoinDesk {
   /// sent away for its shape while the job still waits for launchers. `is_ending` is asked there too.
   JoinDesk(const JobAuthority& authority, JoinToken token, const JoinShape& shape, ConflictHandler on_conflict = {},
            std::function<bool()> is_ending = {});
+  /// Before the first stranger: lets operators with this secret in, and one launcher for each late token made with it.
+  /// Where `is_token_lasting`, the desk's own token lets late launchers in too, at any time.
+  void stay_open(std::string control_secret, bool is_token_lasting);
   /// kRefused: the secret is not this job's, the token has expired, the launcher is none that may join or has joined
   /// already with other keys, a request is none. kConflict: another number of launchers or ranks.
   /// kUnreachable: the job is ending, and its next try may soon be at this address.
@@ -115,6 +135,9 @@ class JoinDesk {
 
  private:
   void serve(Channel& channel, const Message& message);
+  [[nodiscard]] Result<JoinGrant> admit_founder(const JoinRequest& request, std::int64_t now_s);
+  [[nodiscard]] Result<JoinGrant> admit_late(const JoinRequest& request, std::int64_t now_s);
+  [[nodiscard]] Result<JoinGrant> certify(const JoinRequest& request) const;
 
   const JobAuthority& authority_;
   JoinToken token_;
@@ -123,6 +146,9 @@ class JoinDesk {
   std::function<bool()> is_ending_;
   std::map<std::uint32_t, std::vector<std::string>> joined_;  ///< with their requests
   std::deque<std::shared_ptr<Channel>> waiting_;
+  std::string control_secret_;
+  bool is_token_lasting_ = false;
+  std::map<std::string, std::vector<std::string>> spent_;  ///< secrets of late tokens, with their requests
 };
 
 /// What a launcher has once it has joined.
@@ -142,6 +168,8 @@ class JoinApplicant {
  public:
   /// Makes a key for the launcher and for each of its ranks.
   JoinApplicant(std::uint32_t node, const JoinShape& shape);
+  /// For kLate or kOperator: makes one key, whose credentials will be JoinedCredentials::launcher.
+  explicit JoinApplicant(JoinPurpose purpose);
   ~JoinApplicant();
   /// As join().
   [[nodiscard]] Result<JoinedCredentials> ask(const JoinToken& token, std::chrono::milliseconds limit) const;

@@ -11,11 +11,14 @@
 #include <functional>
 #include <memory>
 #include <optional>
+#include <stop_token>
 #include <string>
+#include <vector>
 
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
 #include "concerto/comm/channel.hpp"
+#include "concerto/comm/rank_life.hpp"
 #include "concerto/comm/store.hpp"
 
 namespace concerto {
@@ -44,7 +47,7 @@ struct MeshEvents {
 
 struct MeshOptions {
   Identity self;  ///< a rank
-  Rank size = 1;  ///< ranks of the job
+  Rank size = 1;  ///< all ranks of the job, ever, are below it
   std::string listen_address = "127.0.0.1:0";
   /// What others connect to where that is not the address listened at: a relay, a forwarded port.
   std::string reached_at;
@@ -56,6 +59,9 @@ struct MeshOptions {
   std::chrono::milliseconds first_pause{50};  ///< doubled with each failure, and drawn between half and all of it
   std::chrono::milliseconds longest_pause{5'000};
   std::chrono::milliseconds store_limit{0};  ///< how long a silent store is asked again to take the address
+  /// As Mesh::set_peers, from the start; nothing: every rank, in its latest life.
+  std::optional<std::vector<RankLife>> peers{};
+  std::stop_token stop{};  ///< ends `store_limit` early
 };
 
 /// Of one peer, over all its connections.
@@ -79,6 +85,11 @@ class Mesh {
   /// The peer has sent what its user cannot make sense of: the connection ends now, and on_disconnected tells why.
   virtual void reject(Rank peer, ConnectionNumber connection, const std::string& why) = 0;
   [[nodiscard]] virtual MeshCounters counters(Rank peer) const = 0;
+  /// From now on the mesh is of these lives, among which its own may be. A connection with another ends at once,
+  /// without what is queued in it; no message of it follows but one being handed over, then on_disconnected with kLost.
+  /// A life that was dropped is refused for good; one that comes before it is wanted is kept waiting. From any thread,
+  /// also from events; never waits. A mesh of fixed peers does nothing.
+  virtual void set_peers(const std::vector<RankLife>& /*peers*/) {}
 };
 
 /// Listens and begins to connect; `network` and `store` outlive the mesh. One thread besides the network's. Error{kIo}

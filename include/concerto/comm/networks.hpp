@@ -6,6 +6,7 @@
 
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/identity.hpp"
+#include "concerto/comm/keyring.hpp"
 
 namespace concerto {
 
@@ -19,6 +20,10 @@ using StrangerHandler = std::function<ChannelEvents(std::shared_ptr<Channel>)>;
 [[nodiscard]] std::unique_ptr<Network> make_tls_network(const Credentials& credentials,
                                                         const NetworkLimits& limits = {},
                                                         StrangerHandler on_stranger = {});
+/// The same with credentials that change.
+[[nodiscard]] std::unique_ptr<Network> make_keyring_network(const std::shared_ptr<const Keyring>& keyring,
+                                                            const NetworkLimits& limits = {},
+                                                            StrangerHandler on_stranger = {});
 
 /// The same over TCP alone: nothing is encrypted, each side says who it is and is believed. For fabrics that are
 /// trusted, and only where the configuration says so.

@@ -16,6 +16,16 @@ namespace concerto {
 
 using WallTime = std::chrono::system_clock::time_point;
 
+/// Longer than any run. Trust ends with the job all the same: nobody else knows its authority.
+inline constexpr std::chrono::seconds kAuthorityLife = std::chrono::days(3653);
+/// Of the certificates of launchers and ranks, which renew theirs (renewal.hpp).
+inline constexpr std::chrono::seconds kCertificateLife = std::chrono::days(7);
+inline constexpr std::chrono::seconds kShortestCertificateLife{3};
+/// Another life, in seconds, for ranks that are their own authority.
+inline constexpr const char* kCertificateLifeVariable = "CONCERTO_CERTIFICATE_LIFE";
+/// Clocks differ: a certificate is good from so long before it was made.
+inline constexpr std::chrono::seconds kBackdating = std::chrono::hours(1);
+
 /// From when to when a certificate is good.
 struct Validity {
   WallTime from;
@@ -29,12 +39,14 @@ struct Validity {
 class JobAuthority {
  public:
   /// Makes a key. Error{kBadInput} for a name that can be no job's. With the secret of a token made in advance
-  /// (join.hpp), its certificate proves to whoever has that secret that its maker has it too.
-  explicit JobAuthority(const std::string& job, std::string_view advance_secret = {});
+  /// (join.hpp), its certificate proves to whoever has that secret that its maker has it too. What it issues is good
+  /// for `life`.
+  explicit JobAuthority(const std::string& job, std::string_view advance_secret = {},
+                        std::chrono::seconds life = kAuthorityLife);
   ~JobAuthority();
   JobAuthority(JobAuthority&&) noexcept;
 
-  /// A new key and a certificate of it for `identity`, valid from an hour ago (clocks differ) for ten years.
+  /// A new key and a certificate of it for `identity`. Thread-safe, as sign() is.
   /// Error{kBadInput} for an identity of another job.
   [[nodiscard]] Credentials issue(const Identity& identity) const;
   /// The same certificate (PEM) for the key of a request (PKCS #10, DER) of which nothing else is looked at. kCorrupt

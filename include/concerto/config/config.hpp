@@ -107,6 +107,7 @@ struct ReplicationConfig {
   double sample_seconds = 1.0;      ///< levels but strong: between samples of the consistency index; 0: never
   TableReplicationConfig items;     ///< levels but strong
   TableReplicationConfig users;     ///< likewise
+  std::uint32_t replicas = 2;       ///< copies of rows that not all ranks read, the owner's included
 };
 
 /// How ranks reach each other, and when one counts as lost.

@@ -15,6 +15,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <set>
 #include <span>
@@ -45,12 +46,24 @@ class SnapshotPart {
   std::vector<Rows> blocks_;
 };
 
+/// The upper half of a run's number is drawn at its start. The lower half is a term, from 1, which rises whenever its
+/// writers change.
+[[nodiscard]] constexpr std::uint64_t run_in_term(std::uint64_t run, std::uint32_t term) noexcept {
+  return (run >> 32U << 32U) | term;
+}
+[[nodiscard]] constexpr bool is_same_run(std::uint64_t one, std::uint64_t other) noexcept {
+  return run_in_term(one, 0) == run_in_term(other, 0);
+}
+
 /// A folder of snapshots in the hands of one run, as long as this lives. From one thread at a time.
 class SnapshotFolder {
  public:
   /// Makes and locks the folder, and clears what killed runs have left. The newest `keep` snapshots stay, whichever run
   /// took them. Error{kBadInput} where another run uses it or it is no folder; Error{kIo}.
   SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log);
+  /// Takes the folder over for a later term of a run. Holders and writers of earlier terms, be they alive or frozen,
+  /// finish nothing from now on. The errors above; Error{kIo} also where a still later term has it.
+  SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run);
   /// Removes what is unfinished.
   ~SnapshotFolder();
   SnapshotFolder(const SnapshotFolder&) = delete;
@@ -66,6 +79,10 @@ class SnapshotFolder {
   std::optional<Snapshot> finish(std::uint64_t turn, const SnapshotHead& head, Rank writers);
   /// Removes the parts of the turns from `first` to `last`.
   void discard(std::uint64_t first, std::uint64_t last) const;
+  /// The snapshot of this name is not removed for its age, until another is named. From any thread.
+  void spare(std::string name);
+  /// As roll_back_snapshots, to one that the caller has verified, while no turn is under way. Error{kIo}.
+  void roll_back(const SnapshotEntry& chosen) const;
 
  private:
   [[nodiscard]] bool is_whole(const SnapshotEntry& entry);
@@ -77,6 +94,8 @@ class SnapshotFolder {
   FolderLock lock_;
   std::uint64_t run_;
   std::set<std::string> verified_;  ///< names of earlier runs' snapshots that were found whole
+  std::mutex sparing_;
+  std::string spared_;
 };
 
 /// Is `folder` the one that this run holds, and may this process write there? Host names say nothing of it.
@@ -118,6 +137,8 @@ class SnapshotWriter {
   /// Until the own part is durable and every snapshot whose receipts are there is finished; never for other processes.
   /// At the end of a run: all wait, meet, and the holder waits again.
   void wait();
+  /// Its term is over: what comes to nothing from now on is no warning. Returns at once.
+  void retire();
   [[nodiscard]] SnapshotCounts counts() const;
 
  private:

@@ -24,8 +24,10 @@ namespace concerto {
 class VersionLog {
  public:
   /// Makes the folder, and the rank's file in it, in place of an older one. Time begins with the first block.
+  /// `ranks`: that the run began with. `joined_as`: the life of one that came later, which has a file of its own; else
+  /// 0.
   VersionLog(const std::filesystem::path& folder, Rank rank, Rank ranks, const TableShape& users,
-             const TableShape& items);
+             const TableShape& items, Incarnation joined_as = 0);
   VersionLog(VersionLog&&) noexcept = default;
 
   /// The rows are so from now on. `rows_as_packed`: each row's factors, its bias if there are any, and more floats that

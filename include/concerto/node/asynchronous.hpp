@@ -19,6 +19,11 @@
 // sweep is begun under both the old and the new level, so that ranks which are a sweep behind still find what they
 // read.
 //
+// Members. A newcomer begins when it holds all that steps read. A leaver begins nothing, and may go when its deltas are
+// stable and all others report that what they own is backed up. Under eventual the clocks of two ranks may be far
+// apart, so a block that changes hands takes its turn in its new owner's sweeps whatever its clock; and since the
+// others did not wait for a lost rank, the run goes on until its blocks have had nine tenths of `epochs`.
+//
 // The end. Training is long enough when blocks have been updated `epochs` times in the mean, weighted by their work,
 // and each at least once. The coordinator, the lowest member, sees that from its replicas and takes all through the
 // phases: nobody begins a step; all deltas are stable; all replicas are equal. A change of members during the end
@@ -44,11 +49,13 @@ enum class RunPhase : std::uint8_t { kTraining, kDraining, kSettling, kFinished 
 
 /// What nodes say to each other besides their replicators.
 struct RunMessage {
-  bool is_directive = false;                ///< of the coordinator: be in `phase`; answered by a report
+  bool is_directive = false;                ///< of the coordinator: be in `phase`; of it or a leaver: report
   std::uint64_t record = 0;                 ///< of which membership; others are ignored
   RunPhase phase = RunPhase::kTraining;     ///< the sender is in
   RunPhase complete = RunPhase::kTraining;  ///< a report: what the sender has done its part of
-  bool asks_for_end = false;                ///< a report: the sender has been asked to stop
+  bool asks_for_end = false;                ///< the sender has been asked to stop; of a directive: that is why it ends
+  bool is_backed_up = false;                ///< a report: what the sender owns needs no leaver's copy
+  bool has_caught_up = false;               ///< a report: what it has of lost ranks is trained enough
 };
 
 /// Blocks of one table to be worked on in one step. Their results are given by step_finished().
@@ -56,6 +63,9 @@ struct BlockStep {
   Side table = Side::kItems;
   SweepClock clock = 0;
   std::vector<BlockId> blocks;
+  /// No copy of them is left: they are to be restored or recomputed, and recovery_finished() follows instead. `clock`
+  /// is what recomputed ones count as.
+  bool is_recovery = false;
 };
 
 struct AsynchronousOptions {
@@ -113,6 +123,10 @@ class AsynchronousNode {
   /// The results of the step are at hand until the effects have been performed. For a block that was lost meanwhile
   /// there is no effect.
   void step_finished(AsynchronousEffects& out);
+  /// Likewise; `clocks`: of which sweep each of the step's blocks now is.
+  void recovery_finished(std::span<const SweepClock> clocks, AsynchronousEffects& out);
+  /// No step begins while paused.
+  void pause(bool is_paused, AsynchronousEffects& out);
   void digest_compared(Rank peer, BlockId block, const Version& version, bool is_equal, AsynchronousEffects& out);
   void stored(BlockId block, const Version& version, AsynchronousEffects& out);
   void disk_failed(AsynchronousEffects& out);
@@ -140,6 +154,17 @@ class AsynchronousNode {
   [[nodiscard]] bool is_full(Rank peer) const noexcept { return refused_.is_full(peer); }
   [[nodiscard]] bool is_working() const noexcept { return running_.has_value(); }
   [[nodiscard]] bool is_over() const noexcept { return is_over_; }
+  [[nodiscard]] Rank coordinator() const noexcept;
+  [[nodiscard]] bool is_coordinator() const noexcept { return coordinator() == options_.replicator.self; }
+  /// It owns just what the record gives it, and holds all that steps read.
+  [[nodiscard]] bool is_in_place() const noexcept { return in_place_at_ == replicator_.ownership_changes(); }
+  /// It is leaving, and nothing is lost with it.
+  [[nodiscard]] bool may_leave() const noexcept;
+  /// Training ends because some rank was asked to stop; the same on all that have finished.
+  [[nodiscard]] bool was_stopped() const noexcept { return was_stopped_; }
+  /// This rank's own count of the sweep of its last step: that step's clock, unless blocks have changed hands.
+  [[nodiscard]] SweepClock sweep() const noexcept { return sweep_; }
+  [[nodiscard]] Heartbeat heartbeat() const noexcept;
   /// Where this rank is, in words: "training, users, sweep 5".
   [[nodiscard]] std::string place() const;
   /// In one line: "rank 2: training, users, sweep 5; waits for block 17 of rank 1 (at sweep 2, needs 3)".
@@ -158,6 +183,21 @@ class AsynchronousNode {
     SweepClock first = 0;
     std::array<TableLevel, 2> tables;
   };
+  /// What a member has said under the record. Nothing of it is taken back, so a late report does no harm.
+  struct Standing {
+    RunPhase completed = RunPhase::kTraining;
+    bool is_backed_up = false;
+    bool has_caught_up = false;
+  };
+  /// Is this so of every member?
+  template <class Is>
+  [[nodiscard]] bool is_of_all(Is is) const {
+    for (Rank r = 0; r < standings_.size(); ++r) {
+      if (record_.has(r) && !is(standings_[r])) return false;
+    }
+    return true;
+  }
+  void begin(BlockStep step, AsynchronousEffects& out);
   void go_on(AsynchronousEffects& out);
   [[nodiscard]] static TableLevel level_in(const Levels& levels, Side table) noexcept;
   /// The level that the step waits for: in the first sweep of a change, the stricter of both.
@@ -170,15 +210,28 @@ class AsynchronousNode {
   void end_if_due(AsynchronousEffects& out);
   /// Tells a peer how far the run is, if that is this rank's to say.
   void tell(Rank peer, AsynchronousEffects& out);
-  /// Tells the coordinator what is complete here.
+  /// Tells the coordinator and the leavers what is complete here.
   void report(AsynchronousEffects& out);
-  /// Tells a rank, kNoRank: all, in which phase to be, if it is not the first.
+  /// Tells a rank, kNoRank: all, in which phase to be, and so asks for its report.
   void direct(Rank whom, AsynchronousEffects& out);
   void enter(RunPhase phase, AsynchronousEffects& out);
   [[nodiscard]] bool has_completed(RunPhase phase) const noexcept;
   [[nodiscard]] bool has_trained_enough() const noexcept;
-  [[nodiscard]] Rank coordinator() const noexcept;
-  [[nodiscard]] bool is_coordinator() const noexcept { return coordinator() == options_.replicator.self; }
+  /// Of those with many writers: the last sweep that this rank has contributed to all.
+  [[nodiscard]] SweepClock written_to_all() const noexcept;
+
+  // asynchronous_members.cpp
+  [[nodiscard]] bool is_leaving() const noexcept { return record_.is_leaving(options_.replicator.self); }
+  /// Eventual throughout, so that clocks only count.
+  [[nodiscard]] bool is_unbounded() const noexcept;
+  /// In which of this rank's sweeps the block is worked on next.
+  [[nodiscard]] SweepClock turn(BlockId block) const noexcept;
+  void choose_first_block();
+  void follow_change(AsynchronousEffects& out);
+  void follow_ownership(AsynchronousEffects& out);
+  void recover(AsynchronousEffects& out);
+  [[nodiscard]] bool holds_what_steps_read() const noexcept;
+  [[nodiscard]] bool are_orphans_trained() const noexcept;
 
   AsynchronousOptions options_;
   std::vector<ReplicatedBlock> blocks_;
@@ -187,11 +240,14 @@ class AsynchronousNode {
   RefusedSends refused_;
   std::vector<Incarnation> connected_;  ///< by rank; 0: nobody
   std::uint64_t total_weight_ = 0;
-  std::vector<Incarnation> members_;
-  std::uint64_t record_ = 0;
+  Membership record_;  ///< of epoch 0 until this rank is in one
   RunPhase phase_ = RunPhase::kTraining;
   RunPhase reported_ = RunPhase::kTraining;
-  std::vector<RunPhase> completed_;  ///< coordinator: by rank, in the record
+  std::vector<Standing> standings_;                  ///< by rank
+  std::vector<std::optional<std::int64_t>> shifts_;  ///< by block, of own ones: from its clock to this rank's sweeps
+  std::uint64_t followed_at_ = 0;                    ///< what was owned when they were made
+  std::optional<std::uint64_t> in_place_at_;         ///< what was owned when the record's take-overs were over
+  SweepClock sweep_ = 0;
   std::optional<BlockStep> running_;
   std::optional<BlockId> waits_for_;
   SweepClock waits_at_ = 0;        ///< its clock then
@@ -202,6 +258,10 @@ class AsynchronousNode {
   FailureJudge judge_;
   std::uint64_t progress_ = 0;  ///< messages and steps
   bool is_asked_to_end_ = false;
+  bool was_stopped_ = false;
+  bool is_paused_ = false;
+  bool has_all_to_read_ = false;
+  bool is_idle_writer_ = false;  ///< a newcomer that adds, for which no users were left
   bool is_over_ = false;
 };
 

@@ -1,5 +1,9 @@
-// Whether a run has failed, who is to blame, and in which words: one judgement for the nodes of every level. Pure:
-// evidence goes in, and time is an argument.
+// Whether a run of fixed members has failed, who is to blame, and in which words. Pure: evidence goes in, and time is
+// an argument.
+//
+// In the program a Member (member.hpp) judges other ranks and the store. Of this class it uses a part, under bounded
+// and eventual: a rank's own failure, first connections that never come, and a stop before them. The rest, with
+// FailureDetector, serves those who drive nodes without a Member, as the simulation of whole runs does.
 //
 // The first verdict is final, and a rank that hears of another's gives up with the same words: so all ranks name the
 // same one. A collective that has failed does not say who is to blame; heartbeats, leases and what others publish do,
@@ -32,6 +36,9 @@ struct JudgeOptions {
   std::string store_remedy{};       ///< follows the message that it is silent
   Tick retry_for{0};                ///< after the first attempt to connect has failed; 0: until `connect_within`
   std::string connect_remedy{};     ///< follows the message that a rank was not reached
+  /// False where a Member (member.hpp) does: nobody is found dead or stalled, and a failed collective ends the node at
+  /// once, in the communicator's words.
+  bool judges_others = true;
 };
 
 class FailureJudge {

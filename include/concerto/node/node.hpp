@@ -74,6 +74,8 @@ class Node {
   void sums_exchanged();
   /// `goes_on`: whether training has another epoch to do, as far as the epoch's numbers say.
   void epoch_decided(bool goes_on);
+  /// Instead: members change, and the node ends here, once all have decided the epoch.
+  void adjourn();
   void result_prepared();
   void result_exchanged();
   void result_measured();
@@ -91,6 +93,7 @@ class Node {
   void tick(Tick now);
 
   [[nodiscard]] bool is_over() const noexcept { return phase_ == Phase::kOver; }
+  [[nodiscard]] Heartbeat heartbeat() const;
   /// Where this rank is, in words: "epoch 3, items, round 5", "epoch 3, stratum 2, part 5".
   [[nodiscard]] std::string place() const;
 
@@ -116,7 +119,6 @@ class Node {
   /// Pushes the exchange, or where there is nobody to exchange with goes on at once.
   template <class Exchange>
   void exchange(Phase phase, Exchange effect, void (Node::*done)());
-  [[nodiscard]] Heartbeat heartbeat() const;
   [[nodiscard]] bool owes() const;
 
   NodeOptions options_;

@@ -38,6 +38,7 @@ struct ReplicaMessage {
   SweepClock clock = 0;  ///< kPut, kState: of the payload
   FrontierEntry writer;  ///< kDelta: what it is; kStatus: the receiver's entry in the sender's frontier
   std::uint64_t stable = 0;  ///< kStatus of an owner: the receiver's delta up to which all are stable
+  Term served = 0;           ///< kStatus: the highest term whose owner is known to have taken the block over
   friend bool operator==(const ReplicaMessage&, const ReplicaMessage&) = default;
 };
 

@@ -31,4 +31,10 @@ struct PlacedBlock {
 [[nodiscard]] std::vector<Rank> place_blocks(std::span<const PlacedBlock> blocks, std::span<const Rank> members,
                                              std::span<const Rank> previous = {});
 
+/// The owners after a change of members, of one table. Blocks whose `previous` owner is not among `members` go by the
+/// ring to those who have room. Each of `newcomers`, who are members, then takes blocks from whoever has most, up to
+/// the mean load and to 1.1 / members of the blocks, by count and by weight. Nothing else moves. O(blocks log blocks).
+[[nodiscard]] std::vector<Rank> place_after_change(std::span<const PlacedBlock> blocks, std::span<const Rank> members,
+                                                   std::span<const Rank> previous, std::span<const Rank> newcomers);
+
 }  // namespace concerto

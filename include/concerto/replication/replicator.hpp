@@ -12,6 +12,13 @@
 // that any of them holds, and then accepts. This holds for the loss of any one rank at a time; what is lost beyond it
 // is an event.
 //
+// Hand-over. A block goes from a living owner to another as it does from a lost one. While a step works on it, the
+// former owner holds back its answer to the fence; the step's result is the last version of the old term, and the new
+// owner fetches it.
+//
+// Newcomers. A life that is no founder holds nothing until it is sent. The owner of a block with many writers *enrolls*
+// it at the mean of their clocks; from then on it counts for the block's clock, until it is leaving.
+//
 // Disk. One that a rank has is a holder of what the rank owns: a version is stored when its turn comes, one store a
 // block at a time, and a newer one takes an older one's place. *Stable* then means on the owner's disk as well, so that
 // it survives the loss of all ranks at once too, and where one rank is left the disk is the second copy. Under strong,
@@ -60,6 +67,9 @@ struct ReplicatorOptions {
   Incarnation incarnation = 1;
   std::uint64_t window_bytes = std::uint64_t{4} << 20;  ///< in flight to one peer, or the disk; one block at least
   bool has_disk = false;                                ///< what this rank owns is stored
+  /// By rank, the lives that hold the initial values. Empty: every life draws them, goes on from its rank's clock, and
+  /// takes any copy that is left for a current one.
+  std::vector<Incarnation> founders{};
 };
 
 enum class ReplicaEffectKind : std::uint8_t {
@@ -82,6 +92,9 @@ enum class ReplicaEffectKind : std::uint8_t {
   kLostDeltas,  ///< of `peer`, from the frontier's up to `message.writer.sequence`: no member has them any more
   kDamaged,     ///< `peer` holds `message.version` with other bytes; it is sent again
   kExpelled,    ///< the run goes on without this incarnation
+  // Where there are founders.
+  kEnrolled,  ///< `peer` is a writer as of `message.writer`: a new version with the same bytes
+  kRecover,   ///< state becomes what was recovered, of sweep `message.clock`; kTookOver follows
 };
 
 /// `message.version` of what changes state is the version that it then has.
@@ -132,8 +145,13 @@ class Replicator {
   [[nodiscard]] bool received(Rank peer, const ReplicaMessage& message, std::span<const FrontierEntry> frontier,
                               ReplicaEffects& out);
   /// The owner's state has been replaced by the result of sweep `clock` (blocks of one writer), which was done under
-  /// `level`. Only while owns().
+  /// `level`. Only while owns() or is_at_work().
   void published(BlockId block, SweepClock clock, Level level, ReplicaEffects& out);
+  /// A step begins to change a block of one writer that this rank owns: it is not handed over before published().
+  void works_on(BlockId block) noexcept;
+  /// Ends the take-over of a block that lacks_copy(): with what was recovered, as of that sweep; nothing: with what is
+  /// held.
+  void recovered(BlockId block, std::optional<SweepClock> clock, ReplicaEffects& out);
   /// A step that is to contribute to the block begins, and reads it as it is now.
   void reads(BlockId block) noexcept;
   /// A contribution to sweep `clock` (blocks of many writers), computed from what was read last; clocks of one block
@@ -151,6 +169,16 @@ class Replicator {
 
   [[nodiscard]] bool owns(BlockId block) const noexcept;
   [[nodiscard]] Rank owner(BlockId block) const noexcept;
+  [[nodiscard]] bool is_at_work(BlockId block) const noexcept;
+  [[nodiscard]] bool is_taking_over(BlockId block) const noexcept;
+  /// It is being taken over, all members have answered, and none has a copy that its last owner kept up to date.
+  [[nodiscard]] bool lacks_copy(BlockId block) const noexcept;
+  /// There is a state of it here.
+  [[nodiscard]] bool holds(BlockId block) const noexcept;
+  /// Does the rank count for the clock of this block of many writers?
+  [[nodiscard]] bool is_writer(BlockId block, Rank rank) const noexcept;
+  /// Nothing is being taken over, and the backups of what this rank owns have it as of the last record or later.
+  [[nodiscard]] bool is_backed_up() const noexcept;
   /// Rises whenever what this rank owns changes.
   [[nodiscard]] std::uint64_t ownership_changes() const noexcept;
   /// The highest that is known here; messages of lower ones are refused.

@@ -10,8 +10,8 @@
 //   is the delta, adaptive rates included: they are sums of squares, so that those of many writers add up like factors.
 //   An owner merges a delta whole if it was computed without at most one other's, else one over the number of those.
 //
-// prepare() and perform() are for the node's thread, run() is for any one other; nothing runs between run()'s end and
-// the effects of its results.
+// prepare() and perform() are for the node's thread, load(), run() and recover() for any one other; nothing runs
+// between run()'s end and the effects of its results.
 #pragma once
 
 #include <cstddef>
@@ -49,6 +49,12 @@ struct BlockPlan {
 [[nodiscard]] BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, const TrainOptions& options,
                                     Rank ranks, Precision precision, std::uint32_t steps = 16);
 
+/// Of the blocks of a step that is_recovery.
+struct Recovery {
+  std::vector<SweepClock> clocks;  ///< of which sweep each now is
+  std::uint32_t restored = 0;      ///< how many are the snapshot's
+};
+
 class AsynchronousTrainer {
  public:
   /// `objective` in the options has the mean filled in. `data` outlives the trainer.
@@ -58,6 +64,8 @@ class AsynchronousTrainer {
 
   /// Before all else: blocks begin as in `state`, and sweep 1 is the epoch after its last.
   void resume(TrainingState state);
+  /// Likewise, for a rank that gets its blocks from others.
+  void resume_after(std::uint32_t epochs) noexcept;
 
   /// The entries of these blocks, and no others, are kept from here on: those that this rank owns. Reads them from the
   /// data. Error{kCorrupt} where they are damaged.
@@ -65,7 +73,12 @@ class AsynchronousTrainer {
 
   /// What has changed since the last step becomes what the next one reads.
   void prepare(const BlockStep& step, const Replicator& replicator);
+  /// Between prepare() and run(), where blocks may have changed hands: reads the entries that are missing, as own().
+  void load(const BlockStep& step);
   void run(const BlockStep& step);
+  /// In place of load() and run(), for a step that is_recovery: takes the blocks from `snapshot` unless that is null or
+  /// older than what is held, else solves them against the other table. Items of sgd then stay as they were drawn.
+  [[nodiscard]] Recovery recover(const BlockStep& step, const TrainingState* snapshot);
   /// Any effect but kSend and those that only report. `payload`: of the message that is being received. False: it has
   /// the wrong length.
   [[nodiscard]] bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);

@@ -20,6 +20,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "concerto/comm/communicator.hpp"
@@ -27,6 +28,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/node/node.hpp"
 #include "concerto/train/collective.hpp"
+#include "concerto/train/holdings.hpp"
 #include "concerto/train/salvage.hpp"
 #include "concerto/train/shards.hpp"
 #include "concerto/train/state.hpp"
@@ -53,6 +55,19 @@ struct ShardedOptions {
   std::uint32_t rounds = 16;
   std::uint32_t digest_every = 5;                ///< epochs between comparisons of all copies; 0: never
   Collective collective = Collective::kFactors;  ///< of als: what choose_collective() says
+  /// Since the run was founded; `rank` is a place in the last, which has `ranks`. Empty: ranks are their places.
+  std::vector<Lineup> lineups{};
+  bool is_elastic = false;  ///< members may change: what that calls for is held
+
+  [[nodiscard]] Rank rank_at(Rank place) const { return lineups.empty() ? place : lineups.back()[place]; }
+};
+
+[[nodiscard]] ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const ShardedOptions& sharding);
+
+/// Replicas of users as an epoch has left them.
+struct ReplicaExchange {
+  BlockParcel own;                  ///< for each successor
+  std::vector<BlockParcel> others;  ///< room for those of the rank that is each distance before this one
 };
 
 /// Parts of the items to a rank in the rotation of sgd: one is worked on while the other travels.
@@ -95,7 +110,8 @@ struct TableRows {
 class ShardedTrainer {
  public:
   /// `data`, `test` and `validation` are the whole run's, the same on all ranks, and outlive the trainer; only the
-  /// rank's own rows are asked for, once, here. Error{kCorrupt} where own rows of opened data are damaged.
+  /// rank's own rows are asked for, here and where they change. Error{kCorrupt} where own rows of opened data are
+  /// damaged.
   ShardedTrainer(Backend& backend, const Dataset& data, const SharedHeldOut& test, const SharedHeldOut& validation,
                  const TrainOptions& options, const std::optional<WarmStart>& warm_start,
                  const ShardedOptions& sharding);
@@ -107,6 +123,9 @@ class ShardedTrainer {
   /// What all ranks must know of the data before the first epoch: to be exchanged once, then taken up.
   [[nodiscard]] Exchange facts();
   void take_facts();
+  /// Instead, on a rank that joins: what another's encode_progress() has of them. Error{kCorrupt} for other bytes.
+  void take_facts(std::string_view progress);
+  [[nodiscard]] bool has_facts() const noexcept;
 
   /// Before the first epoch, alike on all ranks. Returns the node's first_epoch.
   std::uint32_t tie(Continuity continuity);
@@ -118,9 +137,12 @@ class ShardedTrainer {
   void install(const StepId& step);
   void install_block(const BlockPass& pass);
   /// `stop`: this rank has been asked to stop; then all do, after this epoch.
-  void measure(std::uint32_t epoch, bool stop);
+  /// `adjourn`: it knows of a change of members; then all do.
+  void measure(std::uint32_t epoch, bool stop, bool adjourn = false);
   /// Does training go on after this epoch? Error on divergence, and where copies differ: naming table, rows and ranks.
   [[nodiscard]] bool decide(std::uint32_t epoch);
+  /// After decide(): has any rank asked for that?
+  [[nodiscard]] bool is_adjourned() const;
   /// The objective, with the mean once facts have been taken up.
   [[nodiscard]] const Objective& objective() const noexcept;
   /// Training was done elsewhere (asynchronous.hpp): these are the factors after `epoch`; of users at least own rows,
@@ -155,8 +177,33 @@ class ShardedTrainer {
 
   /// The record of the last decided epoch.
   [[nodiscard]] const EpochRecord& last_epoch() const;
+  [[nodiscard]] std::span<const EpochRecord> epochs() const noexcept;
   /// What was kept, measured; the same on all ranks. After take_result(), once.
   [[nodiscard]] TrainResult finish();
+
+  // Where members change (node/recovery.hpp).
+  [[nodiscard]] Holdings& holdings() noexcept;
+  /// Where users are apart, before the first step: saves what save_epoch() and the exchange of replicas would have.
+  void save_start(std::span<const Rank> successors);
+  /// Where users are apart, before measure(): saves what the next epoch overwrites and a loss would call for, which is
+  /// the items and with sgd own users. Drops what is older than the epoch before, but for the best.
+  [[nodiscard]] ReplicaExchange save_epoch(std::uint32_t epoch, std::span<const Rank> successors);
+  /// Between any two effects, once no exchange touches a buffer: all whole blocks go to holdings(). Until restore() no
+  /// effect is possible, but salvage() is. Copies the tables.
+  void suspend();
+  [[nodiscard]] Standing standing() const;
+  /// All but blocks that another rank needs to be as far as this one: facts of the data, records, decisions.
+  [[nodiscard]] std::string encode_progress() const;
+  /// While suspended: solves these users, in order, from the items of their epochs, which are held; and holds them.
+  /// Needs the facts. Error{kCorrupt} where their entries are damaged.
+  void recompute(std::span<const EpochBlock> users);
+  /// Goes on as `plan` says, whose needs for `place` are held, with the share of `sharding`. Error{kCorrupt} where its
+  /// entries are damaged; then it stays suspended.
+  void restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place, std::string_view progress);
+  /// For plan() and share() alone, as after finish().
+  void take_share(const ShardedOptions& sharding);
+  /// After keep_adopted(): of the users only these blocks are what training has made.
+  void limit_adopted_users(std::span<const RowRange> held);
 
   // Where a run of several ranks cannot go on, at any point before finish().
   /// What adopt() was given is what there is: every block has been in `epoch` sweeps at least.

@@ -31,12 +31,22 @@ struct ShardPlan {
   std::uint32_t rounds = 16;
   TableShards users;
   TableShards items;
+  std::vector<std::uint32_t> moved{};  ///< by lineup: the blocks that it gave to other owners
   [[nodiscard]] const TableShards& of(Side side) const noexcept { return side == Side::kUsers ? users : items; }
 };
 
 /// `ranks` >= 1, `rounds` >= 1.
 [[nodiscard]] ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                                     Rank ranks, std::uint32_t rounds);
+
+/// The ranks that own blocks at some time, in order.
+using Lineup = std::vector<Rank>;
+/// The plan after changes of members, each of which moves only what it must. Owners are places in the last lineup.
+[[nodiscard]] ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
+                                          std::span<const Lineup> lineups, std::uint32_t rounds);
+
+/// Gives each block its round anew. Those that are solved already, by block (empty: none), are in no round.
+void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const std::vector<bool>& is_solved = {});
 
 /// The rows that `rank` owns, in order, neighbouring blocks joined; and those of them that it solves in `round`.
 [[nodiscard]] std::vector<RowRange> owned_rows(const TableShards& shards, Rank rank);

@@ -64,18 +64,22 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
   Config config = load_config(arguments.config, overrides);
   const std::optional<JobEnvironment> job = job_of_this_process();
-  begin_without_warm_start(config, console.log);
+  const bool joins = job && job->joins;
+  if (!joins) begin_without_warm_start(config, console.log);
   const Config kept = config;
   const TrainOptions options = train_options(config);  // what is wrong with them is said before data is read
-  check_paths(config, arguments.config, !job || job->rank == 0);
-  if (!job || job->rank == 0) require_own_snapshots(config.output, arguments.resume);
+  // What a rank that joins finds at the outputs is the work of its own run.
+  const bool is_first = !job || (job->rank == 0 && !joins);
+  check_paths(config, arguments.config, is_first);
+  if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
+  if (is_first) require_own_snapshots(config.output, arguments.resume);
   if (arguments.resume && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported, "is the log of a whole run; leave it out with --resume", "output.versions");
   }
   Engine engine(config.compute, console.log, job ? job->local_size : 1);
   if (job) config.compute.threads = engine.pool().size();
   check_abilities(config, options, job.has_value(), engine);
-  if (!job || job->rank == 0) {
+  if (is_first) {
     warn_of_no_place_beside(config.output.model, console.log);
     clear_abandoned(config.output.model, console.log);
     if (!config.output.report.empty()) clear_abandoned(config.output.report, console.log);

@@ -31,11 +31,10 @@ Trained train_on(TrainRun& run, const LoadedData& data, const TrainOptions& opti
                                run.engine, run.console.log);
   require_disk(predict_model_size(data.train, options), disk_of_model(run.config.output.model), run.console.log);
   Continuity continuity{std::nullopt, snapshots};
-  if (snapshots != nullptr)
-    continuity.from = snapshots->begin_alone(data.train, data.validation ? &*data.validation : nullptr);
+  if (snapshots != nullptr) continuity.from = snapshots->begin_alone(data.validation ? &*data.validation : nullptr);
   if (continuity.from) run.signals.leaves(leaves);
   Progress progress(run.console, options.epochs, data.train.entries());
-  return training.train(run.observer(progress, true, leaves), run.signals.token(), run.source, run.kept,
+  return training.train(run.observer(progress, leaves), run.signals.token(), run.source, run.kept,
                         std::move(continuity));
 }
 
@@ -109,7 +108,8 @@ int train_alone(TrainRun& run) {
   report.data = data_facts(data->train, data->test ? &*data->test : nullptr,
                            data->validation ? &*data->validation : nullptr, data->counts);
   std::optional<RunSnapshots> snapshots;
-  if (!config.output.snapshots.empty()) snapshots.emplace(config, run.options, run.resumes, run.engine.pool(), log);
+  if (!config.output.snapshots.empty())
+    snapshots.emplace(config, run.options, data->train, run.resumes, run.engine.pool(), log);
   Trained trained = train_on(run, *data, run.options, kLeavesLastEpoch, snapshots ? &*snapshots : nullptr);
 
   SharedHeldOut test;

@@ -1,32 +1,27 @@
 // A run of `concerto train` by this process as one rank of several.
 #include <cstdint>
 #include <exception>
-#include <memory>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 
-#include "concerto/model/model.hpp"
+#include "concerto/base/error.hpp"
 
 #include "app/commands/train_checks.hpp"
 #include "app/commands/train_keeping.hpp"
-#include "app/commands/train_outcome.hpp"
+#include "app/commands/train_publishing.hpp"
 #include "app/commands/train_run.hpp"
-#include "results/trained_model.hpp"
 #include "runtime/cluster/job_store.hpp"
 #include "runtime/rank_memory.hpp"
 #include "runtime/ranked_training.hpp"
 #include "runtime/run_snapshots.hpp"
-#include "runtime/survivors.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/file_layout.hpp"
-#include "setup/machine.hpp"
 #include "setup/model_files.hpp"
-#include "setup/paths.hpp"
 #include "setup/training_data.hpp"
 
 namespace concerto {
@@ -35,108 +30,73 @@ namespace {
 /// True of a user's signal and of that of a launcher which ends a failed run: a rank cannot tell them apart.
 constexpr const char* kLeavesEpochOfAll = "the last epoch that all ranks complete, if any, is kept";
 
-/// What rank 0 has to say of the model to other machines, where its paths may mean nothing.
-std::string whereabouts(const std::string& target, const Publication& publication) {
-  const auto placed = [](const std::string& path) { return machine_name() + ":" + absolute_place(path).string(); };
-  if (publication.fate == Fate::kRefused && !publication.model.empty()) {
-    return fmt::format("the model is kept as {}, and is not current: {}", placed(publication.model),
-                       fmt::join(publication.reasons, "; "));
-  }
-  if (publication.fate == Fate::kRefused) {
-    return fmt::format("nothing is written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
-  }
-  if (publication.fate == Fate::kPublished) return "the model is at " + placed(publication.model);
-  return "the old model is left; the last complete epoch is at " + placed(publication.model);
-}
-
-/// All ranks write the model unless it is refused, and the first of each machine says where. `publication` is known to
-/// rank 0 alone, `fate` to all.
-void publish_together(const TrainRun& run, const JobEnvironment& job, RankedTraining& training, const Model& model,
-                      const Publication& publication, Fate fate) {
-  const Log& log = run.console.log;
-  const std::string& target = run.config.output.model;
-  // Before the writing, so that no exchange can fail a run whose model is in its place.
-  std::string word = training.word_of_first(job.rank == 0 ? whereabouts(target, publication) : "");
-  std::string writers;
-  if (is_written(fate, run.config.output)) {
-    std::unique_ptr<SurvivorsTurn> turn;
-    training.work_together([&] {
-      if (job.rank == 0 && job.world_size > 1) turn = hold_off_survivors(run.config);
-    });
-    const WritingFacts written = training.write_model(model, publication.target);
-    writers = fmt::format(", its rows by {} of {} ranks", written.writers, job.world_size);
-    if (!written.is_seen_here) word += ", in a folder that this machine does not share";
-  }
-  if (job.rank == 0) tell_of_publication(target, publication, log, writers);
-  if (job.local_rank != 0 || job.local_size == job.world_size) return;
-  if (fate == Fate::kPublished || job.rank == 0) {  // which has warned already
-    log.info(word);
-  } else {
-    log.warn(word);
-  }
-}
-
-/// All that ranks do together once they have met. `achieved` follows it, for the case that it throws.
-TrainResult train_and_publish(TrainRun& run, const JobEnvironment& job, const SharedData& data,
-                              RankedTraining& training, TrainReport& report, RankAchievement& achieved) {
-  const Log& log = run.console.log;
-  const bool is_first = job.rank == 0;
-  TrainResult result;
-  {
-    Progress progress(run.console, run.options.epochs, data.train.entries());
-    result = training.train(run.observer(progress, is_first, kLeavesEpochOfAll), run.signals.token(),
-                            report.replication.emplace());
-  }
-  Model* made = nullptr;
-  training.work_together(
-      [&] { made = &achieved.model.emplace(trained_model(result, run.options, data.train, run.kept)); });
-  Model& model = *made;
-  model.trained_pairs = training.sample_pairs(run.engine.pool());
-  report.popularity = training.popularity();
-  const bool was_terminated = training.is_any(result.was_stopped && run.signals.was_terminated());
-  const auto fate = static_cast<Fate>(training.decision_of_first([&] {
-    add_training_facts(run.source, data.train, result.kept_epoch, model);
-    std::optional<MeasuredRun> measured;
-    if (data.test.is_there()) {
-      measured.emplace(MeasuredRun{data.train, data.test, run.options.metrics, run.options.clip_to_range,
-                                   run.engine.backend(), run.engine.pool()});
-    }
-    report.publication = judge(run, model, result.epochs, result, report.popularity, measured, was_terminated, log);
-    return static_cast<std::uint8_t>(report.publication.fate);
-  }));
-  achieved.fate = fate;
-  publish_together(run, job, training, model, report.publication, fate);
-  report.trained_json = model.trained_json;
-  return result;
-}
-
-/// After the model, which a slow or lost disk of snapshots must not cost.
-void await_snapshots(RunSnapshots& snapshots, RankedTraining& training, const Log& log) {
+/// Returns this rank's exit status.
+int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& training) {
+  const Dataset& train = training.inputs().data.train;
+  std::optional<Progress> progress(std::in_place, run.console, run.options.epochs, train.entries());
+  std::uint32_t last_epoch = 0;
+  TrainObserver observer;
+  observer.on_epoch = [&](const EpochRecord& record) {
+    const bool is_first = training.roster().index_of(job.rank) == 0;
+    const bool is_rolled_back = record.epoch <= std::exchange(last_epoch, record.epoch);
+    if (is_first) progress->observer().on_epoch(record);
+    // The time that is left is estimated from the epochs that were shown in a row.
+    if (!is_first || is_rolled_back) progress.emplace(run.console, run.options.epochs, train.entries());
+  };
+  LastEpochKeeper keeper(run, train, training);
+  RankPublisher publisher(run, job, training);
   try {
-    training.work_together([&] { snapshots.wait(); });
+    training.run(observer, std::bind_front(&RankPublisher::publish, &publisher));
   } catch (const std::exception& failure) {
-    log.warn(fmt::format("the last snapshot may be missing: {}", failure.what()));
+    if (training.has_ended(GroupEnd::Kind::kLeft) || training.has_ended(GroupEnd::Kind::kTooLate)) {
+      run.console.log.info(failure.what());
+      return 0;
+    }
+    if (!publisher.is_settled() || !training.has_ended(GroupEnd::Kind::kFailed)) {
+      if (job.world_size > 1 || training.roster().formed > 1) keeper.keep(failure, publisher.take_achievement());
+      throw;
+    }
+    run.console.log.warn(fmt::format("the run's work was done when it failed: {}", failure.what()));
   }
+  return publisher.finish();
 }
 
-}  // namespace
+/// model.warm_start may have been replaced, made or removed since the founders looked. A rank that joins gets its rows
+/// from the members, and what follows from that model from the founder.
+void settle_as_founder_did(TrainRun& run, const Dataset& train, Store& store) {
+  Config& config = run.config;
+  const std::string start = std::exchange(config.model.warm_start, "");
+  const std::optional<FounderOrigin> founder = start.empty() ? std::nullopt : await_founder(store, config.cluster);
+  const bool was_warm = founder && founder->warm_rank > 0;
+  if (was_warm) {
+    if (std::erase(config.unnamed, "model.rank") > 0) config.model.rank = founder->warm_rank;
+    if (config.model.objective == "explicit" && std::erase(config.unnamed, "model.biases") > 0) {
+      config.model.biases = founder->has_biases;
+    }
+  }
+  run.settle(train, Log{});
+  if (was_warm) run.kept.model.warm_start = config.model.warm_start = start;
+}
 
-int train_as_rank(TrainRun& run, const JobEnvironment& job) {
+int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const Log& log = run.console.log;
-  const bool is_first = job.rank == 0;
-  run.signals.cuts_short("stopped before the ranks had met; nothing is kept");
-  const SharedData data = load_shared_data(run.config.data, run.rules, run.budget(job.local_size), run.engine.pool(),
-                                           log, run.signals.token());
+  const bool is_first = job.rank == 0 && !job.joins;
+  const std::uint32_t sharing = job.joins ? 1 : job.local_size;  // ranks that run have taken their memory
+  const SharedData data =
+      load_shared_data(run.config.data, run.rules, run.budget(sharing), run.engine.pool(), log, run.signals.token());
   run.kept.data = remembered_reading(run.kept.data, data.format, data.read_as);
-  TrainReport report;
-  report.load_seconds = run.seconds();
-  run.settle(data.train, is_first ? log : Log{});
+  const double load_seconds = run.seconds();
+  if (!job.joins) run.settle(data.train, is_first ? log : Log{});
   const Config& config = run.config;
   require_test_part(config, data.test.is_there());
-  require_rank_memory(config, run.options, data.train, run.engine, job.world_size, job.local_size);
+  const JobStore meeting_place(job, config);
+  if (job.joins) settle_as_founder_did(run, data.train, meeting_place.store());
+  job = with_policy(job, meeting_place.store(), config.cluster);
+  require_rank_memory(config, run.options, data.train, run.engine, job.world_size, sharing, job.min_ranks > 0);
   if (is_first) require_disk(predict_model_size(data.train, run.options), disk_of_model(config.output.model), log);
   const std::optional<WarmTables> warm =
-      load_warm_start(config.model.warm_start, data.train, run.options, is_first ? log : Log{});
+      job.joins ? std::nullopt
+                : load_warm_start(config.model.warm_start, data.train, run.options, is_first ? log : Log{});
   if (is_first && warm) {
     const std::vector<RowRange> all = {{0, data.train.lengths(Side::kUsers).rows}};
     const auto part = [&](const SharedHeldOut& shared) {
@@ -149,29 +109,30 @@ int train_as_rank(TrainRun& run, const JobEnvironment& job) {
   }
   const std::optional<WarmStart> warm_start = start_from(warm);
   std::optional<RunSnapshots> snapshots;
-  if (!config.output.snapshots.empty()) snapshots.emplace(config, run.options, run.resumes, run.engine.pool(), log);
-  JobStore meeting_place(job, config);
+  if (!config.output.snapshots.empty())
+    snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, job.rank);
   RankedTraining training(job, meeting_place,
-                          {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr},
-                          run.engine.backend(), log);
+                          {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr, load_seconds},
+                          run.engine.backend(), log, run.signals.token());
+  has_met = true;
   run.signals.cuts_short(nullptr);
   run.signals.leaves(kLeavesEpochOfAll);
-  report.load_seconds += training.load_seconds();
-  LastEpochKeeper keeper(run, data.train, training);
-  RankAchievement achieved;
-  TrainResult result;
+  return train_and_publish(run, job, training);
+}
+
+}  // namespace
+
+int train_as_rank(TrainRun& run, const JobEnvironment& job) {
+  if (!job.joins) run.signals.cuts_short("stopped before the ranks had met; nothing is kept");
+  bool has_met = false;
   try {
-    result = train_and_publish(run, job, data, training, report, achieved);
-  } catch (const std::exception& failure) {
-    if (job.world_size > 1) keeper.keep(failure, std::move(achieved));
-    throw;
+    return load_and_train(run, job, has_met);
+  } catch (const Error& error) {
+    if (!job.joins || error.code() != ErrorCode::kCancelled || has_met) throw;
+    // What a stop makes of the job is for its members to say.
+    run.console.log.info("this rank was stopped before it had joined the run");
+    return 0;
   }
-  if (snapshots) await_snapshots(*snapshots, training, log);
-  if (!is_first)
-    return 0;  // the launcher ends a run at the first rank that fails, and the first one has still to report
-  if (snapshots) report.snapshots = snapshots->finish();
-  report.data = data_facts(data.train, data.test, data.validation, data.counts);
-  return report_run(run, result, report);
 }
 
 }  // namespace concerto

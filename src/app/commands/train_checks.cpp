@@ -63,7 +63,6 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   require_apart({"output.report", config.output.report}, inputs);
   require_apart({"output.versions", config.output.versions}, inputs);
   require_apart({"output.snapshots", config.output.snapshots}, inputs);
-  if (!config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
 }
 
 void check_abilities(const Config& config, const TrainOptions& options, bool is_rank, Engine& engine) {

@@ -1,8 +1,6 @@
 // The end of a run: judging, telling, reporting.
 #include "app/commands/train_outcome.hpp"
 
-#include <utility>
-
 #include <fmt/format.h>
 
 #include "concerto/base/file.hpp"
@@ -32,14 +30,14 @@ std::string ending(const TrainResult& result) {
   return result.stopped_early ? "early" : "epochs";
 }
 
+}  // namespace
+
 int exit_status(Fate fate) {
   constexpr int kNotGoodEnough = 3;
   constexpr int kTerminated = 4;
   if (fate == Fate::kRefused) return kNotGoodEnough;
   return fate == Fate::kPartial ? kTerminated : 0;
 }
-
-}  // namespace
 
 Publication judge(const TrainRun& run, const Model& model, const std::vector<EpochRecord>& epochs, TrainResult& result,
                   const std::optional<MetricValues>& popularity, const std::optional<MeasuredRun>& measured,
@@ -82,18 +80,22 @@ DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const Shar
           0.0};
 }
 
-int report_run(TrainRun& run, TrainResult& result, TrainReport& report) {
+void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report) {
   report.config_json = config_to_json(run.kept);
   report.machine = machine_facts(run.engine);
   report.data.mean = result.mean;
-  report.epochs = std::move(result.epochs);
+  report.epochs = result.epochs;
   report.kept_epoch = result.kept_epoch;
   report.ended = ending(result);
-  report.test = std::move(result.final_test);
-  report.validation = std::move(result.final_validation);
+  report.test = result.final_test;
+  report.validation = result.final_validation;
   report.total_seconds = seconds_since_process_start();
   report.peak_rss_bytes = peak_resident_bytes();
   report.device_bytes = run.engine.backend().peak_device_bytes();
+}
+
+int report_run(TrainRun& run, TrainResult& result, TrainReport& report) {
+  complete_report(run, result, report);
   if (!run.config.output.report.empty()) write_file(run.config.output.report, to_json(report));
   print_summary(run.config, report, run.console);
   return exit_status(report.publication.fate);

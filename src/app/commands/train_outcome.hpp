@@ -27,6 +27,11 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
 [[nodiscard]] DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
                                    const BuildCounts& counts);
 
+[[nodiscard]] int exit_status(Fate fate);
+
+/// Adds the result, and what this process knows of itself.
+void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report);
+
 /// The model has its place, or has none: writes the report, says what came out, and returns the exit status.
 [[nodiscard]] int report_run(TrainRun& run, TrainResult& result, TrainReport& report);
 

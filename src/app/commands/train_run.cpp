@@ -18,12 +18,11 @@ void TrainRun::settle(const Dataset& train, const Log& log, std::span<const floa
   if (!chosen.empty()) log.info("settings that fit this data: " + chosen);
 }
 
-TrainObserver TrainRun::observer(Progress& progress, bool shows, const char* leaves) {
-  TrainObserver shown;
-  if (shows) shown = progress.observer();
+TrainObserver TrainRun::observer(Progress& progress, const char* leaves) {
+  TrainObserver shown = progress.observer();
   shown.on_epoch = [&wishes = signals, show = shown.on_epoch, leaves](const EpochRecord& record) {
     wishes.leaves(leaves);
-    if (show) show(record);
+    show(record);
   };
   return shown;
 }

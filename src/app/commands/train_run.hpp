@@ -43,8 +43,8 @@ struct TrainRun {
   /// Chooses what nobody has named, now that the data is there, and says what. `values` as at shape_of.
   void settle(const Dataset& train, const Log& log, std::span<const float> values = {});
 
-  /// Shows progress where `shows`, and says once there is something to keep what a stop `leaves`.
-  [[nodiscard]] TrainObserver observer(Progress& progress, bool shows, const char* leaves = kLeavesLastEpoch);
+  /// Shows progress, and says once there is something to keep what a stop `leaves`.
+  [[nodiscard]] TrainObserver observer(Progress& progress, const char* leaves = kLeavesLastEpoch);
 };
 
 /// Each has a file of its own, and returns the exit status of the command.

@@ -178,6 +178,36 @@ Json replication_json(const ReplicationFacts& facts) {
   return json;
 }
 
+Json membership_change_json(const MembershipChange& change) {
+  const bool is_of_rank = change.rank != kNoRank;
+  const Resumption resumed = change.resumption.value_or(Resumption{});
+  Json json = {{"epoch", change.epoch},
+               {"change", change.change},
+               {"rank", is_of_rank ? Json(change.rank) : Json(nullptr)},
+               {"incarnation", is_of_rank ? Json(change.incarnation) : Json(nullptr)},
+               {"ranks", change.ranks},
+               {"evidence", change.evidence},
+               {"detected_seconds", optional_json(change.detected_seconds)},
+               {"resumed_seconds", change.resumption ? Json(resumed.seconds) : Json(nullptr)},
+               {"blocks", resumed.blocks},
+               {"blocks_moved", resumed.moved}};
+  if (!change.snapshot.empty()) json["snapshot"] = change.snapshot;
+  return json;
+}
+
+Json membership_json(const MembershipFacts& facts) {
+  Json json = {{"ranks_lost", facts.ranks_lost},
+               {"ranks_joined", facts.ranks_joined},
+               {"ranks_left", facts.ranks_left},
+               {"rollbacks", facts.rollbacks},
+               {"blocks_recomputed", facts.blocks_recomputed},
+               {"blocks_restored", facts.blocks_restored},
+               {"members", facts.members},
+               {"changes", Json::array()}};
+  for (const MembershipChange& change : facts.changes) json["changes"].push_back(membership_change_json(change));
+  return json;
+}
+
 std::string text_of(const Json& json) {
   return json.dump(2, ' ', false, kReplaceInvalid) + "\n";
 }
@@ -217,6 +247,7 @@ std::string to_json(const TrainReport& report) {
   json["final"] = final_json(report);
   if (!report.trained_json.empty()) json["trained"] = Json::parse(report.trained_json);
   if (report.replication) json["replication"] = replication_json(*report.replication);
+  if (report.membership) json["membership"] = membership_json(*report.membership);
   if (report.snapshots) json["snapshots"] = snapshot_facts_json(*report.snapshots);
   return text_of(json);
 }

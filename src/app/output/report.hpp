@@ -11,6 +11,7 @@
 #include "concerto/train/trainer.hpp"
 
 #include "results/publication.hpp"
+#include "runtime/metrics/membership_facts.hpp"
 #include "runtime/metrics/replication_facts.hpp"
 #include "runtime/metrics/snapshot_facts.hpp"
 
@@ -65,6 +66,7 @@ struct TrainReport {
   std::uint64_t device_bytes = 0;               ///< the most GPU memory that was in use at a time; 0 where no GPU ran
   std::optional<ReplicationFacts> replication;  ///< of a run of several ranks
   std::optional<SnapshotFacts> snapshots;       ///< of a run with output.snapshots
+  std::optional<MembershipFacts> membership;    ///< of a run of ranks
 };
 
 /// Sum over epochs, and the median without the first epoch (of the first alone where there is no other).

@@ -50,6 +50,12 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
       count_text(static_cast<double>(report.data.train_entries) / std::max(seconds_per_epoch(report.epochs), 1e-9)));
   if (report.ended == "stopped") out << fmt::format("stopped on request; epoch {} is kept\n", report.kept_epoch);
   if (report.ended == "early") out << fmt::format("stopped early; epoch {} is kept, the best\n", report.kept_epoch);
+  if (report.membership && !report.membership->changes.empty()) {
+    const MembershipFacts& facts = *report.membership;
+    out << fmt::format("ranks: {} lost, {} joined, {} left, {} at the end{}\n", facts.ranks_lost, facts.ranks_joined,
+                       facts.ranks_left, facts.members.size(),
+                       facts.rollbacks > 0 ? fmt::format("; rollbacks: {}", facts.rollbacks) : "");
+  }
   if (report.refit) {
     out << fmt::format("trained again for {} epochs, on {} training and validation entries\n",
                        report.refit->epochs.size(), report.refit->train_entries);

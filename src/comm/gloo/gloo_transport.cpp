@@ -8,6 +8,8 @@
 // - A wait that runs into its own time limit ends every connection and wakes waits for other reasons too. Waits here
 //   have none: the communicator's deadlines interrupt them.
 // - Destroying a buffer waits until its memory is not touched any more; closing connections does not.
+// - Nothing safely ends its wait for a caller: closing a pair resets the connection, and one that is reset before it is
+//   accepted ends the other process. So the end that listens enters that wait only once the caller says it is through.
 // - A message that is larger than its place ends the process. Headers are compared before places are made.
 // - A message goes when its receiver has told of a place for it, and that notice waits in line behind what the receiver
 //   itself sends on the same connection: two ranks that give each other much would take turns. Each pair of ranks
@@ -23,6 +25,7 @@
 #include <deque>
 #include <limits>
 #include <mutex>
+#include <stop_token>
 #include <string_view>
 #include <utility>
 
@@ -32,7 +35,11 @@
 #include <gloo/transport/pair.h>
 #include <gloo/transport/tcp/address.h>
 #include <gloo/transport/tcp/device.h>
+#include <gloo/transport/tcp/loop.h>
 #include <netinet/in.h>
+#include <sys/epoll.h>
+#include <sys/timerfd.h>
+#include <unistd.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/ports.hpp"
@@ -187,11 +194,37 @@ bool is_listening_end(const SocketAddress& end, const SocketAddress& other) {
   return order(end) < order(other);
 }
 
+/// Whenever Gloo gives up a socket it waits for the next turn of its loop, which takes 10 ms while nothing happens:
+/// once for each connection that is made or ended. A timer makes it turn sooner meanwhile. Outlives the device.
+class LoopTicker final : public gloo::transport::tcp::Handler {
+ public:
+  explicit LoopTicker(gloo::transport::tcp::Device& device) {
+    if (timer_ >= 0) device.registerDescriptor(timer_, EPOLLIN, this);
+  }
+  ~LoopTicker() override {
+    if (timer_ >= 0) (void)::close(timer_);
+  }
+  LoopTicker(const LoopTicker&) = delete;
+  LoopTicker& operator=(const LoopTicker&) = delete;
+
+  void set_running(bool runs) const noexcept {
+    const timespec period{0, runs ? 250'000 : 0};
+    const itimerspec setting{period, period};
+    (void)::timerfd_settime(timer_, 0, &setting, nullptr);
+  }
+  void handleEvents(int /*events*/) override {
+    std::uint64_t ticks = 0;
+    [[maybe_unused]] const ssize_t got = ::read(timer_, &ticks, sizeof ticks);
+  }
+
+ private:
+  int timer_ = ::timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC | TFD_NONBLOCK);
+};
+
 class Mesh final : public GlooTransport {
  public:
-  Mesh(Rank rank, Rank size, const std::shared_ptr<gloo::transport::Device>& device,
-       std::chrono::milliseconds connect_limit)
-      : rank_(rank), size_(size), device_(device) {
+  Mesh(Rank rank, Rank size, const std::shared_ptr<DeviceAtPort>& device, std::chrono::milliseconds connect_limit)
+      : rank_(rank), size_(size), ticker_(*device), device_(device) {
     for (std::size_t way = 0; way < kWays; ++way) {
       contexts_[way] = device_->createContext(static_cast<int>(rank), static_cast<int>(size));
       // A connection is waited for five times as long as this.
@@ -201,31 +234,10 @@ class Mesh final : public GlooTransport {
   }
   ~Mesh() override { close(); }
 
-  [[nodiscard]] Result<void> connect(Rank peer, const Socket& introduced, const std::vector<std::string>& hosts,
+  [[nodiscard]] Result<void> connect(Rank peer, const Socket& introduced, const GlooOptions& options,
                                      Deadline deadline) override {
-    const auto left_alone = [&](const Failure& why) {
-      return Failure{why.kind, fmt::format("no connection with {}: {}", rank_name(peer, hosts), why.message)};
-    };
     for (std::size_t way = 0; way < kWays; ++way) {
-      std::vector<char> mine;
-      std::vector<char> theirs;
-      try {
-        gloo::transport::Pair& pair = *contexts_[way]->createPair(static_cast<int>(peer));
-        mine = pair.address().bytes();
-        if (const auto told = introduced.write({mine.data(), mine.size()}); !told) return left_alone(told.failure());
-        const Result<std::string> heard = introduced.read(mine.size(), deadline);
-        if (!heard) return left_alone(heard.failure());
-        theirs.assign(heard.value().begin(), heard.value().end());
-        pair.connect(theirs);
-        listeners_[way][peer] = listening_buffer(*contexts_[way], static_cast<int>(peer));
-      } catch (const std::exception& error) {
-        if (theirs.empty()) return left_alone({FailureKind::kLost, words(error)});
-        const SocketAddress here = socket_address(mine);
-        const SocketAddress there = socket_address(theirs);
-        const std::string why = words(error).starts_with("Connect timeout") ? "no answer" : words(error);
-        return is_listening_end(here, there) ? not_connected(peer, rank_, hosts, here.text(), why)
-                                             : not_connected(rank_, peer, hosts, there.text(), why);
-      }
+      if (Result<void> made = connect_way(way, peer, introduced, options, deadline); !made) return made;
     }
     return {};
   }
@@ -247,13 +259,51 @@ class Mesh final : public GlooTransport {
 
   void close() noexcept override {
     const std::lock_guard lock(mutex_);
+    ticker_.set_running(true);
     for (auto& of_way : listeners_) of_way.clear();
     // The last user of a context ends the connections after what was sent; closing its pairs would reset them.
     for (auto& context : contexts_) context.reset();
     device_.reset();
+    ticker_.set_running(false);
   }
 
  private:
+  [[nodiscard]] Result<void> connect_way(std::size_t way, Rank peer, const Socket& introduced,
+                                         const GlooOptions& options, Deadline deadline) {
+    constexpr std::string_view kThrough = "+";
+    const std::stop_token& stop = options.formation.stop;
+    const Rank self = options.formation.rank_at(rank_);
+    const Rank other = options.formation.rank_at(peer);
+    std::vector<char> mine;
+    std::vector<char> theirs;
+    const auto listens = [&] { return is_listening_end(socket_address(mine), socket_address(theirs)); };
+    const auto left_alone = [&](const Failure& why) {
+      return Failure{why.kind, fmt::format("no connection with {}: {}", rank_name(other, options.hosts), why.message)};
+    };
+    const auto not_reached = [&](const std::string& why) {
+      return listens() ? not_connected(other, self, options.hosts, socket_address(mine).text(), why)
+                       : not_connected(self, other, options.hosts, socket_address(theirs).text(), why);
+    };
+    try {
+      gloo::transport::Pair& pair = *contexts_[way]->createPair(static_cast<int>(peer));
+      mine = pair.address().bytes();
+      if (const auto told = introduced.write({mine.data(), mine.size()}); !told) return left_alone(told.failure());
+      const Result<std::string> heard = introduced.read(mine.size(), deadline, stop);
+      if (!heard) return left_alone(heard.failure());
+      theirs.assign(heard.value().begin(), heard.value().end());
+      if (listens() && !introduced.read(kThrough.size(), deadline, stop)) return not_reached("no answer");
+      ticker_.set_running(true);
+      pair.connect(theirs);
+      ticker_.set_running(false);
+      listeners_[way][peer] = listening_buffer(*contexts_[way], static_cast<int>(peer));
+      if (!listens()) (void)introduced.write(kThrough);  // a peer that is gone is missed by the first operation
+    } catch (const std::exception& error) {
+      if (theirs.empty()) return left_alone({FailureKind::kLost, words(error)});
+      return not_reached(words(error).starts_with("Connect timeout") ? "no answer" : words(error));
+    }
+    return {};
+  }
+
   /// A wait that is interrupted before it begins: it only throws, where the connection has ended.
   [[nodiscard]] static bool has_ended(Buffer& listener) {
     try {
@@ -268,6 +318,7 @@ class Mesh final : public GlooTransport {
   const Rank rank_;
   const Rank size_;
   std::mutex mutex_;
+  LoopTicker ticker_;
   std::shared_ptr<gloo::transport::Device> device_;
   Contexts contexts_;
   /// By rank: what hears of its connection's end.
@@ -282,7 +333,7 @@ std::unique_ptr<GlooTransport> GlooTransport::open(Rank rank, Rank size, const s
   where.hostname = address;
   try {
     const SocketAddress place = SocketAddress::resolve(host_and_port(address, port)).value();
-    std::shared_ptr<gloo::transport::Device> device;
+    std::shared_ptr<DeviceAtPort> device;
     {
       const AsynchronousSignalBlock block;  // it starts a thread
       device = std::make_shared<DeviceAtPort>(gloo::transport::tcp::CreateDeviceAttr(where), place);

@@ -6,10 +6,10 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
+#include "concerto/comm/communicators.hpp"
 
 #include "socket.hpp"
 #include "transport.hpp"
@@ -24,8 +24,9 @@ class GlooTransport : public Transport {
   [[nodiscard]] static std::unique_ptr<GlooTransport> open(Rank rank, Rank size, const std::string& address,
                                                            std::uint16_t port, std::chrono::milliseconds connect_limit);
   /// Connects with `peer`, which is at the other end of `introduced` and does the same by `deadline`; blocks.
-  /// kUnreachable, naming ranks (with their `hosts`) and port; kTimeout and kLost where the peer does not do its part.
-  [[nodiscard]] virtual Result<void> connect(Rank peer, const Socket& introduced, const std::vector<std::string>& hosts,
+  /// kUnreachable, naming ranks (with their machines) and port; kTimeout and kLost where the peer does not do its part.
+  /// The formation's stop ends it at once; where the peer's machine has just gone silent, within `connect_limit`.
+  [[nodiscard]] virtual Result<void> connect(Rank peer, const Socket& introduced, const GlooOptions& options,
                                              Deadline deadline) = 0;
 };
 

@@ -11,14 +11,15 @@
 
 namespace concerto {
 
-Introductions::Introductions(const std::string& address, std::uint64_t group, Rank self) : group_(group), self_(self) {
+Introductions::Introductions(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop)
+    : group_(group), self_(self), stop_(std::move(stop)) {
   Result<Socket> listener = Socket::listen(address);
   if (!listener) throw Error(ErrorCode::kIo, "cannot be listened at: " + listener.failure().message, address);
   listener_ = std::move(listener).value();
 }
 
 Result<Socket> Introductions::call(const std::string& address, Deadline deadline) const {
-  Result<Socket> connection = Socket::connect(address, deadline);
+  Result<Socket> connection = Socket::connect(address, deadline, stop_);
   if (!connection) return connection;
   std::vector<std::byte> name;
   append_numbers(name, group_, self_);
@@ -40,7 +41,7 @@ Result<Socket> Introductions::await(Rank peer, Deadline deadline) {
     sockets.reserve(silent_.size() + 1);
     for (const Socket& caller : silent_) sockets.push_back(&caller);
     sockets.push_back(&listener_);
-    const auto ready = Socket::await_any(sockets, deadline);
+    const auto ready = Socket::await_any(sockets, deadline, stop_);
     if (!ready) return Failure{FailureKind::kTimeout, "nobody came"};
     if (*ready < silent_.size()) {
       std::swap(silent_[*ready], silent_.back());

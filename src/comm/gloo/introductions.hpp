@@ -5,6 +5,7 @@
 
 #include <cstdint>
 #include <map>
+#include <stop_token>
 #include <string>
 #include <vector>
 
@@ -18,8 +19,8 @@ namespace concerto {
 
 class Introductions {
  public:
-  /// Listens at "HOST:PORT"; `group` is the same on all ranks. Error{kIo} where it cannot.
-  Introductions(const std::string& address, std::uint64_t group, Rank self);
+  /// Listens at "HOST:PORT"; `group` is the same on all ranks; `stop` ends waits. Error{kIo} where it cannot.
+  Introductions(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop);
   /// With the port that was really taken.
   [[nodiscard]] std::string address() const { return listener_.address().text(); }
 
@@ -33,6 +34,7 @@ class Introductions {
 
   std::uint64_t group_;
   Rank self_;
+  std::stop_token stop_;
   Socket listener_;
   std::vector<Socket> silent_;  ///< have not said who they are
   std::map<Rank, Socket> waiting_;

@@ -6,6 +6,7 @@
 #include <limits>
 #include <numeric>
 #include <stdexcept>
+#include <stop_token>
 #include <string>
 
 #include <fmt/format.h>
@@ -59,7 +60,7 @@ NcclCommunicator::NcclCommunicator(NcclLibrary library, std::unique_ptr<NcclDevi
       size_(hosts->size()),
       group_(group),
       options_(options),
-      book_(limits),
+      book_(limits, options.formation),
       hosts_(std::move(hosts)),
       lane_(library_.api(), *device_, *hosts_, book_),
       transfers_(*device_, *hosts_, book_) {
@@ -82,6 +83,10 @@ NcclCommunicator::~NcclCommunicator() {
 
 Result<void> NcclCommunicator::await_connected(Deadline deadline) {
   {
+    const std::stop_callback call_off(options_.formation.stop, [this] {
+      (void)book_.fail({called_off(), OperationKind::kBarrier, {}, {}});
+      ring();
+    });
     std::unique_lock lock(mutex_);
     changed_.wait_until(lock, deadline, [&] { return is_connected_ || is_ended_; });
     if (is_connected_) return {};

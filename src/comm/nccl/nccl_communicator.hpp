@@ -35,6 +35,7 @@ class NcclCommunicator final : public Communicator {
   [[nodiscard]] std::string_view name() const noexcept override { return "nccl"; }
   [[nodiscard]] Rank rank() const noexcept override { return rank_; }
   [[nodiscard]] Rank size() const noexcept override { return size_; }
+  [[nodiscard]] Rank rank_at(Rank place) const noexcept override { return book_.formation().rank_at(place); }
   [[nodiscard]] OperationHandle all_gather(const OperationTag& tag, std::span<std::byte> buffer,
                                            std::span<const GatherBlock> blocks) override;
   [[nodiscard]] OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,

@@ -2,6 +2,7 @@
 // devices.
 #include "nccl_factory.hpp"
 
+#include <algorithm>
 #include <cstring>
 #include <random>
 #include <stdexcept>
@@ -41,20 +42,22 @@ Result<std::string> announcement(const nccl::Api& api, Rank rank) {
   return std::string(id.bytes, sizeof id.bytes);
 }
 
-Result<nccl::UniqueId> meet(Store& store, const nccl::Api& api, Rank rank, Rank size, const std::string& prefix,
+Result<nccl::UniqueId> meet(Store& store, const nccl::Api& api, Rank rank, Rank size, const NcclOptions& options,
                             Deadline deadline) {
-  const std::string place = prefix + "/nccl";
+  const std::string place = options.prefix + "/nccl";
+  const Formation& formation = options.formation;
   const Result<std::string> mine = announcement(api, rank);
   if (!mine) return mine.failure();
-  if (const Result<void> announced = announce(store, rank, place, mine.value(), deadline); !announced) {
+  if (const Result<void> announced = announce(store, rank, place, mine.value(), deadline, formation); !announced) {
     return announced.failure();
   }
-  const Result<std::vector<std::string>> all = await_announcements(store, size, place, deadline);
+  const Result<std::vector<std::string>> all = await_announcements(store, size, place, deadline, formation);
   if (!all) return all.failure();
   nccl::UniqueId id{};
   const std::string& name = all.value()[0];
   if (name.size() != sizeof id.bytes) {
-    return Failure{FailureKind::kCorrupt, "what rank 0 announced does not name an NCCL communicator"};
+    return Failure{FailureKind::kCorrupt,
+                   fmt::format("what rank {} announced does not name an NCCL communicator", formation.rank_at(0))};
   }
   std::memcpy(id.bytes, name.data(), name.size());
   return id;
@@ -66,13 +69,15 @@ Result<std::unique_ptr<Communicator>> connect_nccl(Store& store, NcclLibrary lib
                                                    std::unique_ptr<NcclDevice> device, Rank rank, Rank size,
                                                    const NcclOptions& options, const CommLimits& limits) {
   CONCERTO_CHECK(rank < size, "a rank outside its group");
-  const Deadline deadline = std::chrono::steady_clock::now() + limits.connect;
-  const Result<nccl::UniqueId> id = meet(store, library.api(), rank, size, options.prefix, deadline);
+  Deadline deadline = std::chrono::steady_clock::now() + limits.arrival + limits.connect;
+  const Result<nccl::UniqueId> id = meet(store, library.api(), rank, size, options, deadline);
   if (!id) return id.failure();
+  deadline = std::min(deadline, std::chrono::steady_clock::now() + limits.connect);
   // An operation's own limit ends first: it knows which operation it is.
-  const CommLimits of_hosts{limits.operation + limits.connect, time_until(deadline)};
+  const CommLimits of_hosts{limits.operation + limits.connect, time_until(deadline), limits.reach};
   auto hosts = make_gloo_communicator(
-      store, rank, size, {"", options.address, options.prefix + "/hosts", options.ports, options.hosts}, of_hosts);
+      store, rank, size,
+      {"", options.address, options.prefix + "/hosts", options.ports, options.hosts, options.formation}, of_hosts);
   if (!hosts) return hosts.failure();
   const std::uint64_t group = checksum(std::as_bytes(std::span(options.prefix)));
   std::unique_ptr<NcclCommunicator> communicator;
@@ -101,7 +106,7 @@ Result<std::unique_ptr<Communicator>> connect_staged_nccl(Store& store, NcclLibr
   auto below = connect_nccl(store, std::move(library), std::move(device), rank, size, with_stream, limits);
   if (!below) return below.failure();
   return std::unique_ptr<Communicator>(
-      std::make_unique<StagedCommunicator>(std::move(staging), std::move(below).value(), limits));
+      std::make_unique<StagedCommunicator>(std::move(staging), std::move(below).value(), limits, options.formation));
 }
 
 Result<std::unique_ptr<Communicator>> make_nccl_communicator(Store& store, Rank rank, Rank size,

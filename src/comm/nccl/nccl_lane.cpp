@@ -137,7 +137,7 @@ bool NcclLane::is_agreed(const Turn& turn) {
     for (Rank peer = 0; peer < hosts_.size(); ++peer) {
       if (peer == hosts_.rank() || (work.partner != kNoRank && work.partner != peer)) continue;
       const HeaderBytes& theirs = turn.headers[2 * std::size_t{peer} + (work.is_send() ? 1 : 0)];
-      if (const std::optional<Failure> failure = disagreement(work.header, theirs, peer)) {
+      if (const std::optional<Failure> failure = disagreement(work.header, theirs, peer, book_.formation())) {
         (void)book_.fail(*work.record, failure->kind, failure->message, {peer});
         return false;
       }

@@ -27,8 +27,8 @@ constexpr std::size_t kAlignment = 256;
 }  // namespace
 
 StagedCommunicator::StagedCommunicator(std::unique_ptr<Staging> staging, std::unique_ptr<Communicator> below,
-                                       const CommLimits& limits)
-    : staging_(std::move(staging)), book_(limits), below_(std::move(below)) {
+                                       const CommLimits& limits, const Formation& formation)
+    : staging_(std::move(staging)), book_(limits, formation), below_(std::move(below)) {
   below_->on_change([this] {
     const std::lock_guard lock(mutex_);
     is_rung_ = true;
@@ -148,6 +148,7 @@ OperationHandle StagedCommunicator::receive(const OperationTag& tag, Rank from, 
 CommCounters StagedCommunicator::counters() const noexcept {
   CommCounters counters = below_->counters();
   counters.operations = book_.counters().operations;
+  counters.interrupted_operations = book_.counters().interrupted_operations;
   return counters;
 }
 

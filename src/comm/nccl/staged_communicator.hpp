@@ -27,12 +27,14 @@ namespace concerto {
 class StagedCommunicator final : public Communicator {
  public:
   /// `below` takes what is in device memory once `staging`'s stream of uploads is there. Limits are counted here.
-  StagedCommunicator(std::unique_ptr<Staging> staging, std::unique_ptr<Communicator> below, const CommLimits& limits);
+  StagedCommunicator(std::unique_ptr<Staging> staging, std::unique_ptr<Communicator> below, const CommLimits& limits,
+                     const Formation& formation = {});
   ~StagedCommunicator() override;
 
   [[nodiscard]] std::string_view name() const noexcept override { return below_->name(); }
   [[nodiscard]] Rank rank() const noexcept override { return below_->rank(); }
   [[nodiscard]] Rank size() const noexcept override { return below_->size(); }
+  [[nodiscard]] Rank rank_at(Rank place) const noexcept override { return below_->rank_at(place); }
   [[nodiscard]] OperationHandle all_gather(const OperationTag& tag, std::span<std::byte> buffer,
                                            std::span<const GatherBlock> blocks) override;
   [[nodiscard]] OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,

@@ -2,6 +2,7 @@
 #include <array>
 #include <chrono>
 #include <ctime>
+#include <mutex>
 
 #include <fmt/format.h>
 #include <openssl/evp.h>
@@ -19,10 +20,6 @@ namespace {
 
 using namespace tls;  // NOLINT: keys by their names
 
-constexpr long kSlackSeconds = 3600;
-/// Longer than any run, whose ranks connect anew at any time. Trust ends with the job: nobody else knows its authority.
-constexpr long kValidSeconds = 3653L * 24 * 3600;
-
 void add_extension(X509& certificate, X509* issuer, int kind, const std::string& value) {
   X509V3_CTX context;
   X509V3_set_ctx(&context, issuer, &certificate, nullptr, nullptr, 0);
@@ -31,7 +28,7 @@ void add_extension(X509& certificate, X509* issuer, int kind, const std::string&
 }
 
 /// A certificate of `key` without extensions, not signed yet.
-CertificateOwner make_certificate(EVP_PKEY& key, const std::string& name) {
+CertificateOwner make_certificate(EVP_PKEY& key, const std::string& name, std::chrono::seconds life) {
   CertificateOwner certificate(X509_new());
   if (!certificate) fail("making a certificate");
   std::array<unsigned char, 16> serial{};
@@ -41,8 +38,8 @@ CertificateOwner make_certificate(EVP_PKEY& key, const std::string& name) {
   X509_NAME* subject = X509_get_subject_name(certificate.get());
   const bool is_made = number && X509_set_version(certificate.get(), X509_VERSION_3) == 1 &&
                        BN_to_ASN1_INTEGER(number.get(), X509_get_serialNumber(certificate.get())) != nullptr &&
-                       X509_gmtime_adj(X509_getm_notBefore(certificate.get()), -kSlackSeconds) != nullptr &&
-                       X509_gmtime_adj(X509_getm_notAfter(certificate.get()), kValidSeconds) != nullptr &&
+                       X509_gmtime_adj(X509_getm_notBefore(certificate.get()), -kBackdating.count()) != nullptr &&
+                       X509_gmtime_adj(X509_getm_notAfter(certificate.get()), life.count()) != nullptr &&
                        X509_set_pubkey(certificate.get(), &key) == 1 &&
                        X509_NAME_add_entry_by_txt(subject, "CN", MBSTRING_ASC,
                                                   reinterpret_cast<const unsigned char*>(name.c_str()), -1, -1, 0) == 1;
@@ -57,17 +54,22 @@ struct JobAuthority::State {
   KeyOwner key;
   CertificateOwner certificate;
   std::string pem;
+  std::chrono::seconds life{};
+  std::string fingerprint;
+  std::mutex mutex;  ///< OpenSSL fills caches in a certificate that it reads
 };
 
-JobAuthority::JobAuthority(const std::string& job, std::string_view advance_secret)
+JobAuthority::JobAuthority(const std::string& job, std::string_view advance_secret, std::chrono::seconds life)
     : state_(std::make_unique<State>()) {
   if (!is_job_name(job)) {
     throw Error(ErrorCode::kBadInput, fmt::format("\"{}\" can be no job's name: 1 to 64 letters, digits, - and _", job),
                 "job");
   }
   state_->job = job;
+  state_->life = life;
   state_->key = make_key();
-  state_->certificate = make_certificate(*state_->key, fmt::format("authority of {}", job.substr(0, 40)));
+  state_->certificate =
+      make_certificate(*state_->key, fmt::format("authority of {}", job.substr(0, 40)), kAuthorityLife);
   X509& certificate = *state_->certificate;
   if (!advance_secret.empty()) add_voucher(certificate, job, advance_secret);
   if (X509_set_issuer_name(&certificate, X509_get_subject_name(&certificate)) != 1) fail("naming an issuer");
@@ -76,6 +78,7 @@ JobAuthority::JobAuthority(const std::string& job, std::string_view advance_secr
   add_extension(certificate, &certificate, NID_subject_key_identifier, "hash");
   if (X509_sign(&certificate, state_->key.get(), EVP_sha256()) == 0) fail("signing the authority's certificate");
   state_->pem = pem_of(certificate);
+  state_->fingerprint = fingerprint_of(certificate);
 }
 JobAuthority::~JobAuthority() = default;
 JobAuthority::JobAuthority(JobAuthority&&) noexcept = default;
@@ -85,7 +88,8 @@ std::string JobAuthority::certify(EVP_PKEY& key, const Identity& identity) const
     throw Error(ErrorCode::kBadInput, fmt::format("{} is of another job", to_uri(identity)),
                 fmt::format("authority of {}", state_->job));
   }
-  const CertificateOwner certificate = make_certificate(key, to_string(identity));
+  const std::lock_guard lock(state_->mutex);
+  const CertificateOwner certificate = make_certificate(key, to_string(identity), state_->life);
   X509* issuer = state_->certificate.get();
   if (X509_set_issuer_name(certificate.get(), X509_get_subject_name(issuer)) != 1) fail("naming an issuer");
   add_extension(*certificate, issuer, NID_basic_constraints, "critical,CA:FALSE");
@@ -122,7 +126,7 @@ const std::string& JobAuthority::certificate() const noexcept {
 }
 
 std::string JobAuthority::fingerprint() const {
-  return fingerprint_of(*state_->certificate);
+  return state_->fingerprint;
 }
 
 }  // namespace concerto

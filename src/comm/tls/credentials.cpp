@@ -12,24 +12,12 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/trust.hpp"
 
+#include "owned_descriptor.hpp"
+
 namespace concerto {
 namespace {
 
 constexpr std::size_t kMostBytes = std::size_t{1} << 20;
-
-/// A file descriptor that is closed at the end.
-class Descriptor {
- public:
-  explicit Descriptor(int number) : number_(number) {}
-  ~Descriptor() {
-    if (number_ >= 0) ::close(number_);
-  }
-  Descriptor(const Descriptor&) = delete;
-  [[nodiscard]] int get() const noexcept { return number_; }
-
- private:
-  int number_;
-};
 
 [[noreturn]] void refuse(const std::string& what, const std::string& place) {
   throw Error(ErrorCode::kBadInput, what, place);
@@ -89,7 +77,7 @@ void write_credentials(const Credentials& credentials, const std::filesystem::pa
   const auto fail = [&](const char* doing) {
     throw Error(ErrorCode::kIo, fmt::format("{}: {}", doing, std::strerror(errno)), file.string());
   };
-  const Descriptor out(::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
+  const tls::OwnedDescriptor out(::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (out.get() < 0) fail("credentials cannot be written");
   const std::string text = to_text(credentials);
   for (std::size_t done = 0; done < text.size();) {
@@ -107,10 +95,10 @@ Credentials read_credentials(const std::string& place) {
     const char* end = place.data() + place.size();
     const auto [next, status] = std::from_chars(place.data() + kInherited.size(), end, number);
     if (status != std::errc{} || next != end || number < 0) refuse("not a descriptor", place);
-    const Descriptor in(number);
+    const tls::OwnedDescriptor in(number);
     return parse_credentials(read_all(in.get(), place), place);
   }
-  const Descriptor in(::open(place.c_str(), O_RDONLY | O_CLOEXEC));
+  const tls::OwnedDescriptor in(::open(place.c_str(), O_RDONLY | O_CLOEXEC));
   if (in.get() < 0) refuse(fmt::format("credentials cannot be opened: {}", std::strerror(errno)), place);
   require_private(in.get(), place);
   return parse_credentials(read_all(in.get(), place), place);

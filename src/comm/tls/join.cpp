@@ -3,16 +3,14 @@
 
 #include <condition_variable>
 #include <mutex>
+#include <random>
 #include <utility>
 
 #include <fmt/format.h>
-#include <openssl/crypto.h>
 
-#include "connection.hpp"
 #include "join_messages.hpp"
 #include "joining_network.hpp"
 #include "keys.hpp"
-#include "tls_wire.hpp"
 
 namespace concerto {
 namespace {
@@ -22,21 +20,23 @@ using Clock = std::chrono::steady_clock;
 constexpr Incarnation kFirstLife = 1;
 /// Strangers that have not asked yet, beside one for each launcher; of more, the oldest goes.
 constexpr std::size_t kMostWaiting = 64;
+constexpr const char* kForeignSecret = "the secret of the join token is not this job's";
 
 Failure refused(std::string why) {
   return {FailureKind::kRefused, std::move(why)};
 }
 
-/// Takes the same time whatever differs.
-bool is_same(const std::string& a, const std::string& b) {
-  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
+Failure job_is_ending() {
+  return {FailureKind::kUnreachable, "the job there is ending, and its next try has not begun"};
 }
 
 /// Whose certificates the requests of a launcher are for, in their order.
-std::vector<Identity> identities(const std::string& job, std::uint32_t node, const JoinShape& shape) {
-  std::vector<Identity> all{{job, Role::kLauncher, node, 0}};
-  for (Rank i = 0; i < shape.ranks_per_node; ++i) {
-    all.push_back({job, Role::kRank, node * shape.ranks_per_node + i, kFirstLife});
+std::vector<Identity> identities(const std::string& job, const JoinRequest& request) {
+  if (request.purpose == JoinPurpose::kOperator) return {{job, Role::kOperator, 0, 0}};
+  if (request.purpose == JoinPurpose::kLate) return {{job, Role::kLauncher, request.node | kFirstLateIndex, 0}};
+  std::vector<Identity> all{{job, Role::kLauncher, request.node, 0}};
+  for (Rank i = 0; i < request.shape.ranks_per_node; ++i) {
+    all.push_back({job, Role::kRank, request.node * request.shape.ranks_per_node + i, kFirstLife});
   }
   return all;
 }
@@ -66,18 +66,50 @@ JoinDesk::JoinDesk(const JobAuthority& authority, JoinToken token, const JoinSha
       on_conflict_(std::move(on_conflict)),
       is_ending_(std::move(is_ending)) {}
 
+void JoinDesk::stay_open(std::string control_secret, bool is_token_lasting) {
+  control_secret_ = std::move(control_secret);
+  is_token_lasting_ = is_token_lasting;
+}
+
 Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
-  if (!is_same(request.secret, token_.secret)) return refused("the secret of the join token is not this job's");
-  if (is_ending_ && is_ending_()) {
-    return Failure{FailureKind::kUnreachable, "the job there is ending, and its next try has not begun"};
+  const auto now_s = std::chrono::duration_cast<std::chrono::seconds>(now.time_since_epoch()).count();
+  if (request.purpose == JoinPurpose::kFounder) return admit_founder(request, now_s);
+  if (request.purpose == JoinPurpose::kLate) return admit_late(request, now_s);
+  if (control_secret_.empty() || !tls::is_same_secret(request.secret, control_secret_)) {
+    return refused("the secret of the control file is not this job's");
   }
+  return certify(request);
+}
+
+Result<JoinGrant> JoinDesk::admit_late(const JoinRequest& request, std::int64_t now_s) {
+  const auto needs_another = [this](std::string_view why) {
+    return refused(fmt::format("the join token {}; get a new one with concerto job token {}", why, token_.job));
+  };
+  const std::optional<std::int64_t> expires_s = late_token_expiry(request.secret, control_secret_);
+  if (!expires_s && !tls::is_same_secret(request.secret, token_.secret)) return refused(kForeignSecret);
+  if (is_ending_ && is_ending_()) return job_is_ending();
+  if (!expires_s) return is_token_lasting_ ? certify(request) : needs_another("is for the start of the job");
+  if (const auto known = spent_.find(request.secret); known != spent_.end() && known->second != request.requests) {
+    return needs_another("has been used already");
+  }
+  if (now_s >= *expires_s) return needs_another(fmt::format("has expired, {} s ago", now_s - *expires_s));
+  Result<JoinGrant> grant = certify(request);
+  if (grant) spent_.emplace(request.secret, request.requests);
+  return grant;
+}
+
+Result<JoinGrant> JoinDesk::admit_founder(const JoinRequest& request, std::int64_t now_s) {
+  if (late_token_expiry(request.secret, control_secret_)) {
+    return refused("the join token is for a launcher that comes after the start; give --join");
+  }
+  if (!tls::is_same_secret(request.secret, token_.secret)) return refused(kForeignSecret);
+  if (is_ending_ && is_ending_()) return job_is_ending();
   if (const auto known = joined_.find(request.node); known != joined_.end() && known->second != request.requests) {
     return refused(
         fmt::format("launcher {} has joined already; each launcher needs a --node-rank of its own", request.node));
   }
-  const auto seconds = std::chrono::duration_cast<std::chrono::seconds>(now.time_since_epoch()).count();
-  if (seconds >= token_.expires_s) {
-    return refused(fmt::format("the join token has expired, {} s ago", seconds - token_.expires_s));
+  if (now_s >= token_.expires_s) {
+    return refused(fmt::format("the join token has expired, {} s ago", now_s - token_.expires_s));
   }
   if (auto conflict = shape_conflict(shape_, request.node, request.shape)) {
     return Failure{FailureKind::kConflict, *std::move(conflict)};
@@ -85,7 +117,13 @@ Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
   if (request.node == 0 || request.node >= shape_.nodes) {
     return refused(fmt::format("there is no launcher {} to join", request.node));
   }
-  const std::vector<Identity> wanted = identities(token_.job, request.node, shape_);
+  Result<JoinGrant> grant = certify(request);
+  if (grant) joined_.emplace(request.node, request.requests);
+  return grant;
+}
+
+Result<JoinGrant> JoinDesk::certify(const JoinRequest& request) const {
+  const std::vector<Identity> wanted = identities(token_.job, request);
   if (request.requests.size() != wanted.size()) return refused("what was sent is no request to join");
   JoinGrant grant{authority_.certificate(), {}};
   for (std::size_t i = 0; i < wanted.size(); ++i) {
@@ -93,7 +131,6 @@ Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
     if (!certificate) return refused(certificate.failure().message);
     grant.certificates.push_back(std::move(certificate).value());
   }
-  joined_.emplace(request.node, request.requests);
   return grant;
 }
 
@@ -156,12 +193,7 @@ Result<JoinedCredentials> take(const JoinGrant& grant, const std::vector<KeyOwne
   }
   JoinedCredentials joined;
   for (std::size_t i = 0; i < keys.size(); ++i) {
-    const CertificateOwner certificate = tls::certificate_of(grant.certificates[i]);
-    const bool is_right = certificate && X509_verify(certificate.get(), X509_get0_pubkey(authority.get())) == 1 &&
-                          X509_check_private_key(certificate.get(), keys[i].get()) == 1 &&
-                          tls::identity_of(certificate.get()) == wanted[i];
-    ERR_clear_error();
-    if (!is_right) return wrong;
+    if (!tls::certifies(grant.certificates[i], grant.authority, *keys[i], wanted[i])) return wrong;
     Credentials credentials{grant.certificates[i], tls::pem_of(*keys[i]), grant.authority};
     if (i == 0) {
       joined.launcher = std::move(credentials);
@@ -191,13 +223,18 @@ JoinApplicant::JoinApplicant(std::uint32_t node, const JoinShape& shape) : state
     state_->request.requests.push_back(tls::make_request(*state_->keys.back()));
   }
 }
+
+JoinApplicant::JoinApplicant(JoinPurpose purpose) : JoinApplicant(std::random_device()(), {.ranks_per_node = 0}) {
+  state_->request.purpose = purpose;
+}
+
 JoinApplicant::~JoinApplicant() = default;
 
 Result<JoinedCredentials> JoinApplicant::ask(const JoinToken& token, std::chrono::milliseconds limit) const {
   const Clock::time_point deadline = Clock::now() + limit;
   JoinRequest request = state_->request;
   request.secret = token.secret;
-  const std::vector<Identity> wanted = identities(token.job, request.node, request.shape);
+  const std::vector<Identity> wanted = identities(token.job, request);
   Reply reply;
   const std::unique_ptr<Network> network =
       tls::make_joining_network(token.job, token.fingerprint, {.handshake = limit});

@@ -2,6 +2,7 @@
 #include "join_messages.hpp"
 
 #include <algorithm>
+#include <array>
 #include <charconv>
 #include <span>
 
@@ -10,7 +11,7 @@
 namespace concerto::tls {
 namespace {
 
-constexpr std::uint16_t kRequest = 0x4a00;
+constexpr std::array<std::uint16_t, 3> kRequestOfPurpose = {0x4a00, 0x4a05, 0x4a06};
 constexpr std::uint16_t kGrant = 0x4a01;
 constexpr std::uint16_t kRefusal = 0x4a02;
 constexpr std::uint16_t kOtherPlan = 0x4a03;
@@ -42,7 +43,7 @@ std::optional<std::uint32_t> number(const std::string& text) {
 }  // namespace
 
 Message encode(const JoinRequest& request) {
-  Message message{kRequest, 0, {}};
+  Message message{kRequestOfPurpose.at(static_cast<std::size_t>(request.purpose)), 0, {}};
   pack(message.payload, request.secret);
   for (const std::uint32_t value : {request.node, request.shape.nodes, request.shape.ranks_per_node}) {
     pack(message.payload, std::to_string(value));
@@ -66,13 +67,15 @@ Message encode(const Failure& refusal) {
 }
 
 std::optional<JoinRequest> parse_join_request(const Message& message) {
-  const auto texts = message.type == kRequest ? unpack(message.payload) : std::nullopt;
+  const auto* const type = std::ranges::find(kRequestOfPurpose, message.type);
+  const auto texts = type != kRequestOfPurpose.end() ? unpack(message.payload) : std::nullopt;
   if (!texts || texts->size() <= kNumbers) return std::nullopt;
   const auto node = number(texts->at(1));
   const auto nodes = number(texts->at(2));
   const auto ranks = number(texts->at(3));
   if (!node || !nodes || !ranks) return std::nullopt;
-  return JoinRequest{texts->front(), *node, {*nodes, *ranks}, {texts->begin() + kNumbers, texts->end()}};
+  const auto purpose = static_cast<JoinPurpose>(type - kRequestOfPurpose.begin());
+  return JoinRequest{texts->front(), *node, {*nodes, *ranks}, {texts->begin() + kNumbers, texts->end()}, purpose};
 }
 
 Result<JoinGrant> parse_join_answer(const Message& message) {

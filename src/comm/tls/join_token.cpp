@@ -27,8 +27,11 @@ std::string_view take_until(std::string_view& text, char mark) {
   return part;
 }
 
-bool is_256_bits(std::string_view text) {
-  return text.size() == kDigits && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+/// The secret of a late token: its expiry and a nonce, each of so many digits, then half of a keyed digest of both.
+constexpr std::size_t kLateFieldDigits = 16;
+
+std::string sealed_late_secret(std::string_view control_secret, std::string_view fields) {
+  return fmt::format("{}{:.32}", fields, tls::keyed_digest(control_secret, fmt::format("concerto late\n{}", fields)));
 }
 
 }  // namespace
@@ -73,14 +76,30 @@ JoinToken parse_join_token(std::string_view text, const std::string& where) {
   if (error != std::errc{} || stop != expires.data() + expires.size()) {
     throw bad("the expiry is no number of seconds since 1970");
   }
-  if (!is_256_bits(token.fingerprint)) {
+  if (!tls::is_256_bits(token.fingerprint)) {
     throw bad(fmt::format("the authority's fingerprint is not {} lower-case hexadecimal digits", kDigits));
   }
-  if (!is_256_bits(token.secret)) {
+  if (!tls::is_256_bits(token.secret)) {
     throw bad(fmt::format("the secret is not {} lower-case hexadecimal digits; was it cut off?", kDigits));
   }
   if (!rest.empty()) throw bad("something follows the secret");
   return token;
+}
+
+JoinToken make_late_token(const JobContact& job, WallTime expires) {
+  const std::int64_t expires_s = std::chrono::ceil<std::chrono::seconds>(expires.time_since_epoch()).count();
+  const std::string fields = fmt::format("{0:0{2}x}{1:.{2}}", expires_s, draw_join_secret(), kLateFieldDigits);
+  return {job.job, job.address, job.fingerprint, sealed_late_secret(job.secret, fields), expires_s};
+}
+
+std::optional<std::int64_t> late_token_expiry(std::string_view secret, std::string_view control_secret) {
+  if (!tls::is_256_bits(secret) || control_secret.empty() ||
+      !tls::is_same_secret(secret, sealed_late_secret(control_secret, secret.substr(0, 2 * kLateFieldDigits)))) {
+    return std::nullopt;
+  }
+  std::int64_t expires_s = 0;
+  std::from_chars(secret.data(), secret.data() + kLateFieldDigits, expires_s, 16);
+  return expires_s;
 }
 
 std::string format_advance_token(const AdvanceToken& token) {
@@ -93,7 +112,7 @@ bool is_advance_token(std::string_view text) noexcept {
 
 AdvanceToken parse_advance_token(std::string_view text, const std::string& where) {
   const std::string_view word = text.substr(0, text.find_last_not_of(" \r\n") + 1);
-  if (!is_advance_token(word) || !is_256_bits(word.substr(kAdvanceMark.size()))) {
+  if (!is_advance_token(word) || !tls::is_256_bits(word.substr(kAdvanceMark.size()))) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("no join token: it is not {} and {} lower-case hexadecimal digits, as concerto-launch "
                             "--new-join-token prints it",

@@ -55,6 +55,35 @@ CertificateOwner certificate_of(const std::string& pem) {
   return certificate;
 }
 
+KeyOwner private_key_of(const std::string& pem) {
+  const BioOwner in(BIO_new_mem_buf(pem.data(), static_cast<int>(pem.size())));
+  KeyOwner key(in ? PEM_read_bio_PrivateKey(in.get(), nullptr, nullptr, nullptr) : nullptr);
+  ERR_clear_error();
+  return key;
+}
+
+std::optional<Identity> identity_of(const X509* certificate) {
+  if (certificate == nullptr) return std::nullopt;
+  const NamesOwner names(
+      static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)));
+  if (!names || sk_GENERAL_NAME_num(names.get()) != 1) return std::nullopt;
+  const GENERAL_NAME* name = sk_GENERAL_NAME_value(names.get(), 0);
+  if (name->type != GEN_URI) return std::nullopt;
+  const ASN1_IA5STRING* uri = name->d.uniformResourceIdentifier;
+  return parse_identity(
+      {reinterpret_cast<const char*>(ASN1_STRING_get0_data(uri)), static_cast<std::size_t>(ASN1_STRING_length(uri))});
+}
+
+bool certifies(const std::string& certificate, const std::string& authority, const EVP_PKEY& key,
+               const Identity& identity) {
+  const CertificateOwner subject = certificate_of(certificate);
+  const CertificateOwner issuer = certificate_of(authority);
+  const bool is_right = subject && issuer && X509_verify(subject.get(), X509_get0_pubkey(issuer.get())) == 1 &&
+                        X509_check_private_key(subject.get(), &key) == 1 && identity_of(subject.get()) == identity;
+  ERR_clear_error();
+  return is_right;
+}
+
 std::string fingerprint_of(const X509& certificate) {
   std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
   unsigned size = 0;
@@ -76,6 +105,14 @@ std::string make_request(EVP_PKEY& key) {
   std::string text(reinterpret_cast<const char*>(der), static_cast<std::size_t>(size));
   OPENSSL_free(der);
   return text;
+}
+
+bool is_256_bits(std::string_view text) {
+  return text.size() == 64 && text.find_first_not_of("0123456789abcdef") == std::string_view::npos;
+}
+
+bool is_same_secret(std::string_view a, std::string_view b) {
+  return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
 }
 
 std::string keyed_digest(std::string_view secret, std::string_view text) {

@@ -13,8 +13,13 @@ namespace concerto {
 
 std::unique_ptr<Network> make_tls_network(const Credentials& credentials, const NetworkLimits& limits,
                                           StrangerHandler on_stranger) {
-  tls::WireMaker wires = tls::tls_wires(credentials, static_cast<bool>(on_stranger));
-  const auto self = tls::identity_of(tls::certificate_of(credentials.certificate).get());
+  return make_keyring_network(std::make_shared<Keyring>(credentials), limits, std::move(on_stranger));
+}
+
+std::unique_ptr<Network> make_keyring_network(const std::shared_ptr<const Keyring>& keyring,
+                                              const NetworkLimits& limits, StrangerHandler on_stranger) {
+  tls::WireMaker wires = tls::tls_wires(keyring, static_cast<bool>(on_stranger));
+  const auto self = tls::identity_of(tls::certificate_of(keyring->credentials().certificate).get());
   if (!self) throw Error(ErrorCode::kBadInput, "the certificate names no process of a job", "credentials");
   return std::make_unique<tls::StreamNetwork>(self->job, std::move(wires), limits, std::move(on_stranger));
 }

@@ -2,7 +2,7 @@
 #include "tls_wire.hpp"
 
 #include <algorithm>
-#include <set>
+#include <functional>
 
 #include <boost/asio/post.hpp>
 #include <boost/asio/ssl.hpp>
@@ -57,13 +57,15 @@ int choose_protocol(SSL* session, const unsigned char** chosen, unsigned char* c
   return SSL_TLSEXT_ERR_OK;
 }
 
+using PinnedAuthorities = std::function<bool(const std::string& fingerprint)>;
+
 /// Trusts the authorities with the pinned fingerprints, which peers send along, and no others.
 int verify_pinned(X509_STORE_CTX* verification, void* pinned) {
-  const auto& fingerprints = *static_cast<std::set<std::string>*>(pinned);
+  const auto& is_pinned = *static_cast<PinnedAuthorities*>(pinned);
   const STACK_OF(X509)* const shown = X509_STORE_CTX_get0_untrusted(verification);
   for (int i = 0; shown != nullptr && i < sk_X509_num(shown); ++i) {
     X509* const one = sk_X509_value(shown, i);
-    if (!fingerprints.contains(fingerprint_of(*one))) continue;
+    if (!is_pinned(fingerprint_of(*one))) continue;
     const CertificatesOwner trusted(sk_X509_new_null());
     if (!trusted || sk_X509_push(trusted.get(), one) == 0) return 0;
     X509_STORE_CTX_set0_trusted_stack(verification, trusted.get());
@@ -76,8 +78,23 @@ int verify_pinned(X509_STORE_CTX* verification, void* pinned) {
 /// What sessions of a process share.
 struct Context {
   asio::ssl::context tls{asio::ssl::context::tls};
-  std::set<std::string> pinned;  ///< authorities that are known by their fingerprints alone
+  PinnedAuthorities pinned;  ///< authorities that are known by their fingerprints alone
   KeyLimits keys;
+  std::shared_ptr<const Keyring> keyring;  ///< null: nothing is shown
+  std::string shown;                       ///< the certificate that was last taken from it
+  CertificateOwner renewed;                ///< null while that is the one in `tls`
+  KeyOwner renewed_key;
+
+  /// A listener's session is made before its peer comes, perhaps days before. Where this fails, so does the handshake.
+  void show_newest(SSL* session) {
+    if (!keyring) return;
+    if (const Credentials newest = keyring->credentials(); newest.certificate != shown) {
+      shown = newest.certificate;
+      renewed = certificate_of(shown);
+      renewed_key = private_key_of(newest.private_key);
+    }
+    if (renewed && SSL_use_certificate(session, renewed.get()) == 1) SSL_use_PrivateKey(session, renewed_key.get());
+  }
 };
 
 /// TLS 1.3 and nothing that is remembered of a session: no tickets, hence no early data that could be replayed.
@@ -109,6 +126,7 @@ class TlsWire final : public Wire, public std::enable_shared_from_this<TlsWire> 
   void handshake(bool is_server, const std::string& address, Greeted done) override {
     address_ = address;
     greeted_ = std::move(done);
+    context_->show_newest(session_.get());
     is_server ? SSL_set_accept_state(session_.get()) : SSL_set_connect_state(session_.get());
     shake_hands();
   }
@@ -327,22 +345,16 @@ WireMaker makes(std::shared_ptr<Context> context) {
 
 }  // namespace
 
-/// Who a certificate says it is; nothing without exactly one URI that is an identity.
-std::optional<Identity> identity_of(const X509* certificate) {
-  if (certificate == nullptr) return std::nullopt;
-  const NamesOwner names(
-      static_cast<GENERAL_NAMES*>(X509_get_ext_d2i(certificate, NID_subject_alt_name, nullptr, nullptr)));
-  if (!names || sk_GENERAL_NAME_num(names.get()) != 1) return std::nullopt;
-  const GENERAL_NAME* name = sk_GENERAL_NAME_value(names.get(), 0);
-  if (name->type != GEN_URI) return std::nullopt;
-  const ASN1_IA5STRING* uri = name->d.uniformResourceIdentifier;
-  return parse_identity(
-      {reinterpret_cast<const char*>(ASN1_STRING_get0_data(uri)), static_cast<std::size_t>(ASN1_STRING_length(uri))});
+WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const KeyLimits& keys) {
+  return tls_wires(std::make_shared<Keyring>(credentials), takes_strangers, keys);
 }
 
-WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const KeyLimits& keys) {
+WireMaker tls_wires(const std::shared_ptr<const Keyring>& keyring, bool takes_strangers, const KeyLimits& keys) {
+  const Credentials credentials = keyring->credentials();
   const auto made = std::make_shared<Context>();
   made->keys = keys;
+  made->keyring = keyring;
+  made->shown = credentials.certificate;
   try {
     // The authority goes along, for those who know no more of it than its fingerprint.
     made->tls.use_certificate_chain(asio::buffer(credentials.certificate + credentials.authority));
@@ -354,7 +366,7 @@ WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const 
   }
   require_modern(made->tls);
   if (!credentials.trusted.empty()) {
-    made->pinned = {credentials.trusted.begin(), credentials.trusted.end()};
+    made->pinned = [keyring](const std::string& shown) { return keyring->trusts(shown); };
     SSL_CTX_set_cert_verify_callback(made->tls.native_handle(), verify_pinned, &made->pinned);
   }
   if (takes_strangers) SSL_CTX_set_alpn_select_cb(made->tls.native_handle(), choose_protocol, nullptr);
@@ -364,7 +376,7 @@ WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const 
 WireMaker joining_wires(const std::string& fingerprint) {
   const auto made = std::make_shared<Context>();
   require_modern(made->tls);
-  made->pinned = {fingerprint};
+  made->pinned = [fingerprint](const std::string& shown) { return shown == fingerprint; };
   made->tls.set_verify_mode(asio::ssl::verify_peer);
   SSL_CTX* context = made->tls.native_handle();
   SSL_CTX_set_cert_verify_callback(context, verify_pinned, &made->pinned);

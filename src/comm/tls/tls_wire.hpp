@@ -6,7 +6,8 @@
 #include <string>
 #include <string_view>
 
-#include "openssl_owners.hpp"
+#include "concerto/comm/keyring.hpp"
+
 #include "wire.hpp"
 
 namespace concerto::tls {
@@ -26,10 +27,10 @@ struct KeyLimits {
 /// Shows `credentials` and asks for a certificate of the same authority; strangers who say that they come to join are
 /// let in where `takes_strangers`. Error{kBadInput} for credentials that are none.
 [[nodiscard]] WireMaker tls_wires(const Credentials& credentials, bool takes_strangers, const KeyLimits& keys = {});
+/// The same with what the keyring holds at each handshake.
+[[nodiscard]] WireMaker tls_wires(const std::shared_ptr<const Keyring>& keyring, bool takes_strangers,
+                                  const KeyLimits& keys = {});
 /// Of a process that has no certificate yet, and trusts who shows one of the authority with this fingerprint.
 [[nodiscard]] WireMaker joining_wires(const std::string& fingerprint);
-
-/// Who a certificate says it is; nothing without exactly one URI that is an identity.
-[[nodiscard]] std::optional<Identity> identity_of(const X509* certificate);
 
 }  // namespace concerto::tls

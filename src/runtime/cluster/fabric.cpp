@@ -5,6 +5,7 @@
 #include <filesystem>
 #include <fstream>
 #include <map>
+#include <numeric>
 #include <set>
 #include <utility>
 
@@ -29,7 +30,16 @@ std::string network_of_this_process() {
   return boot.empty() || error ? machine_name() : boot + " " + space.string();
 }
 
+bool is_vacant(const RankPlace& place) {
+  return place == RankPlace{};
+}
+
 }  // namespace
+
+bool is_one_network(const std::vector<RankPlace>& places) {
+  return std::ranges::all_of(
+      places, [&](const RankPlace& place) { return place.network == places.front().network || is_vacant(place); });
+}
 
 bool is_loopback(const std::string& address) {
   return address.starts_with("127.") || address == "::1";
@@ -78,6 +88,7 @@ CollectivesChoice choose_collectives(const ClusterConfig& cluster, const std::ve
   std::map<std::pair<std::string, std::string>, std::size_t> users;
   for (std::size_t rank = 0; rank < places.size(); ++rank) {
     const RankPlace& place = places[rank];
+    if (is_vacant(place)) continue;
     if (place.device.empty()) {
       const std::string why = fmt::format("rank {} on {}: {}", rank, place.host, place.no_device);
       if (is_asked_for) throw Error(ErrorCode::kUnsupported, why, where);
@@ -95,13 +106,16 @@ CollectivesChoice choose_collectives(const ClusterConfig& cluster, const std::ve
 }
 
 std::vector<std::string> addresses_used(const std::vector<RankPlace>& places, const ClusterConfig& cluster) {
-  const bool is_one_network =
-      std::ranges::all_of(places, [&](const RankPlace& place) { return place.network == places.front().network; });
+  const bool is_local = is_one_network(places);
   const auto guest = std::ranges::find_if(places, [](const RankPlace& place) { return !place.store_at.empty(); });
   std::vector<std::string> addresses;
   for (std::size_t rank = 0; rank < places.size(); ++rank) {
     const RankPlace& place = places[rank];
-    if (is_one_network && cluster.network_interface.empty()) {
+    if (is_vacant(place)) {
+      addresses.emplace_back();
+      continue;
+    }
+    if (is_local && cluster.network_interface.empty()) {
       addresses.emplace_back("127.0.0.1");
       continue;
     }
@@ -114,7 +128,7 @@ std::vector<std::string> addresses_used(const std::vector<RankPlace>& places, co
       throw Error(ErrorCode::kBadInput, fmt::format("rank {} on {}: {}", rank, place.host, place.why),
                   "cluster.network_interface");
     }
-    if (!is_one_network && is_loopback(place.address)) {
+    if (!is_local && is_loopback(place.address)) {
       throw Error(ErrorCode::kBadInput,
                   fmt::format("rank {} would be reached at {}, to which the name {} leads, but that leads nowhere from "
                               "other machines; name the interface of a network that all have",
@@ -130,9 +144,10 @@ std::vector<std::string> links_between_machines(const std::vector<RankPlace>& pl
                                                 const std::vector<std::string>& addresses) {
   std::set<std::string> links;
   for (std::size_t a = 0; a < places.size(); ++a) {
+    if (is_vacant(places[a])) continue;
     for (std::size_t b = a + 1; b < places.size(); ++b) {
       // Within a network namespace the kernel delivers to own addresses without any interface.
-      if (places[a].network == places[b].network) continue;
+      if (places[a].network == places[b].network || is_vacant(places[b])) continue;
       links.insert(fmt::format("{} - {}", std::min(addresses[a], addresses[b]), std::max(addresses[a], addresses[b])));
     }
   }
@@ -156,13 +171,21 @@ Config without_nccl(Config config) {
 }
 
 RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config) {
+  std::vector<Rank> all(places.size());
+  std::iota(all.begin(), all.end(), Rank{0});
+  return choose_links(places, all, config);
+}
+
+RankLinks choose_links(const std::vector<RankPlace>& places, const std::vector<Rank>& members, const Config& config) {
+  std::vector<RankPlace> present(places.size());
+  for (const Rank rank : members) present.at(rank) = places.at(rank);
   const SecurityConfig& security = config.security;
   RankLinks links{config.cluster.collectives, addresses_used(places, config.cluster), {}, ""};
-  const std::vector<std::string> between = links_between_machines(places, links.addresses);
-  if (!between.empty()) {
+  const std::vector<std::string> between = links_between_machines(present, links.addresses);
+  if (!is_one_network(places)) {
     for (const RankPlace& place : places) links.hosts.push_back(place.host);
   }
-  for (const RankPlace& place : places) {
+  for (const RankPlace& place : present) {
     if (!place.authority.empty()) links.authorities.push_back(place.authority);
   }
   const bool can_encrypt = !security.plain_channel;
@@ -170,7 +193,7 @@ RankLinks choose_links(const std::vector<RankPlace>& places, const Config& confi
   if (links.collectives == "auto" && must_encrypt && can_encrypt) {
     links.collectives = "channel";
   } else if (links.collectives != "channel") {
-    CollectivesChoice choice = choose_collectives(config.cluster, places);
+    CollectivesChoice choice = choose_collectives(config.cluster, present);
     links.collectives = std::move(choice.name);
     links.why_not_nccl = std::move(choice.why);
   }

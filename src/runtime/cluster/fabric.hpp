@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/ids.hpp"
 #include "concerto/config/config.hpp"
 
 namespace concerto {
@@ -68,6 +69,14 @@ struct RankLinks {
 /// Pure. Auto is channels where links must be encrypted and can be, else as choose_collectives has it. Errors as
 /// addresses_used, choose_collectives and require_allowed.
 [[nodiscard]] RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config);
+
+/// The same for `members` among `places`, which are by rank: empty for ranks that never were, and those of ranks that
+/// are gone count for addresses alone.
+[[nodiscard]] RankLinks choose_links(const std::vector<RankPlace>& places, const std::vector<Rank>& members,
+                                     const Config& config);
+
+/// Whether all share a loopback.
+[[nodiscard]] bool is_one_network(const std::vector<RankPlace>& places);
 
 /// The same with Gloo where NCCL is asked for: of who may reach whom, and what goes in the clear, they are alike, and
 /// links can be looked at without devices.

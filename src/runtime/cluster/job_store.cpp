@@ -1,12 +1,16 @@
 // Reaching the job's store.
 #include "runtime/cluster/job_store.hpp"
 
+#include <charconv>
 #include <chrono>
+#include <cstdlib>
+#include <utility>
 
 #include <fmt/format.h>
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/job_policy.hpp"
 #include "concerto/comm/networks.hpp"
 #include "concerto/comm/patient_calls.hpp"
 #include "concerto/comm/stores.hpp"
@@ -77,27 +81,70 @@ std::unique_ptr<Store> open_etcd(const std::string& address, const JobEnvironmen
   return open_etcd_store(etcd, places);
 }
 
+std::chrono::seconds own_certificate_life() {
+  const char* const given = std::getenv(kCertificateLifeVariable);
+  if (given == nullptr) return kCertificateLife;
+  const std::string_view text = given;
+  std::uint32_t count = 0;
+  const auto [end, status] = std::from_chars(text.begin(), text.end(), count);
+  const std::chrono::seconds life(count);
+  if (status != std::errc{} || end != text.end() || life < kShortestCertificateLife || life > kAuthorityLife) {
+    refuse(fmt::format("must be a number of seconds from {} to {}", kShortestCertificateLife.count(),
+                       kAuthorityLife.count()),
+           kCertificateLifeVariable);
+  }
+  return life;
+}
+
 }  // namespace
 
 JobStore::JobStore(const JobEnvironment& job, const Config& config) {
   const std::string address = store_of(job, config.cluster);
   if (!address.starts_with(kEmbedded)) {
     store_ = open_etcd(address, job, config);
-    const JobAuthority authority(job.job);
-    credentials_ = authority.issue({job.job, Role::kRank, job.rank, job.incarnation});
+    const JobAuthority& authority = authority_.emplace(job.job, "", own_certificate_life());
+    keyring_ = std::make_shared<Keyring>(authority.issue({job.job, Role::kRank, job.rank, job.incarnation}));
     own_authority_ = authority.fingerprint();
+    trust({});
+    renewer_.emplace(keyring_, authority);
     return;
   }
   if (job.credentials.empty()) {
     refuse("the launcher's store asks for credentials, and there are none", "CONCERTO_CREDENTIALS");
   }
-  credentials_ = read_credentials(job.credentials);
-  network_ = make_tls_network(credentials_, {.handshake = store_patience(job.world_size)});
+  keyring_ = std::make_shared<Keyring>(read_credentials(job.credentials));
+  network_ = make_network({.handshake = store_patience(job.world_size)});
   const Identity server{job.job, Role::kLauncher, 0, 0};
   store_ = make_embedded_store(*network_, address.substr(kEmbedded.size()), server,
                                {.call = store_patience(job.world_size)});
+  renewer_.emplace(keyring_, *store_);
 }
 
-JobStore::~JobStore() = default;
+JobStore::~JobStore() {
+  store_->limit_calls(std::chrono::milliseconds(1));  // a renewal may be waiting for it
+}
+
+std::unique_ptr<Network> JobStore::make_network(const NetworkLimits& limits) const {
+  return make_keyring_network(keyring_, limits);
+}
+
+void JobStore::trust(std::vector<std::string> authorities) const {
+  if (own_authority_.empty()) return;
+  authorities.push_back(own_authority_);
+  keyring_->trust(std::move(authorities));
+}
+
+JobEnvironment with_policy(JobEnvironment job, Store& store, const ClusterConfig& cluster) {
+  constexpr const char* kWhere = "the store, reading the job's policy";
+  const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(cluster.meet_limit_ms);
+  const auto found = repeat_until(end, [&] { return store.get(kPolicyKey); });
+  if (!found) throw Error(ErrorCode::kIo, found.failure().message, kWhere);
+  if (!found.value()) return job;
+  const std::optional<JobPolicy> policy = parse_policy(found.value()->value);
+  if (!policy) throw Error(ErrorCode::kCorrupt, "not what a launcher of this version writes", kWhere);
+  job.min_ranks = policy->least_members();
+  job.max_ranks = policy->max_ranks;
+  return job;
+}
 
 }  // namespace concerto

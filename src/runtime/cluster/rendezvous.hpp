@@ -4,6 +4,7 @@
 
 #include <chrono>
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <vector>
 
@@ -25,6 +26,7 @@ struct RankFacts {
   RankPlace place;
   std::uint64_t process = 0;
   Incarnation incarnation = 1;
+  Rank capacity = 0;  ///< all ranks of the run are below that of rank 0
   friend bool operator==(const RankFacts&, const RankFacts&) = default;
 };
 
@@ -32,7 +34,7 @@ struct RankFacts {
 [[nodiscard]] std::string facts_key(Rank rank);
 [[nodiscard]] std::string facts_to_json(const RankFacts& facts);
 /// Error{kCorrupt} for what facts_to_json did not write.
-[[nodiscard]] RankFacts parse_facts(const std::string& json);
+[[nodiscard]] RankFacts parse_facts(const std::string& text);
 
 /// Publishes `mine` under this rank's name and waits until every rank has, at most for `limit`. Returns the facts by
 /// rank. Errors: the store's (kIo); another living process has this rank's name, ranks that differ in world size,
@@ -40,6 +42,20 @@ struct RankFacts {
 /// that gave up before (kIo, naming them).
 [[nodiscard]] std::vector<RankFacts> meet(Store& store, const JobEnvironment& job, const RankFacts& mine,
                                           std::chrono::milliseconds limit);
+
+/// Instead of meeting: tells those who wait for this rank why it does not come.
+void decline_meeting(Store& store, Rank rank, const std::string& why);
+
+/// The facts of the `count` ranks that have met, for one that comes later. Errors as of meet(): the store's, and what
+/// differs between them and `mine`.
+[[nodiscard]] std::vector<RankFacts> meet_founders(Store& store, Rank count, Rank rank, const RankFacts& mine,
+                                                   std::chrono::milliseconds limit);
+
+/// Publishes `mine` as those of a life that asks to join. Errors as of meet(): the store's, and a name that is taken.
+void apply_to_join(Store& store, const JobEnvironment& job, const RankFacts& mine, std::chrono::milliseconds limit);
+
+/// What that life has published, with a digest for its configuration; nothing where it has not. Error{kIo, kCorrupt}.
+[[nodiscard]] std::optional<RankFacts> read_facts(Store& store, Rank rank, Incarnation life);
 
 /// Throws the first difference, if any, between the ranks' facts (see meet).
 void require_alike(const std::vector<RankFacts>& ranks);

@@ -33,7 +33,7 @@ Pace::Clocks clocks_of_the_machine() {
 }  // namespace
 
 double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::uint32_t sweep, Side side) noexcept {
-  if (rank + emulation.slow_ranks < ranks) return 1.0;
+  if (rank + emulation.slow_ranks < ranks || rank >= ranks) return 1.0;
   const std::uint64_t half_sweep = std::uint64_t{sweep} << 1 | static_cast<std::uint64_t>(side);
   Random random(emulation.seed, std::uint64_t{rank} << 40 | half_sweep);
   return random.uniform() < emulation.slow_share ? emulation.slow_factor : 1.0;

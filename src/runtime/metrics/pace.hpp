@@ -47,7 +47,7 @@ class Pace {
 };
 
 /// How many times longer the steps of a half-sweep last: a pure function, so that runs under every level have the same
-/// slow periods.
+/// slow periods. `ranks`: that the run began with; those that join beyond them are never slow.
 [[nodiscard]] double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::uint32_t sweep,
                               Side side) noexcept;
 

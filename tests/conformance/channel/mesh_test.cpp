@@ -3,11 +3,13 @@
 
 #include <algorithm>
 #include <map>
+#include <stop_token>
 #include <thread>
 
 #include <gmock/gmock.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/comm/abandonable_network.hpp"
 
 #include "links.hpp"
 #include "support/folder_store.hpp"
@@ -319,6 +321,87 @@ TEST_P(Meshes, WhatIsPublishedMayBeAnotherAddress) {
   ASSERT_TRUE(entry && entry.value());
   EXPECT_EQ(entry.value()->value, "1 127.0.0.1:9");
   EXPECT_NE(low->mesh->address(), "127.0.0.1:9");
+}
+
+/// With limits and pauses that no test outlasts.
+std::function<void(MeshOptions&)> among(const std::vector<RankLife>& lives) {
+  return [lives](MeshOptions& options) {
+    options.peers = lives;
+    options.connect_limit = options.first_pause = options.longest_pause = 10 * kPatience;
+  };
+}
+
+TEST_P(Meshes, ADroppedLifeIsCutAndRefusedAndTheNextOneIsTaken) {
+  const auto low = member(1, 8, 1, {}, among({{5, 1}}));
+  const auto high = member(5, 8);
+  (void)low->next(What::kConnected);
+  (void)high->next(What::kConnected);
+  low->mesh->set_peers({});
+  EXPECT_FALSE(low->mesh->connection(5));
+  (void)high->mesh->send(1, 1, Message{1, 0, {}});
+  EXPECT_EQ(low->next(What::kDisconnected).failure.message, "rank 5 is no member any more");
+  EXPECT_THAT(low->refused.next().value().failure.message, HasSubstr("is no member any more in life 1"));
+  low->mesh->set_peers({{5, 2}});
+  const auto again = member(5, 8, 2);
+  EXPECT_EQ(low->next(What::kConnected).incarnation, 2U);
+}
+
+TEST_P(Meshes, ALifeThatComesBeforeItIsWantedNeedsNoSecondAttempt) {
+  const auto low = member(0, 8, 1, {}, among({{2, 1}}));
+  const auto early = member(1, 8, 1, {}, among({{0, 1}}));
+  const auto later = member(2, 8, 1, {}, among({{0, 1}}));
+  EXPECT_EQ(low->next(What::kConnected).peer, 2U);
+  EXPECT_FALSE(early->mesh->connection(0));
+  low->mesh->set_peers({{1, 1}, {2, 1}});
+  EXPECT_EQ(low->next(What::kConnected).peer, 1U);
+  EXPECT_EQ(early->next(What::kConnected).peer, 0U);
+  EXPECT_EQ(low->mesh->connection(2), 1U);
+}
+
+TEST_P(Meshes, AnAttemptAtALifeThatNeverAnswersDoesNotHoldUpTheNext) {
+  const auto silent = member(0, 8, 1, {}, among({{2, 1}}));
+  const auto high = member(1, 8, 1, {}, among({{0, 1}}));
+  (void)member(2, 8, 1, {}, among({{0, 1}}))->next(What::kConnected);
+  high->mesh->set_peers({{0, 2}});
+  const auto again = member(0, 8, 2);
+  EXPECT_EQ(high->next(What::kConnected).incarnation, 2U);
+}
+
+TEST_P(Meshes, NobodyLingersForAPeerThatIsDropped) {
+  const auto deaf = member(0, 2);
+  auto high = member(1, 2, 1, {.linger = std::chrono::hours(24), .silence = std::chrono::hours(24)});
+  (void)high->next(What::kConnected);
+  deaf->door.shut();
+  const Message large{1, 0, std::vector<std::byte>(1 << 20)};
+  for (int i = 0; i < 24; ++i) ASSERT_TRUE(high->mesh->send(0, 1, large));
+  high->mesh->set_peers({});
+  EXPECT_EQ(high->next(What::kDisconnected).failure.kind, FailureKind::kLost);
+  high.reset();
+}
+
+TEST_P(Meshes, ANetworkThatIsAbandonedAfterItsMeshHasEndedDoesNotLinger) {
+  const auto deaf = member(0, 2);
+  deaf->door.shut();
+  {
+    std::stop_source abandon;
+    const NetworkLimits patient{.linger = std::chrono::hours(24), .silence = std::chrono::hours(24)};
+    AbandonableNetwork network(world_.network(rank_identity(1), patient), abandon.get_token());
+    FolderStore store(folder_.path());
+    MeshOptions options;
+    options.self = rank_identity(1);
+    options.size = 2;
+    Arrivals<Rank> met;
+    MeshEvents events;
+    events.on_connected = [&](Rank peer, Incarnation, ConnectionNumber) { met.add(peer); };
+    auto mesh = make_mesh(network, store, options, events);
+    ASSERT_TRUE(met.next());
+    const Message large{1, 0, std::vector<std::byte>(1 << 20)};
+    for (int i = 0; i < 24; ++i) EXPECT_TRUE(mesh->send(0, 1, large));
+    mesh.reset();
+    abandon.request_stop();
+  }
+  (void)deaf->next(What::kConnected);
+  EXPECT_EQ(deaf->told.size(), 0U);  // it has read nothing meanwhile
 }
 
 INSTANTIATE_TEST_SUITE_P(All, Meshes, ::testing::Values(Kind::kInproc, Kind::kTls, Kind::kPlain), name_of);

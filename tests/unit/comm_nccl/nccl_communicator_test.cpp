@@ -2,6 +2,7 @@
 // well is in the conformance suite.
 #include <future>
 #include <map>
+#include <stop_token>
 #include <string>
 #include <thread>
 #include <vector>
@@ -260,6 +261,20 @@ TEST_F(Nccl, ConnectingThatGoesOnForeverIsATimeoutAndAborted) {
   ASSERT_FALSE(made);
   EXPECT_EQ(made.failure().kind, FailureKind::kTimeout);
   EXPECT_EQ(report().made, report().aborted);
+}
+
+TEST_F(Nccl, ConnectingOfDevicesIsCalledOffAndAborted) {
+  std::stop_source stop;
+  options.formation.stop = stop.get_token();
+  access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.never_connects = 0; });
+  auto making = std::async(std::launch::async, [&] { return make(0, 1); });
+  while (report().made == 0 && making.wait_for(milliseconds(1)) == std::future_status::timeout) {
+  }
+  stop.request_stop();
+  const auto made = making.get();
+  ASSERT_FALSE(made);
+  EXPECT_EQ(made.failure().kind, FailureKind::kAborted);
+  EXPECT_EQ(report().aborted, 1);
 }
 
 TEST_F(Nccl, AConnectionThatIsRefusedIsSaid) {

@@ -28,7 +28,8 @@ ChannelEvents nothing(const std::shared_ptr<Channel>& /*channel*/) {
 /// A first launcher: its desk and what it serves.
 class JoinTest : public ::testing::Test {
  protected:
-  JoinTest() : desk_(authority_, token_, kShape) {
+  explicit JoinTest(bool stays_open = false) : desk_(authority_, token_, kShape) {
+    if (stays_open) desk_.stay_open(control_secret_, false);
     network_ = make_tls_network(authority_.issue({"job", Role::kLauncher, 0, 0}), {},
                                 [this](std::shared_ptr<Channel> channel) { return desk_.accept(std::move(channel)); });
     listener_ = network_->listen("127.0.0.1:0", [this](const std::shared_ptr<Channel>& channel) {
@@ -69,6 +70,7 @@ class JoinTest : public ::testing::Test {
   JobAuthority authority_{"job", advance_.secret};
   JoinToken token_{"job", "nowhere:1", authority_.fingerprint(), job_secret(advance_, authority_.fingerprint()),
                    32'503'680'000};
+  std::string control_secret_ = draw_join_secret();
   JoinDesk desk_;
   std::mutex mutex_;
   std::condition_variable changed_;
@@ -103,6 +105,57 @@ TEST_F(JoinTest, EachLauncherIsLetInOnce) {
   EXPECT_EQ(again.message,
             token_.address + ": launcher 1 has joined already; each launcher needs a --node-rank of its own");
   EXPECT_TRUE(join(token_, 2, kShape, kPatience).ok());
+}
+
+/// The same while its job runs.
+class LateJoinTest : public JoinTest {
+ protected:
+  LateJoinTest() : JoinTest(true) {}
+
+  JoinToken late_token(std::chrono::hours life = std::chrono::hours(1)) const {
+    return make_late_token({"job", token_.address, "", token_.fingerprint, control_secret_, "", 0},
+                           std::chrono::system_clock::now() + life);
+  }
+  static std::string answer_to(JoinPurpose purpose, const JoinToken& token) {
+    const auto joined = JoinApplicant(purpose).ask(token, kPatience);
+    return joined ? "in" : joined.failure().message;
+  }
+};
+
+TEST_F(LateJoinTest, ATokenLetsOneLauncherInWhichMayAskAgain) {
+  const JoinToken token = parse_join_token(format_join_token(late_token()), "here");
+  const JoinApplicant applicant(JoinPurpose::kLate);
+  EXPECT_TRUE(applicant.ask(token, kPatience).ok());
+  EXPECT_TRUE(applicant.ask(token, kPatience).ok());
+  EXPECT_THAT(answer_to(JoinPurpose::kLate, token), HasSubstr("has been used already"));
+  EXPECT_EQ(answer_to(JoinPurpose::kLate, late_token()), "in");
+  EXPECT_THAT(answer_to(JoinPurpose::kLate, late_token(std::chrono::hours(-1))), HasSubstr("has expired"));
+}
+
+TEST_F(LateJoinTest, EachSecretServesOnePurpose) {
+  EXPECT_THAT(answer_to(JoinPurpose::kLate, token_), HasSubstr("is for the start of the job"));
+  EXPECT_THAT(refusal(late_token()).message, HasSubstr("give --join"));
+  EXPECT_THAT(answer_to(JoinPurpose::kOperator, token_), HasSubstr("is not this job's"));
+  EXPECT_THAT(answer_to(JoinPurpose::kOperator, late_token()), HasSubstr("is not this job's"));
+  token_.secret = control_secret_;
+  EXPECT_EQ(answer_to(JoinPurpose::kOperator, token_), "in");
+}
+
+TEST_F(LateJoinTest, NoDigitOfASecretCanBeChanged) {
+  const JoinToken token = late_token();
+  EXPECT_EQ(late_token_expiry(token.secret, control_secret_), token.expires_s);
+  EXPECT_FALSE(late_token_expiry(token.secret, draw_join_secret()));
+  for (std::size_t at = 0; at < token.secret.size(); ++at) {
+    std::string changed = token.secret;
+    changed[at] = changed[at] == '0' ? '1' : '0';
+    EXPECT_FALSE(late_token_expiry(changed, control_secret_)) << at;
+    EXPECT_FALSE(late_token_expiry(token.secret.substr(0, at), control_secret_)) << at;
+  }
+}
+
+TEST_F(JoinTest, ADeskWithoutAControlSecretLetsNoOperatorIn) {
+  token_.secret.clear();
+  EXPECT_FALSE(JoinApplicant(JoinPurpose::kOperator).ask(token_, kPatience).ok());
 }
 
 TEST_F(JoinTest, AWrongSecretIsRefused) {

@@ -230,8 +230,13 @@ TEST(ConfigErrors, LevelsOfTables) {
 
 TEST(ConfigErrors, TablesOfLaterVersions) {
   const auto unsupported = [](const std::string& text) { return error_of(text, {}, ErrorCode::kUnsupported); };
-  EXPECT_EQ(unsupported("[replication]\nreplicas = 2\n"),
-            "run.toml:6: replication.replicas is not served by this version yet");
+  EXPECT_EQ(unsupported("[replication]\nblock_rows = 2\n"),
+            "run.toml:6: replication.block_rows is not served by this version yet");
+}
+
+TEST(ConfigErrors, ReplicasAreANumberOrAll) {
+  EXPECT_EQ(error_of("[replication]\nreplicas = \"some\"\n", {}),
+            R"(run.toml:6: replication.replicas must be a whole number or "all")");
 }
 
 TEST(ConfigErrors, StoresAndTheirFiles) {

@@ -31,6 +31,11 @@ TEST(MemoryKills, EachNewKillExplainsOneDeathByTheLeastLimit) {
     count(5);
     std::ofstream(top / "memory.stat") << "cache 0\nhierarchical_memory_limit 33554432\n";
     EXPECT_THAT(kills.explain_kill(), ::testing::HasSubstr(is_unified ? "64 MiB" : "32 MiB"));
+    count(7);
+    kills.age();
+    EXPECT_NE(kills.explain_kill(), "");
+    kills.age();
+    EXPECT_EQ(kills.explain_kill(), "") << "the other kill has hit no rank";
     std::filesystem::remove_all(top);
   }
   EXPECT_EQ(MemoryKills({}).explain_kill(), "");

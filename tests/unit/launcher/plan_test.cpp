@@ -192,6 +192,17 @@ Machine machine_of(std::vector<int> allowed, std::size_t processors, std::uint32
   return {{{"PATH", "/bin"}}, std::move(allowed), processors, devices};
 }
 
+TEST(Plan, ANewLifeTakesAFreeShareOrAnUnboundOne) {
+  const Machine machine = machine_of({0, 1, 2, 3, 4, 5}, 6);
+  const LaunchPlan plan = make_plan(parsed({"--nproc-per-node", "2", "--", "x"}), machine, "j", "/bin/x");
+  EXPECT_EQ(plan_joining(plan, 7, 1).processors, plan.ranks[1].processors);
+  const RankPlan extra = plan_joining(plan, 7, 2);
+  EXPECT_TRUE(extra.processors.empty());
+  EXPECT_EQ(extra.threads, 2U);
+  EXPECT_EQ(extra.job.local_size, 3U);
+  EXPECT_EQ(parse_job_environment(format_job_environment(extra.job)), extra.job);
+}
+
 TEST(Plan, EachRankGetsItsPlaceDeviceAndProcessors) {
   const Machine machine = machine_of({0, 1, 2, 3}, 4, 2);
   const LaunchPlan plan = make_plan(parsed({"--nproc-per-node", "2", "--", "sh", "-c", "x"}), machine, "j", "/bin/sh");

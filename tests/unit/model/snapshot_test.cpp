@@ -92,6 +92,29 @@ class Snapshots : public testing::Test {
   std::optional<SnapshotFolder> folder{std::in_place, path, 2, log};
 };
 
+TEST_F(Snapshots, ALaterTermFencesOffAHolderThatLives) {
+  take(1);
+  write(2, 0, {0, 6});
+  SnapshotFolder next(path, 2, log, run_in_term(folder->run(), 5));
+  EXPECT_THAT(message_of([&] { folder->finish(2, head_of(2), 1); }), HasSubstr("is no longer this run's"));
+  EXPECT_THAT(message_of([&] { folder->roll_back(find_snapshot(path, "1")); }), HasSubstr("has passed to another"));
+  folder.reset();
+  const auto refusal = [&](std::uint64_t run) { return message_of([&] { folder.emplace(path, 2, log, run); }); };
+  EXPECT_THAT(refusal(run_in_term(next.run(), 4)), HasSubstr("has passed to another"));
+  EXPECT_THAT(refusal(run_in_term(~next.run(), 6)), HasSubstr("another run takes its snapshots here"));
+  EXPECT_THAT(message_of([&] { roll_back_snapshots(path, "1", pool); }), HasSubstr("concerto job rollback"));
+  write_snapshot_part(path, next.run(), 2, 3, part_of(2, {0, 6}));
+  next.finish(2, head_of(2), 1);
+  EXPECT_EQ(restored(), 2);
+}
+
+TEST_F(Snapshots, OneThatIsSparedStaysForItsRollback) {
+  folder->spare(take(1).filename());
+  for (const std::uint32_t epoch : {2U, 3U, 4U}) take(epoch);
+  folder->roll_back(find_snapshot(path, "1"));
+  EXPECT_EQ(names(), "000004-epoch-4.set-aside 000003-epoch-3.set-aside 000001-epoch-1");
+}
+
 TEST_F(Snapshots, ComeBackHoweverTheyWereCutAndWhoeverWroteThem) {
   for (std::uint32_t seed = 1; seed <= 12; ++seed) {
     Random random(seed);

@@ -39,6 +39,20 @@ std::vector<std::byte> rows(std::initializer_list<float> floats) {
   return {bytes.begin(), bytes.end()};
 }
 
+TEST_F(VersionLogTest, ANewLifeAddsToWhatItsRankHasWrittenAndANewRunDoesNot) {
+  const auto biases = [&] {
+    VersionHistory history(folder_);
+    history.advance(1e9);
+    return std::pair(history.users().bias(0), history.users().bias(1));
+  };
+  VersionLog(folder_, 0, 1, users_, items_).add(Side::kUsers, {0, 1}, rows({1, 2, 3}), 3);
+  VersionLog(folder_, 0, 1, users_, items_, 2).add(Side::kUsers, {1, 2}, rows({4, 5, 6}), 3);
+  const VersionLog silent(folder_, 5, 1, users_, items_, 1);
+  EXPECT_EQ(biases(), std::pair(3.0F, 6.0F));
+  VersionLog(folder_, 0, 1, users_, items_).finish();
+  EXPECT_EQ(biases(), std::pair(0.0F, 0.0F));
+}
+
 TEST_F(VersionLogTest, TablesAreAsTheyWereAtEachMoment) {
   {
     VersionLog one(folder_, 0, 2, users_, items_);

@@ -4,6 +4,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "concerto/node/link_watch.hpp"
+
 namespace concerto {
 namespace {
 
@@ -158,6 +160,43 @@ TEST(AsynchronousNode, WhatAddsWorksOnAllItemsAndPublishesItsUsersAfterASweep) {
   EXPECT_THAT(kinds, testing::ElementsAre(ReplicaEffectKind::kMergeWritten, ReplicaEffectKind::kMergeWritten,
                                           ReplicaEffectKind::kReplace, ReplicaEffectKind::kReplace));
   EXPECT_EQ(node.replicator().clock(2), 1U);
+}
+
+TEST(AsynchronousNode, UnderEventualALostRanksBlocksTakeTurnsWithOwnOnesUntilTheyHaveHadTheirEpochs) {
+  AsynchronousNode node(options(2, {Level::kEventual, 0}), blocks(false));
+  AsynchronousEffects out;
+  node.membership(record(2), out);
+  node.connected(1, 1, out);
+  put(node, 1, 1, out);
+  put(node, 3, 1, out);
+  while (node.is_working()) node.step_finished(out);
+  ASSERT_EQ(node.phase(), RunPhase::kDraining) << "while the other was silent, this rank has done the epochs of both";
+  Membership alone{2, {1, 0}, {{0, kNoRank, 1}, {0, kNoRank, 2}, {0, kNoRank, 1}, {0, kNoRank, 2}}};
+  alone.places[1].was_orphaned = alone.places[3].was_orphaned = true;
+  out.clear();
+  node.membership(alone, out);
+  std::vector<BlockId> done;
+  while (out.step) {
+    done.push_back(out.step->blocks.front());
+    out.clear();
+    node.step_finished(out);
+  }
+  EXPECT_THAT(done, testing::ElementsAre(1, 3, 0, 1, 2, 3));
+  EXPECT_TRUE(out.is_finished);
+}
+
+TEST(LinkWatch, EachLifeHasItsOwnTimeAndWhoIsGoneIsNotMissed) {
+  LinkWatch links(0, Tick{100}, Tick{10});
+  const auto dead_at = [&](int now) { return links.dead_link(Tick{now}).value_or(LinkWatch::DeadLink{}).peer; };
+  links.members(std::vector<Incarnation>{1, 1, 1}, Tick{0});
+  links.heard(2, Tick{5});
+  EXPECT_EQ(dead_at(15), kNoRank);
+  EXPECT_EQ(dead_at(16), 2U);
+  links.members(std::vector<Incarnation>{1, 1, 2}, Tick{50});
+  EXPECT_EQ(dead_at(100), kNoRank);
+  EXPECT_EQ(dead_at(101), 1U);
+  links.members(std::vector<Incarnation>{1, 0, 2}, Tick{101});
+  EXPECT_EQ(dead_at(150), kNoRank);
 }
 
 TEST(AsynchronousNode, ALevelChangesAtASweepThatWasHeld) {

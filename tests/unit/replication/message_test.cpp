@@ -22,6 +22,7 @@ ReplicaMessage drawn(Random& random) {
   m.version = {random.below(1'000), random.below(std::uint64_t{1} << 60)};
   m.clock = random();
   m.writer = {random.below(9), random.below(std::uint64_t{1} << 50), random()};
+  m.served = random.below(1'000);
   m.stable = random.below(std::uint64_t{1} << 50);
   return m;
 }

@@ -2,12 +2,12 @@
 // memory.
 #include "runtime/asynchronous_driver.hpp"
 
+#include <stop_token>
 #include <thread>
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "concerto/comm/communicators.hpp"
 #include "concerto/comm/stores.hpp"
 #include "concerto/compute/backends.hpp"
 
@@ -24,6 +24,26 @@ struct Ended {
   AsynchronousOutcome outcome;
   std::vector<std::vector<float>> states;  ///< by block
   MeshCounters sent;                       ///< to the next rank
+};
+
+/// One for all ranks; they ask it again whenever they are woken.
+class FixedMembers final : public RunMembers {
+ public:
+  explicit FixedMembers(Membership record) : record_(std::move(record)) {}
+  std::shared_ptr<void> on_change(std::function<void()> wake) override {
+    return std::make_shared<std::stop_callback<std::function<void()>>>(end_.get_token(), std::move(wake));
+  }
+  const Membership* follow() override { return end_.stop_requested() ? nullptr : &record_; }
+  void conclude() override { end_.request_stop(); }
+  void miss_link(RankLife peer, Tick silence) override {
+    if (silence > Tick{0} && end_.request_stop()) missed = peer;
+  }
+
+  RankLife missed;
+
+ private:
+  Membership record_;
+  std::stop_source end_;
 };
 
 struct SmallRun {
@@ -46,7 +66,7 @@ class AsynchronousDriver : public ::testing::Test {
     const BlockPlan plan =
         plan_blocks(data.lengths(Side::kUsers), data.lengths(Side::kItems), options, setup.ranks, Precision::kFp32);
     const Membership record = first_membership(plan.placed, std::vector<Incarnation>(setup.ranks, 1));
-    InprocGroup group = make_inproc_group(setup.ranks, {});
+    FixedMembers members(record);
     std::vector<Ended> ended(setup.ranks);
     std::vector<std::jthread> threads;
     for (Rank r = 0; r < setup.ranks; ++r) {
@@ -73,9 +93,8 @@ class AsynchronousDriver : public ::testing::Test {
         run.node.levels = {TableLevel{Level::kBounded, 1}, TableLevel{Level::kBounded, 1}};
         run.node.weights = plan.weights;
         run.node.judge.connect_within = 60s;
-        run.node.judge.limits.dead_after = 60s;  // there are no heartbeats
-        run.record = record;
-        run.communicator = group.ranks[r].get();
+        run.node.judge.judges_others = false;
+        run.members = &members;
         run.on_sweep = [&](SweepClock, double) { ended[r].sent = mesh->counters((r + 1) % setup.ranks); };
         run.make_mesh = [&](MeshEvents events) {
           MeshOptions mesh_options;
@@ -153,15 +172,17 @@ TEST(AsynchronousDriverAlone, NamesWhatMakesNoSenseAndARankThatSaysNothing) {
   run.node.replicator.ranks = 2;
   run.node.levels = {TableLevel{Level::kBounded, 1}, TableLevel{Level::kBounded, 1}};
   run.node.weights = plan.weights;
-  run.node.judge.limits.dead_after = Tick{200};
-  run.record =
-      first_membership(plan.placed, {1, 1}, std::vector<Rank>(plan.blocks.size(), 1));  // there is nothing to do here
+  run.node.judge.judges_others = false;
+  run.first_message_within = Tick{200};
+  // There is nothing to do here.
+  FixedMembers members(first_membership(plan.placed, {1, 1}, std::vector<Rank>(plan.blocks.size(), 1)));
+  run.members = &members;
   std::string rejected;
   run.make_mesh = [&](const MeshEvents& events) { return std::make_unique<MeshOfNonsense>(events, rejected); };
   const AsynchronousOutcome outcome = drive_asynchronous(trainer, plan, run);
   EXPECT_EQ(rejected, "a message of type 0x1234 that makes no sense") << "the mesh says who sent it";
-  ASSERT_TRUE(outcome.failure);
-  EXPECT_THAT(outcome.failure->failure.message, ::testing::StartsWith("rank 1 is dead: no heartbeat for 0."));
+  EXPECT_EQ(members.missed, (RankLife{1, 1}));
+  EXPECT_FALSE(outcome.failure) << "the members judge it";
 }
 
 TEST(AsynchronousTraining, ABlockThatNoMessageCanCarryIsRefusedWithTheWayOut) {

@@ -8,11 +8,9 @@
 #include <gtest/gtest.h>
 
 #include "concerto/comm/communicators.hpp"
-#include "concerto/comm/stores.hpp"
 #include "concerto/compute/backends.hpp"
 
 #include "../train/ranks.hpp"
-#include "support/inproc_network.hpp"
 #include "support/same_bytes.hpp"
 
 namespace concerto {
@@ -45,39 +43,18 @@ std::vector<std::pair<TrainOptions, Collective>> each_way(std::uint32_t epochs) 
           {sgd_options_of(epochs), Collective::kFactors}};
 }
 
-/// A store served in this process, and a client of it for each rank.
-class Stores {
- public:
-  explicit Stores(Rank ranks) {
-    for (Rank r = 0; r < ranks; ++r) {
-      networks_.push_back(hub_.network({"job", Role::kRank, r, 1}));
-      stores_.push_back(make_embedded_store(*networks_.back(), server_->address(), kLauncher));
-    }
-  }
-  Store& operator[](Rank rank) { return *stores_[rank]; }
-
- private:
-  static inline const Identity kLauncher{"job", Role::kLauncher, 0, 0};
-  test::InprocHub hub_;
-  std::unique_ptr<Network> server_network_ = hub_.network(kLauncher);
-  std::unique_ptr<StoreServer> server_ = make_embedded_store_server(*server_network_, "127.0.0.1:0", "job");
-  std::vector<std::unique_ptr<Network>> networks_;
-  std::vector<std::unique_ptr<Store>> stores_;
-};
-
 struct Ended {
   RankOutcome outcome;
   std::optional<TrainResult> result;
+  std::string gave_up;
 };
 
 /// Runs `ranks` threads; `during` is called while they run.
 std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, Rank ranks, const CommLimits& limits,
                              const std::function<void(InprocGroup&)>& during = {}, std::stop_token stop = {},
-                             const DetectorLimits& detector = {},
                              const std::function<void(Rank, TrainOptions&)>& change = {},
                              Collective collective = Collective::kFactors, const std::filesystem::path& versions = {}) {
   InprocGroup group = make_inproc_group(ranks, limits);
-  Stores stores(ranks);
   std::vector<Ended> ended(ranks);
   {
     std::vector<std::jthread> threads;
@@ -91,10 +68,7 @@ std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, R
         ShardedTrainer trainer(*backend, data, nullptr, nullptr, own, std::nullopt, sharding);
         RankRun run;
         run.node = node_options(own, sharding);
-        run.node.judge.limits = detector;
-        run.node.judge.blame_after = Tick{200};
-        Heartbeats heartbeats(stores[r], r, ranks, std::chrono::seconds(2));
-        run.heartbeats = &heartbeats;
+        run.group.give_up = [&](const Failure& failure) { ended[r].gave_up = failure.message; };
         if (r == 1) run.stop = stop;
         Pace pace({.pace = 1.1, .slow_ranks = 1, .slow_factor = 1.5}, r, ranks);
         std::optional<VersionLog> log;
@@ -114,7 +88,7 @@ std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, R
 }
 
 std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, Rank ranks, Collective collective) {
-  return run_ranks(data, options, ranks, {}, {}, {}, {}, {}, collective);
+  return run_ranks(data, options, ranks, {}, {}, {}, {}, collective);
 }
 
 TEST(RankDriver, RanksAsThreadsTrainTheModelOfOneProcess) {
@@ -127,7 +101,7 @@ TEST(RankDriver, RanksAsThreadsTrainTheModelOfOneProcess) {
     SCOPED_TRACE(std::to_string(ranks) + " ranks");
     const auto ended = run_ranks(data, options, ranks, {});
     for (const Ended& rank : ended) {
-      ASSERT_TRUE(rank.result) << rank.outcome.failure->failure.message;
+      ASSERT_TRUE(rank.result) << rank.outcome.failure->message;
       EXPECT_TRUE(same_bytes(rank.result->users, alone.users));
       EXPECT_TRUE(same_bytes(rank.result->items, alone.items));
       ASSERT_EQ(rank.outcome.epochs.size(), 4U);
@@ -143,8 +117,8 @@ TEST(RankDriver, LogsOfVersionsEndAtTheResult) {
   for (const auto& [options, collective] : each_way(3)) {
     SCOPED_TRACE(static_cast<int>(options.solver) * 10 + static_cast<int>(collective));
     std::filesystem::remove_all(folder);
-    const auto ended = run_ranks(data, options, 3, {}, {}, {}, {}, {}, collective, folder);
-    for (const Ended& rank : ended) ASSERT_TRUE(rank.result) << rank.outcome.failure->failure.message;
+    const auto ended = run_ranks(data, options, 3, {}, {}, {}, {}, collective, folder);
+    for (const Ended& rank : ended) ASSERT_TRUE(rank.result) << rank.outcome.failure->message;
     VersionHistory history(folder);
     ASSERT_FALSE(history.times().empty());
     history.advance(history.times().front());
@@ -178,7 +152,7 @@ TEST(RankDriver, RanksAsThreadsRotateAsRanksInOneThreadDo) {
       const TrainResult expected = alone.member(0).trainer->finish();
       const auto ended = run_ranks(data, options, ranks, {});
       for (const Ended& rank : ended) {
-        ASSERT_TRUE(rank.result) << rank.outcome.failure->failure.message;
+        ASSERT_TRUE(rank.result) << rank.outcome.failure->message;
         EXPECT_TRUE(same_bytes(rank.result->users, expected.users));
         EXPECT_TRUE(same_bytes(rank.result->items, expected.items));
         EXPECT_EQ(rank.outcome.epochs.back().loss, alone.member(0).epochs.back().loss);
@@ -222,7 +196,7 @@ TEST(RankDriver, RanksAsThreadsSumPartialsAsRanksInOneThreadDo) {
       const TrainResult expected = alone.member(0).trainer->finish();
       const auto ended = run_ranks(*data, options, ranks, Collective::kGrams);
       for (const Ended& rank : ended) {
-        ASSERT_TRUE(rank.result) << rank.outcome.failure->failure.message;
+        ASSERT_TRUE(rank.result) << rank.outcome.failure->message;
         EXPECT_TRUE(same_bytes(rank.result->users, expected.users));
         EXPECT_TRUE(same_bytes(rank.result->items, expected.items));
         EXPECT_EQ(rank.outcome.epochs.back().loss, alone.member(0).epochs.back().loss);
@@ -254,7 +228,7 @@ TEST(RankDriver, ARequestToStopOnOneRankEndsAllAlike) {
   std::stop_source stop;
   stop.request_stop();
   for (const auto& [options, collective] : each_way(1000)) {
-    for (const Ended& rank : run_ranks(data, options, 3, {}, {}, stop.get_token(), {}, {}, collective)) {
+    for (const Ended& rank : run_ranks(data, options, 3, {}, {}, stop.get_token(), {}, collective)) {
       ASSERT_TRUE(rank.result);
       EXPECT_TRUE(rank.result->was_stopped);
       EXPECT_EQ(rank.result->kept_epoch, 1U);
@@ -266,11 +240,10 @@ TEST(RankDriver, ARankWhoseConnectionsEndEndsTheRunForAll) {
   const Dataset data = planted_data();
   for (const auto& [options, collective] : each_way(1'000'000)) {
     const auto cut = [](InprocGroup& group) { group.faults->cut(1); };
-    const auto ended = run_ranks(data, options, 3, {}, cut, {}, {}, {}, collective);
+    const auto ended = run_ranks(data, options, 3, {}, cut, {}, {}, collective);
     for (Rank r = 0; r < 3; ++r) {
       ASSERT_TRUE(ended[r].outcome.failure) << "rank " << r;
-      // It lives and its heartbeats go on, so nobody is dead: what is named is the connection.
-      EXPECT_THAT(ended[r].outcome.failure->failure.message, HasSubstr("the connection with rank "));
+      EXPECT_EQ(ended[r].gave_up, "");  // who is to blame is for the group to say
     }
   }
 }
@@ -284,20 +257,18 @@ TEST(RankDriver, ARankThatNeverAnswersEndsInTheTimeLimit) {
   for (const Ended& rank : ended) ASSERT_TRUE(rank.outcome.failure);
 }
 
-TEST(RankDriver, ARankThatFailsTellsTheOthersWhy) {
+TEST(RankDriver, ARankThatFailsTellsItsGroupWhy) {
   const Dataset data = planted_data();
   TrainOptions options = options_of(1000);
   options.rank = 64;  // more than any row has entries
-  const auto ended = run_ranks(data, options, 3, {}, {}, {}, {}, [](Rank rank, TrainOptions& own) {
+  const auto ended = run_ranks(data, options, 3, {}, {}, {}, [](Rank rank, TrainOptions& own) {
     if (rank == 2) own.objective.regularization = own.objective.bias_regularization = 0.0;
   });
   ASSERT_TRUE(ended[2].outcome.failure);
-  EXPECT_THAT(ended[2].outcome.failure->failure.message, HasSubstr("not positive definite"));
+  EXPECT_THAT(ended[2].gave_up, HasSubstr("not positive definite"));
   for (Rank r = 0; r < 2; ++r) {
     ASSERT_TRUE(ended[r].outcome.failure);
-    EXPECT_EQ(ended[r].outcome.failure->blamed, 2U);
-    EXPECT_THAT(ended[r].outcome.failure->failure.message, HasSubstr("rank 2 gave up: "));
-    EXPECT_THAT(ended[r].outcome.failure->failure.message, HasSubstr("not positive definite"));
+    EXPECT_EQ(ended[r].gave_up, "");
   }
 }
 

@@ -18,14 +18,8 @@ using testing::IsEmpty;
 using testing::Pair;
 
 /// Two ranks; of three sampled rows of two values each, rank 1 owns the second.
-AsynchronousRun run_of_two() {
-  AsynchronousRun run;
-  run.sampling.rows = {{0, 0}, {1, 10}, {2, 20}};
-  run.record.places.resize(3);
-  run.record.places[0].owner = 0;
-  run.record.places[1].owner = 1;
-  run.record.places[2].owner = 0;
-  return run;
+SampledOwners run_of_two() {
+  return {0, 1, 0};
 }
 
 ConsistencySample sample(std::uint64_t number, double seconds, std::int64_t sent_us, std::int64_t copied_us,
@@ -33,7 +27,7 @@ ConsistencySample sample(std::uint64_t number, double seconds, std::int64_t sent
   return {number, seconds, sent_us, copied_us, std::move(values)};
 }
 
-std::vector<ConsistencyMetrics> gather(const std::vector<AsynchronousOutcome>& outcomes, const AsynchronousRun& run,
+std::vector<ConsistencyMetrics> gather(const std::vector<AsynchronousOutcome>& outcomes, const SampledOwners& owners,
                                        const std::vector<double>& shares) {
   const auto ranks = static_cast<Rank>(outcomes.size());
   InprocGroup group = make_inproc_group(ranks, {});
@@ -42,7 +36,7 @@ std::vector<ConsistencyMetrics> gather(const std::vector<AsynchronousOutcome>& o
   for (Rank r = 0; r < ranks; ++r) {
     threads.emplace_back([&, r] {
       RankSteps steps(*group.ranks[r], kFirstMembership, Purpose::kConsistencyMetrics);
-      reports[r] = gather_consistency_metrics(steps, outcomes[r], run, shares);
+      reports[r] = gather_consistency_metrics(steps, outcomes[r], owners, shares);
     });
   }
   threads.clear();

@@ -1,0 +1,61 @@
+// A network whose end need not wait. Channels that are closed send what they have queued and wait for the other side's
+// goodbye, which takes seconds with a peer that is stopped or cut off; that it is may be known only after the closing.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <stop_token>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/result.hpp"
+#include "concerto/comm/channel.hpp"
+#include "concerto/comm/identity.hpp"
+
+namespace concerto {
+
+/// Keeps all its channels until it is destroyed, and cuts them then if `abandoned` has been requested.
+class AbandonableNetwork final : public Network {
+ public:
+  AbandonableNetwork(std::unique_ptr<Network> below, std::stop_token abandoned)
+      : abandoned_(std::move(abandoned)), below_(std::move(below)) {}
+  ~AbandonableNetwork() override {
+    if (!abandoned_.stop_requested()) return;
+    const std::lock_guard lock(mutex_);
+    for (const auto& channel : channels_) channel->cut({FailureKind::kAborted, "abandoned"});
+  }
+  AbandonableNetwork(const AbandonableNetwork&) = delete;
+  AbandonableNetwork& operator=(const AbandonableNetwork&) = delete;
+
+  [[nodiscard]] std::unique_ptr<Listener> listen(
+      const std::string& address, std::function<ChannelEvents(std::shared_ptr<Channel>)> on_accept) override {
+    return below_->listen(address, [this, on_accept = std::move(on_accept)](std::shared_ptr<Channel> channel) {
+      keep(channel);
+      return on_accept(std::move(channel));
+    });
+  }
+  void start_connect(const std::string& address, const Identity& expected, ChannelEvents events,
+                     std::chrono::milliseconds limit, Connected done) override {
+    below_->start_connect(address, expected, std::move(events), limit,
+                          [this, done = std::move(done)](Result<std::shared_ptr<Channel>> made) {
+                            if (made) keep(made.value());
+                            done(std::move(made));
+                          });
+  }
+
+ private:
+  void keep(const std::shared_ptr<Channel>& channel) {
+    const std::lock_guard lock(mutex_);
+    channels_.push_back(channel);
+  }
+
+  std::stop_token abandoned_;
+  std::mutex mutex_;
+  std::vector<std::shared_ptr<Channel>> channels_;
+  std::unique_ptr<Network> below_;  ///< ends first: its thread calls keep()
+};
+
+}  // namespace concerto

@@ -1,0 +1,74 @@
+// The keys of a job's store by which ranks, launchers and operators speak of a run's members. All lie under one prefix,
+// which is quiet while nothing happens.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "concerto/base/ids.hpp"
+
+namespace concerto::run_keys {
+
+inline constexpr std::string_view kAll = "run/";
+
+/// "FOLDER/RANK/LIFE"; `folder` ends with its slash.
+[[nodiscard]] inline std::string of_life(std::string_view folder, Rank rank, Incarnation life) {
+  return std::string(folder).append(std::to_string(rank)).append("/").append(std::to_string(life));
+}
+
+// -- by ranks --
+inline constexpr std::string_view kRosters = "run/rosters/";
+/// node/roster.hpp. Written once; keys sort by epoch.
+[[nodiscard]] inline std::string roster(std::uint32_t epoch) {
+  const std::string digits = std::to_string(epoch);
+  return std::string(kRosters).append(10 - digits.size(), '0') + digits;
+}
+inline constexpr std::string_view kSuspicions = "run/suspicions/";
+/// There while `observer` misses that life of `rank`; holds the evidence in words.
+[[nodiscard]] inline std::string suspicion(Rank observer, Rank rank, Incarnation life) {
+  return of_life(std::string(kSuspicions).append(std::to_string(observer)) + '/', rank, life);
+}
+inline constexpr std::string_view kAnswers = "run/answers/";
+/// Why the request of that name is refused. One that is granted shows in the rosters.
+[[nodiscard]] inline std::string answer(std::string_view name) {
+  return std::string(kAnswers).append(name);
+}
+inline constexpr std::string_view kRanks = "run/ranks/";
+/// What a life that asks to join says of itself.
+[[nodiscard]] inline std::string application(Rank rank, Incarnation life) {
+  return of_life(kRanks, rank, life) + "/facts";
+}
+/// Why that life ends the run for all. Void unless it was a member when this was written.
+[[nodiscard]] inline std::string failure_of(Rank rank, Incarnation life) {
+  return of_life(kRanks, rank, life) + "/failure";
+}
+/// Written anew with each renewal of the rank's lease, and so not under kAll.
+[[nodiscard]] inline std::string heartbeat(Rank rank) {
+  return std::string("details/").append(std::to_string(rank)) + "/heartbeat";
+}
+
+// -- by launchers --
+inline constexpr std::string_view kDeaths = "run/deaths/";
+/// That life is over, with its process or its machine, and the job is to go on; holds the evidence in words.
+[[nodiscard]] inline std::string death(Rank rank, Incarnation life) {
+  return of_life(kDeaths, rank, life);
+}
+inline constexpr std::string_view kWitnesses = "run/witnesses/";
+/// There while a launcher shares a suspicion; holds the evidence in words.
+[[nodiscard]] inline std::string witness(Rank rank, Incarnation life) {
+  return of_life(kWitnesses, rank, life);
+}
+/// --min-ranks in decimal, where it is given: no rank leaves a run that has no more.
+inline constexpr std::string_view kMinRanks = "run/min-ranks";
+/// The job has failed, for this reason in words: nobody goes on.
+inline constexpr std::string_view kFailure = "run/failure";
+
+// -- by operators --
+inline constexpr std::string_view kRequests = "run/requests/";
+/// "leave RANK INCARNATION" or "rollback SNAPSHOT". `name` is drawn, and is the evidence of the roster that grants it.
+[[nodiscard]] inline std::string request(std::string_view name) {
+  return std::string(kRequests).append(name);
+}
+
+}  // namespace concerto::run_keys

@@ -1,0 +1,154 @@
+// `concerto job`: checks its words, finds the job, and asks it.
+#include "app/commands/job.hpp"
+
+#include <charconv>
+#include <chrono>
+#include <optional>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/control_file.hpp"
+#include "concerto/comm/join.hpp"
+#include "concerto/comm/stores.hpp"
+
+#include "app/commands/job_status.hpp"
+#include "app/signals.hpp"
+#include "runtime/cluster/job_client.hpp"
+
+namespace concerto {
+namespace {
+
+[[noreturn]] void refuse_job_words(const std::string& problem) {
+  throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
+}
+
+/// Empty where the control file says it. `operand` names the word that must follow, if any.
+std::string named_job(const JobArguments& arguments, const std::string& operand = {}) {
+  const std::size_t operands = operand.empty() ? 0 : 1;
+  if (arguments.words.size() == operands && !arguments.control_file.empty()) return {};
+  if (arguments.words.size() != operands + 1) {
+    refuse_job_words(fmt::format("{} takes the NAME of a job{}; concerto job list shows the names", arguments.action,
+                                 operand.empty() ? "" : " and a " + operand));
+  }
+  const std::string& name = arguments.words.front();
+  if (!is_job_name(name)) {
+    refuse_job_words(fmt::format("'{}' can be no job's name; a file is given by --control-file", name));
+  }
+  return name;
+}
+
+JobClient reach_job(const JobArguments& arguments, const std::string& name) {
+  if (arguments.rendezvous.empty()) return JobClient(find_control_file(name, arguments.control_file));
+  if (!arguments.rendezvous.starts_with("etcd://") || !is_store_address(arguments.rendezvous)) {
+    throw Error(ErrorCode::kBadInput,
+                "must be etcd://HOST:PORT[,HOST:PORT...]; a job without etcd is reached by its name or --control-file",
+                "--rendezvous");
+  }
+  return JobClient(etcd_config(arguments.rendezvous, name, arguments.store_files, arguments.is_trusted_fabric));
+}
+
+void list_jobs(const JobArguments& arguments, Console& console) {
+  if (!arguments.words.empty() || !arguments.rendezvous.empty() || !arguments.control_file.empty()) {
+    refuse_job_words("list takes no NAME, --control-file or --rendezvous; status does");
+  }
+  std::vector<FoundJob> jobs = list_control_files();
+  std::erase_if(jobs, [](const FoundJob& one) { return one.is_stale; });
+  console.out << (arguments.is_json ? job_list_json(jobs) : job_list_text(jobs));
+}
+
+void show_job(const JobArguments& arguments, Console& console) {
+  const JobClient client = reach_job(arguments, named_job(arguments));
+  JobStatus status{client.job(), client.rosters()};
+  if (!status.rosters.empty()) status.members = client.members(status.rosters.back());
+  console.out << (arguments.is_json ? job_status_json(status) : job_status_text(status));
+}
+
+void print_job_token(const JobArguments& arguments, Console& console) {
+  const std::string name = named_job(arguments);
+  (void)reach_job(arguments, name);  // no token of a job that is over
+  if (!arguments.rendezvous.empty()) {
+    console.err << fmt::format(
+        "concerto: with etcd no token is needed: concerto-launch --join --job {} --rendezvous {} ...\n", name,
+        arguments.rendezvous);
+    return;
+  }
+  const auto expires = std::chrono::system_clock::now() + std::chrono::seconds(arguments.token_life_s);
+  console.out << format_join_token(make_late_token(find_control_file(name, arguments.control_file).contact, expires))
+              << '\n';
+}
+
+/// `word_request` makes the request of the newest roster.
+template <class WordRequest>
+void ask_job(const JobArguments& arguments, const std::string& name, const WordRequest& word_request,
+             Console& console) {
+  StopSignals signals(console.err);
+  signals.leaves("the job goes on");
+  signals.cuts_short("signal: stopped before the job was asked");
+  const JobClient client = reach_job(arguments, name);
+  const std::string place = "job " + client.job();
+  const std::vector<Roster> rosters = client.rosters();
+  if (rosters.empty())
+    throw Error(ErrorCode::kBadInput, "its ranks have not met for a training; try again when they have", place);
+  if (rosters.back().stage > RunStage::kTraining) throw Error(ErrorCode::kBadInput, "its training is over", place);
+  const std::string what = word_request(rosters.back());
+  signals.cuts_short(nullptr);
+  const RequestOutcome outcome = client.request(what, signals.token());
+  if (outcome.kind == RequestOutcome::Kind::kRefused) throw Error(ErrorCode::kBadInput, outcome.words, place);
+  if (outcome.kind == RequestOutcome::Kind::kOvertaken) throw Error(ErrorCode::kIo, outcome.words, place);
+  if (!console.is_quiet) console.out << outcome.words << '\n';
+}
+
+void ask_rank_to_leave(const JobArguments& arguments, Console& console) {
+  const std::string name = named_job(arguments, "RANK");
+  const std::string& word = arguments.words.back();
+  Rank rank = 0;
+  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), rank);
+  if (error != std::errc{} || end != word.data() + word.size()) {
+    refuse_job_words(fmt::format("RANK must be the number of a rank, not '{}'", word));
+  }
+  const auto request = [rank](const Roster& roster) {
+    const std::optional<Rank> index = roster.index_of(rank);
+    if (!index) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("is no member of the run; its ranks are {}", fmt::join(roster.ranks(), ", ")),
+                  fmt::format("rank {}", rank));
+    }
+    return fmt::format("leave {} {}", rank, roster.members[*index].incarnation);
+  };
+  ask_job(arguments, name, request, console);
+}
+
+void ask_for_rollback(const JobArguments& arguments, Console& console) {
+  constexpr std::size_t kLongestName = 255;
+  const std::string name = named_job(arguments, "SNAPSHOT");
+  const std::string& snapshot = arguments.words.back();
+  if (snapshot.empty() || snapshot.size() > kLongestName || snapshot.find_first_of("/ \n") != std::string::npos) {
+    refuse_job_words("SNAPSHOT must be a name or a number that concerto snapshot list shows, without its folder");
+  }
+  const auto request = [&snapshot](const Roster&) { return "rollback " + snapshot; };
+  ask_job(arguments, name, request, console);
+}
+
+}  // namespace
+
+void run_job_action(const JobArguments& arguments, Console& console) {
+  const std::string& action = arguments.action;
+  if (arguments.is_json && action != "list" && action != "status") refuse_job_words("--json goes with list and status");
+  if (action == "list") {
+    list_jobs(arguments, console);
+  } else if (action == "status") {
+    show_job(arguments, console);
+  } else if (action == "token") {
+    print_job_token(arguments, console);
+  } else if (action == "leave") {
+    ask_rank_to_leave(arguments, console);
+  } else if (action == "rollback") {
+    ask_for_rollback(arguments, console);
+  } else {
+    refuse_job_words(fmt::format("job has no action {}; there are list, status, token, leave, rollback", action));
+  }
+}
+
+}  // namespace concerto

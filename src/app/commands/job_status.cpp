@@ -1,0 +1,80 @@
+// Jobs, members and changes as text.
+#include "app/commands/job_status.hpp"
+
+#include <string_view>
+
+#include <fmt/format.h>
+
+#include "setup/json_text.hpp"
+
+namespace concerto {
+namespace {
+
+/// A JSON array of what `to_json` makes of each.
+template <class Item, class ToJson>
+std::string job_array(const std::vector<Item>& items, const ToJson& to_json) {
+  std::string text;
+  for (const Item& item : items) text += (text.empty() ? "" : ",") + to_json(item);
+  return "[" + text + "]";
+}
+
+std::string job_member_json(const MemberStatus& one) {
+  return fmt::format(R"({{"rank":{},"incarnation":{},"host":{},"process":{},"epoch":{},"leaving":{}}})",
+                     one.member.rank, one.member.incarnation, json_quote(one.host), one.process,
+                     one.epoch ? std::to_string(*one.epoch) : "null", one.member.is_leaving);
+}
+
+std::string job_change_json(const Roster& roster) {
+  const bool has_subject = roster.subject.rank != kNoRank;
+  return fmt::format(R"({{"epoch":{},"change":"{}","stage":"{}","rank":{},"incarnation":{},"description":{}}})",
+                     roster.epoch, to_string(roster.change), to_string(roster.stage),
+                     has_subject ? std::to_string(roster.subject.rank) : "null",
+                     has_subject ? std::to_string(roster.subject.incarnation) : "null", json_quote(describe(roster)));
+}
+
+std::string found_job_json(const FoundJob& one) {
+  return fmt::format(R"({{"job":"{}","address":{},"host":{},"process":{},"control_file":{}}})", one.contact.job,
+                     json_quote(one.contact.address), json_quote(one.contact.host), one.contact.process,
+                     json_quote(one.file.string()));
+}
+
+}  // namespace
+
+std::string job_status_text(const JobStatus& status) {
+  if (status.rosters.empty())
+    return fmt::format("job {}: launched; its ranks have not met for a training\n", status.job);
+  constexpr std::string_view kRow = "{:>4}  {:>11}  {:>8}  {:>7}  {}{}\n";
+  std::string text = fmt::format("job {}: {}, {} rank{}\n\n", status.job, to_string(status.rosters.back().stage),
+                                 status.members.size(), status.members.size() == 1 ? "" : "s");
+  text += fmt::format(kRow, "rank", "incarnation", "process", "epoch", "host", "");
+  for (const MemberStatus& one : status.members) {
+    text +=
+        fmt::format(kRow, one.member.rank, one.member.incarnation, one.process,
+                    one.epoch ? std::to_string(*one.epoch) : "-", one.host, one.member.is_leaving ? "  (leaving)" : "");
+  }
+  text += "\nchanges\n";
+  for (const Roster& roster : status.rosters) text += fmt::format("{:>4}  {}\n", roster.epoch, describe(roster));
+  return text;
+}
+
+std::string job_status_json(const JobStatus& status) {
+  const std::string_view stage = status.rosters.empty() ? "launched" : to_string(status.rosters.back().stage);
+  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}}})", status.job, stage,
+                     job_array(status.members, job_member_json), job_array(status.rosters, job_change_json)) +
+         '\n';
+}
+
+std::string job_list_text(const std::vector<FoundJob>& jobs) {
+  constexpr std::string_view kRow = "{:<20}  {:>8}  {:<21}  {}\n";
+  std::string text = fmt::format(kRow, "job", "process", "address", "control file");
+  for (const FoundJob& one : jobs) {
+    text += fmt::format(kRow, one.contact.job, one.contact.process, one.contact.address, one.file.string());
+  }
+  return text;
+}
+
+std::string job_list_json(const std::vector<FoundJob>& jobs) {
+  return fmt::format(R"({{"jobs":{}}})", job_array(jobs, found_job_json)) + '\n';
+}
+
+}  // namespace concerto

@@ -1,0 +1,175 @@
+// What an asynchronous node does about a change of members: from the record until every block is in its place.
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/check.hpp"
+#include "concerto/node/asynchronous.hpp"
+
+namespace concerto {
+
+void AsynchronousNode::membership(const Membership& record, AsynchronousEffects& out) {
+  if (record.epoch <= record_.epoch) return;
+  replicator_.membership(record, out.replica);
+  if (!replicator_.is_member()) return;
+  record_ = record;
+  std::ranges::fill(standings_, Standing{});
+  phase_ = reported_ = RunPhase::kTraining;
+  waits_for_.reset();
+  in_place_at_.reset();
+  has_all_to_read_ = false;
+  choose_first_block();
+
+  const ReplicatorOptions& own = options_.replicator;
+  for (Rank r = 0; r < own.founders.size(); ++r) {
+    // The first step waits for connections with founders alone, while they live.
+    if (!record.has(r) || record.members[r] != own.founders[r]) judge_.connected(r);
+  }
+  is_idle_writer_ = options_.is_adding && !own.founders.empty() && own.founders[own.self] != own.incarnation;
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (!blocks_[b].has_many_writers && record.places[b].owner == own.self) is_idle_writer_ = false;
+  }
+  // What was said under this record before it was read here has been ignored; so whoever reads it last speaks again.
+  report(out);
+  go_on(out);
+  if (is_coordinator() || is_leaving()) direct(kNoRank, out);
+}
+
+/// Ranks that add begin at different blocks, so that few of them write to one at a time.
+void AsynchronousNode::choose_first_block() {
+  std::vector<BlockId> added_to;
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (options_.is_adding && blocks_[b].has_many_writers) added_to.push_back(b);
+  }
+  std::size_t before = 0;
+  std::size_t others = 0;
+  for (Rank r = 0; r < record_.members.size(); ++r) {
+    if (!record_.has(r) || r == options_.replicator.self) continue;
+    ++others;
+    if (r < options_.replicator.self) ++before;
+  }
+  if (!added_to.empty()) first_ = added_to[added_to.size() * before / (others + 1)];
+}
+
+void AsynchronousNode::pause(bool is_paused, AsynchronousEffects& out) {
+  is_paused_ = is_paused;
+  go_on(out);
+}
+
+bool AsynchronousNode::may_leave() const noexcept {
+  return is_leaving() && !running_ && is_of_all([](const Standing& member) { return member.is_backed_up; }) &&
+         replicator_.is_drained();
+}
+
+void AsynchronousNode::follow_change(AsynchronousEffects& out) {
+  if (!replicator_.is_member()) return;
+  follow_ownership(out);
+  if (!in_place_at_) {
+    has_all_to_read_ = has_all_to_read_ || holds_what_steps_read();
+    if (!running_ && !is_paused_) recover(out);
+    if (!has_all_to_read_) return;
+    for (BlockId b = 0; b < blocks_.size(); ++b) {
+      if (replicator_.is_taking_over(b)) return;
+    }
+    in_place_at_ = replicator_.ownership_changes();
+  }
+  if (record_.epoch == 1) return;
+  Standing& mine = standings_[options_.replicator.self];
+  const bool is_backed_up = !mine.is_backed_up && !record_.leaving.empty() && replicator_.is_backed_up();
+  const bool has_caught_up = !mine.has_caught_up && !running_ && are_orphans_trained();
+  mine.is_backed_up |= is_backed_up;
+  mine.has_caught_up |= has_caught_up;
+  if (is_backed_up || has_caught_up) report(out);
+}
+
+/// Between steps: users that have a new owner go as they are, amid their sweep; blocks that have come get their turn.
+void AsynchronousNode::follow_ownership(AsynchronousEffects& out) {
+  if (running_ || followed_at_ == replicator_.ownership_changes()) return;
+  followed_at_ = replicator_.ownership_changes();
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (!replicator_.owns(b)) {
+      shifts_[b].reset();
+      if (replicator_.is_at_work(b)) replicator_.published(b, replicator_.clock(b), Level::kEventual, out.replica);
+    } else if (!options_.is_adding) {
+      if (sweep_ == 0) sweep_ = due(b);
+      // It may also have been away and come back during one step.
+      const bool is_in_turn = shifts_[b] && (turn(b) == sweep_ || turn(b) == sweep_ + 1);
+      if (!is_in_turn) shifts_[b] = std::int64_t{sweep_} - due(b);
+    }
+  }
+}
+
+bool AsynchronousNode::is_unbounded() const noexcept {
+  const auto is_eventual = [](const TableLevel& table) { return table.level == Level::kEventual; };
+  return levels_.size() == 1 && !hold_ && std::ranges::all_of(levels_.front().tables, is_eventual);
+}
+
+SweepClock AsynchronousNode::turn(BlockId block) const noexcept {
+  const std::int64_t shift = shifts_[block].value_or(0);
+  return shift != 0 && is_unbounded() ? static_cast<SweepClock>(due(block) + shift) : due(block);
+}
+
+bool AsynchronousNode::holds_what_steps_read() const noexcept {
+  const bool writes = !is_leaving();
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (blocks_[b].is_read_by_all && !replicator_.holds(b)) return false;
+    if (blocks_[b].has_many_writers && writes && !replicator_.is_writer(b, options_.replicator.self)) return false;
+  }
+  return true;
+}
+
+bool AsynchronousNode::are_orphans_trained() const noexcept {
+  if (!is_unbounded()) return true;
+  std::uint64_t weight = 0;
+  std::uint64_t done = 0;
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (!record_.places[b].was_orphaned || blocks_[b].has_many_writers || !replicator_.owns(b)) continue;
+    weight += options_.weights[b];
+    done += options_.weights[b] * replicator_.clock(b);
+  }
+  // Ranks differ by some sweeps anyway, which shall not make a run longer.
+  return done >= weight * (options_.epochs - options_.epochs / 10);
+}
+
+/// A table's blocks in one step, once it is known of all whether they have a copy: a snapshot is read whole.
+void AsynchronousNode::recover(AsynchronousEffects& out) {
+  BlockStep step{.blocks = {}, .is_recovery = true};
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (!replicator_.is_taking_over(b)) continue;
+    if (!replicator_.lacks_copy(b)) return;
+    if (step.blocks.empty()) step.table = blocks_[b].table;
+    if (step.table == blocks_[b].table) step.blocks.push_back(b);
+  }
+  if (step.blocks.empty()) return;
+  if (!blocks_[step.blocks.front()].is_read_by_all) {
+    if (!has_all_to_read_) return;
+    step.clock = written_to_all();
+  }
+  for (const BlockId b : std::exchange(step.blocks, {})) {
+    // A current copy would be no better than one that lacks a single sweep.
+    if (replicator_.holds(b) && lag_of(step.clock, replicator_.clock(b)) <= 1) {
+      replicator_.recovered(b, std::nullopt, out.replica);
+    } else {
+      step.blocks.push_back(b);
+    }
+  }
+  if (step.blocks.empty()) return;
+  waits_for_.reset();
+  running_ = step;
+  out.step = std::move(step);
+}
+
+void AsynchronousNode::recovery_finished(std::span<const SweepClock> clocks, AsynchronousEffects& out) {
+  const BlockStep step = std::exchange(running_, std::nullopt).value_or(BlockStep{});
+  CONCERTO_CHECK(step.is_recovery && clocks.size() == step.blocks.size(), "a recovery finished that was not begun");
+  ++progress_;
+  for (std::size_t i = 0; i < clocks.size(); ++i) {
+    if (replicator_.lacks_copy(step.blocks[i])) replicator_.recovered(step.blocks[i], clocks[i], out.replica);
+  }
+  go_on(out);
+}
+
+}  // namespace concerto

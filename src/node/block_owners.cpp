@@ -1,0 +1,48 @@
+// From rosters to records (see block_owners.hpp).
+#include "concerto/node/block_owners.hpp"
+
+#include <cstddef>
+#include <utility>
+
+namespace concerto {
+namespace {
+
+std::vector<Incarnation> lives_by_rank(const Roster& roster, std::size_t capacity) {
+  std::vector<Incarnation> lives(capacity);
+  for (const RosterMember& member : roster.members) lives.at(member.rank) = member.incarnation;
+  return lives;
+}
+
+}  // namespace
+
+std::vector<PlacedTable> placed_tables(std::span<const PlacedBlock> placed, std::span<const ReplicatedBlock> blocks,
+                                       std::uint32_t replicas) {
+  std::vector<PlacedTable> tables;
+  for (std::size_t begin = 0, end = 0; begin < blocks.size(); begin = end) {
+    while (end < blocks.size() && blocks[end].table == blocks[begin].table) ++end;
+    // What all read needs a successor too: its copy is the one that makes a delta stable.
+    tables.push_back({placed.subspan(begin, end - begin), blocks[begin].is_read_by_all ? 2 : replicas});
+  }
+  return tables;
+}
+
+BlockOwners::BlockOwners(std::vector<PlacedTable> tables, Rank capacity, const Roster& start)
+    : tables_(std::move(tables)),
+      founders_(lives_by_rank(start, capacity)),
+      record_(balanced_membership(tables_, founders_)) {}
+
+std::optional<std::uint32_t> BlockOwners::follow(const Roster& roster) {
+  std::vector<Incarnation> lives = lives_by_rank(roster, founders_.size());
+  std::vector<Rank> leaving;
+  for (const RosterMember& member : roster.members) {
+    if (member.is_leaving) leaving.push_back(member.rank);
+  }
+  if (lives == record_.members && leaving == asked_to_leave_) return std::nullopt;
+  asked_to_leave_ = leaving;
+  record_ = rebalanced_membership(record_, tables_, std::move(lives), std::move(leaving));
+  std::uint32_t moved = 0;
+  for (const BlockPlace& place : record_.places) moved += place.term == record_.epoch ? 1 : 0;
+  return moved;
+}
+
+}  // namespace concerto

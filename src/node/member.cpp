@@ -1,0 +1,381 @@
+// A member's dealings with the store: following the records, the lease, the next call, the end.
+#include "concerto/node/member.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/comm/run_keys.hpp"
+
+#include "planted_node.hpp"
+
+namespace concerto {
+namespace {
+
+/// What a rank that has only its last word to write waits for the store.
+constexpr Tick kLastWordWithin{2'000};
+/// In larger runs the work of following grows with the ranks, and not with their square.
+constexpr std::size_t kMostThatFollowAll = 16;
+constexpr std::size_t kObservers = 2;
+
+/// The members but `rank`, round the ring from the one after it.
+std::vector<RankLife> ring_after(const Roster& roster, Rank rank) {
+  std::vector<RankLife> ring;
+  ring.reserve(roster.members.size());
+  for (const RosterMember& member : roster.members) {
+    if (member.rank != rank) ring.push_back({member.rank, member.incarnation});
+  }
+  std::rotate(ring.begin(), std::ranges::upper_bound(ring, rank, {}, &RankLife::rank), ring.end());
+  return ring;
+}
+
+/// Whom `rank` observes, and by whom it is observed, when it is a member.
+std::vector<RankLife> neighbours_of(const Roster& roster, Rank rank) {
+  std::vector<RankLife> ring = ring_after(roster, rank);
+  if (ring.size() >= kMostThatFollowAll) ring.erase(ring.begin() + kObservers, ring.end() - kObservers);
+  return ring;
+}
+
+bool has_life(const std::vector<RankLife>& lives, RankLife life) {
+  return std::ranges::find(lives, life) != lives.end();
+}
+
+}  // namespace
+
+Member::Member(MemberOptions options, RunRecords records, Tick now)
+    : options_(std::move(options)),
+      records_(std::move(records)),
+      monitor_(options_.limits, now),
+      now_(now),
+      entered_(records_.rosters().size()),
+      has_joined_(records_.rosters().at(entered_ - 1).has(options_.self.rank, options_.self.incarnation)),
+      works_until_(now + monitor_.times().pause_after) {
+  absorb();
+}
+
+// ---- records ----
+
+void Member::watched(const StoreEvent& event) {
+  if (is_over()) return;
+  records_.take(event);
+  absorb();
+}
+
+void Member::watched(Store::Listing listing) {
+  if (is_over()) return;
+  records_.take(std::move(listing));
+  absorb();
+}
+
+void Member::listed(Store::Listing listing) {
+  watched(std::move(listing));
+  is_calling_ = false;
+  last_read_ = reads_begun_;
+  read_at_ = monitor_.awake();
+  if (const auto began = std::exchange(read_renewal_, std::nullopt)) extend_lease(*began);
+}
+
+void Member::absorb() {
+  while (entered_ < records_.rosters().size() && !end_) enter(records_.rosters()[entered_++]);
+  if (const auto& failure = records_.failure()) {
+    FailRun why = failure->why;
+    // A rank that blames itself speaks of itself; whoever blames another names it.
+    if (why.blamed != kNoRank && why.blamed == failure->author && why.blamed != options_.self.rank) {
+      why.failure.message = fmt::format("{} gave up: {}", name(why.blamed), why.failure.message);
+    }
+    finish(GroupEnd::Kind::kFailed, std::move(why));
+  }
+  if (!has_joined_ && roster().stage > RunStage::kTraining && !planted(NodeBug::kJoinAtAnyStage)) {
+    finish(GroupEnd::Kind::kTooLate, {{FailureKind::kAborted, "training was over before this rank had joined"}});
+  }
+  note_accuser();
+  choose_peers();
+}
+
+void Member::enter(const Roster& next) {
+  const auto [rank, life] = options_.self;
+  entered_at_ = monitor_.awake();
+  if (!next.has(rank, life)) {
+    if (!has_joined_) return;
+    const bool has_left = next.change == RosterChange::kLeft;
+    const std::string why = has_left
+                                ? fmt::format("rank {} has handed over its blocks, as it was asked to", rank)
+                                : fmt::format("rank {} was expelled and is fenced off, the run goes on without it: {}",
+                                              rank, next.evidence);
+    finish(has_left ? GroupEnd::Kind::kLeft : GroupEnd::Kind::kExpelled, {{FailureKind::kLost, why}});
+    return;
+  }
+  has_joined_ = true;
+  next_beat_ = now_;
+  reconnections_ = next.change == RosterChange::kReconnected ? reconnections_ + 1 : 0;
+  if (next.change == RosterChange::kRolledBack) furthest_epoch_ = 0;
+  if (next.formed == next.epoch) {
+    collective_.reset();
+    monitor_.excuse_stalls();
+  }
+  if (!next.members[next.index_of(rank).value_or(0)].is_leaving) has_handed_over_ = false;
+  announce(next);
+}
+
+/// Where several die at once, the first member of a roster may be among them: the next one says what that one did not.
+void Member::announce(const Roster& next) {
+  if (next.change != RosterChange::kLost) {
+    announced_ = next.epoch - 1;
+  } else if (const Peer* lost = monitor_.peer(next.subject.rank); lost != nullptr && lost->last) {
+    if (next.subject.rank < next.members.front().rank) announced_ = std::max(announced_, lost->last->roster);
+  }
+  if (next.members.front().rank != options_.self.rank) return;
+  for (std::uint32_t at = std::min(announced_, next.epoch - 1); at < next.epoch; ++at) {
+    const Roster& said = records_.rosters()[at];
+    const bool is_loss = said.change == RosterChange::kLost;
+    if (!is_loss && (said.epoch != next.epoch || said.change == RosterChange::kAdvanced)) continue;
+    const bool is_fault = is_loss || said.change == RosterChange::kReconnected;
+    lines_.push_back({is_fault ? LogLevel::kWarning : LogLevel::kInfo, describe(said)});
+  }
+  announced_ = next.epoch;
+}
+
+void Member::choose_peers() {
+  std::vector<RankLife> followed = ring_after(roster(), options_.self.rank);
+  if (followed.size() >= kMostThatFollowAll) {
+    // Those whom a suspect observes need another observer.
+    auto end = followed.begin();
+    for (std::size_t sound = 0; sound < kObservers && end != followed.end(); ++end) {
+      if (!has_joined_ || accusers(*end).empty() || planted(NodeBug::kObserveNoFurther)) ++sound;
+    }
+    // Its accusers too: a link that is cut must be seen from both ends.
+    const std::vector<Rank> mine = accusers(options_.self);
+    const auto is_far = [&](RankLife life) { return life != unlinked_ && std::ranges::count(mine, life.rank) == 0; };
+    followed.erase(std::remove_if(end, followed.end(), is_far), followed.end());
+  }
+  // Founders leave the meeting as the store lets them.
+  monitor_.follow(followed, roster().epoch == 1 ? options_.store_silence : Tick{0});
+
+  // A channel stays while its peer does: to close it would look like a death.
+  std::erase_if(channel_peers_, [&](RankLife life) {
+    return !roster().has(life.rank, life.incarnation) && !has_life(records_.applicants(), life);
+  });
+  std::vector<RankLife> wanted = neighbours_of(roster(), options_.self.rank);
+  for (const RankLife applicant : records_.applicants()) {
+    if (has_life(neighbours_of(roster(), applicant.rank), options_.self)) wanted.push_back(applicant);
+  }
+  for (const RankLife life : wanted) {
+    if (!has_life(channel_peers_, life)) channel_peers_.push_back(life);
+  }
+}
+
+// ---- lease and end ----
+
+void Member::pass_time(Tick now) {
+  now_ = now;
+  monitor_.pass_time(now);
+  if (is_paused_ || now < works_until_ || is_over() || planted(NodeBug::kNeverPause)) return;
+  is_paused_ = true;
+  const std::chrono::duration<double> age = now - works_until_ + times().pause_after;
+  lines_.push_back({LogLevel::kWarning, fmt::format("rank {} pauses: its lease has not been renewed by {} for {:.1f} s",
+                                                    options_.self.rank, options_.store, age.count())});
+}
+
+void Member::renewed(Tick began, bool is_behind) {
+  // After a pause the watch may be far behind with suspicions too.
+  if ((is_behind || is_paused_) && !planted(NodeBug::kResumeUnread)) {
+    unread_renewal_ = began;
+    must_read_ = true;
+  } else {
+    extend_lease(began);
+  }
+}
+
+void Member::extend_lease(Tick began) {
+  if (is_over()) return;
+  if (planted(NodeBug::kLeaseFromAnswer)) began = now_;
+  works_until_ = std::max(works_until_, began + times().pause_after);
+  if (now_ >= works_until_) return;
+  renewed_at_ = monitor_.awake();
+  if (!std::exchange(is_paused_, false)) return;
+  if (!planted(NodeBug::kJudgeOwnOutage)) monitor_.excuse_all();
+  moved_at_ = entered_at_ = accused_at_ = monitor_.awake();
+  if (collective_) collective_->at = monitor_.awake();
+  lines_.push_back({LogLevel::kInfo, fmt::format("rank {} goes on: its lease is renewed", options_.self.rank)});
+}
+
+void Member::miss_store() {
+  const bool is_finished = advance_ && advance_->stage == RunStage::kDone && advance_->from == roster().epoch;
+  if (is_finished && !planted(NodeBug::kNeedStoreForDone)) {
+    if (since(advance_->at) >= kLastWordWithin) unrecorded_ = own_change();
+    return;
+  }
+  if (failure_ && gave_up_at_ && since(*gave_up_at_) >= kLastWordWithin) {
+    finish(survives_losses() ? GroupEnd::Kind::kCutOff : GroupEnd::Kind::kFailed, *failure_);
+  }
+  if (!survives_losses() && roster().stage == RunStage::kPublishing) {
+    // Nothing is left to agree on.
+    if (failure_ && !gave_up_at_) gave_up_at_ = monitor_.awake();
+    return;
+  }
+  const Tick silence = since(renewed_at_);
+  const bool has_limit = !options_.has_own_store || roster().members.size() > 1;
+  const bool is_too_long = has_limit && silence > std::max(options_.store_silence, 2 * times().renew_every);
+  if (!is_too_long && !(hurried_at_ && std::min(silence, since(*hurried_at_)) > times().lease)) return;
+  if (planted(NodeBug::kPauseForever)) return;
+  cut_off(fmt::format("{} has not answered for {:.1f} s{}", options_.store,
+                      std::chrono::duration<double>(silence).count(),
+                      is_too_long ? options_.store_remedy : ", and this rank is asked to stop"));
+}
+
+void Member::store_lost(const std::string& message) {
+  if (!is_over() && roster().stage != RunStage::kPublishing) cut_off(message);
+}
+
+void Member::cut_off(const std::string& why) {
+  finish(survives_losses() ? GroupEnd::Kind::kCutOff : GroupEnd::Kind::kFailed,
+         {{FailureKind::kLost, fmt::format("the store is gone, {}: {}", here(), why)}});
+}
+
+void Member::finish(GroupEnd::Kind kind, FailRun why) {
+  if (!end_) end_ = {kind, std::move(why)};
+}
+
+void Member::fail(FailRun why) {
+  if (!failure_) failure_ = std::move(why);
+}
+
+// ---- calls ----
+
+void Member::decide() {
+  next_call_.reset();
+  if (is_over()) return;
+  monitor_.judge();
+  std::optional<StoreCall> call = choose_call();
+  miss_store();
+  if (is_over() || is_calling_ || since(retry_at_) < Tick{0}) return;
+  // A watch can hang on a member of etcd that is cut off; who waits for another's word does not rely on it.
+  const bool is_waiting = collective_ || !has_joined_ || is_anybody_missed();
+  if (must_read_ || (!call && is_waiting && since(read_at_) >= times().poll_every)) call = StoreCall{};
+  next_call_ = std::move(call);
+}
+
+std::optional<StoreCall> Member::choose_call() {
+  std::optional<Roster> next;
+  std::optional<StoreCall> call;
+  if (!failure_ && !has_joined_) call = try_to_join();
+  const bool needs_lease = survives_losses() || roster().stage != RunStage::kPublishing;
+  if (!failure_ && has_joined_ && !(is_paused_ && needs_lease)) {
+    next = find_loss();
+    if (!next && collective_) next = judge_collective(*collective_);
+    if (!next) next = own_change();
+    if (!next) call = update_suspicions();
+    if (const auto& request = records_.request(); !next && !call && request && is_first()) call = serve(*request);
+  }
+  if (!failure_) return next ? propose(*next) : call;
+  std::string key = run_keys::failure_of(options_.self.rank, options_.self.incarnation);
+  // Written and void: a joiner's, which only withdraws its application.
+  if (records_.value(key) != nullptr) finish(GroupEnd::Kind::kCutOff, *failure_);
+  return StoreCall{StoreCall::Kind::kCreate, std::move(key), encode_failure(*failure_)};
+}
+
+std::optional<StoreCall> Member::take_call() {
+  if (!next_call_) return std::nullopt;
+  is_calling_ = true;
+  if (next_call_->kind == StoreCall::Kind::kRead) {
+    must_read_ = false;
+    ++reads_begun_;
+    read_renewal_ = std::exchange(unread_renewal_, std::nullopt);
+  }
+  return std::exchange(next_call_, std::nullopt);
+}
+
+void Member::call_ended(bool has_succeeded) {
+  is_calling_ = false;
+  if (has_succeeded || !planted(NodeBug::kSwapAgainUnread)) must_read_ = true;
+  if (!has_succeeded) retry_at_ = monitor_.awake() + times().tick_every;
+}
+
+// ---- this rank ----
+
+void Member::report(const Heartbeat& heartbeat, std::string place) {
+  if (heartbeat != node_) moved_at_ = monitor_.awake();
+  node_ = heartbeat;
+  if (!place.empty()) place_ = std::move(place);
+  if (heartbeat.epoch <= furthest_epoch_) return;
+  furthest_epoch_ = heartbeat.epoch;
+  reconnections_ = 0;
+}
+
+void Member::advance(std::uint32_t from, RunStage stage, std::string note) {
+  advance_ = {from, stage, std::move(note), monitor_.awake()};
+}
+
+void Member::collective_failed(std::uint32_t formed, const Failure& failure, const std::vector<Rank>& suspects) {
+  if (formed != roster().formed || collective_) return;
+  collective_ = {failure, suspects, monitor_.awake()};
+  node_.owes = false;
+  for (const Rank rank : suspects) monitor_.lost_touch(rank);
+}
+
+void Member::miss_link(RankLife peer, Tick silence) {
+  if (std::exchange(unlinked_, peer) != peer) choose_peers();
+  monitor_.miss_link(peer, silence);
+}
+
+void Member::depart() {
+  has_handed_over_ = is_leaving();
+}
+
+void Member::give_up(const FailRun& why) {
+  fail(why);
+  if (!gave_up_at_) gave_up_at_ = monitor_.awake();
+}
+
+void Member::hurry() {
+  if (!hurried_at_) hurried_at_ = monitor_.awake();
+}
+
+std::uint64_t Member::confirm() {
+  must_read_ = must_read_ || survives_losses();
+  return reads_begun_ + (planted(NodeBug::kConfirmByOldRead) ? 0 : 1);
+}
+
+bool Member::is_confirmed(std::uint64_t ticket) const noexcept {
+  return !end_ && (last_read_ >= ticket || !survives_losses() || is_over());
+}
+
+Beat Member::beat() const {
+  Beat beat{node_, roster().epoch, is_paused_, has_channels_};
+  beat.node.incarnation = options_.self.incarnation;
+  if (beat.node.epoch == 0) beat.node.epoch = furthest_epoch_;
+  return beat;
+}
+
+std::optional<Beat> Member::take_beat() {
+  if (now_ < next_beat_ || is_over()) return std::nullopt;
+  next_beat_ = now_ + times().beat_every - times().tick_every / 2;  // the nearest tick, not the one after
+  return beat();
+}
+
+std::vector<MemberLine> Member::take_lines() {
+  return std::exchange(lines_, {});
+}
+
+bool Member::is_first() const noexcept {
+  return has_joined_ && roster().members.front().rank == options_.self.rank;
+}
+
+bool Member::is_leaving() const noexcept {
+  const std::optional<Rank> index = roster().index_of(options_.self.rank);
+  return index && roster().members[*index].is_leaving;
+}
+
+std::string Member::name(Rank rank) const {
+  const std::string host = options_.host ? options_.host(rank) : "";
+  return fmt::format("rank {}{}{}", rank, host.empty() ? "" : " on ", host);
+}
+
+std::string Member::here() const {
+  const bool is_publishing = roster().stage == RunStage::kPublishing;
+  return fmt::format("while rank {} was {}", options_.self.rank, is_publishing ? "publishing the result" : place_);
+}
+
+}  // namespace concerto

@@ -1,0 +1,56 @@
+// A running job as its operator reaches it: through its store, without being a member.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "concerto/comm/channel.hpp"
+#include "concerto/comm/control_file.hpp"
+#include "concerto/comm/store.hpp"
+#include "concerto/comm/stores.hpp"
+#include "concerto/node/roster.hpp"
+
+#include "runtime/cluster/request_tracker.hpp"
+
+namespace concerto {
+
+struct MemberStatus {
+  RosterMember member;
+  std::string host{};
+  std::uint64_t process = 0;
+  std::optional<std::uint32_t> epoch{};  ///< of training, as of its last heartbeat in the store
+};
+
+/// All calls throw Error{kIo} where the store does not answer.
+class JobClient {
+ public:
+  /// Of an embedded store. Error{kBadInput} where the file is stale or its secret is wrong.
+  explicit JobClient(const FoundJob& found);
+  /// The errors of open_etcd_store(), and kBadInput where no launcher of the job lives.
+  explicit JobClient(const EtcdConfig& config);
+
+  [[nodiscard]] const std::string& job() const noexcept { return job_; }
+  /// All, in order; none until ranks have met.
+  [[nodiscard]] std::vector<Roster> rosters() const;
+  /// Up to three calls of the store for each.
+  [[nodiscard]] std::vector<MemberStatus> members(const Roster& roster) const;
+  /// Asks for `what` (run_keys::request) and waits for as long as the job lives. Error{kCancelled} on `stop`: the
+  /// request is then withdrawn, but may have been granted. The last use of this client.
+  [[nodiscard]] RequestOutcome request(const std::string& what, const std::stop_token& stop) const;
+
+ private:
+  /// Whether a launcher holds a lease: etcd keeps the other keys of a job that was killed.
+  [[nodiscard]] Result<bool> is_running() const;
+  [[nodiscard]] std::optional<RequestOutcome> await_outcome(const std::string& name, Revision after,
+                                                            const std::stop_token& stop) const;
+
+  std::string job_;
+  std::unique_ptr<Network> network_;  ///< null with etcd
+  std::unique_ptr<Store> store_;
+};
+
+}  // namespace concerto

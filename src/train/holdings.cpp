@@ -1,0 +1,104 @@
+// Versions of blocks in host memory (see holdings.hpp).
+#include "concerto/train/holdings.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace concerto {
+
+Holdings::Holdings(const ShardPlan& plan, const TrainOptions& options)
+    : user_blocks_(plan.users.blocks),
+      item_blocks_(plan.items.blocks),
+      rank_(options.rank),
+      has_biases_(options.objective.biases),
+      has_rates_(options.solver == SolverKind::kSgd) {}
+
+RowRange Holdings::rows_of(const EpochBlock& block) const {
+  return (block.side == Side::kUsers ? user_blocks_ : item_blocks_).at(block.block);
+}
+
+std::size_t Holdings::floats_of(const EpochBlock& block) const {
+  return rows_of(block).size() * (rank_ + (has_biases_ ? 1 : 0) + (has_rates_ ? 1 : 0));
+}
+
+std::vector<EpochBlock> Holdings::blocks() const {
+  std::vector<EpochBlock> all;
+  all.reserve(held_.size());
+  for (const auto& [block, slice] : held_) all.push_back(block);
+  return all;
+}
+
+BlockParcel Holdings::save(std::vector<EpochBlock> blocks, const FactorTable& table, std::span<const float> rates) {
+  BlockParcel parcel = room_for(std::move(blocks));
+  float* to = parcel.values->data();
+  for (const EpochBlock& block : parcel.blocks) {
+    const RowRange rows = rows_of(block);
+    for (RowIndex r = rows.begin; r < rows.end; ++r) {
+      to = std::copy_n(table.row(r).data(), rank_, to);
+      if (has_biases_) *to++ = table.bias(r);
+      if (has_rates_) *to++ = rates.empty() ? 1.0F : rates[r];
+    }
+  }
+  put(parcel);
+  return parcel;
+}
+
+void Holdings::load(const EpochBlock& block, FactorTable& table, std::span<float> rates) const {
+  const Slice& slice = held_.at(block);
+  const float* from = slice.values->data() + slice.offset;
+  const RowRange rows = rows_of(block);
+  for (RowIndex r = rows.begin; r < rows.end; ++r) {
+    std::copy_n(from, rank_, table.row(r).data());
+    from += rank_;
+    if (has_biases_) table.biases()[r] = *from++;
+    if (!has_rates_) continue;
+    if (!rates.empty()) rates[r] = *from;
+    ++from;
+  }
+}
+
+BlockParcel Holdings::pack(std::vector<EpochBlock> blocks) {
+  BlockParcel parcel = room_for(std::move(blocks));
+  float* to = parcel.values->data();
+  for (const EpochBlock& block : parcel.blocks) {
+    const Slice& slice = held_.at(block);
+    to = std::copy_n(slice.values->data() + slice.offset, floats_of(block), to);
+  }
+  return parcel;
+}
+
+BlockParcel Holdings::room_for(std::vector<EpochBlock> blocks) {
+  std::size_t floats = 0;
+  for (const EpochBlock& block : blocks) floats += floats_of(block);
+  for (auto& values : unused_) {
+    if (values != nullptr && values->size() == floats) return {std::move(blocks), std::exchange(values, nullptr)};
+  }
+  return {std::move(blocks), std::make_shared<std::vector<float>>(floats)};
+}
+
+void Holdings::put(const BlockParcel& parcel) {
+  std::size_t offset = 0;
+  for (const EpochBlock& block : parcel.blocks) {
+    held_[block] = {parcel.values, offset};
+    offset += floats_of(block);
+  }
+}
+
+void Holdings::drop(const std::function<bool(const EpochBlock&)>& is_dropped) {
+  recycle(is_dropped);
+  unused_.clear();
+}
+
+void Holdings::recycle(const std::function<bool(const EpochBlock&)>& is_dropped) {
+  unused_.clear();
+  for (auto at = held_.begin(); at != held_.end();) {
+    if (!is_dropped(at->first)) {
+      ++at;
+      continue;
+    }
+    if (at->second.values.use_count() == 1) unused_.push_back(std::move(at->second.values));
+    at = held_.erase(at);
+  }
+}
+
+}  // namespace concerto

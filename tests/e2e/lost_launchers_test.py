@@ -1,0 +1,89 @@
+#!/usr/bin/env python3
+"""A training that loses a launcher, with either store, or a member of its etcd."""
+import os
+import signal
+import socket
+import unittest
+
+from elastic_jobs import ElasticJobsTest
+from etcd_process import Etcd, start_cluster, why_not
+from launching import children_of, clean_environment
+
+PACED = ("emulation.pace=10", "cluster.dead_after_ms=60000")
+
+
+class LostLaunchersTest(ElasticJobsTest):
+    def start_node(self, node, rendezvous, *options, environment=None):
+        return self.start_launcher(["--nnodes", 2, "--node-rank", node, "--rendezvous", rendezvous,
+                                    "--job", self.scratch.name, *options], *PACED, environment=environment)
+
+    def require_etcd(self):
+        if reason := why_not():
+            print(reason)
+            self.skipTest(reason)
+
+    def test_ranks_move_to_a_survivor_and_to_a_successor_but_the_store_cannot(self):
+        # Held until the end: the launcher may listen there, and nobody else is given the port.
+        holder = self.enterContext(socket.socket())
+        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        holder.bind(("127.0.0.1", 0))
+        words = (f"127.0.0.1:{holder.getsockname()[1]}", "--lost-after", 10)
+        token = clean_environment(CONCERTO_JOIN_TOKEN=self.launch("--new-join-token").stdout.strip())
+        first, second = (self.start_node(node, *words, environment=token) for node in (0, 1))
+        first.await_epoch()
+        second.await_line("has met the others")
+        second.process.kill()
+        first.await_line("starting rank 1 here")
+        first.await_line("rank 1 has joined")
+        successor = self.start_node(1, *words, environment=token)
+        first.await_line("rank 2 has joined")
+        first.await_line("rank 1 has left")
+        first.process.kill()
+        self.assertIn("--resume", successor.await_end(1, 137))
+        self.assert_gone(*self.await_files("pid.0.1", "pid.1.1", "pid.1.2", "pid.2.1"))
+
+    def test_with_etcd_the_first_launcher_is_given_up_and_does_no_harm_when_it_wakes(self):
+        self.require_etcd()
+        etcd = Etcd()
+        self.addCleanup(etcd.remove)
+        first = self.start_node(0, etcd.address, "--min-ranks", 1)
+        second = self.start_node(1, etcd.address, "--lost-after", 20)
+        first.await_epoch()
+        (launcher,) = children_of(first.process.pid)
+        os.kill(launcher, signal.SIGSTOP)
+        try:
+            second.await_line("the job goes on without it")
+            second.await_epoch()
+        finally:
+            os.kill(launcher, signal.SIGCONT)
+        self.assertIn("gone on without it", first.await_end(1))
+        late = self.start_launcher(["--join", "--job", self.scratch.name, "--rendezvous", etcd.address,
+                                    "--lost-after", 20], *PACED)
+        second.await_line("rank 2 has joined")  # though 0 is free
+        late.stop()
+        second.await_line("rank 2 has left")
+        second.stop()
+        self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 1)
+        self.assertEqual(etcd.keys(), [])
+
+    def test_the_leader_of_etcd_and_the_first_launcher_are_killed(self):
+        self.require_etcd()
+        members = start_cluster(3)
+        for member in members:
+            self.addCleanup(member.remove)
+        members.sort(key=lambda member: not member.is_leader())  # clients begin with the first
+        address = "etcd://" + ",".join(f"127.0.0.1:{member.port}" for member in members)
+        first = self.start_node(0, address)
+        second = self.start_node(1, address, "--lost-after", 20)
+        first.await_epoch()
+        members[0].stop()
+        os.kill(children_of(first.process.pid)[0], signal.SIGKILL)
+        second.await_line("starting rank 0 here")
+        second.await_line(r"\[rank 0\].*epoch \d+/")
+        second.stop()
+        membership = self.read_json("report.json")["membership"]
+        self.assertEqual((membership["ranks_lost"], membership["ranks_joined"]), (1, 1))
+
+
+if __name__ == "__main__":
+    unittest.main()
