@@ -206,7 +206,7 @@ set(page_files ${PROJECT_BINARY_DIR}/generated/page_files.cpp)
 add_custom_command(OUTPUT ${page_files}
   COMMAND ${CMAKE_COMMAND} -DFOLDER=${page_folder} -DCHART_JS=${CONCERTO_CHART_JS} -DOUT=${page_files} -P ${page_folder}/embed.cmake
   DEPENDS ${page_folder}/embed.cmake ${page_folder}/index.html ${page_folder}/page.css ${page_folder}/text.js
-    ${page_folder}/charts.js ${page_folder}/page.js ${CONCERTO_CHART_JS} VERBATIM)
+    ${page_folder}/charts.js ${page_folder}/timeline.js ${page_folder}/page.js ${CONCERTO_CHART_JS} VERBATIM)
 # clang warns of long strings
 set_source_files_properties(${page_files} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
 target_sources(concerto_sweep PRIVATE ${page_files})

@@ -2,6 +2,7 @@
 #include "peer_judge.hpp"
 
 #include <algorithm>
+#include <utility>
 
 namespace concerto {
 namespace {
@@ -10,12 +11,20 @@ namespace {
 constexpr Tick kSilenceWorthAWord{2'500};
 /// When the store is back, another launcher may still be in a call that has to run out.
 constexpr Tick kCallThatHangs{5'000};
+constexpr Tick kShortestStandstill{1'000};
 
 }  // namespace
 
 Tick PeerJudge::renewal() const noexcept {
   // Renewals are also how the silence of etcd is noticed.
   return store_silence_ ? std::min(lost_after_ / 5, Tick{1'000}) : lost_after_ / 5;
+}
+
+void PeerJudge::running(Tick now) {
+  const Tick gap = now - std::exchange(running_at_, now);
+  if (store_silence_ || gap <= std::max(lost_after_ / 2, kShortestStandstill)) return;
+  answered_at_ = now;
+  awake_at_ = now + lost_after_;
 }
 
 void PeerJudge::answered(Tick now) {
@@ -36,7 +45,7 @@ std::vector<std::uint32_t> PeerJudge::suspects(Tick now) const {
     // A store that falters again and again does not hide the dead for ever.
     const bool is_excused =
         store_silence_ && is_unsettled && now - since < *store_silence_ + kCallThatHangs + lost_after_;
-    if (!is_excused) nodes.push_back(node);
+    if (!is_excused && !has_just_woken(now)) nodes.push_back(node);
   }
   return nodes;
 }

@@ -262,11 +262,18 @@ class PeerLink::Impl {
     return lease_ = lease.value();
   }
 
+  [[nodiscard]] bool has_just_woken() {
+    const std::lock_guard lock(mutex_);
+    judge_.running(link_time());
+    return judge_.has_just_woken(link_time());
+  }
+
   Result<void> renew() {
     if (lease_ != 0) {
       const auto left = store_.keep_alive(lease_);
       if (left) return {};
-      if (left.failure().kind != FailureKind::kLost || (is_embedded() && !is_alone())) return left.failure();
+      const bool may_take_another = !is_embedded() || is_alone() || has_just_woken();
+      if (left.failure().kind != FailureKind::kLost || !may_take_another) return left.failure();
       lease_ = 0;
     }
     // The job may have ended meanwhile, and another may have its name.
@@ -344,6 +351,7 @@ class PeerLink::Impl {
 
   void judge_store() {
     std::unique_lock lock(mutex_);
+    judge_.running(link_time());
     const StoreHealth health = judge_.store(link_time());
     lock.unlock();
     if (std::exchange(health_, health) == health) return;
@@ -365,6 +373,7 @@ class PeerLink::Impl {
 
   void judge_peers() {
     std::unique_lock lock(mutex_);
+    judge_.running(link_time());
     for (const std::uint32_t node : judge_.suspects(link_time())) {
       lock.unlock();
       // A watch of etcd may be behind, and show the end of a lease before the new one.

@@ -115,7 +115,7 @@ void JobRecovery::heed_signal(int number, Tick now) {
   }
 }
 
-/// Asks anew under each roster: a loss may call a leave off, and a life may have been on its way in.
+/// Asks anew under each roster but orders: a loss may call a leave off, and a life may have been on its way in.
 void JobRecovery::leave_run(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
   if (!leave_ || !roster || is_closing()) return;
@@ -124,7 +124,8 @@ void JobRecovery::leave_run(Tick now) {
     return !one.is_leaving && is_running({one.rank, one.incarnation});
   });
   if (next == roster->members.end()) return;
-  const std::string name = fmt::format("signal-{}-{}", next->rank, roster->epoch);
+  const std::string name =
+      fmt::format("signal-{}-{}", next->rank, is_order(roster->change) ? roster->formed : roster->epoch);
   if (std::exchange(leave.request, name) != name) {
     leave.refusal.clear();
     effects_.emplace_back(

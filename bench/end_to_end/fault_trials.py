@@ -3,6 +3,7 @@ import contextlib
 import dataclasses
 import pathlib
 import random
+import re
 import signal
 import tempfile
 import time
@@ -76,8 +77,12 @@ def join(case: Case) -> Row:
         with running(Job(case.programs, job.folder, ["--join"], case.settings(ENDLESS))) as late:
             trains = late.time_of("training goes on")
             job.time_of(AN_EPOCH, trains, 3)
-            change = next(one for one in job.stop()["membership"]["changes"] if one["change"] == "joined")
-    return {"share_moved": change["blocks_moved"] / change["blocks"], "trains_after": trains - begin}
+            membership = job.stop()["membership"]
+            epochs = [found[0] for _, line in job.lines if (found := re.search(AN_EPOCH, line))]
+    change = next(one for one in membership["changes"] if one["change"] == "joined")
+    return {"share_moved": change["blocks_moved"] / change["blocks"], "trains_after": trains - begin,
+            "epochs_repeated": len(epochs) - len(set(epochs)),
+            "blocks_remade": membership["blocks_recomputed"] + membership["blocks_restored"]}
 
 
 def endure(case: Case, seconds: float) -> Row:
@@ -85,7 +90,9 @@ def endure(case: Case, seconds: float) -> Row:
     with case.job(ENDLESS, "emulation.pace=200") as job:
         job.ends_within(seconds)
         report = job.stop()
-    return {"seconds": seconds, "epochs": len(report["epochs"]), "expelled": report["membership"]["ranks_lost"]}
+    verdicts = [one["evidence"] for one in report["membership"]["changes"] if one["change"] == "lost"]
+    row: Row = {"seconds": seconds, "epochs": len(report["epochs"]), "expelled": len(verdicts)}
+    return row | {"evidence": "; ".join(verdicts)} if verdicts else row
 
 
 def stress(case: Case, seconds: float, epochs: int, seed: int) -> Row:

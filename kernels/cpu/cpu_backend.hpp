@@ -16,6 +16,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/compute/backend.hpp"
+#include "concerto/compute/host_table.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 
@@ -23,15 +24,7 @@
 
 namespace concerto::cpu {
 
-/// A factor table and, for SGD, one AdaGrad accumulator a row (see SgdStep), 1 until changed.
-struct TableBuffer final : Buffer {
-  explicit TableBuffer(const TableShape& shape) : factors(shape), accumulators(shape.rows, 1.0F) {}
-  [[nodiscard]] std::uint64_t bytes() const noexcept override {
-    return FactorTable::bytes(factors.shape()) + accumulators.size() * sizeof(float);
-  }
-  FactorTable factors;
-  AlignedVector<float> accumulators;
-};
+using TableBuffer = HostTable;
 
 /// A view of the caller's ratings in one orientation.
 struct RatingsBuffer final : Buffer {

@@ -302,7 +302,8 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
 }
 
 void add_job(CLI::App& program, JobArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("job", "Look at a running job, let ranks join or leave, or roll it back");
+  CLI::App& command =
+      *program.add_subcommand("job", "Look at a running job, set its level, let ranks join or leave, or roll it back");
   command.add_option("ACTION", arguments.action, "one of those below")->required();
   command.add_option("NAME", arguments.words, "name of the job, then what the action takes");
   auto* file =
@@ -321,15 +322,19 @@ void add_job(CLI::App& program, JobArguments& arguments) {
   command.add_option("--expires", arguments.token_life_s, "token: seconds for which it is good")
       ->check(whole(1, kMost32))
       ->capture_default_str();
+  command.add_option("--table", arguments.table, "level: only of items, or of users");
+  command.add_option("--max-lag", arguments.max_lag, "level bounded: sweeps that a copy may be behind")
+      ->check(whole(0, kMost32));
   command.add_flag("--json", arguments.is_json, "list, status: one line of JSON");
   command.footer(
       "Actions:\n"
       "  list                    your jobs whose launcher 0 runs here, without etcd or --control-file\n"
-      "  status NAME             its stage, its ranks, and how they have changed\n"
+      "  status NAME             its stage, level and ranks, and how they have changed\n"
+      "  level NAME LEVEL        strong, bounded or eventual from the next sweep on; auto: the run chooses again\n"
       "  token NAME              a line for CONCERTO_JOIN_TOKEN or --join-file of one concerto-launch --join\n"
       "  leave NAME RANK         the rank hands its blocks over and ends\n"
       "  rollback NAME SNAPSHOT  training goes on from that snapshot\n\n"
-      "leave and rollback wait until it is done; Ctrl-C withdraws what the job has not begun.\n"
+      "level, leave and rollback wait until it is done; Ctrl-C withdraws what the job has not begun.\n"
       "Exit status: 2 if there is no such job or it refuses, 1 if it does not answer or ends first.");
 }
 
@@ -414,6 +419,8 @@ void add_bench(CLI::App& program, BenchArguments& arguments) {
       ->required();
   command.add_option("--out", arguments.out, "directory for the results, empty or new; by default NAME.bench");
   command.add_option("--case", arguments.cases, "only this case; may be given often")->allow_extra_args(false);
+  command.add_option("--level", arguments.levels, "only this level, beside the baseline; may be given often")
+      ->allow_extra_args(false);
   command.add_option("--repeats", arguments.repeats, "runs of each level (by default as the sweep says)")
       ->check(whole(1, kMostRepeats));
   command.add_option("--set", arguments.overrides, "table.key=value: override a key in all runs; may be given often")

@@ -105,6 +105,9 @@ class Checker {
     if (given(table + ".max_lag") && !is_default && config.level != "bounded") {
       fail(table + ".max_lag", fmt::format("{0}.max_lag needs {0}.level = \"bounded\"", table));
     }
+    if (config.hot.max_lag > 0 && !given(table + ".hot.rows")) {
+      fail(table + ".hot.max_lag", fmt::format("{0}.hot.max_lag needs {0}.hot.rows, a share such as 0.01", table));
+    }
   }
 
   void replication() const {
@@ -115,33 +118,38 @@ class Checker {
     }
     table_level("replication.items", config_.replication.items);
     table_level("replication.users", config_.replication.users);
-    if (level == "strong") {
+    if (config_.replication.users.hot.rows > 0.0 && config_.solver.kind == "sgd") {
+      fail("replication.users.hot.rows", "with sgd no rank reads the users of another; use [replication.items.hot]");
+    }
+    if (!config_.replication.is_asynchronous()) {
       const ReplicationConfig usual;
       need_messages("replication.window_kib", config_.replication.window_kib == usual.window_kib);
       need_messages("replication.precision", config_.replication.precision == usual.precision);
       need_messages("replication.sample_seconds", config_.replication.sample_seconds == usual.sample_seconds);
+      need_messages("replication.items.hot.rows", config_.replication.items.hot.rows == 0.0);
+      need_messages("replication.users.hot.rows", config_.replication.users.hot.rows == 0.0);
       return;
     }
-    // What rests on all ranks doing the same at the same time.
+    require_no_collectives();
+  }
+
+  /// What rests on all ranks doing the same at the same time.
+  void require_no_collectives() const {
+    const ReplicationConfig& run = config_.replication;
+    struct Cause {
+      std::string_view key, value, needed;
+    };
+    const Cause cause = run.control != "fixed"  ? Cause{"replication.control", run.control, "fixed"}
+                        : run.level != "strong" ? Cause{"replication.level", run.level, "strong"}
+                                                : Cause{"replication.placement", run.placement, "ring"};
     if (config_.compute.deterministic) {
-      fail("replication.level",
-           fmt::format("replication.level = \"{}\" depends on timing; compute.deterministic = true "
-                       "needs strong",
-                       level));
+      fail(cause.key, fmt::format("{} = \"{}\" depends on timing; compute.deterministic = true needs {}", cause.key,
+                                  cause.value, cause.needed));
     }
-    if (config_.solver.accelerate) {
-      fail("solver.accelerate", "solver.accelerate needs replication.level = \"strong\"");
-    }
-    if (config_.solver.momentum > 0.0) {
-      fail("solver.momentum", "solver.momentum needs replication.level = \"strong\"");
-    }
-    if (config_.solver.stop_after > 0) {
-      fail("solver.stop_after",
-           "solver.stop_after needs replication.level = \"strong\": other levels measure at the end");
-    }
-    if (config_.replication.collective == "grams") {
-      fail("replication.collective", "replication.collective = \"grams\" needs replication.level = \"strong\"");
-    }
+    const std::string needs = fmt::format(" needs {} = \"{}\"", cause.key, cause.needed);
+    if (config_.solver.accelerate) fail("solver.accelerate", "solver.accelerate" + needs);
+    if (config_.solver.momentum > 0.0) fail("solver.momentum", "solver.momentum" + needs);
+    if (run.collective == "grams") fail("replication.collective", "replication.collective = \"grams\"" + needs);
   }
 
   void cluster() const {
@@ -219,6 +227,9 @@ class Checker {
     }
     if (emulation.slow_ranks > 0 && emulation.pace == 0.0) {
       fail("emulation.slow_ranks", "emulation.slow_ranks needs emulation.pace");
+    }
+    if (!emulation.phases.empty() && emulation.pace == 0.0) {
+      fail("emulation.phases", "emulation.phases needs emulation.pace");
     }
   }
 

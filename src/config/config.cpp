@@ -96,6 +96,7 @@ Settings config_to_settings(const Config& config) {
   Settings settings;
   for (const KeyRule& rule : config::key_rules()) {
     if (rule.name.starts_with("data.split") && !config.data.split) continue;
+    if (std::holds_alternative<config::PhaseListKey>(rule.kind)) continue;  // settings have no tables
     const std::optional<config::Value> value = config::value_of(rule, config);
     if (!value || config::toml_text(rule, config) == config::toml_text(rule, Config{})) continue;
     settings.emplace_back(rule.name, setting_of(*value));

@@ -51,6 +51,12 @@ bool is_known_table(const Entry& entry) {
   return false;
 }
 
+/// Under strong a sentinel has nothing to watch.
+void choose_first_level(ReplicationConfig& config, bool is_named) {
+  if (config.control == "sentinel" && !is_named) config.level = "eventual";
+  if (config.control == "auto") config.level = "bounded";
+}
+
 }  // namespace
 
 void Given::add(const Entry& entry) {
@@ -87,6 +93,7 @@ Config Given::config(ConfigUse use, std::string_view name) const {
     assign(*find_rule(entry.name), entry, result);
     result.named.push_back(entry.name);
   }
+  choose_first_level(result.replication, places_.contains("replication.level"));
   note_unnamed(result, places_);
   check_consistent(result, places_);
   if (use == ConfigUse::kTraining) check_complete(result, name);

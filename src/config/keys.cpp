@@ -27,6 +27,8 @@ constexpr std::array<Words, 2> kPrecisions{"int16", "fp32"};
 constexpr std::array<Words, 2> kClips{"none", "range"};
 constexpr std::array<Words, 3> kLevels{"strong", "bounded", "eventual"};
 constexpr std::array<Words, 4> kTableLevels{"same", "strong", "bounded", "eventual"};
+constexpr std::array<Words, 4> kControls{"fixed", "manual", "sentinel", "auto"};
+constexpr std::array<Words, 2> kPlacements{"ring", "leased"};
 constexpr std::array<Words, 3> kMoves{"auto", "factors", "grams"};
 constexpr std::array<Words, 4> kCollectives{"auto", "gloo", "channel", "nccl"};
 
@@ -40,6 +42,7 @@ constexpr Range kFinite{-kInfinity, kInfinity, true, true, "a finite number"};
 constexpr Range kExponent{0.0, 10.0, false, false, "from 0 to 10"};
 constexpr Range kAtLeastOne{1.0, kInfinity, false, true, "a finite number, at least 1"};
 constexpr Range kShareOrAll{0.0, 1.0, true, false, "above 0 and at most 1"};
+constexpr Range kUpToHalf{0.0, 0.5, false, false, "a share from 0 to 0.5, such as 0.01"};
 constexpr Range kBelowOne{0.0, 1.0, false, true, "at least 0 and below 1"};
 
 constexpr std::uint32_t kMostEpochs = 1'000'000;
@@ -64,6 +67,22 @@ auto& at_items(Config& config) {
 template <auto member>
 auto& at_users(Config& config) {
   return config.replication.users.*member;
+}
+
+template <auto table, auto member>
+auto& at_hot(Config& config) {
+  return (config.replication.*table).hot.*member;
+}
+template <auto member>
+auto& at_sentinel(Config& config) {
+  return config.replication.sentinel.*member;
+}
+template <auto member>
+auto& at_last_phase(Config& config) {
+  return config.emulation.phases.back().*member;
+}
+std::uint32_t& at_first_slow_rank(Config& config) {
+  return config.emulation.phases.back().first_slow_rank.emplace();
 }
 
 template <auto member>
@@ -232,6 +251,26 @@ const std::vector<KeyRule>& rules() {
       {"replication.users.level", WordKey{at_users<&TableReplicationConfig::level>, kTableLevels},
        "likewise users; where one of the tables is strong, every step reads both as under strong"},
       {"replication.users.max_lag", CountKey{at_users<&TableReplicationConfig::max_lag>, 0, 1'000'000}, "likewise"},
+      {"replication.control", WordKey{at<&Config::replication, &ReplicationConfig::control>, kControls},
+       "who decides the level: fixed; manual, an operator, also from strong on; sentinel, which bounds drift (level is "
+       "then eventual unless it is given); auto, the run itself, which starts as bounded"},
+      {"replication.placement", WordKey{at<&Config::replication, &ReplicationConfig::placement>, kPlacements},
+       "who owns a block: ring, all ranks equal shares; leased, blocks move from slow ranks to fast ones"},
+      {"replication.sentinel.max_drift", RealKey{at_sentinel<&SentinelConfig::max_drift>, kPositive},
+       "how far a copy of a block may be from its owner's, as a share of that one's norm"},
+      {"replication.sentinel.within_ms", CountKey{at_sentinel<&SentinelConfig::within_ms>, 10, kMostMilliseconds},
+       "no step reads a copy that has been further off for longer; several round trips at least"},
+      {"replication.sentinel.max_loss_gap", RealKey{at_sentinel<&SentinelConfig::max_loss_gap>, kPositive},
+       "by which share a rank's copies may have a higher loss on a fixed sample than the owners'"},
+      {"replication.items.hot.rows", RealKey{at_hot<&ReplicationConfig::items, &HotRowsConfig::rows>, kUpToHalf},
+       "the share of items, those with most entries, that travel first as blocks of their own; 0: none"},
+      {"replication.items.hot.max_lag",
+       CountKey{at_hot<&ReplicationConfig::items, &HotRowsConfig::max_lag>, 0, 1'000'000},
+       "sweeps that these may be behind, whatever the level of the other items"},
+      {"replication.users.hot.rows", RealKey{at_hot<&ReplicationConfig::users, &HotRowsConfig::rows>, kUpToHalf},
+       "likewise users; not with sgd, where no rank reads those of another"},
+      {"replication.users.hot.max_lag",
+       CountKey{at_hot<&ReplicationConfig::users, &HotRowsConfig::max_lag>, 0, 1'000'000}, "likewise"},
       {"cluster.store", TextKey{at<&Config::cluster, &ClusterConfig::store>},
        "where ranks meet: embedded, the store that the launcher names; or etcd://HOST:PORT[,HOST:PORT...], which must "
        "be the launcher's --rendezvous too"},
@@ -322,21 +361,48 @@ const std::vector<KeyRule>& rules() {
       {"emulation.slow_share", RealKey{at<&Config::emulation, &EmulationConfig::slow_share>, kShareOrAll},
        "in which share of half-sweeps, drawn for each slow rank; the same under every level"},
       {"emulation.seed", LongCountKey{at<&Config::emulation, &EmulationConfig::seed>, kMostInteger}, "of that draw"},
+      {"emulation.phases", PhaseListKey{at<&Config::emulation, &EmulationConfig::phases>},
+       "who is slow from which second of training on: tables of from_seconds, slow_ranks, slow_factor, slow_share, and "
+       "first_slow_rank where it is not the last ranks"},
   };
   return kRules;
 }
 
-constexpr std::array<std::string_view, 14> kTables{
-    "data",        "data.split",        "data.columns",      "model",   "solver",   "compute",
-    "replication", "replication.items", "replication.users", "cluster", "security", "evaluate",
-    "output",      "emulation"};
-constexpr std::array<std::string_view, 4> kPlanned{"replication.placement", "replication.control",
-                                                   "replication.block_rows", "security.audit_log"};
+constexpr std::array<std::string_view, 17> kTables{"data",
+                                                   "data.split",
+                                                   "data.columns",
+                                                   "model",
+                                                   "solver",
+                                                   "compute",
+                                                   "replication",
+                                                   "replication.items",
+                                                   "replication.items.hot",
+                                                   "replication.users",
+                                                   "replication.users.hot",
+                                                   "replication.sentinel",
+                                                   "cluster",
+                                                   "security",
+                                                   "evaluate",
+                                                   "output",
+                                                   "emulation"};
+constexpr std::array<std::string_view, 2> kPlanned{"replication.block_rows", "security.audit_log"};
 
 }  // namespace
 
 std::span<const KeyRule> key_rules() {
   return rules();
+}
+
+std::span<const KeyRule> phase_rules() {
+  using Phase = EmulationConfig::Phase;
+  static const std::vector<KeyRule> kRules{
+      {"from_seconds", RealKey{at_last_phase<&Phase::from_seconds>, kNotNegative}, {}},
+      {"slow_ranks", CountKey{at_last_phase<&Phase::slow_ranks>, 0, kMostSlowRanks}, {}},
+      {"slow_factor", RealKey{at_last_phase<&Phase::slow_factor>, kAtLeastOne}, {}},
+      {"slow_share", RealKey{at_last_phase<&Phase::slow_share>, kShareOrAll}, {}},
+      {"first_slow_rank", CountKey{at_first_slow_rank, 0, kMostSlowRanks}, {}},
+  };
+  return kRules;
 }
 
 const KeyRule* find_rule(std::string_view name) {

@@ -79,8 +79,13 @@ struct FileOrShareKey {
   Range range;
 };
 
+/// A list of tables. phase_rules() has their members.
+struct PhaseListKey {
+  std::vector<EmulationConfig::Phase>& (*at)(Config&);
+};
+
 using KeyKind = std::variant<TextKey, ColumnKey, IntervalKey, WordKey, MetricKey, MetricListKey, ConditionListKey,
-                             FlagKey, CountKey, LongCountKey, RealKey, OptionalRealKey, FileOrShareKey>;
+                             FlagKey, CountKey, LongCountKey, RealKey, OptionalRealKey, FileOrShareKey, PhaseListKey>;
 
 struct KeyRule {
   std::string_view name;
@@ -89,6 +94,8 @@ struct KeyRule {
 };
 
 [[nodiscard]] std::span<const KeyRule> key_rules();
+/// The members of a phase, which stand for those of the configuration's last one.
+[[nodiscard]] std::span<const KeyRule> phase_rules();
 /// The rule of a key, or null.
 [[nodiscard]] const KeyRule* find_rule(std::string_view name);
 /// The names of all keys.

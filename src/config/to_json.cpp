@@ -24,7 +24,7 @@ std::string table_json(std::string_view table, const Config& config) {
     if (table_of(rule.name) == table) append(rule.name.substr(table.size() + 1), config::json_text(rule, config));
   }
   for (const std::string_view inner : config::table_names()) {
-    if (inner == table || !inner.starts_with(table) || inner[table.size()] != '.') continue;
+    if (inner == table || table_of(inner) != table) continue;
     const ColumnsConfig& columns = config.data.columns;
     const bool has_columns = !(columns.user + columns.item + columns.value + columns.time).empty();
     const bool is_absent = (inner == "data.split" && !config.data.split) || (inner == "data.columns" && !has_columns);

@@ -16,7 +16,8 @@ std::string config_to_toml(const Config& config) {
       if (rule.name.substr(0, rule.name.rfind('.')) != table) continue;
       if (table == "data.split" && !config.data.split) continue;
       const std::string value = config::toml_text(rule, config);
-      if (value.empty() || value == config::toml_text(rule, Config{})) continue;
+      const bool has_other_default = rule.name == "replication.level" && config.replication.control == "sentinel";
+      if (value.empty() || (value == config::toml_text(rule, Config{}) && !has_other_default)) continue;
       members += fmt::format("{} = {}\n", rule.name.substr(table.size() + 1), value);
     }
     if (!members.empty()) text += fmt::format("{}[{}]\n{}", text.empty() ? "" : "\n", table, members);

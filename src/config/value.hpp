@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <string>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -10,14 +11,24 @@ namespace concerto::config {
 
 /// A table; its members are entries of their own.
 struct TableMark {};
-/// A date, a time, or something nested in a list: nothing any key takes.
+/// A date, a time, or something nested deeper than a Record: nothing any key takes.
 struct Foreign {
   std::string type;  ///< as messages call it: "a date", "a list", ...
 };
 
-using Scalar = std::variant<bool, std::int64_t, double, std::string, Foreign>;
+using Plain = std::variant<bool, std::int64_t, double, std::string, Foreign>;
+/// A table in a list: its members by name.
+using Record = std::vector<std::pair<std::string, Plain>>;
+
+using Scalar = std::variant<bool, std::int64_t, double, std::string, Foreign, Record>;
 using List = std::vector<Scalar>;
 using Value = std::variant<bool, std::int64_t, double, std::string, Foreign, List, TableMark>;
+
+/// As a Scalar or a Value.
+template <class Wider>
+[[nodiscard]] Wider widened(const Plain& plain) {
+  return std::visit([](const auto& one) -> Wider { return one; }, plain);
+}
 
 struct Entry {
   std::string name;  ///< dotted: "model.rank"

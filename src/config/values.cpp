@@ -1,6 +1,7 @@
 // One overload a kind of key, for reading and for printing.
 #include "values.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <cmath>
 
@@ -106,7 +107,37 @@ class Reader {
     }
   }
 
+  void operator()(const PhaseListKey& key) const {
+    constexpr std::string_view kWanted =
+        "a list of tables, such as [{from_seconds = 5, slow_ranks = 1, slow_factor = 3}]";
+    const List* list = std::get_if<List>(&entry_.value);
+    if (list == nullptr) wrong_type(kWanted);
+    auto& phases = key.at(config_);
+    phases.clear();
+    for (const Scalar& element : *list) {
+      const Record* record = std::get_if<Record>(&element);
+      if (record == nullptr) fail(fmt::format("must be {}; an element of it is no table", kWanted));
+      const double before = phases.empty() ? -1.0 : phases.back().from_seconds;
+      phases.push_back({.from_seconds = before});
+      for (const auto& [name, value] : *record) read_of_phase(phases.size(), name, value);
+      if (phases.back().from_seconds > before) continue;
+      fail(fmt::format("needs from_seconds in phase {}, later than that of any phase before it", phases.size()));
+    }
+  }
+
  private:
+  void read_of_phase(std::size_t number, const std::string& name, const Plain& value) const {
+    const auto rules = phase_rules();
+    const auto rule = std::ranges::find(rules, name, &KeyRule::name);
+    if (rule == rules.end()) {
+      std::vector<std::string_view> names;
+      for (const KeyRule& known : rules) names.push_back(known.name);
+      fail(fmt::format("has the unknown key {} in phase {}; a phase has {}", name, number, fmt::join(names, ", ")));
+    }
+    const std::string called = fmt::format("{}: {} of phase {}", rule_.name, name, number);
+    assign({called, rule->kind, {}}, {name, widened<Value>(value), entry_.where}, config_);
+  }
+
   [[noreturn]] void fail(const std::string& problem) const {
     throw Error(ErrorCode::kBadInput, fmt::format("{} {}", rule_.name, problem), entry_.where);
   }
@@ -205,6 +236,18 @@ class Getter {
     if (!key.file(config_).empty()) return text(key.file(config_));
     return key.share(config_) != 0.0 ? real(key.share(config_)) : std::nullopt;
   }
+  std::optional<Value> operator()(const PhaseListKey& key) const {
+    List list;
+    for (const EmulationConfig::Phase& phase : key.at(config_)) {
+      Record record{{"from_seconds", phase.from_seconds},
+                    {"slow_ranks", std::int64_t{phase.slow_ranks}},
+                    {"slow_factor", phase.slow_factor},
+                    {"slow_share", phase.slow_share}};
+      if (phase.first_slow_rank) record.emplace_back("first_slow_rank", std::int64_t{*phase.first_slow_rank});
+      list.emplace_back(std::move(record));
+    }
+    return list.empty() ? std::nullopt : std::optional<Value>(std::move(list));
+  }
 
  private:
   static std::optional<Value> text(const std::string& value) {
@@ -220,14 +263,27 @@ class Getter {
   Config& config_;
 };
 
+enum class Syntax : std::uint8_t { kToml, kJson };
+
+std::string element_literal(const Scalar& element, Syntax syntax) {
+  const Record* record = std::get_if<Record>(&element);
+  if (record == nullptr) return string_literal(std::get<std::string>(element));
+  std::vector<std::string> members;
+  for (const auto& [name, number] : *record) {
+    members.push_back((syntax == Syntax::kJson ? string_literal(name) + ": " : name + " = ") +
+                      shown(widened<Value>(number)));
+  }
+  return fmt::format("{{{}}}", fmt::join(members, ", "));
+}
+
 /// A value that a key has, whole. Numbers and texts look the same in TOML and JSON.
-std::string literal(const Value& value) {
+std::string literal(const Value& value, Syntax syntax) {
   if (const auto* text = std::get_if<std::string>(&value)) return string_literal(*text);
   const List* list = std::get_if<List>(&value);
   if (list == nullptr) return shown(value);
   std::string elements;
   for (const Scalar& element : *list) {
-    elements += (elements.empty() ? "" : ", ") + string_literal(std::get<std::string>(element));
+    elements += (elements.empty() ? "" : ", ") + element_literal(element, syntax);
   }
   return fmt::format("[{}]", elements);
 }
@@ -245,12 +301,12 @@ std::optional<Value> value_of(const KeyRule& rule, const Config& config) {
 
 std::string toml_text(const KeyRule& rule, const Config& config) {
   const std::optional<Value> value = value_of(rule, config);
-  return value ? literal(*value) : std::string();
+  return value ? literal(*value, Syntax::kToml) : std::string();
 }
 
 std::string json_text(const KeyRule& rule, const Config& config) {
-  std::string text = toml_text(rule, config);
-  return text.empty() ? "null" : text;
+  const std::optional<Value> value = value_of(rule, config);
+  return value ? literal(*value, Syntax::kJson) : "null";
 }
 
 }  // namespace concerto::config

@@ -116,8 +116,7 @@ void VersionLog::add(Side side, RowRange rows, const FactorTable& table) {
 }
 
 void VersionLog::finish() {
-  begin();
-  file_.finish();
+  begin();  // writes are not buffered
 }
 
 class VersionHistory::Impl {

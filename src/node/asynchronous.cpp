@@ -1,4 +1,4 @@
-// Work by clocks, permission by level, and the end of a run.
+// The events of an asynchronous node, and the end of a run.
 #include "concerto/node/asynchronous.hpp"
 
 #include <algorithm>
@@ -16,7 +16,6 @@ namespace {
 
 /// Digests that a tick asks for.
 constexpr std::uint32_t kComparedATick = 4;
-constexpr SweepClock kNoClock = std::numeric_limits<SweepClock>::max();
 
 }  // namespace
 
@@ -29,8 +28,8 @@ AsynchronousNode::AsynchronousNode(AsynchronousOptions options, std::span<const 
       record_{0, std::vector<Incarnation>(options_.replicator.ranks), {}},
       standings_(options_.replicator.ranks),
       shifts_(blocks.size()),
+      history_({options_.levels, options_.steps}),
       judge_(options_.replicator.self, options_.replicator.ranks, options_.judge, now) {
-  levels_.push_back({0, options_.levels});
   CONCERTO_CHECK(options_.weights.size() == blocks.size(), "a weight for each block");
   CONCERTO_CHECK(options_.blocks_per_step > 0, "a step has a block");
   for (BlockId b = 0; b < blocks.size(); ++b) {
@@ -99,6 +98,7 @@ void AsynchronousNode::received(Rank peer, const RunMessage& message, Asynchrono
 
 void AsynchronousNode::step_finished(AsynchronousEffects& out) {
   CONCERTO_CHECK(running_.has_value(), "a step finished that was not begun");
+  CONCERTO_CHECK(replicator_.has_lease(), "results wait for the lease");
   const BlockStep step = *std::exchange(running_, std::nullopt);
   ++progress_;
   const SweepClock written_before = options_.is_adding ? written_to_all() : 0;
@@ -106,7 +106,8 @@ void AsynchronousNode::step_finished(AsynchronousEffects& out) {
     if (blocks_[b].has_many_writers) {
       // While it worked, this rank may have learnt that an earlier life had done so much and more, or that what it had
       // done before is lost; then this is not what comes next.
-      if (replicator_.written(b) + 1 == step.clock) replicator_.wrote(b, step.clock, out.replica);
+      if (replicator_.written(b) + 1 == step.clock || due(b) == step.clock)
+        replicator_.wrote(b, step.clock, out.replica);
     } else if (replicator_.is_at_work(b)) {
       replicator_.published(b, step.clock, level(step).level, out.replica);
     }
@@ -164,138 +165,14 @@ void AsynchronousNode::met_at_end(AsynchronousEffects& out) {
   out.run.emplace_back(FinishRun{begun_});
 }
 
-SweepClock AsynchronousNode::hold_before(SweepClock clock) {
-  SweepClock begun = begun_;
-  for (BlockId b = 0; b < blocks_.size(); ++b) begun = std::max(begun, replicator_.clock(b));
-  if (begun < clock) hold_ = clock;
-  return begun;
-}
-
-void AsynchronousNode::change_level(Side table, const TableLevel& level, SweepClock clock, AsynchronousEffects& out) {
-  Levels changed = levels_.back();
-  changed.first = std::max(clock, changed.first);
-  changed.tables[static_cast<std::size_t>(table)] = level;
-  levels_.push_back(changed);
-  release(out);
-}
-
-void AsynchronousNode::release(AsynchronousEffects& out) {
-  hold_.reset();
-  go_on(out);
-}
-
-// ---- what is next ----
-
-Side AsynchronousNode::reads(const BlockStep& step) const noexcept {
-  if (options_.is_adding) return Side::kItems;
-  return step.table == Side::kItems ? Side::kUsers : Side::kItems;
-}
-
-SweepClock AsynchronousNode::need(const BlockStep& step) const noexcept {
-  const bool reads_this_sweep = !options_.is_adding && step.table == Side::kUsers;
-  return reads_this_sweep ? step.clock : step.clock - 1;
-}
-
-TableLevel AsynchronousNode::level_in(const Levels& levels, Side table) noexcept {
-  const bool is_strong = levels.tables[0].level == Level::kStrong || levels.tables[1].level == Level::kStrong;
-  return is_strong ? TableLevel{Level::kStrong, 0} : levels.tables[static_cast<std::size_t>(table)];
-}
-
-TableLevel AsynchronousNode::level(const BlockStep& step) const noexcept {
-  std::size_t last = levels_.size() - 1;
-  while (levels_[last].first > step.clock) --last;
-  return level_in(levels_[last], reads(step));
-}
-
-TableLevel AsynchronousNode::permission(const BlockStep& step) const noexcept {
-  // Its sweeps take no time, and would end the run.
-  if (is_idle_writer_ && level(step).level == Level::kEventual) return {Level::kBounded, 0};
-  TableLevel strictest = level(step);
-  for (std::size_t i = 1; i < levels_.size(); ++i) {
-    if (levels_[i].first != step.clock) continue;
-    const TableLevel before = level_in(levels_[i - 1], reads(step));
-    const bool is_stricter =
-        before.level < strictest.level || (before.level == strictest.level && before.max_lag < strictest.max_lag);
-    if (is_stricter) strictest = before;
-  }
-  return strictest;
-}
-
-bool AsynchronousNode::is_mine_to_do(BlockId block) const noexcept {
-  return options_.is_adding ? blocks_[block].has_many_writers : replicator_.owns(block);
-}
-
-SweepClock AsynchronousNode::due(BlockId block) const noexcept {
-  return (options_.is_adding ? replicator_.written(block) : replicator_.clock(block)) + 1;
-}
-
-std::optional<BlockStep> AsynchronousNode::next_step() const {
-  const auto count = static_cast<BlockId>(blocks_.size());
-  std::uint64_t lowest = std::numeric_limits<std::uint64_t>::max();
-  BlockStep step;
-  for (BlockId i = 0; i < count; ++i) {
-    const BlockId b = (first_ + i) % count;
-    if (!is_mine_to_do(b)) continue;
-    // Items before users.
-    const std::uint64_t order = std::uint64_t{turn(b)} * 2 + (blocks_[b].table == Side::kUsers ? 1 : 0);
-    if (order < lowest) {
-      lowest = order;
-      step.blocks.clear();
-      step.table = blocks_[b].table;
-      step.clock = due(b);
-    }
-    if (order == lowest && due(b) == step.clock && step.blocks.size() < options_.blocks_per_step)
-      step.blocks.push_back(b);
-  }
-  if (step.blocks.empty()) return std::nullopt;
-  return step;
-}
-
 void AsynchronousNode::go_on(AsynchronousEffects& out) {
   follow_change(out);
   end_if_due(out);
+  if (phase_ != RunPhase::kTraining) replicator_.put_deferred(out.replica);
   if (running_ || phase_ != RunPhase::kTraining || !replicator_.is_member() || !judge_.has_met_all()) return;
   // A step that adds goes over all own users.
   if (is_paused_ || is_leaving() || !has_all_to_read_ || (options_.is_adding && !in_place_at_)) return;
-  const bool owns_the_same = waits_since_ == replicator_.ownership_changes();
-  if (waits_for_ && owns_the_same && replicator_.clock(*waits_for_) == waits_at_) return;
-  waits_for_.reset();
-  auto step = next_step();
-  if (!step || (hold_ && step->clock >= *hold_)) return;
-  // Strong is the serial run to its last sweep; the others go on until all together have done enough.
-  if (level(*step).level == Level::kStrong && step->clock > options_.epochs) return;
-  if (const auto waits = first_lagging(*step)) {
-    waits_for_ = waits;
-    // Strong waits for more than clocks: it is asked at every event.
-    waits_at_ = permission(*step).level == Level::kStrong ? kNoClock : replicator_.clock(*waits);
-    waits_since_ = replicator_.ownership_changes();
-    return;
-  }
-  begin(*std::move(step), out);
-}
-
-void AsynchronousNode::begin(BlockStep step, AsynchronousEffects& out) {
-  begun_ = std::max(begun_, step.clock);
-  sweep_ = turn(step.blocks.front());
-  if (options_.is_adding) {
-    for (const BlockId b : step.blocks) replicator_.reads(b);
-    for (BlockId b = 0; b < blocks_.size(); ++b) {
-      if (!blocks_[b].has_many_writers && replicator_.owns(b)) replicator_.works_on(b);
-    }
-  } else {
-    for (const BlockId b : step.blocks) replicator_.works_on(b);
-  }
-  running_ = step;
-  out.step = std::move(step);
-}
-
-/// A step that adds reads its own blocks; one that alternates, all of the other table.
-std::optional<BlockId> AsynchronousNode::first_lagging(const BlockStep& step) const {
-  const TableLevel allowed = permission(step);
-  if (!options_.is_adding) return replicator_.first_lagging(reads(step), need(step), allowed);
-  const auto lagging =
-      std::ranges::find_if_not(step.blocks, [&](BlockId b) { return replicator_.may_read(b, need(step), allowed); });
-  return lagging == step.blocks.end() ? std::nullopt : std::optional(*lagging);
+  if (are_steps_allowed_ && replicator_.has_lease()) begin_if_allowed(out);
 }
 
 SweepClock AsynchronousNode::written_to_all() const noexcept {
@@ -306,10 +183,13 @@ SweepClock AsynchronousNode::written_to_all() const noexcept {
   return complete;
 }
 
-/// A sweep is complete. Their clocks count those that they have been in, with whichever owner.
+/// A sweep is complete. Their clocks count those that they have been in, with whichever owner, and skip as others do.
 void AsynchronousNode::publish_own_users(AsynchronousEffects& out) {
+  const SweepClock complete = written_to_all();
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (replicator_.is_at_work(b)) replicator_.published(b, replicator_.clock(b) + 1, Level::kEventual, out.replica);
+    if (!replicator_.is_at_work(b)) continue;
+    const SweepClock before = replicator_.clock(b);
+    replicator_.published(b, std::clamp(complete, before + 1, history_.next(before)), Level::kEventual, out.replica);
   }
 }
 
@@ -322,25 +202,13 @@ Rank AsynchronousNode::coordinator() const noexcept {
 
 /// Enough in the mean; and nothing is left as it was drawn, however slow the rank that is to work on it.
 bool AsynchronousNode::has_trained_enough() const noexcept {
-  std::uint64_t done = 0;
+  // Strong ends with a sweep that every block has had.
+  const bool ends_strong = is_lock_step(last_sweep());
+  const SweepClock least = ends_strong ? last_sweep() : 1;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (options_.is_adding && !blocks_[b].has_many_writers) continue;
-    if (replicator_.clock(b) == 0) return false;
-    if (!options_.is_adding) {
-      done += options_.weights[b] * replicator_.clock(b);
-      continue;
-    }
-    // Of many writers: the mean of theirs.
-    std::uint64_t sum = 0;
-    std::uint64_t writers = 0;
-    for (Rank w = 0; w < record_.members.size(); ++w) {
-      if (!replicator_.is_writer(b, w)) continue;
-      sum += replicator_.frontier(b)[w].clock;
-      ++writers;
-    }
-    done += options_.weights[b] * sum / std::max<std::uint64_t>(writers, 1);
+    if ((!options_.is_adding || blocks_[b].has_many_writers) && replicator_.clock(b) < least) return false;
   }
-  return done >= total_weight_ * options_.epochs;
+  return ends_strong || progress() >= options_.epochs;
 }
 
 /// Whether all that `phase` asks of this rank is done.
@@ -441,11 +309,11 @@ std::string AsynchronousNode::describe() const {
   std::string text = fmt::format("rank {}: {}", options_.replicator.self, place());
   if (!waits_for_ || running_ || phase_ != RunPhase::kTraining) return text;
   const BlockId block = *waits_for_;
-  const auto step = next_step();
-  if (!step) return text;
-  const TableLevel allowed = permission(*step);
-  const SweepClock needs =
-      need(*step) - (allowed.level == Level::kBounded ? std::min(allowed.max_lag, need(*step)) : 0);
+  const TableLevel allowed = permission(waiting_, block);
+  if (takes_turns(allowed.level)) {
+    return text + fmt::format("; waits for block {}, which rank {} writes next", block, replicator_.next_writer(block));
+  }
+  const SweepClock needs = lag_of(need(waiting_), allowed.level == Level::kBounded ? allowed.max_lag : 0);
   const SweepClock clock = replicator_.clock(block);
   return text + fmt::format("; waits for block {} of rank {} (at sweep {}, needs {})", block, replicator_.owner(block),
                             clock, clock < needs ? std::to_string(needs) : "a second copy");

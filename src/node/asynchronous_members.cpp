@@ -40,6 +40,10 @@ void AsynchronousNode::membership(const Membership& record, AsynchronousEffects&
 
 /// Ranks that add begin at different blocks, so that few of them write to one at a time.
 void AsynchronousNode::choose_first_block() {
+  if (options_.is_adding && options_.replicator.has_turns) {
+    first_ = replicator_.first_turn();
+    return;
+  }
   std::vector<BlockId> added_to;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (options_.is_adding && blocks_[b].has_many_writers) added_to.push_back(b);
@@ -59,6 +63,11 @@ void AsynchronousNode::pause(bool is_paused, AsynchronousEffects& out) {
   go_on(out);
 }
 
+void AsynchronousNode::lease_changed(bool is_valid, AsynchronousEffects& out) {
+  replicator_.lease_changed(is_valid, out.replica);
+  go_on(out);
+}
+
 bool AsynchronousNode::may_leave() const noexcept {
   return is_leaving() && !running_ && is_of_all([](const Standing& member) { return member.is_backed_up; }) &&
          replicator_.is_drained();
@@ -69,7 +78,7 @@ void AsynchronousNode::follow_change(AsynchronousEffects& out) {
   follow_ownership(out);
   if (!in_place_at_) {
     has_all_to_read_ = has_all_to_read_ || holds_what_steps_read();
-    if (!running_ && !is_paused_) recover(out);
+    if (!running_ && !is_paused_ && replicator_.has_lease()) recover(out);
     if (!has_all_to_read_) return;
     for (BlockId b = 0; b < blocks_.size(); ++b) {
       if (replicator_.is_taking_over(b)) return;
@@ -85,31 +94,39 @@ void AsynchronousNode::follow_change(AsynchronousEffects& out) {
   if (is_backed_up || has_caught_up) report(out);
 }
 
-/// Between steps: users that have a new owner go as they are, amid their sweep; blocks that have come get their turn.
+/// Between steps: users that have a new owner go as they are, amid their sweep.
 void AsynchronousNode::follow_ownership(AsynchronousEffects& out) {
-  if (running_ || followed_at_ == replicator_.ownership_changes()) return;
+  if (running_ || !replicator_.has_lease() || followed_at_ == replicator_.ownership_changes()) return;
   followed_at_ = replicator_.ownership_changes();
   for (BlockId b = 0; b < blocks_.size(); ++b) {
-    if (!replicator_.owns(b)) {
-      shifts_[b].reset();
-      if (replicator_.is_at_work(b)) replicator_.published(b, replicator_.clock(b), Level::kEventual, out.replica);
-    } else if (!options_.is_adding) {
-      if (sweep_ == 0) sweep_ = due(b);
-      // It may also have been away and come back during one step.
-      const bool is_in_turn = shifts_[b] && (turn(b) == sweep_ || turn(b) == sweep_ + 1);
-      if (!is_in_turn) shifts_[b] = std::int64_t{sweep_} - due(b);
-    }
+    if (replicator_.owns(b)) continue;
+    shifts_[b] = 0;
+    if (replicator_.is_at_work(b)) replicator_.published(b, replicator_.clock(b), Level::kEventual, out.replica);
   }
 }
 
 bool AsynchronousNode::is_unbounded() const noexcept {
-  const auto is_eventual = [](const TableLevel& table) { return table.level == Level::kEventual; };
-  return levels_.size() == 1 && !hold_ && std::ranges::all_of(levels_.front().tables, is_eventual);
+  const auto is_eventual = [&](Side table) { return level_of_reads(setting(), table).level == Level::kEventual; };
+  if (!options_.is_adding) return is_eventual(Side::kItems) && is_eventual(Side::kUsers);
+  // A hot block's clock is that of its slowest writer.
+  const auto binds_writers = [](const ReplicatedBlock& block) { return block.max_lag && block.has_many_writers; };
+  return is_eventual(Side::kItems) && !takes_turns(Level::kEventual) && std::ranges::none_of(blocks_, binds_writers);
+}
+
+/// Blocks that have come get their turn in this rank's sweeps; but not before they are past the last change, since
+/// ranks that are still under the setting before it may wait for them.
+void AsynchronousNode::align_turns() {
+  const SweepClock first = history_.last().first;
+  if (options_.is_adding || round_ <= first || !is_unbounded()) return;
+  for (BlockId b = 0; b < blocks_.size(); ++b) {
+    if (!replicator_.owns(b) || due(b) <= first) continue;
+    if (turn(b) != round_ && turn(b) != round_ + 1) shifts_[b] = std::int64_t{round_} - due(b);
+  }
 }
 
 SweepClock AsynchronousNode::turn(BlockId block) const noexcept {
-  const std::int64_t shift = shifts_[block].value_or(0);
-  return shift != 0 && is_unbounded() ? static_cast<SweepClock>(due(block) + shift) : due(block);
+  const SweepClock sweep = due(block);
+  return sweep > history_.last().first ? static_cast<SweepClock>(sweep + shifts_[block]) : sweep;
 }
 
 bool AsynchronousNode::holds_what_steps_read() const noexcept {
@@ -128,7 +145,7 @@ bool AsynchronousNode::are_orphans_trained() const noexcept {
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (!record_.places[b].was_orphaned || blocks_[b].has_many_writers || !replicator_.owns(b)) continue;
     weight += options_.weights[b];
-    done += options_.weights[b] * replicator_.clock(b);
+    done += options_.weights[b] * epoch_of(replicator_.clock(b));
   }
   // Ranks differ by some sweeps anyway, which shall not make a run longer.
   return done >= weight * (options_.epochs - options_.epochs / 10);
@@ -147,6 +164,7 @@ void AsynchronousNode::recover(AsynchronousEffects& out) {
   if (!blocks_[step.blocks.front()].is_read_by_all) {
     if (!has_all_to_read_) return;
     step.clock = written_to_all();
+    step.skipped = step.clock - epoch_of(step.clock);
   }
   for (const BlockId b : std::exchange(step.blocks, {})) {
     // A current copy would be no better than one that lacks a single sweep.
@@ -165,6 +183,7 @@ void AsynchronousNode::recover(AsynchronousEffects& out) {
 void AsynchronousNode::recovery_finished(std::span<const SweepClock> clocks, AsynchronousEffects& out) {
   const BlockStep step = std::exchange(running_, std::nullopt).value_or(BlockStep{});
   CONCERTO_CHECK(step.is_recovery && clocks.size() == step.blocks.size(), "a recovery finished that was not begun");
+  CONCERTO_CHECK(replicator_.has_lease(), "results wait for the lease");
   ++progress_;
   for (std::size_t i = 0; i < clocks.size(); ++i) {
     if (replicator_.lacks_copy(step.blocks[i])) replicator_.recovered(step.blocks[i], clocks[i], out.replica);

@@ -1,8 +1,11 @@
 // From rosters to records (see block_owners.hpp).
 #include "concerto/node/block_owners.hpp"
 
+#include <algorithm>
 #include <cstddef>
 #include <utility>
+
+#include "concerto/node/lease_messages.hpp"
 
 namespace concerto {
 namespace {
@@ -11,6 +14,10 @@ std::vector<Incarnation> lives_by_rank(const Roster& roster, std::size_t capacit
   std::vector<Incarnation> lives(capacity);
   for (const RosterMember& member : roster.members) lives.at(member.rank) = member.incarnation;
   return lives;
+}
+
+std::uint32_t moved_blocks(const Membership& record) {
+  return static_cast<std::uint32_t>(std::ranges::count(record.places, record.epoch, &BlockPlace::term));
 }
 
 }  // namespace
@@ -32,6 +39,12 @@ BlockOwners::BlockOwners(std::vector<PlacedTable> tables, Rank capacity, const R
       record_(balanced_membership(tables_, founders_)) {}
 
 std::optional<std::uint32_t> BlockOwners::follow(const Roster& roster) {
+  if (roster.change == RosterChange::kLeased) {
+    const auto order = parse_lease_order(roster.order);
+    if (!order) return std::nullopt;
+    record_ = leased_membership(record_, tables_, order->moves);
+    return moved_blocks(record_);
+  }
   std::vector<Incarnation> lives = lives_by_rank(roster, founders_.size());
   std::vector<Rank> leaving;
   for (const RosterMember& member : roster.members) {
@@ -40,9 +53,7 @@ std::optional<std::uint32_t> BlockOwners::follow(const Roster& roster) {
   if (lives == record_.members && leaving == asked_to_leave_) return std::nullopt;
   asked_to_leave_ = leaving;
   record_ = rebalanced_membership(record_, tables_, std::move(lives), std::move(leaving));
-  std::uint32_t moved = 0;
-  for (const BlockPlace& place : record_.places) moved += place.term == record_.epoch ? 1 : 0;
-  return moved;
+  return moved_blocks(record_);
 }
 
 }  // namespace concerto

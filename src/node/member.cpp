@@ -96,7 +96,8 @@ void Member::absorb() {
 
 void Member::enter(const Roster& next) {
   const auto [rank, life] = options_.self;
-  entered_at_ = monitor_.awake();
+  offer_.reset();
+  if (!is_order(next.change)) entered_at_ = monitor_.awake();
   if (!next.has(rank, life)) {
     if (!has_joined_) return;
     const bool has_left = next.change == RosterChange::kLeft;
@@ -110,6 +111,7 @@ void Member::enter(const Roster& next) {
   has_joined_ = true;
   next_beat_ = now_;
   reconnections_ = next.change == RosterChange::kReconnected ? reconnections_ + 1 : 0;
+  if (next.change == RosterChange::kJoined) epochs_since_join_ = 0;
   if (next.change == RosterChange::kRolledBack) furthest_epoch_ = 0;
   if (next.formed == next.epoch) {
     collective_.reset();
@@ -268,6 +270,8 @@ std::optional<StoreCall> Member::choose_call() {
     if (!next) next = own_change();
     if (!next) call = update_suspicions();
     if (const auto& request = records_.request(); !next && !call && request && is_first()) call = serve(*request);
+    if (!next && !call) call = answer_level_request();
+    if (!next && !call) next = offer_;  // last: orders may come one after another
   }
   if (!failure_) return next ? propose(*next) : call;
   std::string key = run_keys::failure_of(options_.self.rank, options_.self.incarnation);
@@ -301,6 +305,7 @@ void Member::report(const Heartbeat& heartbeat, std::string place) {
   if (!place.empty()) place_ = std::move(place);
   if (heartbeat.epoch <= furthest_epoch_) return;
   furthest_epoch_ = heartbeat.epoch;
+  ++epochs_since_join_;
   reconnections_ = 0;
 }
 

@@ -1,4 +1,4 @@
-// Changes of the roster that somebody asks for: the next stage, joining, leaving, going back to a snapshot.
+// Changes of the roster that somebody asks for: the next stage, joining, leaving, going back to a snapshot, orders.
 #include <algorithm>
 #include <chrono>
 #include <utility>
@@ -27,11 +27,12 @@ std::size_t count_staying(const Roster& roster) {
 Roster Member::successor(RosterChange change, RankLife subject, std::string evidence) const {
   Roster next = roster();
   ++next.epoch;
-  if (change != RosterChange::kAdvanced) next.formed = next.epoch;
+  if (change != RosterChange::kAdvanced && !is_order(change)) next.formed = next.epoch;
   next.change = change;
   next.subject = {subject.rank, subject.incarnation, change == RosterChange::kLeaving};
   next.evidence = std::move(evidence);
   next.took = Tick{0};
+  next.order.clear();
   const auto place = std::ranges::lower_bound(next.members, subject.rank, {}, &RosterMember::rank);
   if (change == RosterChange::kJoined) {
     next.members.insert(place, next.subject);
@@ -80,9 +81,11 @@ std::optional<StoreCall> Member::try_to_join() {
   });
   const bool hears_all = unheard == monitor_.peers().end() || planted(NodeBug::kJoinUnheard);
   if (hears_all && !roster().index_of(rank)) {
+    entered_at_ = monitor_.awake();  // however long the run keeps it waiting
     if (std::optional<StoreCall> call = update_suspicions()) return call;
     const bool is_open = roster().stage == RunStage::kTraining || planted(NodeBug::kJoinAtAnyStage);
-    if (!is_open || suited_epoch_ != roster().epoch || is_anybody_missed()) return std::nullopt;
+    const bool is_suited = suited_epoch_ >= (is_order(roster().change) ? roster().formed : roster().epoch);
+    if (!is_open || !is_suited || is_anybody_missed()) return std::nullopt;
     return propose(successor(RosterChange::kJoined, options_.self));
   }
   const Tick waited = since(entered_at_);
@@ -124,6 +127,36 @@ std::optional<StoreCall> Member::serve(const OperatorRequest& request) const {
   next.stage = RunStage::kStarting;
   next.snapshot = request.snapshot;
   return propose(next);
+}
+
+void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
+  if (offer_ || after != roster().epoch || roster().stage != RunStage::kTraining) return;
+  offer_ = successor(change, {}, std::move(evidence));
+  offer_->order = std::move(order);
+}
+
+std::optional<OperatorRequest> Member::level_to_set() const {
+  const std::optional<OperatorRequest>& request = records_.level_request();
+  if (!request || request->name == answered_request_ || !options_.level_refusal.empty()) return std::nullopt;
+  return roster().stage == RunStage::kTraining ? request : std::nullopt;
+}
+
+void Member::answer(std::string name, std::string words) {
+  answered_request_ = std::move(name);
+  answer_ = std::move(words);
+}
+
+std::optional<StoreCall> Member::answer_level_request() const {
+  const std::optional<OperatorRequest>& request = records_.level_request();
+  if (!request) return std::nullopt;
+  std::string words;
+  if (request->name == answered_request_) {
+    words = answer_;
+  } else if (is_first()) {
+    words = roster().stage > RunStage::kTraining ? "training is over" : options_.level_refusal;
+  }
+  if (words.empty()) return std::nullopt;
+  return StoreCall{StoreCall::Kind::kCreate, run_keys::answer(request->name), std::move(words)};
 }
 
 std::string Member::refuse_leave(RankLife leaver) const {

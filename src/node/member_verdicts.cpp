@@ -17,6 +17,8 @@ namespace {
 /// In units of `dead_after`, from the suspicion on.
 constexpr int kLoneObserverPatience = 5;
 constexpr std::uint32_t kMostReconnections = 3;
+/// So many may begin before anything was exchanged with it.
+constexpr std::uint32_t kEpochsThatProveAJoiner = 2;
 /// For another's word on a failed collective.
 constexpr Tick kExplainedWithin{1'000};
 
@@ -191,12 +193,14 @@ std::optional<Roster> Member::judge_collective(const FailedCollective& failed) {
   const bool is_clear = !is_anybody_missed() || waited > (kLoneObserverPatience + 1) * times().dead_after;
   if (waited < kExplainedWithin || !all_answer || !is_clear) return std::nullopt;
 
-  const bool is_joiner_barred = roster().change == RosterChange::kJoined && kind == FailureKind::kUnreachable;
+  const bool is_join_recent = epochs_since_join_ <= kEpochsThatProveAJoiner;
+  const bool is_joiner_barred =
+      is_join_recent && roster().change == RosterChange::kJoined && kind == FailureKind::kUnreachable;
   if ((reconnections_ < kMostReconnections || planted(NodeBug::kReconnectForever)) && !is_joiner_barred) {
     return successor(RosterChange::kReconnected, {}, failed.failure.message);
   }
   const Roster& before = records_.rosters()[roster().epoch - 1 - reconnections_];
-  if (before.change == RosterChange::kJoined) {
+  if (is_join_recent && before.change == RosterChange::kJoined) {
     return expel({before.subject.rank, before.subject.incarnation}, "cut off",
                  "exchanges fail since it has joined: " + failed.failure.message, waited);
   }

@@ -8,6 +8,8 @@
 
 #include <fmt/format.h>
 
+#include "concerto/node/dial.hpp"
+
 #include "field_reader.hpp"
 
 namespace concerto {
@@ -26,7 +28,7 @@ RosterMember read_member(FieldReader& fields) {
 bool is_well_formed(const Roster& roster) {
   const auto& members = roster.members;
   return roster.formed >= 1 && roster.formed <= roster.epoch && roster.stage <= RunStage::kDone &&
-         roster.change <= RosterChange::kRolledBack && roster.took.count() >= 0 && !members.empty() &&
+         roster.change <= RosterChange::kLeased && roster.took.count() >= 0 && !members.empty() &&
          members.back().rank != kNoRank &&
          std::ranges::adjacent_find(members, std::greater_equal{}, &RosterMember::rank) == members.end();
 }
@@ -61,7 +63,8 @@ std::string_view to_string(RunStage stage) noexcept {
 }
 
 std::string_view to_string(RosterChange change) noexcept {
-  constexpr std::array kNames{"founded", "advanced", "lost", "joined", "leaving", "left", "reconnected", "rolled_back"};
+  constexpr std::array kNames{"founded", "advanced",    "lost",        "joined", "leaving",
+                              "left",    "reconnected", "rolled_back", "dialed", "leased"};
   return kNames[static_cast<std::size_t>(change)];
 }
 
@@ -87,8 +90,22 @@ std::string describe(const Roster& roster) {
       return fmt::format("all ranks live, and connect anew: {}", roster.evidence);
     case RosterChange::kRolledBack:
       return fmt::format("rolled back to {}", snapshot_in_words(roster.snapshot));
+    case RosterChange::kDialed: {
+      const DialChange change = parse_dial_change(roster.order).value_or(DialChange{});
+      return fmt::format("level is {} from sweep {}: {}", describe(change.wish.setting), change.counted_sweep(),
+                         roster.evidence);
+    }
+    case RosterChange::kLeased:
+      return "leases: " + roster.evidence;
   }
   return {};
+}
+
+std::string granted_request(const Roster& roster) {
+  if (roster.change == RosterChange::kDialed)
+    return parse_dial_change(roster.order).value_or(DialChange{}).wish.request;
+  const bool is_asked_for = roster.change == RosterChange::kLeaving || roster.change == RosterChange::kRolledBack;
+  return is_asked_for ? roster.evidence : "";
 }
 
 std::string encode_roster(const Roster& roster) {
@@ -100,6 +117,7 @@ std::string encode_roster(const Roster& roster) {
   for (const std::string* text : {&roster.evidence, &roster.snapshot, &roster.note}) {
     bytes += fmt::format("{} {}", text->size(), *text);
   }
+  if (is_order(roster.change)) bytes += fmt::format("{} {}", roster.order.size(), roster.order);
   return bytes;
 }
 
@@ -116,6 +134,8 @@ std::optional<Roster> parse_roster(std::string_view bytes) {
     roster.members.push_back(read_member(fields));
   roster.subject = read_member(fields);
   for (std::string* text : {&roster.evidence, &roster.snapshot, &roster.note}) *text = fields.text();
+  if (is_order(roster.change)) roster.order = fields.text();
+  if (roster.change == RosterChange::kDialed && !parse_dial_change(roster.order)) return std::nullopt;
   if (!is_well_formed(roster) || encode_roster(roster) != bytes) return std::nullopt;
   return roster;
 }

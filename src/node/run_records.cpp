@@ -27,7 +27,8 @@ FieldReader fields_after(std::string_view prefix, std::string_view text, char se
 
 OperatorRequest read_request(const StoreEntry& entry) {
   return {entry.key.substr(run_keys::kRequests.size()), read_life(fields_after("leave ", entry.value, ' ')),
-          std::string(fields_after("rollback ", entry.value).rest())};
+          std::string(fields_after("rollback ", entry.value).rest()),
+          std::string(fields_after("level ", entry.value).rest())};
 }
 
 }  // namespace
@@ -75,6 +76,7 @@ void RunRecords::keep(StoreEntry entry) {
 
 void RunRecords::append(Roster roster) {
   for (const RosterMember& member : roster.members) latest_lives_[member.rank] = member.incarnation;
+  if (std::string name = granted_request(roster); !name.empty()) granted_.insert(std::move(name));
   rosters_.push_back(std::move(roster));
 }
 
@@ -107,14 +109,16 @@ void RunRecords::index() {
   deaths_.clear();
   applicants_.clear();
   const StoreEntry* oldest = nullptr;
+  const StoreEntry* oldest_for_level = nullptr;
   for (const auto& [key, entry] : entries_) {
     if (key.starts_with(run_keys::kSuspicions)) {
       FieldReader fields = fields_after(run_keys::kSuspicions, key);
       const auto observer = fields.number<Rank>();
       if (const auto suspect = read_life(fields)) accusations_.push_back({observer, *suspect});
     } else if (key.starts_with(run_keys::kRequests)) {
-      const bool is_older = oldest == nullptr || entry.modified < oldest->modified;
-      if (is_older && !is_answered(key.substr(run_keys::kRequests.size()))) oldest = &entry;
+      const StoreEntry*& first = read_request(entry).level.empty() ? oldest : oldest_for_level;
+      const bool is_older = first == nullptr || entry.modified < first->modified;
+      if (is_older && !is_answered(key.substr(run_keys::kRequests.size()))) first = &entry;
     } else if (auto dead = read_life(fields_after(run_keys::kDeaths, key))) {
       if (planted(NodeBug::kDeathOfAnyLife)) dead->incarnation = latest_life(dead->rank);
       if (is_member(*dead)) deaths_.push_back(*dead);
@@ -124,6 +128,8 @@ void RunRecords::index() {
   }
   request_.reset();
   if (oldest != nullptr) request_ = read_request(*oldest);
+  level_request_.reset();
+  if (oldest_for_level != nullptr) level_request_ = read_request(*oldest_for_level);
 }
 
 void RunRecords::index_applicant(RankLife life) {
@@ -139,8 +145,7 @@ bool RunRecords::is_member(RankLife life) const {
 }
 
 bool RunRecords::is_answered(std::string_view name) const {
-  const bool is_granted = std::ranges::any_of(rosters_, [&](const Roster& roster) { return roster.evidence == name; });
-  return (is_granted && !planted(NodeBug::kGrantAgain)) || entries_.contains(run_keys::answer(name));
+  return (granted_.contains(name) && !planted(NodeBug::kGrantAgain)) || entries_.contains(run_keys::answer(name));
 }
 
 const std::string* RunRecords::value(std::string_view key) const {

@@ -36,15 +36,23 @@ SweepClock Replicator::Impl::clock_of_newcomers(BlockId block) const noexcept {
 }
 
 void Replicator::Impl::enroll_newcomers(BlockId block, ReplicaEffects& out) {
-  if (!blocks_[block].what.has_many_writers) return;
+  if (!blocks_[block].what.has_many_writers || !has_lease_) return;
+  retire_former_writers(block, out);
   for (Rank w = 0; w < options_.ranks; ++w) {
     if (!is_member(w) || is_enrolled(block, w)) continue;
+    const Rank writing = options_.has_turns ? next_writer(block) : kNoRank;
     entry(block, w) = {peers_[w].member, 0, std::max(entry(block, w).clock, clock_of_newcomers(block))};
-    ++blocks_[block].version.serial;
-    report(ReplicaEffectKind::kEnrolled, w, block, out);
-    out.list.back().message.writer = entry(block, w);
-    put_to_holders(block);
+    const bool takes_turn_away = writing != kNoRank && writing != w && next_writer(block) == w;
+    if (takes_turn_away && !planted(LeaseBug::kEnrollAhead)) entry(block, w).clock = entry(block, writing).clock + 1;
+    publish_writer(block, w, out);
   }
+}
+
+void Replicator::Impl::publish_writer(BlockId block, Rank writer, ReplicaEffects& out) {
+  ++blocks_[block].version.serial;
+  report(ReplicaEffectKind::kEnrolled, writer, block, out);
+  out.list.back().message.writer = entry(block, writer);
+  put_to_holders(block);
 }
 
 void Replicator::Impl::answer_held_fences(BlockId block) {

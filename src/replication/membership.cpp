@@ -148,4 +148,23 @@ Membership rebalanced_membership(const Membership& before, std::span<const Place
   return record;
 }
 
+Membership leased_membership(const Membership& before, std::span<const PlacedTable> tables,
+                             std::span<const LeaseMove> moves) {
+  Membership record = before;
+  ++record.epoch;
+  const std::vector<Incarnation> staying = staying_lives(record);
+  for (const LeaseMove& move : moves) {
+    if (move.block >= record.places.size() || move.to >= staying.size() || staying[move.to] == 0) continue;
+    BlockPlace& place = record.places[move.block];
+    if (place.owner == move.to) continue;
+    place.owner = move.to;
+    if (!planted(LeaseBug::kLeaseInSameTerm)) place.term = record.epoch;
+    auto table = tables.begin();
+    std::size_t index = move.block;
+    for (; index >= table->blocks.size(); ++table) index -= table->blocks.size();
+    choose_backups(table->blocks[index], table->copies, staying, place);
+  }
+  return record;
+}
+
 }  // namespace concerto

@@ -17,11 +17,15 @@ void Replicator::Impl::report(ReplicaEffectKind kind, Rank peer, BlockId block, 
 
 void Replicator::Impl::put_to_others(BlockId block) {
   for_each_other_member([&](Rank r) {
-    if (is_holder(r, block)) mark(r, block, kPutBit);
+    if (is_put_due(r, block)) mark(r, block, kPutBit);
   });
 }
 
-void Replicator::Impl::put_to_holders(BlockId block) {
+void Replicator::Impl::put_to_holders(BlockId block, bool is_written_in_turn) {
+  const bool defers = is_written_in_turn && can_defer_puts(block);
+  blocks_[block].next_writer = defers ? next_writer(block) : kNoRank;
+  blocks_[block].deferred_at = ticks_;
+  has_deferred_puts_ |= defers;
   store(block);
   put_to_others(block);
   if (blocks_[block].successor == kNoRank) advance_stable(block, blocks_[block].version);
@@ -54,13 +58,14 @@ void Replicator::Impl::merge(ReplicaEffectKind kind, BlockId block, Rank writer,
   const SweepClock clock = std::max(entry(block, writer).clock, delta.clock);
   entry(block, writer) = {delta.incarnation, delta.sequence, clock};
   const std::uint64_t seen = from.term == b.version.term ? std::min(from.serial, b.version.serial) : 0;
-  const std::uint64_t unseen = b.version.serial - seen;
+  const bool is_in_turn = from.term == kAllVersions.term;
+  const std::uint64_t unseen = is_in_turn ? 0 : b.version.serial - seen;
   ++b.version.serial;
   merged_at(block, writer) = b.version.serial;
   report(kind, writer, block, out);
   out.list.back().message.writer = delta;
   out.list.back().unseen = static_cast<std::uint32_t>(unseen);
-  put_to_holders(block);
+  put_to_holders(block, is_in_turn);
 }
 
 void Replicator::Impl::on_delta(Rank peer, const ReplicaMessage& message, ReplicaEffects& out) {
@@ -71,6 +76,7 @@ void Replicator::Impl::on_delta(Rank peer, const ReplicaMessage& message, Replic
   const FrontierEntry& delta = message.writer;
   const bool is_member_life = delta.incarnation == peers_[peer].member || planted(Bug::kIgnoreIncarnation);
   if (!owns || !b.what.has_many_writers || message.term != b.term || !is_member_life) return;
+  if (!has_lease_ && !planted(LeaseBug::kMergeWithoutLease)) return;
   const FrontierEntry& known = entry(message.block, peer);
   const bool is_same_life = known.incarnation == delta.incarnation;
   const std::uint64_t last = is_same_life ? known.sequence : 0;
@@ -87,7 +93,7 @@ void Replicator::Impl::on_replica(Rank peer, const ReplicaMessage& message) {
   const BlockId block = message.block;
   Block& b = blocks_[block];
   PeerBlock& pb = at(peer, block);
-  if (message.version < b.version && is_holder(peer, block) && is_member(peer)) {
+  if (message.version < b.version && is_put_due(peer, block) && is_member(peer)) {
     mark(peer, block, kPutBit);
   }
   if (peer == b.successor || planted(Bug::kAckOfAnyHolder)) advance_stable(block, pb.acked);
@@ -134,6 +140,7 @@ void Replicator::Impl::compare_digests(std::uint32_t blocks, ReplicaEffects& out
     at(owner, block).answers |= kDigest;
     mark(owner, block, kStatusBit);
   }
+  put_deferred(ticks_++, out);
   flush(out);
 }
 

@@ -1,6 +1,6 @@
 // What is sent to whom, when. For each peer two queues of blocks: of small messages, which always may be sent, and of
 // states and deltas, for which there is a window. A queue holds what is to be said about, not what to say: that is made
-// up when a block's turn comes.
+// up when a block's turn comes. Hot blocks have a third queue, which shares the window.
 #include "replicator_impl.hpp"
 
 namespace concerto {
@@ -23,7 +23,8 @@ void Replicator::Impl::queue_if_waiting(Rank peer, BlockId block) {
   if (sendable != 0 && pb.is_queued_data && planted(Bug::kAppendToQueue)) p.data.move_to_end(block);
   if (sendable != 0 && !pb.is_queued_data) {
     pb.is_queued_data = true;
-    p.data.push(block);
+    // Under strong all blocks are waited for, and their order counts.
+    (blocks_[block].what.is_hot && !blocks_[block].is_stored_first ? p.hot : p.data).push(block);
   }
   if (!p.is_touched) {
     p.is_touched = true;
@@ -51,14 +52,32 @@ void Replicator::Impl::pump(Rank peer, ReplicaEffects& out) {
     pb.pending &= static_cast<std::uint8_t>(~kControlBits);
     send_control(peer, block, bits, out);
   }
-  while (!p.data.is_empty()) {
-    const BlockId block = p.data.front();
+  while (!p.data.is_empty() || !p.hot.is_empty()) {
+    Ring& queue = next_queue(p);
+    const BlockId block = queue.front();
     const std::uint64_t bytes = blocks_[block].what.bytes;
     if (p.in_flight_bytes > 0 && p.in_flight_bytes + bytes > options_.window_bytes) break;
-    p.data.pop();
+    queue.pop();
+    p.hot_lead = &queue == &p.hot ? p.hot_lead + bytes : p.hot_lead - std::min(p.hot_lead, bytes);
+    if (p.data.is_empty()) p.hot_lead = 0;
     at(peer, block).is_queued_data = false;
     send_data(peer, block, out);
   }
+}
+
+Replicator::Impl::Ring& Replicator::Impl::next_queue(Peer& peer) const noexcept {
+  // All hot blocks may pass at once; then the others get as many bytes.
+  const bool is_hot_next = peer.data.is_empty() || (!peer.hot.is_empty() && peer.hot_lead < hot_bytes_);
+  return is_hot_next ? peer.hot : peer.data;
+}
+
+bool Replicator::Impl::is_on_its_way(BlockId block) const noexcept {
+  if (!options_.has_ordered_links || options_.has_disk || !blocks_[block].what.is_read_by_all) return false;
+  for (Rank r = 0; r < options_.ranks; ++r) {
+    if (r == options_.self || !is_member(r) || at(r, block).acked >= blocks_[block].version) continue;
+    if (at(r, block).sent < blocks_[block].version || peers_[r].connected == 0) return false;
+  }
+  return true;
 }
 
 void Replicator::Impl::send_control(Rank peer, BlockId block, std::uint8_t bits, ReplicaEffects& out) {
@@ -121,7 +140,7 @@ void Replicator::Impl::send_status(Rank peer, BlockId block, ReplicaEffects& out
   pb.answers &= holds_fence && !planted(Bug::kForgetHeldFence) ? kAnswersFence : std::uint8_t{0};
   message.served = b.served;
   // Deltas are taken only of the life that is in the run, so to another this rank is no owner yet.
-  message.is_owner = b.role == Role::kOwner && peers_[peer].member == peers_[peer].connected;
+  message.is_owner = b.role == Role::kOwner && has_lease_ && peers_[peer].member == peers_[peer].connected;
   message.term = b.term;
   message.version = b.version;
   message.writer = entry(block, peer);
@@ -147,6 +166,7 @@ bool Replicator::Impl::send_state_of(Rank peer, BlockId block, ReplicaMessageKin
   if (is_to_disk) out.list.back().kind = ReplicaEffectKind::kStore;
   message.is_forced = is_put && pb.is_forced;
   pb.is_forced = false;
+  if (is_put) pb.sent = b.version;
   message.term = b.term;
   message.version = b.version;
   message.clock = b.clock;
@@ -190,6 +210,7 @@ void Replicator::Impl::meet_life(Rank peer, Incarnation incarnation) {
   }
   p.control.clear();
   p.data.clear();
+  p.hot.clear();
   p.in_flight_bytes = 0;
 }
 

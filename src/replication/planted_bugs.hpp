@@ -53,4 +53,19 @@ enum class Bug : std::uint8_t {
   kCount
 };
 
+/// Those that only runs with leases or turns can show.
+enum class LeaseBug : std::uint8_t {
+  kNone,
+  kFinishWithoutLease,    ///< a step that began under a lease is published after it has run out
+  kMergeWithoutLease,     ///< an owner goes on merging deltas
+  kTakeOverWithoutLease,  ///< a take-over ends without a lease
+  kForgetRenewal,         ///< what waited for the lease is not taken up again
+  kLeaseInSameTerm,       ///< a lease moves without a new term
+  kKeepTurn,              ///< a rank writes again before the state shows its last contribution
+  kEnrollAhead,           ///< a newcomer is put before the rank that has the turn
+  kNeverRetire,           ///< the turn waits for a rank that is gone
+  kMergeTurnInPart,       ///< versions with the same bytes count as contributions that a writer has not seen
+  kStepsOfAnyLength,      ///< ranks wait for so many turns at once that they wait for each other
+};
+
 }  // namespace concerto

@@ -1,6 +1,7 @@
 // The contract's calls, membership and connections.
 #include <algorithm>
 #include <limits>
+#include <tuple>
 
 #include "replicator_impl.hpp"
 
@@ -8,19 +9,27 @@ namespace concerto {
 
 Replicator::Impl::Impl(const ReplicatorOptions& options, std::span<const ReplicatedBlock> blocks)
     : options_(options),
+      turns_(options.founders,
+             static_cast<std::uint32_t>(std::ranges::count_if(blocks, &ReplicatedBlock::has_many_writers))),
       blocks_(blocks.size()),
       frontier_(blocks.size() * options.ranks),
       merged_at_(blocks.size() * options.ranks),
       peer_blocks_(blocks.size() * options.ranks) {
   CONCERTO_CHECK(options.self < options.ranks && options.incarnation != 0, "a rank of a run, in one of its lives");
   CONCERTO_CHECK(options.founders.empty() || options.founders.size() == options.ranks, "founders are by rank");
+  CONCERTO_CHECK(!options.has_turns || !options.founders.empty(), "turns begin with founders");
+  std::uint32_t places = 0;
   for (std::size_t b = 0; b < blocks.size(); ++b) {
     CONCERTO_CHECK(!blocks[b].has_many_writers || blocks[b].is_read_by_all, "writers hold replicas");
     blocks_[b].what = blocks[b];
     blocks_[b].version = first_version(options.self, options.incarnation);
+    if (blocks[b].has_many_writers) blocks_[b].place = places++;
+    if (blocks[b].is_hot) hot_bytes_ += blocks[b].bytes;
+    has_own_lags_ |= blocks[b].max_lag.has_value();
   }
+  const auto hot_blocks = static_cast<std::size_t>(std::ranges::count_if(blocks, &ReplicatedBlock::is_hot));
   peers_.reserve(options.ranks);
-  for (Rank r = 0; r < options.ranks; ++r) peers_.emplace_back(blocks.size());
+  for (Rank r = 0; r < options.ranks; ++r) peers_.emplace_back(blocks.size(), hot_blocks);
   touched_.reserve(options.ranks);
   if (!options.has_disk) return;
   peers_[options.self].connected = options.incarnation;
@@ -82,6 +91,11 @@ void Replicator::Impl::connected(Rank peer, Incarnation incarnation, ReplicaEffe
   peers_[peer].connected = incarnation;
   meet_life(peer, incarnation);
   greet(peer);
+  if (options_.has_ordered_links) {
+    // What was lost goes again before what has been computed from it.
+    peers_[peer].data.sort_by(
+        [&](BlockId b) { return std::tuple(blocks_[b].clock, blocks_[b].what.table == Side::kUsers, b); });
+  }
   flush(out);
 }
 
@@ -150,11 +164,13 @@ SweepClock Replicator::Impl::clock(BlockId b) const noexcept {
 
 bool Replicator::Impl::may_read(BlockId b, SweepClock need, TableLevel level) const noexcept {
   if (planted(Bug::kLagOffByOne)) ++level.max_lag;
+  const Block& block = blocks_[b];
+  if (block.what.max_lag && lag_of(need, clock(b)) > *block.what.max_lag) return false;
   if (level.level == Level::kEventual) return true;
   // What is computed from a block that nobody else has yet would outlive it: the serial schedule could not be resumed.
-  const Block& block = blocks_[b];
   const bool has_second_copy = block.successor != kNoRank || options_.has_disk;
-  if (level.level == Level::kStrong && block.role == Role::kOwner && has_second_copy && block.stable < block.version) {
+  if (level.level == Level::kStrong && block.role == Role::kOwner && has_second_copy && block.stable < block.version &&
+      !is_on_its_way(b)) {
     return false;
   }
   // Nor has anybody else the last version of what is being handed over.
@@ -164,7 +180,7 @@ bool Replicator::Impl::may_read(BlockId b, SweepClock need, TableLevel level) co
 
 std::optional<BlockId> Replicator::Impl::first_lagging(Side table, SweepClock need,
                                                        const TableLevel& level) const noexcept {
-  if (level.level == Level::kEventual) return std::nullopt;
+  if (level.level == Level::kEventual && !has_own_lags_) return std::nullopt;
   for (BlockId b = 0; b < blocks_.size(); ++b) {
     if (blocks_[b].what.table == table && blocks_[b].what.is_read_by_all && !may_read(b, need, level)) return b;
   }
@@ -208,6 +224,34 @@ void Replicator::published(BlockId block, SweepClock clock, Level level, Replica
 }
 void Replicator::reads(BlockId block) noexcept {
   impl_->reads(block);
+}
+void Replicator::reads_in_turn(BlockId block) noexcept {
+  impl_->reads(block);
+  if (!planted(LeaseBug::kMergeTurnInPart)) impl_->blocks_[block].now.version = Impl::kAllVersions;
+}
+void Replicator::put_deferred(ReplicaEffects& out) {
+  impl_->put_deferred(impl_->ticks_ + 1, out);
+}
+void Replicator::lease_changed(bool is_valid, ReplicaEffects& out) {
+  impl_->lease_changed(is_valid, out);
+}
+bool Replicator::has_lease() const noexcept {
+  return impl_->has_lease_ || planted(LeaseBug::kFinishWithoutLease);
+}
+bool Replicator::has_turn(BlockId block) const noexcept {
+  return impl_->has_turn(block);
+}
+Rank Replicator::next_writer(BlockId block) const noexcept {
+  return impl_->next_writer(block);
+}
+BlockId Replicator::first_turn() const noexcept {
+  return impl_->first_turn();
+}
+std::size_t Replicator::turn_length(std::span<const BlockId> blocks) const noexcept {
+  return impl_->turn_length(blocks);
+}
+Version Replicator::acknowledged(Rank peer, BlockId block) const noexcept {
+  return impl_->at(peer, block).acked;
 }
 void Replicator::wrote(BlockId block, SweepClock clock, ReplicaEffects& out) {
   impl_->wrote(block, clock, out);

@@ -6,17 +6,20 @@
 //   writer.cpp      deltas from writing to stable
 //   take_over.cpp   from fencing to owning
 //   hand_over.cpp   what joining and leaving add to that
+//   leases.cpp      the lease, and turns
 //   disk.cpp        what is stored, and what comes back of it
 #pragma once
 
 #include <algorithm>
 #include <cstdint>
+#include <limits>
 #include <optional>
 #include <span>
 #include <vector>
 
 #include "concerto/base/check.hpp"
 #include "concerto/replication/replicator.hpp"
+#include "concerto/replication/turns.hpp"
 
 #include "planted.hpp"
 
@@ -58,6 +61,9 @@ class Replicator::Impl {
 
   enum class Role : std::uint8_t { kHolder, kTakingOver, kOwner };
 
+  /// What a contribution in turn was computed from.
+  static constexpr Version kAllVersions{std::numeric_limits<Term>::max(), 0};
+
   /// What a step read of a block.
   struct Read {
     Version version;
@@ -90,6 +96,10 @@ class Replicator::Impl {
     Read now;          ///< the step that is under way
     Read open_from;    ///< the earliest that the open delta contains
     Read sealed_from;  ///< and the sealed one
+    // Turns.
+    std::uint32_t place = 0;        ///< among the blocks of many writers
+    Rank next_writer = kNoRank;     ///< kOwner: if any, puts to all others are deferred
+    std::uint64_t deferred_at = 0;  ///< in ticks
   };
 
   // What waits to be sent to a peer about a block, and what has been and is not answered.
@@ -110,6 +120,7 @@ class Replicator::Impl {
 
   struct PeerBlock {
     Version acked{1, 0};  ///< what it holds, as far as it has said: at first what all draw, which is never sent
+    Version sent{};       ///< the last that was put to it
     std::uint8_t pending = 0;
     std::uint8_t in_flight = 0;
     std::uint8_t answers = 0;
@@ -134,6 +145,12 @@ class Replicator::Impl {
       --size_;
     }
     void clear() noexcept { size_ = 0; }
+    template <class Key>
+    void sort_by(Key key) {
+      std::rotate(blocks_.begin(), blocks_.begin() + static_cast<std::ptrdiff_t>(head_), blocks_.end());
+      head_ = 0;
+      std::ranges::sort(std::span(blocks_).first(size_), {}, key);
+    }
     /// For a planted bug: what is newly due loses its place.
     void move_to_end(BlockId block) {
       std::vector<BlockId> kept;
@@ -151,7 +168,7 @@ class Replicator::Impl {
   };
 
   struct Peer {
-    explicit Peer(std::size_t blocks) : control(blocks), data(blocks) {}
+    Peer(std::size_t blocks, std::size_t hot_blocks) : control(blocks), data(blocks), hot(hot_blocks) {}
     Incarnation member = 0;     ///< as the record says
     Incarnation connected = 0;  ///< of who is at the other end; 0: nobody
     Incarnation known = 0;      ///< the latest life, of which the peer's blocks tell
@@ -160,6 +177,8 @@ class Replicator::Impl {
     std::uint64_t in_flight_bytes = 0;
     Ring control;
     Ring data;
+    Ring hot;
+    std::uint64_t hot_lead = 0;  ///< bytes by which hot blocks are ahead of those that they have made wait
     bool is_touched = false;
   };
 
@@ -197,6 +216,10 @@ class Replicator::Impl {
   /// Sends what may be sent to all peers that something was marked for.
   void flush(ReplicaEffects& out);
   void pump(Rank peer, ReplicaEffects& out);
+  /// The queue of states and deltas whose turn it is.
+  [[nodiscard]] Ring& next_queue(Peer& peer) const noexcept;
+  /// Has the block's version been sent to all other members, ahead of whatever follows?
+  [[nodiscard]] bool is_on_its_way(BlockId block) const noexcept;
   void answered(Rank peer, BlockId block, std::uint8_t bits);
   /// What an earlier life held and was told is nothing to a new one.
   void meet_life(Rank peer, Incarnation incarnation);
@@ -215,8 +238,12 @@ class Replicator::Impl {
     return b.what.is_read_by_all || b.successor == peer ||
            (std::ranges::find(b.further, peer) != b.further.end() && !planted(Bug::kSuccessorAlone));
   }
+  [[nodiscard]] bool is_put_due(Rank peer, BlockId block) const noexcept {
+    const Rank next = blocks_[block].next_writer;
+    return next == kNoRank ? is_holder(peer, block) : next == peer;
+  }
   /// There is a new version.
-  void put_to_holders(BlockId block);
+  void put_to_holders(BlockId block, bool is_written_in_turn = false);
   void put_to_others(BlockId block);
   /// A delta is in the state, by an effect of this kind: a new version.
   void merge(ReplicaEffectKind kind, BlockId block, Rank writer, const FrontierEntry& delta, const Version& from,
@@ -278,10 +305,25 @@ class Replicator::Impl {
   [[nodiscard]] bool is_enrolled(BlockId block, Rank member) const noexcept;
   [[nodiscard]] SweepClock clock_of_newcomers(BlockId block) const noexcept;
   void enroll_newcomers(BlockId block, ReplicaEffects& out);
+  void publish_writer(BlockId block, Rank writer, ReplicaEffects& out);
   void answer_held_fences(BlockId block);
   [[nodiscard]] bool is_outdated(const Block& block) const noexcept;
 
+  // leases.cpp
+  void lease_changed(bool is_valid, ReplicaEffects& out);
+  [[nodiscard]] Rank next_writer(BlockId block) const noexcept {
+    return turns_.next_writer(blocks_[block].place, frontier(block));
+  }
+  [[nodiscard]] bool has_turn(BlockId block) const noexcept;
+  [[nodiscard]] BlockId first_turn() const noexcept;
+  [[nodiscard]] std::size_t turn_length(std::span<const BlockId> blocks) const noexcept;
+  void retire_former_writers(BlockId block, ReplicaEffects& out);
+  [[nodiscard]] bool can_defer_puts(BlockId block) const noexcept;
+  /// Those that were deferred before this tick.
+  void put_deferred(std::uint64_t before, ReplicaEffects& out);
+
   ReplicatorOptions options_;
+  Turns turns_;
   std::vector<Block> blocks_;
   std::vector<FrontierEntry> frontier_;   ///< by block, rank
   std::vector<std::uint64_t> merged_at_;  ///< by block, rank
@@ -291,6 +333,11 @@ class Replicator::Impl {
   std::uint64_t record_ = 0;  ///< epoch of the last membership
   BlockId next_compared_ = 0;
   std::uint64_t ownership_changes_ = 0;
+  std::uint64_t ticks_ = 0;      ///< calls of compare_digests()
+  std::uint64_t hot_bytes_ = 0;  ///< of all hot blocks
+  bool has_own_lags_ = false;    ///< some block has a max_lag
+  bool has_deferred_puts_ = false;
+  bool has_lease_ = true;
   bool is_expelled_ = false;
 };
 

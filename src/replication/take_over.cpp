@@ -38,7 +38,7 @@ void Replicator::Impl::go_on_taking_over(BlockId block, ReplicaEffects& out) {
   b.lacks_copy = is_complete && best == options_.self && is_outdated(b);
   if (!is_complete || b.lacks_copy) return;
   if (best == options_.self) {
-    become_owner(block, out);
+    if (has_lease_ || planted(LeaseBug::kTakeOverWithoutLease)) become_owner(block, out);
   } else if (b.fetching_from != best) {
     b.fetching_from = best;
     mark(best, block, kFetchBit);

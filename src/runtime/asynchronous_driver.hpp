@@ -13,6 +13,7 @@
 
 #include "concerto/comm/mesh.hpp"
 #include "concerto/node/effects.hpp"
+#include "concerto/node/roster.hpp"
 #include "concerto/train/asynchronous.hpp"
 
 #include "runtime/asynchronous_epochs.hpp"
@@ -34,7 +35,7 @@ struct AsynchronousOutcome {
   double blocked_seconds = 0.0;               ///< in which the next step was not allowed yet
   std::array<std::uint64_t, 6> bytes_sent{};  ///< by ReplicaMessageKind
   DurationHistogram propagation;              ///< of what this rank owns
-  std::vector<ConsistencySample> samples;     ///< of this rank's replica, under `record`
+  std::vector<ConsistencySample> samples;     ///< of this rank's replica, since the members last changed
   Membership record;                          ///< the last
   std::vector<BlockId> current;               ///< held here, and kept up to date by their owners
   bool holds_all = false;                     ///< that steps read; a newcomer may not have got so far
@@ -48,6 +49,7 @@ struct ConsistencySampling {
 };
 
 class BlockSnapshots;
+class RunService;
 
 /// The run's members, as a driver needs them. From its thread.
 class RunMembers {
@@ -57,6 +59,8 @@ class RunMembers {
   [[nodiscard]] virtual std::shared_ptr<void> on_change(std::function<void()> wake) = 0;
   /// The newest record, valid until the next call; nullptr: training is over, for whatever reason.
   [[nodiscard]] virtual const Membership* follow() = 0;
+  /// Those of the training that follow() has passed since the last call, in order.
+  [[nodiscard]] virtual std::vector<Roster> take_rosters() { return {}; }
   /// All have settled under what follow() gave last. Training is over unless the members have changed since.
   virtual void conclude() = 0;
   /// This rank trains under that record.
@@ -67,6 +71,8 @@ class RunMembers {
   virtual void report(const Heartbeat& /*heartbeat*/, const std::string& /*place*/) {}
   virtual void lost_touch(Rank /*rank*/) {}
   virtual void miss_link(RankLife /*peer*/, Tick /*silence*/) {}
+  virtual void offer(std::uint32_t /*after*/, RosterChange, const std::string& /*evidence*/,
+                     const std::string& /*order*/) {}
   virtual void depart() {}
   virtual void give_up(const FailRun& /*why*/) {}
 };
@@ -86,6 +92,9 @@ struct AsynchronousRun {
   std::function<std::unique_ptr<Mesh>(MeshEvents)> make_mesh;
   std::string reached_at;               ///< where others connect to the mesh; empty: where it listens
   BlockSnapshots* snapshots = nullptr;  ///< nullptr: none are taken
+  std::vector<RunService*> services;    ///< told in this order
+  double seconds_before = 0.0;          ///< for which the run has trained already
+  std::uint32_t epochs_before = 0;      ///< sweep 1 is the epoch after these
 };
 
 /// Runs this rank's part until the members say that training is over, or it fails here. Blocks.

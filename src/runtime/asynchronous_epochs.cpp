@@ -6,6 +6,28 @@
 #include "concerto/train/state.hpp"
 
 namespace concerto {
+namespace {
+
+bool has_figures(const EpochRecord& record) {
+  return record.loss || !record.validation.empty();
+}
+
+}  // namespace
+
+std::vector<std::byte> encode_records(std::span<const EpochRecord> records) {
+  TrainingCourse course;
+  course.epoch = course.best_epoch = 1;
+  course.epochs.assign(records.begin(), records.end());
+  const std::string text = encode_course(course);
+  const auto bytes = std::as_bytes(std::span(text));
+  return {bytes.begin(), bytes.end()};
+}
+
+std::optional<std::vector<EpochRecord>> parse_records(std::span<const std::byte> bytes) {
+  auto course = parse_course({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
+  if (!course) return std::nullopt;
+  return std::move(course->epochs);
+}
 
 void EpochHistory::extend_to(std::uint32_t epoch) {
   for (auto last = static_cast<std::uint32_t>(records_.size()); last < epoch; ++last) {
@@ -19,24 +41,42 @@ const EpochRecord& EpochHistory::add(std::uint32_t epoch, double seconds) {
   return records_[epoch - 1];
 }
 
-std::vector<std::byte> EpochHistory::encode(std::size_t most_bytes) const {
+void EpochHistory::offer(EpochRecord record) {
+  if (record.epoch == 0 || record.epoch > records_.size() + 1) return;
+  extend_to(record.epoch);
+  EpochRecord& own = records_[record.epoch - 1];
+  if (!has_figures(own) && (has_figures(record) || own.seconds == 0.0)) own = std::move(record);
+}
+
+void EpochHistory::drop_unmeasured_after(std::uint32_t epoch) {
+  while (records_.size() > epoch && !has_figures(records_.back())) records_.pop_back();
+}
+
+TrainingCourse EpochHistory::course_at(std::uint32_t epoch) const {
   TrainingCourse course;
-  course.epoch = course.best_epoch = 1;
-  for (course.epochs = records_;; course.epochs.resize(course.epochs.size() / 2)) {
-    const std::string text = encode_course(course);
-    const auto bytes = std::as_bytes(std::span(text));
-    if (bytes.size() <= most_bytes || course.epochs.empty()) return {bytes.begin(), bytes.end()};
+  course.epoch = course.best_epoch = epoch;
+  for (const EpochRecord& record : records_) {
+    if (record.epoch > epoch) break;
+    course.epochs.push_back(record);
+    if (record.loss) course.last_loss = record.loss;
+    for (const auto& [name, score] : record.validation) {
+      if (name == stop_metric_.name) course.best_score = score;
+    }
+  }
+  return course;
+}
+
+std::vector<std::byte> EpochHistory::encode(std::size_t most_bytes) const {
+  for (std::size_t count = records_.size();; count /= 2) {
+    std::vector<std::byte> bytes = encode_records(std::span(records_).first(count));
+    if (bytes.size() <= most_bytes || count == 0) return bytes;
   }
 }
 
 bool EpochHistory::merge(std::span<const std::byte> bytes) {
-  auto course = parse_course({reinterpret_cast<const char*>(bytes.data()), bytes.size()});
-  if (!course) return false;
-  extend_to(static_cast<std::uint32_t>(course->epochs.size()));
-  for (std::size_t i = 0; i < course->epochs.size(); ++i) {
-    EpochRecord& theirs = course->epochs[i];
-    if (records_[i].seconds == 0.0 && theirs.epoch == records_[i].epoch) records_[i] = std::move(theirs);
-  }
+  auto records = parse_records(bytes);
+  if (!records) return false;
+  for (EpochRecord& record : *records) offer(std::move(record));
   return true;
 }
 

@@ -1,4 +1,4 @@
-// What travels on the mesh of the levels but strong.
+// What travels on the mesh of an asynchronous run.
 #pragma once
 
 #include <cstddef>
@@ -21,6 +21,12 @@ inline constexpr std::uint16_t kMarker = 0x5202;      ///< the number of a sampl
 inline constexpr std::uint16_t kSnapshot = 0x5203;    ///< block_snapshots.hpp
 inline constexpr std::uint16_t kEpochs = 0x5204;      ///< to a newcomer: asynchronous_epochs.hpp
 inline constexpr std::uint16_t kSignOfLife = 0x5205;  ///< a RecoveryTally
+// Each of one RunService.
+inline constexpr std::uint16_t kDial = 0x5206;
+inline constexpr std::uint16_t kEpochSums = 0x5207;
+inline constexpr std::uint16_t kSentinel = 0x5208;
+inline constexpr std::uint16_t kAuto = 0x5209;
+inline constexpr std::uint16_t kLeases = 0x520a;
 }  // namespace mesh_type
 
 [[nodiscard]] std::vector<std::byte> encode_run_message(const RunMessage& message);

@@ -2,7 +2,9 @@
 #include "runtime/asynchronous_meter.hpp"
 
 #include <algorithm>
+#include <numeric>
 #include <span>
+#include <vector>
 
 namespace concerto {
 namespace {
@@ -27,13 +29,23 @@ double AsynchronousMeter::seconds() const {
   return std::chrono::duration<double>(Clock::now() - origin_).count();
 }
 
+RunCounters AsynchronousMeter::counters() const {
+  const DurationHistogram& recent = propagation_.durations();
+  return {outcome_.compute_seconds, outcome_.blocked_seconds + (blocked_since_ ? seconds() - *blocked_since_ : 0.0),
+          std::accumulate(outcome_.bytes_sent.begin(), outcome_.bytes_sent.end(), std::uint64_t{0}),
+          outcome_.propagation.seconds() + recent.seconds(), outcome_.propagation.samples() + recent.samples()};
+}
+
 ConsistencySamples AsynchronousMeter::no_samples() const {
   return ConsistencySamples(most_samples(run_.sampling.rows.size() * trainer_.row_values() * sizeof(float)));
 }
 
 void AsynchronousMeter::members_changed() {
   samples_ = no_samples();
-  // What a lost rank never acknowledged, its next life would.
+}
+
+void AsynchronousMeter::owners_changed() {
+  // What was never acknowledged would be much later: by a lost rank's next life, or when the block is back.
   outcome_.propagation.add(propagation_.durations());
   propagation_ = PropagationDelay(plan_.blocks.size(), run_.node.replicator.ranks);
 }
@@ -105,7 +117,11 @@ void AsynchronousMeter::take_sample(std::uint64_t number, double seconds, std::i
   sample->sent_us = sent_us;
   sample->values.resize(run_.sampling.rows.size() * trainer_.row_values());
   std::span<float> rest(sample->values);
+  const Membership& record = outcome_.record;
+  std::vector<Rank> places(record.members.size());
+  for (Rank r = 1; r < places.size(); ++r) places[r] = places[r - 1] + (record.has(r - 1) ? 1 : 0);
   for (const auto& [block, row] : run_.sampling.rows) {
+    sample->owners.push_back(places[record.places[block].owner]);
     trainer_.copy_row(block, row, rest.first(trainer_.row_values()));
     rest = rest.subspan(trainer_.row_values());
   }

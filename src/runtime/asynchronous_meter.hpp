@@ -8,6 +8,7 @@
 #include <optional>
 
 #include "runtime/asynchronous_driver.hpp"
+#include "runtime/services/run_service.hpp"
 
 namespace concerto {
 
@@ -20,8 +21,11 @@ class AsynchronousMeter {
                     AsynchronousOutcome& outcome);
 
   [[nodiscard]] double seconds() const;
-  /// `outcome.record` is another. Samples begin anew: they are compared with the owners', at the end.
+  [[nodiscard]] RunCounters counters() const;
+  /// `outcome.record` has other members. Samples begin anew: they are compared with the owners', at the end.
   void members_changed();
+  /// `outcome.record` is another.
+  void owners_changed();
   /// This rank, the owner, has made a version.
   void published(BlockId block, const Version& version);
   void sent(Rank peer, const ReplicaMessage& message, std::size_t bytes);

@@ -1,4 +1,4 @@
-// Levels but strong over real components.
+// The asynchronous node and its services over real components.
 #include "runtime/asynchronous_training.hpp"
 
 #include <algorithm>
@@ -16,6 +16,11 @@
 #include "runtime/group_members.hpp"
 #include "runtime/metrics/replication_facts.hpp"
 #include "runtime/rank_steps.hpp"
+#include "runtime/services/auto_service.hpp"
+#include "runtime/services/dial_service.hpp"
+#include "runtime/services/hot_rows_service.hpp"
+#include "runtime/services/lease_service.hpp"
+#include "runtime/services/sentinel_service.hpp"
 
 namespace concerto {
 namespace {
@@ -29,21 +34,27 @@ Roster last_start(const Group& group, const Roster& roster) {
   return start;
 }
 
-TableLevel level_of(const ReplicationConfig& run, const TableReplicationConfig& table) {
-  const bool is_same = table.level == "same";
-  const std::string& level = is_same ? run.level : table.level;
-  return {level == "strong"    ? Level::kStrong
-          : level == "bounded" ? Level::kBounded
-                               : Level::kEventual,
-          is_same ? run.max_lag : table.max_lag};
+/// A rollback takes back factors, not the level.
+DialPosition dial_at(const AsynchronousSetup& setup, const Roster& start) {
+  DialPosition position{setup.first_setting};
+  for (const Roster& each : setup.group.rosters_after(0)) {
+    if (each.epoch < start.epoch) position.follow(each);
+  }
+  return position;
 }
 
 /// Factors may be rounded on their way unless what travels is added up, or must be what one process computes.
-Precision precision_of(const ReplicationConfig& config, SolverKind solver) {
-  const bool has_strong =
-      level_of(config, config.users).level == Level::kStrong || level_of(config, config.items).level == Level::kStrong;
-  const bool is_exact = config.precision == "fp32" || solver == SolverKind::kSgd || has_strong;
-  return is_exact ? Precision::kFp32 : Precision::kInt16;
+Precision precision_of(const ReplicationConfig& config, SolverKind solver, const DialSetting& setting) {
+  if (config.precision == "fp32" || solver == SolverKind::kSgd) return Precision::kFp32;
+  return level_of_reads(setting, Side::kItems).level == Level::kStrong ? Precision::kInt16AfterStart
+                                                                       : Precision::kInt16;
+}
+
+/// What a put has room for beside its head.
+std::size_t most_block_bytes(Rank ranks) {
+  ReplicaMessage put;
+  put.kind = ReplicaMessageKind::kPut;
+  return kMaxPayload - encode(put, std::vector<FrontierEntry>(ranks), 0).size();
 }
 
 /// Every block has bookkeeping for every rank that may come, so room "for any number" would take all memory.
@@ -57,11 +68,15 @@ void require_modest_capacity(Rank capacity, std::size_t founders) {
               "--max-ranks");
 }
 
-BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start) {
+BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start, const DialSetting& setting) {
   if (start.epoch == 1) require_modest_capacity(setup.group.capacity(), start.members.size());
+  const ReplicationConfig& config = setup.group.setup().config.replication;
+  // Fewer steps take several blocks each; blocks stay small enough to be moved.
+  const std::uint32_t steps = std::max(config.rounds, DialSetting{}.steps.front());
   BlockPlan plan = plan_blocks(setup.data.lengths(Side::kUsers), setup.data.lengths(Side::kItems), setup.options,
                                static_cast<Rank>(start.members.size()),
-                               precision_of(setup.group.setup().config.replication, setup.options.solver));
+                               precision_of(config, setup.options.solver, setting), steps, hot_rows_of(config));
+  plan.most_payload_bytes = most_block_bytes(setup.group.capacity());
   require_messages_that_pass(plan, setup.group.capacity());
   return plan;
 }
@@ -80,18 +95,21 @@ JudgeOptions judge_of_connections(const Group& group, const RankLinks& links, bo
   return judge;
 }
 
-AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan& blocks) {
+AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan& blocks, const DialSetting& setting) {
   const ReplicationConfig& config = setup.group.setup().config.replication;
   AsynchronousOptions node;
   node.replicator.self = setup.group.setup().job.rank;
   node.replicator.ranks = setup.group.capacity();
   node.replicator.incarnation = setup.group.setup().job.incarnation;
   node.replicator.window_bytes = std::uint64_t{config.window_kib} << 10;
+  node.replicator.has_turns = node.replicator.has_ordered_links = true;
+  node.replicator.defers_puts = config.control != "sentinel";
   node.is_adding = setup.options.solver == SolverKind::kSgd;
   node.epochs = setup.options.epochs - setup.epochs_before;  // clocks count from there
   node.blocks_per_step = blocks.blocks_per_step;
-  static_assert(static_cast<int>(Side::kUsers) == 0, "levels are by Side");
-  node.levels = {level_of(config, config.users), level_of(config, config.items)};
+  node.levels = setting.levels;
+  node.steps = setting.steps;
+  node.is_leased = config.placement == "leased";
   node.weights = blocks.weights;
   return node;
 }
@@ -106,24 +124,14 @@ std::vector<BlockId> blocks_owned_by(const Membership& record, Rank rank) {
 
 }  // namespace
 
-std::vector<EpochRecord> with_last_measured(std::vector<EpochRecord> epochs, EpochRecord last) {
-  if (epochs.empty()) epochs.emplace_back();
-  last.epoch = epochs.back().epoch;
-  last.seconds = epochs.back().seconds;
-  epochs.back() = std::move(last);
-  return epochs;
-}
-
 void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
-  ReplicaMessage put;
-  put.kind = ReplicaMessageKind::kPut;
-  const std::size_t besides = encode(put, std::vector<FrontierEntry>(ranks), 0).size();
+  const std::size_t most = most_block_bytes(ranks);
   for (BlockId b = 0; b < plan.blocks.size(); ++b) {
-    if (plan.blocks[b].bytes + besides <= kMaxPayload) continue;
+    if (plan.blocks[b].bytes <= most) continue;
     throw Error(ErrorCode::kBadInput,
                 fmt::format("{} rows that travel together have {} bytes, and a message carries at most {}; choose a "
                             "lower model.rank, or replication.level = \"strong\"",
-                            plan.rows[b].size(), plan.blocks[b].bytes, kMaxPayload - besides),
+                            plan.row_count(b), plan.blocks[b].bytes, most),
                 "replication.level");
   }
 }
@@ -136,6 +144,8 @@ class AsynchronousTraining::Impl {
   [[nodiscard]] TrainedBlocks blocks();
   BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
   [[nodiscard]] std::vector<BlockMoves> moves() const { return members_.moves(); }
+  [[nodiscard]] EpochService& epochs() { return *epoch_service_; }
+  [[nodiscard]] const std::vector<EpochRecord>& records() const { return epochs_.records(); }
 
  private:
   [[nodiscard]] const JobEnvironment& job() const { return setup_.group.setup().job; }
@@ -143,23 +153,39 @@ class AsynchronousTraining::Impl {
   [[nodiscard]] bool is_founder() const { return start_.has(job().rank, job().incarnation); }
   [[nodiscard]] bool is_adding() const { return setup_.options.solver == SolverKind::kSgd; }
   [[nodiscard]] std::uint32_t complete_epochs() const;
+  void make_services();
+  template <class Service>
+  Service* add(std::unique_ptr<Service> service) {
+    Service* const added = service.get();
+    services_.push_back(std::move(service));
+    return added;
+  }
   void drive_over_mesh(AsynchronousRun run);
 
   AsynchronousSetup setup_;
   Roster start_;
+  DialPosition dial_;  ///< then
   BlockPlan plan_;
+  AsynchronousOptions node_;
   GroupMembers members_;
   AsynchronousTrainer trainer_;
   EpochHistory epochs_;
   std::optional<BlockSnapshots> snapshots_;
   std::vector<SampledRow> sampled_;
   AsynchronousOutcome outcome_;
+  std::function<void(const EpochRecord&)> on_epoch_;
+  ServiceSetup for_services_{config(), setup_.group.setup().log, setup_.options, setup_.data, plan_, trainer_,
+                             node_,    setup_.epochs_before};
+  std::vector<std::unique_ptr<RunService>> services_;
+  EpochService* epoch_service_ = nullptr;  ///< one of them
 };
 
 AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from)
     : setup_(std::move(setup)),
       start_(last_start(setup_.group, roster)),
-      plan_(plan_of(setup_, start_)),
+      dial_(dial_at(setup_, start_)),
+      plan_(plan_of(setup_, start_, dial_.setting)),
+      node_(node_options(setup_, plan_, dial_.setting)),
       members_(setup_, plan_, start_),
       trainer_(setup_.backend, setup_.data, setup_.options, setup_.warm_start, plan_) {
   trainer_.resume_after(setup_.epochs_before);
@@ -169,12 +195,34 @@ AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, 
   }
   if (is_founder()) trainer_.own(blocks_owned_by(members_.owners().record(), job().rank));
   if (config().replication.sample_seconds > 0.0) sampled_ = sampled_rows(plan_, setup_.options.seed);
+  node_.replicator.founders = members_.owners().founders();
+  make_services();
+}
+
+/// The dial comes first: the others find the node under the setting of the roster that they are told of.
+void AsynchronousTraining::Impl::make_services() {
+  LevelRequests requests{std::bind_front(&GroupMembers::level_request, &members_),
+                         std::bind_front(&Group::answer, &setup_.group)};
+  DialService* const dial = add(make_dial_service(for_services_, dial_, std::move(requests), setup_.dial_meter));
+  epoch_service_ =
+      add(make_epoch_service(for_services_, std::move(setup_.epochs), epochs_, [this](const EpochRecord& record) {
+        if (on_epoch_) on_epoch_(record);
+      }));
+  const SentinelService* const sentinel = add(make_sentinel_service(for_services_));
+  add(make_hot_rows_service(for_services_));
+  if (node_.is_leased) add(make_lease_service(for_services_));
+  if (config().replication.control != "auto") return;
+  AutoLinks links;
+  links.ask = std::bind_front(&DialService::wish, dial);
+  links.is_held = [dial] { return dial->position().is_held; };
+  links.drift = [sentinel](Side side) { return sentinel->drift()[static_cast<std::size_t>(side)]; };
+  links.loss = [this] { return epoch_service_->last_loss(); };
+  add(make_auto_service(for_services_, std::move(links)));
 }
 
 Roster AsynchronousTraining::Impl::train(const TrainObserver& observer, const std::stop_token& stop) {
   AsynchronousRun run;
-  run.node = node_options(setup_, plan_);
-  run.node.replicator.founders = members_.owners().founders();
+  run.node = node_;
   run.members = &members_;
   run.epochs = &epochs_;
   run.watch = setup_.watch;
@@ -182,14 +230,12 @@ Roster AsynchronousTraining::Impl::train(const TrainObserver& observer, const st
   run.sampling = {config().replication.sample_seconds, sampled_};
   run.last_snapshot = setup_.last_snapshot;
   run.on_loss = [this](const std::string& line) { setup_.group.setup().log.warn(line); };
-  run.on_sweep = [&](SweepClock sweep, double seconds) {
-    const EpochRecord& record = epochs_.add(setup_.epochs_before + sweep, seconds);
-    // What a fast rank does beyond its share is not progress of the run.
-    if (observer.on_epoch && record.epoch <= setup_.options.epochs) observer.on_epoch(record);
-  };
+  run.on_sweep = [this](SweepClock sweep, double seconds) { epoch_service_->swept(sweep, seconds); };
+  for (const auto& service : services_) run.services.push_back(service.get());
+  on_epoch_ = observer.on_epoch;
   if (setup_.snapshots != nullptr) {
     run.snapshots = &snapshots_.emplace(BlockSnapshots::Setup{*setup_.snapshots, trainer_, plan_, setup_.options,
-                                                              epochs_.records(), setup_.epochs_before, job().rank});
+                                                              epochs_, setup_.epochs_before, job().rank});
     members_.lead(*run.snapshots);
   }
   if (members_.follow() != nullptr) drive_over_mesh(std::move(run));
@@ -217,6 +263,8 @@ void AsynchronousTraining::Impl::drive_over_mesh(AsynchronousRun run) {
   run.make_mesh = [&](MeshEvents events) {
     return make_mesh(*network, group.setup().meeting_place.store(), mesh, std::move(events));
   };
+  run.seconds_before = setup_.seconds();
+  run.epochs_before = setup_.epochs_before;
   outcome_ = drive_asynchronous(trainer_, plan_, run);
 }
 
@@ -230,16 +278,14 @@ TrainedBlocks AsynchronousTraining::Impl::blocks() {
   const auto end = setup_.group.end();
   blocks.epoch = end && end->why.is_stopped ? 0 : complete_epochs();
   blocks.was_stopped = outcome_.was_stopped;
-  blocks.users = &trainer_.table(Side::kUsers);
-  blocks.items = &trainer_.table(Side::kItems);
-  blocks.user_rates = trainer_.rates(Side::kUsers);
-  blocks.item_rates = trainer_.rates(Side::kItems);
+  trainer_.own({});
+  blocks.users = trainer_.release(Side::kUsers);
+  blocks.items = trainer_.release(Side::kItems);
   blocks.are_users_apart = is_adding();
   for (const BlockId b : outcome_.current) {
-    if (plan_.blocks[b].table == Side::kUsers) blocks.current_users.push_back(plan_.rows[b]);
+    if (plan_.blocks[b].table == Side::kUsers && plan_.rows[b].size() > 0)
+      blocks.current_users.push_back(plan_.rows[b]);
   }
-  epochs_.extend_to(blocks.epoch);
-  blocks.epochs = epochs_.records();
   return blocks;
 }
 
@@ -262,6 +308,7 @@ BlocksWithoutCopy AsynchronousTraining::Impl::gather_metrics(RankSteps& steps, c
       owners.push_back(roster.index_of(record.places[row.block].owner).value_or(0));
   }
   facts.consistency = gather_consistency_metrics(steps, outcome_, owners, shares);
+  for (const auto& service : services_) service->gather(steps, roster, facts);
   return outcome_.recovered.sum();
 }
 
@@ -274,6 +321,12 @@ Roster AsynchronousTraining::train(const TrainObserver& observer, const std::sto
 }
 TrainedBlocks AsynchronousTraining::blocks() {
   return impl_->blocks();
+}
+EpochService& AsynchronousTraining::epochs() {
+  return impl_->epochs();
+}
+const std::vector<EpochRecord>& AsynchronousTraining::records() const {
+  return impl_->records();
 }
 BlocksWithoutCopy AsynchronousTraining::gather_metrics(RankSteps& steps, const Roster& roster,
                                                        ReplicationFacts& facts) const {

@@ -1,4 +1,4 @@
-// A rank's training under a level but strong, put together. It uses no collectives, and follows the rosters in place:
+// A rank's training by the asynchronous node, put together. It uses no collectives, and follows the rosters in place:
 // while blocks change hands, work on all others goes on.
 #pragma once
 
@@ -7,7 +7,6 @@
 #include <functional>
 #include <memory>
 #include <optional>
-#include <span>
 #include <stop_token>
 #include <vector>
 
@@ -18,10 +17,12 @@
 #include "runtime/cluster/group.hpp"
 #include "runtime/metrics/replication_facts.hpp"
 #include "runtime/rank_steps.hpp"
+#include "runtime/services/epoch_service.hpp"
 #include "runtime/step_watch.hpp"
 
 namespace concerto {
 
+class DialMeter;
 class RunSnapshots;
 
 /// What a roster has done to the blocks of both tables; the same on all ranks.
@@ -38,6 +39,8 @@ struct AsynchronousSetup {
   const Dataset& data;
   TrainOptions options;  ///< with the mean in its objective
   const std::optional<WarmStart>& warm_start;
+  DialMeter& dial_meter;
+  DialSetting first_setting;        ///< before any change
   std::uint32_t epochs_before = 0;  ///< of the state that the last kStarting gave out; fewer than the options'
   StepWatch watch{};
   RunSnapshots* snapshots = nullptr;  ///< nullptr: none are taken
@@ -46,19 +49,19 @@ struct AsynchronousSetup {
   /// Once for each roster that changes the members, from the one by which this rank joined on: when its first step
   /// under that roster or a later one begins, or it has none to do. May be empty.
   std::function<void(const Roster&, const BlockMoves&)> on_resumed{};
+  EpochInputs epochs{};
+  /// Since the run first began to train.
+  std::function<double()> seconds{};
 };
 
-/// What a rank holds when training is over. Views, valid as long as the AsynchronousTraining.
+/// What a rank holds when training is over.
 struct TrainedBlocks {
   std::uint32_t epoch = 0;   ///< that every block is in, at most the options'; 0: there is nothing to keep
   bool was_stopped = false;  ///< some rank was asked to stop
-  const FactorTable* users = nullptr;
-  const FactorTable* items = nullptr;
-  std::span<const float> user_rates;  ///< sgd
-  std::span<const float> item_rates;
+  TableState users;
+  TableState items;
   bool are_users_apart = false;         ///< sgd
   std::vector<RowRange> current_users;  ///< that are here as their owners have them, in order; all unless apart
-  std::vector<EpochRecord> epochs;      ///< from 1 without a gap, as far as this rank has swept; seconds alone
 };
 
 /// Error{kBadInput} where a block is longer than a message may be.
@@ -76,17 +79,20 @@ class AsynchronousTraining {
   AsynchronousTraining& operator=(const AsynchronousTraining&) = delete;
 
   /// Once, in kTraining. Returns the first roster of another stage: kConcluding, or kStarting after a rollback. Every
-  /// rank tells `observer` of its own sweeps. Throws the group's end, of which it has told the group where it began
+  /// rank tells `observer` of the epochs. Throws the group's end, of which it has told the group where it began
   /// here; Error{kCancelled}, on all ranks, where they were stopped before every block was in one sweep.
   Roster train(const TrainObserver& observer, const std::stop_token& stop);
 
   /// After train(), also where that has thrown. In kConcluding `epoch`, `was_stopped` and the items are the same on all
-  /// ranks, and every user is current on some. Copies both tables.
+  /// ranks, and every user is current on some. Once: it moves both tables out.
   [[nodiscard]] TrainedBlocks blocks();
+  [[nodiscard]] EpochService& epochs();
+  /// From epoch 1 without a gap, as far as they are known here.
+  [[nodiscard]] const std::vector<EpochRecord>& records() const;
 
-  /// Fills in what was measured: schedule, seconds, bytes and `consistency`. All members of `roster` call it, whose
-  /// places are the ranks of `steps`; again after a loss. Returns the count since the start. Error{kIo} as of
-  /// RankSteps.
+  /// Fills in what was measured: schedule, seconds, bytes, `consistency` and the services' parts. All members of
+  /// `roster` call it, whose places are the ranks of `steps`; again after a loss. Returns the count since the start.
+  /// Error{kIo} as of RankSteps.
   BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
 
   /// Of every roster since the start, also those before this rank joined.
@@ -96,8 +102,5 @@ class AsynchronousTraining {
   class Impl;
   std::unique_ptr<Impl> impl_;
 };
-
-/// For the result: the records of TrainedBlocks, the last of them with what was measured at the end.
-[[nodiscard]] std::vector<EpochRecord> with_last_measured(std::vector<EpochRecord> epochs, EpochRecord last);
 
 }  // namespace concerto

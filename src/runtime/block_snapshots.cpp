@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-/// The subject that is no block: has the rank written its own?
+/// The subject that is no block: has the rank written its own, whose ids follow?
 constexpr BlockId kOwnBlocksWritten = std::numeric_limits<BlockId>::max();
 /// Another: does it see the folder, whose path follows? The answer has a byte.
 constexpr BlockId kSeesFolder = kOwnBlocksWritten - 1;
@@ -48,30 +48,38 @@ void BlockSnapshots::begin_rounds() {
   if (!setup_.snapshots.do_all_write()) round_ = SnapshotRound(kRepeatQuestionForBlock);
 }
 
-void BlockSnapshots::tick(Tick now, const Replicator& replicator, const Send& send) {
+void BlockSnapshots::tick(Tick now, const AsynchronousNode& node, const Send& send) {
   if (!is_first()) return;
-  if (round_.is_over() && std::exchange(looked_at_, now) != now) begin_if_due(replicator);
+  if (round_.is_over() && std::exchange(looked_at_, now) != now) begin_if_due(node);
   for (const auto& [peer, epoch, subject] : round_.due(now)) {
     std::vector<std::byte> message;
     append_numbers(message, formed_, epoch, subject);
     if (subject == kSeesFolder) append_array(message, setup_.snapshots.folder());
+    for (BlockId b = 0; subject == kOwnBlocksWritten && b < owners_.size(); ++b) {
+      if (owners_[b] == peer) append_numbers(message, b);
+    }
     send(peer, std::move(message));
   }
 }
 
-void BlockSnapshots::begin_if_due(const Replicator& replicator) {
+void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
   const auto& blocks = setup_.plan.blocks;
-  std::uint32_t epoch = setup_.options.epochs;
+  const Replicator& replicator = node.replicator();
+  SweepClock clock = std::numeric_limits<SweepClock>::max();
   for (BlockId b = 0; b < blocks.size(); ++b) {
-    if (blocks[b].is_read_by_all) epoch = std::min(epoch, setup_.epochs_before + replicator.clock(b));
+    if (blocks[b].is_read_by_all) clock = std::min(clock, replicator.clock(b));
   }
+  const std::uint32_t reached = setup_.epochs_before + node.epoch_of(clock);
+  const std::uint32_t epoch = setup_.history.epoch_of_snapshot(reached);
   // That of the last epoch is taken when replicas have settled.
-  if (epoch == setup_.options.epochs || !setup_.snapshots.is_due(epoch) || setup_.snapshots.is_busy()) return;
+  if (reached >= setup_.options.epochs || !setup_.snapshots.is_due(epoch) || setup_.snapshots.is_busy()) return;
   epoch_ = epoch;
+  owners_.clear();
   const bool is_alone = !setup_.snapshots.do_all_write();
   for (BlockId b = 0; b < blocks.size(); ++b) {
+    owners_.push_back(replicator.owner(b));
     if (replicator.owns(b) || (is_alone && blocks[b].is_read_by_all)) {
-      copy(b, replicator.version(b), replicator.clock(b), setup_.trainer.state(b));
+      copy_held(b, node);
     } else if (is_alone) {
       round_.add({replicator.owner(b), epoch, b});
     }
@@ -80,7 +88,7 @@ void BlockSnapshots::begin_if_due(const Replicator& replicator) {
   if (!is_alone) ask_all(kOwnBlocksWritten);
 }
 
-bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, const Replicator& replicator,
+bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, const AsynchronousNode& node,
                              const Send& send) {
   LittleEndianReader in(message);
   const auto formed = in.number<std::uint32_t>();
@@ -95,10 +103,13 @@ bool BlockSnapshots::receive(Rank peer, std::span<const std::byte> message, cons
     std::vector<std::byte> reply;
     append_numbers(reply, formed_, epoch, subject, static_cast<std::uint8_t>(sees));
     send(peer, std::move(reply));
-  } else if (in.rest().empty()) {
-    answer(epoch, subject, replicator, send);
+    return true;
   }
-  return in.rest().empty();
+  const auto own = in.array<BlockId>(subject == kOwnBlocksWritten ? in.rest().size() / sizeof(BlockId) : 0);
+  const auto is_unknown = [this](BlockId b) { return b >= setup_.plan.blocks.size(); };
+  if (!in.rest().empty() || std::ranges::any_of(own, is_unknown)) return false;
+  answer(epoch, subject, own, node, send);
+  return true;
 }
 
 bool BlockSnapshots::take_answer(const SnapshotRound::Question& question, LittleEndianReader& in) {
@@ -110,7 +121,7 @@ bool BlockSnapshots::take_answer(const SnapshotRound::Question& question, Little
   std::vector<float> state;
   if (is_of_block) {
     in.read(version.term, version.serial, clock);
-    state = in.array<float>(setup_.trainer.state(subject).size());
+    state = in.array<float>(setup_.trainer.stored_rows(subject).size());
   }
   if (!in.ok() || !in.rest().empty()) return false;
   if (!round_.answered(question)) return true;
@@ -124,22 +135,21 @@ bool BlockSnapshots::take_answer(const SnapshotRound::Question& question, Little
   return true;
 }
 
-void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, const Replicator& replicator, const Send& send) {
+void BlockSnapshots::answer(std::uint32_t epoch, BlockId subject, std::span<const BlockId> own,
+                            const AsynchronousNode& node, const Send& send) {
   if (setup_.snapshots.is_busy()) return;
   if (subject == kOwnBlocksWritten && epoch > epoch_) {
     epoch_ = epoch;
-    for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
-      if (replicator.owns(b)) copy(b, replicator.version(b), replicator.clock(b), setup_.trainer.state(b));
-    }
+    for (const BlockId b : own) copy_held(b, node);
     write();
     return;
   }
   std::vector<std::byte> message;
   append_numbers(message, formed_, epoch, subject);
   if (subject != kOwnBlocksWritten) {
-    const Version version = replicator.version(subject);
-    append_numbers(message, version.term, version.serial, replicator.clock(subject));
-    append_array(message, setup_.trainer.state(subject));
+    const Version version = node.replicator().version(subject);
+    append_numbers(message, version.term, version.serial, node.epoch_of(node.replicator().clock(subject)));
+    append_array(message, setup_.trainer.stored_rows(subject));
   }
   send(members_.front(), std::move(message));
 }
@@ -154,6 +164,7 @@ std::vector<SnapshotTable> BlockSnapshots::tables_of(Side side, RowIndex rows) c
 
 void BlockSnapshots::copy(BlockId block, const Version& version, SweepClock clock, std::span<const float> state) {
   const RowRange rows = setup_.plan.rows[block];
+  if (rows.size() == 0) return;
   const float* first = state.data();
   for (const SnapshotTable& table : tables_of(setup_.plan.blocks[block].table, rows.size())) {
     part_.add({table.name, rows, version.term, version.serial, setup_.epochs_before + clock}, table.width, first,
@@ -162,12 +173,14 @@ void BlockSnapshots::copy(BlockId block, const Version& version, SweepClock cloc
   }
 }
 
+void BlockSnapshots::copy_held(BlockId block, const AsynchronousNode& node) {
+  const Replicator& replicator = node.replicator();
+  copy(block, replicator.version(block), node.epoch_of(replicator.clock(block)), setup_.trainer.stored_rows(block));
+}
+
 void BlockSnapshots::write() {
-  TrainingCourse course;
-  course.epoch = course.best_epoch = epoch_;
+  TrainingCourse course = setup_.history.course_at(epoch_);
   course.is_unsettled = setup_.options.solver != SolverKind::kSgd;
-  std::ranges::copy_if(setup_.records, std::back_inserter(course.epochs),
-                       [this](const EpochRecord& record) { return record.epoch <= epoch_; });
   std::vector<SnapshotTable> tables;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     RowIndex rows = 0;

@@ -5,7 +5,6 @@
 #include <chrono>
 #include <deque>
 #include <exception>
-#include <future>
 #include <memory>
 #include <thread>
 #include <utility>
@@ -21,6 +20,9 @@ using Clock = std::chrono::steady_clock;
 
 /// Between two reports to the group, and two looks at it where nothing else wakes the driver.
 constexpr Tick kLookEvery{20};
+
+/// What others wait for of this rank.
+enum class Debt : std::uint8_t { kNone, kOfNode, kOfStep };
 
 class Driver {
  public:
@@ -38,7 +40,7 @@ class Driver {
   void loop();
   void look_at_exchanges();
   void perform_effects();
-  void report(bool is_last);
+  void report(Debt debt);
   void fail(Failure failure);
   void keep_what_came();
   void gather_snapshot(std::uint32_t epoch);
@@ -309,13 +311,14 @@ void Driver::fail(Failure failure) {
   if (!outcome_.failure) outcome_.failure = std::move(failure);
 }
 
-void Driver::report(bool is_last) {
+void Driver::report(Debt debt) {
   next_report_ = now() + kLookEvery;
   const CommCounters counters = communicator_.counters();
   outcome_.progress = run_.progress + trainer_.progress() + counters.bytes_sent + counters.bytes_received;
   node_.progress(outcome_.progress);
   Heartbeat heartbeat = node_.heartbeat();
-  if (is_last || awaits_replicas_ || run_.group.is_paused()) heartbeat.owes = false;
+  if (debt != Debt::kOfNode || awaits_replicas_) heartbeat.owes = debt == Debt::kOfStep;
+  if (run_.group.is_paused()) heartbeat.owes = false;
   run_.group.report(heartbeat, "in " + node_.place());
 }
 
@@ -324,7 +327,7 @@ void Driver::loop() {
   while (!node_.is_over() && !outcome_.failure) {
     if (run_.group.is_void()) return fail({FailureKind::kAborted, "the members of the run have changed"});
     perform_effects();
-    if (now() >= next_report_) report(false);
+    if (now() >= next_report_) report(Debt::kOfNode);
     if (const auto event = events_.pop(kLookEvery)) (*event)();
     look_at_exchanges();
   }
@@ -354,16 +357,16 @@ RankOutcome Driver::run() {
     communicator_.abort(error.what());  // before the replicas are freed
     throw;
   }
-  report(true);
+  report(Debt::kNone);
   if (outcome_.failure) {
-    lane_.reset();  // a step that is under way ends first
+    lane_->drop_waiting();
+    lane_->await_idle(kLookEvery, [this] { report(Debt::kOfStep); });  // a step that hangs must be found
+    lane_.reset();
+    report(Debt::kNone);
     if (failed_work_) run_.group.give_up(*failed_work_);
     communicator_.abort(outcome_.failure->message);
   } else {
-    std::promise<void> idle;  // a gathered snapshot may still wait for its turn
-    const std::future<void> is_idle = idle.get_future();
-    lane_->push([&idle] { idle.set_value(); });
-    is_idle.wait();
+    lane_->await_idle(kLookEvery, [] {});  // a gathered snapshot may still wait for its turn
     lane_.reset();
   }
   keep_what_came();

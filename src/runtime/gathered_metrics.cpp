@@ -91,7 +91,8 @@ void gather_consistency(RankSteps& steps, const AsynchronousOutcome& outcome, co
     const auto sample = std::ranges::find(outcome.samples, number, &ConsistencySample::number);
     std::vector<float> owners = sample->values;
     const auto bytes = std::as_writable_bytes(std::span(owners));
-    steps.all_gather(bytes, owners_parts(of_rows, bytes.size() / of_rows.size()));
+    steps.all_gather(bytes,
+                     owners_parts(sample->owners.empty() ? of_rows : sample->owners, bytes.size() / of_rows.size()));
     agreements.push_back(agreement(sample->values, owners));
   }
   const auto by_rank = gather_all(steps, agreements, std::vector<std::size_t>(steps.ranks(), numbers.size()));
@@ -129,12 +130,9 @@ std::vector<SampledRow> sampled_rows(const BlockPlan& plan, std::uint64_t seed) 
       if (plan.blocks[b].table == side && plan.blocks[b].is_read_by_all) end = std::max(end, plan.rows[b].end);
     }
     const std::vector<RowIndex> drawn = draw_rows(end, kSampledRows, seed, kStream + static_cast<std::uint64_t>(side));
-    auto next = drawn.begin();
-    for (BlockId b = 0; b < plan.rows.size(); ++b) {
-      if (plan.blocks[b].table != side) continue;
-      for (; next != drawn.end() && *next < plan.rows[b].end; ++next) rows.push_back({b, *next});
-    }
+    for (const RowIndex row : drawn) rows.push_back({plan.block_of(side, row), row});
   }
+  std::ranges::stable_sort(rows, {}, &SampledRow::block);
   return rows;
 }
 
@@ -145,8 +143,7 @@ std::vector<double> shares_of_entries(const RowLengths& by_user, const RowLength
   for (BlockId b = 0; b < plan.rows.size(); ++b) {
     const Side side = plan.blocks[b].table;
     if (is_adding && side == Side::kItems) continue;
-    const auto offsets = (side == Side::kUsers ? by_user : by_item).offsets;
-    const auto entries = static_cast<double>(offsets[plan.rows[b].end] - offsets[plan.rows[b].begin]);
+    const auto entries = static_cast<double>(plan.entries(b, side == Side::kUsers ? by_user : by_item));
     shares[record.places[b].owner] += entries / all;
   }
   return shares;

@@ -30,11 +30,13 @@ const Membership* GroupMembers::follow() {
     roster_ = std::move(next);
     is_over_ = roster_.stage != RunStage::kTraining;
     if (is_over_) return nullptr;
-    if (const auto moved = owners_.follow(roster_)) {
+    followed_.push_back(roster_);
+    if (const auto moved = owners_.follow(roster_); moved && !is_order(roster_.change)) {
       changes_.push_back({roster_, owners_.record().epoch, {roster_.epoch, owners_.record().places.size(), *moved}});
     }
     if (snapshots_ != nullptr && is_in(roster_)) snapshots_->follow(roster_);
   }
+  level_request_ = setup_.group.level_request(roster_.epoch);
   return setup_.group.end() ? nullptr : &owners_.record();
 }
 

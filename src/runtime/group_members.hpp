@@ -6,7 +6,9 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "concerto/node/block_owners.hpp"
@@ -27,15 +29,21 @@ class GroupMembers final : public RunMembers {
   /// The last that was followed.
   [[nodiscard]] const Roster& roster() const noexcept { return roster_; }
   [[nodiscard]] std::vector<BlockMoves> moves() const;
+  /// As Group's, at the last follow().
+  [[nodiscard]] const std::optional<OperatorRequest>& level_request() const noexcept { return level_request_; }
 
   [[nodiscard]] std::shared_ptr<void> on_change(std::function<void()> wake) override;
   [[nodiscard]] const Membership* follow() override;
+  [[nodiscard]] std::vector<Roster> take_rosters() override { return std::exchange(followed_, {}); }
   void conclude() override;
   void resumed(std::uint64_t record) override;
   [[nodiscard]] bool is_paused() const override { return setup_.group.is_paused(); }
   void report(const Heartbeat& heartbeat, const std::string& place) override { setup_.group.report(heartbeat, place); }
   void lost_touch(Rank rank) override { setup_.group.lost_touch(rank); }
   void miss_link(RankLife peer, Tick silence) override { setup_.group.miss_link(peer, silence); }
+  void offer(std::uint32_t after, RosterChange change, const std::string& evidence, const std::string& order) override {
+    setup_.group.offer(after, change, evidence, order);
+  }
   void depart() override { setup_.group.depart(); }
   void give_up(const FailRun& why) override { setup_.group.give_up(why); }
 
@@ -50,6 +58,8 @@ class GroupMembers final : public RunMembers {
   const AsynchronousSetup& setup_;
   BlockOwners owners_;
   Roster roster_;
+  std::vector<Roster> followed_;  ///< and not taken
+  std::optional<OperatorRequest> level_request_;
   BlockSnapshots* snapshots_ = nullptr;
   std::vector<Change> changes_;
   std::size_t resumed_ = 0;  ///< so many of them have been trained under

@@ -111,7 +111,8 @@ MembershipFacts MembershipLog::facts() const {
   MembershipFacts facts;
   for (const Roster& roster : group_.rosters_after(0)) {
     facts.members = roster.ranks();
-    if (roster.change == RosterChange::kFounded || roster.change == RosterChange::kAdvanced) continue;
+    if (roster.change == RosterChange::kFounded || roster.change == RosterChange::kAdvanced || is_order(roster.change))
+      continue;
     if (roster.change == RosterChange::kLost) ++facts.ranks_lost;
     if (roster.change == RosterChange::kJoined) ++facts.ranks_joined;
     if (roster.change == RosterChange::kLeft) ++facts.ranks_left;

@@ -26,13 +26,11 @@ std::uint64_t predict_share_bytes(const MemoryShape& shape, std::uint32_t ranks)
 }
 
 std::uint64_t predict_asynchronous_bytes(const MemoryShape& shape, std::uint32_t ranks) {
-  const std::uint64_t users = FactorTable::bytes({shape.users, shape.rank, shape.biases});
-  const std::uint64_t items = FactorTable::bytes({shape.items, shape.rank, shape.biases});
-  const bool is_sgd = shape.solver == MemoryShape::Solver::kSgd;
-  // Results of a step: a share of each table, with sgd of all items; sealed and open deltas.
-  const std::uint64_t tables = 4 * (users + items) + (is_sgd ? 3 * items : 0);
-  const std::uint64_t entries = (is_sgd ? 4 : 2) * shape.entries * (shape.values ? 8 : 4) / ranks;
-  return tables + entries + (std::uint64_t{shape.users} + shape.items) * 2 * sizeof(EntryIndex);
+  const std::uint64_t entries = shape.entries * (shape.values ? 8 : 4) / ranks;
+  const std::uint64_t offsets = (std::uint64_t{shape.users} + shape.items) * sizeof(EntryIndex);
+  if (shape.solver != MemoryShape::Solver::kSgd) return entries + offsets;
+  constexpr std::uint64_t kGrids = 16;
+  return entries + kGrids * offsets + 2 * FactorTable::bytes({shape.items, shape.rank, shape.biases});
 }
 
 std::uint64_t predict_sampling_bytes(const MemoryShape& shape) {
@@ -56,8 +54,10 @@ std::uint64_t predict_rank_bytes(const Config& config, const MemoryShape& shape,
     if (may_be_apart && !config.output.snapshots.empty())
       bytes += (users + users / ranks) * (config.solver.stop_after > 0 ? 2 : 1);
   }
-  if (config.replication.level == "strong") return bytes;
+  if (!config.replication.is_asynchronous()) return bytes;
   bytes += predict_asynchronous_bytes(shape, ranks);
+  // The best epoch, three that wait for their records, and one that is being measured.
+  if (config.solver.stop_after > 0) bytes += 5 * (items + users / ranks);
   if (config.replication.sample_seconds > 0.0) bytes += predict_sampling_bytes(shape);
   return bytes;
 }
@@ -69,7 +69,7 @@ std::uint64_t predict_elastic_bytes(const Config& config, const MemoryShape& sha
            FactorTable::bytes({shape.items, shape.rank, shape.biases});
   }
   const bool is_sgd = shape.solver == MemoryShape::Solver::kSgd;
-  if (ranks <= 1 || config.replication.level != "strong" || !(is_sgd || shape.sums_systems)) return 0;
+  if (ranks <= 1 || config.replication.is_asynchronous() || !(is_sgd || shape.sums_systems)) return 0;
   const std::uint64_t shares = is_sgd ? std::min<std::uint64_t>(config.replication.replicas, ranks) : 0;
   const std::uint64_t rows = shape.items + shares * shape.users / ranks;
   return (keeps_best ? 3 : 2) * rows * (shape.rank + (shape.biases ? 1 : 0) + (is_sgd ? 1 : 0)) * sizeof(float);

@@ -28,8 +28,9 @@ void require_rank_memory(const Config& config, const TrainOptions& options, cons
 /// both tables on their way; for sgd the entries once more, by parts of the items (train/sharded.hpp).
 [[nodiscard]] std::uint64_t predict_share_bytes(const MemoryShape& shape, std::uint32_t ranks);
 
-/// And what a level but strong takes beyond that: the states of both tables twice on the host and once in the backend,
-/// for sgd deltas to the items, and the rank's share of the entries once more.
+/// And what the asynchronous node takes beyond that: a share of the entries once more while blocks change hands; for
+/// sgd a grid's offsets for each step, and sealed and open deltas to the items. Its tables and the states that are kept
+/// apart take the place of strong's host copy and rows on their way.
 [[nodiscard]] std::uint64_t predict_asynchronous_bytes(const MemoryShape& shape, std::uint32_t ranks);
 
 /// A rank's samples for the consistency index, as many as it may come to hold.

@@ -12,12 +12,15 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/patient_calls.hpp"
 #include "concerto/comm/run_keys.hpp"
+#include "concerto/train/sharded.hpp"
 
 #include "runtime/cluster/fabric.hpp"
 #include "runtime/cluster/rendezvous.hpp"
 #include "runtime/gathered_values.hpp"
 #include "runtime/rank_steps.hpp"
 #include "runtime/run_snapshots.hpp"
+#include "runtime/services/dial_service.hpp"
+#include "runtime/services/epoch_service.hpp"
 #include "setup/machine.hpp"
 
 namespace concerto {
@@ -33,6 +36,21 @@ Collective collective_of(Rank founders, const RankedInputs& inputs) {
   const Dataset& train = inputs.data.train;
   return choose_collective(train.lengths(Side::kUsers).rows, train.lengths(Side::kItems).rows, inputs.options, founders,
                            wish);
+}
+
+DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs) {
+  const ReplicationConfig& config = inputs.config.replication;
+  DialSetting setting = first_setting(founders > 1 ? config : ReplicationConfig{});
+  // Short steps cost more than they hide, so strong takes as many as it does by collectives.
+  // Leases that alternate need short ones, to tell speeds early.
+  const bool is_sgd = inputs.options.solver == SolverKind::kSgd;
+  if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" : is_sgd)) {
+    const Dataset& train = inputs.data.train;
+    setting.steps.fill(
+        is_sgd ? kPartsPerRank * founders
+               : best_rounds(inputs.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), founders));
+  }
+  return {config.control, config.placement, setting};
 }
 
 RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
@@ -62,6 +80,20 @@ void take_costs_of(Rank place, RankSteps& steps, ReplicationFacts& facts) {
   std::vector<std::uint64_t> sent = facts.bytes_sent;  // an exchange that fails leaves half a list
   broadcast_list(steps, place, sent);
   facts.bytes_sent = std::move(sent);
+}
+
+bool has_stopped_early(const TrainingCourse& course, const TrainOptions& options) {
+  return options.stop_after > 0 && course.epoch - course.best_epoch >= options.stop_after;
+}
+
+/// The records of a rank's own sweeps, the last of them with what was measured at the end.
+std::vector<EpochRecord> sweeps_with(EpochHistory sweeps, EpochRecord last) {
+  sweeps.extend_to(last.epoch);
+  std::vector<EpochRecord> epochs = sweeps.records();
+  last.epoch = epochs.back().epoch;
+  last.seconds = epochs.back().seconds;
+  epochs.back() = std::move(last);
+  return epochs;
 }
 
 double wall_clock_seconds() {
@@ -117,6 +149,7 @@ void RankedTraining::make_strong_training() {
                                                     data.train.lengths(Side::kItems), founders_);
   sharding.digest_every = config.digest_every;
   sharding.collective = collective_of(founders_, inputs_);
+  sharding.only_concludes = config.is_asynchronous() && founders_ > 1;
   strong_ = std::make_unique<StrongTraining>(StrongSetup{backend_, data.train, data.test, data.validation,
                                                          inputs_.options, inputs_.warm_start, sharding,
                                                          job_.min_ranks > 0 ? std::max(1U, config.replicas) : 0});
@@ -149,6 +182,7 @@ void RankedTraining::take_origin() {
 void RankedTraining::watch_steps() {
   const Config& config = inputs_.config;
   if (config.emulation.pace > 0.0) pace_ = std::make_unique<Pace>(config.emulation, job_.rank, founders_);
+  if (pace_ && job_.joins) pace_->set_elapsed(seconds_of_training());
   if (config.output.versions.empty()) return;
   const auto shape = [&](Side side) {
     return TableShape{inputs_.data.train.lengths(side).rows, inputs_.options.rank, inputs_.options.objective.biases};
@@ -185,7 +219,7 @@ void RankedTraining::run(const TrainObserver& observer, const Publish& publish) 
       } else if (now.stage == RunStage::kStarting) {
         start(now);
       } else if (now.stage == RunStage::kPublishing) {
-        if (!has_result_) take_result();
+        if (!has_result_) take_result(observer);
         Communicator& communicator = assembly_->of(now);
         gather_facts(now, communicator);
         const int status = publish(now, communicator);
@@ -245,7 +279,11 @@ void RankedTraining::start(const Roster& roster) {
   Communicator& communicator = assembly_->of(roster);
   facts_.collectives = communicator.name();
   RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
-  origin_.founder = parse_origin(steps.text_of_first(encode_origin(origin_))).founder;
+  origin_.measures_epochs |= roster.snapshot.empty() && measures_from_start(inputs_.config);
+  const RunOrigin first = parse_origin(steps.text_of_first(encode_origin(origin_)));
+  origin_.founder = first.founder;
+  origin_.measures_epochs = first.measures_epochs;
+  if (roster.snapshot.empty() && roster.epoch > 1) strong_->follow(*group_, roster);  // entries may have been released
   RunSnapshots* const snapshots = inputs_.snapshots;
   std::optional<TrainingState> state;
   if (snapshots != nullptr) {  // before anything is dropped, which is kept should this fail
@@ -259,26 +297,37 @@ void RankedTraining::start(const Roster& roster) {
   origin_.mean = trainer().objective().mean;
   origin_.data_facts = trainer().encode_progress();
   origin_.epochs_before = state ? state->course.epoch : 0;
+  if (state && has_stopped_early(state->course, inputs_.options)) origin_.epochs_before = inputs_.options.epochs;
+  origin_.dial = dial_origin_of(founders_, inputs_);
   // Whoever is through this knows that all have the state.
   steps.work_together([&] {
     if (is_asynchronous()) {
+      strong_->trainer().release_entries();
       make_asynchronous_training(roster, std::move(state));
     } else {
       strong_->begin(std::move(state));
     }
   });
+  if (roster.snapshot.empty()) origin_.training_began = wall_clock_seconds();
   if (group_->advance(roster, RunStage::kTraining, encode_origin(origin_)).stage != RunStage::kTraining) return;
   const ShardPlan& plan = trainer().plan();
   changes_->resumed(roster, {.blocks = plan.users.blocks.size() + plan.items.blocks.size()});
 }
 
 bool RankedTraining::is_asynchronous() const {
-  return inputs_.config.replication.level != "strong" && founders_ > 1 &&
+  return inputs_.config.replication.is_asynchronous() && founders_ > 1 &&
          origin_.epochs_before < inputs_.options.epochs;
 }
 
+bool RankedTraining::are_epochs_measured() const {
+  const auto is_dialed = [](const Roster& one) { return one.change == RosterChange::kDialed; };
+  return origin_.measures_epochs || std::ranges::any_of(group_->rosters_after(0), is_dialed);
+}
+
 void RankedTraining::make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from) {
-  AsynchronousSetup setup{*group_, backend_, inputs_.data.train, inputs_.options, inputs_.warm_start};
+  AsynchronousSetup setup{
+      *group_, backend_, inputs_.data.train, inputs_.options, inputs_.warm_start, dial_meter_, origin_.dial.setting};
+  setup.seconds = [this] { return seconds_of_training(); };
   setup.options.objective.mean = origin_.mean;
   setup.epochs_before = origin_.epochs_before;
   setup.watch = {pace_.get(), versions_.get()};
@@ -287,6 +336,9 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
   setup.on_resumed = [this](const Roster& changed, const BlockMoves& moves) {
     changes_->resumed(changed, {.blocks = moves.blocks, .moved = moves.moved});
   };
+  setup.epochs = {inputs_.data.test, inputs_.data.validation, origin_.data_facts,
+                  nullptr,           are_epochs_measured(),   roster.stage != RunStage::kStarting};
+  if (from && inputs_.options.stop_after > 0) setup.epochs.best = std::make_shared<EpochFactors>(take_best(*from));
   asynchronous_ = std::make_unique<AsynchronousTraining>(std::move(setup), roster, std::move(from));
 }
 
@@ -305,18 +357,20 @@ void RankedTraining::train_asynchronously(const Roster& roster, const TrainObser
 /// For the result, or to be kept should the run fail.
 void RankedTraining::adopt_blocks(const Roster& roster) {
   TrainedBlocks blocks = asynchronous_->blocks();
-  sweeps_ = std::move(blocks.epochs);
   if (blocks.epoch == 0) return;
   strong_->follow(*group_, roster);
   if (job_.joins) strong_->trainer().take_facts(origin_.data_facts);
-  strong_->adopt({*blocks.users,
-                  *blocks.items,
-                  blocks.user_rates,
-                  blocks.item_rates,
+  const bool concludes = roster.stage == RunStage::kConcluding;
+  // Epochs are then the run's mean progress, which has come to its end.
+  if (concludes && !blocks.was_stopped && are_epochs_measured()) blocks.epoch = inputs_.options.epochs;
+  EpochHistory history(asynchronous_->records());
+  history.extend_to(blocks.epoch);
+  strong_->adopt({std::move(blocks.users.factors), std::move(blocks.items.factors), blocks.users.rates,
+                  blocks.items.rates,
                   blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
-                  {sweeps_.begin(), std::ranges::lower_bound(sweeps_, blocks.epoch, {}, &EpochRecord::epoch)},
-                  blocks.epoch,
-                  blocks.was_stopped});
+                  history.course_at(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped});
+  // What is salvaged until members have agreed.
+  if (inputs_.options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().salvage());
 }
 
 void RankedTraining::train_by_collectives(const Roster& roster, const TrainObserver& observer) {
@@ -335,6 +389,12 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
     hooks.on_epoch = observer.on_epoch;
     hooks.watch = {pace_.get(), versions_.get()};
   }
+  if (asynchronous_ && are_epochs_measured()) {
+    hooks.agree_on_course = [&](Communicator& communicator, std::uint32_t epoch) {
+      RankSteps steps(communicator, roster.formed, Purpose::kDataFacts);
+      return asynchronous_->epochs().conclude(steps, epoch);
+    };
+  }
   strong_->train(*group_, *assembly_, roster, hooks);
 }
 
@@ -347,13 +407,19 @@ std::optional<TrainingState> RankedTraining::last_snapshot() const {
   return inputs_.snapshots != nullptr ? inputs_.snapshots->last_state() : std::nullopt;
 }
 
-void RankedTraining::take_result() {
+void RankedTraining::take_result(const TrainObserver& observer) {
   if (!asynchronous_) strong_->describe(facts_);
   const LoadFacts load = trainer().moves().load;
   facts_.largest_load = load.mean > 0.0 ? load.largest / load.mean : 1.0;
   result_ = strong_->finish();
   has_result_ = true;
-  if (asynchronous_) result_.epochs = with_last_measured(std::move(sweeps_), result_.epochs.back());
+  if (!asynchronous_) return;
+  const std::vector<EpochRecord>& shown = asynchronous_->records();
+  if (!are_epochs_measured()) {
+    result_.epochs = sweeps_with(EpochHistory(shown), result_.epochs.back());
+  } else if (observer.on_epoch && result_.epochs.size() > shown.size()) {
+    observer.on_epoch(result_.epochs.back());
+  }
 }
 
 void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
@@ -366,6 +432,10 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
     strong_->follow(*group_, roster);
     if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
   });
+  const ReplicationConfig& config = inputs_.config.replication;
+  facts_.dial = gather_dial_facts(steps, config, group_->rosters_after(0), dial_meter_);
+  facts_.sentinel.max_drift = config.sentinel.max_drift;
+  facts_.sentinel.within_ms = config.sentinel.within_ms;
   if (asynchronous_) without_copy_ = asynchronous_->gather_metrics(steps, roster, facts_);
   if (const Rank place = eldest(roster); place != 0) take_costs_of(place, steps, facts_);
   RankSteps pacing(communicator, roster.formed, Purpose::kPacing);
@@ -390,6 +460,10 @@ Rank RankedTraining::eldest(const Roster& roster) const {
 
 double RankedTraining::seconds() const {
   return wall_clock_seconds() - origin_.founder.began;
+}
+
+double RankedTraining::seconds_of_training() const {
+  return std::max(0.0, wall_clock_seconds() - origin_.training_began);  // a joiner's clock may be behind
 }
 
 MembershipFacts RankedTraining::membership() const {

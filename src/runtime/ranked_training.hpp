@@ -21,6 +21,7 @@
 #include "runtime/cluster/assembly.hpp"
 #include "runtime/cluster/group.hpp"
 #include "runtime/membership_log.hpp"
+#include "runtime/metrics/dial_meter.hpp"
 #include "runtime/ranked_inputs.hpp"
 #include "runtime/run_origin.hpp"
 #include "runtime/strong_training.hpp"
@@ -86,13 +87,15 @@ class RankedTraining {
 
   void start(const Roster& roster);
   [[nodiscard]] bool is_asynchronous() const;
+  [[nodiscard]] double seconds_of_training() const;
+  [[nodiscard]] bool are_epochs_measured() const;
   void make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from);
   void train_asynchronously(const Roster& roster, const TrainObserver& observer);
   void adopt_blocks(const Roster& roster);
   void train_by_collectives(const Roster& roster, const TrainObserver& observer);
   void follow_with_snapshots(const Roster& roster, Communicator& communicator) const;
   [[nodiscard]] std::optional<TrainingState> last_snapshot() const;
-  void take_result();
+  void take_result(const TrainObserver& observer);
   void gather_facts(const Roster& roster, Communicator& communicator);
 
   const JobEnvironment& job_;
@@ -106,7 +109,6 @@ class RankedTraining {
   std::shared_future<void> has_origin_ = origin_promise_.get_future();
   std::unique_ptr<Pace> pace_;
   std::unique_ptr<VersionLog> versions_;
-  std::vector<EpochRecord> sweeps_;  ///< of levels but strong
   TrainResult result_;
   bool has_result_ = false;
   bool has_lost_touch_ = false;
@@ -116,6 +118,7 @@ class RankedTraining {
   std::unique_ptr<StrongTraining> strong_;  // outlives the exchanges, which use its buffers
   std::unique_ptr<Group> group_;
   std::unique_ptr<MembershipLog> changes_;
+  DialMeter dial_meter_;
   std::unique_ptr<AsynchronousTraining> asynchronous_;
   std::unique_ptr<Assembly> assembly_;
 };

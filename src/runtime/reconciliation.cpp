@@ -13,27 +13,11 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
+#include "runtime/gathered_values.hpp"
 #include "runtime/rank_steps.hpp"
 
 namespace concerto {
 namespace {
-
-/// What each rank gives, of any length, by place.
-std::vector<std::string> gather_messages(RankSteps& steps, std::span<const std::byte> mine) {
-  std::vector<std::uint64_t> lengths(steps.ranks(), mine.size());
-  std::vector<GatherBlock> blocks(steps.ranks());
-  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, r * sizeof(std::uint64_t), sizeof(std::uint64_t)};
-  steps.all_gather(std::as_writable_bytes(std::span(lengths)), blocks);
-  std::size_t end = 0;
-  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, std::exchange(end, end + lengths[r]), lengths[r]};
-  std::string all(end, '\0');
-  const std::span<std::byte> bytes = std::as_writable_bytes(std::span(all));
-  std::ranges::copy(mine, bytes.subspan(blocks[steps.rank()].offset).begin());
-  steps.all_gather(bytes, blocks);
-  std::vector<std::string> messages(steps.ranks());
-  for (Rank r = 0; r < steps.ranks(); ++r) messages[r] = all.substr(blocks[r].offset, blocks[r].bytes);
-  return messages;
-}
 
 using TransferWave = std::vector<RecoveryPlan::Transfer>;
 

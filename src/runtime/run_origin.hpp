@@ -5,6 +5,8 @@
 #include <string>
 #include <string_view>
 
+#include "concerto/node/dial.hpp"
+
 namespace concerto {
 
 struct SnapshotOrigin {
@@ -27,19 +29,30 @@ struct FounderOrigin {
   bool operator==(const FounderOrigin&) const = default;
 };
 
+/// What an operator, who has no configuration, is told of the dial.
+struct DialOrigin {
+  std::string control{};
+  std::string placement{};
+  DialSetting setting{};  ///< before any change
+  bool operator==(const DialOrigin&) const = default;
+};
+
 struct RunOrigin {
   double mean = 0.0;                ///< of the objective
   std::uint32_t epochs_before = 0;  ///< in the state that it began with, or was last rolled back to
   std::string data_facts{};         ///< for ShardedTrainer::take_facts
   SnapshotOrigin snapshots{};
   FounderOrigin founder{};
+  bool measures_epochs = false;  ///< of an asynchronous run, from its start: ranks may differ in which keys they name
+  double training_began = 0.0;   ///< for the first time, in seconds since 1970
+  DialOrigin dial{};
   bool operator==(const RunOrigin&) const = default;
 };
 
 /// "HOST:PATH" of this process's output.model, cut to what a roster's note has room for.
 [[nodiscard]] std::string model_address(const std::string& model);
 
-/// Some 300 bytes.
+/// Some 400 bytes.
 [[nodiscard]] std::string encode_origin(const RunOrigin& origin);
 /// Error{kCorrupt} for other bytes.
 [[nodiscard]] RunOrigin parse_origin(std::string_view bytes);

@@ -91,7 +91,7 @@ void RunSnapshots::take_folder_over() {
 /// By what is on the disk, or changes that come faster than snapshots would put them off for ever.
 void RunSnapshots::count_from_newest() {
   const std::optional<Snapshot> newest = newest_manifest(path_);
-  count_from(turn_of(newest ? newest->head.epoch : 0, !newest || config_.replication.level == "strong"));
+  count_from(turn_of(newest ? newest->head.epoch : 0, !newest || !config_.replication.is_asynchronous()));
   const std::int64_t since = std::max(origin_.began, newest ? newest->finished : 0);
   last_time_ -= std::chrono::seconds(std::max<std::int64_t>(0, std::time(nullptr) - since));
 }

@@ -129,7 +129,7 @@ void StrongTraining::begin(std::optional<TrainingState> from) {
 }
 
 void StrongTraining::adopt(AdoptedBlocks blocks) {
-  trainer().adopt(blocks.users, blocks.items, blocks.held_users.has_value());
+  trainer().adopt(std::move(blocks.users), std::move(blocks.items), blocks.held_users.has_value());
   trainer_->adopt_course(std::move(blocks.records), blocks.user_rates, blocks.item_rates);
   trainer_->keep_adopted(blocks.epochs);
   if (blocks.held_users) trainer_->limit_adopted_users(*blocks.held_users);
@@ -164,13 +164,20 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
 }
 
 StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, const StrongHooks& hooks) {
-  if (!is_as_started(formation.history)) {
+  // The users of sgd are with the holders of their leases, not where the plan has them.
+  const bool have_users_moved = setup_.options.solver == SolverKind::kSgd &&
+                                std::ranges::count(formation.history, RosterChange::kLeased, &Roster::change) > 0;
+  if (have_users_moved || !is_as_started(formation.history)) {
     const RecoveryFacts facts = recover(formation, hooks);
     if (has_hand_over(formation.history.back())) return Ending::kHandedOver;
     if (hooks.on_resumed) hooks.on_resumed(formation.communicator, facts);
     untold_ = {};
   } else if (saves_epochs(formation)) {
     trainer_->save_start(successors_in(formation));
+  }
+  const Standing standing = trainer().standing();
+  if (standing.phase == Standing::Phase::kUnmeasured && hooks.agree_on_course) {
+    trainer_->adopt_measured(hooks.agree_on_course(formation.communicator, standing.epoch));
   }
   return drive(formation, hooks);
 }
@@ -250,7 +257,7 @@ void StrongTraining::follow(const Group& group, const Roster& roster) {
   const ShardedOptions sharding = sharding_of(history_up_to(group, roster));
   if (trainer_ == nullptr) {
     load(sharding);
-  } else if (roster.formed > 1) {
+  } else if (roster.formed > 1 || sharding.only_concludes) {
     trainer_->take_share(sharding);
   }
 }

@@ -49,12 +49,14 @@ struct StrongHooks {
   std::function<void(Communicator&, const RecoveryFacts&)> on_resumed;
   /// The newest sound snapshot that this rank can read; asked on the first member. From another thread.
   std::function<std::optional<TrainingState>()> read_snapshot;
+  /// On all members, before adopted blocks are measured as that epoch: what was found of the epochs before.
+  std::function<AdoptedCourse(Communicator&, std::uint32_t epoch)> agree_on_course;
 };
 
-/// What training under another level has left on this rank. Copied from.
+/// What training under another level has left on this rank.
 struct AdoptedBlocks {
-  const FactorTable& users;           // NOLINT(*-ref-data-members): an argument
-  const FactorTable& items;           // NOLINT(*-ref-data-members)
+  FactorTable users;
+  FactorTable items;
   std::span<const float> user_rates;  ///< sgd: of all rows
   std::span<const float> item_rates;
   /// Where users are apart: the blocks of them that are final here, as their owner or as a replica.

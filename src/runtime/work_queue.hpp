@@ -3,13 +3,18 @@
 
 #include <chrono>
 #include <condition_variable>
+#include <cstdint>
+#include <ctime>
 #include <deque>
 #include <functional>
+#include <future>
 #include <memory>
 #include <mutex>
 #include <optional>
 #include <thread>
 #include <utility>
+
+#include <pthread.h>
 
 namespace concerto {
 
@@ -29,6 +34,10 @@ class WorkQueue {
     auto next = std::move(work_.front());
     work_.pop_front();
     return next;
+  }
+  void drop_waiting() {
+    const std::scoped_lock lock(mutex_);
+    work_.clear();
   }
   /// Drops what waits.
   void close() {
@@ -84,6 +93,21 @@ class ComputeLane {
   }
   ComputeLane(const ComputeLane&) = delete;
   void push(std::function<void()> work) { work_.push(std::move(work)); }
+  void drop_waiting() { work_.drop_waiting(); }
+  /// Until all that was pushed is done. `meanwhile` is called after each `period` of that.
+  void await_idle(std::chrono::milliseconds period, const std::function<void()>& meanwhile) {
+    const auto idle = std::make_shared<std::promise<void>>();
+    const std::future<void> is_idle = idle->get_future();
+    push([idle] { idle->set_value(); });
+    while (is_idle.wait_for(period) != std::future_status::ready) meanwhile();
+  }
+  /// Microseconds that its thread has had a processor. They stand still while it is blocked, as on a disk that hangs.
+  [[nodiscard]] std::uint64_t processor_us() {
+    clockid_t clock{};
+    timespec time{};
+    if (pthread_getcpuclockid(thread_.native_handle(), &clock) == 0) clock_gettime(clock, &time);
+    return static_cast<std::uint64_t>(time.tv_sec) * 1'000'000 + static_cast<std::uint64_t>(time.tv_nsec) / 1'000;
+  }
 
  private:
   void run() {

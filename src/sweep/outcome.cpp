@@ -65,9 +65,33 @@ std::uint32_t count_of(const LevelRecord& level, Ended ended) {
       std::count_if(level.runs.begin(), level.runs.end(), [&](const RunRecord& run) { return run.ended == ended; }));
 }
 
+/// The least time to the target, in a repeat, of the levels that a limit is against. Nothing where one of them has no
+/// valid run: it might have been the fastest.
+std::optional<double> time_to_beat(const CaseRecord& of, const SweepLimit& limit, std::uint32_t repeat) {
+  std::optional<double> least;
+  for (const LevelRecord& other : of.levels) {
+    const bool is_meant = limit.against == kBestFixed ? is_fixed(other) : other.level.name == limit.against;
+    if (!is_meant || other.level.name == limit.level) continue;
+    const RunRecord* run = run_of(other, repeat);
+    if (run == nullptr) return std::nullopt;
+    if (run->time_to_target && (!least || *run->time_to_target < *least)) least = run->time_to_target;
+  }
+  return least;
+}
+
+std::optional<Spread> ratio_against(const CaseRecord& of, const LevelRecord& level) {
+  const auto limit = std::ranges::find(of.of.limits, level.level.name, &SweepLimit::level);
+  if (limit == of.of.limits.end() || limit->against.empty()) return std::nullopt;
+  return spread_of(collect(level, [&](const RunRecord& run) -> std::optional<double> {
+    const double other = time_to_beat(of, *limit, run.repeat).value_or(0.0);
+    if (!run.time_to_target || other <= 0.0) return std::nullopt;
+    return *run.time_to_target / other;
+  }));
+}
+
 /// A run that never reached a target that the baseline reached is beyond any limit.
 std::optional<bool> is_within(const CaseRecord& of, const LevelRecord& level, const LevelRecord* baseline,
-                              const std::optional<Spread>& ratio) {
+                              const LevelSummary& summary) {
   const auto limit = std::find_if(of.of.limits.begin(), of.of.limits.end(),
                                   [&](const SweepLimit& one) { return one.level == level.level.name; });
   if (limit == of.of.limits.end() || baseline == nullptr) return std::nullopt;
@@ -76,6 +100,7 @@ std::optional<bool> is_within(const CaseRecord& of, const LevelRecord& level, co
     const bool is_comparable = run.ended == Ended::kDone && beside != nullptr && beside->time_to_target;
     if (is_comparable && !run.time_to_target) return false;
   }
+  const std::optional<Spread>& ratio = limit->against.empty() ? summary.ratio : summary.ratio_against;
   if (!ratio) return std::nullopt;
   return ratio->median <= limit->at_most;
 }
@@ -97,7 +122,8 @@ void summarize(const CaseRecord& of, LevelRecord& level, const LevelRecord* base
       summary.quality_difference = of.smaller_is_better ? difference : -difference;
     }
   }
-  summary.within_limit = is_within(of, level, baseline, summary.ratio);
+  summary.ratio_against = ratio_against(of, level);
+  summary.within_limit = is_within(of, level, baseline, summary);
   level.summary = summary;
 }
 
@@ -108,6 +134,20 @@ std::optional<double> compute_to_bytes(const RunFacts& facts, const std::optiona
   // Rank 0 sends over one connection at a time: to the next in the ring, or to the only other.
   const double bytes_per_second = network->rate_mbit * 1e6 / 8.0;
   return facts.compute_seconds_of_first / (static_cast<double>(facts.bytes_sent_by_first) / bytes_per_second);
+}
+
+std::optional<double> pace_correction(const RunFacts& facts, const SweepCase& of) {
+  if (facts.compute_seconds_of_first <= 0.0) return std::nullopt;
+  if (of.epoch_seconds > 0.0) return of.epoch_seconds * facts.epochs / facts.compute_seconds_of_first;
+  const std::optional<double> found = compute_to_bytes(facts, of.network);
+  if (!found || of.network->compute_to_bytes <= 0.0) return std::nullopt;
+  return of.network->compute_to_bytes / *found;
+}
+
+bool is_fixed(const LevelRecord& level) {
+  const ReplicationConfig& config = level.replication;
+  return config.control == "fixed" && config.placement == "ring" && config.items.hot.rows == 0.0 &&
+         config.users.hot.rows == 0.0;
 }
 
 double target_of(double baseline, double within, bool smaller_is_better) {
@@ -184,7 +224,8 @@ void conclude(CaseRecord& of, double target_within) {
     }
   }
   for (LevelRecord& level : of.levels) summarize(of, level, baseline);
-  if (baseline == nullptr) return;
+  const bool has_phases = of.of.network && !of.of.network->phases.empty();
+  if (baseline == nullptr || has_phases) return;  // of several rates no one ratio can be said
   of.compute_to_bytes =
       median_of(collect(*baseline, [&](const RunRecord& run) { return compute_to_bytes(run.facts, of.of.network); }));
 }

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/config/config.hpp"
 #include "concerto/config/sweep.hpp"
 
 namespace concerto::bench {
@@ -49,6 +50,7 @@ struct RunFacts {
   std::vector<std::pair<double, double>> consistency_index;  ///< (seconds, C)
   double compute_seconds_of_first = 0.0;                     ///< of rank 0
   std::uint64_t bytes_sent_by_first = 0;
+  std::string decisions{};  ///< JSON: `changes`, `leases`, `sentinel` and `hot_rows`, as the report has them
 };
 
 enum class Ended : std::uint8_t {
@@ -83,7 +85,8 @@ struct LevelSummary {
   std::optional<Spread> final_metric;
   std::optional<double> quality_difference;  ///< of the medians, as a share of the baseline's; positive is worse
   std::optional<double> bytes;
-  std::optional<bool> within_limit;  ///< nothing where no limit is set, or nothing can be said yet
+  std::optional<bool> within_limit;       ///< nothing where no limit is set, or nothing can be said yet
+  std::optional<Spread> ratio_against{};  ///< to what its limit names as `against`
 };
 
 struct LevelRecord {
@@ -92,6 +95,7 @@ struct LevelRecord {
   std::optional<std::uint32_t> max_lag;
   std::vector<RunRecord> runs;
   LevelSummary summary;
+  ReplicationConfig replication{};
 };
 
 /// Stragglers that the ranks of a case emulate.
@@ -113,6 +117,7 @@ struct CaseRecord {
   bool encrypted = false;
   std::vector<LevelRecord> levels;
   std::optional<double> compute_to_bytes;  ///< of the baseline: seconds of computing to those that its bytes take
+  std::vector<EmulationConfig::Phase> straggler_phases{};
 };
 
 /// Ranks whose steps ended later than this share of their length have not kept their pace.
@@ -120,6 +125,9 @@ inline constexpr double kMostPacingError = 0.05;
 /// Points of a curve: on a grid over the run, and besides near where the target is reached.
 inline constexpr std::size_t kGridPoints = 120;
 inline constexpr std::size_t kFinePoints = 40;
+
+/// A plain level from start to end: no control, no leases, no hot rows.
+[[nodiscard]] bool is_fixed(const LevelRecord& level);
 
 /// The worst metric that counts as the baseline's.
 [[nodiscard]] double target_of(double baseline, double within, bool smaller_is_better);
@@ -150,6 +158,10 @@ inline constexpr std::size_t kFinePoints = 40;
 
 /// How many times as long as its bytes rank 0 computed; nothing where there is no rate, or nothing was sent.
 [[nodiscard]] std::optional<double> compute_to_bytes(const RunFacts& facts, const std::optional<SweepNetwork>& network);
+
+/// By what the pace of a run of the baseline is to be multiplied for the case's epoch_seconds or compute_to_bytes;
+/// nothing where the case has neither, or the run does not tell.
+[[nodiscard]] std::optional<double> pace_correction(const RunFacts& facts, const SweepCase& of);
 
 /// Fills in all that follows from the runs: times to the target, ratios, summaries, compute_to_bytes.
 void conclude(CaseRecord& of, double target_within);

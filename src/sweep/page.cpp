@@ -113,11 +113,12 @@ std::string page_of(const std::string& results_json) {
   require_results(results);
   const std::string data = in_script(results);
   const PageFiles files = page_files();
-  return filled<6>(files.html, {{{"page.css", files.css},
+  return filled<7>(files.html, {{{"page.css", files.css},
                                  {"chart.min.js", files.chart_js},
                                  {"results.json", data},
                                  {"text.js", files.text_js},
                                  {"charts.js", files.charts_js},
+                                 {"timeline.js", files.timeline_js},
                                  {"page.js", files.page_js}}});
 }
 

@@ -43,7 +43,7 @@ Json visibility_json(const std::optional<VisibilityFacts>& visibility) {
   return {{"p50", visibility->p50_ms}, {"p99", visibility->p99_ms}, {"samples", visibility->samples}};
 }
 
-Json run_json(const RunRecord& run) {
+Json run_json(const RunRecord& run, bool with_decisions) {
   const RunFacts& facts = run.facts;
   Json json;
   json["repeat"] = run.repeat;
@@ -67,17 +67,32 @@ Json run_json(const RunRecord& run) {
   json["visibility_ms"] = visibility_json(facts.visibility);
   json["consistency_index"] = Json::array();
   for (const auto& [seconds, index] : facts.consistency_index) json["consistency_index"].push_back({seconds, index});
+  if (with_decisions && !facts.decisions.empty()) json["decisions"] = Json::parse(facts.decisions);
   return json;
 }
 
-Json level_json(const LevelRecord& level) {
+/// As a run begins.
+Json table_json(const ReplicationConfig& run, const TableReplicationConfig& table) {
+  const bool is_same = table.level == "same";
+  return {{"level", is_same ? run.level : table.level},
+          {"max_lag", is_same ? run.max_lag : table.max_lag},
+          {"hot_rows", table.hot.rows}};
+}
+
+Json level_json(const LevelRecord& level, bool with_decisions) {
   Json json;
   json["name"] = level.level.name;
   json["level"] = level.consistency;
   json["max_lag"] = or_null(level.max_lag);
   json["settings"] = level.level.settings;
+  if (with_decisions) {
+    json["control"] = level.replication.control;
+    json["placement"] = level.replication.placement;
+    json["items"] = table_json(level.replication, level.replication.items);
+    json["users"] = table_json(level.replication, level.replication.users);
+  }
   json["runs"] = Json::array();
-  for (const RunRecord& run : level.runs) json["runs"].push_back(run_json(run));
+  for (const RunRecord& run : level.runs) json["runs"].push_back(run_json(run, with_decisions));
   const LevelSummary& summary = level.summary;
   json["summary"] = {{"runs", summary.done},
                      {"void", summary.voids},
@@ -88,12 +103,20 @@ Json level_json(const LevelRecord& level) {
                      {"quality_difference", or_null(summary.quality_difference)},
                      {"bytes", or_null(summary.bytes)},
                      {"within_limit", or_null(summary.within_limit)}};
+  if (summary.ratio_against) json["summary"]["ratio_against"] = spread_json(summary.ratio_against);
   return json;
 }
 
 Json network_json(const std::optional<SweepNetwork>& network) {
   if (!network) return nullptr;
-  return {{"delay_ms", network->delay_ms}, {"jitter_ms", network->jitter_ms}, {"rate_mbit", network->rate_mbit}};
+  Json json = {{"delay_ms", network->delay_ms}, {"jitter_ms", network->jitter_ms}, {"rate_mbit", network->rate_mbit}};
+  for (const SweepNetwork::Phase& phase : network->phases) {
+    json["phases"].push_back({{"from_seconds", phase.from_seconds},
+                              {"delay_ms", phase.delay_ms},
+                              {"jitter_ms", phase.jitter_ms},
+                              {"rate_mbit", phase.rate_mbit}});
+  }
+  return json;
 }
 
 Json limits_json(const std::vector<SweepLimit>& limits) {
@@ -101,6 +124,7 @@ Json limits_json(const std::vector<SweepLimit>& limits) {
   for (const SweepLimit& limit : limits) {
     Json one = {{"level", limit.level}, {"at_most", limit.at_most}};
     if (limit.aim) one["aim"] = *limit.aim;
+    if (!limit.against.empty()) one["against"] = limit.against;
     json.push_back(one);
   }
   return json;
@@ -123,12 +147,20 @@ Json case_json(const CaseRecord& record) {
   if (const auto& slow = record.stragglers) {
     json["stragglers"] = {{"ranks", slow->ranks}, {"factor", slow->factor}, {"share", slow->share}};
   }
+  for (const EmulationConfig::Phase& phase : record.straggler_phases) {
+    json["straggler_phases"].push_back({{"from_seconds", phase.from_seconds},
+                                        {"ranks", phase.slow_ranks},
+                                        {"factor", phase.slow_factor},
+                                        {"share", phase.slow_share},
+                                        {"first_rank", or_null(phase.first_slow_rank)}});
+  }
   json["pace"] = record.pace;
   json["encrypted"] = record.encrypted;
   json["limits"] = limits_json(record.of.limits);
   json["compute_to_bytes"] = or_null(record.compute_to_bytes);
+  const bool with_decisions = !std::ranges::all_of(record.levels, is_fixed);
   json["levels"] = Json::array();
-  for (const LevelRecord& level : record.levels) json["levels"].push_back(level_json(level));
+  for (const LevelRecord& level : record.levels) json["levels"].push_back(level_json(level, with_decisions));
   return json;
 }
 
@@ -183,6 +215,15 @@ std::optional<VisibilityFacts> visibility_of(const Json& report) {
                          static_cast<std::uint64_t>(number_at(report, "/replication/visibility_ms/samples"))};
 }
 
+std::string decisions_of(const Json& report) {
+  const Json replication = at(report, "/replication");
+  Json decisions;
+  for (const char* name : {"changes", "leases", "sentinel", "hot_rows"}) {
+    if (replication.contains(name)) decisions[name] = replication.at(name);
+  }
+  return decisions.is_null() ? std::string() : decisions.dump();
+}
+
 }  // namespace
 
 std::string to_json(const Results& results) {
@@ -222,6 +263,7 @@ RunFacts facts_of(const std::string& report, const std::string& metric) {
       if (bytes.is_number_unsigned()) facts.bytes_by_kind.emplace_back(kind, bytes.get<std::uint64_t>());
     }
   }
+  facts.decisions = decisions_of(json);
   facts.lag = lag_of(json);
   facts.visibility = visibility_of(json);
   facts.consistency_index = pairs_at(json, "/replication/consistency_index");

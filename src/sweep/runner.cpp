@@ -15,6 +15,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/data/dataset.hpp"
 
 #include "setup/machine.hpp"
 #include "setup/paths.hpp"
@@ -46,6 +47,7 @@ void append(std::vector<std::string>& all, const std::vector<std::string>& more)
 /// How tables name the data: by the folder they are in, or the file.
 std::string data_name(const Config& config) {
   const fs::path path = fs::path(config.data.train).lexically_normal();
+  if (path.has_filename() && Dataset::is_prepared(path)) return path.filename().string();
   const std::string folder = path.parent_path().filename().string();
   return folder.empty() ? path.stem().string() : folder;
 }
@@ -57,9 +59,9 @@ bool is_encrypted(const std::vector<Config>& levels) {
   bool collectives = true;
   bool has_messages = false;
   for (const Config& config : levels) {
-    const bool is_strong = config.replication.level == "strong";
-    has_messages = has_messages || !is_strong;
-    messages = messages && (is_strong || !config.security.plain_channel);
+    const bool sends_messages = config.replication.is_asynchronous();
+    has_messages = has_messages || sends_messages;
+    messages = messages && (!sends_messages || !config.security.plain_channel);
     collectives = collectives && config.cluster.collectives == "channel" && !config.security.plain_channel;
   }
   return has_messages ? messages : collectives;
@@ -74,6 +76,25 @@ std::string judged_by(const Config& config) {
   part.model.alpha = config.model.alpha;
   part.evaluate = config.evaluate;
   return config_to_json(part);
+}
+
+/// Ranks log their initial blocks right before their first step, and a curve's time counts from the last to do so.
+bool have_all_begun(const fs::path& versions, std::uint32_t ranks) {
+  std::uint32_t begun = 0;
+  std::error_code error;
+  for (fs::directory_iterator file(versions, error), end; !error && file != end; file.increment(error)) {
+    if (file->file_size(error) > 0 && !error) ++begun;
+  }
+  return begun >= ranks;
+}
+
+bool asks_for_pace(const SweepCase& of) {
+  return of.epoch_seconds > 0.0 || (of.network && of.network->compute_to_bytes > 0.0);
+}
+
+/// Whether the case's own runs cannot tell its pace, which is that of ranks that nothing slows down.
+bool needs_calm_trial(const CaseRecord& record) {
+  return !record.straggler_phases.empty() || (record.of.epoch_seconds > 0.0 && record.stragglers);
 }
 
 }  // namespace
@@ -107,14 +128,14 @@ class Runner::Impl {
     for (std::size_t at = 0; at < results_.cases.size(); ++at) {
       CaseRecord& record = results_.cases[at];
       log_.info(fmt::format("case {}: {}", record.of.name, record.of.title));
-      const bool finds_pace = record.of.network && record.of.network->compute_to_bytes > 0.0;
-      if (finds_pace && !find_pace(at, stop)) return;
+      if (asks_for_pace(record.of) && !find_pace(at, stop)) return;
+      const bool follows_pace = !needs_calm_trial(record);
       const std::vector<PlannedRun> planned = plan(record.of, sweep_.repeats);
       const std::size_t baseline = planned.front().level;
       for (const PlannedRun& one : planned) {
         // Anew for each repeat: the CPU time of a step changes with what else the processors do.
         const std::vector<RunRecord>& before = record.levels[baseline].runs;
-        if (finds_pace && one.level == baseline && !before.empty()) follow_pace(at, before.back().facts);
+        if (follows_pace && one.level == baseline && !before.empty()) follow_pace(at, before.back().facts);
         if (!make_run(at, one, stop)) return;
       }
       for (const PlannedRun& one : void_runs(record)) {
@@ -157,7 +178,9 @@ class Runner::Impl {
 
   /// All but what each run has of its own.
   [[nodiscard]] std::vector<std::string> common_settings(const SweepCase& of, const SweepLevel& level) const {
-    std::vector<std::string> all = sweep_.settings;
+    std::vector<std::string> all;
+    if (asks_for_pace(of)) all.push_back(fmt::format("emulation.pace={}", kTrialPace));
+    append(all, sweep_.settings);
     append(all, of.settings);
     append(all, level.settings);
     append(all, options_.overrides);
@@ -185,7 +208,8 @@ class Runner::Impl {
         throw Error(ErrorCode::kBadInput, "the runs of a sweep would share this folder; leave the key out",
                     "output.snapshots");
       }
-      if (config.data.test.empty() && !config.data.split) {
+      // Prepared data may bring their test part along; the judge finds out.
+      if (config.data.test.empty() && !config.data.split && !Dataset::is_prepared(config.data.train)) {
         throw Error(ErrorCode::kBadInput, "a sweep needs data.test or data.split: runs are judged on held-out entries",
                     "data.test");
       }
@@ -214,8 +238,10 @@ class Runner::Impl {
     record.of = of;
     for (const SweepLevel& level : of.levels) {
       const Config& config = configs.emplace_back(read_config(of, level));
+      if (config.data.test.empty() && !config.data.split) judge_for(config, {});  // refuses data without a test part
       LevelRecord& one = record.levels.emplace_back();
       one.level = level;
+      one.replication = config.replication;
       one.consistency = config.replication.level;
       if (config.replication.level == "bounded") one.max_lag = config.replication.max_lag;
       if (level.name == of.baseline) describe(config, record);
@@ -238,6 +264,7 @@ class Runner::Impl {
     record.solver = baseline.solver.kind;
     record.epochs = baseline.solver.epochs;
     record.pace = baseline.emulation.pace;
+    record.straggler_phases = baseline.emulation.phases;
     if (const EmulationConfig& slow = baseline.emulation; slow.slow_ranks > 0) {
       record.stragglers = Stragglers{slow.slow_ranks, slow.slow_factor, slow.slow_share};
     }
@@ -268,8 +295,11 @@ class Runner::Impl {
     const CaseRecord& record = results_.cases[at];
     const fs::path folder = out_ / "runs" / record.of.name / "pace";
     create(folder);
-    set_pace(at, kTrialPace);
-    const int status = start_and_await(at, plan(record.of, 1).front(), folder, stop);
+    set_pace(at, record.of.epoch_seconds > 0.0 ? std::max(record.pace, kTrialPace) : kTrialPace);
+    std::vector<std::string> calm;
+    if (needs_calm_trial(record))
+      calm = {"emulation.phases=[]", "emulation.slow_ranks=0", "emulation.slow_factor=1", "emulation.slow_share=1"};
+    const int status = start_and_await(at, plan(record.of, 1).front(), folder, stop, calm);
     if (stop.stop_requested()) return false;
     if (status == 0) {
       follow_pace(at, facts_of(read_file(folder / "report.json"), record.metric));
@@ -280,12 +310,12 @@ class Runner::Impl {
     return true;
   }
 
-  /// The pace at which a run of the baseline would have computed as long for its bytes as the case says.
+  /// The pace at which a run of the baseline would have computed as long as the case says.
   void follow_pace(std::size_t at, const RunFacts& baseline) {
     const CaseRecord& record = results_.cases[at];
-    const std::optional<double> found = compute_to_bytes(baseline, record.of.network);
-    if (!found) return;
-    const double pace = std::round(100.0 * record.pace * record.of.network->compute_to_bytes / *found) / 100.0;
+    const std::optional<double> correction = pace_correction(baseline, record.of);
+    if (!correction) return;
+    const double pace = std::round(100.0 * record.pace * *correction) / 100.0;
     log_.info(fmt::format("{}: steps last {} times their CPU time", record.of.name, pace));
     if (pace < 1.0) log_.warn("this machine is too slow for that: no run can keep such a pace");
     set_pace(at, std::max(1.0, pace));
@@ -336,7 +366,8 @@ class Runner::Impl {
     return run;
   }
 
-  int start_and_await(std::size_t at, const PlannedRun& planned, const fs::path& folder, const std::stop_token& stop) {
+  int start_and_await(std::size_t at, const PlannedRun& planned, const fs::path& folder, const std::stop_token& stop,
+                      const std::vector<std::string>& more_settings = {}) {
     const SweepCase& of = results_.cases[at].of;
     const Config& config = configs_[at][planned.level];
     std::vector<std::string> settings = common_settings(of, of.levels[planned.level]);
@@ -346,9 +377,11 @@ class Runner::Impl {
     // Repeats differ, and all levels of a repeat have the same slow periods.
     settings.push_back(fmt::format("emulation.seed={}", config.emulation.seed + planned.repeat));
     settings.push_back(fmt::format("emulation.pace={}", config.emulation.pace));
+    append(settings, more_settings);
     std::optional<SlowNetwork> network;
     if (of.network) {
-      network.emplace(*of.network, of.ranks, planned.repeat);
+      network.emplace(*of.network, of.ranks, planned.repeat,
+                      [&] { return have_all_begun(folder / "versions", of.ranks); });
       append(settings, network->settings());
     }
     std::vector<std::string> command = {launcher_.string(), "--nproc-per-node", std::to_string(of.ranks)};
@@ -369,13 +402,17 @@ class Runner::Impl {
       run.ended = Ended::kVoid;
       return;
     }
-    const Config& config = configs_[at][planned.level];
+    run.curve = judge_for(configs_[at][planned.level], stop)
+                    .curve(folder / "versions", folder / "model", target_for(record, planned, run));
+  }
+
+  const Judge& judge_for(const Config& config, const std::stop_token& stop) {
     if (std::string key = judged_by(config); judge_ == nullptr || key != judge_key_) {
       judge_.reset();  // its memory first
       judge_ = std::make_unique<Judge>(config, log_, stop);
       judge_key_ = std::move(key);
     }
-    run.curve = judge_->curve(folder / "versions", folder / "model", target_for(record, planned, run));
+    return *judge_;
   }
 
   /// Of the baseline's run in the same repeat, or else the latest that there is.

@@ -4,12 +4,15 @@
 // below those that the system hands out, and a run that finds one taken all the same fails and says so.
 #include "sweep/slow_network.hpp"
 
+#include <chrono>
 #include <cstdint>
 #include <thread>
+#include <utility>
 
 #include <boost/asio/io_context.hpp>
 #include <boost/asio/ip/tcp.hpp>
 #include <boost/asio/post.hpp>
+#include <boost/asio/steady_timer.hpp>
 #include <fmt/format.h>
 #include <unistd.h>
 
@@ -27,6 +30,7 @@ using asio::ip::tcp;
 constexpr std::uint32_t kLowestPort = 20'000;
 constexpr std::uint32_t kPorts = 10'000;
 constexpr int kTries = 100;
+constexpr std::chrono::milliseconds kAskEvery{2};
 
 /// Whether all these ports can be listened at now.
 bool are_free(asio::io_context& io, std::uint32_t first, std::uint32_t count) {
@@ -44,7 +48,8 @@ bool are_free(asio::io_context& io, std::uint32_t first, std::uint32_t count) {
 
 class SlowNetwork::Impl {
  public:
-  Impl(const SweepNetwork& network, Rank ranks, std::uint64_t seed) : relay_(io_, seed) {
+  Impl(const SweepNetwork& network, Rank ranks, std::uint64_t seed, std::function<bool()> is_training)
+      : relay_(io_, seed), is_training_(std::move(is_training)) {
     const std::uint32_t count = 2 * ranks;                        // channels, and the mesh beside them
     Random random(seed, static_cast<std::uint64_t>(::getpid()));  // sweeps side by side look elsewhere
     for (int k = 0; k < kTries && ranks_at_ == 0; ++k) {
@@ -65,10 +70,17 @@ class SlowNetwork::Impl {
     }
     relay_.command(fmt::format("both delay_ms={} jitter_ms={} rate_mbit={}", network.delay_ms, network.jitter_ms,
                                network.rate_mbit));
+    for (const SweepNetwork::Phase& phase : network.phases) {
+      phases_.push_back({1e6 * phase.from_seconds, {phase.delay_ms, phase.jitter_ms, phase.rate_mbit}});
+    }
+    await_training();
     thread_ = std::thread([this] { io_.run(); });
   }
   ~Impl() {
-    asio::post(io_, [this] { relay_.stop(); });
+    asio::post(io_, [this] {
+      phases_.clear();
+      relay_.stop();
+    });
     thread_.join();
   }
   Impl(const Impl&) = delete;
@@ -80,15 +92,25 @@ class SlowNetwork::Impl {
   }
 
  private:
+  void await_training() {
+    if (phases_.empty()) return;
+    if (is_training_()) return relay_.schedule(std::exchange(phases_, {}));
+    timer_.expires_after(kAskEvery);
+    timer_.async_wait([this](const boost::system::error_code&) { await_training(); });
+  }
+
   asio::io_context io_{1};
   Relay relay_;
+  std::function<bool()> is_training_;
+  std::vector<ShapePhase> phases_;  ///< that wait for training to begin
+  asio::steady_timer timer_{io_};
   std::uint32_t ranks_at_ = 0;
   std::uint32_t relay_at_ = 0;
   std::thread thread_;
 };
 
-SlowNetwork::SlowNetwork(const SweepNetwork& network, Rank ranks, std::uint64_t seed)
-    : impl_(std::make_unique<Impl>(network, ranks, seed)) {}
+SlowNetwork::SlowNetwork(const SweepNetwork& network, Rank ranks, std::uint64_t seed, std::function<bool()> is_training)
+    : impl_(std::make_unique<Impl>(network, ranks, seed, std::move(is_training))) {}
 SlowNetwork::~SlowNetwork() = default;
 
 std::vector<std::string> SlowNetwork::settings() const {

@@ -1,18 +1,18 @@
-// States, deltas and steps of a rank (see asynchronous.hpp).
+// States and deltas of a rank (see asynchronous.hpp).
 #include "concerto/train/asynchronous.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cmath>
 #include <cstring>
+#include <mutex>
+#include <numeric>
+#include <utility>
 
 #include "concerto/base/check.hpp"
-#include "concerto/train/shards.hpp"
+#include "concerto/base/checksum.hpp"
 
 #include "asynchronous_impl.hpp"
-#include "packed_rows.hpp"
-#include "quantized_rows.hpp"
-#include "solver_steps.hpp"
 #include "start.hpp"
 
 namespace concerto {
@@ -24,73 +24,30 @@ std::vector<EntryIndex> counts_of(const RowLengths& lengths) {
   return counts;
 }
 
-/// Floats of a row as it travels.
-std::uint32_t row_floats(const TrainOptions& options) {
-  return options.rank + (options.objective.biases ? 1 : 0) + (options.solver == SolverKind::kSgd ? 1 : 0);
-}
-
-QuantizedRows quantized_rows(const TrainOptions& options) {
-  return {options.rank, options.objective.biases};
-}
-
 using Floats = std::vector<float>;
-
-/// Where rows travel beside work, so many calls a step: what the last of them solved is all that is waited for. More
-/// would leave a GPU too few rows at a time.
-constexpr std::size_t kCallsOfStep = 4;
 
 void add(const Floats& from, std::span<float> to) {
   CONCERTO_CHECK(from.size() == to.size(), "a delta is as long as its block");
   for (std::size_t i = 0; i < from.size(); ++i) to[i] += from[i];
 }
 
-/// Merges a contribution. Ranks that have not seen each other's correct the same errors, so that the sum of what many
-/// do goes too far, from round to round farther: where ranks that a slow one holds up all follow right behind it, sgd
-/// diverges. Two at a time do no harm (ml-1m, f = 64, 4 ranks: halving the second costs 0.05 % of RMSE), so the share
-/// of a contribution is one over the unseen, if there is more than one. Squares for adaptive rates are what they are.
-void merge(const Floats& delta, std::uint32_t unseen, std::uint32_t row_floats, std::span<float> state) {
-  const float share = 1.0F / static_cast<float>(std::max(1U, unseen));
-  for (std::size_t i = 0; i < delta.size(); ++i) {
-    state[i] += (i + 1) % row_floats == 0 ? delta[i] : share * delta[i];
+/// Over the first `values` of each row's `floats`. Sums are by column, so that the loop vectorizes.
+BlockMove move_between(const Floats& before, const Floats& after, std::size_t values, std::size_t floats) {
+  Floats distances(values);
+  Floats norms(values);
+  for (std::size_t row = 0; row < after.size(); row += floats) {
+    for (std::size_t k = 0; k < values; ++k) {
+      const float value = after[row + k];
+      const float change = value - before[row + k];
+      distances[k] += change * change;
+      norms[k] += value * value;
+    }
   }
+  const auto root = [](const Floats& sums) { return std::sqrt(std::accumulate(sums.begin(), sums.end(), 0.0)); };
+  return {root(distances), root(norms)};
 }
 
 }  // namespace
-
-BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, const TrainOptions& options, Rank ranks,
-                      Precision precision, std::uint32_t steps) {
-  const bool is_adding = options.solver == SolverKind::kSgd;
-  const bool is_quantized = precision == Precision::kInt16;
-  CONCERTO_CHECK(!is_quantized || !is_adding, "what is added up is not rounded");
-  const WorkModel work = work_of(options);
-  const std::size_t row_bytes =
-      is_quantized ? quantized_rows(options).row_bytes() : row_floats(options) * sizeof(float);
-  BlockPlan plan;
-  plan.precision = precision;
-  std::size_t most = 0;  // blocks of a table that steps write
-  for (const Side side : {Side::kItems, Side::kUsers}) {
-    const RowLengths& lengths = side == Side::kItems ? by_item : by_user;
-    if (lengths.rows == 0) continue;
-    const auto cut = cut_blocks(lengths, kBlocksPerTable, work);
-    const bool is_item = side == Side::kItems;
-    if (is_item || !is_adding) most = std::max(most, cut.size());
-    for (const RowRange rows : cut) {
-      const double weight =
-          work.per_entry * static_cast<double>(lengths.offsets[rows.end] - lengths.offsets[rows.begin]) +
-          work.per_row * rows.size();
-      const std::uint64_t bytes = rows.size() * row_bytes;
-      const std::uint64_t chunk = rows.begin / chunk_rows(lengths.rows);
-      plan.rows.push_back(rows);
-      plan.blocks.push_back({side, static_cast<std::uint32_t>(bytes), is_adding && is_item, is_item || !is_adding});
-      plan.placed.push_back({static_cast<std::uint64_t>(side) << 32 | chunk, weight});
-      plan.weights.push_back(std::max<std::uint64_t>(1, static_cast<std::uint64_t>(weight)));
-    }
-  }
-  // With sgd a rank's sweep goes over all items, and over nothing else.
-  const std::size_t a_rank = is_adding ? most : (most + ranks - 1) / ranks;
-  plan.blocks_per_step = static_cast<std::uint32_t>(std::max<std::size_t>(1, a_rank / steps));
-  return plan;
-}
 
 AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const TrainOptions& options,
                                 const std::optional<WarmStart>& warm_start, const BlockPlan& plan)
@@ -98,270 +55,212 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
       data_(data),
       options_(options),
       plan_(plan),
-      states_(plan.rows.size()),
-      sealed_(plan.rows.size()),
-      open_(plan.rows.size()),
-      results_(plan.rows.size()),
-      is_stale_(plan.rows.size()) {
+      quantized_(options.rank, options.objective.biases),
+      blocks_(plan.rows.size()) {
   check_options(options);
-  draw(data, Side::kUsers, warm_start ? warm_start->users : nullptr);
-  draw(data, Side::kItems, warm_start ? warm_start->items : nullptr);
-  for (BlockId b = 0; b < plan.rows.size(); ++b) {
-    states_[b].resize(floats_of(b));
-    gather(b, side_of(b).transit, states_[b]);
-    round_state(b);
+  const WarmStart warm = warm_start.value_or(WarmStart{});
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TableSide& mine = sides_[index(side)];
+    const RowLengths lengths = data.lengths(side);
+    mine.states = std::make_unique<BlockStates>(backend, plan, side, lengths.rows, options);
+    mine.entries = data.rows(side, {});
+    if (is_sgd()) mine.counts = counts_of(lengths);
+    begin_with(side, {start_values(options, side, lengths, side == Side::kUsers ? warm.users : warm.items), {}, {}});
   }
-  own({});
-}
-
-void AsynchronousTrainer::Impl::draw(const Dataset& data, Side side, const FactorTable* warm) {
-  TableSide& mine = sides_[index(side)];
-  mine.transit.factors = start_values(options_, side, data.lengths(side), warm);
-  mine.counts = counts_of(data.lengths(side));
-  const TableShape shape = mine.transit.factors.shape();
-  if (is_sgd()) mine.transit.state.assign(shape.rows, 1.0F);
-  mine.table = backend_.create_table(shape);
-  backend_.write_rows(*mine.table, {0, shape.rows}, mine.transit.factors);
 }
 
 void AsynchronousTrainer::Impl::resume(TrainingState state) {
   epochs_before_ = state.course.epoch;
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    HostRows& transit = sides_[index(side)].transit;
-    CONCERTO_CHECK(state.of(side).factors.shape() == transit.factors.shape(), "the state of another training");
-    transit = {std::move(state.of(side).factors), std::move(state.of(side).rates)};
-  }
-  for (BlockId b = 0; b < plan_.rows.size(); ++b) {
-    gather(b, side_of(b).transit, states_[b]);
-    write(std::span(&b, 1));
-    round_state(b);
+  for (const Side side : {Side::kUsers, Side::kItems}) begin_with(side, std::move(state.of(side)));
+}
+
+void AsynchronousTrainer::Impl::begin_with(Side side, TableState state) {
+  BlockStates& table = states(side);
+  table.assign(std::move(state));
+  for (const BlockId b : table.blocks()) {
+    blocks_[b].is_rounded = is_to_be_rounded(b, plan_.precision == Precision::kInt16AfterStart);
+    if (!blocks_[b].is_rounded) continue;
+    Floats rows = table.read(b);
+    quantized_.round(rows);
+    table.write(b, std::move(rows));
   }
 }
 
-void AsynchronousTrainer::Impl::round_state(BlockId block) {
-  if (!is_quantized()) return;
-  quantized_rows(options_).round(states_[block]);
-  is_stale_[block] = true;
-}
-
-void AsynchronousTrainer::Impl::gather(BlockId block, const HostRows& from, std::span<float> to) const {
-  float* next = to.data();
-  for (RowIndex r = plan_.rows[block].begin; r < plan_.rows[block].end; ++r) {
-    const auto row = from.factors.row(r);
-    next = std::copy(row.begin(), row.end(), next);
-    if (options_.objective.biases) *next++ = from.factors.biases()[r];
-    if (is_sgd()) *next++ = from.state[r];
-  }
-}
-
-void AsynchronousTrainer::Impl::scatter(BlockId block, std::span<const float> from, HostRows& to) const {
-  const float* next = from.data();
-  for (RowIndex r = plan_.rows[block].begin; r < plan_.rows[block].end; ++r) {
-    std::copy_n(next, options_.rank, to.factors.row(r).begin());
-    next += options_.rank;
-    if (options_.objective.biases) to.factors.biases()[r] = *next++;
-    if (is_sgd()) to.state[r] = *next++;
-  }
-}
-
-void AsynchronousTrainer::Impl::write(std::span<const BlockId> blocks) {
-  for (std::size_t i = 0; i < blocks.size();) {
-    TableSide& mine = side_of(blocks[i]);
-    RowRange rows = plan_.rows[blocks[i]];
-    is_stale_[blocks[i]] = false;
-    // Neighbours in one call.
-    while (++i < blocks.size() && &side_of(blocks[i]) == &mine && plan_.rows[blocks[i]].begin == rows.end) {
-      rows.end = plan_.rows[blocks[i]].end;
-      is_stale_[blocks[i]] = false;
-    }
-    backend_.write_rows(*mine.table, rows, mine.transit.factors);
-    if (!is_sgd()) continue;
-    backend_.write_state(*mine.table, rows, std::span(mine.transit.state).subspan(rows.begin, rows.size()));
-  }
+bool AsynchronousTrainer::Impl::is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept {
+  return plan_.precision != Precision::kFp32 && (!is_exact_wanted || exact_bytes(block) > plan_.most_payload_bytes);
 }
 
 Floats AsynchronousTrainer::Impl::view(BlockId block, const Replicator& replicator) const {
-  Floats view = states_[block];
-  if (replicator.shows_sealed(block)) add(sealed_[block], view);
-  if (replicator.has_open(block)) add(open_[block], view);
+  Floats view = states_of(block).read(block);
+  if (replicator.shows_sealed(block)) add(blocks_[block].sealed, view);
+  if (replicator.has_open(block)) add(blocks_[block].open, view);
   return view;
 }
 
-void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator& replicator) {
-  if (step.is_recovery) return prepare_recovery(step, replicator);
-  note_owners(replicator);
-  std::vector<BlockId> stale;
-  // sgd reads own users and the items of the step; what is stale of others waits until it is their turn. Only there are
-  // deltas.
-  for (BlockId b = 0; b < plan_.rows.size(); ++b) {
-    const bool is_in_step = std::ranges::find(step.blocks, b) != step.blocks.end();
-    if (is_sgd() && is_in_step) results_[b] = view(b, replicator);
-    if (!is_stale_[b] || (is_sgd() && !is_in_step && !replicator.is_at_work(b))) continue;
-    scatter(b, is_sgd() && is_in_step ? results_[b] : states_[b], side_of(b).transit);
-    stale.push_back(b);
-  }
-  write(stale);
-  for (const BlockId b : step.blocks) is_stale_[b] = true;  // until its result has become the state
-}
-
-void AsynchronousTrainer::Impl::run(const BlockStep& step) {
-  if (is_sgd()) {
-    descend(step);
+Floats AsynchronousTrainer::Impl::unpack(BlockId block, std::span<const std::byte> payload) const {
+  Floats rows(exact_bytes(block) / sizeof(float));
+  if (payload.size() == exact_bytes(block)) {
+    std::memcpy(rows.data(), payload.data(), payload.size());
+  } else if (payload.size() == plan_.blocks[block].bytes) {
+    quantized_.unpack(payload, rows);
   } else {
-    solve(step);
+    rows.clear();
   }
+  return rows;
 }
 
-void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
-  TableSide& mine = sides_[index(step.table)];
-  const TableSide& other = sides_[1 - index(step.table)];
-  const auto gram = options_.objective.is_implicit() ? backend_.gram(*other.table) : nullptr;
-  const std::size_t count = step.blocks.size();
-  const std::size_t most = backend_.reads_beside_work() ? (count + kCallsOfStep - 1) / kCallsOfStep : count;
-  for (std::size_t i = 0; i < count;) {
-    RowRange rows = plan_.rows[step.blocks[i]];
-    const std::size_t end = std::min(count, i + most);
-    // Neighbours in one call.
-    while (++i < end && plan_.rows[step.blocks[i]].begin == rows.end) rows.end = plan_.rows[step.blocks[i]].end;
-    solve_rows(backend_, options_, options_.objective,
-               {mine.ratings.get(), other.table.get(), gram.get(), mine.table.get(), false}, rows, 0.0);
-    begin_read(mine, rows);
+void AsynchronousTrainer::Impl::publish(BlockId block, bool is_in_backend) {
+  BlockStates& table = states_of(block);
+  if (is_sgd() && is_in_backend) {  // own users, which steps leave there
+    if (table.has_host_copy()) {
+      const std::scoped_lock lock(inspecting_);
+      download(Side::kUsers, std::span(&block, 1));
+    }
+    return table.accept(block);
   }
-  backend_.finish_reads();
-  take_results(step.blocks);
+  Block& mine = blocks_[block];
+  Floats made = table.lent_rows(block);
+  mine.is_rounded = is_to_be_rounded(block, is_strong_);
+  if (mine.is_rounded) quantized_.round(made);  // to what the others will have
+  mine.move = move_between(table.read(block), made, row_values(), state_row_floats(options_));
+  if (is_in_backend && !mine.is_rounded) return table.accept(block);
+  table.take_back(block);
+  table.write(block, std::move(made));
 }
 
-void AsynchronousTrainer::Impl::begin_read(TableSide& side, RowRange rows) {
-  const auto state = is_sgd() ? std::span(side.transit.state).subspan(rows.begin, rows.size()) : std::span<float>{};
-  backend_.begin_read(*side.table, rows, side.transit.factors, state);
-}
-
-void AsynchronousTrainer::Impl::take_results(std::span<const BlockId> blocks) {
-  for (const BlockId b : blocks) {
-    results_[b].resize(floats_of(b));
-    gather(b, side_of(b).transit, results_[b]);
+/// Merges a contribution. Ranks that have not seen each other's correct the same errors, so that the sum of what many
+/// do goes too far, from round to round farther: where ranks that a slow one holds up all follow right behind it, sgd
+/// diverges. Two at a time do no harm (ml-1m, f = 64, 4 ranks: halving the second costs 0.05 % of RMSE), so the share
+/// of a contribution is one over the unseen, if there is more than one. Squares for adaptive rates are what they are.
+void AsynchronousTrainer::Impl::merge(const ReplicaEffect& effect, Floats delta) {
+  BlockStates& table = states_of(effect.block);
+  const Floats before = table.read(effect.block);
+  const std::size_t values = row_values();
+  const std::size_t floats = state_row_floats(options_);
+  if (effect.unseen > 1) {
+    const float share = 1.0F / static_cast<float>(effect.unseen);
+    for (std::size_t row = 0; row < delta.size(); row += floats) {
+      for (float& value : std::span(delta).subspan(row, values)) value *= share;
+    }
   }
-}
-
-void AsynchronousTrainer::Impl::read_results(std::span<const BlockId> blocks) {
-  for (const BlockId b : blocks) begin_read(side_of(b), plan_.rows[b]);
-  backend_.finish_reads();
-  take_results(blocks);
-}
-
-void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
-  const auto count = static_cast<std::uint32_t>(plan_.rows.size());
-  backend_.sgd_epoch(sgd_step(
-      options_, options_.objective, epochs_before_ + step.clock, step.blocks.front(), count,
-      {grid_of(step).buffer.get(), sides_[index(Side::kUsers)].table.get(), sides_[index(Side::kItems)].table.get()}));
-  std::vector<Floats> before;
-  for (const BlockId b : step.blocks) before.push_back(std::move(results_[b]));
-  read_results(step.blocks);
-  for (std::size_t i = 0; i < before.size(); ++i) {
-    Floats& result = results_[step.blocks[i]];
-    for (std::size_t k = 0; k < result.size(); ++k) result[k] -= before[i][k];
-  }
+  Floats after = std::move(delta);
+  add(before, after);
+  blocks_[effect.block].move = move_between(before, after, values, floats);
+  table.write(effect.block, std::move(after));
 }
 
 bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<const std::byte> payload) {
+  using Kind = ReplicaEffectKind;
   const BlockId b = effect.block;
-  const auto received = [&](Floats& into) {
-    if (payload.size() != plan_.blocks[b].bytes) return false;
-    into.resize(states_[b].size());
-    if (is_quantized()) {
-      quantized_rows(options_).unpack(payload, into);
-    } else {
-      std::memcpy(into.data(), payload.data(), payload.size());
-    }
-    return true;
-  };
-  const auto merge_into_state = [&](const Floats& delta) {
-    CONCERTO_CHECK(delta.size() == states_[b].size(), "a delta is as long as its block");
-    merge(delta, effect.unseen, row_floats(options_), states_[b]);
-  };
-  const auto take_into_state = [&](Floats& delta) {
-    merge_into_state(delta);
-    delta.clear();
-  };
+  Block& mine = blocks_[b];
+  if (payload_.block == b) payload_.block.reset();
+  const bool has_rows = effect.kind == Kind::kInstall || effect.kind == Kind::kMergeReceived;
+  Floats received = has_rows ? unpack(b, payload) : Floats();
+  if (has_rows && received.empty()) return false;
   switch (effect.kind) {
-    case ReplicaEffectKind::kInstall:
-      if (!received(states_[b])) return false;
+    case Kind::kInstall:
+      mine.is_rounded = payload.size() != exact_bytes(b);
+      states_of(b).write(b, std::move(received));
       break;
-    case ReplicaEffectKind::kReplace:
-      // sgd's own users are published as the backend has them.
-      if (is_sgd()) read_results(std::span(&b, 1));
-      states_[b].swap(results_[b]);
-      is_stale_[b] = false;  // the backend has made it
-      round_state(b);
-      return true;
-    case ReplicaEffectKind::kRecover:
-      states_[b].swap(results_[b]);
-      round_state(b);
+    case Kind::kReplace:
+    case Kind::kRecover:
+      publish(b, effect.kind == Kind::kReplace);
       break;
-    case ReplicaEffectKind::kMergeReceived: {
-      Floats delta;
-      if (!received(delta)) return false;
-      merge_into_state(delta);
+    case Kind::kMergeReceived:
+      merge(effect, std::move(received));
       break;
-    }
-    case ReplicaEffectKind::kMergeWritten:
-      merge_into_state(results_[b]);
+    case Kind::kMergeWritten:
+      merge(effect, std::exchange(mine.written, {}));
       break;
-    case ReplicaEffectKind::kMergeSealed:
-      take_into_state(sealed_[b]);
+    case Kind::kMergeSealed:
+      merge(effect, std::exchange(mine.sealed, {}));
       break;
-    case ReplicaEffectKind::kMergeOpen:
-      take_into_state(open_[b]);
+    case Kind::kMergeOpen:
+      merge(effect, std::exchange(mine.open, {}));
       break;
-    case ReplicaEffectKind::kAddToOpen:
-      if (open_[b].empty()) open_[b].resize(states_[b].size());
-      add(results_[b], open_[b]);
+    case Kind::kAddToOpen:
+      if (!mine.open.empty()) add(mine.open, mine.written);
+      mine.open = std::exchange(mine.written, {});
       break;
-    case ReplicaEffectKind::kSeal:
-      sealed_[b].swap(open_[b]);
-      open_[b].clear();
+    case Kind::kSeal:
+      mine.sealed = std::exchange(mine.open, {});
       break;
-    case ReplicaEffectKind::kDropSealed:
-      sealed_[b].clear();
+    case Kind::kDropSealed:
+      mine.sealed = Floats();
       break;
     default:
-      return true;
+      break;
   }
-  is_stale_[b] = true;
   return true;
 }
 
-const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
-  for (BlockId b = 0; b < plan_.rows.size(); ++b) {
-    if (plan_.blocks[b].table == side) scatter(b, states_[b], side_of(b).transit);
-  }
-  return sides_[index(side)].transit.factors;
-}
-
 std::span<const std::byte> AsynchronousTrainer::Impl::payload(const ReplicaMessage& message) {
-  switch (message.kind) {
-    case ReplicaMessageKind::kPut:
-    case ReplicaMessageKind::kState:
-      if (!is_quantized()) return std::as_bytes(std::span(states_[message.block]));
-      packed_.resize(plan_.blocks[message.block].bytes);
-      quantized_rows(options_).pack(states_[message.block], packed_);
-      return packed_;
-    case ReplicaMessageKind::kDelta:
-      return std::as_bytes(std::span(sealed_[message.block]));
-    default:
-      return {};
-  }
+  const BlockId b = message.block;
+  if (message.kind == ReplicaMessageKind::kDelta) return std::as_bytes(std::span(blocks_[b].sealed));
+  if (message.kind != ReplicaMessageKind::kPut && message.kind != ReplicaMessageKind::kState) return {};
+  const bool is_new = std::exchange(payload_.block, b) != b;
+  if (is_new) payload_.exact = states_of(b).read(b);
+  if (!blocks_[b].is_rounded) return std::as_bytes(std::span(payload_.exact));
+  payload_.packed.resize(plan_.blocks[b].bytes);
+  if (is_new) quantized_.pack(payload_.exact, payload_.packed);
+  return payload_.packed;
 }
 
 std::uint64_t AsynchronousTrainer::Impl::digest(BlockId block) const {
-  return checksum(std::as_bytes(std::span(states_[block])));
+  const Floats state = states_of(block).read(block);
+  return checksum(std::as_bytes(std::span(state)));
+}
+
+void AsynchronousTrainer::Impl::read_row(BlockId home, RowIndex row, std::span<float> to) const {
+  const Side side = plan_.blocks[home].table;
+  states(side).read_row(plan_.has_row(home, row) ? home : plan_.block_of(side, row), row, to);
 }
 
 void AsynchronousTrainer::Impl::copy_row(BlockId block, RowIndex row, std::span<float> to) const {
+  CONCERTO_CHECK(to.size() == row_values(), "room for a row");
+  read_row(block, row, to);
+}
+
+Floats AsynchronousTrainer::Impl::stored_rows(BlockId block) const {
   const RowRange rows = plan_.rows[block];
-  CONCERTO_CHECK(row >= rows.begin && row < rows.end && to.size() == row_values(), "a row of the block");
-  const std::size_t before = std::size_t{row - rows.begin} * row_floats(options_);
-  std::copy_n(states_[block].begin() + static_cast<std::ptrdiff_t>(before), to.size(), to.begin());
+  if (rows.size() == plan_.row_count(block)) return states_of(block).read(block);
+  const std::size_t floats = state_row_floats(options_);
+  Floats stored(rows.size() * floats);
+  for (RowIndex r = rows.begin; r < rows.end; ++r) {
+    read_row(block, r, std::span(stored).subspan((r - rows.begin) * floats, floats));
+  }
+  return stored;
+}
+
+std::span<const float> AsynchronousTrainer::Impl::state(BlockId block) {
+  const Floats now = copy_state(block);
+  return blocks_[block].shown = now;  // into the same memory, which earlier callers may look at
+}
+
+const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
+  BlockStates& from = states(side);
+  FactorTable& shown = sides_[index(side)].shown;
+  if (shown.rows() == 0) shown = FactorTable(from.factors().shape());
+  Floats values(row_values());
+  for (const BlockId b : from.blocks()) {
+    for (const RowRange rows : plan_.pieces(b)) {
+      for (RowIndex r = rows.begin; r < rows.end; ++r) {
+        from.read_row(b, r, values);
+        std::copy_n(values.begin(), options_.rank, shown.row(r).begin());
+        if (options_.objective.biases) shown.biases()[r] = values.back();
+      }
+    }
+  }
+  return shown;
+}
+
+TableState AsynchronousTrainer::Impl::release(Side side) {
+  own({});
+  gram_ = {};
+  BlockStates& table = states(side);
+  for (const BlockId b : table.lent()) table.take_back(b);
+  table.settle();
+  return table.release();
 }
 
 AsynchronousTrainer::AsynchronousTrainer(Backend& backend, const Dataset& data, const TrainOptions& options,
@@ -371,14 +270,15 @@ AsynchronousTrainer::~AsynchronousTrainer() = default;
 void AsynchronousTrainer::resume(TrainingState state) {
   impl_->resume(std::move(state));
 }
-std::span<const float> AsynchronousTrainer::rates(Side side) const noexcept {
-  return impl_->rates(side);
-}
 void AsynchronousTrainer::own(std::span<const BlockId> blocks) {
   impl_->own(blocks);
 }
-void AsynchronousTrainer::prepare(const BlockStep& step, const Replicator& replicator) {
-  impl_->prepare(step, replicator);
+void AsynchronousTrainer::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
+  impl_->prepare(step, replicator, level);
+}
+void AsynchronousTrainer::inspect(std::span<const BlockId> blocks, Freshness freshness,
+                                  const std::function<void(const InspectedTables&)>& look) {
+  impl_->inspect(blocks, freshness, look);
 }
 void AsynchronousTrainer::resume_after(std::uint32_t epochs) noexcept {
   impl_->resume_after(epochs);
@@ -398,6 +298,9 @@ bool AsynchronousTrainer::perform(const ReplicaEffect& effect, std::span<const s
 std::span<const std::byte> AsynchronousTrainer::payload(const ReplicaMessage& message) {
   return impl_->payload(message);
 }
+std::vector<float> AsynchronousTrainer::copy_state(BlockId block) const {
+  return impl_->copy_state(block);
+}
 std::span<const float> AsynchronousTrainer::state(BlockId block) const noexcept {
   return impl_->state(block);
 }
@@ -412,6 +315,15 @@ std::size_t AsynchronousTrainer::row_values() const noexcept {
 }
 const FactorTable& AsynchronousTrainer::table(Side side) {
   return impl_->table(side);
+}
+TableState AsynchronousTrainer::release(Side side) {
+  return impl_->release(side);
+}
+BlockMove AsynchronousTrainer::last_move(BlockId block) const noexcept {
+  return impl_->last_move(block);
+}
+std::vector<float> AsynchronousTrainer::stored_rows(BlockId block) const {
+  return impl_->stored_rows(block);
 }
 
 }  // namespace concerto

@@ -29,9 +29,36 @@ bool ranks_items(const TrainOptions& options) {
 
 }  // namespace
 
-EpochMeasures::EpochMeasures(TrainingRun& run) : run_(run) {
-  if (ranks_items(run.options)) item_order_ = run.data.items().rank_order();
+bool is_evaluated_epoch(const TrainOptions& options, std::uint32_t epoch) {
+  return epoch == options.epochs || (options.evaluate_every > 0 && epoch % options.evaluate_every == 0);
 }
+
+MeasurePlan plan_measures(const TrainOptions& options, bool is_evaluated, bool has_test, bool has_validation) {
+  MeasurePlan plan;
+  plan.has_loss = is_evaluated || options.momentum > 0.0;
+  if (is_evaluated && has_test) plan.test = options.metrics;
+  if (is_evaluated && has_validation) plan.validation = options.metrics;
+  if (options.stop_after == 0 || !has_validation) return plan;
+  const Metric watched = stop_metrics(options).front();
+  if (std::ranges::find(plan.validation, watched.name, &Metric::name) == plan.validation.end()) {
+    plan.validation.push_back(watched);
+  }
+  return plan;
+}
+
+RowIndex sampled_one_in(const TrainOptions& options, const HeldOutFacts& test) {
+  if (options.sampled_users == 0 || std::ranges::none_of(options.metrics, &Metric::is_ranking)) return 1;
+  const RowIndex users = test.known_users;
+  return std::max<RowIndex>(
+      1, static_cast<RowIndex>((EntryIndex{users} + options.sampled_users / 2) / options.sampled_users));
+}
+
+std::span<const RowIndex> order_of_ties(const TrainOptions& options, const Dataset& data) {
+  if (!ranks_items(options)) return {};
+  return data.items().rank_order();
+}
+
+EpochMeasures::EpochMeasures(TrainingRun& run) : run_(run), item_order_(order_of_ties(run.options, run.data)) {}
 
 /// One process has a table summed at once; several add up its chunks, along the same tree as a backend does.
 RowIndex EpochMeasures::rows_of_sum(const TableShards& shards) const noexcept {

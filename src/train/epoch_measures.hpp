@@ -24,6 +24,15 @@ struct MeasurePlan {
   std::vector<Metric> validation;
 };
 
+[[nodiscard]] bool is_evaluated_epoch(const TrainOptions& options, std::uint32_t epoch);
+/// Loss and metrics of an epoch, of all users.
+[[nodiscard]] MeasurePlan plan_measures(const TrainOptions& options, bool is_evaluated, bool has_test,
+                                        bool has_validation);
+/// Of the test part's users, one in how many is ranked for between epochs.
+[[nodiscard]] RowIndex sampled_one_in(const TrainOptions& options, const HeldOutFacts& test);
+/// Scorer::item_order; empty where nothing is ranked.
+[[nodiscard]] std::span<const RowIndex> order_of_ties(const TrainOptions& options, const Dataset& data);
+
 class EpochMeasures {
  public:
   explicit EpochMeasures(TrainingRun& run);

@@ -86,7 +86,10 @@ class ShardedTrainer::Impl {
   Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test, const SharedHeldOut& validation,
        const TrainOptions& options, const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding);
 
-  void adopt(const FactorTable& users, const FactorTable& items, bool are_users_apart);
+  void adopt(FactorTable users, FactorTable items, bool are_users_apart);
+  /// Those that are missing, of zeros.
+  void make_tables();
+  void release_entries();
   void prepare_result();
   Exchange result() { return gathers_users_ ? users_by_owner(run_) : Exchange{}; }
   void measure_result();
@@ -130,7 +133,7 @@ ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHe
       validation_(validation),
       warm_users_(warm_start ? warm_start->users : nullptr) {
   take_entries(run_.plan, sharding.rank);
-  run_.create_tables(warm_start);
+  if (!sharding.only_concludes) run_.create_tables(warm_start);
   // With sgd items pass from rank to rank with all their state; users never do.
   if (options.solver == SolverKind::kSgd) run_.items.host.state.assign(run_.plan.items.rows, 1.0F);
   make_room_to_travel();
@@ -138,7 +141,28 @@ ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHe
   training_.emplace(run_, *way_);
 }
 
+void ShardedTrainer::Impl::make_tables() {
+  for (TrainedTable* table : {&run_.users, &run_.items}) {
+    if (table->table != nullptr) continue;
+    const TableShape shape{table->shards->rows, run_.options.rank, run_.objective.biases};
+    table->table = run_.backend.create_table(shape);
+    if (table->host.factors.shape() != shape) table->host.factors = FactorTable(shape);
+    table->stamp(table->all_rows(), kNoClock);
+  }
+}
+
+void ShardedTrainer::Impl::release_entries() {
+  for (TrainedTable* table : {&run_.users, &run_.items}) {
+    table->ratings.reset();
+    table->entries = {};
+    table->taken = {};
+  }
+  run_.test.taken = {};
+  run_.validation.taken = {};
+}
+
 void ShardedTrainer::Impl::make_room_to_travel() {
+  if (run_.sharding.only_concludes) return;
   for (TrainedTable* table : {&run_.users, &run_.items}) {
     table->packed = PackedRows(table->host.factors.shape(), table->has_state());
   }
@@ -173,7 +197,7 @@ void ShardedTrainer::Impl::take_share(const ShardedOptions& sharding) {
                        plan.users.owners == run_.plan.users.owners && plan.items.owners == run_.plan.items.owners;
   if (!is_same || run_.items.ratings == nullptr) {
     if (way_ != nullptr) last_moves_ = way_->facts();
-    way_.reset();  // a device need not have room for both shares
+    if (!sharding.only_concludes) way_.reset();  // a device need not have room for both shares
     take_entries(plan, sharding.rank);
   }
   run_.plan = std::move(plan);
@@ -249,6 +273,7 @@ ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<
 }
 
 std::unique_ptr<ShardedWay> ShardedTrainer::Impl::make_way() {
+  if (run_.sharding.only_concludes) return make_alternating_way(run_);  // which holds nothing, and can settle users
   switch (node_options(run_.options, run_.sharding).schedule) {
     case ScheduleKind::kRotating:
       return make_rotating_way(run_);
@@ -260,12 +285,14 @@ std::unique_ptr<ShardedWay> ShardedTrainer::Impl::make_way() {
   return make_alternating_way(run_);
 }
 
-void ShardedTrainer::Impl::adopt(const FactorTable& users, const FactorTable& items, bool are_users_apart) {
+void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
   if (way_ == nullptr) way_ = make_way();
   training_->go_by(*way_);
   run_.are_users_apart = are_users_apart;
-  run_.users.host.factors = users;
-  run_.items.host.factors = items;
+  run_.users.host.factors = std::move(users);
+  run_.items.host.factors = std::move(items);
+  run_.items.is_finite = all_finite(run_.items.host.factors, run_.items.all_rows());
+  make_tables();
   run_.users.write(run_.backend, run_.users.all_rows());
   run_.items.write(run_.backend, run_.items.all_rows());
 }
@@ -274,6 +301,7 @@ void ShardedTrainer::Impl::prepare_result() {
   const bool is_solved_anew = training_->restore_kept();
   gathers_users_ = run_.are_users_apart || is_solved_anew;
   if (!gathers_users_) return;
+  if (run_.sharding.only_concludes) run_.users.packed = PackedRows(run_.users.host.factors.shape(), false);
   for (const RowRange rows : run_.users.own) run_.users.packed.pack(run_.users.host, rows);
 }
 
@@ -302,8 +330,14 @@ RankShare ShardedTrainer::share() const noexcept {
 const Objective& ShardedTrainer::objective() const noexcept {
   return impl_->run_.objective;
 }
-void ShardedTrainer::adopt(const FactorTable& users, const FactorTable& items, bool are_users_apart) {
-  impl_->adopt(users, items, are_users_apart);
+void ShardedTrainer::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
+  impl_->adopt(std::move(users), std::move(items), are_users_apart);
+}
+void ShardedTrainer::adopt_measured(AdoptedCourse course) {
+  impl_->training_->adopt_measured(std::move(course));
+}
+void ShardedTrainer::release_entries() {
+  impl_->release_entries();
 }
 void ShardedTrainer::adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
                                   std::span<const float> item_rates) {
@@ -313,6 +347,7 @@ void ShardedTrainer::adopt_course(std::vector<EpochRecord> epochs, std::span<con
   impl_->training_->adopt_records(std::move(epochs));
 }
 std::uint32_t ShardedTrainer::tie(Continuity continuity) {
+  impl_->make_tables();
   impl_->training_->tie(std::move(continuity));
   return impl_->training_->next_epoch();
 }
@@ -407,6 +442,7 @@ ReplicaExchange ShardedTrainer::save_epoch(std::uint32_t epoch, std::span<const 
   return impl_->timed([&] { return impl_->save_epoch(epoch, successors); });
 }
 void ShardedTrainer::suspend() {
+  impl_->make_tables();
   impl_->training_->suspend();
 }
 Standing ShardedTrainer::standing() const {
@@ -451,7 +487,12 @@ std::uint64_t ShardedTrainer::progress() const noexcept {
   return impl_->run_.progress.load(std::memory_order_relaxed);
 }
 MoveFacts ShardedTrainer::moves() const {
-  return impl_->way_ != nullptr ? impl_->way_->facts() : impl_->last_moves_;
+  const TrainingRun& run = impl_->run_;
+  MoveFacts facts = impl_->way_ != nullptr ? impl_->way_->facts() : impl_->last_moves_;
+  if (run.sharding.only_concludes && run.options.solver == SolverKind::kSgd) {
+    facts.load = load_of({&run.plan.users}, run.sharding.ranks);
+  }
+  return facts;
 }
 
 }  // namespace concerto

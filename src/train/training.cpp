@@ -105,36 +105,14 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
   way_->begin_sweep(side);
 }
 
-bool Training::is_evaluated(std::uint32_t epoch) const {
-  const TrainOptions& options = run_.options;
-  return epoch == options.epochs || (options.evaluate_every > 0 && epoch % options.evaluate_every == 0);
-}
-
-/// Of the test part's users, one in how many is ranked for between epochs.
-RowIndex Training::sampled_one_in() const {
-  const TrainOptions& options = run_.options;
-  if (options.sampled_users == 0 || std::ranges::none_of(options.metrics, &Metric::is_ranking)) return 1;
-  const RowIndex users = run_.test.whole.known_users;
-  return std::max<RowIndex>(
-      1, static_cast<RowIndex>((EntryIndex{users} + options.sampled_users / 2) / options.sampled_users));
-}
-
 MeasurePlan Training::plan_of(std::uint32_t epoch) const {
   const TrainOptions& options = run_.options;
   const ShardedOptions& sharding = run_.sharding;
-  MeasurePlan plan;
-  plan.has_loss = is_evaluated(epoch) || options.momentum > 0.0;
+  const bool is_evaluated = is_evaluated_epoch(options, epoch);
+  MeasurePlan plan = plan_measures(options, is_evaluated, run_.test.own != nullptr, run_.validation.own != nullptr);
   plan.has_digests = sharding.ranks > 1 && sharding.digest_every > 0 &&
                      (epoch % sharding.digest_every == 0 || epoch == options.epochs);
-  if (is_evaluated(epoch)) {
-    if (run_.test.own != nullptr) plan.test = options.metrics;
-    if (epoch != options.epochs) plan.test_one_in = sampled_one_in();
-    if (run_.validation.own != nullptr) plan.validation = options.metrics;
-  }
-  if (stops_early() &&
-      std::ranges::find(plan.validation, stop_metrics_.front().name, &Metric::name) == plan.validation.end()) {
-    plan.validation.push_back(stop_metrics_.front());
-  }
+  if (is_evaluated && epoch != options.epochs) plan.test_one_in = sampled_one_in(run_.options, run_.test.whole);
   return plan;
 }
 
@@ -157,6 +135,7 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
 bool Training::decide(std::uint32_t epoch) {
   const TrainOptions& options = run_.options;
   measures_.compare_digests(epoch);
+  if (adopted_ && !take_adopted_course(epoch)) return false;
   if (!measures_.is_finite()) throw diverged_error(options, values_, epoch);
   record_.loss = measures_.loss();
   if (record_.loss && !std::isfinite(*record_.loss)) throw diverged_error(options, values_, epoch);
@@ -245,7 +224,8 @@ void Training::resume(TrainingState state) {
 }
 
 bool Training::is_best(double score) const {
-  if (!stops_early() || kept_.epoch == 0 || phase_ == Standing::Phase::kUnmeasured) return true;
+  const bool has_no_rival = phase_ == Standing::Phase::kUnmeasured && !kept_.is_aside;
+  if (!stops_early() || kept_.epoch == 0 || has_no_rival) return true;
   return stop_metrics_.front().higher_is_better() ? score > kept_.score : score < kept_.score;
 }
 
@@ -267,7 +247,8 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   for (TrainedTable* table : {&run_.users, &run_.items}) table->kept_clocks = table->clocks;
   // On ranks rows pass through the host's tables all through the next epoch, in which another rank may be lost.
   const bool has_others = run_.sharding.ranks > 1 || run_.sharding.is_elastic;
-  if (stops_early() || (has_others && epoch < run_.options.epochs)) set_kept_aside();
+  const bool goes_on = epoch < run_.options.epochs && phase_ != Standing::Phase::kUnmeasured;
+  if (stops_early() || (has_others && goes_on)) set_kept_aside();
 }
 
 /// Aside from where the next epoch goes; that writes the whole of the host's tables.
@@ -292,7 +273,7 @@ void Training::stop_within_epoch() {
 MeasurePlan Training::plan_of_result() const {
   MeasurePlan plan;
   // Whoever asked to stop is not kept waiting for all users.
-  if (was_stopped_) plan.test_one_in = sampled_one_in();
+  if (was_stopped_) plan.test_one_in = sampled_one_in(run_.options, run_.test.whole);
   const bool has_test = kept_.test && (!kept_.is_sampled || was_stopped_);
   if (run_.test.own != nullptr && !has_test) plan.test = run_.options.metrics;
   if (run_.validation.own != nullptr && !kept_.validation) plan.validation = run_.options.metrics;
@@ -356,6 +337,11 @@ void Training::keep_unmeasured(std::uint32_t epoch) {
 }
 
 Salvage Training::salvage() {
+  if (adopted_ && adopted_->best_epoch > 0) {
+    course_.epochs = std::move(adopted_->epochs);
+    keep_adopted_best(*adopted_);
+    is_suspended_ = run_.are_users_apart = false;
+  }
   take_kept_back();
   TrainedTable& users = run_.users;
   for (const Side side : {Side::kUsers, Side::kItems}) {
@@ -369,7 +355,7 @@ Salvage Training::salvage() {
     const bool is_own = run_.plan.users.owners[b] == run_.sharding.rank;
     if (is_own && users.kept_clocks[b] != kept_.epoch) lacking.push_back(run_.plan.users.blocks[b]);
   }
-  RowIndex remade = lacking.empty() ? 0 : remake_users(run_, lacking);
+  RowIndex remade = remade_users_ + (lacking.empty() ? 0 : remake_users(run_, lacking));
   // The loss of this epoch may not have been looked at. That of own users tells as much.
   double loss = 0.0;
   for (const RowRange rows : users.own) {

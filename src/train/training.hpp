@@ -43,6 +43,8 @@ class Training {
   }
   /// Of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
+  /// Where they were measured: for decide() or salvage(), whichever comes.
+  void adopt_measured(AdoptedCourse course) { adopted_ = std::move(course); }
 
   /// Items come first in an epoch.
   void begin_sweep(std::uint32_t epoch, Side side);
@@ -71,7 +73,10 @@ class Training {
   /// The host's tables are blocks of different sweeps, each of `epoch` at least. They may yet be measured.
   void keep_unmeasured(std::uint32_t epoch);
   /// 0: none.
-  [[nodiscard]] std::uint32_t kept_epoch() const noexcept { return has_facts_ ? kept_.epoch : 0; }
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept {
+    if (adopted_ && adopted_->best_epoch > 0) return adopted_->best_epoch;
+    return has_facts_ ? kept_.epoch : 0;
+  }
   /// Instead of whatever is left to do, on a rank of several: the result, without the others. Error on divergence.
   [[nodiscard]] Salvage salvage();
 
@@ -109,9 +114,7 @@ class Training {
   };
 
   [[nodiscard]] ValueRange range_of_facts(std::size_t chunks) const;
-  [[nodiscard]] bool is_evaluated(std::uint32_t epoch) const;
   [[nodiscard]] bool stops_early() const { return run_.options.stop_after > 0 && run_.validation.own != nullptr; }
-  [[nodiscard]] RowIndex sampled_one_in() const;
   [[nodiscard]] MeasurePlan plan_of(std::uint32_t epoch) const;
   [[nodiscard]] MeasurePlan plan_of_result() const;
   [[nodiscard]] bool is_best(double score) const;
@@ -126,6 +129,11 @@ class Training {
   [[nodiscard]] bool is_kept_unsettled() const;
   void keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
             std::optional<MetricValues> validation);
+
+  // adopted_course.cpp
+  /// Is `epoch`, which has just been measured, still to be decided? Else training had ended before it.
+  [[nodiscard]] bool take_adopted_course(std::uint32_t epoch);
+  void keep_adopted_best(AdoptedCourse& adopted);
 
   TrainingRun& run_;
   TrainingWay* way_;
@@ -142,6 +150,8 @@ class Training {
   bool has_facts_ = false;
   double highest_loss_ = 0.0;  ///< a loss that still grows above it has no bound
   Kept kept_;
+  std::optional<AdoptedCourse> adopted_;
+  RowIndex remade_users_ = 0;      ///< of its best epoch
   bool has_backend_kept_ = false;  ///< the backend's tables are those of the kept epoch
   bool was_stopped_ = false;
   bool stopped_early_ = false;

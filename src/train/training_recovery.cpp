@@ -104,6 +104,7 @@ void Training::recompute(std::span<const EpochBlock> users) {
 void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) {
   const Standing& standing = plan.standing;
   phase_ = standing.phase;
+  if (phase_ != Standing::Phase::kUnmeasured) adopted_.reset();  // another member has decided
   course_ = std::move(progress.course);
   was_stopped_ = progress.was_stopped;
   run_.are_users_apart = standing.are_users_apart;

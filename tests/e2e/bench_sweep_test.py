@@ -63,6 +63,16 @@ name = "paced"
 ranks = 2
 settings = ["cluster.collectives=channel"]
 network = {rate_mbit = 100, compute_to_bytes = 100}
+
+[[case]]
+name = "changing"
+epoch_seconds = 0.02
+settings = ["cluster.collectives=channel", "solver.epochs=4",
+            "emulation.phases=[{from_seconds = 0.02, slow_ranks = 1, slow_factor = 2}]"]
+network = {rate_mbit = 400, phases = [{from_seconds = 0.01, delay_ms = 1}]}
+limits = [{level = "auto", against = "best-fixed", at_most = 1000}, {level = "eventual", at_most = 1000}]
+level = [{name = "strong"}, {name = "eventual", settings = ["replication.level=eventual"]},
+         {name = "auto", settings = ["replication.control=auto"]}]
 """
 
 CASE_KEYS = {"name", "title", "about", "ranks", "data", "metric", "smaller_is_better", "solver", "epochs", "baseline",
@@ -173,6 +183,40 @@ class BenchSweepTest(ProgramTest):
         self.assertRegex(shown.stderr, r"paced: steps last [0-9.e+-]+ times their CPU time")
         folder = self.scratch / "tiny.bench/runs/paced/pace"
         self.assertEqual(sorted(path.name for path in folder.iterdir()), ["report.json", "run.log"])
+
+    def test_one_level_under_changing_conditions_with_what_it_decided(self):
+        self.make_data()
+        alone = self.run_well("bench", "sweep.toml", "--level", "auto", "--repeats", "1", "--out", "alone")
+        self.assertNotIn("best-fixed", alone, "the best of them may be one that was left out")
+        self.assertEqual([one["name"] for one in self.results("alone")["cases"][0]["levels"]], ["strong", "auto"])
+        self.assertIn("of best-fixed, at most 1000: ", self.run_well("bench", "sweep.toml", "--case", "changing"))
+        [case] = self.results("tiny.bench")["cases"]
+        self.assertEqual(case["network"]["phases"],
+                         [{"from_seconds": 0.01, "delay_ms": 1, "jitter_ms": 0, "rate_mbit": 400}])
+        self.assertEqual(case["straggler_phases"],
+                         [{"from_seconds": 0.02, "ranks": 1, "factor": 2, "share": 1, "first_rank": None}])
+        self.assertEqual(case["limits"][0], {"level": "auto", "against": "best-fixed", "at_most": 1000})
+        strong, _, auto = case["levels"]
+        self.assertEqual((strong["control"], auto["control"], auto["items"]["level"]), ("fixed", "auto", "bounded"))
+        runs = self.scratch / "tiny.bench/runs/changing"
+        self.assertTrue((runs / "pace/report.json").exists())
+        report = json.loads((runs / "auto-0/report.json").read_text())
+        for part in ("changes", "sentinel"):
+            self.assertEqual(auto["runs"][0]["decisions"][part], report["replication"][part])
+        refused = self.call("bench", "sweep.toml", "--case", "alike", "--level", "auto")
+        self.assertEqual(refused.returncode, 2)
+        self.assertIn("--level auto: no case to be run has such a level; there are eventual, strong", refused.stderr)
+
+    def test_prepared_data_bring_their_test_part(self):
+        self.make_data()
+        self.run_well("prepare", "data/train.txt", "--out", "bare")
+        self.run_well("prepare", "data/train.txt", "--test", "data/test.txt", "--out", "whole")
+        sweep = "bench", "sweep.toml", "--case", "alike", "--level", "strong", "--set", "data.test=", "--set"
+        refused = self.call(*sweep, "data.train=bare")
+        self.assertEqual(refused.returncode, 2)
+        self.assertIn("a sweep needs data.test or data.split", refused.stderr)
+        self.run_well(*sweep, "data.train=whole")
+        self.check_run(self.results("tiny.bench")["cases"][0]["levels"][0]["runs"][0])
 
     def test_a_run_that_fails_is_a_result(self):
         self.make_data()

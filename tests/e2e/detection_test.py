@@ -39,6 +39,30 @@ class LauncherAsWitnessTest(ElasticJobsTest):
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 1)
 
 
+class StallTest(ElasticJobsTest):
+    """The step of the last rank does not return, while its process lives and answers."""
+    HANGS = ("emulation.pace=20", "emulation.phases=[{from_seconds = 1, slow_ranks = 1, slow_factor = 1e6}]")
+    SURVIVING = ("--max-restarts", 0, "--min-ranks", 1)
+
+    def test_it_is_expelled_at_every_level(self):
+        jobs = [self.start_launcher(["--nproc-per-node", 3, *self.SURVIVING], *self.HANGS, f"output.model={level}",
+                                    "cluster.stalled_after_ms=6000", f"replication.level={level}")
+                for level in ("strong", "bounded", "eventual")]
+        for job in jobs:
+            job.await_line("rank 2 is lost: alive, but no row solved")
+            job.await_line("training goes on with 2 ranks")
+            job.await_epoch()
+
+    def test_it_is_found_also_when_the_others_wait_for_it_to_connect_anew(self):
+        job = self.start_job(3, *self.HANGS, "cluster.stalled_after_ms=8000", options=self.SURVIVING)
+        job.await_epoch()
+        time.sleep(3)
+        self.signal_rank(1)
+        job.await_line("rank 2 is lost: alive, but no row solved")
+        job.await_line("training goes on with 1 rank")
+        job.await_epoch()
+
+
 class SuspensionTest(ElasticJobsTest):
     SECONDS_STOPPED = 6  # longer than a rank, or the embedded store, may be silent
 

@@ -3,6 +3,7 @@
 import os
 import signal
 import socket
+import time
 import unittest
 
 from elastic_jobs import ElasticJobsTest
@@ -22,13 +23,36 @@ class LostLaunchersTest(ElasticJobsTest):
             print(reason)
             self.skipTest(reason)
 
-    def test_ranks_move_to_a_survivor_and_to_a_successor_but_the_store_cannot(self):
+    def embedded_store(self):
+        """Its address, and the environment with a token for it."""
         # Held until the end: the launcher may listen there, and nobody else is given the port.
         holder = self.enterContext(socket.socket())
         holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
         holder.bind(("127.0.0.1", 0))
-        words = (f"127.0.0.1:{holder.getsockname()[1]}", "--lost-after", 10)
-        token = clean_environment(CONCERTO_JOIN_TOKEN=self.launch("--new-join-token").stdout.strip())
+        token = self.launch("--new-join-token").stdout.strip()
+        return f"127.0.0.1:{holder.getsockname()[1]}", clean_environment(CONCERTO_JOIN_TOKEN=token)
+
+    def test_a_job_that_is_suspended_whole_loses_none(self):
+        address, token = self.embedded_store()
+        first, second = (self.start_node(node, address, environment=token) for node in (0, 1))
+        first.await_epoch()
+        launchers = [children_of(job.process.pid)[0] for job in (first, second)]
+        stopped = [*launchers, *(rank for launcher in launchers for rank in children_of(launcher))]
+        try:
+            for process in stopped:
+                os.kill(process, signal.SIGSTOP)
+            time.sleep(7)  # longer than --lost-after
+        finally:
+            for process in reversed(stopped):
+                os.kill(process, signal.SIGCONT)
+        time.sleep(7)  # in which the end of a lease would be judged
+        first.seen = len(first.lines)
+        first.await_epoch()
+        self.assertNotIn("lost", first.stop() + second.await_end(0))
+
+    def test_ranks_move_to_a_survivor_and_to_a_successor_but_the_store_cannot(self):
+        address, token = self.embedded_store()
+        words = (address, "--lost-after", 10)
         first, second = (self.start_node(node, *words, environment=token) for node in (0, 1))
         first.await_epoch()
         second.await_line("has met the others")

@@ -39,6 +39,14 @@ void Simulation::ask_to_leave(Rank rank) {
   write_record(record_.members);
 }
 
+void Simulation::lease_blocks(const Fault& fault) {
+  if (!is_elastic()) return;
+  std::vector<LeaseMove> moves;
+  for (BlockId b = fault.b; b < blocks_.size(); b += 1 + fault.amount) moves.push_back({b, fault.a});
+  record_ = leased_membership(record_, tables_, moves);
+  announce_record();
+}
+
 void Simulation::depart_if_done(const std::shared_ptr<Process>& process) {
   Process& p = *process;
   if (!p.node.may_leave() || std::exchange(p.departed_under, p.record.epoch) == p.record.epoch) return;

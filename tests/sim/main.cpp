@@ -1,4 +1,5 @@
 // concerto-sim: simulates clusters of nodes, a seed each; checks every promise; finds planted bugs.
+#include <algorithm>
 #include <chrono>
 #include <cstdio>
 #include <fstream>
@@ -6,6 +7,7 @@
 #include <iostream>
 #include <sstream>
 #include <string>
+#include <vector>
 
 #include <CLI/CLI.hpp>
 #include <fmt/format.h>
@@ -16,12 +18,15 @@
 
 #include "group_run.hpp"
 #include "planted_names.hpp"
+#include "protocol_trial.hpp"
 #include "recovery_run.hpp"
 #include "simulator.hpp"
 #include "whole_run.hpp"
 
 namespace concerto::sim {
 namespace {
+
+constexpr const char* kMembers = "members";
 
 struct Totals {
   std::uint64_t seeds = 0;
@@ -47,12 +52,16 @@ int run_one(const Scenario& scenario, bool trace) {
   return 0;
 }
 
-/// The runs of a seed besides its cluster: a whole one, a recovery, a group of members. Whether they end as they
-/// should.
+/// The runs of a seed besides its cluster: a whole one, a recovery, a group of members, each protocol. Whether they end
+/// as they should.
 bool ends_well(std::uint64_t seed, bool trace) {
   auto violation = simulate_whole_run(seed, trace);
   if (!violation) violation = simulate_recovery(seed);
   if (!violation) violation = simulate_group(seed, trace);
+  for (const ProtocolTrial& trial : protocol_trials()) {
+    if (violation) break;
+    if (const auto found = trial.simulate(seed)) violation = trial.name + ": " + *found;
+  }
   if (violation) fmt::print("seed {} fails: {}\n  replay: concerto-sim --seed {} --trace\n", seed, *violation, seed);
   return !violation;
 }
@@ -149,11 +158,11 @@ std::optional<std::string> look_for(NodeBug bug, std::uint64_t seed) {
   return violation ? violation : simulate(draw_scenario(seed)).violation;
 }
 
-/// Groups of members alone.
-int run_groups(std::uint64_t first, std::uint64_t count) {
+/// One simulation alone.
+int run_only(const ProtocolTrial& trial, std::uint64_t first, std::uint64_t count) {
   std::uint64_t failed = 0;
   for (std::uint64_t seed = first; seed < first + count; ++seed) {
-    if (const auto violation = simulate_group(seed)) {
+    if (const auto violation = trial.simulate(seed)) {
       ++failed;
       fmt::print("seed {} fails: {}\n", seed, *violation);
     }
@@ -162,7 +171,8 @@ int run_groups(std::uint64_t first, std::uint64_t count) {
   return failed == 0 ? 0 : 1;
 }
 
-int find_planted(std::uint64_t first, std::uint64_t count, bool groups_only) {
+/// `only`: the name of a trial, or kMembers; empty: all.
+int find_planted(std::uint64_t first, std::uint64_t count, const std::string& only) {
   std::uint32_t found = 0;
   std::uint32_t bugs = 0;
   const auto find = [&](const char* name, const std::function<void()>& plant, const auto& look) {
@@ -175,7 +185,7 @@ int find_planted(std::uint64_t first, std::uint64_t count, bool groups_only) {
     std::fflush(stdout);
   };
   for (auto i = static_cast<std::uint8_t>(Bug::kNone) + 1; i < static_cast<std::uint8_t>(Bug::kCount); ++i) {
-    if (groups_only) break;
+    if (!only.empty()) break;
     const auto bug = static_cast<Bug>(i);
     find(
         name_of(bug), [bug] { planted_bug = bug; },
@@ -183,9 +193,13 @@ int find_planted(std::uint64_t first, std::uint64_t count, bool groups_only) {
   }
   for (auto i = static_cast<std::uint8_t>(NodeBug::kNone) + 1; i < static_cast<std::uint8_t>(NodeBug::kCount); ++i) {
     const auto bug = static_cast<NodeBug>(i);
-    if (groups_only && !is_of_members(bug)) continue;
+    if (!only.empty() && (only != kMembers || !is_of_members(bug))) continue;
     find(
         name_of(bug), [bug] { planted_node_bug = bug; }, [bug](std::uint64_t seed) { return look_for(bug, seed); });
+  }
+  for (const ProtocolTrial& trial : protocol_trials()) {
+    if (!only.empty() && only != trial.name) continue;
+    for (const PlantableBug& bug : trial.bugs) find(bug.name.c_str(), bug.plant, trial.simulate);
   }
   fmt::print("{} of {} planted bugs found\n", found, bugs);
   return found == bugs ? 0 : 1;
@@ -201,7 +215,11 @@ int run(int argc, char** argv) {
   bool trace = false;
   bool shows = false;
   bool planted = false;
-  bool groups_only = false;
+  std::string only;
+  std::vector<ProtocolTrial> trials = protocol_trials();
+  trials.push_back({kMembers, [](std::uint64_t drawn) { return simulate_group(drawn); }, {}});
+  std::vector<std::string> names(trials.size());
+  std::ranges::transform(trials, names.begin(), &ProtocolTrial::name);
   auto* one = app.add_option("--seed", seed, "simulate this one and print the hash of its events");
   auto* many = app.add_option("--seeds", seeds, "simulate so many; exit 0 only if none fails");
   app.add_option("--first-seed", first, "the first of --seeds")->capture_default_str();
@@ -209,7 +227,9 @@ int run(int argc, char** argv) {
   app.add_flag("--trace", trace, "every event, to standard error");
   app.add_flag("--show", shows, "print the scenario of --seed instead of simulating it");
   app.add_flag("--planted", planted, "plant each known bug in turn, and look for it with up to --seeds");
-  app.add_flag("--members", groups_only, "of --seeds and --planted, only failure detection and membership");
+  app.add_option("--only", only, "this protocol alone")->check(CLI::IsMember(names))->excludes(file);
+  app.add_flag_callback(
+      "--members", [&] { only = kMembers; }, "as --only members: failure detection and membership");
   one->excludes(many)->excludes(file);
   many->excludes(file);
   try {
@@ -217,8 +237,11 @@ int run(int argc, char** argv) {
   } catch (const CLI::ParseError& error) {
     return app.exit(error) == 0 ? 0 : 2;
   }
-  if (planted) return find_planted(first, seeds == 0 ? 2'000 : seeds, groups_only);
-  if (many->count() > 0) return groups_only ? run_groups(first, seeds) : run_many(first, seeds);
+  if (planted) return find_planted(first, seeds == 0 ? 2'000 : seeds, only);
+  const bool is_many = many->count() > 0;
+  const auto trial = std::ranges::find(trials, only, &ProtocolTrial::name);
+  if (trial != trials.end()) return is_many ? run_only(*trial, first, seeds) : run_only(*trial, seed, 1);
+  if (is_many) return run_many(first, seeds);
   if (file->count() > 0) {
     std::ifstream in(scenario);
     if (!in) throw io_error("open", scenario);

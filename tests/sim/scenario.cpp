@@ -16,7 +16,7 @@ namespace {
 constexpr std::array<const char*, kFaultKinds> kFaultNames{
     "cut",        "frame",   "replay", "partition", "one-way",     "slow-link", "pause", "slow-rank",
     "ticks",      "restart", "remove", "expel",     "late-record", "damage",    "crash", "power-loss",
-    "disk-fails", "join",    "leave",  "flap",      "store-down",  "disk-full"};
+    "disk-fails", "join",    "leave",  "flap",      "store-down",  "disk-full", "lease"};
 /// Of clusters without disks.
 constexpr auto kCommonFaults = static_cast<std::uint64_t>(FaultKind::kCrash);
 constexpr auto kDiskFaults = static_cast<std::uint64_t>(FaultKind::kJoin) - kCommonFaults;
@@ -80,6 +80,7 @@ void draw_members(Scenario& s, Ticks horizon) {
     if (!s.faults.empty() && random.below(2) == 0) fault.at = s.faults.back().at + random.below(200);
     s.faults.push_back(fault);
   }
+  if (random.below(3) == 0) s.faults.push_back(draw_fault(random, s, horizon, FaultKind::kLease));
   std::ranges::stable_sort(s.faults, {}, &Fault::at);
 }
 

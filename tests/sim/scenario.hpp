@@ -39,6 +39,7 @@ enum class FaultKind : std::uint8_t {
   kFlap,       ///< the connection of `a` and `b` ends 4 times `amount` times within `lasts`
   kStoreDown,  ///< for `lasts` no record is read, and ranks pause; then they read the newest alone
   kDiskFull,   ///< what is being written to the disk of `a` is torn or lost, and it takes nothing more
+  kLease,      ///< blocks from `b` on, with `amount` between them, go to `a`
   kCount
 };
 inline constexpr std::size_t kFaultKinds = static_cast<std::size_t>(FaultKind::kCount);

@@ -105,9 +105,7 @@ void Simulation::start_process(Rank rank, Incarnation incarnation) {
   // What the store says of levels.
   if (scenario_.change && hold_at_ > 0) {
     if (has_changed_) {
-      act(process, nullptr, [&](AsynchronousEffects& out) {
-        process->node.change_level(scenario_.change->table, scenario_.change->level, hold_at_, out);
-      });
+      act(process, nullptr, [&](AsynchronousEffects& out) { process->node.change_setting(change_, out); });
     } else {
       const SweepClock begun = process->node.hold_before(hold_at_);
       if (begun < hold_at_) {
@@ -140,6 +138,10 @@ void Simulation::write_record(std::vector<Incarnation> members) {
   }
   record_ = is_elastic() ? rebalanced_membership(record_, tables_, std::move(members), std::move(leaving))
                          : next_membership(record_, placed_, std::move(members));
+  announce_record();
+}
+
+void Simulation::announce_record() {
   look_at_copies();
   log(fmt::format("record {}", record_.epoch));
   for (Rank r = 0; r < scenario_.ranks; ++r) {
@@ -309,6 +311,9 @@ void Simulation::begin(const Fault& fault) {
       if (disks_[fault.a] && process) disks_[fault.a]->crash(random_);
       fail_disk(fault.a);
       break;
+    case FaultKind::kLease:
+      lease_blocks(fault);
+      break;
     case FaultKind::kCount:
       break;
   }
@@ -355,14 +360,16 @@ void Simulation::change_level_if_held() {
     if (record_.has(r) && !holding_.contains({r, record_.members[r]})) return;
   }
   has_changed_ = true;
+  change_.sweep = hold_at_;
+  change_.wish.setting = {scenario_.levels, {}};
+  change_.wish.setting.levels[static_cast<std::size_t>(scenario_.change->table)] = scenario_.change->level;
+  if (const auto first = member(0)) change_.skipped = first->node.skipped_by_change_at(hold_at_).value_or(0.0);
   log(fmt::format("the level changes from sweep {} on", hold_at_));
   for (Rank r = 0; r < scenario_.ranks; ++r) {
     const auto process = living(r);
     if (!process) continue;
     in_process(now_ + draw(1, 60), process, [this, process](Process&) {
-      act(process, nullptr, [&](AsynchronousEffects& out) {
-        process->node.change_level(scenario_.change->table, scenario_.change->level, hold_at_, out);
-      });
+      act(process, nullptr, [&](AsynchronousEffects& out) { process->node.change_setting(change_, out); });
     });
   }
 }

@@ -128,6 +128,7 @@ class Simulation {
   void return_after(Ticks when, Rank rank, bool comes_back);
   void write_record(std::vector<Incarnation> members);
   void give_record(const std::shared_ptr<Process>& process, Ticks late);
+  void announce_record();
   void look_at_copies();
   void look_at_copies(BlockId block);
   void tick(const std::shared_ptr<Process>& process);
@@ -151,6 +152,7 @@ class Simulation {
   [[nodiscard]] std::shared_ptr<Process> member(Rank rank) const;
   /// By the record that `p` has read, and the bytes that it holds.
   [[nodiscard]] bool counts_for_clock(const Process& p, BlockId block, Rank writer) const;
+  void lease_blocks(const Fault& fault);
   void ask_to_leave(Rank rank);
   void depart_if_done(const std::shared_ptr<Process>& process);
   void take_store_down(Ticks lasts);
@@ -220,6 +222,7 @@ class Simulation {
   bool has_damage_ = false;  ///< steps may have read damaged bytes
   // A level change under way.
   SweepClock hold_at_ = 0;
+  DialChange change_;
   std::set<std::pair<Rank, Incarnation>> holding_;
   bool has_changed_ = false;
   std::vector<std::vector<std::uint64_t>> serial_;  ///< [2 * clock + table][block]

@@ -34,6 +34,8 @@ inline constexpr std::string_view kAnswers = "run/answers/";
 [[nodiscard]] inline std::string answer(std::string_view name) {
   return std::string(kAnswers).append(name);
 }
+/// Begins an answer that is no refusal: what is asked for is so already.
+inline constexpr std::string_view kIsSoAlready = "so: ";
 inline constexpr std::string_view kRanks = "run/ranks/";
 /// What a life that asks to join says of itself.
 [[nodiscard]] inline std::string application(Rank rank, Incarnation life) {
@@ -66,7 +68,7 @@ inline constexpr std::string_view kFailure = "run/failure";
 
 // -- by operators --
 inline constexpr std::string_view kRequests = "run/requests/";
-/// "leave RANK INCARNATION" or "rollback SNAPSHOT". `name` is drawn, and is the evidence of the roster that grants it.
+/// "leave RANK INCARNATION", "rollback SNAPSHOT" or "level WORDS". `name` is drawn; the roster that grants it has it.
 [[nodiscard]] inline std::string request(std::string_view name) {
   return std::string(kRequests).append(name);
 }

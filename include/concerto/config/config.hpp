@@ -89,10 +89,24 @@ struct ComputeConfig {
   std::uint64_t memory_limit_bytes = 0;  ///< of host memory; 0: what the machine has available
 };
 
+/// The rows of a table that have most entries, as blocks of their own.
+struct HotRowsConfig {
+  double rows = 0.0;          ///< their share of the table's rows; 0: none
+  std::uint32_t max_lag = 0;  ///< sweeps that they may be behind, whatever the table's level
+};
+
+/// No step reads a copy that has been further than `max_drift` from its owner's for longer than `within_ms`.
+struct SentinelConfig {
+  double max_drift = 0.05;  ///< of a block: |copy - owner's| / |owner's|, in the Frobenius norm
+  std::uint32_t within_ms = 2'000;
+  double max_loss_gap = 0.05;  ///< by which a rank's copies may have a higher loss than the owners', as a share
+};
+
 /// Of one table's blocks, where they are read otherwise than those of the run.
 struct TableReplicationConfig {
   std::string level = "same";  ///< "same": as the run's, with its max_lag; "strong", "bounded", "eventual"
   std::uint32_t max_lag = 2;   ///< bounded
+  HotRowsConfig hot{};
 };
 
 /// How copies of factors on several ranks are kept alike.
@@ -108,6 +122,12 @@ struct ReplicationConfig {
   TableReplicationConfig items;     ///< levels but strong
   TableReplicationConfig users;     ///< likewise
   std::uint32_t replicas = 2;       ///< copies of rows that not all ranks read, the owner's included
+  std::string control = "fixed";    ///< who decides the level: "fixed", "manual", "sentinel", "auto"
+  std::string placement = "ring";   ///< who owns a block: "ring", "leased"
+  SentinelConfig sentinel{};
+
+  /// Do ranks train by the asynchronous node, whose level can change? Else by collectives.
+  [[nodiscard]] bool is_asynchronous() const { return level != "strong" || control != "fixed" || placement != "ring"; }
 };
 
 /// How ranks reach each other, and when one counts as lost.
@@ -163,6 +183,16 @@ struct EmulationConfig {
   double slow_factor = 1.0;      ///< a slow rank's steps take so many times longer
   double slow_share = 1.0;       ///< of half-sweeps, drawn for each slow rank
   std::uint64_t seed = 1;        ///< of the draw
+
+  /// Other slow ranks from a moment on, until the next phase. What a phase does not name is as if nobody were slow.
+  struct Phase {
+    double from_seconds = 0.0;  ///< since training began
+    std::uint32_t slow_ranks = 0;
+    double slow_factor = 1.0;
+    double slow_share = 1.0;
+    std::optional<std::uint32_t> first_slow_rank{};  ///< nothing: the last ranks are the slow ones
+  };
+  std::vector<Phase> phases{};  ///< by rising time; before the first, the fields above hold
 };
 
 struct Config {
@@ -192,7 +222,7 @@ enum class ConfigUse {
 /// text, `a,b` is a list where the key takes one; nothing after `=` puts the key back to its default). Relative paths
 /// in the file are relative to the working directory. Validates: every problem is Error{kBadInput} naming file and line
 /// (or the override) and, for an unknown key, the nearest known one. What the design names and this version does not
-/// serve yet (placement, control) is Error{kUnsupported}. Defaults that depend
+/// serve yet (block_rows, audit_log) is Error{kUnsupported}. Defaults that depend
 /// on other keys are filled in as by resolve_defaults.
 [[nodiscard]] Config load_config(const std::filesystem::path& file, const std::vector<std::string>& overrides,
                                  ConfigUse use = ConfigUse::kTraining);

@@ -11,11 +11,15 @@
 
 namespace concerto {
 
-/// What the time to the target must be at most, as a multiple of the baseline's.
+/// For SweepLimit::against: in each repeat the fastest level that has no control, no leases and no hot rows.
+inline constexpr std::string_view kBestFixed = "best-fixed";
+
+/// What the time to the target must be at most, as a multiple of another level's in the same repeat.
 struct SweepLimit {
   std::string level;
   double at_most = 1.0;
   std::optional<double> aim;  ///< what is hoped for
+  std::string against{};      ///< a level, or kBestFixed; empty: the baseline
 };
 
 /// Of every connection among ranks and each of its directions.
@@ -26,6 +30,15 @@ struct SweepNetwork {
   /// The baseline computes so many times as long as its bytes take: the runner finds emulation.pace for it, whatever
   /// the machine. 0: the pace is that of the settings.
   double compute_to_bytes = 0.0;
+
+  /// Another network from a moment on, until the next phase. What its file does not name is as above.
+  struct Phase {
+    double from_seconds = 0.0;  ///< since training began
+    double delay_ms = 0.0;
+    double jitter_ms = 0.0;
+    double rate_mbit = 0.0;
+  };
+  std::vector<Phase> phases{};  ///< by rising time; before the first, the fields above hold
 };
 
 /// One way to run a case.
@@ -45,6 +58,9 @@ struct SweepCase {
   std::vector<SweepLimit> limits;
   std::optional<SweepNetwork> network;
   std::vector<SweepLevel> levels;  ///< its own, or the sweep's
+  /// The runner finds the emulation.pace at which a rank that is not slow computes so long in an epoch of the baseline:
+  /// phases then meet the same epochs on every machine. 0: the pace is that of the settings.
+  double epoch_seconds = 0.0;
 };
 
 struct Sweep {

@@ -35,7 +35,7 @@ class VersionLog {
   void add(Side side, RowRange rows, std::span<const std::byte> rows_as_packed, std::size_t floats);
   /// Likewise, of the table that the rows are in.
   void add(Side side, RowRange rows, const FactorTable& table);
-  /// Everything is in the file. Without it the destructor closes without a promise.
+  /// The file can be read, also if no block was added. It is a measurement, and is not synced to the disk.
   void finish();
 
  private:

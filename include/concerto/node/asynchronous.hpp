@@ -9,15 +9,16 @@
 //   adding (sgd): all blocks of the items, over the entries of own users. Sweep c reads items of clock c - 1, and a
 //     result is a delta. Own users are published when a sweep is complete.
 // How far behind a step may read is the level of the table that it reads. Strong is a matter of both tables: where one
-// of them is, every step reads with lag 0, and then nothing that it reads can be newer either.
+// of them is, every step reads with lag 0, and then nothing that it reads can be newer either. A hot block
+// is worked on first, and read under its own bound at any level.
 //
 // Connections. Where nodes are to be connected within a limit, no step begins and nothing ends before this rank has
 // been connected with all others: so whoever gives up for want of a connection, or is asked to stop before, leaves no
 // result.
 //
-// A level changes at a sweep that no rank has begun: whoever writes the record asks all to hold before it first. That
-// sweep is begun under both the old and the new level, so that ranks which are a sweep behind still find what they
-// read.
+// A level changes at a sweep that no rank has begun (dial_protocol.hpp), to which ranks that are far behind skip
+// (dial_history.hpp). The first sweep after strong ones waits as they did, so that ranks which are a sweep behind still
+// find what they read.
 //
 // Members. A newcomer begins when it holds all that steps read. A leaver begins nothing, and may go when its deltas are
 // stable and all others report that what they own is backed up. Under eventual the clocks of two ranks may be far
@@ -37,6 +38,8 @@
 #include <string>
 #include <vector>
 
+#include "concerto/node/dial.hpp"
+#include "concerto/node/dial_history.hpp"
 #include "concerto/node/failure_judge.hpp"
 #include "concerto/node/refused_sends.hpp"
 #include "concerto/replication/replicator.hpp"
@@ -66,6 +69,9 @@ struct BlockStep {
   /// No copy of them is left: they are to be restored or recomputed, and recovery_finished() follows instead. `clock`
   /// is what recomputed ones count as.
   bool is_recovery = false;
+  bool ends_half_sweep = false;  ///< this rank's last step on the table in this sweep
+  bool ends_sweep = false;       ///< and on either table
+  SweepClock skipped = 0;        ///< by so much `clock` is ahead of the epoch that the step counts as
 };
 
 struct AsynchronousOptions {
@@ -73,9 +79,11 @@ struct AsynchronousOptions {
   bool is_adding = false;  ///< sgd; else alternating
   SweepClock epochs = 1;
   std::uint32_t blocks_per_step = 1;
-  std::array<TableLevel, 2> levels;    ///< by Side
-  std::vector<std::uint64_t> weights;  ///< by block: predicted work
-  JudgeOptions judge;                  ///< of nodes that are watched
+  std::array<TableLevel, 2> levels;      ///< by Side
+  std::vector<std::uint64_t> weights;    ///< by block: predicted work
+  JudgeOptions judge;                    ///< of nodes that are watched
+  std::array<std::uint32_t, 2> steps{};  ///< as DialSetting's, at the start; 0: steps of `blocks_per_step`
+  bool is_leased = false;                ///< writers that add take turns at every level, as they do under strong
 };
 
 /// What is to be done: first `replica`, in order, then the others.
@@ -127,6 +135,10 @@ class AsynchronousNode {
   void recovery_finished(std::span<const SweepClock> clocks, AsynchronousEffects& out);
   /// No step begins while paused.
   void pause(bool is_paused, AsynchronousEffects& out);
+  /// Likewise while steps are not allowed; but what has no copy is still recovered.
+  void allow_steps(bool are_allowed, AsynchronousEffects& out);
+  /// Without the lease no step or recovery begins, and none may be finished.
+  void lease_changed(bool is_valid, AsynchronousEffects& out);
   void digest_compared(Rank peer, BlockId block, const Version& version, bool is_equal, AsynchronousEffects& out);
   void stored(BlockId block, const Version& version, AsynchronousEffects& out);
   void disk_failed(AsynchronousEffects& out);
@@ -144,7 +156,12 @@ class AsynchronousNode {
   /// Begins no sweep from `clock` on until change_level(). The highest sweep that was begun, by any rank as far as is
   /// known here: at or above `clock` it is too late, and nothing is held.
   [[nodiscard]] SweepClock hold_before(SweepClock clock);
-  /// From sweep `clock` on. Ends a hold.
+  /// Holds before the first sweep, from `earliest` on, that nobody is known to have begun and that leaves this rank
+  /// half a sweep's work unless it waits anyway. That sweep.
+  [[nodiscard]] SweepClock hold_soon(SweepClock earliest);
+  /// Every change of the run, in order. Ends a hold.
+  void change_setting(const DialChange& change, AsynchronousEffects& out);
+  /// Likewise for one table from sweep `clock` on, with no sweep skipped.
   void change_level(Side table, const TableLevel& level, SweepClock clock, AsynchronousEffects& out);
   void release(AsynchronousEffects& out);
 
@@ -176,13 +193,24 @@ class AsynchronousNode {
   [[nodiscard]] Side reads(const BlockStep& step) const noexcept;
   /// What the step's sweep is under.
   [[nodiscard]] TableLevel level(const BlockStep& step) const noexcept;
+  /// What the step reads that block under: a hot one's bound may be tighter.
+  [[nodiscard]] TableLevel level(const BlockStep& step, BlockId block) const noexcept;
+  /// Of the last change, or of the start.
+  [[nodiscard]] const DialSetting& setting() const noexcept { return history_.last().setting; }
+  [[nodiscard]] const DialHistory& history() const noexcept { return history_; }
+  [[nodiscard]] bool is_holding() const noexcept { return hold_.has_value(); }
+  /// The next step would begin but for a hold.
+  [[nodiscard]] bool is_held_up() const noexcept { return is_held_up_; }
+  /// Epochs that are done, in the mean over blocks by their work, as far as is known here. O(blocks x writers).
+  [[nodiscard]] double progress() const noexcept;
+  /// The epoch that a sweep counts as: its clock, less what was skipped before it.
+  [[nodiscard]] SweepClock epoch_of(SweepClock clock) const noexcept;
+  /// With which strong ends.
+  [[nodiscard]] SweepClock last_sweep() const noexcept;
+  /// DialChange::skipped for a change at that sweep; nothing: the run ends before.
+  [[nodiscard]] std::optional<double> skipped_by_change_at(SweepClock sweep) const;
 
  private:
-  /// From sweep `first` on.
-  struct Levels {
-    SweepClock first = 0;
-    std::array<TableLevel, 2> tables;
-  };
   /// What a member has said under the record. Nothing of it is taken back, so a late report does no harm.
   struct Standing {
     RunPhase completed = RunPhase::kTraining;
@@ -197,15 +225,7 @@ class AsynchronousNode {
     }
     return true;
   }
-  void begin(BlockStep step, AsynchronousEffects& out);
   void go_on(AsynchronousEffects& out);
-  [[nodiscard]] static TableLevel level_in(const Levels& levels, Side table) noexcept;
-  /// The level that the step waits for: in the first sweep of a change, the stricter of both.
-  [[nodiscard]] TableLevel permission(const BlockStep& step) const noexcept;
-  [[nodiscard]] std::optional<BlockStep> next_step() const;
-  [[nodiscard]] std::optional<BlockId> first_lagging(const BlockStep& step) const;
-  [[nodiscard]] bool is_mine_to_do(BlockId block) const noexcept;
-  [[nodiscard]] SweepClock due(BlockId block) const noexcept;
   void publish_own_users(AsynchronousEffects& out);
   void end_if_due(AsynchronousEffects& out);
   /// Tells a peer how far the run is, if that is this rank's to say.
@@ -220,12 +240,35 @@ class AsynchronousNode {
   /// Of those with many writers: the last sweep that this rank has contributed to all.
   [[nodiscard]] SweepClock written_to_all() const noexcept;
 
+  // asynchronous_steps.cpp
+  void begin_if_allowed(AsynchronousEffects& out);
+  void begin(BlockStep step, AsynchronousEffects& out);
+  [[nodiscard]] std::optional<BlockStep> next_step() const;
+  [[nodiscard]] std::optional<BlockStep> hot_step_before(const BlockStep& step) const;
+  /// The level that the step waits for at that block.
+  [[nodiscard]] TableLevel permission(const BlockStep& step, BlockId block) const noexcept;
+  /// Is a block written by one rank at a time (replication/turns.hpp)?
+  [[nodiscard]] bool takes_turns(Level level) const noexcept;
+  /// Do all ranks complete that sweep together?
+  [[nodiscard]] bool is_lock_step(SweepClock sweep) const noexcept;
+  [[nodiscard]] bool is_ready(const BlockStep& step, BlockId block) const;
+  [[nodiscard]] std::optional<BlockId> first_lagging(const BlockStep& step, BlockId from) const;
+  [[nodiscard]] bool is_mine_to_do(BlockId block) const noexcept;
+  [[nodiscard]] SweepClock due(BlockId block) const noexcept;
+
+  // asynchronous_dial.cpp
+  /// By any rank, as far as is known here.
+  [[nodiscard]] SweepClock highest_begun() const noexcept;
+  /// Over the blocks that steps write, by their work, with the sweeps that `history` has them skip.
+  [[nodiscard]] double mean_clock(const DialHistory& history) const noexcept;
+
   // asynchronous_members.cpp
   [[nodiscard]] bool is_leaving() const noexcept { return record_.is_leaving(options_.replicator.self); }
-  /// Eventual throughout, so that clocks only count.
+  /// Eventual since the last change, so that clocks only count.
   [[nodiscard]] bool is_unbounded() const noexcept;
   /// In which of this rank's sweeps the block is worked on next.
   [[nodiscard]] SweepClock turn(BlockId block) const noexcept;
+  void align_turns();
   void choose_first_block();
   void follow_change(AsynchronousEffects& out);
   void follow_ownership(AsynchronousEffects& out);
@@ -243,23 +286,26 @@ class AsynchronousNode {
   Membership record_;  ///< of epoch 0 until this rank is in one
   RunPhase phase_ = RunPhase::kTraining;
   RunPhase reported_ = RunPhase::kTraining;
-  std::vector<Standing> standings_;                  ///< by rank
-  std::vector<std::optional<std::int64_t>> shifts_;  ///< by block, of own ones: from its clock to this rank's sweeps
-  std::uint64_t followed_at_ = 0;                    ///< what was owned when they were made
-  std::optional<std::uint64_t> in_place_at_;         ///< what was owned when the record's take-overs were over
+  std::vector<Standing> standings_;           ///< by rank
+  std::vector<std::int64_t> shifts_;          ///< by block, of own ones: from its clock to this rank's sweeps
+  std::uint64_t followed_at_ = 0;             ///< what was owned when they were made
+  std::optional<std::uint64_t> in_place_at_;  ///< what was owned when the record's take-overs were over
   SweepClock sweep_ = 0;
+  SweepClock round_ = 0;  ///< the highest turn since the last change
   std::optional<BlockStep> running_;
   std::optional<BlockId> waits_for_;
-  SweepClock waits_at_ = 0;        ///< its clock then
+  BlockStep waiting_;              ///< the step that does
   std::uint64_t waits_since_ = 0;  ///< what was owned then
   SweepClock begun_ = 0;           ///< the highest sweep
   std::optional<SweepClock> hold_;
-  std::vector<Levels> levels_;  ///< by their first sweep
+  DialHistory history_;
   FailureJudge judge_;
   std::uint64_t progress_ = 0;  ///< messages and steps
   bool is_asked_to_end_ = false;
   bool was_stopped_ = false;
   bool is_paused_ = false;
+  bool are_steps_allowed_ = true;
+  bool is_held_up_ = false;
   bool has_all_to_read_ = false;
   bool is_idle_writer_ = false;  ///< a newcomer that adds, for which no users were left
   bool is_over_ = false;

@@ -34,6 +34,7 @@ struct MemberOptions {
   std::function<std::string(Rank)> host;  ///< for messages; none, or empty: not worth saying
   /// The store is this rank's own launcher, which is silent while it is suspended: a sole member waits for it.
   bool has_own_store = false;
+  std::string level_refusal{};  ///< why the level of this run cannot change; empty: it can
 };
 
 struct StoreCall {
@@ -86,6 +87,9 @@ class Member {
   /// A joiner suits the members of that roster.
   void suits(std::uint32_t epoch) noexcept { suited_epoch_ = epoch; }
   void advance(std::uint32_t from, RunStage stage, std::string note);
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
+  /// To the request that level_to_set() gave, where no roster will grant it.
+  void answer(std::string name, std::string words);
   void collective_failed(std::uint32_t formed, const Failure& failure, const std::vector<Rank>& suspects);
   void miss_link(RankLife peer, Tick silence);
   void depart();
@@ -106,6 +110,8 @@ class Member {
   [[nodiscard]] std::vector<MemberLine> take_lines();
   [[nodiscard]] const std::vector<RankLife>& channel_peers() const noexcept { return channel_peers_; }
   [[nodiscard]] std::optional<OperatorRequest> rollback_to_check() const;
+  /// For the coordinator of the training to serve, by offer() or answer().
+  [[nodiscard]] std::optional<OperatorRequest> level_to_set() const;
 
   // -- what is so --
   [[nodiscard]] const DetectorTimes& times() const noexcept { return monitor_.times(); }
@@ -176,6 +182,7 @@ class Member {
   [[nodiscard]] std::optional<Roster> own_change() const;
   [[nodiscard]] std::optional<StoreCall> try_to_join();
   [[nodiscard]] std::optional<StoreCall> serve(const OperatorRequest& request) const;
+  [[nodiscard]] std::optional<StoreCall> answer_level_request() const;
   [[nodiscard]] std::string refuse_leave(RankLife leaver) const;
 
   MemberOptions options_;
@@ -203,8 +210,9 @@ class Member {
   Heartbeat node_;
   std::string place_ = "in its preparation";
   Tick moved_at_{0};
-  std::uint32_t furthest_epoch_ = 0;  ///< of training
-  std::uint32_t reconnections_ = 0;   ///< since the run last got further
+  std::uint32_t furthest_epoch_ = 0;     ///< of training
+  std::uint32_t reconnections_ = 0;      ///< since the run last got further
+  std::uint32_t epochs_since_join_ = 0;  ///< of any rank
 
   Tick works_until_;
   Tick renewed_at_{0};
@@ -226,6 +234,9 @@ class Member {
   std::optional<Tick> hurried_at_;
   std::string checked_request_;
   std::string rollback_refusal_;
+  std::optional<Roster> offer_;  ///< of the next epoch
+  std::string answered_request_;
+  std::string answer_;
 };
 
 }  // namespace concerto

@@ -33,7 +33,14 @@ enum class RosterChange : std::uint8_t {
   kLeft,         ///< and has done so
   kReconnected,  ///< collectives have failed though all live
   kRolledBack,   ///< to kStarting, with `snapshot`
+  kDialed,       ///< `order` is a DialChange (node/dial.hpp), `evidence` its reason
+  kLeased,       ///< `order` gives blocks to other owners
 };
+
+/// Does it only give an order to the same members? Whatever follows members passes over it.
+[[nodiscard]] constexpr bool is_order(RosterChange change) noexcept {
+  return change == RosterChange::kDialed || change == RosterChange::kLeased;
+}
 
 struct RosterMember {
   Rank rank = kNoRank;
@@ -44,7 +51,7 @@ struct RosterMember {
 
 struct Roster {
   std::uint32_t epoch = 1;   ///< of membership, not of training
-  std::uint32_t formed = 1;  ///< the last epoch whose change was not kAdvanced: communicators are built for it
+  std::uint32_t formed = 1;  ///< the last epoch whose change needs new communicators
   RunStage stage = RunStage::kStarting;
   std::vector<RosterMember> members;  ///< by rising rank, at least one; the first speaks for the run
   std::string snapshot;               ///< that the run was last rolled back to; empty: none
@@ -54,6 +61,7 @@ struct Roster {
   RosterMember subject;
   std::string evidence;               ///< one line: "no heartbeat for 4.6 s at ranks 0 and 3"
   std::chrono::milliseconds took{0};  ///< kLost: from the first sign of it, or the last of life, to the verdict
+  std::string order{};                ///< kDialed, kLeased: any bytes; the next roster does not inherit them
 
   /// Its place in `members`, which is its rank in collectives.
   [[nodiscard]] std::optional<Rank> index_of(Rank rank) const noexcept;
@@ -66,6 +74,9 @@ struct Roster {
 [[nodiscard]] std::string_view to_string(RosterChange change) noexcept;
 /// The change in one line, for people.
 [[nodiscard]] std::string describe(const Roster& roster);
+
+/// The name of the operator's request that it grants; empty: none.
+[[nodiscard]] std::string granted_request(const Roster& roster);
 
 /// For the store, and back; nothing for other bytes.
 [[nodiscard]] std::string encode_roster(const Roster& roster);

@@ -5,6 +5,7 @@
 #include <functional>
 #include <map>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -22,11 +23,12 @@ struct Accusation {
   RankLife suspect;
 };
 
-/// A key of run_keys::request. Neither of both: not understood.
+/// A key of run_keys::request. None of the three: not understood.
 struct OperatorRequest {
   std::string name;
   std::optional<RankLife> leaver{};
   std::string snapshot{};
+  std::string level{};  ///< the words after "level"
 };
 
 struct RunFailure {
@@ -53,8 +55,10 @@ class RunRecords {
   [[nodiscard]] const std::vector<RankLife>& deaths() const noexcept { return deaths_; }
   /// Lives that wait to join, of ranks that are no members: the latest of each.
   [[nodiscard]] const std::vector<RankLife>& applicants() const noexcept { return applicants_; }
-  /// The oldest that is neither granted nor refused.
+  /// The oldest that is neither granted nor refused, of those that are not for a level.
   [[nodiscard]] const std::optional<OperatorRequest>& request() const noexcept { return request_; }
+  /// Likewise, of those that are. They wait apart: a rank that holds up a change of level may be the one to send away.
+  [[nodiscard]] const std::optional<OperatorRequest>& level_request() const noexcept { return level_request_; }
   /// Of any key but a roster's; nullptr where there is none. Valid until the next take().
   [[nodiscard]] const std::string* value(std::string_view key) const;
   /// The latest life of `rank` that has been a member; 0: none.
@@ -80,6 +84,8 @@ class RunRecords {
   std::vector<RankLife> deaths_;
   std::vector<RankLife> applicants_;
   std::optional<OperatorRequest> request_;
+  std::optional<OperatorRequest> level_request_;
+  std::set<std::string, std::less<>> granted_;  ///< names of requests
 };
 
 }  // namespace concerto

@@ -64,4 +64,16 @@ struct PlacedTable {
 [[nodiscard]] Membership rebalanced_membership(const Membership& before, std::span<const PlacedTable> tables,
                                                std::vector<Incarnation> members, std::vector<Rank> leaving);
 
+/// A block, and who is to own it.
+struct LeaseMove {
+  BlockId block = 0;
+  Rank to = kNoRank;
+  friend bool operator==(const LeaseMove&, const LeaseMove&) = default;
+};
+
+/// The record after blocks have gone to other members, with its epoch as their term. Moves of unknown blocks, or to
+/// ranks that are no members or are leaving, are left out.
+[[nodiscard]] Membership leased_membership(const Membership& before, std::span<const PlacedTable> tables,
+                                           std::span<const LeaseMove> moves);
+
 }  // namespace concerto

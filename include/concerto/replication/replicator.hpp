@@ -19,6 +19,12 @@
 // Newcomers. A life that is no founder holds nothing until it is sent. The owner of a block with many writers *enrolls*
 // it at the mean of their clocks; from then on it counts for the block's clock, until it is leaving.
 //
+// Leases. A rank may change what it owns while its term is the block's and its lease is valid. Without the lease it
+// makes no version: it merges nothing, ends no take-over, and is given no results. It still answers and sends.
+//
+// Turns (turns.hpp). What is written *in turn* was computed from all that was written before, and is merged whole. The
+// new version goes to the next writer; to the others when the block's sweep is complete, or when it has come to rest.
+//
 // Disk. One that a rank has is a holder of what the rank owns: a version is stored when its turn comes, one store a
 // block at a time, and a newer one takes an older one's place. *Stable* then means on the owner's disk as well, so that
 // it survives the loss of all ranks at once too, and where one rank is left the disk is the second copy. Under strong,
@@ -59,6 +65,8 @@ struct ReplicatedBlock {
   std::uint32_t bytes = 0;        ///< of a payload, state or delta alike
   bool has_many_writers = false;  ///< every member contributes to each sweep; else the owner alone writes
   bool is_read_by_all = true;     ///< every member holds a replica; else the successor alone. Of many writers: true
+  bool is_hot = false;            ///< sent before the others, with up to half of a link's bytes while those wait
+  std::optional<std::uint32_t> max_lag{};  ///< no step reads it further behind, whatever its table's level allows
 };
 
 struct ReplicatorOptions {
@@ -70,6 +78,13 @@ struct ReplicatorOptions {
   /// By rank, the lives that hold the initial values. Empty: every life draws them, goes on from its rank's clock, and
   /// takes any copy that is left for a current one.
   std::vector<Incarnation> founders{};
+  bool has_turns = false;  ///< blocks of many writers may be written in turn; needs founders
+  /// Connections keep the order of messages. Then strong need not wait until own blocks are stable, only until they are
+  /// sent: whoever gets what is computed from them has them, unless it has refused them for a newer term. If this rank
+  /// is lost just then, they are solved again from rows that are one sweep newer than in the serial schedule.
+  bool has_ordered_links = false;
+  /// What is written in turn goes to the next writer alone at first. Not where a sentinel holds every copy to a bound.
+  bool defers_puts = true;
 };
 
 enum class ReplicaEffectKind : std::uint8_t {
@@ -93,7 +108,7 @@ enum class ReplicaEffectKind : std::uint8_t {
   kDamaged,     ///< `peer` holds `message.version` with other bytes; it is sent again
   kExpelled,    ///< the run goes on without this incarnation
   // Where there are founders.
-  kEnrolled,  ///< `peer` is a writer as of `message.writer`: a new version with the same bytes
+  kEnrolled,  ///< `peer` is a writer as of `message.writer`, or retired: a new version with the same bytes
   kRecover,   ///< state becomes what was recovered, of sweep `message.clock`; kTookOver follows
 };
 
@@ -154,11 +169,18 @@ class Replicator {
   void recovered(BlockId block, std::optional<SweepClock> clock, ReplicaEffects& out);
   /// A step that is to contribute to the block begins, and reads it as it is now.
   void reads(BlockId block) noexcept;
+  /// Likewise, where it has_turn() and all ranks write this sweep in turn.
+  void reads_in_turn(BlockId block) noexcept;
+  /// Sends to all holders what only the next writer has got.
+  void put_deferred(ReplicaEffects& out);
+  /// This rank's lease has run out, or is renewed. It is valid at first.
+  void lease_changed(bool is_valid, ReplicaEffects& out);
   /// A contribution to sweep `clock` (blocks of many writers), computed from what was read last; clocks of one block
   /// never fall.
   void wrote(BlockId block, SweepClock clock, ReplicaEffects& out);
   void digest_compared(Rank peer, BlockId block, const Version& version, bool is_equal, ReplicaEffects& out);
-  /// Asks the owners of the next `blocks` blocks whether what is held here is right.
+  /// Asks the owners of the next `blocks` blocks whether what is held here is right. To be called regularly: a
+  /// block that has not changed between two calls has come to rest.
   void compare_digests(std::uint32_t blocks, ReplicaEffects& out);
   /// The disk has this version of the block for good.
   void stored(BlockId block, const Version& version, ReplicaEffects& out);
@@ -169,6 +191,18 @@ class Replicator {
 
   [[nodiscard]] bool owns(BlockId block) const noexcept;
   [[nodiscard]] Rank owner(BlockId block) const noexcept;
+  /// Without it published(), wrote() and recovered() have to wait.
+  [[nodiscard]] bool has_lease() const noexcept;
+  /// Is this rank the next to write the block of many writers? It stays so until it has written, or is expelled.
+  [[nodiscard]] bool has_turn(BlockId block) const noexcept;
+  /// Who is, by the state held here.
+  [[nodiscard]] Rank next_writer(BlockId block) const noexcept;
+  /// Where there are turns: the block with which this rank's sweeps must begin, whoever the members are.
+  [[nodiscard]] BlockId first_turn() const noexcept;
+  /// For how many of these, which it is to write next in this order, one step may wait without a deadlock.
+  [[nodiscard]] std::size_t turn_length(std::span<const BlockId> blocks) const noexcept;
+  /// The newest version that the peer's life has said it holds.
+  [[nodiscard]] Version acknowledged(Rank peer, BlockId block) const noexcept;
   [[nodiscard]] bool is_at_work(BlockId block) const noexcept;
   [[nodiscard]] bool is_taking_over(BlockId block) const noexcept;
   /// It is being taken over, all members have answered, and none has a copy that its last owner kept up to date.

@@ -27,6 +27,7 @@
 #include "concerto/compute/backend.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/node/node.hpp"
+#include "concerto/train/adopted_course.hpp"
 #include "concerto/train/collective.hpp"
 #include "concerto/train/holdings.hpp"
 #include "concerto/train/salvage.hpp"
@@ -58,6 +59,9 @@ struct ShardedOptions {
   /// Since the run was founded; `rank` is a place in the last, which has `ranks`. Empty: ranks are their places.
   std::vector<Lineup> lineups{};
   bool is_elastic = false;  ///< members may change: what that calls for is held
+  /// Epochs are trained elsewhere: there are no tables until adopt(), tie() or suspend(), and nothing that only steps
+  /// need.
+  bool only_concludes = false;
 
   [[nodiscard]] Rank rank_at(Rank place) const { return lineups.empty() ? place : lineups.back()[place]; }
 };
@@ -147,10 +151,14 @@ class ShardedTrainer {
   [[nodiscard]] const Objective& objective() const noexcept;
   /// Training was done elsewhere (asynchronous.hpp): these are the factors after `epoch`; of users at least own rows,
   /// and all where they are the same on all ranks. measure() and decide() follow, as after an epoch.
-  void adopt(const FactorTable& users, const FactorTable& items, bool are_users_apart);
+  void adopt(FactorTable users, FactorTable items, bool are_users_apart);
   /// After adopt(), what else belongs to the state: records of the epochs before, and with sgd the rates of all rows.
   void adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
                     std::span<const float> item_rates);
+  /// After keep_adopted(), where those epochs were measured; alike on all ranks unless salvage() follows.
+  void adopt_measured(AdoptedCourse course);
+  /// Of a trainer that only_concludes, while training goes on elsewhere; take_share() reads them again.
+  void release_entries();
   /// What is kept becomes the result, exchanged where not all have it and measured where it has not been.
   void prepare_result();
   void measure_result();

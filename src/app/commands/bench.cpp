@@ -1,6 +1,7 @@
 // `concerto bench SWEEP.toml`: the same work under several levels, over and over, and what each level was worth.
 #include <algorithm>
 #include <filesystem>
+#include <set>
 #include <utility>
 
 #include <fmt/format.h>
@@ -37,10 +38,38 @@ void choose_cases(Sweep& sweep, const std::vector<std::string>& names) {
                 [&](const SweepCase& one) { return std::find(names.begin(), names.end(), one.name) == names.end(); });
 }
 
+/// Leaves the cases that have one of these levels, and of each its baseline and those levels.
+void choose_levels(Sweep& sweep, const std::vector<std::string>& names) {
+  if (names.empty()) return;
+  std::set<std::string> known;
+  for (const SweepCase& one : sweep.cases) {
+    for (const SweepLevel& level : one.levels) known.insert(level.name);
+  }
+  for (const std::string& name : names) {
+    if (known.contains(name)) continue;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("no case to be run has such a level; there are {}", fmt::join(known, ", ")),
+                "--level " + name);
+  }
+  const auto is_named = [&](const std::string& name) { return std::ranges::find(names, name) != names.end(); };
+  std::erase_if(sweep.cases,
+                [&](const SweepCase& one) { return std::ranges::none_of(one.levels, is_named, &SweepLevel::name); });
+  for (SweepCase& one : sweep.cases) {
+    const auto stays = [&](const std::string& name) { return name == one.baseline || is_named(name); };
+    const bool are_all_there =
+        std::erase_if(one.levels, [&](const SweepLevel& level) { return !stays(level.name); }) == 0;
+    std::erase_if(one.limits, [&](const SweepLimit& limit) {
+      const bool has_peer = limit.against == kBestFixed ? are_all_there : limit.against.empty() || stays(limit.against);
+      return !stays(limit.level) || !has_peer;
+    });
+  }
+}
+
 std::string command_of(const BenchArguments& arguments) {
   std::string command = "concerto bench " + arguments.sweep;
   if (!arguments.out.empty()) command += " --out " + arguments.out;
   for (const std::string& name : arguments.cases) command += " --case " + name;
+  for (const std::string& name : arguments.levels) command += " --level " + name;
   if (arguments.repeats) command += fmt::format(" --repeats {}", *arguments.repeats);
   for (const std::string& setting : arguments.overrides) command += " --set " + setting;
   return command;
@@ -59,7 +88,10 @@ std::string limit_text(const CaseRecord& record, const LevelRecord& level) {
                                   [&](const SweepLimit& one) { return one.level == level.level.name; });
   if (limit == record.of.limits.end()) return "";
   const std::optional<bool>& holds = level.summary.within_limit;
-  return fmt::format("at most {:g}: {}", limit->at_most, !holds ? "not known" : *holds ? "yes" : "NO");
+  const std::string ratio =
+      limit->against.empty() ? ""
+                             : fmt::format("{} of {}, ", spread_text(level.summary.ratio_against, 3), limit->against);
+  return fmt::format("{}at most {:g}: {}", ratio, limit->at_most, !holds ? "not known" : *holds ? "yes" : "NO");
 }
 
 /// Medians over the runs that count.
@@ -101,6 +133,7 @@ int run_bench(const BenchArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   Sweep sweep = load_sweep(arguments.sweep);
   choose_cases(sweep, arguments.cases);
+  choose_levels(sweep, arguments.levels);
   if (arguments.repeats) sweep.repeats = *arguments.repeats;
   const std::string out = arguments.out.empty() ? sweep.name + ".bench" : arguments.out;
   bench::Runner runner(std::move(sweep), {arguments.sweep, out, arguments.overrides, command_of(arguments)},

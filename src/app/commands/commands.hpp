@@ -141,6 +141,7 @@ struct BenchArguments {
   std::vector<std::string> cases;  ///< empty: all
   std::optional<std::uint32_t> repeats;
   std::vector<std::string> overrides;
+  std::vector<std::string> levels{};  ///< beside the baseline; empty: all
 };
 /// Returns the exit status: 1 where a run failed.
 [[nodiscard]] int run_bench(const BenchArguments& arguments, Console& console);

@@ -16,6 +16,8 @@
 #include "app/commands/job_status.hpp"
 #include "app/signals.hpp"
 #include "runtime/cluster/job_client.hpp"
+#include "runtime/dial_position.hpp"
+#include "runtime/metrics/level_words.hpp"
 
 namespace concerto {
 namespace {
@@ -131,15 +133,38 @@ void ask_for_rollback(const JobArguments& arguments, Console& console) {
   ask_job(arguments, name, request, console);
 }
 
+void ask_for_level(const JobArguments& arguments, Console& console) {
+  const std::string name = named_job(arguments, "LEVEL");
+  const std::string& word = arguments.words.back();
+  LevelRequest wanted{.level = level_of_word(word), .max_lag = arguments.max_lag};
+  if (!wanted.level && word != "auto") {
+    refuse_job_words(fmt::format("LEVEL must be strong, bounded, eventual or auto, not '{}'", word));
+  }
+  if (wanted.max_lag && wanted.level != Level::kBounded) refuse_job_words("--max-lag goes with the level bounded");
+  if (wanted.max_lag > kHighestMaxLag) refuse_job_words(fmt::format("--max-lag must be at most {}", kHighestMaxLag));
+  if (const auto& table = arguments.table) {
+    if (*table != "items" && *table != "users")
+      refuse_job_words(fmt::format("--table must be items or users, not '{}'", *table));
+    if (!wanted.level) refuse_job_words("auto chooses for both tables, and takes no --table");
+    wanted.table = *table == "items" ? Side::kItems : Side::kUsers;
+  }
+  const auto request = [&wanted](const Roster&) { return "level " + encode_level_request(wanted); };
+  ask_job(arguments, name, request, console);
+}
+
 }  // namespace
 
 void run_job_action(const JobArguments& arguments, Console& console) {
   const std::string& action = arguments.action;
   if (arguments.is_json && action != "list" && action != "status") refuse_job_words("--json goes with list and status");
+  if ((arguments.table || arguments.max_lag) && action != "level")
+    refuse_job_words("--table and --max-lag go with level");
   if (action == "list") {
     list_jobs(arguments, console);
   } else if (action == "status") {
     show_job(arguments, console);
+  } else if (action == "level") {
+    ask_for_level(arguments, console);
   } else if (action == "token") {
     print_job_token(arguments, console);
   } else if (action == "leave") {
@@ -147,7 +172,8 @@ void run_job_action(const JobArguments& arguments, Console& console) {
   } else if (action == "rollback") {
     ask_for_rollback(arguments, console);
   } else {
-    refuse_job_words(fmt::format("job has no action {}; there are list, status, token, leave, rollback", action));
+    refuse_job_words(
+        fmt::format("job has no action {}; there are list, status, token, leave, rollback, level", action));
   }
 }
 

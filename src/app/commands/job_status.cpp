@@ -1,14 +1,66 @@
 // Jobs, members and changes as text.
 #include "app/commands/job_status.hpp"
 
+#include <algorithm>
+#include <cstddef>
+#include <optional>
 #include <string_view>
 
 #include <fmt/format.h>
 
+#include "app/output/report.hpp"
+#include "runtime/dial_position.hpp"
+#include "runtime/run_origin.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {
 namespace {
+
+/// Of the changes of level and of leases, which may be hundreds, people are shown the last of each kind.
+constexpr std::ptrdiff_t kOrdersShown = 10;
+
+/// Nothing until training has begun.
+std::optional<JobDial> dial_of_job(const JobStatus& status) {
+  const auto training = std::ranges::find(status.rosters, RunStage::kTraining, &Roster::stage);
+  if (training == status.rosters.end() || training->note.empty()) return std::nullopt;
+  const DialOrigin origin = parse_origin(training->note).dial;
+  DialFacts facts{origin.control, origin.placement};
+  DialPosition position{origin.setting};
+  for (const Roster& roster : status.rosters) {
+    const DialSetting from = position.setting;
+    if (const auto change = position.follow(roster)) facts.changes.push_back({from, *change});
+  }
+  JobDial dial{facts, position.setting, position.is_held};
+  for (const MemberStatus& one : status.members) dial.sweep = std::max(dial.sweep, one.epoch.value_or(0));
+  return dial;
+}
+
+std::string job_dial_text(const JobDial& dial) {
+  const DialSetting& setting = dial.setting;
+  const bool is_overruled = dial.facts.control == "auto" && dial.is_held;
+  const auto of_table = [&](Side table) {
+    const TableLevel level = setting.levels[static_cast<std::size_t>(table)];
+    return describe(DialSetting{{level, level}});
+  };
+  return fmt::format("level      {}\n  items    {}\n  users    {}\ncontrol    {}{}\nplacement  {}\nsweep      {}\n\n",
+                     describe(setting), of_table(Side::kItems), of_table(Side::kUsers), dial.facts.control,
+                     is_overruled ? ", held by an operator until the level is set to auto" : "", dial.facts.placement,
+                     dial.sweep);
+}
+
+std::string job_changes_text(const std::vector<Roster>& rosters) {
+  std::ptrdiff_t dialed = std::ranges::count(rosters, RosterChange::kDialed, &Roster::change);
+  std::ptrdiff_t leased = std::ranges::count(rosters, RosterChange::kLeased, &Roster::change);
+  std::string text = std::max(dialed, leased) > kOrdersShown
+                         ? "changes (of level and leases the last; --json has all)\n"
+                         : "changes\n";
+  for (const Roster& roster : rosters) {
+    if (roster.change == RosterChange::kDialed && dialed-- > kOrdersShown) continue;
+    if (roster.change == RosterChange::kLeased && leased-- > kOrdersShown) continue;
+    text += fmt::format("{:>4}  {}\n", roster.epoch, describe(roster));
+  }
+  return text;
+}
 
 /// A JSON array of what `to_json` makes of each.
 template <class Item, class ToJson>
@@ -46,21 +98,22 @@ std::string job_status_text(const JobStatus& status) {
   constexpr std::string_view kRow = "{:>4}  {:>11}  {:>8}  {:>7}  {}{}\n";
   std::string text = fmt::format("job {}: {}, {} rank{}\n\n", status.job, to_string(status.rosters.back().stage),
                                  status.members.size(), status.members.size() == 1 ? "" : "s");
+  if (const auto dial = dial_of_job(status)) text += job_dial_text(*dial);
   text += fmt::format(kRow, "rank", "incarnation", "process", "epoch", "host", "");
   for (const MemberStatus& one : status.members) {
     text +=
         fmt::format(kRow, one.member.rank, one.member.incarnation, one.process,
                     one.epoch ? std::to_string(*one.epoch) : "-", one.host, one.member.is_leaving ? "  (leaving)" : "");
   }
-  text += "\nchanges\n";
-  for (const Roster& roster : status.rosters) text += fmt::format("{:>4}  {}\n", roster.epoch, describe(roster));
-  return text;
+  return text + '\n' + job_changes_text(status.rosters);
 }
 
 std::string job_status_json(const JobStatus& status) {
   const std::string_view stage = status.rosters.empty() ? "launched" : to_string(status.rosters.back().stage);
-  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}}})", status.job, stage,
-                     job_array(status.members, job_member_json), job_array(status.rosters, job_change_json)) +
+  const std::optional<JobDial> dial = dial_of_job(status);
+  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}{}}})", status.job, stage,
+                     job_array(status.members, job_member_json), job_array(status.rosters, job_change_json),
+                     dial ? R"(,"replication":)" + job_dial_json(*dial) : "") +
          '\n';
 }
 

@@ -6,6 +6,7 @@
 
 #include <nlohmann/json.hpp>
 
+#include "runtime/metrics/level_words.hpp"
 #include "runtime/metrics/propagation_delay.hpp"
 
 namespace concerto {
@@ -171,10 +172,118 @@ Json pacing_json(const PacingFacts& pacing) {
           {"held_seconds", pacing.held_seconds}};
 }
 
+Json dial_effect_json(const DialChangeFacts& facts) {
+  const auto figure = [](const std::optional<SweepSpeed>& speed, double SweepSpeed::*field) {
+    return speed ? Json((*speed).*field) : Json();
+  };
+  return {{"epoch_seconds_before", figure(facts.before, &SweepSpeed::epoch_seconds)},
+          {"epoch_seconds_after", figure(facts.after, &SweepSpeed::epoch_seconds)},
+          {"blocked_share_before", figure(facts.before, &SweepSpeed::blocked_share)},
+          {"blocked_share_after", figure(facts.after, &SweepSpeed::blocked_share)}};
+}
+
+Json table_setting_json(const DialSetting& setting, Side table) {
+  const auto side = static_cast<std::size_t>(table);
+  const auto [level, max_lag] = setting.levels[side];
+  Json json = {{"level", word_of_level(level)}, {"max_lag", nullptr}, {"steps", setting.steps[side]}};
+  if (level != Level::kEventual) json["max_lag"] = level == Level::kBounded ? max_lag : 0;
+  return json;
+}
+
+Json dial_change_json(const DialSetting& from, const DialChange& change) {
+  const DialWish& wish = change.wish;
+  const bool is_operators = wish.cause == DialCause::kOperator || !wish.request.empty();
+  return {{"seconds", change.seconds},
+          {"sweep", change.counted_sweep()},
+          {"by", is_operators ? "operator" : "auto"},
+          {"reason", wish.reason},
+          {"from", describe(from)},
+          {"to", describe(wish.setting)},
+          {"items", table_setting_json(wish.setting, Side::kItems)},
+          {"users", table_setting_json(wish.setting, Side::kUsers)}};
+}
+
+void add_dial(const DialFacts& facts, Json& replication) {
+  Json final_level = replication["level"];
+  Json changes = Json::array();
+  for (const DialChangeFacts& one : facts.changes) {
+    Json& json = changes.emplace_back(dial_change_json(one.from, one.change));
+    json["cost_seconds"] = one.cost_seconds;
+    json["effect"] = dial_effect_json(one);
+    final_level = name_of_setting(one.change.wish.setting);
+  }
+  replication["control"] = facts.control;
+  replication["placement"] = facts.placement;
+  replication["final_level"] = std::move(final_level);
+  replication["changes"] = std::move(changes);
+}
+
+Json sentinel_json(const SentinelFacts& facts) {
+  auto synchronizations = Json::array();
+  for (const SentinelFacts::Forced& forced : facts.synchronizations) {
+    synchronizations.push_back({{"seconds", forced.seconds}, {"reason", forced.reason}, {"mended_ms", nullptr}});
+    if (forced.mended_ms) synchronizations.back()["mended_ms"] = *forced.mended_ms;
+  }
+  auto samples = Json::array();
+  for (const SentinelFacts::Sample& sample : facts.samples) {
+    samples.push_back({{"seconds", sample.seconds},
+                       {"consistency_index", sample.consistency_index},
+                       {"loss", sample.loss},
+                       {"loss_gap", sample.loss_gap}});
+  }
+  return {{"enforced", facts.is_enforced},
+          {"max_drift", facts.max_drift},
+          {"within_ms", facts.within_ms},
+          {"measured",
+           {{"max_drift", facts.lasting_drift},
+            {"longest_ms", facts.longest_ms},
+            {"peak_drift", facts.peak_drift},
+            {"longest_held_ms", facts.longest_held_ms}}},
+          {"stopped_seconds", facts.stopped_seconds},
+          {"bytes", facts.bytes},
+          {"watchers", facts.watchers},
+          {"synchronization_count", facts.synchronization_count},
+          {"synchronizations", synchronizations},
+          {"samples", samples}};
+}
+
+Json leases_json(const LeaseFacts& facts) {
+  auto moves = Json::array();
+  for (const LeaseFacts::Move& move : facts.moves) {
+    moves.push_back(
+        {{"seconds", move.seconds}, {"sweep", move.sweep}, {"blocks", move.blocks}, {"reason", move.reason}});
+  }
+  return {{"moves", moves}, {"shares", facts.shares}};
+}
+
+Json lags_seen_json(const LagsSeen& lags) {
+  const double mean = lags.reads == 0 ? 0.0 : static_cast<double>(lags.sum) / static_cast<double>(lags.reads);
+  return {{"mean", mean}, {"max", lags.largest}};
+}
+
+Json hot_rows_json(const HotRowsFacts& facts) {
+  auto tables = Json::object();
+  for (const Side side : {Side::kItems, Side::kUsers}) {
+    const HotTableFacts& table = facts[static_cast<std::size_t>(side)];
+    if (table.rows == 0) continue;
+    tables[side == Side::kItems ? "items" : "users"] = {{"rows", table.rows},
+                                                        {"blocks", table.blocks},
+                                                        {"share_of_entries", table.share_of_entries},
+                                                        {"max_lag", table.max_lag},
+                                                        {"lag", lags_seen_json(table.hot)},
+                                                        {"lag_of_others", lags_seen_json(table.others)}};
+  }
+  return tables;
+}
+
 Json replication_json(const ReplicationFacts& facts) {
   Json json = common_replication_json(facts);
   if (facts.pacing) json["pacing"] = pacing_json(*facts.pacing);
   if (facts.consistency) add_consistency(*facts.consistency, json);
+  add_dial(facts.dial, json);
+  json["sentinel"] = sentinel_json(facts.sentinel);
+  if (facts.leases) json["leases"] = leases_json(*facts.leases);
+  json["hot_rows"] = hot_rows_json(facts.hot_rows);
   return json;
 }
 
@@ -270,6 +379,21 @@ std::string to_json(const EvaluateReport& report) {
                    {"total_seconds", report.total_seconds}};
   if (report.item_to_item) json["final"]["item_to_item"] = pairs_json(report.item_to_item->values);
   return text_of(json);
+}
+
+std::string job_dial_json(const JobDial& dial) {
+  const DialSetting& setting = dial.setting;
+  Json json = {{"level", name_of_setting(setting)},
+               {"control", dial.facts.control},
+               {"placement", dial.facts.placement},
+               {"set_by_operator", dial.is_held},
+               {"sweep", dial.sweep},
+               {"items", table_setting_json(setting, Side::kItems)},
+               {"users", table_setting_json(setting, Side::kUsers)},
+               {"changes", Json::array()}};
+  for (const DialChangeFacts& one : dial.facts.changes)
+    json["changes"].push_back(dial_change_json(one.from, one.change));
+  return json.dump(-1, ' ', false, kReplaceInvalid);
 }
 
 }  // namespace concerto

@@ -92,4 +92,14 @@ struct EvaluateReport {
 };
 [[nodiscard]] std::string to_json(const EvaluateReport& report);
 
+/// The level of a job that runs.
+struct JobDial {
+  DialFacts facts;  ///< without costs and effects
+  DialSetting setting;
+  bool is_held = false;     ///< by an operator
+  std::uint32_t sweep = 0;  ///< of the rank that is furthest
+};
+/// One object in one line, with changes as a report has them.
+[[nodiscard]] std::string job_dial_json(const JobDial& dial);
+
 }  // namespace concerto

@@ -35,6 +35,16 @@ std::string outcome(const Config& config, const TrainReport& report) {
   return line;
 }
 
+/// Of at least one change.
+std::string level_changes_line(const DialFacts& facts) {
+  double cost = 0.0;
+  for (const DialChangeFacts& one : facts.changes) cost += one.cost_seconds;
+  const DialChange& last = facts.changes.back().change;
+  return fmt::format("level: {} at the start, {} from sweep {}; {} change{} cost {}\n",
+                     describe(facts.changes.front().from), describe(last.wish.setting), last.counted_sweep(),
+                     facts.changes.size(), facts.changes.size() == 1 ? "" : "s", duration_text(cost));
+}
+
 }  // namespace
 
 void print_summary(const Config& config, const TrainReport& report, Console& console) {
@@ -56,6 +66,8 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
                        facts.ranks_left, facts.members.size(),
                        facts.rollbacks > 0 ? fmt::format("; rollbacks: {}", facts.rollbacks) : "");
   }
+  if (report.replication && !report.replication->dial.changes.empty())
+    out << level_changes_line(report.replication->dial);
   if (report.refit) {
     out << fmt::format("trained again for {} epochs, on {} training and validation entries\n",
                        report.refit->epochs.size(), report.refit->train_entries);

@@ -42,13 +42,20 @@ void sign_request(const JobAuthority& authority, const std::string& job, Store& 
   if (!identity || identity->job != job) return;
   // Nobody else may pass for the store's server.
   if (identity->role == Role::kLauncher && identity->index == 0) return;
-  const Result<std::string> certificate = authority.sign(request.value, *identity);
-  if (certificate) (void)store.put(grant_key(*identity), certificate.value()).ok();
+  try {
+    const Result<std::string> certificate = authority.sign(request.value, *identity);
+    if (certificate) (void)store.put(grant_key(*identity), certificate.value()).ok();
+  } catch (const std::exception&) {  // memory may be short just now, and the job's store ends with this process
+    return;
+  }
 }
 
 void sign_requests(const JobAuthority& authority, const std::string& job, Store& store, const std::stop_token& stop) {
-  const auto watch = store.watch(kCertificateRequests, 0);
-  if (!watch) return;
+  auto watch = store.watch(kCertificateRequests, 0);
+  while (!watch) {
+    if (!rest_until(std::chrono::system_clock::now() + kSignerStep, stop)) return;
+    watch = store.watch(kCertificateRequests, 0);
+  }
   const std::stop_callback interrupt(stop, [&watch] { watch.value()->interrupt(); });
   while (!stop.stop_requested()) {
     const auto batch = watch.value()->next(kSignerStep);

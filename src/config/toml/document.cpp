@@ -27,7 +27,7 @@ std::string_view trimmed(std::string_view text) {
   return text.substr(begin, text.find_last_not_of(" \t") - begin + 1);
 }
 
-Scalar scalar_of(const toml::node& node) {
+Plain plain_of(const toml::node& node) {
   switch (node.type()) {
     case toml::node_type::boolean:
       return node.as_boolean()->get();
@@ -46,6 +46,14 @@ Scalar scalar_of(const toml::node& node) {
   }
 }
 
+Scalar scalar_of(const toml::node& node) {
+  const toml::table* table = node.as_table();
+  if (table == nullptr) return widened<Scalar>(plain_of(node));
+  Record record;
+  for (const auto& [key, member] : *table) record.emplace_back(key_text(key.str()), plain_of(member));
+  return record;
+}
+
 Value value_of(const toml::node& node) {
   if (node.is_table()) return TableMark{};
   if (const toml::array* array = node.as_array()) {
@@ -53,7 +61,7 @@ Value value_of(const toml::node& node) {
     for (const toml::node& element : *array) list.push_back(scalar_of(element));
     return list;
   }
-  return std::visit([](auto&& scalar) -> Value { return std::forward<decltype(scalar)>(scalar); }, scalar_of(node));
+  return widened<Value>(plain_of(node));
 }
 
 /// Tables within tables are followed no deeper than this: no key lies so deep, and their outermost unknown is what

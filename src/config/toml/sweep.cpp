@@ -177,8 +177,9 @@ constexpr config::Range kPositive{0.0, kInfinity, true, true, "a finite number a
 constexpr config::Range kNotNegative{0.0, kInfinity, false, true, "a finite number, at least 0"};
 constexpr config::Range kShare{0.0, 1.0, true, true, "above 0 and below 1"};
 
-void require_level(const SweepCase& of, const std::string& level, const std::string& where) {
-  std::vector<std::string_view> names;
+/// `names`: that are allowed besides.
+void require_level(const SweepCase& of, const std::string& level, const std::string& where,
+                   std::vector<std::string_view> names = {}) {
   for (const SweepLevel& one : of.levels) names.push_back(one.name);
   if (std::find(names.begin(), names.end(), level) != names.end()) return;
   fail(where, fmt::format("case {} has no level {}; did you mean {}?", of.name, config::shown(level),
@@ -203,12 +204,18 @@ std::vector<SweepLevel> read_levels(const Reader& parent, std::string_view title
 }
 
 SweepLimit read_limit(const TableNode& table, const SweepCase& of) {
-  static constexpr std::array<std::string_view, 3> kKnown{"level", "at_most", "aim"};
+  static constexpr std::array<std::string_view, 4> kKnown{"level", "at_most", "aim", "against"};
   const Reader reader(table, "limits", kKnown);
   SweepLimit limit;
   reader.required_name("level", limit.level);
   require_level(of, limit.level, reader.where("level"));
-  if (limit.level == of.baseline) {
+  reader.text("against", limit.against);
+  if (reader.find("against") != nullptr) require_level(of, limit.against, reader.where("against"), {kBestFixed});
+  if (limit.against == limit.level) {
+    fail(reader.where("against"),
+         fmt::format("{} is held against itself; name another level, or {}", limit.level, kBestFixed));
+  }
+  if (limit.level == of.baseline && limit.against.empty()) {
     fail(reader.where("level"), fmt::format("{} is the baseline, which is held against itself", limit.level));
   }
   if (reader.find("at_most") == nullptr) fail(reader.where("at_most"), "limits at_most is required");
@@ -222,8 +229,27 @@ SweepLimit read_limit(const TableNode& table, const SweepCase& of) {
   return limit;
 }
 
+/// The phase after those that `network` has.
+SweepNetwork::Phase read_network_phase(const TableNode& table, const SweepNetwork& network) {
+  static constexpr std::array<std::string_view, 4> kKnown{"from_seconds", "delay_ms", "jitter_ms", "rate_mbit"};
+  const Reader reader(table, "network.phases", kKnown);
+  const std::string& where = reader.where("from_seconds");
+  if (reader.find("from_seconds") == nullptr) fail(where, "a phase needs from_seconds: the time since training began");
+  SweepNetwork::Phase phase{0.0, network.delay_ms, network.jitter_ms, network.rate_mbit};
+  reader.real(kNotNegative, "from_seconds", phase.from_seconds);
+  if (!network.phases.empty() && phase.from_seconds <= network.phases.back().from_seconds) {
+    fail(where, fmt::format("from_seconds must rise from phase to phase, but {} follows {}", phase.from_seconds,
+                            network.phases.back().from_seconds));
+  }
+  reader.real(kNotNegative, "delay_ms", phase.delay_ms);
+  reader.real(kNotNegative, "jitter_ms", phase.jitter_ms);
+  reader.real(kNotNegative, "rate_mbit", phase.rate_mbit);
+  return phase;
+}
+
 SweepNetwork read_network(const TableNode& table) {
-  static constexpr std::array<std::string_view, 4> kKnown{"delay_ms", "jitter_ms", "rate_mbit", "compute_to_bytes"};
+  static constexpr std::array<std::string_view, 5> kKnown{"delay_ms", "jitter_ms", "rate_mbit", "compute_to_bytes",
+                                                          "phases"};
   const Reader reader(table, "network", kKnown);
   SweepNetwork network;
   reader.real(kNotNegative, "delay_ms", network.delay_ms);
@@ -233,6 +259,7 @@ SweepNetwork read_network(const TableNode& table) {
   if (network.compute_to_bytes > 0.0 && network.rate_mbit == 0.0) {
     fail(reader.where("compute_to_bytes"), "compute_to_bytes needs rate_mbit: without it bytes take no time");
   }
+  for (const TableNode& phase : reader.tables("phases")) network.phases.push_back(read_network_phase(phase, network));
   return network;
 }
 
@@ -246,8 +273,8 @@ void check_network_settings(const std::vector<std::string>& settings, const std:
 }
 
 SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vector<SweepLevel>& levels) {
-  static constexpr std::array<std::string_view, 9> kKnown{"name",     "title",  "about",   "ranks", "settings",
-                                                          "baseline", "limits", "network", "level"};
+  static constexpr std::array<std::string_view, 10> kKnown{"name",     "title",  "about",   "ranks", "settings",
+                                                           "baseline", "limits", "network", "level", "epoch_seconds"};
   const Reader reader(table, "[[case]]", kKnown);
   SweepCase one;
   reader.required_name("name", one.name);
@@ -257,6 +284,7 @@ SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vecto
   reader.count("ranks", 1, kMostRanks, one.ranks);
   reader.settings(one.settings);
   reader.text("baseline", one.baseline);
+  reader.real(kPositive, "epoch_seconds", one.epoch_seconds);
   one.levels = read_levels(reader, "[[case.level]]");
   if (one.levels.empty()) one.levels = levels;
   if (one.levels.empty()) {
@@ -272,6 +300,9 @@ SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vecto
   }
   if (const TableNode* network = reader.table("network")) {
     one.network = read_network(*network);
+    if (one.epoch_seconds > 0.0 && one.network->compute_to_bytes > 0.0) {
+      fail(reader.where("epoch_seconds"), "epoch_seconds and compute_to_bytes both set the pace; leave one out");
+    }
     check_network_settings(sweep.settings, reader.where("network"));
     check_network_settings(one.settings, reader.where("settings"));
     for (const SweepLevel& level : one.levels) check_network_settings(level.settings, reader.where("level"));

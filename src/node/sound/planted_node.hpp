@@ -5,7 +5,8 @@
 
 namespace concerto {
 
-constexpr bool planted(NodeBug /*bug*/) noexcept {
+template <class Bug>
+constexpr bool planted(Bug /*bug*/) noexcept {
   return false;
 }
 

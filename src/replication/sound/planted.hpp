@@ -9,4 +9,8 @@ constexpr bool planted(Bug /*bug*/) noexcept {
   return false;
 }
 
+constexpr bool planted(LeaseBug /*bug*/) noexcept {
+  return false;
+}
+
 }  // namespace concerto

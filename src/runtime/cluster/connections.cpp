@@ -62,7 +62,7 @@ CommLimits comm_limits(const ClusterConfig& cluster, bool is_first) {
 }  // namespace
 
 std::uint32_t ports_of_rank(const Config& config) {
-  return (config.cluster.collectives == "channel" ? 1U : 2U) + (config.replication.level == "strong" ? 0U : 1U);
+  return (config.cluster.collectives == "channel" ? 1U : 2U) + (config.replication.is_asynchronous() ? 1U : 0U);
 }
 
 std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links) {

@@ -98,12 +98,23 @@ DetectorLimits detector_limits(const ClusterConfig& cluster) {
   return {Tick(cluster.heartbeat_ms), Tick(cluster.dead_after_ms), Tick(cluster.stalled_after_ms)};
 }
 
-MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places, const RankLinks& links) {
+std::string level_refusal(const Config& config, std::size_t founders) {
+  if (founders == 1)
+    return "its level cannot change: a run that begins with one rank is strong; begin with two or more";
+  if (config.replication.placement == "leased" && config.solver.kind == "sgd")
+    return "its level cannot change: with leases the ranks of sgd write items in turn, whatever the level";
+  if (config.replication.is_asynchronous()) return {};
+  return "its level cannot change: it is strong by collectives; start it with replication.control = \"manual\"";
+}
+
+MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places, const RankLinks& links,
+                             std::size_t founders) {
   const ClusterConfig& cluster = setup.config.cluster;
   MemberOptions options;
   options.self = {setup.job.rank, setup.job.incarnation};
   options.min_ranks = setup.job.min_ranks;
   options.limits = detector_limits(cluster);
+  options.level_refusal = level_refusal(setup.config, founders);
   options.connect_remedy = firewall_remedy(cluster, links);
   options.host = [&places](Rank rank) { return places.host(rank); };
   options.store = setup.meeting_place.store().description();
@@ -173,7 +184,7 @@ Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
   const RankLinks first = places.links(rosters.front());
   const RankLinks now = job.joins ? places.links_with(rosters.back(), job.rank, setup.facts.place) : first;
   if (job.joins) apply_to_join(store, job, setup.facts, Tick(setup.config.cluster.meet_limit_ms));
-  driver_ = std::make_unique<MemberDriver>(store, setup.log, member_options(setup, places, now),
+  driver_ = std::make_unique<MemberDriver>(store, setup.log, member_options(setup, places, now, origin.founders.size()),
                                            std::move(origin.records), setup.stop);
   driver_->start(hooks(first, now));
   if (job.joins) join();
@@ -312,6 +323,11 @@ std::optional<GroupEnd> Group::end() const {
   return impl_->end();
 }
 
+std::optional<OperatorRequest> Group::level_request(std::uint32_t followed) const {
+  return impl_->driver().ask(
+      [&](const Member& member) { return member.roster().epoch == followed ? member.level_to_set() : std::nullopt; });
+}
+
 std::shared_ptr<void> Group::on_change(std::function<void()> wake) {
   const std::shared_ptr<GroupListeners> listeners = impl_->listeners;
   const std::scoped_lock lock(listeners->mutex);
@@ -336,6 +352,14 @@ void Group::miss_link(RankLife peer, Tick silence) {
 
 void Group::depart() {
   impl_->driver().tell([](Member& member) { member.depart(); });
+}
+
+void Group::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
+  impl_->driver().tell([&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order)); });
+}
+
+void Group::answer(std::string name, std::string words) {
+  impl_->driver().tell([&](Member& member) { member.answer(std::move(name), std::move(words)); });
 }
 
 void Group::give_up(const FailRun& why) {

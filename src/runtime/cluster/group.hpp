@@ -21,6 +21,7 @@
 #include "concerto/node/failure_judge.hpp"
 #include "concerto/node/group_end.hpp"
 #include "concerto/node/roster.hpp"
+#include "concerto/node/run_records.hpp"
 
 #include "runtime/cluster/fabric.hpp"
 #include "runtime/cluster/job_store.hpp"
@@ -71,8 +72,11 @@ class Group {
   /// This rank's lease is about to run out: no step may begin. Cheap.
   [[nodiscard]] bool is_paused() const noexcept;
   [[nodiscard]] std::optional<GroupEnd> end() const;
-  /// Calls `wake`, which must not block but may ask what is so, when roster, pause or end have changed; never after
-  /// what is returned has been destroyed.
+  /// The oldest request for a level that waits. Nothing where a later roster than `followed` is known, which may have
+  /// changed what there is to do.
+  [[nodiscard]] std::optional<OperatorRequest> level_request(std::uint32_t followed) const;
+  /// Calls `wake`, which must not block but may ask what is so, when roster, pause, end or that request have changed;
+  /// never after what is returned has been destroyed.
   [[nodiscard]] std::shared_ptr<void> on_change(std::function<void()> wake);
 
   // -- what this rank says; none waits but give_up() --
@@ -86,6 +90,11 @@ class Group {
   void miss_link(RankLife peer, Tick silence);
   /// It is leaving, and has handed over: kLeft follows.
   void depart();
+  /// Proposes an order (is_order()) as the successor of the roster of epoch `after`, once no verdict or request waits.
+  /// Nothing where that roster has a successor or an offer already, or is not of kTraining.
+  void offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order);
+  /// To the level_request() of that name, as of run_keys::answer.
+  void answer(std::string name, std::string words);
   /// Its own work has failed, which ends the run for all. Nothing where end() has a value.
   void give_up(const FailRun& why);
 

@@ -77,7 +77,8 @@ void MemberDriver::tell(const std::function<void(Member&)>& event) {
   member_.pass_time(now());
   event(member_);
   member_.decide();
-  const Outline outline{member_.roster().epoch, member_.is_paused(), member_.is_over()};
+  const Outline outline{member_.roster().epoch, member_.is_paused(), member_.is_over(),
+                        member_.level_to_set().value_or(OperatorRequest{}).name};
   // Somebody may have seen a pause by the clock that the member has not.
   const Tick before = works_until_.exchange(member_.works_until());
   const bool has_resumed = before != member_.works_until() && now() >= before;

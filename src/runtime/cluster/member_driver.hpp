@@ -27,7 +27,7 @@ struct MemberHooks {
   std::function<std::unique_ptr<Mesh>(MeshEvents)> make_mesh;
   /// Before anybody can see the new records; it must not call the driver.
   std::function<void(const RunRecords&)> on_records;
-  /// Roster, pause or end have changed.
+  /// Roster, pause, end or the request for a level have changed.
   std::function<void()> on_change;
   std::function<std::string(const std::string& snapshot)> refuse_rollback;
 };
@@ -60,6 +60,7 @@ class MemberDriver {
     std::uint32_t epoch = 0;
     bool is_paused = false;
     bool is_over = false;
+    std::string level_request;  ///< its name
     friend bool operator==(const Outline&, const Outline&) = default;
   };
 

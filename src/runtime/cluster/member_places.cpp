@@ -76,7 +76,7 @@ RankLinks MemberPlaces::links_with(const Roster& roster, Rank rank, const RankPl
   RankLinks after = choose_links(places, ranks, config_);
   // Collectives are connected anew for a joiner; the channels of replicas stay where they listen.
   const Rank first = roster.members.front().rank;
-  if (config_.replication.level != "strong" && is_loopback(before.addresses[first]) && !after.hosts.empty()) {
+  if (config_.replication.is_asynchronous() && is_loopback(before.addresses[first]) && !after.hosts.empty()) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("rank {} on {} cannot join: the run began on one machine and listens on its loopback; name "
                             "an interface when starting a run that other machines are to join",

@@ -10,6 +10,7 @@ namespace {
 
 std::optional<RequestOutcome> outcome_of_grant(const Roster& grant, const Roster& later) {
   using enum RequestOutcome::Kind;
+  if (grant.change == RosterChange::kDialed) return RequestOutcome{kDone, describe(grant)};
   if (grant.change == RosterChange::kRolledBack) {
     if (later.stage == RunStage::kStarting) return std::nullopt;
     return RequestOutcome{kDone, describe(grant)};
@@ -30,11 +31,14 @@ std::optional<RequestOutcome> outcome_of_grant(const Roster& grant, const Roster
 
 std::optional<RequestOutcome> RequestTracker::take(const StoreEntry& entry) {
   using enum RequestOutcome::Kind;
-  if (entry.key == run_keys::answer(name_) && !grant_) return RequestOutcome{kRefused, entry.value};
+  if (entry.key == run_keys::answer(name_) && !grant_) {
+    if (!entry.value.starts_with(run_keys::kIsSoAlready)) return RequestOutcome{kRefused, entry.value};
+    return RequestOutcome{kDone, entry.value.substr(run_keys::kIsSoAlready.size())};
+  }
   if (entry.key == run_keys::kFailure) return RequestOutcome{kOvertaken, "the job has failed: " + entry.value};
   const auto roster = entry.key.starts_with(run_keys::kRosters) ? parse_roster(entry.value) : std::nullopt;
   if (!roster) return std::nullopt;
-  if (!grant_ && roster->evidence == name_) grant_ = roster;
+  if (!grant_ && granted_request(*roster) == name_) grant_ = roster;
   if (grant_ && roster->epoch >= grant_->epoch) {
     if (auto outcome = outcome_of_grant(*grant_, *roster)) return outcome;
   }

@@ -13,7 +13,7 @@ namespace concerto {
 
 struct RequestOutcome {
   enum class Kind : std::uint8_t {
-    kDone,       ///< the rank is gone, or training goes on from the snapshot
+    kDone,       ///< the rank is gone, the level is set, or training goes on from the snapshot
     kRefused,    ///< nothing has changed
     kOvertaken,  ///< by the end of the run, or by the loss of the rank
   };

@@ -37,6 +37,7 @@ struct ConsistencySample {
   std::int64_t sent_us = 0;    ///< there: since 1970, by its clock
   std::int64_t copied_us = 0;  ///< since 1970, by this rank's clock
   std::vector<float> values;   ///< of the sampled rows, one after another
+  std::vector<Rank> owners{};  ///< of these rows then, as places among the members; none: as at the end
 };
 
 /// How many samples of so many bytes a run keeps: 256, or what fits into 64 MiB, at least 4.

@@ -17,6 +17,16 @@ double seconds(nanoseconds time) {
   return std::chrono::duration<double>(time).count();
 }
 
+nanoseconds as_nanoseconds(double time) {
+  return std::chrono::duration_cast<nanoseconds>(std::chrono::duration<double>(time));
+}
+
+EmulationConfig::Phase phase_at(const EmulationConfig& emulation, double time) {
+  const auto next = std::ranges::upper_bound(emulation.phases, time, {}, &EmulationConfig::Phase::from_seconds);
+  if (next != emulation.phases.begin()) return *(next - 1);
+  return {0.0, emulation.slow_ranks, emulation.slow_factor, emulation.slow_share};
+}
+
 Pace::Clocks clocks_of_the_machine() {
   const auto now = [] { return nanoseconds(std::chrono::steady_clock::now().time_since_epoch()); };
   const auto cpu = [] {
@@ -32,11 +42,14 @@ Pace::Clocks clocks_of_the_machine() {
 
 }  // namespace
 
-double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::uint32_t sweep, Side side) noexcept {
-  if (rank + emulation.slow_ranks < ranks || rank >= ranks) return 1.0;
+double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::uint32_t sweep, Side side,
+                double at_seconds) noexcept {
+  const EmulationConfig::Phase phase = phase_at(emulation, at_seconds);
+  const Rank first = phase.first_slow_rank.value_or(ranks - std::min(ranks, phase.slow_ranks));
+  if (rank < first || rank - first >= phase.slow_ranks || rank >= ranks) return 1.0;
   const std::uint64_t half_sweep = std::uint64_t{sweep} << 1 | static_cast<std::uint64_t>(side);
   Random random(emulation.seed, std::uint64_t{rank} << 40 | half_sweep);
-  return random.uniform() < emulation.slow_share ? emulation.slow_factor : 1.0;
+  return random.uniform() < phase.slow_share ? phase.slow_factor : 1.0;
 }
 
 Pace::Pace(const EmulationConfig& emulation, Rank rank, Rank ranks)
@@ -45,15 +58,32 @@ Pace::Pace(const EmulationConfig& emulation, Rank rank, Rank ranks)
 Pace::Pace(const EmulationConfig& emulation, Rank rank, Rank ranks, Clocks clocks)
     : emulation_(emulation), rank_(rank), ranks_(ranks), clocks_(std::move(clocks)) {}
 
+void Pace::set_elapsed(double seconds) {
+  training_began_ = clocks_.now() - as_nanoseconds(seconds);
+}
+
+double Pace::length(std::uint32_t sweep, Side side, double from_seconds, double unslowed) const {
+  double time = from_seconds;
+  const auto factor = [&] { return slowness(emulation_, rank_, ranks_, sweep, side, time); };
+  for (const EmulationConfig::Phase& next : emulation_.phases) {
+    if (next.from_seconds <= time) continue;
+    const double done_before = (next.from_seconds - time) / factor();
+    if (done_before >= unslowed) break;
+    unslowed -= done_before;
+    time = next.from_seconds;
+  }
+  return time - from_seconds + unslowed * factor();
+}
+
 void Pace::step(std::uint32_t sweep, Side side, const std::function<void()>& work) {
   if (emulation_.pace == 0.0) return work();
   const nanoseconds begin = clocks_.now();
+  if (!training_began_) training_began_ = begin;
   const nanoseconds cpu_before = clocks_.cpu();
   work();
   const double cpu = seconds(clocks_.cpu() - cpu_before);
-  const double meant = emulation_.pace * cpu * slowness(emulation_, rank_, ranks_, sweep, side);
-  const nanoseconds end =
-      begin - behind_ + std::chrono::duration_cast<nanoseconds>(std::chrono::duration<double>(meant));
+  const double meant = length(sweep, side, seconds(begin - *training_began_), emulation_.pace * cpu);
+  const nanoseconds end = begin - behind_ + as_nanoseconds(meant);
   const nanoseconds done = clocks_.now();
   if (end > done) clocks_.sleep_until(end);
   const nanoseconds now = clocks_.now();

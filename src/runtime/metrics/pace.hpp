@@ -5,6 +5,7 @@
 #include <chrono>
 #include <cstdint>
 #include <functional>
+#include <optional>
 
 #include "concerto/base/ids.hpp"
 #include "concerto/config/config.hpp"
@@ -13,7 +14,8 @@ namespace concerto {
 
 /// A step lasts at least `pace` times the CPU time of its thread, and where its rank is slow so many times longer. What
 /// a step was late by, because the processors were busy or the system woke it late, the next ones are shorter by: so
-/// the mean holds. From one thread.
+/// the mean holds. Phases count from the first step, and a step that reaches into another goes on at that one's speed.
+/// From one thread.
 class Pace {
  public:
   /// `now` and `cpu` are clocks, of which `sleep_until` waits for the first: by default the machine's, and the CPU time
@@ -26,6 +28,9 @@ class Pace {
   Pace(const EmulationConfig& emulation, Rank rank, Rank ranks);
   Pace(const EmulationConfig& emulation, Rank rank, Rank ranks, Clocks clocks);
 
+  /// For a rank that joins, before its first step: training began so many seconds ago.
+  void set_elapsed(double seconds);
+
   /// Does the work of a step and returns when its time is over. An exception of the work's passes at once.
   void step(std::uint32_t sweep, Side side, const std::function<void()>& work);
 
@@ -36,10 +41,14 @@ class Pace {
   [[nodiscard]] double error() const noexcept { return meant_ > 0.0 ? late_ / meant_ : 0.0; }
 
  private:
+  /// The seconds that a step lasts which begins at `from_seconds` and would last `unslowed` on a rank that is not slow.
+  [[nodiscard]] double length(std::uint32_t sweep, Side side, double from_seconds, double unslowed) const;
+
   EmulationConfig emulation_;
   Rank rank_;
   Rank ranks_;
   Clocks clocks_;
+  std::optional<std::chrono::nanoseconds> training_began_;
   std::chrono::nanoseconds behind_{0};  ///< what the last step was late by
   double held_ = 0.0;
   double late_ = 0.0;   ///< sum over steps, seconds
@@ -47,8 +56,9 @@ class Pace {
 };
 
 /// How many times longer the steps of a half-sweep last: a pure function, so that runs under every level have the same
-/// slow periods. `ranks`: that the run began with; those that join beyond them are never slow.
-[[nodiscard]] double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::uint32_t sweep,
-                              Side side) noexcept;
+/// slow periods. `ranks`: that the run began with; those that join beyond them are never slow. `at_seconds`: since
+/// training began.
+[[nodiscard]] double slowness(const EmulationConfig& emulation, Rank rank, Rank ranks, std::uint32_t sweep, Side side,
+                              double at_seconds = 0.0) noexcept;
 
 }  // namespace concerto

@@ -20,17 +20,17 @@ std::vector<double> shares_at_most(std::span<const std::uint64_t> counts) {
 }
 
 void DurationHistogram::add(std::chrono::nanoseconds duration) noexcept {
+  ++samples_;
+  seconds_ += std::chrono::duration<double>(duration).count();
   const double microseconds = std::max(1.0, static_cast<double>(duration.count()) / 1000.0);
   const auto bucket = static_cast<std::size_t>(std::log2(microseconds) * kBucketsADoubling);
   ++counts_[std::min(bucket, counts_.size() - 1)];
 }
 
 void DurationHistogram::add(const DurationHistogram& other) noexcept {
+  samples_ += other.samples_;
+  seconds_ += other.seconds_;
   for (std::size_t i = 0; i < counts_.size(); ++i) counts_[i] += other.counts_[i];
-}
-
-std::uint64_t DurationHistogram::samples() const noexcept {
-  return std::accumulate(counts_.begin(), counts_.end(), std::uint64_t{0});
 }
 
 std::optional<double> DurationHistogram::quantile_ms(double share) const noexcept {

@@ -23,7 +23,9 @@ class DurationHistogram {
  public:
   void add(std::chrono::nanoseconds duration) noexcept;
   void add(const DurationHistogram& other) noexcept;
-  [[nodiscard]] std::uint64_t samples() const noexcept;
+  [[nodiscard]] std::uint64_t samples() const noexcept { return samples_; }
+  /// Their sum, not rounded.
+  [[nodiscard]] double seconds() const noexcept { return seconds_; }
   /// The least duration, in ms, that at least `share` of the samples (above 0, at most 1) do not exceed, rounded up to
   /// its bucket's end: at most 4.5% more, never less. Nothing without samples.
   [[nodiscard]] std::optional<double> quantile_ms(double share) const noexcept;
@@ -31,6 +33,8 @@ class DurationHistogram {
  private:
   static constexpr std::size_t kBucketsADoubling = 16;
   std::array<std::uint64_t, 40 * kBucketsADoubling> counts_{};
+  std::uint64_t samples_ = 0;
+  double seconds_ = 0.0;
 };
 
 /// The propagation delays of the blocks that a rank owns: from the publication of a version to the first word of a

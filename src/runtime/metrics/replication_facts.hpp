@@ -7,6 +7,11 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/metrics/dial_facts.hpp"
+#include "runtime/metrics/hot_rows_facts.hpp"
+#include "runtime/metrics/lease_facts.hpp"
+#include "runtime/metrics/sentinel_facts.hpp"
+
 namespace concerto {
 
 /// Of a run whose steps were paced ([emulation]).
@@ -30,10 +35,10 @@ struct ConsistencyMetrics {
 
 /// A run of several ranks, as the rank that writes the report saw it.
 struct ReplicationFacts {
-  std::string level = "strong";
-  std::string collectives;  ///< "gloo", "channel", "nccl"
-  std::string schedule;     ///< "alternating", "summing", "rotating"
-  std::string collective;   ///< what moves how, and the cost of another way
+  std::string level = "strong";  ///< at the start
+  std::string collectives;       ///< "gloo", "channel", "nccl"
+  std::string schedule;          ///< "alternating", "summing", "rotating"
+  std::string collective;        ///< what moves how, and the cost of another way
   std::uint32_t ranks = 1;
   std::uint32_t rounds = 0;                 ///< steps of a rank in a sweep
   double largest_load = 0.0;                ///< predicted work of a rank, as a multiple of the mean
@@ -44,10 +49,15 @@ struct ReplicationFacts {
   double compute_seconds = 0.0;             ///< of them spent computing
   std::optional<PacingFacts> pacing;        ///< where steps were paced
 
-  /// Of levels but strong.
+  /// Of an asynchronous run.
   std::optional<ConsistencyMetrics> consistency;
 
   std::vector<std::string> links_in_the_clear;  ///< between machines, by address: "10.0.0.1 - 10.0.0.2"
+
+  DialFacts dial{};
+  SentinelFacts sentinel{};
+  std::optional<LeaseFacts> leases{};
+  HotRowsFacts hot_rows{};
 };
 
 }  // namespace concerto

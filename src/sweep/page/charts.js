@@ -2,18 +2,29 @@
 // The charts, by Chart.js: each function gives what a chart shows, or null where there is nothing to show. `draw` puts
 // it on a canvas, again whenever colors change. Levels are told apart by color, dash and the shape of their points.
 
+const LEVEL_COLORS = 9;
 const DASHES = [[], [7, 4], [2, 3], [10, 3, 2, 3], [5, 2], [1, 2], [12, 4]];
 const SHAPES = ["circle", "triangle", "rect", "rectRot", "star", "cross", "crossRot"];
 
 const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(`--${name}`).trim();
 const faint = (hex) => `${hex}80`;
 
-/// The look of each level, by its place among the names of all cases' levels.
+/// The look of each level, by its place among the names of all cases' levels. Where colors run out, a level takes
+/// one that no other level of its cases has.
 class Looks {
-  constructor(cases) { this.names = [...new Set(cases.flatMap((one) => one.levels.map((level) => level.name)))]; }
+  constructor(cases) {
+    const together = cases.map((one) => one.levels.map((level) => level.name));
+    this.names = [...new Set(together.flat())];
+    this.colors = new Map();
+    this.names.forEach((name, index) => {
+      const taken = together.filter((names) => names.includes(name)).flat().map((other) => this.colors.get(other));
+      const choices = Array.from({length: LEVEL_COLORS}, (_, k) => (index + k) % LEVEL_COLORS);
+      this.colors.set(name, choices.find((choice) => !taken.includes(choice)) ?? choices[0]);
+    });
+  }
   index(name) { return Math.max(this.names.indexOf(name), 0); }
   color(name) { return color(this.variable(name)); }
-  variable(name) { return `level-${this.index(name) % 7}`; }
+  variable(name) { return `level-${this.colors.get(name) ?? 0}`; }
   dash(name) { return DASHES[this.index(name) % DASHES.length]; }
   shape(name) { return SHAPES[this.index(name) % SHAPES.length]; }
 }

@@ -18,6 +18,7 @@ embed(html "${FOLDER}/index.html")
 embed(css "${FOLDER}/page.css")
 embed(text_js "${FOLDER}/text.js")
 embed(charts_js "${FOLDER}/charts.js")
+embed(timeline_js "${FOLDER}/timeline.js")
 embed(page_js "${FOLDER}/page.js")
 embed(chart_js "${CHART_JS}")
 file(WRITE "${OUT}" "// Written by embed.cmake: the files of the page.

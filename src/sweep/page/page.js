@@ -100,7 +100,8 @@ function inShort(results, looks) {
       element(
           "p", {class: "soft small"},
           "A ratio of 0.50 means: half the baseline's time to the same quality. Shown are the median of the repeats " +
-              "and, in brackets, the lowest and the highest."),
+              "and, in brackets, the lowest and the highest. Words such as auto and leased are explained ",
+          element("a", {href: "#glossary"}, "at the end"), "."),
       element("ul", {class: "short"}, ...lines));
 }
 
@@ -129,12 +130,15 @@ const COLUMNS = [
   ["runs", "valid / void / failed", (found) => [`${found.done} / ${found.void} / ${found.failed}`]],
 ];
 
-function limitCell({limit, kept}) {
+function limitCell(found) {
+  const {limit, kept} = found;
   const cell = element("td", {class: limit === null ? "none" : "", "data-name": "limit"});
   if (limit === null)
     cell.append(NONE);
   else
-    cell.append(element("span", {}, `${ratioText(limit.at_most)} `, kept === null ? "not known yet" : verdict(kept)));
+    cell.append(element(
+        "span", {}, `${ratioText(limit.at_most)} `, kept === null ? "not known yet" : verdict(kept),
+        element("span", {class: "against"}, againstText(found))));
   return cell;
 }
 
@@ -247,8 +251,9 @@ function caseCharts(one, looks, within, toDraw) {
   ];
   const made = wanted.map((chart) => ({...chart, figure: figure(chart, toDraw)}));
   const missing = made.filter((chart) => chart.figure === null);
+  const [quality, ...others] = made.map((chart) => chart.figure);
   return [
-    element("div", {class: "charts"}, ...made.map((chart) => chart.figure)),
+    element("div", {class: "charts"}, quality, timelineFigure(one), ...others),
     ...missing.map(
         ({title, why}) => element(
             "p", {class: "soft small"}, `Left out: ${title.charAt(0).toLowerCase()}${title.slice(1)} (${why}).`))
@@ -304,6 +309,8 @@ function settingsTable(one, looks) {
 function caseSection(one, index, looks, within, toDraw) {
   const pace = number(one.pace);
   const ratio = number(one.compute_to_bytes);
+  const network = object(one.network).phases ? phasesText(networkPhases(one)) : networkText(one.network);
+  const slow = one.straggler_phases ? phasesText(stragglerPhases(one)) : stragglersText(one.stragglers, one.ranks);
   return element(
       "section", {class: "case", id: anchor(index)}, element("h2", {}, titleOf(one)),
       text(one.about) === "" ? null : element("p", {}, text(one.about)), factList([
@@ -323,13 +330,14 @@ function caseSection(one, index, looks, within, toDraw) {
           ].filter((part) => part !== "")
               .join(", ")
         ],
-        ["Network", networkText(one.network) + (ratio === null ? "" : `; compute : bytes ${ratioText(ratio)}`)],
-        ["Stragglers", stragglersText(one.stragglers, one.ranks)],
+        ["Network", network + (ratio === null ? "" : `; compute : bytes ${ratioText(ratio)}`)],
+        ["Stragglers", slow],
         [
           "Pace",
           pace ? `each step lasts at least ${pace}${TIMES} its CPU time, as if each rank had a machine of its own` : ""
         ],
         ["Baseline", text(one.baseline)],
+        ["Longest drift", one.levels.some(({control}) => control === "sentinel") ? driftText(one) : ""],
       ]),
       ...caseCharts(one, looks, within, toDraw), runNotes(one), settingsTable(one, looks));
 }

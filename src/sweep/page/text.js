@@ -115,6 +115,7 @@ function figures(one, level) {
   return {
     time: range(summary.time_to_target),
     ratio: range(summary.ratio),
+    ratioAgainst: range(summary.ratio_against),
     metric: range(summary.final_metric),
     difference: number(summary.quality_difference),
     bytes: number(summary.bytes),
@@ -152,10 +153,19 @@ function countsText({done, void: invalid, failed}) {
       .join(", ");
 }
 
-function limitText({limit, kept}) {
+/// "1.03 of the best fixed level's time"; empty for a limit that is against the baseline.
+function againstText({limit, ratioAgainst}) {
+  if (text(limit.against) === "") return "";
+  const other = limit.against === "best-fixed" ? "the best fixed level" : limit.against;
+  return ratioAgainst === null ? `against ${other}` : `${ratioText(ratioAgainst.median)} of ${other}'s time`;
+}
+
+function limitText(found) {
+  const {limit, kept} = found;
   if (limit === null) return "";
   const aim = number(limit.aim) !== null ? `, aim ${ratioText(limit.aim)}` : "";
-  return `limit ${ratioText(limit.at_most)}${aim}: ${kept === null ? "not known yet" : kept ? KEPT : MISSED}`;
+  const against = againstText(found) === "" ? "" : `${againstText(found)}, `;
+  return `${against}limit ${ratioText(limit.at_most)}${aim}: ${kept === null ? "not known yet" : kept ? KEPT : MISSED}`;
 }
 
 /// As it is shown, with two digits.
@@ -227,6 +237,46 @@ function stragglersText(stragglers, ranks) {
   const when =
       number(share) === null || share >= 1 ? "always" : `each in a random ${percentText(share)} of half-sweeps`;
   return `${who} ${number(factor) ?? "?"}${TIMES} slower, ${when}`;
+}
+
+/// What holds at first and from each phase on: [{seconds, words, isCalm}]. `describe` gives the last two.
+function phasesOf(first, later, describe) {
+  return [{...object(first), from_seconds: 0}, ...list(later).map(object)]
+      .map((phase) => ({seconds: number(phase.from_seconds) ?? 0, ...describe(phase)}))
+      .filter(({seconds}, k, all) => seconds !== all[k + 1]?.seconds);
+}
+
+function networkPhases({network}) {
+  return phasesOf(network, object(network).phases, (phase) => {
+    const isCalm = !phase.delay_ms && !phase.jitter_ms && !phase.rate_mbit;
+    return {isCalm, words: isCalm ? "full speed" : networkText(phase)};
+  });
+}
+
+function stragglerPhases(one) {
+  return phasesOf(one.stragglers, one.straggler_phases, (phase) => {
+    if (!(phase.ranks > 0 && phase.factor > 1)) return {isCalm: true, words: "none"};
+    const first = number(phase.first_rank);
+    const which = first === null ? "" : ` (rank ${first}${phase.ranks > 1 ? ` to ${first + phase.ranks - 1}` : ""})`;
+    return {isCalm: false, words: stragglersText(phase, one.ranks).replace(", always", "") + which};
+  });
+}
+
+const phasesText = (phases) =>
+    phases.map(({seconds, words}) => (seconds > 0 ? `from ${seconds} s: ${words}` : `at first: ${words}`)).join("; ");
+
+/// The most seconds for which a copy that a step read had drifted, or null.
+function longestDrift(run) {
+  const longest = number(run.decisions?.sentinel?.measured?.longest_ms);
+  return longest === null ? null : longest / 1e3;
+}
+
+/// Of each level that reports it, the longest of all its runs.
+function driftText(one) {
+  return one.levels.map((level) => [level.name, doneRuns(level).map(longestDrift).filter((time) => time !== null)])
+      .filter(([, times]) => times.length > 0)
+      .map(([name, times]) => `${name} ${threeDigits(Math.max(...times))} s`)
+      .join(", ");
 }
 
 /// "2026-12-01 05:00 UTC" of an ISO time; other text as it is.

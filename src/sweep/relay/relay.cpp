@@ -22,8 +22,6 @@ using Clock = std::chrono::steady_clock;
 
 constexpr std::size_t kUp = 0;
 constexpr std::size_t kDown = 1;
-/// Read at a time: small beside what a wire holds, so that a rate is smooth.
-constexpr std::size_t kPiece = std::size_t{8} << 10;
 
 Microseconds now() {
   return std::chrono::duration_cast<std::chrono::microseconds>(Clock::now().time_since_epoch()).count();
@@ -49,6 +47,7 @@ struct Relay::State {
   asio::io_context& io;
   const std::uint64_t seed;
   std::array<WireShape, 2> shapes;
+  std::vector<ShapePhase> phases;
   bool is_cut = false;
   bool is_held = false;
   RelayCounts counts;
@@ -91,7 +90,10 @@ class Wire : public std::enable_shared_from_this<Wire> {
     }
   }
   void change() {
-    for (const std::size_t way : {kUp, kDown}) ways_[way].shaper.change(state_->shapes[way]);
+    for (const std::size_t way : {kUp, kDown}) {
+      ways_[way].shaper.change(state_->shapes[way]);
+      ways_[way].shaper.schedule(state_->phases);
+    }
   }
   /// After a hold.
   void go_on() {
@@ -112,7 +114,7 @@ class Wire : public std::enable_shared_from_this<Wire> {
     Shaper shaper;
     asio::steady_timer reading;
     asio::steady_timer writing;
-    std::vector<std::byte> buffer = std::vector<std::byte>(kPiece);
+    std::vector<std::byte> buffer = std::vector<std::byte>(Shaper::kLargestPiece);
     std::deque<Piece> under_way;
     bool is_delivering = false;
     bool is_read_held = false;
@@ -134,7 +136,8 @@ class Wire : public std::enable_shared_from_this<Wire> {
       return;
     }
     ends_[direction].async_read_some(
-        asio::buffer(way.buffer), [self = shared_from_this(), direction](const Code& error, std::size_t bytes) {
+        asio::buffer(way.buffer, way.shaper.piece()),
+        [self = shared_from_this(), direction](const Code& error, std::size_t bytes) {
           Way& mine = self->ways_[direction];
           if (error && error != asio::error::eof) return self->end();
           const auto* const begin = mine.buffer.data();
@@ -148,6 +151,7 @@ class Wire : public std::enable_shared_from_this<Wire> {
     Way& way = ways_[direction];
     way.is_delivering = !way.under_way.empty();
     if (!way.is_delivering) return;
+    if (way.under_way.front().due <= now()) return write(direction);
     wait_until(way.writing, way.under_way.front().due);
     way.writing.async_wait([self = shared_from_this(), direction](const Code& error) {
       if (!error) self->write(direction);
@@ -256,6 +260,13 @@ std::string Relay::command(const std::string& line) {
     return "ok";
   }
   return "error: no such command: " + line;
+}
+
+void Relay::schedule(std::vector<ShapePhase> phases) {
+  const auto begin = static_cast<double>(now());
+  for (ShapePhase& phase : phases) phase.from_us += begin;
+  state_->phases = std::move(phases);
+  for_each_wire(*state_, [](Wire& wire) { wire.change(); });
 }
 
 RelayCounts Relay::counts() const {

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include <boost/asio/io_context.hpp>
 
@@ -38,6 +39,8 @@ class Relay {
   ///   heal                 ends both
   ///   counts               "connections N up BYTES down BYTES"
   std::string command(const std::string& line);
+  /// Shapes of both directions of all connections, later ones too. Their times count from this call, and rise.
+  void schedule(std::vector<ShapePhase> phases);
   [[nodiscard]] RelayCounts counts() const;
   /// Ends everything, so that `io` runs out of work.
   void stop();

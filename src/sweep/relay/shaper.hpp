@@ -7,6 +7,7 @@
 #include <optional>
 #include <sstream>
 #include <string>
+#include <vector>
 
 #include "concerto/base/rng.hpp"
 
@@ -45,19 +46,41 @@ inline std::optional<WireShape> parse_shape(const std::string& words, WireShape 
 /// Microseconds since whenever.
 using Microseconds = std::int64_t;
 
+struct ShapePhase {
+  double from_us = 0.0;  ///< on the clock of Microseconds
+  WireShape shape;
+};
+
 class Shaper {
  public:
+  static constexpr std::size_t kSmallestPiece = std::size_t{8} << 10;
+  static constexpr std::size_t kLargestPiece = std::size_t{128} << 10;
+
   Shaper(const WireShape& shape, std::uint64_t seed, std::uint64_t stream) : shape_(shape), random_(seed, stream) {}
 
   void change(const WireShape& shape) { shape_ = shape; }
+  /// Changes by rising time. Being known ahead, they also hold for bytes that are in the queue when their time comes.
+  void schedule(const std::vector<ShapePhase>& phases) { coming_.assign(phases.rbegin(), phases.rend()); }
 
   /// `bytes` are ready at `now`: when the last of them is at the other end. Never falls.
   [[nodiscard]] Microseconds arrival(Microseconds now, std::size_t bytes) {
     free_ = std::max(free_, static_cast<double>(now));
-    if (shape_.rate_mbit > 0.0) free_ += static_cast<double>(bytes) * 8.0 / shape_.rate_mbit;
+    double bits = static_cast<double>(bytes) * 8.0;
+    for (; !coming_.empty() && coming_.back().from_us <= free_ + sending_us(bits); coming_.pop_back()) {
+      const double until = std::max(free_, coming_.back().from_us);
+      bits -= (until - free_) * shape_.rate_mbit;
+      free_ = until;
+      shape_ = coming_.back().shape;
+    }
+    free_ += sending_us(bits);
     const double late = 1e3 * (shape_.delay_ms + shape_.jitter_ms * random_.uniform());
     last_ = std::max(last_, static_cast<Microseconds>(free_ + late));
     return last_;
+  }
+  /// Bytes to pass on at a time: half a millisecond's, so that a rate is smooth and a fast wire costs few calls.
+  [[nodiscard]] std::size_t piece() const {
+    if (shape_.rate_mbit <= 0.0) return kLargestPiece;
+    return static_cast<std::size_t>(std::clamp<double>(500.0 * shape_.rate_mbit / 8.0, kSmallestPiece, kLargestPiece));
   }
   /// How many bytes more the wire's queue takes at `now`.
   [[nodiscard]] std::size_t room(Microseconds now) const {
@@ -72,7 +95,10 @@ class Shaper {
   }
 
  private:
-  WireShape shape_;
+  [[nodiscard]] double sending_us(double bits) const { return shape_.rate_mbit > 0.0 ? bits / shape_.rate_mbit : 0.0; }
+
+  WireShape shape_;                 ///< for the last byte of the queue
+  std::vector<ShapePhase> coming_;  ///< the next one last
   Random random_;
   double free_ = 0.0;  ///< when the wire has sent what it has
   Microseconds last_ = 0;

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "planted_bugs.hpp"
+#include "planted_node.hpp"  // for other lists of bugs
 
 namespace concerto {
 

@@ -38,7 +38,7 @@ TEST(ConfigKeys, AreDistinctAndExplained) {
     EXPECT_FALSE(one.help.empty()) << one.name;
     EXPECT_EQ(one.help.find('\n'), std::string::npos) << one.name;
   }
-  EXPECT_EQ(names.size(), 104U);
+  EXPECT_EQ(names.size(), 114U);
 }
 
 TEST(ConfigKeys, DefaultsShownAreThoseOfADefaultConfig) {
@@ -96,7 +96,10 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("memory_limit_bytes": 0}, )"
       R"("replication": {"level": "strong", "max_lag": 2, "collective": "auto", "rounds": 0, "digest_every": 5, )"
       R"("replicas": 2, "window_kib": 1024, "precision": "int16", "sample_seconds": 1.0, )"
-      R"("items": {"level": "same", "max_lag": 2}, "users": {"level": "same", "max_lag": 2}}, )"
+      R"("control": "fixed", "placement": "ring", )"
+      R"("items": {"level": "same", "max_lag": 2, "hot": {"rows": 0.0, "max_lag": 0}}, )"
+      R"("users": {"level": "same", "max_lag": 2, "hot": {"rows": 0.0, "max_lag": 0}}, )"
+      R"("sentinel": {"max_drift": 0.05, "within_ms": 2000, "max_loss_gap": 0.05}}, )"
       R"("cluster": {"store": "embedded", "collectives": "auto", "network_interface": null, "channel_port": 0, )"
       R"("channel_reached_at": null, "meet_limit_ms": 60000, )"
       R"("operation_limit_ms": 120000, "heartbeat_ms": 1000, "dead_after_ms": 5000, "stalled_after_ms": 30000, )"
@@ -107,7 +110,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("clip": "none", "item_to_item": false}, )"
       R"("output": {"model": "out", "report": null, "publish_if": null, "versions": null, "tag": null, )"
       R"("snapshots": null, "snapshot_every": "10m", "snapshot_keep": 3}, )"
-      R"("emulation": {"pace": 0.0, "slow_ranks": 0, "slow_factor": 1.0, "slow_share": 1.0, "seed": 1}})");
+      R"("emulation": {"pace": 0.0, "slow_ranks": 0, "slow_factor": 1.0, "slow_share": 1.0, "seed": 1, "phases": null}})");
 }
 
 TEST(SnapshotKeys, AnIntervalIsEpochsOrATimeAndComesBackAsItWasGiven) {

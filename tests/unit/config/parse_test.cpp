@@ -234,7 +234,7 @@ TEST(MakeConfig, IsWhatAFileWouldGive) {
 TEST(AsGiven, KeepsWhatWasNamedThoughItIsTheDefault) {
   const Config defaults = make_config({});
   const Config named = make_config({{"model.regularization", *defaults.model.regularization}});
-  EXPECT_THAT(as_given(named, defaults).unnamed, Not(Contains("model.regularization")));
+  EXPECT_THAT(as_given(named, defaults).unnamed, testing::Not(Contains("model.regularization")));
   EXPECT_THAT(as_given(defaults, defaults).unnamed, Contains("model.regularization"));
 }
 

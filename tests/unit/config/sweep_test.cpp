@@ -219,5 +219,34 @@ TEST(LoadSweep, NamesAFileThatIsNotThere) {
   }
 }
 
+/// `keys` begin in line 6.
+std::string sweep_with_case_keys(const std::string& keys) {
+  return kRequired + "[[case]]\nname = \"b\"\nlevel = [{name = \"strong\"}, {name = \"auto\"}]\n" + keys + "\n";
+}
+
+TEST(SweepPhases, WhatAPhaseDoesNotNameIsTheNetworks) {
+  const Sweep sweep =
+      parse_sweep(sweep_with_case_keys("network = {delay_ms = 5, rate_mbit = 100, "
+                                       "phases = [{from_seconds = 1, rate_mbit = 2}, {from_seconds = 2.5}]}"),
+                  "sweep.toml");
+  EXPECT_THAT(sweep.cases.at(0).network.value().phases,
+              ElementsAre(testing::FieldsAre(1.0, 5.0, 0.0, 2.0), testing::FieldsAre(2.5, 5.0, 0.0, 100.0)));
+}
+
+INSTANTIATE_TEST_SUITE_P(
+    ChangingRuns, SweepError,
+    testing::Values(
+        Case{"NoTime", sweep_with_case_keys("network = {phases = [{delay_ms = 1}]}"),
+             "sweep.toml:6: a phase needs from_seconds: the time since training began"},
+        Case{"TimeFalls", sweep_with_case_keys("network = {phases = [{from_seconds = 2}, {from_seconds = 1}]}"),
+             "sweep.toml:6: from_seconds must rise from phase to phase, but 1 follows 2"},
+        Case{"TwoPaces", sweep_with_case_keys("epoch_seconds = 1\nnetwork = {rate_mbit = 1, compute_to_bytes = 1}"),
+             "sweep.toml:6: epoch_seconds and compute_to_bytes both set the pace; leave one out"},
+        Case{"AgainstNothing", sweep_with_case_keys("limits = [{level = 'auto', against = 'best_fixed', at_most = 1}]"),
+             "sweep.toml:6: case b has no level \"best_fixed\"; did you mean best-fixed?"},
+        Case{"AgainstItself", sweep_with_case_keys("limits = [{level = 'auto', against = 'auto', at_most = 1}]"),
+             "sweep.toml:6: auto is held against itself; name another level, or best-fixed"}),
+    kName);
+
 }  // namespace
 }  // namespace concerto::test

@@ -41,6 +41,21 @@ TEST(PeerJudge, WhileTheStoreAnswersTheEndOfALeaseIsEnough) {
   EXPECT_THAT(judge.suspects(Tick{900}), ::testing::ElementsAre(1));
 }
 
+TEST(PeerJudge, ItsOwnStandstillIsHeldAgainstNobody) {
+  PeerJudge judge(kLease, std::nullopt, {});
+  const Tick woken = 3 * kLease;
+  judge.vanished(1, woken);
+  Tick now = woken;
+  for (; now < woken + kLease; now += Tick{200}) {
+    judge.running(now);
+    ASSERT_EQ(judge.store(now), StoreHealth::kAnswering);
+    ASSERT_THAT(judge.suspects(now), ::testing::IsEmpty());
+  }
+  judge.running(now += Tick{200});
+  EXPECT_EQ(judge.store(now), StoreHealth::kLost);
+  EXPECT_THAT(judge.suspects(now), ::testing::ElementsAre(1));
+}
+
 TEST(PeerJudge, EachStoreHasItsLimit) {
   const PeerJudge etcd(kLease, kSilenceLimit, {});
   EXPECT_EQ(etcd.store(Tick{2'000}), StoreHealth::kAnswering);

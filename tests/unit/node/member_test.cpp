@@ -9,6 +9,7 @@
 
 #include "concerto/base/rng.hpp"
 #include "concerto/comm/run_keys.hpp"
+#include "concerto/node/dial.hpp"
 
 namespace concerto {
 namespace {
@@ -18,7 +19,7 @@ Roster drawn_roster(Random& random) {
   roster.formed = 1 + random() % 1000;
   roster.epoch = roster.formed + random() % 3;
   roster.stage = static_cast<RunStage>(random() % 5);
-  roster.change = static_cast<RosterChange>(random() % 8);
+  roster.change = static_cast<RosterChange>(random() % 10);
   for (Rank rank = random() % 9; rank < 20; rank += 1 + random() % 9)
     roster.members.push_back({rank, random(), random() % 2 == 0});
   roster.subject = {random(), random()};
@@ -26,6 +27,8 @@ Roster drawn_roster(Random& random) {
   for (std::string* text : {&roster.snapshot, &roster.note, &roster.evidence}) {
     while (random() % 6 != 0) text->push_back(static_cast<char>(random()));
   }
+  if (roster.change == RosterChange::kLeased) roster.order = roster.note + roster.snapshot;
+  if (roster.change == RosterChange::kDialed) roster.order = encode_dial_change({{}, roster.epoch});
   return roster;
 }
 
@@ -146,6 +149,47 @@ TEST(MemberWords, EachRefusalHasItsReason) {
   EXPECT_THAT(rank.answer_to("leave 2 1"), HasSubstr("the last of the run"));
 }
 
+TEST(MemberOrders, FollowOnlyTheRosterThatTheyWereMadeFor) {
+  LoneMember rank(4, 1);
+  rank.member.offer(1, RosterChange::kLeased, "late", "a");
+  rank.member.offer(2, RosterChange::kLeased, "rank 3 is slow", "b");
+  rank.member.offer(2, RosterChange::kLeased, "second", "c");
+  rank.settle();
+  EXPECT_EQ(rank.member.roster().epoch, 3U);
+  EXPECT_EQ(rank.member.roster().formed, 1U);
+  EXPECT_EQ(rank.member.roster().order, "b");
+  EXPECT_EQ(describe(rank.member.roster()), "leases: rank 3 is slow");
+}
+
+TEST(MemberOrders, GiveWayToVerdictsAndRequests) {
+  LoneMember rank(4, 1);
+  rank.member.offer(2, RosterChange::kLeased, "", "a");
+  rank.lose_first_two();
+  rank.member.offer(4, RosterChange::kLeased, "", "b");
+  EXPECT_THAT(rank.answer_to("leave 3 1"), ::testing::HasSubstr("hands over"));
+  for (const Roster& roster : rank.member.records().rosters()) EXPECT_FALSE(is_order(roster.change));
+}
+
+TEST(MemberOrders, RequestsForALevelWaitInTurnAndHoldUpNoOther) {
+  LoneMember rank(4, 1);
+  rank.lose_first_two();
+  const auto waiting = [&] { return rank.member.level_to_set().value_or(OperatorRequest{}).level; };
+  rank.put(run_keys::request("z"), "level first");
+  rank.put(run_keys::request("a"), "level second");
+  EXPECT_THAT(rank.answer_to("leave 3 1"), ::testing::HasSubstr("hands over"));
+  EXPECT_EQ(waiting(), "first");
+  rank.member.offer(5, RosterChange::kDialed, "why", encode_dial_change({{{}, DialCause::kOperator, "why", "z"}, 7}));
+  rank.settle();
+  EXPECT_EQ(rank.member.take_lines().back().text, "level is eventual from sweep 7: why");
+  EXPECT_EQ(waiting(), "second");
+  rank.member.answer("a", "no");
+  rank.settle();
+  EXPECT_THAT(rank.member.records().value(run_keys::answer("a")), ::testing::Pointee(std::string("no")));
+  EXPECT_EQ(waiting(), "");
+  rank.member.advance(6, RunStage::kConcluding, "");
+  EXPECT_EQ(rank.answer_to("level third"), "training is over");
+}
+
 TEST(MemberWords, OfTheEndOfARun) {
   LoneMember rigid(3, 0);
   rigid.member.report({}, "in epoch 3");
@@ -178,6 +222,28 @@ TEST(MemberVerdicts, OfADeadLinkTheNewcomerGoesThoughItIsTheLower) {
       rank.settle();
     }
     EXPECT_EQ(rank.member.roster().ranks(), std::vector<Rank>{2}) << is_mutual;
+  }
+}
+
+TEST(MemberVerdicts, FailedExchangesAreBlamedOnANewcomerOnlyUntilItHasTrained) {
+  for (const std::uint32_t epochs : {1U, 10U}) {
+    LoneMember rank(3, 1);
+    rank.lose_first_two();
+    Roster joined = rank.member.roster();
+    joined.formed = ++joined.epoch;
+    joined.change = RosterChange::kJoined;
+    joined.subject = {3, 1};
+    joined.members.push_back(joined.subject);
+    rank.put(run_keys::roster(joined.epoch), encode_roster(joined));
+    for (std::uint32_t epoch = 1; epoch <= epochs; ++epoch) rank.member.report({.epoch = epoch}, "");
+    rank.member.collective_failed(joined.formed, {FailureKind::kUnreachable, "no route"}, {});
+    for (Tick now{0}; now < Tick{3'000} && rank.member.roster() == joined; now += Tick{100}) {
+      rank.member.pass_time(now);
+      rank.member.renewed(now, false);
+      rank.member.monitor().heard(3, {.node = {.incarnation = 1}});
+      rank.settle();
+    }
+    EXPECT_EQ(rank.member.roster().change, epochs == 1 ? RosterChange::kLost : RosterChange::kReconnected);
   }
 }
 

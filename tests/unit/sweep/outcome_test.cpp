@@ -197,5 +197,42 @@ TEST(Conclude, AddsBytesUpAndHoldsThemAgainstTheRate) {
   EXPECT_FALSE(record.compute_to_bytes);
 }
 
+TEST(Conclude, ALimitMayBeAgainstTheBestFixedLevelOfEachRepeatOrAgainstANamedOne) {
+  SweepCase of;
+  of.levels = {{"strong", {}}, {"eventual", {}}, {"leased", {}}, {"auto", {}}};
+  of.limits = {{"auto", 1.1, {}, "best-fixed"}, {"leased", 0.2, {}, "eventual"}};
+  CaseRecord record = record_of(of);
+  record.levels[2].replication.placement = "leased";
+  record.levels[3].replication.control = "auto";
+  record.levels[0].runs = {run(0, 10.0, 1.0), run(1, 10.0, 1.0), run(2, 10.0, 1.0)};
+  record.levels[1].runs = {run(0, 4.0, 1.0), run(1, 1.0, 2.0), void_run(2)};  // fastest, never there, unknown
+  record.levels[2].runs = {run(0, 1.0, 1.0)};
+  record.levels[3].runs = {run(0, 6.0, 1.0), run(1, 9.0, 1.0), run(2, 1.0, 1.0)};
+  conclude(record, 0.001);
+  const LevelSummary& summary = record.levels[3].summary;
+  ASSERT_TRUE(summary.ratio_against);
+  EXPECT_DOUBLE_EQ(summary.ratio_against->high, 1.5);
+  EXPECT_DOUBLE_EQ(summary.ratio_against->low, 0.9);
+  EXPECT_THAT(summary.within_limit, Optional(false)) << "though it beats the baseline";
+  EXPECT_DOUBLE_EQ(record.levels[2].summary.ratio_against.value().median, 0.25);
+  EXPECT_THAT(record.levels[2].summary.within_limit, Optional(false));
+}
+
+TEST(PaceCorrection, GivesEpochsTheLengthThatTheCaseAsksFor) {
+  RunFacts facts;
+  facts.epochs = 10;
+  facts.compute_seconds_of_first = 2.0;
+  facts.bytes_sent_by_first = 1'000'000;
+  SweepCase of;
+  of.network = SweepNetwork{0.0, 0.0, 8.0};
+  EXPECT_FALSE(pace_correction(facts, of));
+  of.network->compute_to_bytes = 1.0;
+  EXPECT_THAT(pace_correction(facts, of), Optional(0.5));
+  of.network.reset();
+  of.epoch_seconds = 0.5;
+  EXPECT_THAT(pace_correction(facts, of), Optional(2.5));
+  EXPECT_FALSE(pace_correction({}, of));
+}
+
 }  // namespace
 }  // namespace concerto::bench

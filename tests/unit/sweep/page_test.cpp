@@ -76,7 +76,7 @@ TEST(BenchPageTest, ItHoldsEachOfItsFilesAsItIs) {
   const char* const source = std::getenv("CONCERTO_SOURCE");
   if (source == nullptr) GTEST_SKIP() << "SKIPPED: CONCERTO_SOURCE does not name the repository";
   const std::string page = page_of(results("\"a sweep\"", kRun));
-  for (const char* name : {"page.css", "text.js", "charts.js", "page.js"}) {
+  for (const char* name : {"page.css", "text.js", "charts.js", "timeline.js", "page.js"}) {
     const std::string file = read_file(std::filesystem::path(source) / "src/sweep/page" / name);
     EXPECT_NE(page.find(file), std::string::npos) << name;
   }

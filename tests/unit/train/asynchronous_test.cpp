@@ -41,10 +41,11 @@ TrainOptions options_for(ObjectiveKind kind, SolverKind solver) {
 class Group {
  public:
   Group(const Dataset& data, TrainOptions options, Rank ranks, TableLevel level, double mean, Rank slow = 0,
-        Precision precision = Precision::kFp32)
+        Precision precision = Precision::kFp32, HotRows hot = {}, bool has_host_copy = false)
       : slow_(slow) {
     options.objective.mean = mean;
-    plan_ = plan_blocks(data.lengths(Side::kUsers), data.lengths(Side::kItems), options, ranks, precision, 4);
+    plan_ =
+        plan_blocks(data.lengths(Side::kUsers), data.lengths(Side::kItems), options, ranks, precision, 4, {hot, hot});
     record_ = first_membership(plan_.placed, std::vector<Incarnation>(ranks, 1));
     for (Rank r = 0; r < ranks; ++r) {
       AsynchronousOptions node;
@@ -56,7 +57,8 @@ class Group {
       node.blocks_per_step = plan_.blocks_per_step;
       node.levels = {level, level};
       node.weights = plan_.weights;
-      members_.push_back(std::make_unique<Member>(data, options, plan_, std::move(node), pool_));
+      members_.push_back(std::make_unique<Member>(data, options, plan_, std::move(node),
+                                                  has_host_copy ? make_reference_backend() : make_cpu_backend(pool_)));
       std::vector<BlockId> own;
       for (BlockId b = 0; b < plan_.rows.size(); ++b) {
         if (record_.places[b].owner == r) own.push_back(b);
@@ -107,12 +109,13 @@ class Group {
   }
   [[nodiscard]] std::uint64_t duration() const { return now_; }
   [[nodiscard]] std::uint32_t largest_lag() const { return largest_lag_; }
+  [[nodiscard]] std::uint32_t largest_hot_lag() const { return largest_hot_lag_; }
 
  private:
   struct Member {
     Member(const Dataset& data, const TrainOptions& options, const BlockPlan& plan, AsynchronousOptions its_node,
-           ThreadPool& pool)
-        : backend(make_cpu_backend(pool)),
+           std::unique_ptr<Backend> its_backend)
+        : backend(std::move(its_backend)),
           trainer(*backend, data, options, std::nullopt, plan),
           node(std::move(its_node), plan.blocks) {}
     std::unique_ptr<Backend> backend;
@@ -171,10 +174,11 @@ class Group {
     Member& me = at(rank);
     for (BlockId b = 0; b < plan_.rows.size(); ++b) {
       if (plan_.blocks[b].table == me.node.reads(step)) {
-        largest_lag_ = std::max(largest_lag_, lag_of(me.node.need(step), me.node.replicator().clock(b)));
+        std::uint32_t& largest = plan_.blocks[b].is_hot ? largest_hot_lag_ : largest_lag_;
+        largest = std::max(largest, lag_of(me.node.need(step), me.node.replicator().clock(b)));
       }
     }
-    me.trainer.prepare(step, me.node.replicator());
+    me.trainer.prepare(step, me.node.replicator(), me.node.level(step).level);
     me.trainer.run(step);
     const std::uint64_t takes = (20 + random_.below(20)) * (rank < slow_ ? 3 : 1);
     after(takes, [this, rank] { act(rank, {}, [&](AsynchronousEffects& out) { at(rank).node.step_finished(out); }); });
@@ -191,6 +195,7 @@ class Group {
   std::uint64_t now_ = 0;
   std::uint64_t order_ = 0;
   std::uint32_t largest_lag_ = 0;
+  std::uint32_t largest_hot_lag_ = 0;
 };
 
 TrainResult alone(const Dataset& data, const TrainOptions& options) {
@@ -261,6 +266,39 @@ TEST(Asynchronous, OtherLevelsReachTheSameErrorAndEndWithEqualCopies) {
         EXPECT_LE(group.largest_lag(), 1U);
       }
     }
+  }
+}
+
+TEST(Asynchronous, StrongIsExactAlsoWithHotRowsAndWhereOtherLevelsWouldRound) {
+  const Dataset data = planted_data(700, 300);
+  const TrainOptions options = options_for(ObjectiveKind::kExplicit, SolverKind::kAls);
+  const TrainResult expected = alone(data, options);
+  Group group(data, options, 3, {Level::kStrong, 0}, expected.mean, 0, Precision::kInt16AfterStart, {0.1, 0});
+  group.run();
+  EXPECT_TRUE(same_bytes(group.table(2, Side::kUsers), expected.users));
+  EXPECT_TRUE(same_bytes(group.table(2, Side::kItems), expected.items));
+}
+
+TEST(Asynchronous, HotRowsKeepTheirBoundWhereOthersLag) {
+  const Dataset data = planted_data(700, 300);
+  Group group(data, options_for(ObjectiveKind::kExplicit, SolverKind::kAls), 4, {Level::kEventual, 0}, 3.0, 1,
+              Precision::kInt16, {0.02, 0});
+  group.run();
+  EXPECT_EQ(group.largest_hot_lag(), 0U);
+  EXPECT_GT(group.largest_lag(), 0U);
+  EXPECT_TRUE(same_bytes(group.table(3, Side::kItems), group.table(0, Side::kItems)));
+}
+
+TEST(Asynchronous, ABackendWhoseTablesLieElsewhereLearnsTheSame) {
+  const Dataset data = planted_data(200, 150);
+  for (const SolverKind solver : {SolverKind::kAls, SolverKind::kSgd}) {
+    const auto rmse = [&](bool has_host_copy) {
+      Group group(data, options_for(ObjectiveKind::kExplicit, solver), 2, {Level::kBounded, 1}, 3.0, 0,
+                  Precision::kFp32, {0.05, 0}, has_host_copy);
+      group.run();
+      return training_rmse(data, group.table(0, Side::kUsers), group.table(0, Side::kItems), 3.0);
+    };
+    EXPECT_NEAR(rmse(true), rmse(false), 1e-4);
   }
 }
 

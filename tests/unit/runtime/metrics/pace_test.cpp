@@ -3,6 +3,7 @@
 
 #include <chrono>
 #include <stdexcept>
+#include <vector>
 
 #include <gtest/gtest.h>
 
@@ -81,6 +82,39 @@ TEST_F(PaceTest, WithoutAPaceAStepLastsAsLongAsItTakes) {
 TEST_F(PaceTest, AFailureOfTheWorkPasses) {
   Pace fast = pace(0);
   EXPECT_THROW(fast.step(1, Side::kItems, [] { throw std::runtime_error("no"); }), std::runtime_error);
+}
+
+TEST_F(PaceTest, EachPhaseHasItsOwnSlowRanks) {
+  emulation.phases = {{1.0, 2, 5.0, 1.0, 0U}, {2.0}, {3.0, 9, 2.0}};
+  const auto factors = [&](double seconds) {
+    std::vector<double> all;
+    for (Rank rank = 0; rank < 5; ++rank) all.push_back(slowness(emulation, rank, 4, 1, Side::kItems, seconds));
+    return all;
+  };
+  EXPECT_EQ(factors(0.9), (std::vector<double>{1, 1, 1, 3, 1}));
+  EXPECT_EQ(factors(1.0), (std::vector<double>{5, 5, 1, 1, 1}));
+  EXPECT_EQ(factors(2.5), (std::vector<double>{1, 1, 1, 1, 1}));
+  EXPECT_EQ(factors(1e9), (std::vector<double>{2, 2, 2, 2, 1}));
+}
+
+TEST_F(PaceTest, PhasesCountFromTheFirstStepAndCostTheSameHoweverWorkIsCut) {
+  emulation.phases = {{0.3}, {0.5, 1, 2.0}};
+  for (const int steps : {1, 4, 25}) {
+    Pace slow = pace(3);
+    now += milliseconds(5000);
+    nanoseconds took{0};
+    for (int k = 0; k < steps; ++k) took += step(slow, milliseconds(200 / steps), milliseconds(200 / steps));
+    // Of 0.5 s of paced work 0.1 are done after 0.3 s, and 0.3 after 0.5 s; the rest takes 0.4 s.
+    EXPECT_NEAR(std::chrono::duration<double>(took).count(), 0.9, 1e-6) << steps;
+  }
+}
+
+TEST_F(PaceTest, ARankThatJoinsIsInThePhaseOfTheOthers) {
+  emulation.phases = {{10.0, 1, 2.0}};
+  Pace late = pace(3);
+  late.set_elapsed(9.0);
+  now += milliseconds(1500);
+  EXPECT_EQ(step(late, milliseconds(10), milliseconds(10)), milliseconds(50));
 }
 
 }  // namespace

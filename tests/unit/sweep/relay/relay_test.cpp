@@ -83,6 +83,23 @@ TEST(Shaper, AFullQueueHasRoomWhenTheWireHasSentSome) {
   EXPECT_EQ(shaper.room(2'000), 1'000U);  // what was delayed is no longer in the queue
 }
 
+TEST(Shaper, APhaseAlsoHoldsForBytesThatAreQueued) {
+  Shaper shaper(shape("rate_mbit=8"), 1, 0);  // a byte takes a microsecond
+  shaper.schedule({{1'000, shape("rate_mbit=80")}, {2'000, shape("")}, {5'000, shape("rate_mbit=4")}});
+  EXPECT_EQ(shaper.arrival(0, 500), 500);
+  EXPECT_EQ(shaper.arrival(0, 1'500), 1'100);
+  EXPECT_EQ(shaper.arrival(0, 1'000'000), 2'000);
+  EXPECT_EQ(shaper.arrival(9'000, 100), 9'200);
+}
+
+TEST(Shaper, BytesKeepTheirOrderWhenTheDelayFalls) {
+  Shaper shaper(shape("delay_ms=50"), 1, 0);
+  shaper.schedule({{1'000, shape("delay_ms=1")}});
+  EXPECT_EQ(shaper.arrival(900, 10), 50'900);
+  EXPECT_EQ(shaper.arrival(1'100, 10), 50'900);
+  EXPECT_EQ(shaper.arrival(60'000, 10), 61'000);
+}
+
 TEST(Shaper, NonsenseIsNoShape) {
   for (const char* words : {"delay", "delay_ms=", "delay_ms=x", "delay_ms=-1", "speed=3", "rate_mbit=1x"}) {
     EXPECT_FALSE(parse_shape(words, {})) << words;
@@ -201,6 +218,17 @@ TEST_F(RelayTest, AHoldKeepsConnectionsThatBeginDuringIt) {
 TEST_F(RelayTest, AnswersWhatItDoesNotKnow) {
   EXPECT_THAT(command("frob"), HasSubstr("error: no such command: frob"));
   EXPECT_THAT(command("up speed=1"), HasSubstr("error: no shape of a wire"));
+}
+
+TEST_F(RelayTest, APhaseHoldsForAConnectionThatIsMadeLater) {
+  asio::post(io_, [this] { relay_.schedule({{0.0, shape("")}}); });
+  EXPECT_EQ(command("both delay_ms=1e9"), "ok");  // without the phase nothing would arrive
+  connect();
+  const std::vector<char> sent = pattern(1'000, 3);
+  std::vector<char> got(sent.size());
+  asio::write(ends_[0], asio::buffer(sent));
+  asio::read(ends_[1], asio::buffer(got));
+  EXPECT_EQ(got, sent);
 }
 
 }  // namespace

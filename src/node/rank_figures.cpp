@@ -1,0 +1,116 @@
+// A rank's moving averages, and their bytes.
+#include "concerto/node/rank_figures.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include "concerto/base/little_endian.hpp"
+#include "concerto/node/asynchronous.hpp"
+
+namespace concerto {
+namespace {
+
+// Sweeps after which a measurement counts 1/e. Pace and delay show in every step; waiting comes in lumps.
+constexpr double kShortMemory = 0.5;
+constexpr double kLongMemory = 2.0;
+constexpr double kLargestFigure = 1e18;
+
+std::array<double*, 11> numbers_of(RankFigures& f) {
+  return {&f.sweeps,        &f.compute.front(), &f.compute.back(), &f.waiting.front(), &f.waiting.back(),
+          &f.drift.front(), &f.drift.back(),    &f.delay,          &f.bytes,           &f.lag,
+          &f.damped};
+}
+
+}  // namespace
+
+std::vector<std::byte> encode_rank_figures(RankFigures figures) {
+  std::vector<std::byte> bytes;
+  append_numbers(bytes, figures.setting);
+  for (const double* number : numbers_of(figures)) {
+    // The drift of a model that diverges is no number, and no reason to cut a connection.
+    append_numbers(bytes, std::isnan(*number) ? kLargestFigure : std::clamp(*number, 0.0, kLargestFigure));
+  }
+  return bytes;
+}
+
+std::optional<RankFigures> parse_rank_figures(std::span<const std::byte> bytes) {
+  LittleEndianReader in(bytes);
+  RankFigures figures;
+  in.read(figures.setting);
+  for (double* number : numbers_of(figures)) {
+    in.read(*number);
+    if (std::isnan(*number) || *number < 0.0 || *number > kLargestFigure) in.fail();
+  }
+  if (!in.ok() || !in.rest().empty()) return std::nullopt;
+  return figures;
+}
+
+StepSample sample_step(const AsynchronousNode& node, const AsynchronousOptions& options,
+                       std::span<const ReplicatedBlock> blocks, const BlockStep& step) {
+  const Replicator& replicator = node.replicator();
+  StepSample sample{.table = step.table, .setting = node.history().at(step.clock).first};
+  SweepClock oldest = node.need(step);
+  for (const BlockId b : step.blocks) {
+    sample.work += static_cast<double>(options.weights[b]);
+    if (options.is_adding) oldest = std::min(oldest, replicator.clock(b));
+  }
+  for (BlockId b = 0; b < blocks.size(); ++b) {
+    if (options.is_adding ? blocks[b].has_many_writers : replicator.owns(b)) {
+      sample.own_work[static_cast<std::size_t>(blocks[b].table)] += static_cast<double>(options.weights[b]);
+    }
+    if (!options.is_adding && blocks[b].table != step.table) oldest = std::min(oldest, replicator.clock(b));
+  }
+  sample.lag = node.need(step) - oldest;
+  return sample;
+}
+
+void RankMeter::stepped(const StepSample& step, double seconds) {
+  if (step.work <= 0.0) return;
+  if (step.setting != last_.setting) sweeps_ = 0.0;
+  last_ = step;
+  const auto table = static_cast<std::size_t>(step.table);
+  const double of_half_sweep = step.work / std::max(step.work, step.own_work[table]);
+  const double of_sweep = step.work / std::max(step.work, step.own_work[0] + step.own_work[1]);
+  const double kept = std::exp(-of_sweep / kLongMemory);
+  pace_[table].add(seconds, step.work, std::exp(-of_half_sweep / kShortMemory));
+  delay_.add(0.0, 0.0, std::exp(-of_sweep / kShortMemory));
+  bytes_.add(0.0, of_sweep, kept);
+  lag_.add(step.lag * of_sweep, of_sweep, kept);
+  damped_.add(0.0, 0.0, kept);
+  // What a setting's first sweep waits for is the cost of the change, not of the setting.
+  if (sweeps_ < 1.0) waiting_.fill({0.0, 1.0});
+  for (Ratio& waiting : waiting_) waiting.add(0.0, of_sweep, kept);
+  sweeps_ += of_sweep;
+}
+
+void RankMeter::waited(Side table, double seconds) {
+  if (sweeps_ >= 1.0) waiting_[static_cast<std::size_t>(table)].add(seconds, 0.0);
+}
+
+void RankMeter::acknowledged(double seconds, std::uint64_t count) {
+  delay_.add(seconds, static_cast<double>(count));
+}
+
+void RankMeter::sent(std::uint64_t bytes) {
+  bytes_.add(static_cast<double>(bytes), 0.0);
+}
+
+void RankMeter::merged(std::uint32_t unseen) {
+  damped_.add(1.0 - 1.0 / std::max(1U, unseen), 1.0);
+}
+
+RankFigures RankMeter::figures() const {
+  RankFigures figures{.setting = last_.setting,
+                      .sweeps = sweeps_,
+                      .delay = delay_.value(),
+                      .bytes = bytes_.value(),
+                      .lag = lag_.value(),
+                      .damped = damped_.value()};
+  for (std::size_t t = 0; t < 2; ++t) {
+    figures.compute[t] = pace_[pace_[t].weight > 0.0 ? t : 1 - t].value() * last_.own_work[t];
+    figures.waiting[t] = waiting_[t].value();
+  }
+  return figures;
+}
+
+}  // namespace concerto

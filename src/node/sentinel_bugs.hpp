@@ -1,0 +1,23 @@
+// Mistakes that one could make in the sentinel. The simulation plants each, and must find it.
+#pragma once
+
+#include <cstdint>
+
+namespace concerto {
+
+enum class SentinelBug : std::uint8_t {
+  kNone,
+  kPermitFromAnswer,
+  kPermitOfAnyOwner,
+  kIgnoreAge,
+  kSingleMoves,
+  kForgetLostQuestion,
+  kNoAlarm,
+  kSkipDraining,
+  kSkipSettling,
+  kStayStopped,
+  kNoTurns,
+  kTurnForAll,
+};
+
+}  // namespace concerto

@@ -1,0 +1,106 @@
+// Jumps and swaps that relieve the rank which is done last (see makespan.hpp).
+#include "concerto/replication/makespan.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <numeric>
+#include <optional>
+#include <utility>
+
+namespace concerto {
+namespace {
+
+/// So near the time of a perfect division no move is worth its hand-over.
+constexpr double kNearlyEven = 1.005;
+
+class MakespanSearch {
+ public:
+  MakespanSearch(std::span<const double> weights, std::span<Rank> owners, std::span<const double> slowness)
+      : weights_(weights), owners_(owners), slowness_(slowness), times_(finishing_times(weights, owners, slowness)) {}
+
+  [[nodiscard]] Rank last() const { return static_cast<Rank>(std::ranges::max_element(times_) - times_.begin()); }
+  [[nodiscard]] double time(Rank rank) const { return times_[rank]; }
+
+  /// Gives a block to whoever would be done with it first, if that is sooner.
+  bool jump(Rank from) {
+    for (std::size_t b = owners_.size(); b-- > 0;) {
+      if (owners_[b] != from) continue;
+      Rank to = from;
+      double soonest = times_[from];
+      for (Rank r = 0; r < times_.size(); ++r) {
+        if (slowness_[r] == 0.0 || time_with(r, weights_[b]) >= soonest) continue;
+        to = r;
+        soonest = time_with(r, weights_[b]);
+      }
+      if (to == from) continue;
+      give(b, to);
+      return true;
+    }
+    return false;
+  }
+
+  /// The best exchange of a block for a lighter one.
+  bool exchange(Rank from) {
+    std::optional<std::pair<std::size_t, std::size_t>> best;
+    double soonest = times_[from];
+    for (std::size_t mine = 0; mine < owners_.size(); ++mine) {
+      if (owners_[mine] != from) continue;
+      for (std::size_t other = 0; other < owners_.size(); ++other) {
+        const double relief = weights_[mine] - weights_[other];
+        const double both = std::max(time_with(from, -relief), time_with(owners_[other], relief));
+        if (both >= soonest) continue;
+        best.emplace(mine, other);
+        soonest = both;
+      }
+    }
+    if (!best) return false;
+    give(best->first, owners_[best->second]);
+    give(best->second, from);
+    return true;
+  }
+
+ private:
+  [[nodiscard]] double time_with(Rank rank, double weight) const { return times_[rank] + weight * slowness_[rank]; }
+  void give(std::size_t block, Rank to) {
+    const Rank from = std::exchange(owners_[block], to);
+    times_[from] = time_with(from, -weights_[block]);
+    times_[to] = time_with(to, weights_[block]);
+  }
+
+  std::span<const double> weights_;
+  std::span<Rank> owners_;
+  std::span<const double> slowness_;
+  std::vector<double> times_;
+};
+
+}  // namespace
+
+std::vector<double> finishing_times(std::span<const double> weights, std::span<const Rank> owners,
+                                    std::span<const double> slowness) {
+  std::vector<double> times(slowness.size());
+  for (std::size_t b = 0; b < weights.size(); ++b) times[owners[b]] += weights[b] * slowness[owners[b]];
+  return times;
+}
+
+std::vector<Rank> shorten_makespan(std::span<const double> weights, std::vector<Rank> owners,
+                                   std::span<const double> slowness, bool keeps_one) {
+  double speed = 0.0;
+  std::size_t exchanges = 0;  // each costs a rank's blocks times all
+  for (const double of_rank : slowness) {
+    if (of_rank == 0.0) continue;
+    speed += 1.0 / of_rank;
+    exchanges += 2;
+  }
+  const double even = std::accumulate(weights.begin(), weights.end(), 0.0) / speed;
+  MakespanSearch search(weights, owners, slowness);
+  for (std::size_t moves = 0; moves < 2 * weights.size(); ++moves) {
+    const Rank last = search.last();
+    if (search.time(last) <= even * kNearlyEven) break;
+    if ((!keeps_one || std::ranges::count(owners, last) > 1) && search.jump(last)) continue;
+    if (exchanges == 0 || !search.exchange(last)) break;
+    --exchanges;
+  }
+  return owners;
+}
+
+}  // namespace concerto

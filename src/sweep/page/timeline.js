@@ -1,0 +1,180 @@
+"use strict";
+// What a run decided when: bands over its time for conditions and levels, marks for its decisions, and the same as a
+// list in words. Made of elements, not drawn, so that it can be searched and read aloud.
+
+const LEVELS = ["strong", "bounded", "eventual"];
+const TABLES = ["items", "users"];
+const MARKS = {change: "\u25bc", lease: "\u25c6", synchronization: "\u25cf", target: "\u2713"};
+/// The rest of a list is folded away.
+const MOST_LISTED = 14;
+
+const timed = (value) => list(value).map(object).filter(({seconds}) => number(seconds) !== null);
+const decisionsOf = (run) => object(run.decisions);
+const secondsText = (value) => (value < 1 ? `${Number((1e3 * value).toPrecision(3))} ms` : `${threeDigits(value)} s`);
+const sentence = (words) => words.charAt(0).toUpperCase() + words.slice(1) + (/^$|[.!?]$/.test(words) ? "" : ".");
+const fromSweep = ({sweep}) => (number(sweep) === null ? "" : `, from sweep ${sweep}`);
+const whyText = ({reason}) => (text(reason) === "" ? "" : `Why: ${reason}`);
+
+function decides(level) {
+  return ["auto", "sentinel"].includes(level.control) || level.placement === "leased" ||
+      doneRuns(level).some((run) => timed(decisionsOf(run).changes).length > 0);
+}
+
+function tableLevelText({level, max_lag: lag}) {
+  return text(level) + (level === "bounded" && number(lag) !== null ? `, lag \u2264 ${lag}` : "");
+}
+
+function effectText(change) {
+  const effect = object(change.effect);
+  const compared = (name, words, form) => {
+    const [before, after] = [number(effect[`${name}_before`]), number(effect[`${name}_after`])];
+    if (before === null || after === null) return "";
+    if (form(before) === form(after)) return `${words} stayed at ${form(after)}`;
+    return `${words} went from ${form(before)} to ${form(after)}`;
+  };
+  const parts = [
+    compared("epoch_seconds", "an epoch", secondsText),
+    compared("blocked_share", "time spent waiting", (share) => `${Math.round(100 * share)} %`),
+    number(change.cost_seconds) === null ? "" : `the change itself cost ${secondsText(change.cost_seconds)}`
+  ].filter((part) => part !== "");
+  return parts.length === 0 ? "" : `Effect: ${parts.join("; ")}`;
+}
+
+// An event is {seconds, kind, what, details}.
+
+function changeEvent(change) {
+  const who = change.by === "operator" ? "an operator" : "auto";
+  const [items, users] = TABLES.map((table) => number(object(change[table]).steps) ?? "?");
+  const what = change.from === change.to ?
+      `${who} keeps ${text(change.to)}, in ${items} steps over the items and ${users} over the users` :
+      `${who} changes ${text(change.from)} to ${text(change.to)}`;
+  const details = [whyText(change), effectText(change)];
+  return {seconds: change.seconds, kind: "change", what: what + fromSweep(change), details};
+}
+
+function leaseEvent(move) {
+  const what = `a new owner for ${plural(number(move.blocks) ?? list(move.blocks).length, "block")}${fromSweep(move)}`;
+  return {seconds: move.seconds, kind: "lease", what, details: [whyText(move)]};
+}
+
+function synchronizationEvent(forced) {
+  const effect = number(forced.mended_ms) === null ? "The report does not say when it was complete" :
+                                                     `Effect: mended after ${secondsText(forced.mended_ms / 1e3)}`;
+  const what = "the sentinel forces a synchronization";
+  return {seconds: forced.seconds, kind: "synchronization", what, details: [whyText(forced), effect]};
+}
+
+function decisionEvents(run) {
+  const {changes, leases, sentinel} = decisionsOf(run);
+  return [
+    ...timed(changes).map(changeEvent), ...timed(object(leases).moves).map(leaseEvent),
+    ...timed(object(sentinel).synchronizations).map(synchronizationEvent)
+  ];
+}
+
+/// Rows of bands, each {seconds, words, look}, which last until the next.
+function conditionRows(one) {
+  return [["network", networkPhases(one)], ["stragglers", stragglerPhases(one)]]
+      .filter(([, phases]) => phases.some(({isCalm}) => !isCalm))
+      .map(([name, phases]) => [name, phases.map((phase) => ({...phase, look: phase.isCalm ? "calm" : "slowed"}))]);
+}
+
+function levelBands(level, run, table) {
+  return [{...level, seconds: 0}, ...timed(decisionsOf(run).changes)]
+      .map((from) => {
+        const setting = object(from[table]);
+        const look = LEVELS.includes(setting.level) ? setting.level : "calm";
+        return {seconds: from.seconds, words: tableLevelText(setting), look};
+      })
+      .filter((band, k, all) => k === 0 || band.words !== all[k - 1].words);
+}
+
+/// At most six round times before `end`.
+function ticksUntil(end) {
+  const unit = 10 ** Math.floor(Math.log10(end / 6));
+  const step = unit * [1, 2, 5, 10].find((factor) => end / (unit * factor) <= 6.01);
+  return Array.from({length: Math.ceil(0.93 * end / step)}, (_, k) => Number((k * step).toPrecision(3)));
+}
+
+function tracks(rows, events, end) {
+  const percent = (seconds) => 100 * Math.min(Math.max(seconds / end, 0), 1);
+  const at = (seconds) => `left: ${percent(seconds)}%`;
+  const row = (name, parts) => [element("span", {class: "soft"}, name), element("div", {class: "track"}, ...parts)];
+  const band = ({seconds, words, look}, k, all) => {
+    const style = `${at(seconds)}; width: ${percent(all[k + 1]?.seconds ?? end) - percent(seconds)}%`;
+    return seconds >= end ? null : element("span", {class: `band ${look}`, style, title: words}, words);
+  };
+  const mark = ({seconds, kind, what}) =>
+      element("span", {class: `mark ${kind}`, style: at(seconds), title: what}, MARKS[kind]);
+  return element(
+      "div", {class: "tracks", "aria-hidden": "true"}, ...row("events", events.map(mark)),
+      ...rows.flatMap(([name, bands]) => row(name, bands.map(band))),
+      ...row("seconds", ticksUntil(end).map((tick) => element("span", {class: "tick", style: at(tick)}, `${tick}`))));
+}
+
+function eventList(events) {
+  const item = ({seconds, kind, what, details = []}) => element(
+      "li", {}, element("span", {class: "soft"}, `${threeDigits(seconds)} s`),
+      element("span", {class: kind, "aria-hidden": "true"}, MARKS[kind] ?? ""),
+      element(
+          "span", {}, element(kind in MARKS ? "b" : "span", {}, sentence(what)), " ", details.map(sentence).join(" ")));
+  const items = [...events].sort((a, b) => a.seconds - b.seconds).map(item);
+  const rest = items.splice(MOST_LISTED);
+  const listOf = (some) => element("ol", {class: "events"}, ...some);
+  return [
+    listOf(items),
+    rest.length === 0 ? null : element("details", {}, element("summary", {}, `${rest.length} more`), listOf(rest))
+  ];
+}
+
+/// What leases and the sentinel had come to at the end of a run.
+function outcomeText(run) {
+  const shares = numbers(object(decisionsOf(run).leases).shares);
+  const sentinel = object(decisionsOf(run).sentinel);
+  const parts = [];
+  if (shares.length > 0) parts.push(`the ranks' shares of the work at the end: ${shares.map(percentText).join(", ")}`);
+  if (sentinel.enforced === true && longestDrift(run) !== null) {
+    parts.push(
+        `copies that steps read had been more than ${percentText(number(sentinel.max_drift))} off their owner's for ` +
+        `at most ${secondsText(longestDrift(run))}; the limit is ${secondsText(number(sentinel.within_ms) / 1e3)}`);
+  }
+  return parts.map(sentence).join(" ");
+}
+
+function timeline(one, level, run) {
+  const decided = decisionEvents(run);
+  const marked = [...decided];
+  if (number(run.time_to_target) !== null)
+    marked.push({seconds: run.time_to_target, kind: "target", what: "the target is reached"});
+  const end = Math.max(number(run.seconds) ?? 0, ...marked.map(({seconds}) => seconds), 1e-3);
+  const conditions = conditionRows(one);
+  const phases = conditions.flatMap(
+      ([name, bands]) => bands.filter(({seconds}) => seconds > 0 && seconds < end)
+                             .map(({seconds, words}) => ({seconds, kind: "phase", what: `${name} now: ${words}`})));
+  const levels = TABLES.map((table) => [table, levelBands(level, run, table)]);
+  const start = `the run begins: ${levels.map(([table, [first]]) => `${table} ${first.words}`).join("; ")}`;
+  const count = decided.length === 0 ? "nothing was changed" : plural(decided.length, "decision");
+  return element(
+      "div", {class: "timeline"}, element("h4", {}, `${level.name}, repeat ${number(run.repeat) ?? "?"}: ${count}`),
+      tracks([...levels, ...conditions], marked, end),
+      ...eventList([{seconds: 0, kind: "phase", what: start}, ...marked, ...phases]),
+      outcomeText(run) === "" ? null : element("p", {}, outcomeText(run)));
+}
+
+/// Null where no level of the case decides anything.
+function timelineFigure(one) {
+  const timelines = one.levels.filter((level) => decides(level) && medianRun(level) !== null).flatMap((level) => {
+    const middle = medianRun(level);
+    const others = doneRuns(level).filter((run) => run !== middle).map((run) => timeline(one, level, run));
+    const summary = element("summary", {}, `${plural(others.length, "other repeat")} of ${level.name}`);
+    return [timeline(one, level, middle), others.length === 0 ? null : element("details", {}, summary, ...others)];
+  });
+  if (timelines.length === 0) return null;
+  const keys = LEVELS.flatMap((name) => [" ", element("span", {class: `band key ${name}`}, name)]);
+  const about = element(
+      "p", {}, "The run of the median ratio, from start to end. The rows for items and users show under which level " +
+          "each table of factors was read:", ...keys, ". Each mark is explained in the list below it.");
+  return element(
+      "figure", {class: "wide small"}, element("figcaption", {}, element("h3", {}, "What was decided when"), about),
+      ...timelines);
+}

@@ -1,0 +1,101 @@
+// Where the states of a rank's blocks lie: in the two tables that steps work on, so that there is one copy of each. A
+// backend that has its tables elsewhere gets a host copy beside them.
+//
+// A state is kept *apart* while its rows are *lent* to a step, which changes them, or because it came while its table
+// was *frozen* for a reader. There is at most one such state a block: a newer one takes its place.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <vector>
+
+#include "concerto/compute/host_table.hpp"
+#include "concerto/train/asynchronous.hpp"
+
+namespace concerto {
+
+/// Floats of a row in a state: factors, the bias if there are any, the adaptive rate with sgd.
+[[nodiscard]] constexpr std::size_t state_row_floats(const TrainOptions& options) noexcept {
+  return std::size_t{options.rank} + (options.objective.biases ? 1 : 0) + (options.solver == SolverKind::kSgd ? 1 : 0);
+}
+
+/// Of one table. From any thread; upload() and begin_download() use the backend, which serves one at a time.
+class BlockStates {
+ public:
+  using Floats = std::vector<float>;
+
+  /// Without rows until assign(). Backend and plan outlive this.
+  BlockStates(Backend& backend, const BlockPlan& plan, Side side, RowIndex rows, const TrainOptions& options);
+
+  /// Before any step. Rates that are not given stay as they are.
+  void assign(TableState state);
+  /// The table, after settle(). Nothing is left here.
+  [[nodiscard]] TableState release();
+
+  [[nodiscard]] Floats read(BlockId block) const;
+  /// The first to.size() floats of a row of the block's pieces.
+  void read_row(BlockId block, RowIndex row, std::span<float> to) const;
+  void write(BlockId block, Floats state);
+
+  /// The block's rows are the state, or what earlier steps have made of that same state, and may be changed.
+  void lend(BlockId block);
+  /// Likewise, but the rows are `view`.
+  void lend(BlockId block, const Floats& view);
+  /// What the host has in the rows that are lent.
+  [[nodiscard]] Floats lent_rows(BlockId block) const;
+  /// They become the state.
+  void accept(BlockId block);
+  /// They count for nothing.
+  void take_back(BlockId block);
+  [[nodiscard]] std::vector<BlockId> lent() const;
+
+  /// Returns whether it was.
+  bool set_frozen(bool is_frozen);
+  /// Puts all states that are apart into their rows, but for those that are lent. While nobody reads the table.
+  void settle();
+  /// The backend gets what it lacks of these blocks' rows.
+  void upload(std::span<const BlockId> blocks);
+  /// The host has these lent rows after Backend::finish_reads().
+  void begin_download(RowRange rows);
+
+  [[nodiscard]] std::span<const BlockId> blocks() const noexcept { return ids_; }
+  [[nodiscard]] bool has_host_copy() const noexcept { return copy_ != nullptr; }
+  [[nodiscard]] Buffer& buffer() noexcept { return *buffer_; }
+  [[nodiscard]] FactorTable& factors() noexcept { return host_->factors; }
+  /// None but with sgd.
+  [[nodiscard]] std::span<float> rates() const noexcept;
+  /// Rises whenever rows may have changed.
+  [[nodiscard]] std::uint64_t changes() const;
+
+ private:
+  struct Block {
+    Floats apart;  ///< empty: the state is in its rows
+    bool is_lent = false;
+    bool is_superseded = false;  ///< another state has come since it was lent
+    bool needs_upload = true;
+  };
+  [[nodiscard]] Floats gather(BlockId block) const;
+  void gather_row(RowIndex row, std::span<float> to) const;
+  void scatter(BlockId block, const Floats& from);
+
+  Backend& backend_;
+  const BlockPlan& plan_;
+  Side side_;
+  TableShape shape_;
+  bool has_rates_;
+  std::size_t row_floats_;
+  std::unique_ptr<Buffer> buffer_;
+  std::unique_ptr<HostTable> copy_;
+  HostTable* host_;  ///< one of these two
+  std::vector<BlockId> ids_;
+
+  mutable std::mutex mutex_;
+  std::vector<Block> blocks_;  ///< by id
+  bool is_frozen_ = false;
+  std::uint64_t changes_ = 0;
+};
+
+}  // namespace concerto
