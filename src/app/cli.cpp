@@ -552,6 +552,11 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   return run_chosen(program, arguments, console);
 }
 
+/// In one piece: a rank may be ended at any moment.
+void print_error(const char* what, std::ostream& err) {
+  err << "concerto: error: " + one_line(what) + '\n' << std::flush;
+}
+
 }  // namespace
 
 int run_program(const std::vector<std::string>& arguments, std::ostream& out, std::ostream& err) {
@@ -560,7 +565,7 @@ int run_program(const std::vector<std::string>& arguments, std::ostream& out, st
     if (!out.flush()) throw Error(ErrorCode::kIo, "cannot be written; the output is not whole", "standard output");
     return status;
   } catch (const Error& error) {
-    err << "concerto: error: " << one_line(error.what()) << std::endl;
+    print_error(error.what(), err);
     return exit_status(error.code());
   } catch (const std::bad_alloc&) {
     err << "concerto: error: memory: the system gives no more; use less data, a lower rank or fewer threads"
@@ -572,7 +577,7 @@ int run_program(const std::vector<std::string>& arguments, std::ostream& out, st
         << one_line(error.what()) << std::endl;
     return 1;
   } catch (const std::exception& error) {
-    err << "concerto: error: " << one_line(error.what()) << std::endl;
+    print_error(error.what(), err);
     return 1;
   }
 }

@@ -352,8 +352,7 @@ const std::vector<KeyRule>& rules() {
        "the newest so many snapshots stay"},
       {"emulation.pace", RealKey{at<&Config::emulation, &EmulationConfig::pace>, kNotNegative},
        "ranks on one machine that take the time of machines of their own: each step lasts at least so many times its "
-       "CPU "
-       "time; 0: as long as it takes"},
+       "CPU time; needs compute.threads = 1; 0: as long as it takes"},
       {"emulation.slow_ranks", CountKey{at<&Config::emulation, &EmulationConfig::slow_ranks>, 0, kMostSlowRanks},
        "the last so many ranks are slow"},
       {"emulation.slow_factor", RealKey{at<&Config::emulation, &EmulationConfig::slow_factor>, kAtLeastOne},

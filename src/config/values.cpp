@@ -56,8 +56,10 @@ class Reader {
         return;
       }
     }
-    fail(fmt::format("{} is not one of {}; did you mean \"{}\"?", shown(entry_.value), fmt::join(key.words, ", "),
-                     nearest_word(word, key.words)));
+    const bool is_control = entry_.name == "replication.level" && (word == "auto" || word == "sentinel");
+    fail(fmt::format("{} is not one of {}; did you mean {}\"{}\"?", shown(entry_.value), fmt::join(key.words, ", "),
+                     is_control ? "replication.control = " : "",
+                     is_control ? word : std::string(nearest_word(word, key.words))));
   }
 
   void operator()(const MetricKey& key) const {

@@ -53,6 +53,24 @@ DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs) {
   return {config.control, config.placement, setting};
 }
 
+/// Settings that are allowed, but do not do in this run what they seem to.
+void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) {
+  const ReplicationConfig& run = config.replication;
+  if (founders == 1 && (run.control != "fixed" || run.placement != "ring")) {
+    log.warn("replication.control and replication.placement have no effect in a run that begins with one rank");
+  }
+  const auto is_of_sentinel = [](const std::string& key) { return key.starts_with("replication.sentinel."); };
+  if (run.control != "sentinel" && std::ranges::any_of(config.named, is_of_sentinel)) {
+    log.warn(
+        R"(drift is measured against replication.sentinel, but bounded only with replication.control = "sentinel")");
+  }
+  std::uint32_t named = config.emulation.slow_ranks;
+  for (const auto& phase : config.emulation.phases)
+    named = std::max(named, phase.first_slow_rank.value_or(0) + phase.slow_ranks);
+  if (named > founders)
+    log.warn(fmt::format("emulation slows down ranks up to {}, but the last one is {}", named - 1, founders - 1));
+}
+
 RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
                    const Backend& backend) {
   RankFacts facts;
@@ -182,6 +200,7 @@ void RankedTraining::take_origin() {
 void RankedTraining::watch_steps() {
   const Config& config = inputs_.config;
   if (config.emulation.pace > 0.0) pace_ = std::make_unique<Pace>(config.emulation, job_.rank, founders_);
+  if (job_.rank == 0 && !job_.joins) warn_of_idle_settings(config, founders_, log_);
   if (pace_ && job_.joins) pace_->set_elapsed(seconds_of_training());
   if (config.output.versions.empty()) return;
   const auto shape = [&](Side side) {

@@ -63,6 +63,12 @@ class SentinelTest(ElasticJobsTest):
         sent = sum(self.read_json("report.json")["replication"]["bytes_by_kind"].values())
         self.assertLess(sentinel["bytes"], sent / 100)
 
+    def test_limits_without_a_sentinel_and_slow_ranks_that_do_not_exist_get_a_warning(self):
+        said = self.train(2, "replication.level=eventual", "replication.sentinel.max_drift=0.01", "solver.epochs=2",
+                          "emulation.pace=1", "emulation.slow_ranks=7")
+        self.assertEqual(said.count('bounded only with replication.control = "sentinel"'), 1)
+        self.assertIn("ranks up to 6, but the last one is 1", said)
+
     def test_other_runs_are_measured_without_a_message(self):
         for level in ("strong", "eventual"):
             with self.subTest(level=level):

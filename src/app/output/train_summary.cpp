@@ -39,7 +39,13 @@ std::string outcome(const Config& config, const TrainReport& report) {
 std::string level_changes_line(const DialFacts& facts) {
   double cost = 0.0;
   for (const DialChangeFacts& one : facts.changes) cost += one.cost_seconds;
-  const DialChange& last = facts.changes.back().change;
+  // Some change only the steps, or who decides.
+  const auto is_of_level = [](const DialChangeFacts& one) {
+    return describe(one.from) != describe(one.change.wish.setting);
+  };
+  const auto found = std::find_if(facts.changes.rbegin(), facts.changes.rend(), is_of_level);
+  if (found == facts.changes.rend()) return fmt::format("level: {} throughout\n", describe(facts.changes.front().from));
+  const DialChange& last = found->change;
   return fmt::format("level: {} at the start, {} from sweep {}; {} change{} cost {}\n",
                      describe(facts.changes.front().from), describe(last.wish.setting), last.counted_sweep(),
                      facts.changes.size(), facts.changes.size() == 1 ? "" : "s", duration_text(cost));

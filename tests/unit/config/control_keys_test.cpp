@@ -24,6 +24,7 @@ TEST(ControlKeys, SayAtWhichLevelARunStarts) {
 }
 
 TEST(ControlKeys, ARefusalNamesTheKeyThatIsInTheWay) {
+  EXPECT_THAT(error_of("", {"replication.level=auto"}), HasSubstr("did you mean replication.control = \"auto\"?"));
   EXPECT_THAT(error_of("", {"replication.control=auto", "compute.deterministic=true"}),
               HasSubstr("replication.control = \"auto\" depends on timing"));
   EXPECT_THAT(error_of("", {"replication.placement=leased", "replication.collective=grams"}),
