@@ -15,6 +15,8 @@ namespace {
 
 /// Ranks that keep pace with each other may seem one sweep behind.
 constexpr SweepClock kShortestSkip = 2;
+/// A power of two, so that sums of skips are exact: the last sweep and the end of the run both follow from them.
+constexpr double kPartsOfSkippedSweep = 65'536.0;
 
 }  // namespace
 
@@ -44,6 +46,7 @@ SweepClock AsynchronousNode::hold_soon(SweepClock earliest) {
     if (due(b) < sweep) left += options_.weights[b];
   }
   if (2 * left < work && !waits_for_) ++sweep;
+  if (!planted(DialBug::kCountWhileHeld)) held_progress_ = progress();
   hold_ = sweep;
   return sweep;
 }
@@ -58,7 +61,8 @@ std::optional<double> AsynchronousNode::skipped_by_change_at(SweepClock sweep) c
   }
   const bool skips = is_unbounded() && skipping.skips_after(lowest) >= history_.skips_after(lowest) + kShortestSkip &&
                      !planted(DialBug::kReplayLaggards);
-  const double skipped = skips ? mean_clock(skipping) - mean_clock(history_) : 0.0;
+  const double exact = skips ? mean_clock(skipping) - mean_clock(history_) : 0.0;
+  const double skipped = std::round(exact * kPartsOfSkippedSweep) / kPartsOfSkippedSweep;
   const bool is_reached = sweep <= options_.epochs + std::ceil(history_.last().skipped + skipped);
   if (!is_reached && !planted(DialBug::kAcceptLateWish)) return std::nullopt;
   return skipped;
@@ -82,6 +86,7 @@ void AsynchronousNode::change_level(Side table, const TableLevel& level, SweepCl
 
 void AsynchronousNode::release(AsynchronousEffects& out) {
   hold_.reset();
+  held_progress_.reset();
   is_held_up_ = false;
   go_on(out);
 }
@@ -109,6 +114,8 @@ double AsynchronousNode::mean_clock(const DialHistory& history) const noexcept {
 }
 
 double AsynchronousNode::progress() const noexcept {
+  // Others may have read of the change already, and their clocks include skips that are not known here.
+  if (held_progress_) return *held_progress_;
   if (planted(DialBug::kCountSkippedSweeps)) return mean_clock(history_);
   return std::max(0.0, mean_clock(history_) - history_.last().skipped);
 }

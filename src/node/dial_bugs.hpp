@@ -15,6 +15,7 @@ enum class DialBug : std::uint8_t {
   kAcceptLateWish,      ///< for a sweep that never comes
   kReplayLaggards,      ///< nobody skips
   kCountSkippedSweeps,  ///< as epochs
+  kCountWhileHeld,      ///< those that others skip before the change is known here
   kLeaveStrongAtOnce,   ///< while others still read the sweep before
   kHotAsAnyBlock,       ///< is read at its table's level
 };

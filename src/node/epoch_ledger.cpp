@@ -137,13 +137,14 @@ std::optional<std::vector<MeasuredShare>> EpochLedger::cover(std::uint32_t epoch
 void EpochLedger::recorded(std::uint32_t epoch) {
   if (shares_.empty()) return;
   std::vector<bool> has_newer(users_.back() + 1);
-  for (auto share = shares_.rbegin(); share != shares_.rend(); ++share) {
-    bool is_needed = share->epoch > epoch;
-    for (const BlockId b : share->blocks) {
+  for (std::size_t i = shares_.size(); i-- > 0;) {
+    MeasuredShare& share = shares_[i];
+    bool is_needed = share.epoch > epoch;
+    for (const BlockId b : share.blocks) {
       is_needed |= !has_newer[b];
       has_newer[b] = true;
     }
-    if (!is_needed) share->blocks.clear();
+    if (!is_needed) share.blocks.clear();
   }
   std::erase_if(shares_, [](const MeasuredShare& share) { return share.blocks.empty(); });
 }

@@ -204,10 +204,9 @@ void AsynchronousTraining::Impl::make_services() {
   LevelRequests requests{std::bind_front(&GroupMembers::level_request, &members_),
                          std::bind_front(&Group::answer, &setup_.group)};
   DialService* const dial = add(make_dial_service(for_services_, dial_, std::move(requests), setup_.dial_meter));
-  epoch_service_ =
-      add(make_epoch_service(for_services_, std::move(setup_.epochs), epochs_, [this](const EpochRecord& record) {
-        if (on_epoch_) on_epoch_(record);
-      }));
+  epoch_service_ = add(make_epoch_service(for_services_, setup_.epochs, epochs_, [this](const EpochRecord& record) {
+    if (on_epoch_) on_epoch_(record);
+  }));
   const SentinelService* const sentinel = add(make_sentinel_service(for_services_));
   add(make_hot_rows_service(for_services_));
   if (node_.is_leased) add(make_lease_service(for_services_));

@@ -63,6 +63,7 @@ void BlockSnapshots::tick(Tick now, const AsynchronousNode& node, const Send& se
 }
 
 void BlockSnapshots::begin_if_due(const AsynchronousNode& node) {
+  if (node.is_holding()) return;  // clocks may include skips that are not known yet
   const auto& blocks = setup_.plan.blocks;
   const Replicator& replicator = node.replicator();
   SweepClock clock = std::numeric_limits<SweepClock>::max();

@@ -5,8 +5,8 @@
 //     newer either, unless it repeats a step whose result was lost with its rank while later ones survived
 //   under strong, no two ranks add to one block at a time
 //   after eventual, ranks that are behind do not replay the sweeps before a change
-//   blocks are really updated `epochs` times in the mean, and strong ends with one sweep for all
-//   no wish is answered twice or left unanswered, and the run ends
+//   blocks are really updated `epochs` times in the mean, no rank counts more than were, and strong ends with one sweep
+//   for all no wish is answered twice or left unanswered, and the run ends
 #include <algorithm>
 #include <cstddef>
 #include <cstdint>
@@ -148,6 +148,7 @@ class DialedCluster final : public SmallCluster {
   }
 
   void poll(Rank rank) override {
+    check_progress(rank);
     if (!unheard_.empty() && node(rank).is_coordinator()) {
       const DialWish wish{unheard_.back(), DialCause::kOperator, "", std::to_string(++wishes_)};
       unheard_.pop_back();
@@ -158,6 +159,16 @@ class DialedCluster final : public SmallCluster {
   }
 
   // ---- the oracle ----
+
+  [[nodiscard]] std::size_t updates_of_epoch() const {
+    return shape().node.is_adding ? std::size_t{shape().items} * shape().founders : blocks().size();
+  }
+
+  void check_progress(Rank rank) {
+    const double counted = node(rank).progress() * static_cast<double>(updates_of_epoch());
+    if (!has_same_members() || counted < static_cast<double>(updates_) + 0.5) return;
+    violate(fmt::format("rank {} counts {:.1f} updates, of {} that were begun", rank, counted, updates_));
+  }
 
   void answered(const DialWish& wish) {
     if (open_wishes_.erase(wish.request) == 0) violate("a wish is answered twice");
@@ -259,8 +270,7 @@ class DialedCluster final : public SmallCluster {
     }
     if (has_open_wish && !is_proposing) return "a wish is not answered";
     if (highest_ < to_be_reached_) return fmt::format("the run ends before a change at sweep {}", to_be_reached_);
-    const std::size_t of_epoch =
-        shape().node.is_adding ? std::size_t{shape().items} * shape().founders : blocks().size();
+    const std::size_t of_epoch = updates_of_epoch();
     if (has_same_members() && updates_ < of_epoch * shape().node.epochs) {
       return fmt::format("the run ends after {} of {} updates", updates_, of_epoch * shape().node.epochs);
     }
@@ -301,6 +311,7 @@ const RegisteredTrial kDialTrial({"dial",
                                    {DialBug::kAcceptLateWish, "accept late wish"},
                                    {DialBug::kReplayLaggards, "replay laggards"},
                                    {DialBug::kCountSkippedSweeps, "count skipped sweeps"},
+                                   {DialBug::kCountWhileHeld, "count while held"},
                                    {DialBug::kLeaveStrongAtOnce, "leave strong at once"},
                                    {DialBug::kHotAsAnyBlock, "hot as any block"}}});
 

@@ -12,6 +12,10 @@ std::string Process::name() const {
   return fmt::format("rank {} ({})", rank, incarnation);
 }
 
+void Process::forget_waiting(BlockId block) {
+  std::erase_if(behind_since, [block](const auto& waiting) { return waiting.first.second == block; });
+}
+
 void Simulation::act(const std::shared_ptr<Process>& process, const Wire* wire,
                      const std::function<void(AsynchronousEffects&)>& event) {
   AsynchronousEffects effects;
@@ -157,8 +161,10 @@ void Simulation::perform(Process& p, const ReplicaEffect& effect, const ReplicaE
     case ReplicaEffectKind::kExpelled:
       kill(p.rank);
       break;
-    case ReplicaEffectKind::kCompareDigest:
     case ReplicaEffectKind::kFenced:
+      p.forget_waiting(b);
+      break;
+    case ReplicaEffectKind::kCompareDigest:
     case ReplicaEffectKind::kDamaged:
       break;
   }
@@ -235,7 +241,8 @@ void Simulation::check_promise(Process& p, const ReplicaMessage& message, Rank p
 }
 
 void Simulation::fell_behind(Process& p, BlockId block) {
-  if (!p.node.replicator().owns(block)) return;  // it is being handed over
+  if (!p.node.replicator().owns(block)) return;                     // it is being handed over
+  if (p.has_disk && is_strong(scenario_)) p.forget_waiting(block);  // it waits for the disk, not for its turn
   for (Rank r = 0; r < scenario_.ranks; ++r) {
     const bool is_holder = blocks_[block].is_read_by_all || p.record.places[block].is_backup(r);
     if (r != p.rank && p.record.has(r) && is_holder) p.behind_since.try_emplace({r, block}, p.sent[r]);

@@ -83,6 +83,7 @@ struct Process {
   std::map<std::pair<Rank, BlockId>, std::uint64_t> behind_since;
 
   [[nodiscard]] std::string name() const;
+  void forget_waiting(BlockId block);
 };
 
 /// A direction of a pair of ranks.

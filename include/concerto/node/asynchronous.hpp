@@ -201,7 +201,8 @@ class AsynchronousNode {
   [[nodiscard]] bool is_holding() const noexcept { return hold_.has_value(); }
   /// The next step would begin but for a hold.
   [[nodiscard]] bool is_held_up() const noexcept { return is_held_up_; }
-  /// Epochs that are done, in the mean over blocks by their work, as far as is known here. O(blocks x writers).
+  /// Epochs that are done, in the mean over blocks by their work, as far as is known here; they stand still during a
+  /// hold. O(blocks x writers).
   [[nodiscard]] double progress() const noexcept;
   /// The epoch that a sweep counts as: its clock, less what was skipped before it.
   [[nodiscard]] SweepClock epoch_of(SweepClock clock) const noexcept;
@@ -298,6 +299,7 @@ class AsynchronousNode {
   std::uint64_t waits_since_ = 0;  ///< what was owned then
   SweepClock begun_ = 0;           ///< the highest sweep
   std::optional<SweepClock> hold_;
+  std::optional<double> held_progress_;  ///< at hold_soon()
   DialHistory history_;
   FailureJudge judge_;
   std::uint64_t progress_ = 0;  ///< messages and steps

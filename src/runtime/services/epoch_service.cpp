@@ -33,7 +33,7 @@ constexpr std::uint32_t kAllEpochsPassed = std::numeric_limits<std::uint32_t>::m
 
 class MeasuringService final : public EpochService {
  public:
-  MeasuringService(const ServiceSetup& setup, EpochInputs inputs, EpochHistory& history,
+  MeasuringService(const ServiceSetup& setup, const EpochInputs& inputs, EpochHistory& history,
                    std::function<void(const EpochRecord&)> on_epoch);
 
   [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kEpochSums; }
@@ -104,7 +104,7 @@ void send_of_epochs(ServiceHost& host, Rank peer, EpochMessage kind, std::vector
   host.send(peer, mesh_type::kEpochSums, std::move(body));  // what is lost, reachable() repeats
 }
 
-MeasuringService::MeasuringService(const ServiceSetup& setup, EpochInputs inputs, EpochHistory& history,
+MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs& inputs, EpochHistory& history,
                                    std::function<void(const EpochRecord&)> on_epoch)
     : self_(setup.node.replicator.self),
       epochs_{setup.epochs_before, setup.options.epochs - 1,
@@ -367,9 +367,10 @@ bool measures_from_start(const Config& config) {
          config.replication.placement == "leased";
 }
 
-std::unique_ptr<EpochService> make_epoch_service(const ServiceSetup& setup, EpochInputs inputs, EpochHistory& history,
+std::unique_ptr<EpochService> make_epoch_service(const ServiceSetup& setup, const EpochInputs& inputs,
+                                                 EpochHistory& history,
                                                  std::function<void(const EpochRecord&)> on_epoch) {
-  return std::make_unique<MeasuringService>(setup, std::move(inputs), history, std::move(on_epoch));
+  return std::make_unique<MeasuringService>(setup, inputs, history, std::move(on_epoch));
 }
 
 }  // namespace concerto

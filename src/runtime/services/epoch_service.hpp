@@ -47,7 +47,7 @@ class EpochService : public RunService {
 
 /// `history` outlives the service. `on_epoch`, which may be empty, gets each record once, in order; of a measured run
 /// all but the last, which is the result's.
-[[nodiscard]] std::unique_ptr<EpochService> make_epoch_service(const ServiceSetup& setup, EpochInputs inputs,
+[[nodiscard]] std::unique_ptr<EpochService> make_epoch_service(const ServiceSetup& setup, const EpochInputs& inputs,
                                                                EpochHistory& history,
                                                                std::function<void(const EpochRecord&)> on_epoch);
 
