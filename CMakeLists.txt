@@ -84,7 +84,7 @@ function(concerto_layer name directory)
   endif()
 endfunction()
 
-concerto_layer(base src/base PkgConfig::XXHASH Threads::Threads)
+concerto_layer(base src/base PkgConfig::XXHASH Threads::Threads ${CMAKE_DL_LIBS})
 # Most files need these, and reading them is two thirds of the time that compiling one takes.
 set(precompiled_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition_variable> <cstdint> <cstring> <deque>
   <filesystem> <fstream> <functional> <limits> <map> <memory> <mutex> <numeric> <optional> <random> <set> <span> <sstream>
@@ -178,7 +178,8 @@ target_include_directories(concerto_comm_tls PRIVATE ${PROJECT_SOURCE_DIR}/src/c
 # g++ warns of Asio's fences under ThreadSanitizer, which does not see them.
 target_compile_options(concerto_comm_tls PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>)
 concerto_layer(comm_embedded src/comm/embedded concerto_comm concerto_base fmt::fmt Threads::Threads)
-concerto_layer(comm_etcd src/comm/etcd concerto_base fmt::fmt nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS}
+concerto_layer(comm_audit src/comm/audit concerto_base fmt::fmt nlohmann_json::nlohmann_json OpenSSL::Crypto)
+concerto_layer(comm_etcd src/comm/etcd concerto_comm concerto_base fmt::fmt nlohmann_json::nlohmann_json ${CMAKE_DL_LIBS}
   OpenSSL::Crypto)
 target_include_directories(concerto_comm_etcd SYSTEM PRIVATE ${CURL_INCLUDE_DIRS})  # libcurl is loaded when it is needed
 
@@ -188,13 +189,29 @@ target_include_directories(concerto_relay PRIVATE ${PROJECT_SOURCE_DIR}/src)
 target_compile_options(concerto_relay PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>)
 
 concerto_room(runtime concerto_setup concerto_config concerto_train concerto_node concerto_comm_gloo concerto_comm_nccl
-  concerto_comm_etcd concerto_comm_embedded concerto_comm_tls concerto_comm concerto_model concerto_data
+  concerto_comm_audit concerto_comm_etcd concerto_comm_embedded concerto_comm_tls concerto_comm concerto_model concerto_data
   nlohmann_json::nlohmann_json)
 concerto_room(doctor concerto_runtime concerto_setup concerto_comm nlohmann_json::nlohmann_json)
 concerto_room(sweep concerto_relay concerto_setup concerto_config concerto_train concerto_model nlohmann_json::nlohmann_json)
+concerto_room(serve concerto_runtime concerto_results concerto_setup concerto_train concerto_kernels_cpu concerto_comm_tls
+  concerto_comm concerto_model concerto_data nlohmann_json::nlohmann_json OpenSSL::SSL)
+# g++ warns of Asio's fences under ThreadSanitizer, which does not see them.
+target_compile_options(concerto_serve PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>)
+set(serve_pages ${PROJECT_BINARY_DIR}/generated/serve_pages.cpp)
+set(serve_folder ${PROJECT_SOURCE_DIR}/src/serve/page)
+add_custom_command(OUTPUT ${serve_pages}
+  COMMAND ${CMAKE_COMMAND} -DFOLDER=${serve_folder} -DOUT=${serve_pages} -P ${serve_folder}/embed.cmake
+  DEPENDS ${serve_folder}/embed.cmake ${serve_folder}/index.html ${serve_folder}/openapi.json VERBATIM)
+set_source_files_properties(${serve_pages} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
+target_sources(concerto_serve PRIVATE ${serve_pages})
 # A library too, so that tests can run commands without a process; main.cpp is the program.
-concerto_room(app concerto_library concerto_tune concerto_sweep concerto_doctor concerto_runtime concerto_results
+concerto_room(app concerto_serve concerto_library concerto_tune concerto_sweep concerto_doctor concerto_runtime concerto_results
   concerto_setup concerto_config CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json)
+
+# Declaring options is most of what this room compiles, and takes no time when it runs.
+if(CMAKE_BUILD_TYPE STREQUAL "Release")
+  target_compile_options(concerto_app PRIVATE -O1)
+endif()
 
 # The files of the page of `concerto bench` are in the program, and Chart.js with them.
 find_file(CONCERTO_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js /usr/share/javascript/Chart.js NO_DEFAULT_PATH)
@@ -220,7 +237,7 @@ list(REMOVE_ITEM launcher_sources ${PROJECT_SOURCE_DIR}/launcher/main.cpp)
 add_library(concerto_launcher STATIC ${launcher_sources})
 target_precompile_headers(concerto_launcher REUSE_FROM concerto_base)
 target_link_libraries(concerto_launcher PUBLIC concerto_flags PRIVATE concerto_node
-  concerto_comm_etcd concerto_comm_embedded concerto_comm_tls concerto_comm concerto_base CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
+  concerto_comm_audit concerto_comm_etcd concerto_comm_embedded concerto_comm_tls concerto_comm concerto_base CLI11::CLI11 nlohmann_json::nlohmann_json fmt::fmt
   Threads::Threads)
 target_compile_definitions(concerto_launcher PRIVATE CONCERTO_VERSION="${PROJECT_VERSION}")
 

@@ -1,6 +1,7 @@
 // The first launcher's own store, its authority, and the way to them for the others.
 #include <algorithm>
 #include <atomic>
+#include <functional>
 #include <map>
 #include <mutex>
 #include <optional>
@@ -17,6 +18,7 @@
 #include "concerto/comm/stores.hpp"
 #include "concerto/comm/trust.hpp"
 
+#include "gatekeeper.hpp"
 #include "join_file.hpp"
 #include "joining.hpp"
 #include "lookout.hpp"
@@ -29,21 +31,22 @@ namespace {
 /// Serves where the rendezvous leads, without looking its name up: in a cluster a name may appear later than the
 /// process that it names. So the store listens at every interface; but where only this machine is meant, nowhere else.
 /// Who connects has to show a certificate of the job either way.
-std::unique_ptr<StoreServer> serve(Network& network, const std::string& rendezvous, const std::string& job) {
+std::unique_ptr<StoreServer> serve(Network& network, const std::string& rendezvous, const std::string& job,
+                                   const AuditSink& audit) {
   const std::size_t colon = rendezvous.rfind(':');
   const std::string host = rendezvous.substr(0, colon);
   if (host == "localhost" || host == "[::1]" || host.starts_with("127.")) {
-    return make_embedded_store_server(network, rendezvous, job);
+    return make_embedded_store_server(network, rendezvous, job, {}, audit);
   }
   const std::string port = rendezvous.substr(colon);
   const bool is_number = host.find_first_not_of("0123456789.") == std::string::npos;
   try {
     // Both kinds of addresses: a name may stand for either.
-    if (!is_number) return make_embedded_store_server(network, "[::]" + port, job);
+    if (!is_number) return make_embedded_store_server(network, "[::]" + port, job, {}, audit);
   } catch (const Error&) {
     if (host.starts_with('[')) throw;  // a name does without IPv6 where there is none
   }
-  return make_embedded_store_server(network, "0.0.0.0" + port, job);
+  return make_embedded_store_server(network, "0.0.0.0" + port, job, {}, audit);
 }
 
 /// How this machine reaches a server that listens at `address`.
@@ -107,7 +110,8 @@ class EmbeddedServices : public StoreServices {
 class FirstServices final : public EmbeddedServices {
  public:
   FirstServices(const ServiceOptions& options, const std::optional<AdvanceToken>& advance)
-      : authority_(options.assignment.job, advance ? advance->secret : "", options.certificate_life),
+      : keeper_(options.assignment.job, "launcher 0", true),
+        authority_(options.assignment.job, advance ? advance->secret : "", options.certificate_life),
         desk_(
             authority_, token_for(options, advance), {options.assignment.nodes, options.assignment.ranks_per_node},
             [this](const std::string& what) { refuse_job(ErrorCode::kBadInput, what); },
@@ -119,12 +123,15 @@ class FirstServices final : public EmbeddedServices {
     keyring_ = std::make_shared<Keyring>(authority_.issue({assignment.job, Role::kLauncher, 0, 0}));
     const std::string control_secret = draw_join_secret();
     desk_.stay_open(control_secret, advance.has_value());
+    desk_.observe({audit(), std::bind_front(&Gatekeeper::granted, &keeper_),
+                   [this] { return keeper_.has_revoked_a_launcher(); }});
     const std::string reached_at = listen(assignment);
     try {
       renewer_.emplace(keyring_, authority_);
       connect(options, local_address(server_->address()), assignment.job);
       meet_peers(options);
       signer_.emplace(authority_, job_, *client_);
+      keeper_.start(*client_, job_revision_);
       options.done_waiting();
       control_file_.emplace(contact_for(options, reached_at, control_secret), options.control_file);
       if (assignment.nodes == 1) return;
@@ -169,13 +176,15 @@ class FirstServices final : public EmbeddedServices {
     if (other) throw Error(ErrorCode::kIo, *other, "--rendezvous");
   }
 
+  [[nodiscard]] AuditSink audit() { return std::bind_front(&Gatekeeper::audit, &keeper_); }
+
   /// Returns where others find it. A lone launcher does without a rendezvous, also where its port is taken.
   [[nodiscard]] std::string listen(const Assignment& assignment) {
-    serving_ = make_keyring_network(keyring_, limits_for(assignment), [this](std::shared_ptr<Channel> channel) {
-      return desk_.accept(std::move(channel));
-    });
+    const auto on_refusal = [this](const std::string& why) { keeper_.audit({"refused", "launcher 0", why}); };
+    serving_ = make_keyring_network(keyring_, limits_for(assignment), std::bind_front(&JoinDesk::accept, &desk_),
+                                    {.on_refusal = on_refusal});
     try {
-      if (!assignment.rendezvous.empty()) server_ = serve(*serving_, assignment.rendezvous, assignment.job);
+      if (!assignment.rendezvous.empty()) server_ = serve(*serving_, assignment.rendezvous, assignment.job, audit());
     } catch (const Error&) {
       if (assignment.nodes > 1) {
         require_to_be_the_only(assignment);  // the better answer to a port that is taken
@@ -183,7 +192,7 @@ class FirstServices final : public EmbeddedServices {
       }
     }
     if (server_) return assignment.rendezvous;
-    server_ = serve(*serving_, "127.0.0.1:0", assignment.job);
+    server_ = serve(*serving_, "127.0.0.1:0", assignment.job, audit());
     return server_->address();
   }
 
@@ -216,6 +225,7 @@ class FirstServices final : public EmbeddedServices {
     stop_inviting();
     control_file_.reset();
     signer_.reset();
+    keeper_.stop();
     set_linked(false);
     publish_left();
     leave();
@@ -226,6 +236,7 @@ class FirstServices final : public EmbeddedServices {
   bool is_linked_ = false;
   std::optional<JobFailure> refusal_;
   std::optional<Lookout> lookout_;  ///< is waited for only when the port is free again
+  Gatekeeper keeper_;               ///< outlives the network and the store, which tell it of events
   JobAuthority authority_;
   JoinDesk desk_;                    ///< outlives the network, whose strangers come to it
   std::filesystem::path join_file_;  ///< while it is to be removed

@@ -2,6 +2,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/stores.hpp"
 
+#include "gatekeeper.hpp"
 #include "job_claim.hpp"
 #include "store_services.hpp"
 #include "succession.hpp"
@@ -33,8 +34,10 @@ class EtcdServices final : public StoreServices {
       await_claim(*client_, assignment, options.join_limit, options.pause);
     }
     meet_peers(meeting);
+    if (claim_) keep_gate();
   }
   ~EtcdServices() override {
+    keeper_.reset();
     leave();
     claim_.reset();
   }
@@ -42,12 +45,18 @@ class EtcdServices final : public StoreServices {
   EtcdServices& operator=(const EtcdServices&) = delete;
 
   [[nodiscard]] std::string store() const override { return address_; }
-  void inherit_job() override { claim_ = std::make_unique<JobClaim>(*claim_client_, job_revision_, limits_); }
+  void inherit_job() override {
+    claim_ = std::make_unique<JobClaim>(*claim_client_, job_revision_, limits_);
+    if (!keeper_) keep_gate();
+  }
   void bequeath_job() override {
     if (claim_) claim_->bequeath();
   }
 
  private:
+  void keep_gate() {
+    keeper_.emplace(job_, "launcher " + std::to_string(seat().node), false).start(*claim_client_, job_revision_);
+  }
   void require_running_job(const ServiceOptions& options) {
     const auto list = [this] { return working_launchers(*client_); };
     if (!patiently("listing launchers", options.store_silence, options.pause, list).empty()) return;
@@ -69,6 +78,7 @@ class EtcdServices final : public StoreServices {
   ClaimLimits limits_;
   std::unique_ptr<Store> claim_client_;  ///< of its own: the link gives its client up when last words are slow
   std::unique_ptr<JobClaim> claim_;
+  std::optional<Gatekeeper> keeper_;
 };
 
 }  // namespace

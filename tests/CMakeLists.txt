@@ -132,6 +132,9 @@ target_sources(runtime_test PRIVATE support/inproc_network.cpp)
 concerto_test(app "unit/app;unit/app/output;unit/doctor;unit/results;unit/setup;unit/sweep;unit/tune" concerto_app concerto_tune concerto_sweep concerto_doctor
   concerto_runtime concerto_results concerto_setup concerto_config concerto_comm_inproc concerto_comm concerto_model concerto_data)
 concerto_test(library unit/library concerto_library)
+concerto_test(serve unit/serve concerto_serve concerto_runtime concerto_results concerto_setup concerto_config concerto_comm
+  concerto_kernels_cpu concerto_model concerto_data)
+target_include_directories(serve_test PRIVATE ${PROJECT_SOURCE_DIR}/src)
 concerto_test(comm unit/comm concerto_comm)
 target_include_directories(comm_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm)
 
@@ -149,11 +152,11 @@ target_sources(comm_nccl_test PRIVATE support/thread_sanitizer_settings.cpp)
 
 # The program with the cuda backend on the host machine. The library of the app asks for the device's backend; naming its
 # file alone leaves that out.
-set(program_rooms concerto_app concerto_library concerto_tune concerto_sweep concerto_doctor concerto_runtime
+set(program_rooms concerto_app concerto_serve concerto_library concerto_tune concerto_sweep concerto_doctor concerto_runtime
   concerto_results concerto_setup)
 list(TRANSFORM program_rooms REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE program_files)
 concerto_test(app_cuda unit/app_cuda ${program_files} concerto_relay concerto_config concerto_settings concerto_train concerto_node
-  concerto_replication concerto_comm_gloo concerto_comm_nccl concerto_comm_etcd concerto_comm_embedded concerto_comm_tls
+  concerto_replication concerto_comm_audit concerto_comm_gloo concerto_comm_nccl concerto_comm_etcd concerto_comm_embedded concerto_comm_tls
   concerto_comm concerto_kernels_cuda_on_host concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data
   CLI11::CLI11 spdlog::spdlog)
 add_dependencies(app_cuda_test ${program_rooms})

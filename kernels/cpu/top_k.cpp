@@ -11,6 +11,8 @@
 #include <numeric>
 #include <optional>
 
+#include "concerto/compute/ranking_index.hpp"
+
 #include "candidate_strips.hpp"
 #include "cpu_backend.hpp"
 #include "row_kernel.hpp"
@@ -142,12 +144,14 @@ class BatchRanker {
  public:
   /// strips: nullptr to score all candidates.
   BatchRanker(const TopKQuery& query, const FactorTable& queries, const FactorTable& candidates,
-              const CandidateTerms& terms, const CandidateStrips* strips, std::size_t most)
+              const CandidateTerms& terms, const CandidateStrips* strips, std::size_t most,
+              std::span<const std::uint8_t> is_listed = {})
       : query_(query),
         queries_(queries),
         candidates_(candidates),
         terms_(terms),
         strips_(strips),
+        is_listed_(is_listed),
         values_(most * queries.stride()),
         excluded_(most),
         lists_(most, BestList(query.k, query.tie_order)) {
@@ -210,7 +214,7 @@ class BatchRanker {
       if (!terms_.scales.empty()) score *= terms_.scales[rows[i]];
       if (!terms_.shifts.empty()) score += terms_.shifts[rows[i]];
       if (!(score > list.threshold()) || is_among(excluded_[place], rows[i])) continue;
-      list.offer(score, rows[i]);
+      if (is_listed_.empty() || is_listed_[rows[i]] != 0) list.offer(score, rows[i]);
     }
   }
 
@@ -297,6 +301,7 @@ class BatchRanker {
   const FactorTable& candidates_;
   const CandidateTerms& terms_;
   const CandidateStrips* strips_;
+  std::span<const std::uint8_t> is_listed_;
   // By place:
   AlignedVector<float> values_;
   std::vector<std::span<const RowIndex>> excluded_;
@@ -342,3 +347,37 @@ TopKResult CpuBackend::top_k(const TopKQuery& query) {
 }
 
 }  // namespace concerto::cpu
+
+namespace concerto {
+
+struct RankingIndex::State {
+  Candidates candidates;
+  cpu::CandidateTerms terms;
+  std::optional<cpu::CandidateStrips> strips{};
+};
+
+RankingIndex::RankingIndex(const Candidates& candidates, ThreadPool* pool)
+    : state_(std::make_unique<State>(State{candidates, cpu::candidate_terms(*candidates.table, candidates.cosine)})) {
+  if (pool != nullptr) state_->strips.emplace(*candidates.table, state_->terms, *pool);
+}
+
+RankingIndex::~RankingIndex() = default;
+
+TopKResult RankingIndex::top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const {
+  const auto& [candidates, terms, strips] = *state_;
+  CONCERTO_CHECK(queries.rank() == candidates.table->rank(), "queries and candidates differ in rank");
+  std::vector<RowIndex> rows(queries.rows());
+  std::iota(rows.begin(), rows.end(), RowIndex{0});
+  const TopKQuery query{
+      .rows = rows, .exclude = exclude, .k = k, .cosine = candidates.cosine, .tie_order = candidates.tie_order};
+  TopKResult result{std::vector<RowIndex>(rows.size() * k, kNoRow), std::vector<float>(rows.size() * k, cpu::kLowest)};
+  if (result.scores.empty()) return result;
+  const std::size_t size = std::min(rows.size(), cpu::queries_of_batch(query, 1));
+  cpu::BatchRanker ranker(query, queries, *candidates.table, terms, strips ? &*strips : nullptr, size,
+                          candidates.is_listed);
+  for (std::size_t begin = 0; begin < rows.size(); begin += size)
+    ranker.rank(begin, std::min(begin + size, rows.size()), result);
+  return result;
+}
+
+}  // namespace concerto

@@ -1,8 +1,7 @@
-// The command line by CLI11; the only file that sees it. Each command has a function that declares its options.
+// The command line by CLI11, which only the files cli*.cpp see. Each command has a function that declares its options.
 #include "app/cli.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <cstdlib>
 #include <limits>
@@ -14,12 +13,14 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/ids.hpp"
 #include "concerto/base/nearest.hpp"
 #include "concerto/config/config.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "app/cli_options.hpp"
 #include "app/commands/commands.hpp"
 #include "app/commands/job.hpp"
 #include "app/commands/snapshot.hpp"
@@ -27,6 +28,8 @@
 
 namespace concerto {
 namespace {
+
+using namespace cli;  // NOLINT: options by their names
 
 struct AllArguments {
   TrainArguments train;
@@ -46,23 +49,15 @@ struct AllArguments {
   DoctorArguments doctor;
   BenchArguments bench;
   BenchPageArguments bench_page;
+  ServeArguments serve;
+  TokenArguments token;
+  AuditArguments audit;
+  KeyArguments key;
+  std::string at_rest_key;
 };
 
 constexpr const char* kModelHelp = "model directory, or MODEL@VERSION";
-constexpr std::uint64_t kMost32 = std::numeric_limits<std::uint32_t>::max();
 constexpr std::uint64_t kMost64 = std::numeric_limits<std::uint64_t>::max();
-
-/// Digits alone: CLI11 wraps a negative number around and prints limits of types.
-CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest) {
-  const auto problem = [lowest, highest](const std::string& text) -> std::string {
-    std::uint64_t number = 0;
-    const char* const end = text.data() + text.size();
-    const auto [stop, error] = std::from_chars(text.data(), end, number);
-    if (error == std::errc{} && stop == end && number >= lowest && number <= highest) return {};
-    return fmt::format("must be a whole number from {} to {}, not {}", lowest, highest, text);
-  };
-  return {problem, ""};
-}
 
 /// A number for which `holds` is true; `limits` says the same in words.
 CLI::Validator real(bool (*holds)(double), const char* limits) {
@@ -81,27 +76,6 @@ CLI::Validator any_number() {
 
 CLI::Validator spread() {
   return real([](double number) { return number >= 0.0; }, " of at least 0");
-}
-
-/// How text files are laid out, where that is not found by itself.
-void add_layout(CLI::App& command, const char* format_option, DataConfig& files) {
-  command.add_option(format_option, files.format,
-                     fmt::format("format of data files: {}", fmt::join(file_format_names(), ", ")));
-  command.add_option_function<std::string>(
-      "--columns", [&files](const std::string& text) { files.columns = parse_columns(text, "--columns"); },
-      "columns of text files by name or number, such as user=userId,item=2,value=3,time=4");
-  command.add_option("--separator", files.separator,
-                     "what stands between fields: comma, semicolon, tab, space, pipe, colons, or the character itself");
-  command.add_option("--header", files.header, "does the first line name the columns? yes, no or auto");
-  command.add_option("--encoding", files.encoding,
-                     "encoding of text files, as iconv names it; UTF-8, UTF-16 and Windows-1252 are recognized");
-  command.add_option("--missing", files.missing,
-                     "lines without an id or a value: error, or skip them; keep: words such as NULL are ids");
-}
-
-void add_threads(CLI::App& command, ComputeConfig& compute) {
-  command.add_option("--threads", compute.threads, "threads; 0: as many as processors and CPU quota allow")
-      ->check(whole(0, kMost32));
 }
 
 void add_backend(CLI::App& command, ComputeConfig& compute) {
@@ -172,11 +146,6 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
 CLI::Option* add_ids(CLI::App& command, const char* name, std::vector<std::string>& ids, const char* help) {
   return command.add_option(name, ids, fmt::format("{}; may be given often, for ids with commas", help))
       ->allow_extra_args(false);
-}
-
-void add_min_count(CLI::App& command, std::uint32_t& count) {
-  command.add_option("--min-count", count, "only items with at least so many training entries")
-      ->check(whole(1, kMost32));
 }
 
 void add_list_output(CLI::App& command, std::string& out) {
@@ -280,6 +249,7 @@ void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arg
   command.add_option("FOLDER", arguments.folder, "folder of snapshots, as output.snapshots names it")->required();
   command.add_option("NAME", arguments.name, "name of a snapshot, or its number");
   command.add_flag("--json", arguments.is_json, "JSON, for programs");
+  command.add_option("--audit-log", arguments.audit_log, "rollback: add it to this audit log");
   command.footer(
       "Actions:\n"
       "  list FOLDER           the snapshots that are there\n"
@@ -299,43 +269,6 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
   if (action == "list") problem = "list takes no NAME; show does";
   if (action == "rollback") problem = "NAME is required: the snapshot to go back to";
   throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
-}
-
-void add_job(CLI::App& program, JobArguments& arguments) {
-  CLI::App& command =
-      *program.add_subcommand("job", "Look at a running job, set its level, let ranks join or leave, or roll it back");
-  command.add_option("ACTION", arguments.action, "one of those below")->required();
-  command.add_option("NAME", arguments.words, "name of the job, then what the action takes");
-  auto* file =
-      command.add_option("--control-file", arguments.control_file, "as given to launcher 0; NAME may then be left out");
-  command.add_option("--rendezvous", arguments.rendezvous, "etcd://HOST:PORT[,HOST:PORT...] of a job in etcd")
-      ->excludes(file);
-  const auto add = [&command](const char* name, const char* variable, std::string& path, const char* help) {
-    command.add_option(name, path, help)->envname(variable);
-  };
-  StoreFiles& files = arguments.store_files;
-  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "etcd: certificate authority (PEM)");
-  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "etcd: certificate to show (PEM)");
-  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "etcd: its private key (PEM)");
-  add("--store-credentials", "CONCERTO_STORE_CREDENTIALS", files.credentials, "etcd: file with USER:PASSWORD");
-  command.add_flag("--trusted-fabric", arguments.is_trusted_fabric, "etcd on another machine without certificates");
-  command.add_option("--expires", arguments.token_life_s, "token: seconds for which it is good")
-      ->check(whole(1, kMost32))
-      ->capture_default_str();
-  command.add_option("--table", arguments.table, "level: only of items, or of users");
-  command.add_option("--max-lag", arguments.max_lag, "level bounded: sweeps that a copy may be behind")
-      ->check(whole(0, kMost32));
-  command.add_flag("--json", arguments.is_json, "list, status: one line of JSON");
-  command.footer(
-      "Actions:\n"
-      "  list                    your jobs whose launcher 0 runs here, without etcd or --control-file\n"
-      "  status NAME             its stage, level and ranks, and how they have changed\n"
-      "  level NAME LEVEL        strong, bounded or eventual from the next sweep on; auto: the run chooses again\n"
-      "  token NAME              a line for CONCERTO_JOIN_TOKEN or --join-file of one concerto-launch --join\n"
-      "  leave NAME RANK         the rank hands its blocks over and ends\n"
-      "  rollback NAME SNAPSHOT  training goes on from that snapshot\n\n"
-      "level, leave and rollback wait until it is done; Ctrl-C withdraws what the job has not begun.\n"
-      "Exit status: 2 if there is no such job or it refuses, 1 if it does not answer or ends first.");
 }
 
 void add_prepare(CLI::App& program, PrepareArguments& arguments) {
@@ -448,8 +381,32 @@ void add_bench_page(CLI::App& program, BenchPageArguments& arguments) {
   command.footer("The page is one file that needs no network. Results of a sweep that is not done give a page too.");
 }
 
-int run_chosen(const CLI::App& program, const AllArguments& arguments, Console& console) {
+void add_at_rest_key(CLI::App& program, std::string& source) {
+  for (const char* name : {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export",
+                           "versions", "snapshot", "key", "prepare", "doctor"}) {
+    program.get_subcommand(name)->add_option(
+        "--at-rest-key", source,
+        fmt::format("key of encrypted files: a file, or command:LINE; by default {}", kAtRestKeyVariable));
+  }
+}
+
+/// A command with a configuration reads the key itself. For others it is returned, to be held while they run.
+SharedKey take_at_rest_key(const std::string& name, AllArguments& arguments) {
+  const std::string& source = arguments.prepare.at_rest_key = arguments.at_rest_key;
+  if (source.empty()) return nullptr;
+  for (auto* overrides : {&arguments.train.overrides, &arguments.doctor.overrides}) {
+    overrides->push_back(text_override("security.at_rest_key", source));
+  }
+  return name == "train" || name == "doctor" ? nullptr : AtRestKey::read(source);
+}
+
+int run_chosen(const CLI::App& program, AllArguments& arguments, Console& console) {
   const std::string name = program.get_subcommands().front()->get_name();
+  const SharedKey key = take_at_rest_key(name, arguments);
+  if (name == "serve") run_serve(arguments.serve, console);
+  if (name == "token") run_token(arguments.token, console);
+  if (name == "audit") run_audit(arguments.audit, console);
+  if (name == "key") run_key(arguments.key, console);
   if (name == "train") return run_train(arguments.train, console);
   if (name == "tune") run_tune(arguments.tune, console);
   if (name == "evaluate") run_evaluate(arguments.evaluate, console);
@@ -530,16 +487,21 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   add_recommend(program, arguments.recommend);
   add_explain(program, arguments.explain);
   add_similar(program, arguments.similar);
+  add_serve(program, arguments.serve);
   add_inspect(program, arguments.inspect);
   add_export(program, arguments.exporting);
   add_versions(program, arguments.versions);
   add_snapshot(program, arguments.snapshot_action, arguments.snapshot);
   add_job(program, arguments.job);
+  add_token(program, arguments.token);
+  add_audit(program, arguments.audit);
+  add_key(program, arguments.key);
   add_prepare(program, arguments.prepare);
   add_synth(program, arguments.synth);
   add_doctor(program, arguments.doctor);
   add_bench(program, arguments.bench);
   add_bench_page(program, arguments.bench_page);
+  add_at_rest_key(program, arguments.at_rest_key);
   try {
     program.parse(std::vector<std::string>(words.rbegin(), words.rend()));
   } catch (const CLI::ParseError& error) {

@@ -19,6 +19,7 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/folder.hpp"
+#include "concerto/base/large_array.hpp"
 
 namespace concerto {
 namespace {
@@ -216,6 +217,18 @@ MappedFile::MappedFile(const fs::path& path) {
   data_ = static_cast<const std::byte*>(address);
 }
 
+MappedFile MappedFile::in_memory(std::size_t size, const std::function<void(std::span<std::byte>)>& fill) {
+  MappedFile memory;
+  if (size == 0) return memory;
+  void* const address = ::mmap(nullptr, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+  if (address == MAP_FAILED) throw std::bad_alloc();
+  memory.data_ = static_cast<const std::byte*>(address);
+  memory.size_ = size;
+  prefer_large_pages(address, size);
+  fill({static_cast<std::byte*>(address), size});
+  return memory;
+}
+
 MappedFile::~MappedFile() {
   if (data_ != nullptr) ::munmap(const_cast<std::byte*>(data_), size_);  // NOLINT(*-const-cast): it takes void*
 }
@@ -352,6 +365,14 @@ void PlacedFile::write_at(std::uint64_t offset, std::span<const std::byte> bytes
     bytes = bytes.subspan(static_cast<std::size_t>(count));
     offset += static_cast<std::uint64_t>(count);
   }
+}
+
+void PlacedFile::begin_storing() const noexcept {
+  (void)::sync_file_range(descriptor_, 0, 0, SYNC_FILE_RANGE_WRITE);
+}
+
+void PlacedFile::sync() const {
+  if (::fdatasync(descriptor_) != 0) throw io_error("fsync", path_.string());
 }
 
 void PlacedFile::finish() {

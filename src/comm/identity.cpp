@@ -1,4 +1,4 @@
-// Identities as URIs, and who may write which keys.
+// Identities as URIs.
 #include "concerto/comm/identity.hpp"
 
 #include <algorithm>
@@ -7,7 +7,7 @@
 #include <fmt/format.h>
 
 #include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/run_keys.hpp"
+#include "concerto/comm/roles.hpp"
 
 namespace concerto {
 namespace {
@@ -34,18 +34,10 @@ std::optional<Number> parse_number(std::string_view text) {
   return value;
 }
 
-std::string_view name_of_role(Role role) {
-  if (role == Role::kRank) return "rank";
-  return role == Role::kLauncher ? "launcher" : "operator";
-}
-
 }  // namespace
 
 std::string to_uri(const Identity& identity) {
-  if (identity.role != Role::kRank) {
-    return fmt::format("{}{}/{}/{}", kScheme, identity.job, name_of_role(identity.role), identity.index);
-  }
-  return fmt::format("{}{}/rank/{}/{}", kScheme, identity.job, identity.index, identity.incarnation);
+  return fmt::format("{}{}/{}", kScheme, identity.job, name_in_keys(identity));
 }
 
 std::optional<Identity> parse_identity(std::string_view uri) {
@@ -53,17 +45,16 @@ std::optional<Identity> parse_identity(std::string_view uri) {
   uri.remove_prefix(kScheme.size());
   Identity identity;
   const auto job = take_part(uri);
-  const auto role = take_part(uri);
+  const auto role = parse_role(take_part(uri).value_or(""));
   if (!job || !role || !is_job_name(*job)) return std::nullopt;
   identity.job = *job;
-  if (*role == "launcher" || *role == "operator") {
+  identity.role = *role;
+  if (*role != Role::kRank) {
     const auto index = parse_number<std::uint32_t>(uri);
     if (!index) return std::nullopt;
-    identity.role = *role == "launcher" ? Role::kLauncher : Role::kOperator;
     identity.index = *index;
     return identity;
   }
-  if (*role != "rank") return std::nullopt;
   const auto rank = take_part(uri);
   const auto index = rank ? parse_number<std::uint32_t>(*rank) : std::nullopt;
   const auto incarnation = parse_number<Incarnation>(uri);
@@ -74,17 +65,7 @@ std::optional<Identity> parse_identity(std::string_view uri) {
 }
 
 std::string to_string(const Identity& identity) {
-  return fmt::format("{} {}", name_of_role(identity.role), identity.index);
-}
-
-bool may_write(const Identity& who, std::string_view key) {
-  if (who.role == Role::kLauncher) return true;
-  const auto is_under = [&](std::string_view folder) { return key.size() > folder.size() && key.starts_with(folder); };
-  if (who.role == Role::kOperator) return is_under(run_keys::kRequests);
-  const auto is_own = [&](std::string_view folder) { return is_under(fmt::format("{}{}/", folder, who.index)); };
-  return is_own("ranks/") || is_own("details/") || is_own(run_keys::kSuspicions) || is_own(run_keys::kRanks) ||
-         is_under(run_keys::kRosters) || is_under(run_keys::kAnswers) ||
-         key == std::string(kCertificateRequests) + to_uri(who);
+  return fmt::format("{} {}", to_string(identity.role), identity.index);
 }
 
 }  // namespace concerto

@@ -19,6 +19,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
 #include "concerto/base/rng.hpp"
+#include "concerto/comm/roles.hpp"
 
 #include "callback_gate.hpp"
 #include "mesh_directory.hpp"
@@ -223,7 +224,8 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
 ChannelEvents MeshState::accept(std::shared_ptr<Channel> channel) {
   const CallbackGate::Pass pass(gate_);
   const Identity peer = channel->peer();
-  const bool is_expected = peer.role == Role::kRank && peer.index > options_.self.index && peer.index < options_.size;
+  const bool is_expected =
+      may(peer.role, Privilege::kExchangeFactors) && peer.index > options_.self.index && peer.index < options_.size;
   if (!pass || !is_expected) {
     const Failure failure{FailureKind::kRefused, fmt::format("{} at {} does not connect to rank {}", to_string(peer),
                                                              channel->peer_address(), options_.self.index)};

@@ -321,6 +321,11 @@ const std::vector<KeyRule>& rules() {
        "of etcd: file of its private key; by default the launcher's --store-key"},
       {"security.credentials", TextKey{at<&Config::security, &SecurityConfig::credentials>},
        "of etcd: file of mode 0600 with USER:PASSWORD; by default the launcher's --store-credentials"},
+      {"security.at_rest_key", TextKey{at<&Config::security, &SecurityConfig::at_rest_key>},
+       "encrypts the model and snapshots, and opens encrypted data: a key file, or \"command:\" and what prints the "
+       "key"},
+      {"security.audit_log", TextKey{at<&Config::security, &SecurityConfig::audit_log>},
+       "file to which joins, refusals, changes and snapshots are added, chained and signed"},
       {"evaluate.metrics", MetricListKey{at<&Config::evaluate, &EvaluateConfig::metrics>},
        "such as [\"rmse\", \"recall@20\"]; by default rmse and mae if explicit, else recall@20 and ndcg@20"},
       {"evaluate.every", CountKey{at<&Config::evaluate, &EvaluateConfig::every>, 0, kMostEpochs},
@@ -384,7 +389,7 @@ constexpr std::array<std::string_view, 17> kTables{"data",
                                                    "evaluate",
                                                    "output",
                                                    "emulation"};
-constexpr std::array<std::string_view, 2> kPlanned{"replication.block_rows", "security.audit_log"};
+constexpr std::array<std::string_view, 1> kPlanned{"replication.block_rows"};
 
 }  // namespace
 

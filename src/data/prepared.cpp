@@ -1,5 +1,6 @@
 // Data sets to and from prepared directories: writing one, mapping it whole, opening it for shares of it. What is in
 // the files is said in prepared_header.hpp.
+#include <mutex>
 #include <optional>
 
 #include "concerto/base/error.hpp"
@@ -25,6 +26,7 @@ class OpenedData {
     return files_->rows(matrix(side), rows, with_values);
   }
   [[nodiscard]] const IdMap& ids(Side side) const {
+    const std::scoped_lock lock(reading_ids_);
     std::optional<IdMap>& map = side == Side::kUsers ? users_ : items_;
     if (!map) {
       map = files_->ids(side);
@@ -37,6 +39,7 @@ class OpenedData {
   std::shared_ptr<const PreparedDirectory> files_;
   PreparedDirectory::Matrix by_user_;
   PreparedDirectory::Matrix by_item_;
+  mutable std::mutex reading_ids_;
   mutable std::optional<IdMap> users_;
   mutable std::optional<IdMap> items_;
 };
@@ -77,8 +80,9 @@ class PreparedHeldOut : public SharedHeldOut::Source {
 
 }  // namespace
 
-void Dataset::write(const fs::path& directory, const HeldOut* held_out, const MergeFacts& merging) const {
-  prepared::Writer writer(directory, users(), items());
+void Dataset::write(const fs::path& directory, const HeldOut* held_out, const MergeFacts& merging,
+                    const SharedKey& key) const {
+  prepared::Writer writer(directory, users(), items(), key);
   writer.by_user().append(0, by_user(), times_);
   writer.by_item().append(0, by_item());
   if (held_out != nullptr) {
@@ -88,7 +92,8 @@ void Dataset::write(const fs::path& directory, const HeldOut* held_out, const Me
   writer.commit(merging);
 }
 
-void Dataset::check_target(const fs::path& directory) {
+void Dataset::check_target(const fs::path& directory, const SharedKey& key) {
+  require_no_fall_back(directory / prepared::kHeaderName, directory, key);
   require_replaceable(directory, prepared::kFileNames);
 }
 

@@ -22,12 +22,12 @@ namespace fs = std::filesystem;
 }
 
 /// The length is looked at before anything is read, so that no damage of a length reads as another error.
-void require_length(const fs::path& path, std::uint64_t bytes) {
+void require_length(const fs::path& path, std::uint64_t bytes, const SharedKey& key) {
   std::error_code error;
   if (!fs::is_regular_file(path, error)) corrupt(path.string(), "is missing");
-  const std::uint64_t found = fs::file_size(path, error);
-  if (error) throw Error(ErrorCode::kIo, "cannot be looked at: " + error.message(), path.string());
-  if (found != bytes) {
+  const StoredInput file(path);
+  file.require_like(key);
+  if (const std::uint64_t found = file.size(); found != bytes) {
     corrupt(path.string(), fmt::format("is truncated or altered: {} bytes where {} were written", found, bytes));
   }
 }
@@ -50,10 +50,11 @@ std::vector<RowIndex> chunks_of(RowIndex rows, std::span<const RowRange> ranges)
 
 PreparedDirectory::PreparedDirectory(fs::path folder, ThreadPool& pool) : folder_(std::move(folder)), pool_(pool) {
   const std::string where = path(std::string(prepared::kHeaderName));
-  const MappedFile file(where);
+  const StoredInput header(where);
+  const MappedFile file = header.whole();
   header_ = prepared::parse_header(file.bytes(), where);
   digest_ = checksum(file.bytes());
-  for (const prepared::FileRecord& one : header_.files) require_length(folder_ / one.name, one.bytes);
+  for (const prepared::FileRecord& one : header_.files) require_length(folder_ / one.name, one.bytes, header.key());
   for (const char* name : {"users.ids", "items.ids"}) ids_.emplace_back(path(record(name).name));
 }
 
@@ -73,7 +74,7 @@ void PreparedDirectory::verify_piece(const std::string& name, std::span<const st
 }
 
 MappedFile PreparedDirectory::map_piece(const std::string& name) const {
-  MappedFile file(path(record(name).name));
+  MappedFile file = StoredInput(path(record(name).name)).whole();
   verify_piece(name, file.bytes());
   return file;
 }
@@ -108,8 +109,8 @@ PreparedDirectory::Matrix PreparedDirectory::open_matrix(const std::string& name
   }
   require_pieces(matrix, name + ".columns", sizeof(RowIndex));
   if (has_values) require_pieces(matrix, name + ".values", sizeof(float));
-  matrix.columns = std::make_unique<InputFile>(path(name + ".columns"));
-  if (has_values) matrix.values = std::make_unique<InputFile>(path(name + ".values"));
+  matrix.columns = std::make_unique<StoredInput>(path(name + ".columns"));
+  if (has_values) matrix.values = std::make_unique<StoredInput>(path(name + ".values"));
   return matrix;
 }
 
@@ -179,7 +180,7 @@ CompressedMatrix PreparedDirectory::rows(const Matrix& matrix, std::span<const R
 CompressedRows PreparedDirectory::map(Matrix matrix, std::vector<MappedFile>& mappings) const {
   const EntryIndex entries = matrix.lengths.entries();
   const auto mapped = [&](const std::string& name) {
-    MappedFile file(path(name));
+    MappedFile file = StoredInput(path(name)).whole();
     if (file.bytes().size() != entries * 4) corrupt(path(name), "is truncated or altered: its length has changed");
     return file;
   };
@@ -211,7 +212,7 @@ template <class T>
 std::vector<T> PreparedDirectory::numbers(const Matrix& matrix, const std::string& name) const {
   require_pieces(matrix, name, sizeof(T));
   std::vector<T> all(matrix.lengths.entries());
-  const InputFile file(path(name));
+  const StoredInput file(path(name));
   pool_.parallel_for(chunk_count(matrix.lengths.rows), 1, [&](std::size_t chunk, std::size_t, unsigned) {
     const RowRange rows = chunk_range(matrix.lengths.rows, static_cast<RowIndex>(chunk));
     const EntryIndex from = matrix.lengths.offsets[rows.begin];
@@ -249,7 +250,7 @@ std::vector<UnknownEntry> PreparedDirectory::test_unknown() const {
 IdMap PreparedDirectory::ids(Side side) const {
   const std::string name = side == Side::kUsers ? "users.ids" : "items.ids";
   const RowIndex rows = side == Side::kUsers ? header_.users : header_.items;
-  const InputFile& file = ids_[side == Side::kUsers ? 0 : 1];
+  const StoredInput& file = ids_[side == Side::kUsers ? 0 : 1];
   std::vector<std::byte> bytes(file.size());
   file.read_at(0, bytes);
   verify_piece(name, bytes);

@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "concerto/base/file.hpp"
+#include "concerto/base/stored_file.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/dataset.hpp"
 
@@ -34,8 +34,8 @@ class PreparedDirectory {
     MappedFile offsets;
     RowLengths lengths;
     /// Held open: a rank takes rows over long after its start, when the directory may have been prepared anew.
-    std::unique_ptr<InputFile> columns;
-    std::unique_ptr<InputFile> values;
+    std::unique_ptr<StoredInput> columns;
+    std::unique_ptr<StoredInput> values;
   };
   /// Its row lengths, verified: they ascend from 0 to the number of entries.
   [[nodiscard]] Matrix by_user() const;
@@ -67,7 +67,7 @@ class PreparedDirectory {
   ThreadPool& pool_;
   prepared::Header header_;
   std::uint64_t digest_ = 0;
-  std::vector<InputFile> ids_;  ///< of users and items; held open, since a rank reads them when training is over
+  std::vector<StoredInput> ids_;  ///< of users and items; held open, since a rank reads them when training is over
 };
 
 }  // namespace concerto

@@ -15,8 +15,8 @@ namespace concerto::prepared {
 
 static_assert(sizeof(UnknownEntry) == 12 && std::is_trivially_copyable_v<UnknownEntry>, "stored as it is");
 
-PieceWriter::PieceWriter(const std::filesystem::path& folder, const std::string& name)
-    : path_(folder / name), record_{name, 0, {}} {}
+PieceWriter::PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key)
+    : path_(folder / name), key_(std::move(key)), record_{name, 0, {}} {}
 
 void PieceWriter::end_pieces_before(std::size_t piece) {
   while (record_.checksums.size() < piece) {
@@ -26,7 +26,7 @@ void PieceWriter::end_pieces_before(std::size_t piece) {
 }
 
 void PieceWriter::append(std::size_t piece, std::span<const std::byte> bytes) {
-  if (!file_) file_.emplace(path_);
+  if (!file_) file_.emplace(path_, key_);
   file_->write(bytes);
   end_pieces_before(piece);
   checksum_.update(bytes);
@@ -49,19 +49,20 @@ void PieceWriter::begin_storing() {
 }
 
 FileRecord PieceWriter::finish(std::size_t pieces) {
-  if (!file_) file_.emplace(path_);
+  if (!file_) file_.emplace(path_, key_);
   file_->finish();
   end_pieces_before(pieces);
   return record_;
 }
 
-MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows)
+MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows,
+                           const SharedKey& key)
     : rows_(rows),
-      offsets_file_(folder, name + ".offsets"),
-      columns_(folder, name + ".columns"),
-      values_(folder, name + ".values"),
-      times_(folder, name + ".times"),
-      places_(folder, name + ".places") {}
+      offsets_file_(folder, name + ".offsets", key),
+      columns_(folder, name + ".columns", key),
+      values_(folder, name + ".values", key),
+      times_(folder, name + ".times", key),
+      places_(folder, name + ".places", key) {}
 
 void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const EntryTimes& times) {
   CONCERTO_CHECK(first <= rows_ && rows.rows <= rows_ - first, "rows of the matrix");
@@ -93,14 +94,15 @@ void MatrixWriter::finish(std::vector<FileRecord>& files) {
   }
 }
 
-Writer::Writer(const std::filesystem::path& directory, const IdMap& users, const IdMap& items)
+Writer::Writer(const std::filesystem::path& directory, const IdMap& users, const IdMap& items, const SharedKey& key)
     : staged_(directory, kFileNames),
-      user_ids_(staged_.path(), "users.ids"),
-      item_ids_(staged_.path(), "items.ids"),
-      by_user_(staged_.path(), "by_user", users.size()),
-      by_item_(staged_.path(), "by_item", items.size()),
-      test_(staged_.path(), "test", users.size()),
-      unknown_(staged_.path(), "test.unknown") {
+      key_(key),
+      user_ids_(staged_.path(), "users.ids", key),
+      item_ids_(staged_.path(), "items.ids", key),
+      by_user_(staged_.path(), "by_user", users.size(), key),
+      by_item_(staged_.path(), "by_item", items.size(), key),
+      test_(staged_.path(), "test", users.size(), key),
+      unknown_(staged_.path(), "test.unknown", key) {
   header_.users = users.size();
   header_.items = items.size();
   user_ids_.append(0, users.serialize(false));  // lengths of rows say which are used
@@ -131,7 +133,7 @@ void Writer::commit(const MergeFacts& merging, const std::function<void()>& last
     test_.finish(header_.files);
     header_.files.push_back(unknown_.finish(1));
   }
-  OutputFile file(staged_.path() / kHeaderName);
+  StoredOutput file(staged_.path() / kHeaderName, key_);
   file.write(header_image(header_));
   file.finish();
   if (last_look) last_look();

@@ -12,6 +12,7 @@
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/file.hpp"
+#include "concerto/base/stored_file.hpp"
 #include "concerto/data/dataset.hpp"
 
 #include "prepared_header.hpp"
@@ -21,7 +22,7 @@ namespace concerto::prepared {
 /// One file, with the checksums of its pieces.
 class PieceWriter {
  public:
-  PieceWriter(const std::filesystem::path& folder, const std::string& name);
+  PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key);
   /// Adds to a piece: the one that was added to last, or a later one.
   void append(std::size_t piece, std::span<const std::byte> bytes);
   /// Has the disk begin with what is there, and does not wait for it.
@@ -34,7 +35,8 @@ class PieceWriter {
   void end_pieces_before(std::size_t piece);
 
   std::filesystem::path path_;
-  std::optional<OutputFile> file_;  ///< made when it is first needed
+  SharedKey key_;
+  std::optional<StoredOutput> file_;  ///< made when it is first needed
   FileRecord record_;
   ChecksumStream checksum_;
   std::uint64_t stored_bytes_ = 0;  ///< or on their way
@@ -44,7 +46,7 @@ class PieceWriter {
 /// The files of one matrix. Keeps 8 bytes a row.
 class MatrixWriter {
  public:
-  MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows);
+  MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows, const SharedKey& key);
   /// Adds rows from `first` on, which is the next one, or the last one again if that has more entries.
   void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
 
@@ -68,7 +70,7 @@ class MatrixWriter {
 /// The directory appears with `commit`; without it nothing is left. Error{kIo} naming the file.
 class Writer {
  public:
-  Writer(const std::filesystem::path& directory, const IdMap& users, const IdMap& items);
+  Writer(const std::filesystem::path& directory, const IdMap& users, const IdMap& items, const SharedKey& key);
 
   [[nodiscard]] MatrixWriter& by_user() noexcept { return by_user_; }
   [[nodiscard]] MatrixWriter& by_item() noexcept { return by_item_; }
@@ -81,6 +83,7 @@ class Writer {
 
  private:
   StagedDirectory staged_;
+  SharedKey key_;
   Header header_;
   PieceWriter user_ids_;
   PieceWriter item_ids_;

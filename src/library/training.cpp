@@ -29,6 +29,7 @@ class Training {
   static Recommender run(RawRatings entries, const Config& given, const OnEpoch& on_epoch,
                          const std::stop_token& stop) {
     Config config = checked(given);
+    const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held until the model has it
     auto state = std::make_unique<Recommender::State>(Model{}, config.compute);
     const Splits splits = held_out_splits(config.data);
     BuiltDataset data = build(std::move(entries), config, splits, state->engine.pool());
@@ -81,6 +82,9 @@ class Training {
     if (!config.output.snapshots.empty()) {
       throw Error(ErrorCode::kUnsupported, "snapshots are taken by `concerto train`; leave it empty here",
                   "output.snapshots");
+    }
+    if (!config.security.audit_log.empty()) {
+      throw Error(ErrorCode::kUnsupported, "is kept by `concerto train`; leave it empty here", "security.audit_log");
     }
     return as_given(config, default_config(config.model.objective));
   }

@@ -2,10 +2,12 @@
 #pragma once
 
 #include <array>
+#include <filesystem>
 #include <span>
 #include <string_view>
 
 #include "concerto/base/ids.hpp"
+#include "concerto/base/stored_file.hpp"
 
 #include "manifest.hpp"
 
@@ -30,6 +32,9 @@ inline constexpr std::string_view kTrainedPairs = "trained_pairs.bin";
 inline constexpr std::array<std::string_view, 9> kModelFiles = {
     kUserFiles.factors, kUserFiles.biases, kUserFiles.ids, kItemFiles.factors,  kItemFiles.biases,
     kItemFiles.ids,     kItemCounts,       kTrainedPairs,  model::kManifestName};
+
+/// Error{kBadInput} where the folder has none.
+[[nodiscard]] StoredInput open_manifest(const std::filesystem::path& folder);
 
 /// Is there neither an infinity nor a NaN?
 [[nodiscard]] bool all_finite(std::span<const float> values);

@@ -34,8 +34,9 @@ FileRecord row_file(std::string_view name, RowIndex rows, std::uint64_t bytes_of
       std::string(name), rows * bytes_of_row, chunk_rows(rows) * bytes_of_row, {checksums.begin(), checksums.end()}};
 }
 
-FileRecord write_whole(const fs::path& folder, std::string_view name, std::span<const std::byte> bytes) {
-  OutputFile file(folder / name);
+FileRecord write_whole(const fs::path& folder, std::string_view name, std::span<const std::byte> bytes,
+                       const SharedKey& key) {
+  StoredOutput file(folder / name, key);
   file.write(bytes);
   file.finish();
   return {std::string(name), bytes.size(), 0, {checksum(bytes)}};
@@ -92,16 +93,17 @@ PieceChecksums::Run PieceChecksums::biases(Side side, RowRange rows) const {
   return run;
 }
 
-ModelRowFiles::ModelRowFiles(const fs::path& folder, const ModelShape& shape, Open open)
+ModelRowFiles::ModelRowFiles(const fs::path& folder, const ModelShape& shape, Open open, const SharedKey& key)
     : shape_(shape),
-      users_(open_side(folder, shape, Side::kUsers, open)),
-      items_(open_side(folder, shape, Side::kItems, open)) {}
+      users_(open_side(folder, shape, Side::kUsers, open, key)),
+      items_(open_side(folder, shape, Side::kItems, open, key)) {}
 
-ModelRowFiles::SideFiles ModelRowFiles::open_side(const fs::path& folder, const ModelShape& shape, Side side,
-                                                  Open open) {
+ModelRowFiles::SideFiles ModelRowFiles::open_side(const fs::path& folder, const ModelShape& shape, Side side, Open open,
+                                                  const SharedKey& key) {
   const TableShape& table = shape.of(side);
   const auto opened = [&](std::string_view name, std::uint64_t bytes_of_row) {
-    return open == Open::kMake ? PlacedFile(folder / name, table.rows * bytes_of_row) : PlacedFile(folder / name);
+    return StoredPlaces(folder / name, table.rows * bytes_of_row, chunk_rows(table.rows) * bytes_of_row, key,
+                        open == Open::kMake ? StoredPlaces::Open::kMake : StoredPlaces::Open::kExisting);
   };
   SideFiles files{opened(names_of(side).factors, row_bytes(table)), {}};
   if (table.biases) files.biases.push_back(opened(names_of(side).biases, sizeof(float)));
@@ -110,9 +112,9 @@ ModelRowFiles::SideFiles ModelRowFiles::open_side(const fs::path& folder, const 
 
 void ModelRowFiles::write(Side side, RowRange rows, const FactorTable& table, PieceChecksums& checksums) {
   const TableShape& shape = shape_.of(side);
-  const SideFiles& files = side == Side::kUsers ? users_ : items_;
-  const auto put = [&](const PlacedFile& file, std::string_view name, std::uint64_t offset,
-                       std::span<const float> values, PieceChecksums::Run run) {
+  SideFiles& files = side == Side::kUsers ? users_ : items_;
+  const auto put = [&](StoredPlaces& file, std::string_view name, std::uint64_t offset, std::span<const float> values,
+                       PieceChecksums::Run run) {
     if (!model::all_finite(values)) {
       throw Error(ErrorCode::kBadInput,
                   std::string(name == names_of(side).factors ? "the factors" : "the biases") +
@@ -143,7 +145,7 @@ void ModelRowFiles::write(Side side, RowRange rows, const FactorTable& table, Pi
 void ModelRowFiles::finish() {
   for (SideFiles* side : {&users_, &items_}) {
     side->factors.finish();
-    for (PlacedFile& file : side->biases) file.finish();
+    for (StoredPlaces& file : side->biases) file.finish();
   }
 }
 
@@ -175,16 +177,17 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
       manifest.files.push_back(
           row_file(names_of(side).biases, shape.rows, sizeof(float), checksums.of(checksums.biases(side, all))));
     }
-    manifest.files.push_back(write_whole(folder(), names_of(side).ids, ids.serialize()));
+    manifest.files.push_back(write_whole(folder(), names_of(side).ids, ids.serialize(), model.key));
   }
   if (!model.item_counts.empty()) {
-    manifest.files.push_back(write_whole(folder(), model::kItemCounts, std::as_bytes(std::span(model.item_counts))));
+    manifest.files.push_back(
+        write_whole(folder(), model::kItemCounts, std::as_bytes(std::span(model.item_counts)), model.key));
   }
   if (!model.trained_pairs.empty()) {
     manifest.files.push_back(
-        write_whole(folder(), model::kTrainedPairs, std::as_bytes(std::span(model.trained_pairs.lowest))));
+        write_whole(folder(), model::kTrainedPairs, std::as_bytes(std::span(model.trained_pairs.lowest)), model.key));
   }
-  OutputFile file(folder() / model::kManifestName);
+  StoredOutput file(folder() / model::kManifestName, model.key);
   file.write(model::manifest_text(manifest));
   file.finish();
   if (!target_.tag.empty()) {
@@ -202,14 +205,25 @@ void save_model(const Model& model, const fs::path& path) {
 
 void save_model(const Model& model, const ModelTarget& target) {
   check_shapes(model);
+  require_key_to_follow(target.directory, model.key);
   StagedModel staged(target);
   const ModelShape shape{model.users.shape(), model.items.shape()};
-  ModelRowFiles files(staged.folder(), shape, ModelRowFiles::Open::kMake);
+  ModelRowFiles files(staged.folder(), shape, ModelRowFiles::Open::kMake, model.key);
   PieceChecksums checksums(shape);
   files.write(Side::kUsers, {0, shape.users.rows}, model.users, checksums);
   files.write(Side::kItems, {0, shape.items.rows}, model.items, checksums);
   files.finish();
   staged.commit(model, checksums);
+}
+
+void require_key_to_follow(const fs::path& path, const SharedKey& key) {
+  fs::path folder;
+  try {
+    folder = model_folder(path);
+  } catch (const Error&) {
+    return;  // no version is current
+  }
+  require_no_fall_back(folder / model::kManifestName, path, key);
 }
 
 void check_model_target(const fs::path& path) {

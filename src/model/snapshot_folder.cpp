@@ -18,6 +18,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/base/folder.hpp"
+#include "concerto/base/stored_file.hpp"
 #include "concerto/base/uncached_file.hpp"
 #include "concerto/model/snapshot.hpp"
 #include "concerto/model/snapshot_writer.hpp"
@@ -161,7 +162,7 @@ void begin_term(const Path& folder, std::uint64_t run) {
   require_no_later_term(folder, run);
 }
 
-StoredBlock write_block(UncachedFile& file, const SnapshotPart::Rows& rows) {
+StoredBlock write_block(StoredStream& file, const SnapshotPart::Rows& rows) {
   StoredBlock stored{rows.block, rows.width, std::max(1U, kPieceFloats / rows.width)};
   for (std::span<const float> rest = rows.values; !rest.empty();) {
     const auto piece = rest.first(std::min(rest.size(), std::size_t{stored.piece_rows} * rows.width));
@@ -197,8 +198,8 @@ std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, R
 }
 
 /// Gives the parts in `snapshot.path` their manifest, and the next name of the folder.
-void put_in_place(Snapshot& snapshot, const Path& folder) {
-  OutputFile manifest(snapshot.path / kManifestFile);
+void put_in_place(Snapshot& snapshot, const Path& folder, const SharedKey& key) {
+  StoredOutput manifest(snapshot.path / kManifestFile, key);
   manifest.write(encode_manifest(snapshot));
   manifest.finish();
   (void)read_snapshot(snapshot.path);  // what no reader would take must not push out an older one
@@ -281,7 +282,9 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
   try {
     StoredPart stored{writer};
     UncachedFile file(directory / snapshots::part_file(writer), UncachedFile::Open::kMake);
-    for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(file, rows));
+    StoredStream stream(part.key, std::bind_front(&UncachedFile::write, &file));
+    for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(stream, rows));
+    stream.finish();
     file.finish();
     // A receipt appears whole, but need not be durable: it is of no use after its run.
     const std::filesystem::path draft = snapshots::file_of(directory, "draft-", writer);
@@ -295,18 +298,26 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
   }
 }
 
-SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log)
+SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log,
+                               SnapshotFinishing finishing)
     : path_(path),
       keep_(keep),
       log_(std::move(log)),
+      finishing_(std::move(finishing)),
       lock_(snapshots::make_and_lock(path)),
       run_(run_in_term(snapshots::drawn_number(), 1)) {
   CONCERTO_CHECK(keep > 0, "at least one snapshot is kept");
   snapshots::begin_term(path_, run_);
 }
 
-SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run)
-    : path_(path), keep_(keep), log_(std::move(log)), lock_(snapshots::take_lock_over(path, run)), run_(run) {
+SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run,
+                               SnapshotFinishing finishing)
+    : path_(path),
+      keep_(keep),
+      log_(std::move(log)),
+      finishing_(std::move(finishing)),
+      lock_(snapshots::take_lock_over(path, run)),
+      run_(run) {
   CONCERTO_CHECK(keep > 0, "at least one snapshot is kept");
   snapshots::begin_term(path_, run_);
 }
@@ -326,12 +337,13 @@ std::optional<Snapshot> SnapshotFolder::finish(std::uint64_t turn, const Snapsho
     if (!parts) return std::nullopt;
     const std::int64_t now = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
     snapshot = {directory, run_, now, head, std::move(*parts)};
-    snapshots::put_in_place(snapshot, path_);
+    snapshots::put_in_place(snapshot, path_, finishing_.key);
   } catch (const Error&) {
     discard(0, turn);
     throw;
   }
   discard(0, turn);
+  if (finishing_.on_finished) finishing_.on_finished(snapshot);
   try {
     remove_oldest();
   } catch (const Error& error) {

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstring>
 #include <exception>
+#include <functional>
 #include <optional>
 #include <span>
 #include <vector>
@@ -12,7 +13,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
-#include "concerto/base/file.hpp"
+#include "concerto/base/stored_file.hpp"
 #include "concerto/base/uncached_file.hpp"
 #include "concerto/model/snapshot.hpp"
 
@@ -88,16 +89,29 @@ class PieceReader {
   void read(const std::filesystem::path& directory, std::span<const Piece> transfer) {
     const Piece& first = transfer.front();
     const std::filesystem::path path = directory / part_file(first.writer);
-    if (!file_ || writer_ != first.writer) file_.emplace(path, UncachedFile::Open::kRead);
+    if (!file_ || writer_ != first.writer) {
+      stored_.emplace(path);
+      file_.emplace(path, UncachedFile::Open::kRead);
+    }
     writer_ = first.writer;
-    const std::span<const std::byte> bytes = file_->read_at(first.offset, transfer.back().end() - first.offset);
+    const std::span<const std::byte> bytes = content_at(first.offset, transfer.back().end() - first.offset);
     for (const Piece& piece : transfer) {
       verify_and_place(piece, bytes.subspan(piece.offset - first.offset, piece.end() - piece.offset), path);
     }
   }
 
  private:
+  [[nodiscard]] std::span<const std::byte> content_at(std::uint64_t offset, std::size_t count) {
+    if (!stored_->key()) return file_->read_at(offset, count);
+    decrypted_.resize(count);
+    stored_->read_at(offset, decrypted_, std::bind_front(&UncachedFile::read_at, &*file_),
+                     UncachedFile::kTransferBytes);
+    return decrypted_;
+  }
+
+  std::optional<StoredInput> stored_;
   std::optional<UncachedFile> file_;
+  std::vector<std::byte> decrypted_;
   Rank writer_ = 0;
 };
 
@@ -134,11 +148,14 @@ std::uint64_t Snapshot::bytes() const noexcept {
 
 Snapshot read_snapshot(const std::filesystem::path& path) {
   const std::filesystem::path manifest = path / snapshots::kManifestFile;
-  Snapshot snapshot = snapshots::decode_manifest(read_file(manifest), manifest.string());
+  const StoredInput listing(manifest);
+  Snapshot snapshot = snapshots::decode_manifest(listing.text(), manifest.string());
   snapshot.path = path;
   for (const StoredPart& part : snapshot.parts) {
     const std::filesystem::path file = path / snapshots::part_file(part.writer);
-    if (const std::uint64_t size = InputFile(file).size(); size != part.bytes()) {
+    const StoredInput stored(file);
+    stored.require_like(listing.key());
+    if (const std::uint64_t size = stored.size(); size != part.bytes()) {
       throw Error(ErrorCode::kCorrupt, fmt::format("has {} bytes instead of {}", size, part.bytes()), file.string());
     }
   }

@@ -153,6 +153,14 @@ const std::string* RunRecords::value(std::string_view key) const {
   return found == entries_.end() ? nullptr : &found->second.value;
 }
 
+std::map<std::string, std::string> RunRecords::values_under(std::string_view prefix) const {
+  std::map<std::string, std::string> values;
+  for (auto at = entries_.lower_bound(prefix); at != entries_.end() && at->first.starts_with(prefix); ++at) {
+    values.emplace(at->first.substr(prefix.size()), at->second.value);
+  }
+  return values;
+}
+
 Incarnation RunRecords::latest_life(Rank rank) const {
   const auto found = latest_lives_.find(rank);
   return found == latest_lives_.end() ? 0 : found->second;

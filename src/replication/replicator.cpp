@@ -299,6 +299,11 @@ bool Replicator::is_backed_up() const noexcept {
 bool Replicator::owns(BlockId block) const noexcept {
   return impl_->blocks_[block].role == Impl::Role::kOwner;
 }
+bool Replicator::is_stable(BlockId block, const Version& version) const noexcept {
+  const Impl::Block& b = impl_->blocks_[block];
+  const bool is_initial = version <= Version{1, 0};  // every founder has drawn it
+  return is_initial || version <= b.stable || (b.successor == kNoRank && !impl_->options_.has_disk);
+}
 Rank Replicator::owner(BlockId block) const noexcept {
   return impl_->blocks_[block].owner;
 }

@@ -116,6 +116,14 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
   return with_factors(users_with(std::move(ids), std::move(met), model, history.string()), model, backend);
 }
 
+HeldOut seen_entries(const std::string& path, const IdMap& users, const Model& model, FileRules rules,
+                     ThreadPool& pool) {
+  rules.reading.need_values = false;
+  rules.building.min_value.reset();
+  rules.building.by_time = false;
+  return load_into_rows(path, users, model.item_ids, rules, PreparedPart::kTraining, pool);
+}
+
 Model with_users(Model model, const FoldedUsers& added) {
   if (added.ids.size() == 0) return model;
   std::vector<std::string> ids;

@@ -46,6 +46,10 @@ struct FoldedUsers {
 [[nodiscard]] FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& history, const FileRules& rules,
                                        bool only_unknown, Backend& backend, ThreadPool& pool);
 
+/// Entries of `path` in the rows of `users`, whatever their values: what was met is not recommended again.
+[[nodiscard]] HeldOut seen_entries(const std::string& path, const IdMap& users, const Model& model, FileRules rules,
+                                   ThreadPool& pool);
+
 /// The model with these users added, and without users that have no entries. Row numbers of users change; item rows do
 /// not.
 [[nodiscard]] Model with_users(Model model, const FoldedUsers& added);

@@ -35,6 +35,7 @@ Model trained_model(TrainResult& result, const TrainOptions& options, const Data
   model.highest_value = result.highest_value;
   model.config_json = config_to_json(config);
   model.metrics_json = settled_metrics(result.final_test);
+  model.key = AtRestKey::held_or_read(config.security.at_rest_key);
   return model;
 }
 

@@ -49,6 +49,7 @@ class AsynchronousLoop final : public ServiceHost {
   void act(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) override;
   bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) override;
   void between_steps(std::function<void()> work, std::function<void()> done) override;
+  [[nodiscard]] std::function<void()> waker() override { return bell_.ringer(); }
   void propose(std::uint32_t after, RosterChange change, std::string evidence, std::string order) override {
     members_.offer(after, change, evidence, order);
   }
@@ -127,6 +128,7 @@ class AsynchronousLoop final : public ServiceHost {
   Rank self_;
   RunMembers& members_;
   WorkQueue events_;
+  Doorbell bell_{events_};
   AsynchronousNode node_;
   LinkWatch links_;
   std::map<Rank, ConnectionNumber> connections_;

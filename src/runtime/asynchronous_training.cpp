@@ -20,19 +20,11 @@
 #include "runtime/services/dial_service.hpp"
 #include "runtime/services/hot_rows_service.hpp"
 #include "runtime/services/lease_service.hpp"
+#include "runtime/services/read_service.hpp"
 #include "runtime/services/sentinel_service.hpp"
 
 namespace concerto {
 namespace {
-
-/// The last roster up to `roster` in which all were given the state to begin with.
-Roster last_start(const Group& group, const Roster& roster) {
-  Roster start;
-  for (Roster& each : group.rosters_after(0)) {
-    if (each.epoch <= roster.epoch && each.stage == RunStage::kStarting) start = std::move(each);
-  }
-  return start;
-}
 
 /// A rollback takes back factors, not the level.
 DialPosition dial_at(const AsynchronousSetup& setup, const Roster& start) {
@@ -209,6 +201,7 @@ void AsynchronousTraining::Impl::make_services() {
   }));
   const SentinelService* const sentinel = add(make_sentinel_service(for_services_));
   add(make_hot_rows_service(for_services_));
+  if (setup_.readers != nullptr) add(make_read_service(for_services_, *setup_.readers, start_.epoch));
   if (node_.is_leased) add(make_lease_service(for_services_));
   if (config().replication.control != "auto") return;
   AutoLinks links;

@@ -23,6 +23,7 @@
 namespace concerto {
 
 class DialMeter;
+class ReplicaServer;
 class RunSnapshots;
 
 /// What a roster has done to the blocks of both tables; the same on all ranks.
@@ -52,6 +53,7 @@ struct AsynchronousSetup {
   EpochInputs epochs{};
   /// Since the run first began to train.
   std::function<double()> seconds{};
+  ReplicaServer* readers = nullptr;  ///< nullptr: nobody reads
 };
 
 /// What a rank holds when training is over.

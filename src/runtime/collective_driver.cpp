@@ -10,6 +10,7 @@
 #include <utility>
 #include <vector>
 
+#include "runtime/reading/epoch_shelf.hpp"
 #include "runtime/run_snapshots.hpp"
 #include "runtime/work_queue.hpp"
 
@@ -246,17 +247,21 @@ void Driver::hold_replicas() {
 
 void Driver::perform(const DecideEpoch& e) {
   const auto goes_on = std::make_shared<bool>(false);
-  compute([this, e, goes_on] { *goes_on = trainer_.decide(e.epoch); },
-          [this, goes_on] {
-            const CommCounters counters = communicator_.counters();
-            outcome_.epochs.push_back(trainer_.last_epoch());
-            outcome_.bytes_sent.push_back(counters.bytes_sent - bytes_before_);
-            bytes_before_ = counters.bytes_sent;
-            if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
-            gather_snapshot(outcome_.epochs.back().epoch);
-            outcome_.is_adjourned = trainer_.is_adjourned();
-            outcome_.is_adjourned ? node_.adjourn() : node_.epoch_decided(*goes_on);
-          });
+  compute(
+      [this, e, goes_on] {
+        *goes_on = trainer_.decide(e.epoch);
+        if (run_.watch.shelf != nullptr) run_.watch.shelf->put(trainer_, run_.node.rank, e.epoch);
+      },
+      [this, goes_on] {
+        const CommCounters counters = communicator_.counters();
+        outcome_.epochs.push_back(trainer_.last_epoch());
+        outcome_.bytes_sent.push_back(counters.bytes_sent - bytes_before_);
+        bytes_before_ = counters.bytes_sent;
+        if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
+        gather_snapshot(outcome_.epochs.back().epoch);
+        outcome_.is_adjourned = trainer_.is_adjourned();
+        outcome_.is_adjourned ? node_.adjourn() : node_.epoch_decided(*goes_on);
+      });
 }
 
 /// Beside the next epoch, before whose exchanges it ends.

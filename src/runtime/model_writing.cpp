@@ -79,12 +79,13 @@ class Writing {
 
 /// Rank 0's. The path is absolute: others may work elsewhere.
 void Writing::make(const ModelTarget& target) {
+  require_key_to_follow(target.directory, model_.key);
   staged_.emplace(target);
   const std::string folder = fs::absolute(staged_->folder()).string();
   if (folder.size() >= announcement_.folder.size()) throw Error(ErrorCode::kBadInput, "is too long a path", folder);
   const std::string token = random_token();
   write_file(staged_->folder() / kTokenName, token);
-  files_.emplace(staged_->folder(), shape_, ModelRowFiles::Open::kMake);
+  files_.emplace(staged_->folder(), shape_, ModelRowFiles::Open::kMake, model_.key);
   folder.copy(announcement_.folder.data(), folder.size());
   token.copy(announcement_.token.data(), token.size());
 }
@@ -95,7 +96,7 @@ void Writing::look() {
   const fs::path folder = announcement_.folder.data();
   try {
     if (read_file(folder / kTokenName) != announcement_.token.data()) return;
-    files_.emplace(folder, shape_, ModelRowFiles::Open::kExisting);
+    files_.emplace(folder, shape_, ModelRowFiles::Open::kExisting, model_.key);
   } catch (const Error&) {
     files_.reset();  // rank 0 writes what this rank cannot
   }

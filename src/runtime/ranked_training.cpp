@@ -9,6 +9,8 @@
 #include <fmt/format.h>
 #include <unistd.h>
 
+#include "concerto/base/at_rest_key.hpp"
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/comm/patient_calls.hpp"
 #include "concerto/comm/run_keys.hpp"
@@ -18,6 +20,7 @@
 #include "runtime/cluster/rendezvous.hpp"
 #include "runtime/gathered_values.hpp"
 #include "runtime/rank_steps.hpp"
+#include "runtime/reading/epoch_shelf.hpp"
 #include "runtime/run_snapshots.hpp"
 #include "runtime/services/dial_service.hpp"
 #include "runtime/services/epoch_service.hpp"
@@ -76,7 +79,10 @@ RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, con
   RankFacts facts;
   facts.version = CONCERTO_VERSION;
   facts.world_size = job.world_size;
-  facts.config_json = comparable_config(config_to_json(inputs.config));
+  Config compared = inputs.config;  // machines may have one key in different places
+  const SharedKey key = AtRestKey::held_or_read(compared.security.at_rest_key);
+  compared.security.at_rest_key = key ? "the key " + checksum_text(key->id()) : "";
+  facts.config_json = comparable_config(config_to_json(compared));
   facts.data = inputs.data.parts;
   facts.place = place_of_this_process(inputs.config.cluster);
   find_way_to_store(facts.place, inputs.config.cluster, job.store.empty() ? inputs.config.cluster.store : job.store);
@@ -142,6 +148,7 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
                  [this](const std::string& snapshot) { return refuse_rollback(snapshot); }});
   if (has_ended(GroupEnd::Kind::kTooLate)) return;
   changes_ = std::make_unique<MembershipLog>(*group_);
+  readers_ = std::make_unique<ReplicaServer>(*group_, inputs_);
   assembly_ = std::make_unique<Assembly>(*group_);
   if (group_->links(roster()).collectives == "channel" && inputs.config.security.plain_channel) {
     log.warn(
@@ -351,6 +358,7 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
   setup.epochs_before = origin_.epochs_before;
   setup.watch = {pace_.get(), versions_.get()};
   setup.snapshots = inputs_.snapshots;
+  setup.readers = readers_.get();
   setup.last_snapshot = [this] { return last_snapshot(); };
   setup.on_resumed = [this](const Roster& changed, const BlockMoves& moves) {
     changes_->resumed(changed, {.blocks = moves.blocks, .moved = moves.moved});
@@ -363,6 +371,7 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
 
 void RankedTraining::train_asynchronously(const Roster& roster, const TrainObserver& observer) {
   if (!asynchronous_) make_asynchronous_training(roster, std::nullopt);
+  readers_->set_origin(origin_);
   Roster next;
   try {
     next = asynchronous_->train(observer, stop_);
@@ -393,6 +402,8 @@ void RankedTraining::adopt_blocks(const Roster& roster) {
 }
 
 void RankedTraining::train_by_collectives(const Roster& roster, const TrainObserver& observer) {
+  readers_->set_origin(origin_);
+  EpochShelf shelf(*readers_, last_start(*group_, roster).epoch, roster.formed);
   StrongHooks hooks;
   hooks.stop = stop_;
   hooks.snapshots = inputs_.snapshots;
@@ -406,7 +417,7 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
   };
   if (roster.stage == RunStage::kTraining) {
     hooks.on_epoch = observer.on_epoch;
-    hooks.watch = {pace_.get(), versions_.get()};
+    hooks.watch = {pace_.get(), versions_.get(), &shelf};
   }
   if (asynchronous_ && are_epochs_measured()) {
     hooks.agree_on_course = [&](Communicator& communicator, std::uint32_t epoch) {

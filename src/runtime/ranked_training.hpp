@@ -23,6 +23,7 @@
 #include "runtime/membership_log.hpp"
 #include "runtime/metrics/dial_meter.hpp"
 #include "runtime/ranked_inputs.hpp"
+#include "runtime/reading/replica_server.hpp"
 #include "runtime/run_origin.hpp"
 #include "runtime/strong_training.hpp"
 
@@ -52,6 +53,7 @@ class RankedTraining {
   /// As of Group; from any thread.
   [[nodiscard]] Roster roster() const { return group_->roster(); }
   [[nodiscard]] const std::string& mark() const noexcept { return group_->mark(); }
+  [[nodiscard]] const JobStore& meeting_place() const noexcept { return group_->setup().meeting_place; }
   [[nodiscard]] bool has_ended(GroupEnd::Kind kind) const;
 
   // From the first call of `publish` on.
@@ -118,6 +120,7 @@ class RankedTraining {
   std::unique_ptr<StrongTraining> strong_;  // outlives the exchanges, which use its buffers
   std::unique_ptr<Group> group_;
   std::unique_ptr<MembershipLog> changes_;
+  std::unique_ptr<ReplicaServer> readers_;
   DialMeter dial_meter_;
   std::unique_ptr<AsynchronousTraining> asynchronous_;
   std::unique_ptr<Assembly> assembly_;

@@ -11,13 +11,17 @@
 namespace concerto {
 
 RunSnapshots::RunSnapshots(const Config& config, const TrainOptions& options, const Dataset& train, bool resumes,
-                           ThreadPool& pool, const Log& log, Rank rank)
+                           ThreadPool& pool, const Log& log, Rank rank, const AuditSink& audit)
     : config_(config),
       options_(options),
       train_(train),
       resumes_(resumes),
       pool_(pool),
       log_(log),
+      finishing_{AtRestKey::held_or_read(config.security.at_rest_key),
+                 [audit](const Snapshot& snapshot) {
+                   if (audit) audit({"snapshot", "train", snapshot.path.string()});
+                 }},
       interval_(parse_snapshot_interval(config.output.snapshot_every)),
       rank_(rank),
       path_(config.output.snapshots) {}
@@ -127,6 +131,7 @@ void RunSnapshots::hand_over() {
   std::optional<Taken> taken = std::exchange(taken_, std::nullopt);
   std::optional<SnapshotWriter>& writer = terms_.back().writer;
   if (!taken || !writer) return;
+  taken->part.key = finishing_.key;
   writer->write(taken->turn, std::move(taken->part));
   if (place_ == 0) writer->finish(taken->turn, std::move(taken->head), do_all_write_ ? ranks_ : 1);
 }

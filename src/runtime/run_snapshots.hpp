@@ -16,6 +16,7 @@
 
 #include "concerto/base/log.hpp"
 #include "concerto/base/thread_pool.hpp"
+#include "concerto/comm/audit_event.hpp"
 #include "concerto/config/config.hpp"
 #include "concerto/config/snapshot_interval.hpp"
 #include "concerto/model/snapshot_writer.hpp"
@@ -35,7 +36,7 @@ class RunSnapshots final : public StateTaker {
  public:
   /// `config` names a folder, and has what follows from the data.
   RunSnapshots(const Config& config, const TrainOptions& options, const Dataset& train, bool resumes, ThreadPool& pool,
-               const Log& log, Rank rank = 0);
+               const Log& log, Rank rank = 0, const AuditSink& audit = {});
 
   /// One of the three comes first. Takes the folder, and returns the state to go on from, if any. The errors of
   /// snapshot_fit.hpp, SnapshotFolder and restore_snapshot.
@@ -135,6 +136,7 @@ class RunSnapshots final : public StateTaker {
   bool resumes_;
   ThreadPool& pool_;
   const Log& log_;
+  SnapshotFinishing finishing_;
   SnapshotInterval interval_;
   Rank rank_;
   Rank place_ = 0;  ///< in the roster

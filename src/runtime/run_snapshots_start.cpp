@@ -71,7 +71,7 @@ std::vector<SnapshotTarget> RunSnapshots::make_room(const Snapshot& snapshot,
 std::optional<TrainingState> RunSnapshots::take_folder() {
   const OutputConfig& output = config_.output;
   Term& term = terms_.back();
-  SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_);
+  SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_, finishing_);
   term.writer.emplace(held, rank_, log_);
   require_own_snapshots(output, resumes_);  // once more, now that no other run can write there
   origin_.run = held.run();

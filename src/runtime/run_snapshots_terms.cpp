@@ -82,7 +82,7 @@ void RunSnapshots::take_folder_over() {
   if (const std::optional<Snapshot> newest = newest_manifest(path_)) require_own(*newest);
   Term& term = terms_.back();
   SnapshotFolder& held =
-      term.folder.emplace(path_, config_.output.snapshot_keep, log_, run_in_term(origin_.run, formed_));
+      term.folder.emplace(path_, config_.output.snapshot_keep, log_, run_in_term(origin_.run, formed_), finishing_);
   held.spare(spared_);
   term.writer.emplace(held, rank_, log_);
   count_from_newest();

@@ -1,5 +1,5 @@
-// What goes along with a rank's steps where a configuration asks for it, the same under every level: their pace, and
-// the log of what they made.
+// What goes along with a rank's steps where a configuration asks for it, the same under every level: their pace, the
+// log of what they made, and by collectives what readers get of it.
 #pragma once
 
 #include <cstdint>
@@ -11,10 +11,13 @@
 
 namespace concerto {
 
-/// Both outlive the run; nullptr: not asked for.
+class EpochShelf;
+
+/// All outlive the run; nullptr: not asked for.
 struct StepWatch {
   Pace* pace = nullptr;
   VersionLog* versions = nullptr;
+  EpochShelf* shelf = nullptr;
 
   void paced(std::uint32_t sweep, Side side, const std::function<void()>& work) const {
     if (pace != nullptr) {

@@ -27,7 +27,7 @@ bool surely_fits(const Preparation& task, std::uint64_t left) {
 PreparedSizes prepare_in_memory(const Preparation& task, ThreadPool& pool, const Log& log) {
   const LoadedData loaded = load_data(task.data, task.rules, task.budget, pool, log, task.stop);
   if (task.on_last_step) task.on_last_step();
-  loaded.train.write(task.directory, loaded.test ? &*loaded.test : nullptr, loaded.merging);
+  loaded.train.write(task.directory, loaded.test ? &*loaded.test : nullptr, loaded.merging, task.key);
   return {loaded.train.users().used(), loaded.train.items().used(), loaded.train.entries(),
           loaded.test ? loaded.test->entries() : 0};
 }
@@ -52,7 +52,7 @@ void log_prepared(const PreparedFacts& facts, const Preparation& task, const Log
 PreparedSizes prepare_spilled(const Preparation& task, std::uint64_t memory_bytes, ThreadPool& pool, const Log& log) {
   const DataConfig& data = task.data;
   log.info(fmt::format("reading {}; its entries may not fit into memory, and go through the disk", data.train));
-  SpilledPreparation work(task.directory, {memory_bytes, 0, task.stop}, pool);
+  SpilledPreparation work(task.directory, {memory_bytes, 0, task.stop, task.key}, pool);
   const FileRules how{read_options(data, task.rules), dataset_options(data, task.rules), {}, {}, log};
   FileRules beside;
   const auto after_reading = [&](const RawRatings& about) {

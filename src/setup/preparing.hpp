@@ -18,6 +18,7 @@ struct Preparation {
   std::filesystem::path directory;
   std::stop_token stop;
   std::function<void()> on_last_step;  ///< is called where a stop would no longer keep the directory from appearing
+  SharedKey key{};                     ///< null: plain files
 };
 
 struct PreparedSizes {

@@ -6,6 +6,8 @@
 
 #include "concerto/base/check.hpp"
 
+#include "packed_gram.hpp"
+
 namespace concerto {
 namespace {
 
@@ -65,6 +67,54 @@ FactorTable fold_in_users(Backend& backend, const FactorTable& items, const Comp
     backend.read_rows(*target, step.rows, users);
     if (largest_change(before, users) <= kConverged) break;
   }
+  return users;
+}
+
+std::vector<double> gram_of_items(Backend& backend, const FactorTable& items) {
+  constexpr std::size_t kFloatsAtATime = std::size_t{1} << 20U;
+  const auto step =
+      static_cast<RowIndex>(std::clamp<std::size_t>(kFloatsAtATime / items.stride(), 1, std::max(items.rows(), 1U)));
+  FactorTable some({step, items.rank(), false});
+  const auto table = backend.create_table(some.shape());
+  std::vector<double> sum(SystemLayout{items.rank()}.gram_floats());
+  for (std::uint64_t begin = 0; begin < items.rows(); begin += step) {
+    const RowRange rows{0, static_cast<RowIndex>(std::min<std::uint64_t>(step, items.rows() - begin))};
+    std::copy_n(items.data() + begin * items.stride(), rows.size() * items.stride(), some.data());
+    backend.write_rows(*table, rows, some);
+    const std::vector<float> part = PackedGram(backend, some.shape(), {&rows, 1}).of(*table);
+    for (std::size_t k = 0; k < sum.size(); ++k) sum[k] += static_cast<double>(part[k]);
+  }
+  return sum;
+}
+
+FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
+                          const Objective& objective, std::span<const double> gram, RowIndex items) {
+  FactorTable users({histories.rows, met.rank(), met.shape().biases});
+  const auto fixed = backend.create_table(met.shape());
+  backend.write_rows(*fixed, {0, met.rows()}, met);
+  const auto target = backend.create_table(users.shape());
+  const auto ratings = backend.load_ratings(histories);
+  const std::vector<float> base(gram.begin(), gram.end());
+  std::vector<float> system(SystemLayout{met.rank(), objective.biases}.floats());
+  for (RowIndex user = 0; user < histories.rows; ++user) {
+    EntryIndex count = 0;
+    for (EntryIndex e = histories.offsets[user]; e < histories.offsets[user + 1]; ++e) {
+      count += objective.counts(histories.value(e)) ? 1 : 0;
+    }
+    const RowRange row{user, user + 1};
+    backend.sum_systems({.ratings = ratings.get(), .fixed = fixed.get(), .rows = row, .objective = objective}, system);
+    backend.solve_systems({.target = target.get(),
+                           .rows = row,
+                           .systems = system,
+                           .counts = {&count, 1},
+                           .gram = base,
+                           .fixed_rows = items,
+                           .objective = objective,
+                           .inner = met.rank() <= kMaxCholeskyRank ? InnerSolver::kCholesky : InnerSolver::kCg,
+                           .cg_steps = kCgStepsPerRound * kMostRounds,
+                           .cg_tolerance = kConverged});
+  }
+  backend.read_rows(*target, {0, histories.rows}, users);
   return users;
 }
 

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <span>
 #include <string>
 #include <string_view>
@@ -17,6 +18,8 @@ class MappedFile {
   MappedFile() = default;
   /// Throws Error{kIo} naming the path. An empty file maps to an empty span.
   explicit MappedFile(const std::filesystem::path& path);
+  /// Of no file: memory of the process, as `fill` leaves it.
+  [[nodiscard]] static MappedFile in_memory(std::size_t size, const std::function<void(std::span<std::byte>)>& fill);
   ~MappedFile();
   MappedFile(MappedFile&& other) noexcept;
   MappedFile& operator=(MappedFile&& other) noexcept;
@@ -93,6 +96,10 @@ class PlacedFile {
   PlacedFile(PlacedFile&& other) noexcept;
   PlacedFile& operator=(PlacedFile&&) = delete;
   void write_at(std::uint64_t offset, std::span<const std::byte> bytes) const;
+  /// Has the disk begin with what is written. A wish.
+  void begin_storing() const noexcept;
+  /// Until what is written is durable.
+  void sync() const;
   /// fsync and close.
   void finish();
 

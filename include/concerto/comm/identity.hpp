@@ -1,5 +1,5 @@
 // Who a process of a job is, as its certificate says: concerto://JOB/launcher/I, concerto://JOB/rank/R/INCARNATION,
-// concerto://JOB/operator/I.
+// concerto://JOB/operator/I, concerto://JOB/reader/I. What each may do is in roles.hpp.
 #pragma once
 
 #include <cstdint>
@@ -12,7 +12,7 @@
 
 namespace concerto {
 
-enum class Role : std::uint8_t { kLauncher, kRank, kOperator };
+enum class Role : std::uint8_t { kLauncher, kRank, kOperator, kReader };
 
 struct Identity {
   std::string job;  ///< letters, digits, '-' and '_', 1 to 64 of them
@@ -32,8 +32,7 @@ struct Identity {
 /// Followed by a URI, the key of the store by which a certificate is asked for (renewal.hpp).
 inline constexpr std::string_view kCertificateRequests = "certificates/requests/";
 
-/// May this process write the key? A launcher writes any. A rank writes under "ranks/R/" and "details/R/", and asks for
-/// its own certificate; ranks and operators write what run_keys.hpp gives them. Everybody of the job may read.
+/// May this process write the key, by the tables of roles.hpp?
 [[nodiscard]] bool may_write(const Identity& who, std::string_view key);
 
 /// What a process shows others: PEM texts. The key never leaves memory or a file that only its user can read.

@@ -19,12 +19,14 @@
 #include <map>
 #include <memory>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
+#include "concerto/comm/audit_event.hpp"
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/control_file.hpp"
 #include "concerto/comm/trust.hpp"
@@ -93,9 +95,11 @@ struct JoinShape {
                                                         const JoinShape& other);
 
 enum class JoinPurpose : std::uint8_t {
-  kFounder,   ///< a launcher of the start
-  kLate,      ///< a launcher after it, which asks for its own certificate alone
-  kOperator,  ///< likewise `concerto job`
+  kFounder,          ///< a launcher of the start
+  kLate,             ///< a launcher after it, which asks for its own certificate alone
+  kOperator,         ///< likewise `concerto job`, as operator 0
+  kGrantedOperator,  ///< likewise one of the number `node`, for `life_s`, as the job's owner asks
+  kGrantedReader,
 };
 /// From here on a late launcher draws the index in its certificate. Its number in the job is allotted in the store.
 inline constexpr std::uint32_t kFirstLateIndex = std::uint32_t{1} << 31U;
@@ -107,6 +111,7 @@ struct JoinRequest {
   JoinShape shape;
   std::vector<std::string> requests;  ///< PKCS #10, DER: the launcher's, then one for each rank
   JoinPurpose purpose{};
+  std::uint32_t life_s = 0;  ///< of what is granted
 };
 struct JoinGrant {
   std::string authority;                  ///< PEM
@@ -125,6 +130,14 @@ class JoinDesk {
   /// Before the first stranger: lets operators with this secret in, and one launcher for each late token made with it.
   /// Where `is_token_lasting`, the desk's own token lets late launchers in too, at any time.
   void stay_open(std::string control_secret, bool is_token_lasting);
+  /// What hears of decisions, on the network's thread; each may be empty.
+  struct Observers {
+    AuditSink audit{};
+    std::function<void(const Identity&, WallTime until)> on_granted{};
+    std::function<bool()> is_token_revoked{};  ///< then the desk's own token lets no late launcher in
+  };
+  /// Before the first stranger.
+  void observe(Observers observers) { observers_ = std::move(observers); }
   /// kRefused: the secret is not this job's, the token has expired, the launcher is none that may join or has joined
   /// already with other keys, a request is none. kConflict: another number of launchers or ranks.
   /// kUnreachable: the job is ending, and its next try may soon be at this address.
@@ -137,6 +150,7 @@ class JoinDesk {
   void serve(Channel& channel, const Message& message);
   [[nodiscard]] Result<JoinGrant> admit_founder(const JoinRequest& request, std::int64_t now_s);
   [[nodiscard]] Result<JoinGrant> admit_late(const JoinRequest& request, std::int64_t now_s);
+  [[nodiscard]] Result<JoinGrant> admit_granted(const JoinRequest& request, WallTime now);
   [[nodiscard]] Result<JoinGrant> certify(const JoinRequest& request) const;
 
   const JobAuthority& authority_;
@@ -149,6 +163,8 @@ class JoinDesk {
   std::string control_secret_;
   bool is_token_lasting_ = false;
   std::map<std::string, std::vector<std::string>> spent_;  ///< secrets of late tokens, with their requests
+  std::set<std::string> granted_;                          ///< URIs
+  Observers observers_;
 };
 
 /// What a launcher has once it has joined.
@@ -170,6 +186,8 @@ class JoinApplicant {
   JoinApplicant(std::uint32_t node, const JoinShape& shape);
   /// For kLate or kOperator: makes one key, whose credentials will be JoinedCredentials::launcher.
   explicit JoinApplicant(JoinPurpose purpose);
+  /// Likewise for an operator or a reader with a drawn number, whose certificate is good for `life`.
+  JoinApplicant(Role role, std::chrono::seconds life);
   ~JoinApplicant();
   /// As join().
   [[nodiscard]] Result<JoinedCredentials> ask(const JoinToken& token, std::chrono::milliseconds limit) const;

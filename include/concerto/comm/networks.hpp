@@ -3,16 +3,26 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
+#include <string>
 
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/identity.hpp"
 #include "concerto/comm/keyring.hpp"
+#include "concerto/comm/roles.hpp"
 
 namespace concerto {
 
 /// What a process that has no certificate, and asks for one, meets: the events of its channel, whose peer is nobody.
 /// Such a channel takes little and is cut off after the time of a handshake. On the network's thread.
 using StrangerHandler = std::function<ChannelEvents(std::shared_ptr<Channel>)>;
+
+/// Whom the listeners of a network send away, beside those whose certificate is not good.
+struct NetworkGuard {
+  std::optional<Privilege> purpose{};  ///< roles that may not do it
+  /// Hears why somebody was sent away, with their address; on the network's thread.
+  std::function<void(const std::string&)> on_refusal{};
+};
 
 /// TLS 1.3 over TCP, certificates checked on both sides against the job's authority and no other; who a peer is stands
 /// in its certificate, and a peer of another job is refused. One thread. Error{kBadInput} for credentials that are
@@ -23,7 +33,7 @@ using StrangerHandler = std::function<ChannelEvents(std::shared_ptr<Channel>)>;
 /// The same with credentials that change.
 [[nodiscard]] std::unique_ptr<Network> make_keyring_network(const std::shared_ptr<const Keyring>& keyring,
                                                             const NetworkLimits& limits = {},
-                                                            StrangerHandler on_stranger = {});
+                                                            StrangerHandler on_stranger = {}, NetworkGuard guard = {});
 
 /// The same over TCP alone: nothing is encrypted, each side says who it is and is believed. For fabrics that are
 /// trusted, and only where the configuration says so.

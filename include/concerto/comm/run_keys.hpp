@@ -73,4 +73,24 @@ inline constexpr std::string_view kRequests = "run/requests/";
   return std::string(kRequests).append(name);
 }
 
+/// Then a name_in_keys (roles.hpp); also by the first launcher. Holds the reason.
+inline constexpr std::string_view kRevoked = "run/revoked/";
+
+// -- for readers --
+/// Then a name_in_keys: ranks are to listen. With etcd it holds the fingerprint of the reader's own authority.
+inline constexpr std::string_view kReaders = "run/readers/";
+/// "replicas/RANK/LIFE" holds where that life listens for them, and with etcd after a space its authority for that.
+inline constexpr std::string_view kReplicas = "replicas/";
+/// Then a name_in_keys, by the first launcher: until when its certificate is good, in seconds since 1970.
+inline constexpr std::string_view kGranted = "granted/";
+
+// -- for the audit log --
+/// Its absolute path on the machine of rank 0.
+inline constexpr std::string_view kAuditLog = "run/ranks/0/audit-log";
+/// Then the reporter's name_in_keys, a slash and any name; holds "KIND WHAT". Erased when it is logged.
+inline constexpr std::string_view kAuditEvents = "audit/events/";
+/// By the first launcher: encode_audit_head of the newest record, or why it does not write the log.
+inline constexpr std::string_view kAuditHead = "audit/head";
+inline constexpr std::string_view kAuditFailure = "audit/failure";
+
 }  // namespace concerto::run_keys

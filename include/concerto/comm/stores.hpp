@@ -10,6 +10,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/comm/audit_event.hpp"
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/identity.hpp"
 #include "concerto/comm/job_environment.hpp"
@@ -40,7 +41,7 @@ struct StoreServerLimits {
 };
 
 /// The embedded store's server: serves from its construction to its destruction, on threads of its own and of the
-/// network. A rank may write only what may_write (identity.hpp) allows, and use only leases that it was granted itself;
+/// network. Clients may do what roles.hpp allows, and use only leases that they were granted themselves;
 /// launchers may use all leases. A lock `name` is taken by whoever may write "locks/NAME". Contents end with it: the
 /// clients of a server that another replaces at the same address fail with kLost.
 class StoreServer {
@@ -51,10 +52,11 @@ class StoreServer {
 };
 
 /// Serves the processes of `job` at `address` ("HOST:PORT"; port 0: any). `network` outlives the server. Error{kIo}
-/// where it cannot be listened at.
+/// where it cannot be listened at. `audit` hears of refusals, and of what operators read and write.
 [[nodiscard]] std::unique_ptr<StoreServer> make_embedded_store_server(Network& network, const std::string& address,
                                                                       const std::string& job,
-                                                                      const StoreServerLimits& limits = {});
+                                                                      const StoreServerLimits& limits = {},
+                                                                      AuditSink audit = {});
 
 /// A client of the server at `address`, which has to show that it is `server`. Connects with the first call, and anew
 /// whenever the connection was lost; `network` outlives the client, its watches and its locks.

@@ -34,6 +34,9 @@ struct Validity {
 /// Of the first certificate in a PEM text. Error{kBadInput} naming `where` where there is none.
 [[nodiscard]] Validity validity_of(const std::string& pem, const std::string& where);
 
+/// Whom the certificate names. Error{kBadInput} where that is no process of a job.
+[[nodiscard]] Identity holder_of(const Credentials& credentials);
+
 /// An authority that lives in the memory of the first launcher, or with etcd of each rank, and ends with it: ECDSA
 /// P-256. Its key is never written.
 class JobAuthority {
@@ -50,14 +53,16 @@ class JobAuthority {
   /// Error{kBadInput} for an identity of another job.
   [[nodiscard]] Credentials issue(const Identity& identity) const;
   /// The same certificate (PEM) for the key of a request (PKCS #10, DER) of which nothing else is looked at. kCorrupt
-  /// for bytes that are no request or one not signed by its own key; kRefused for a key that is not on P-256.
-  [[nodiscard]] Result<std::string> sign(std::string_view request, const Identity& identity) const;
+  /// for bytes that are no request or one not signed by its own key; kRefused for a key that is not on P-256. A `life`
+  /// of 0 is the authority's usual one.
+  [[nodiscard]] Result<std::string> sign(std::string_view request, const Identity& identity,
+                                         std::chrono::seconds life = {}) const;
   /// The authority's own certificate, PEM, and the SHA-256 of it in lower-case hexadecimal digits.
   [[nodiscard]] const std::string& certificate() const noexcept;
   [[nodiscard]] std::string fingerprint() const;
 
  private:
-  [[nodiscard]] std::string certify(evp_pkey_st& key, const Identity& identity) const;
+  [[nodiscard]] std::string certify(evp_pkey_st& key, const Identity& identity, std::chrono::seconds life) const;
   struct State;
   std::unique_ptr<State> state_;
 };

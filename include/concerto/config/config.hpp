@@ -155,6 +155,8 @@ struct SecurityConfig {
   std::string certificate;
   std::string private_key;
   std::string credentials;
+  std::string at_rest_key{};  ///< its source (base/at_rest_key.hpp); empty: that of the environment, or plain files
+  std::string audit_log{};    ///< a file; empty: none
 };
 
 struct EvaluateConfig {
@@ -222,7 +224,7 @@ enum class ConfigUse {
 /// text, `a,b` is a list where the key takes one; nothing after `=` puts the key back to its default). Relative paths
 /// in the file are relative to the working directory. Validates: every problem is Error{kBadInput} naming file and line
 /// (or the override) and, for an unknown key, the nearest known one. What the design names and this version does not
-/// serve yet (block_rows, audit_log) is Error{kUnsupported}. Defaults that depend
+/// serve yet (block_rows) is Error{kUnsupported}. Defaults that depend
 /// on other keys are filled in as by resolve_defaults.
 [[nodiscard]] Config load_config(const std::filesystem::path& file, const std::vector<std::string>& overrides,
                                  ConfigUse use = ConfigUse::kTraining);

@@ -9,6 +9,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/check.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/base/thread_pool.hpp"
@@ -94,8 +95,9 @@ class Dataset {
 
   /// Writes the prepared form: a directory with a header (format version, shapes, lengths of files, and checksums of
   /// the pieces that are read alone), the id maps and both orientations as raw little-endian arrays. Atomic.
-  /// `held_out`, if given, goes along as the test part. Of whole data only.
-  void write(const std::filesystem::path& directory, const HeldOut* held_out, const MergeFacts& merging) const;
+  /// `held_out`, if given, goes along as the test part. Of whole data only. With a `key` all files are encrypted.
+  void write(const std::filesystem::path& directory, const HeldOut* held_out, const MergeFacts& merging,
+             const SharedKey& key = {}) const;
   /// Maps a prepared directory and verifies all of it: lengths, checksums, and that every row is what `CompressedRows`
   /// says. Error{kCorrupt} naming the file on any damage, Error{kUnsupported} on the format of another version.
   struct Prepared;
@@ -105,7 +107,7 @@ class Dataset {
   struct Opened;
   [[nodiscard]] static Opened open(const std::filesystem::path& directory, ThreadPool& pool);
   /// Error{kBadInput} where `write` would refuse to write: before anything is read.
-  static void check_target(const std::filesystem::path& directory);
+  static void check_target(const std::filesystem::path& directory, const SharedKey& key = {});
   /// Is this a directory that `write` made (has it a header file)?
   [[nodiscard]] static bool is_prepared(const std::filesystem::path& path);
 

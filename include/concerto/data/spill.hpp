@@ -24,6 +24,7 @@ struct SpillOptions {
   std::uint64_t memory_bytes = 0;  ///< that the work may take, beyond what the process holds before
   EntryIndex batch_entries = 0;    ///< worked on at a time; 0: as suits memory and data. No effect on results.
   std::stop_token stop;            ///< looked at for each batch: Error{kCancelled}
+  SharedKey key{};                 ///< of the directory; with one, spilled entries are encrypted too
 };
 
 /// What cannot be spilled does not fit. The message names it: "about 5000 users and items".

@@ -16,6 +16,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/at_rest_key.hpp"
 #include "concerto/data/id_map.hpp"
 #include "concerto/data/pair_sample.hpp"
 #include "concerto/model/factors.hpp"
@@ -37,7 +38,11 @@ struct Model {
   std::string trained_json;                ///< when, by what and from what it was trained; "{}" if unknown
   std::vector<std::uint32_t> item_counts;  ///< training entries of each item, by row; empty: unknown
   PairSample trained_pairs;                ///< empty: unknown
+  SharedKey key{};  ///< that it was read with, and that it is written with (base/stored_file.hpp); null: plain files
 };
+
+/// Error{kBadInput} where there is no `key` and the model at `path`, or its current version, is encrypted.
+void require_key_to_follow(const std::filesystem::path& path, const SharedKey& key);
 
 /// Error{kBadInput} unless a model may be written to `path`: nothing is there, an empty directory, or a model directory
 /// into which nobody has put anything else. Never a directory of versions, or one of them.

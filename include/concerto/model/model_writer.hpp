@@ -13,6 +13,7 @@
 
 #include "concerto/base/file.hpp"
 #include "concerto/base/ids.hpp"
+#include "concerto/base/stored_file.hpp"
 #include "concerto/model/factors.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
@@ -54,7 +55,7 @@ class ModelRowFiles {
  public:
   enum class Open : std::uint8_t { kMake, kExisting };
   /// Makes them, of full length, or opens those that another process made. Error{kIo}.
-  ModelRowFiles(const std::filesystem::path& folder, const ModelShape& shape, Open open);
+  ModelRowFiles(const std::filesystem::path& folder, const ModelShape& shape, Open open, const SharedKey& key = {});
 
   /// Writes rows of one side, whole chunks, and puts their checksums into their places. Error{kBadInput} naming the
   /// file where a factor or bias is not finite; Error{kIo}. A buffer of one chunk.
@@ -64,11 +65,11 @@ class ModelRowFiles {
 
  private:
   struct SideFiles {
-    PlacedFile factors;
-    std::vector<PlacedFile> biases;  ///< one, or none
+    StoredPlaces factors;
+    std::vector<StoredPlaces> biases;  ///< one, or none
   };
   [[nodiscard]] static SideFiles open_side(const std::filesystem::path& folder, const ModelShape& shape, Side side,
-                                           Open open);
+                                           Open open, const SharedKey& key);
   ModelShape shape_;
   SideFiles users_;
   SideFiles items_;

@@ -14,6 +14,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <optional>
@@ -22,6 +23,7 @@
 #include <string>
 #include <vector>
 
+#include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/folder.hpp"
 #include "concerto/base/ids.hpp"
 #include "concerto/base/log.hpp"
@@ -42,6 +44,8 @@ class SnapshotPart {
   void add(SnapshotBlock block, std::uint32_t width, const float* first, std::size_t stride);
   [[nodiscard]] std::span<const Rows> blocks() const noexcept { return blocks_; }
 
+  SharedKey key{};  ///< under which it is written; null: plain
+
  private:
   std::vector<Rows> blocks_;
 };
@@ -55,15 +59,21 @@ class SnapshotPart {
   return run_in_term(one, 0) == run_in_term(other, 0);
 }
 
+struct SnapshotFinishing {
+  SharedKey key{};                                     ///< that of the parts
+  std::function<void(const Snapshot&)> on_finished{};  ///< on the thread that has put one in place; may be empty
+};
+
 /// A folder of snapshots in the hands of one run, as long as this lives. From one thread at a time.
 class SnapshotFolder {
  public:
   /// Makes and locks the folder, and clears what killed runs have left. The newest `keep` snapshots stay, whichever run
   /// took them. Error{kBadInput} where another run uses it or it is no folder; Error{kIo}.
-  SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log);
+  SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, SnapshotFinishing finishing = {});
   /// Takes the folder over for a later term of a run. Holders and writers of earlier terms, be they alive or frozen,
   /// finish nothing from now on. The errors above; Error{kIo} also where a still later term has it.
-  SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run);
+  SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run,
+                 SnapshotFinishing finishing = {});
   /// Removes what is unfinished.
   ~SnapshotFolder();
   SnapshotFolder(const SnapshotFolder&) = delete;
@@ -91,6 +101,7 @@ class SnapshotFolder {
   std::filesystem::path path_;
   std::uint32_t keep_;
   Log log_;
+  SnapshotFinishing finishing_;
   FolderLock lock_;
   std::uint64_t run_;
   std::set<std::string> verified_;  ///< names of earlier runs' snapshots that were found whole

@@ -61,6 +61,8 @@ class RunRecords {
   [[nodiscard]] const std::optional<OperatorRequest>& level_request() const noexcept { return level_request_; }
   /// Of any key but a roster's; nullptr where there is none. Valid until the next take().
   [[nodiscard]] const std::string* value(std::string_view key) const;
+  /// Likewise all that begin with `prefix`, by the rest of their names.
+  [[nodiscard]] std::map<std::string, std::string> values_under(std::string_view prefix) const;
   /// The latest life of `rank` that has been a member; 0: none.
   [[nodiscard]] Incarnation latest_life(Rank rank) const;
 

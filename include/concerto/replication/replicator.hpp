@@ -203,6 +203,8 @@ class Replicator {
   [[nodiscard]] std::size_t turn_length(std::span<const BlockId> blocks) const noexcept;
   /// The newest version that the peer's life has said it holds.
   [[nodiscard]] Version acknowledged(Rank peer, BlockId block) const noexcept;
+  /// Of a block that this rank owns, and a version of its term: can the loss of one rank no longer take it back?
+  [[nodiscard]] bool is_stable(BlockId block, const Version& version) const noexcept;
   [[nodiscard]] bool is_at_work(BlockId block) const noexcept;
   [[nodiscard]] bool is_taking_over(BlockId block) const noexcept;
   /// It is being taken over, all members have answered, and none has a copy that its last owner kept up to date.

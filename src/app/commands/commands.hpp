@@ -14,6 +14,9 @@
 
 namespace concerto {
 
+/// A word for --set, whatever characters the text has.
+[[nodiscard]] std::string text_override(const std::string& key, const std::string& text);
+
 struct TrainArguments {
   std::string config;
   std::vector<std::string> overrides;
@@ -159,6 +162,7 @@ struct PrepareArguments {
   bool keep_times = false;
   std::string out;
   ComputeConfig compute;
+  std::string at_rest_key;  ///< its source
 };
 void run_prepare(const PrepareArguments& arguments, Console& console);
 

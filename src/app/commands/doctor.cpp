@@ -3,6 +3,7 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/comm/stores.hpp"
@@ -73,6 +74,7 @@ int run_doctor(const DoctorArguments& arguments, Console& console) {
   expected.has_config = !arguments.config.empty();
   expected.config = expected.has_config ? load_config(arguments.config, arguments.overrides)
                                         : parse_config("", "no configuration", arguments.overrides, ConfigUse::kAny);
+  const SharedKey key = AtRestKey::read(expected.config.security.at_rest_key);  // held for what is read
   expected.ranks = job ? job->world_size : 1;
   Facts mine = doctor::gather(expected.config, expected.has_config, job);
   look_at_files(expected.config, job, mine);

@@ -23,7 +23,9 @@ void run_export(const ExportArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
   require_output_parent(arguments.out, "--out");
   require_apart({"--out", arguments.out}, {{"MODEL", arguments.model}});
-  export_model(open_model(arguments.model, "MODEL", 1), format, arguments.out);
+  const Model model = open_model(arguments.model, "MODEL", 1);
+  export_model(model, format, arguments.out);
+  if (model.key) console.log.warn(arguments.out + " is for other programs, and NOT encrypted as the model is");
   console.out << "exported to " << arguments.out << std::endl;
 }
 

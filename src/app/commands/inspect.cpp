@@ -4,6 +4,7 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
@@ -60,6 +61,7 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
   }
   print_row(out, "model", path);
   if (!tag.empty()) print_row(out, "version", tag);
+  if (model.key) print_row(out, "encrypted", "with the key " + checksum_text(model.key->id()));
   print_row(out, "users", id_text(model.user_ids));
   print_row(out, "items", id_text(model.item_ids));
   print_row(out, "rank", std::to_string(model.users.rank()));

@@ -1,8 +1,11 @@
 // `concerto job`: checks its words, finds the job, and asks it.
 #include "app/commands/job.hpp"
 
+#include <algorithm>
 #include <charconv>
 #include <chrono>
+#include <cmath>
+#include <limits>
 #include <optional>
 #include <system_error>
 
@@ -12,9 +15,12 @@
 #include "concerto/comm/control_file.hpp"
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/stores.hpp"
+#include "concerto/config/config.hpp"
 
+#include "app/commands/job_access.hpp"
 #include "app/commands/job_status.hpp"
 #include "app/signals.hpp"
+#include "runtime/cluster/audit_trail.hpp"
 #include "runtime/cluster/job_client.hpp"
 #include "runtime/dial_position.hpp"
 #include "runtime/metrics/level_words.hpp"
@@ -29,7 +35,9 @@ namespace {
 /// Empty where the control file says it. `operand` names the word that must follow, if any.
 std::string named_job(const JobArguments& arguments, const std::string& operand = {}) {
   const std::size_t operands = operand.empty() ? 0 : 1;
-  if (arguments.words.size() == operands && !arguments.control_file.empty()) return {};
+  if (arguments.words.size() == operands &&
+      (!arguments.place.control_file.empty() || !arguments.place.access_file.empty()))
+    return {};
   if (arguments.words.size() != operands + 1) {
     refuse_job_words(fmt::format("{} takes the NAME of a job{}; concerto job list shows the names", arguments.action,
                                  operand.empty() ? "" : " and a " + operand));
@@ -41,18 +49,8 @@ std::string named_job(const JobArguments& arguments, const std::string& operand 
   return name;
 }
 
-JobClient reach_job(const JobArguments& arguments, const std::string& name) {
-  if (arguments.rendezvous.empty()) return JobClient(find_control_file(name, arguments.control_file));
-  if (!arguments.rendezvous.starts_with("etcd://") || !is_store_address(arguments.rendezvous)) {
-    throw Error(ErrorCode::kBadInput,
-                "must be etcd://HOST:PORT[,HOST:PORT...]; a job without etcd is reached by its name or --control-file",
-                "--rendezvous");
-  }
-  return JobClient(etcd_config(arguments.rendezvous, name, arguments.store_files, arguments.is_trusted_fabric));
-}
-
 void list_jobs(const JobArguments& arguments, Console& console) {
-  if (!arguments.words.empty() || !arguments.rendezvous.empty() || !arguments.control_file.empty()) {
+  if (!arguments.words.empty() || arguments.place.is_given()) {
     refuse_job_words("list takes no NAME, --control-file or --rendezvous; status does");
   }
   std::vector<FoundJob> jobs = list_control_files();
@@ -61,23 +59,29 @@ void list_jobs(const JobArguments& arguments, Console& console) {
 }
 
 void show_job(const JobArguments& arguments, Console& console) {
-  const JobClient client = reach_job(arguments, named_job(arguments));
+  const JobClient client = reach_job(arguments.place, named_job(arguments));
+  client.audit("read", "the status");
   JobStatus status{client.job(), client.rosters()};
+  status.audit = audit_head_in(client.store());
   if (!status.rosters.empty()) status.members = client.members(status.rosters.back());
   console.out << (arguments.is_json ? job_status_json(status) : job_status_text(status));
 }
 
 void print_job_token(const JobArguments& arguments, Console& console) {
   const std::string name = named_job(arguments);
-  (void)reach_job(arguments, name);  // no token of a job that is over
-  if (!arguments.rendezvous.empty()) {
+  const std::chrono::seconds life = arguments.life(std::chrono::hours(1));
+  if (!arguments.place.access_file.empty())
+    refuse_job_words("only the job's owner lets launchers in, who has its control file");
+  (void)reach_job(arguments.place, name);  // no token of a job that is over
+  if (!arguments.place.rendezvous.empty()) {
     console.err << fmt::format(
         "concerto: with etcd no token is needed: concerto-launch --join --job {} --rendezvous {} ...\n", name,
-        arguments.rendezvous);
+        arguments.place.rendezvous);
     return;
   }
-  const auto expires = std::chrono::system_clock::now() + std::chrono::seconds(arguments.token_life_s);
-  console.out << format_join_token(make_late_token(find_control_file(name, arguments.control_file).contact, expires))
+  const auto expires = std::chrono::system_clock::now() + life;
+  console.out << format_join_token(
+                     make_late_token(find_control_file(name, arguments.place.control_file).contact, expires))
               << '\n';
 }
 
@@ -88,7 +92,7 @@ void ask_job(const JobArguments& arguments, const std::string& name, const WordR
   StopSignals signals(console.err);
   signals.leaves("the job goes on");
   signals.cuts_short("signal: stopped before the job was asked");
-  const JobClient client = reach_job(arguments, name);
+  const JobClient client = reach_job(arguments.place, name);
   const std::string place = "job " + client.job();
   const std::vector<Roster> rosters = client.rosters();
   if (rosters.empty())
@@ -154,11 +158,41 @@ void ask_for_level(const JobArguments& arguments, Console& console) {
 
 }  // namespace
 
+EtcdConfig etcd_of(const JobPlace& place, const std::string& name) {
+  if (!place.rendezvous.starts_with("etcd://") || !is_store_address(place.rendezvous)) {
+    throw Error(ErrorCode::kBadInput,
+                "must be etcd://HOST:PORT[,HOST:PORT...]; a job without etcd is reached by its name or --control-file",
+                "--rendezvous");
+  }
+  return etcd_config(place.rendezvous, name, place.store_files, place.is_trusted_fabric);
+}
+
+JobClient reach_job(const JobPlace& place, const std::string& name) {
+  if (!place.rendezvous.empty()) return JobClient(etcd_of(place, name));
+  if (place.access_file.empty()) return JobClient(find_control_file(name, place.control_file));
+  const JobAccess access = read_access_file(place.access_file);
+  if (const std::string job = holder_of(access.credentials).job; !name.empty() && job != name) {
+    throw Error(ErrorCode::kBadInput, fmt::format("is of job {}, not {}", job, name), place.access_file);
+  }
+  return JobClient(access);
+}
+
+std::chrono::seconds JobArguments::life(std::chrono::seconds otherwise) const {
+  if (expires.empty()) return otherwise;
+  const bool is_count = expires.find_first_not_of("0123456789") == std::string::npos;
+  const double seconds = parse_duration(is_count ? expires + "s" : expires, "--expires");
+  return std::chrono::seconds(
+      std::llround(std::clamp<double>(seconds, 1.0, std::numeric_limits<std::uint32_t>::max())));
+}
+
 void run_job_action(const JobArguments& arguments, Console& console) {
   const std::string& action = arguments.action;
   if (arguments.is_json && action != "list" && action != "status") refuse_job_words("--json goes with list and status");
   if ((arguments.table || arguments.max_lag) && action != "level")
     refuse_job_words("--table and --max-lag go with level");
+  if (!arguments.out.empty() && action != "grant" && action != "init")
+    refuse_job_words("--out goes with grant and init");
+  if (arguments.applies && action != "init") refuse_job_words("--apply goes with init");
   if (action == "list") {
     list_jobs(arguments, console);
   } else if (action == "status") {
@@ -171,9 +205,19 @@ void run_job_action(const JobArguments& arguments, Console& console) {
     ask_rank_to_leave(arguments, console);
   } else if (action == "rollback") {
     ask_for_rollback(arguments, console);
+  } else if (action == "grant") {
+    grant_role(arguments, named_job(arguments, "ROLE"), console);
+  } else if (action == "access") {
+    list_access(arguments, named_job(arguments), console);
+  } else if (action == "revoke") {
+    revoke_access(arguments, named_job(arguments, "ROLE/NUMBER"), console);
+  } else if (action == "init") {
+    if (arguments.words.empty()) refuse_job_words("init takes the NAME of a job");
+    init_etcd(arguments, named_job(arguments), console);
   } else {
-    refuse_job_words(
-        fmt::format("job has no action {}; there are list, status, token, leave, rollback, level", action));
+    refuse_job_words(fmt::format(
+        "job has no action {}; there are list, status, token, leave, rollback, level, grant, access, revoke, init",
+        action));
   }
 }
 

@@ -111,9 +111,10 @@ std::string job_status_text(const JobStatus& status) {
 std::string job_status_json(const JobStatus& status) {
   const std::string_view stage = status.rosters.empty() ? "launched" : to_string(status.rosters.back().stage);
   const std::optional<JobDial> dial = dial_of_job(status);
-  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}{}}})", status.job, stage,
+  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}{}{}}})", status.job, stage,
                      job_array(status.members, job_member_json), job_array(status.rosters, job_change_json),
-                     dial ? R"(,"replication":)" + job_dial_json(*dial) : "") +
+                     dial ? R"(,"replication":)" + job_dial_json(*dial) : "",
+                     status.audit ? R"(,"audit":)" + encode_audit_head(*status.audit) : "") +
          '\n';
 }
 

@@ -15,6 +15,7 @@ struct JobStatus {
   std::string job;
   std::vector<Roster> rosters;          ///< none until ranks have met
   std::vector<MemberStatus> members{};  ///< of the last
+  std::optional<AuditHead> audit{};
 };
 
 [[nodiscard]] std::string job_status_text(const JobStatus& status);

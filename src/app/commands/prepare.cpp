@@ -22,7 +22,8 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   if (!arguments.data.test.empty()) require_data(arguments.data.test, "--test");
   require_output_parent(arguments.out, "--out");
   require_apart({"--out", arguments.out}, {{"DATA", arguments.data.train}, {"--test", arguments.data.test}});
-  Dataset::check_target(arguments.out);
+  const SharedKey key = AtRestKey::held_or_read(arguments.at_rest_key);
+  Dataset::check_target(arguments.out, key);
   if (Dataset::is_prepared(arguments.data.train)) {
     throw Error(ErrorCode::kBadInput, "is prepared already", arguments.data.train);
   }
@@ -33,7 +34,7 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};
   const auto on_last_step = [&signals] { signals.leaves("the directory is written to its end"); };
   const PreparedSizes sizes =
-      prepare({arguments.data, rules, budget, arguments.out, signals.token(), on_last_step}, pool, console.log);
+      prepare({arguments.data, rules, budget, arguments.out, signals.token(), on_last_step, key}, pool, console.log);
   console.out << fmt::format("prepared {} users, {} items, {} entries{} in {}\n", sizes.users, sizes.items,
                              sizes.entries, sizes.held_out > 0 ? fmt::format(", {} held out", sizes.held_out) : "",
                              arguments.out)

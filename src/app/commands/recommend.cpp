@@ -152,15 +152,6 @@ void write_popular(const PopularItems& popular, const Model& model, const Querie
   }
 }
 
-/// Entries of `path` in the rows of `users`, whatever their values: what was met is not recommended again.
-HeldOut seen_entries(const std::string& path, const IdMap& users, const Model& model, FileRules rules,
-                     ThreadPool& pool) {
-  rules.reading.need_values = false;
-  rules.building.min_value.reset();
-  rules.building.by_time = false;
-  return load_into_rows(path, users, model.item_ids, rules, PreparedPart::kTraining, pool);
-}
-
 void log_left_out(std::size_t count, bool has_fallback, const Log& log) {
   if (count == 0) return;
   const std::string who = fmt::format("{} users have no entries that the model can use", count);

@@ -16,6 +16,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/thread_pool.hpp"
+#include "concerto/comm/audit_log.hpp"
 #include "concerto/model/snapshot.hpp"
 
 #include "app/output/summary.hpp"
@@ -54,6 +55,7 @@ std::vector<SeenSnapshot> look_at_snapshots(const SnapshotArguments& arguments, 
       seen.snapshot = read_snapshot(entry.path);
       if (pool != nullptr) load_snapshot(*seen.snapshot, {}, *pool);
     } catch (const Error& error) {
+      if (error.code() == ErrorCode::kBadInput) throw;  // its key is missing
       std::error_code unknown;
       if (!std::filesystem::exists(entry.path, unknown) && !unknown) continue;
       seen.damage = error.what();
@@ -213,7 +215,12 @@ int run_snapshot_rollback(const SnapshotArguments& arguments, Console& console) 
   if (arguments.name.empty()) throw Error(ErrorCode::kBadInput, "is empty; `concerto snapshot list` has names", "NAME");
   const std::string name = chosen_snapshots(arguments).front().name;
   ThreadPool pool;
+  std::optional<AuditLog> audit;
+  if (!arguments.audit_log.empty())
+    audit.emplace(arguments.audit_log, "snapshot rollback", arguments.folder, console.log);
   std::vector<std::string> set_aside = roll_back_snapshots(arguments.folder, name, pool);
+  if (audit)
+    audit->add({"rollback", "snapshot rollback", fmt::format("{} is rolled back to {}", arguments.folder, name)});
   if (arguments.is_json) {
     std::ranges::transform(set_aside, set_aside.begin(), json_quote);
     console.out << fmt::format(R"({{"resume":"{}","set_aside":[{}]}})", name, fmt::join(set_aside, ",")) << '\n';

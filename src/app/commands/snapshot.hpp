@@ -11,6 +11,7 @@ struct SnapshotArguments {
   std::string folder;
   std::string name;  ///< of a snapshot, or its number
   bool is_json = false;
+  std::string audit_log{};  ///< rollback
 };
 [[nodiscard]] int run_snapshot_list(const SnapshotArguments& arguments, Console& console);
 /// Without a name: the one that `list` marks.

@@ -49,20 +49,20 @@ void warn_of_no_place_beside(const std::string& model, const Log& log) {
                        partial.string(), partial.parent_path().string()));
 }
 
-/// `output.report` as an override, whatever characters the path has.
-std::string report_override(const std::string& path) {
-  const bool reads_as_toml = path.find_first_of("\"'[{ \t") == 0;
-  return "output.report=" + (reads_as_toml ? json_quote(path) : path);
-}
-
 }  // namespace
+
+std::string text_override(const std::string& key, const std::string& text) {
+  const bool reads_as_toml = text.find_first_of("\"'[{ \t") == 0;
+  return key + "=" + (reads_as_toml ? json_quote(text) : text);
+}
 
 int run_train(const TrainArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   std::vector<std::string> overrides = arguments.overrides;
-  if (!arguments.report.empty()) overrides.push_back(report_override(arguments.report));
+  if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
   Config config = load_config(arguments.config, overrides);
+  const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for all that the run reads and writes
   const std::optional<JobEnvironment> job = job_of_this_process();
   const bool joins = job && job->joins;
   if (!joins) begin_without_warm_start(config, console.log);
@@ -71,6 +71,11 @@ int run_train(const TrainArguments& arguments, Console& console) {
   // What a rank that joins finds at the outputs is the work of its own run.
   const bool is_first = !job || (job->rank == 0 && !joins);
   check_paths(config, arguments.config, is_first);
+  if (is_first) require_key_to_follow(config.output.model, key);
+  if (key && !config.output.versions.empty()) {
+    throw Error(ErrorCode::kUnsupported, "would hold factors in plain files; leave it out where there is a key at rest",
+                "output.versions");
+  }
   if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
   if (is_first) require_own_snapshots(config.output, arguments.resume);
   if (arguments.resume && !config.output.versions.empty()) {

@@ -1,5 +1,6 @@
 // A run of `concerto train` by this process alone: training, perhaps once more on all entries, and the model's fate.
 #include <exception>
+#include <functional>
 #include <optional>
 #include <string>
 #include <utility>
@@ -107,9 +108,14 @@ int train_alone(TrainRun& run) {
   }
   report.data = data_facts(data->train, data->test ? &*data->test : nullptr,
                            data->validation ? &*data->validation : nullptr, data->counts);
+  std::optional<AuditLog> audit_log;
+  if (const std::string& path = config.security.audit_log; !path.empty()) {
+    audit_log.emplace(path, "train", fmt::format("training {} on {}", config.output.model, config.data.train), log);
+  }
+  const AuditSink audit = audit_log ? std::bind_front(&AuditLog::add, &*audit_log) : AuditSink();
   std::optional<RunSnapshots> snapshots;
   if (!config.output.snapshots.empty())
-    snapshots.emplace(config, run.options, data->train, run.resumes, run.engine.pool(), log);
+    snapshots.emplace(config, run.options, data->train, run.resumes, run.engine.pool(), log, 0, audit);
   Trained trained = train_on(run, *data, run.options, kLeavesLastEpoch, snapshots ? &*snapshots : nullptr);
 
   SharedHeldOut test;
@@ -150,6 +156,10 @@ int train_alone(TrainRun& run) {
                                                 run.engine.pool(), log, run.signals.token());
   }
   if (snapshots) report.snapshots = snapshots->finish();
+  if (audit_log) {
+    audit_log->add(event_of_publication(config.output, report.publication));
+    report.audit = audit_log->sync();
+  }
   return report_run(run, trained.result, report);
 }
 

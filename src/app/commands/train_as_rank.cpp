@@ -90,6 +90,10 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const Config& config = run.config;
   require_test_part(config, data.test.is_there());
   const JobStore meeting_place(job, config);
+  if (is_first && !config.security.audit_log.empty()) {
+    begin_audit_log(meeting_place.store(), config.security.audit_log, job.job,
+                    std::chrono::milliseconds(config.cluster.meet_limit_ms));
+  }
   if (job.joins) settle_as_founder_did(run, data.train, meeting_place.store());
   job = with_policy(job, meeting_place.store(), config.cluster);
   require_rank_memory(config, run.options, data.train, run.engine, job.world_size, sharing, job.min_ranks > 0);
@@ -110,7 +114,8 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const std::optional<WarmStart> warm_start = start_from(warm);
   std::optional<RunSnapshots> snapshots;
   if (!config.output.snapshots.empty())
-    snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, job.rank);
+    snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, job.rank,
+                      std::bind_front(&JobStore::audit, &meeting_place));
   RankedTraining training(job, meeting_place,
                           {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr, load_seconds},
                           run.engine.backend(), log, run.signals.token());

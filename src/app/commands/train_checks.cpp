@@ -63,6 +63,12 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   require_apart({"output.report", config.output.report}, inputs);
   require_apart({"output.versions", config.output.versions}, inputs);
   require_apart({"output.snapshots", config.output.snapshots}, inputs);
+  const NamedPath audit_log{"security.audit_log", config.security.audit_log};
+  if (audit_log.path.empty() || !is_first) return;
+  require_file_target(audit_log.path, audit_log.what);
+  require_apart(audit_log, inputs);
+  require_apart({"output.report", config.output.report}, {audit_log});
+  require_apart({"output.model", config.output.model}, {audit_log});
 }
 
 void check_abilities(const Config& config, const TrainOptions& options, bool is_rank, Engine& engine) {

@@ -67,6 +67,11 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
   }
 }
 
+AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication) {
+  if (!is_written(publication.fate, output)) return {"model", "train", "none is written to " + output.model};
+  return {"model", "train", publication.model.string()};
+}
+
 DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
                      const BuildCounts& counts) {
   return {train.lengths(Side::kUsers).rows,

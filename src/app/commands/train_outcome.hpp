@@ -35,4 +35,6 @@ void complete_report(TrainRun& run, const TrainResult& result, TrainReport& repo
 /// The model has its place, or has none: writes the report, says what came out, and returns the exit status.
 [[nodiscard]] int report_run(TrainRun& run, TrainResult& result, TrainReport& report);
 
+[[nodiscard]] AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication);
+
 }  // namespace concerto

@@ -198,6 +198,8 @@ void RankPublisher::write_report() {
   is_settled_ = false;
   report_.replication = training_.replication();
   report_.membership = training_.membership();
+  training_.meeting_place().audit(event_of_publication(run_.config.output, verdict_.publication));
+  report_.audit = training_.meeting_place().audit_head();
   complete_report(run_, training_.result(), report_);
   if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
   if (const std::string& path = run_.config.output.report; !path.empty()) {

@@ -9,6 +9,7 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/data/partition.hpp"
@@ -146,6 +147,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const Clock::time_point begin = Clock::now();
   const SearchBudget budget = parse_budget(arguments.budget);
   const Config config = with_warm_shape(load_config(arguments.config, arguments.overrides));
+  const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for what is read
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
   const Targets targets = targets_of(arguments, config);

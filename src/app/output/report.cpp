@@ -358,6 +358,7 @@ std::string to_json(const TrainReport& report) {
   if (report.replication) json["replication"] = replication_json(*report.replication);
   if (report.membership) json["membership"] = membership_json(*report.membership);
   if (report.snapshots) json["snapshots"] = snapshot_facts_json(*report.snapshots);
+  if (report.audit) json["audit"] = Json::parse(encode_audit_head(*report.audit));
   return text_of(json);
 }
 

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/comm/audit_log.hpp"
 #include "concerto/train/trainer.hpp"
 
 #include "results/publication.hpp"
@@ -67,6 +68,7 @@ struct TrainReport {
   std::optional<ReplicationFacts> replication;  ///< of a run of several ranks
   std::optional<SnapshotFacts> snapshots;       ///< of a run with output.snapshots
   std::optional<MembershipFacts> membership;    ///< of a run of ranks
+  std::optional<AuditHead> audit;               ///< of a run with security.audit_log
 };
 
 /// Sum over epochs, and the median without the first epoch (of the first alone where there is no other).

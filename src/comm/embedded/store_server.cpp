@@ -41,8 +41,8 @@ embedded::MachineLimits machine_limits(const StoreServerLimits& limits) {
 /// Shared by the server, its timer and the callbacks of its channels, which may come late.
 class ServerState {
  public:
-  ServerState(const std::string& job, const StoreServerLimits& limits)
-      : service_(job, embedded::random_token(), machine_limits(limits)) {}
+  ServerState(const std::string& job, const StoreServerLimits& limits, AuditSink audit)
+      : service_(job, embedded::random_token(), machine_limits(limits)), audit_(std::move(audit)) {}
 
   ClientId accept(const std::shared_ptr<Channel>& channel) {
     const std::lock_guard guard(mutex_);
@@ -102,7 +102,11 @@ class ServerState {
       const std::lock_guard guard(mutex_);
       if (is_stopping_) return;
       const StoreTime end_before = service_.next_end().value_or(StoreTime::max());
-      for (const Outgoing& out : body()) send(out);
+      const std::vector<Outgoing> answers = body();
+      for (const AuditEvent& event : service_.take_events()) {
+        if (audit_) audit_(event);
+      }
+      for (const Outgoing& out : answers) send(out);
       for (const ClientId client : to_close_) {
         const auto found = channels_.find(client);
         if (found != channels_.end()) closing.push_back(found->second);
@@ -121,6 +125,7 @@ class ServerState {
   std::mutex mutex_;
   std::condition_variable changed_;
   embedded::StoreService service_;
+  AuditSink audit_;
   std::map<ClientId, std::shared_ptr<Channel>> channels_;
   std::vector<ClientId> to_close_;
   ClientId last_client_ = 0;
@@ -130,8 +135,8 @@ class ServerState {
 class EmbeddedStoreServer final : public StoreServer {
  public:
   EmbeddedStoreServer(Network& network, const std::string& address, const std::string& job,
-                      const StoreServerLimits& limits)
-      : state_(std::make_shared<ServerState>(job, limits)),
+                      const StoreServerLimits& limits, AuditSink audit)
+      : state_(std::make_shared<ServerState>(job, limits, std::move(audit))),
         listener_(network.listen(address, acceptor(state_))),
         timer_([state = state_] { state->run_timer(); }) {}
   ~EmbeddedStoreServer() override {
@@ -168,8 +173,9 @@ class EmbeddedStoreServer final : public StoreServer {
 }  // namespace
 
 std::unique_ptr<StoreServer> make_embedded_store_server(Network& network, const std::string& address,
-                                                        const std::string& job, const StoreServerLimits& limits) {
-  return std::make_unique<EmbeddedStoreServer>(network, address, job, limits);
+                                                        const std::string& job, const StoreServerLimits& limits,
+                                                        AuditSink audit) {
+  return std::make_unique<EmbeddedStoreServer>(network, address, job, limits, std::move(audit));
 }
 
 }  // namespace concerto

@@ -72,10 +72,21 @@ std::optional<Failure> StoreService::may_use(const Client& client, LeaseId lease
                                                     to_string(client.identity), lease, to_string(owner->second))};
 }
 
-std::optional<Failure> StoreService::may_write_with(const Client& client, std::string_view key, LeaseId lease) const {
-  if (!may_write(client.identity, key))
-    return Failure{FailureKind::kRefused, fmt::format("{} may not write '{}'", to_string(client.identity), key)};
-  return may_use(client, lease);
+std::string StoreService::objection(const Identity& who, const StoreAccess& access) const {
+  if (!may(who.role, access.privilege)) {
+    return access.key.empty() ? refusal_of(to_string(who), access.privilege)
+                              : fmt::format("{} may not {} '{}'", to_string(who), access.verb, access.key);
+  }
+  const bool learns_of_it = who.role == Role::kRank && access.is_read() && access.key.starts_with(run_keys::kAll);
+  if (learns_of_it || !can_be_revoked(who)) return {};
+  const std::optional<StoreEntry> revoked = machine_.get(revocation_key(who));
+  return revoked ? fmt::format("{} is revoked: {}", to_string(who), revoked->value) : "";
+}
+
+void StoreService::note(Client& client, AuditEvent event) {
+  constexpr std::size_t kMostRemembered = 256;
+  if (client.told.size() == kMostRemembered) client.told.clear();
+  if (client.told.insert(event.kind + event.what).second) events_.push_back(std::move(event));
 }
 
 StoreService::Reply StoreService::reply(const Caller& caller, Hello& hello) {
@@ -91,7 +102,7 @@ StoreService::Reply StoreService::reply(const Caller&, Ping&) {
 }
 
 StoreService::Reply StoreService::reply(const Caller& caller, Put& put) {
-  if (const auto refusal = may_write_with(caller.client, put.key, put.lease)) return failed(*refusal);
+  if (const auto refusal = may_use(caller.client, put.lease)) return failed(*refusal);
   const auto written = machine_.put(put.key, put.value, put.lease);
   if (!written) return failed(written.failure());
   return Written{written.value()};
@@ -116,15 +127,14 @@ StoreService::Reply StoreService::reply(const Caller&, ListMore& more) {
 }
 
 StoreService::Reply StoreService::reply(const Caller& caller, Swap& swap) {
-  if (const auto refusal = may_write_with(caller.client, swap.key, swap.lease)) return failed(*refusal);
+  if (const auto refusal = may_use(caller.client, swap.lease)) return failed(*refusal);
   auto outcome = machine_.compare_and_swap(swap.key, swap.expected, swap.value, swap.lease);
   if (!outcome) return failed(outcome.failure());
   SwapOutcome& found = outcome.value();
   return Swapped{found.swapped, found.revision, std::move(found.present)};
 }
 
-StoreService::Reply StoreService::reply(const Caller& caller, Erase& erase) {
-  if (const auto refusal = may_write_with(caller.client, erase.key, 0)) return failed(*refusal);
+StoreService::Reply StoreService::reply(const Caller&, Erase& erase) {
   return Erased{machine_.erase(erase.key)};
 }
 
@@ -213,7 +223,7 @@ StoreService::Reply StoreService::turn_of(const WaitingLock& lock) const {
 }
 
 StoreService::Reply StoreService::reply(const Caller& caller, Lock& lock) {
-  if (const auto refusal = may_write_with(caller.client, "locks/" + lock.name, lock.lease)) return failed(*refusal);
+  if (const auto refusal = may_use(caller.client, lock.lease)) return failed(*refusal);
   const auto place = machine_.enqueue(lock.name, lock.token, lock.lease);
   if (!place) return failed(place.failure());
   WaitingLock waiting{caller.id, caller.request, std::move(lock.name), std::move(lock.token)};
@@ -227,7 +237,6 @@ StoreService::Reply StoreService::reply(const Caller& caller, Lock& lock) {
 }
 
 StoreService::Reply StoreService::reply(const Caller& caller, Unlock& unlock) {
-  if (const auto refusal = may_write_with(caller.client, "locks/" + unlock.name, 0)) return failed(*refusal);
   const auto lease = machine_.lease_of_place(unlock.name, unlock.token);
   if (!lease) return Done{};  // its lease has ended, or it is said for the second time
   if (const auto refusal = may_use(caller.client, *lease)) return failed(*refusal);
@@ -241,7 +250,21 @@ StoreService::Reply StoreService::answer(ClientId id, Request& request) {
     return failed(FailureKind::kRefused, fmt::format("this is the store of job '{}'", job_));
   if (!client.is_greeted && !std::holds_alternative<Hello>(request.body))
     return failed(FailureKind::kRefused, "a request before the greeting");
-  return std::visit([&](auto& body) { return reply(Caller{id, request.id, client}, body); }, request.body);
+  const std::optional<StoreAccess> access = access_of(client.identity, request.body);
+  const std::string why = access ? objection(client.identity, *access) : "";
+  Reply body = why.empty() ? std::visit(
+                                 [&](auto& one) {
+                                   return reply(Caller{id, request.id, client}, one);
+                                 },
+                                 request.body)
+                           : failed(FailureKind::kRefused, why);
+  const auto* const failure = body ? std::get_if<Failed>(&*body) : nullptr;
+  if (failure != nullptr && failure->kind == FailureKind::kRefused) {
+    note(client, {"refused", "the store", failure->message});
+  } else if (access && client.identity.role == Role::kOperator) {
+    note(client, {access->is_read() ? "read" : "request", to_string(client.identity), describe(*access)});
+  }
+  return body;
 }
 
 std::set<StoreService::PollId> StoreService::polls_concerned() const {
@@ -273,7 +296,8 @@ void StoreService::serve_waiting(std::vector<Outgoing>& out) {
   });
   for (const PollId id : polls_concerned()) {
     const WaitingPoll& poll = polls_.at(id);
-    Reply body = changes_of(poll, served_);
+    const std::string why = objection(clients_.at(poll.client).identity, access_of_reading(poll.prefix));
+    Reply body = why.empty() ? changes_of(poll, served_) : failed(FailureKind::kRefused, why);
     if (!body) continue;
     out.push_back({poll.client, {poll.request, std::move(*body)}});
     forget_poll(id);

@@ -13,8 +13,10 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/comm/audit_event.hpp"
 #include "concerto/comm/identity.hpp"
 
+#include "store_access.hpp"
 #include "store_machine.hpp"
 #include "wire.hpp"
 
@@ -44,6 +46,8 @@ class StoreService {
   [[nodiscard]] std::vector<Outgoing> tick(StoreTime now);
   /// When a lease ends next.
   [[nodiscard]] std::optional<StoreTime> next_end() const { return machine_.next_end(); }
+  /// Refusals, and what operators have read and written, since the last call.
+  [[nodiscard]] std::vector<AuditEvent> take_events() { return std::exchange(events_, {}); }
 
  private:
   /// Of a poll that waits, in the order of their coming.
@@ -53,6 +57,7 @@ class StoreService {
     bool is_greeted = false;
     std::size_t waiting = 0;
     std::set<PollId> polls;
+    std::set<std::string> told;  ///< what it does again and again is one event
   };
   struct WaitingPoll {
     ClientId client = 0;
@@ -92,7 +97,9 @@ class StoreService {
   [[nodiscard]] Reply reply(const Caller& caller, Cancel& cancel);
   [[nodiscard]] Reply reply(const Caller& caller, ListMore& more);
 
-  [[nodiscard]] std::optional<Failure> may_write_with(const Client& client, std::string_view key, LeaseId lease) const;
+  /// Why its role, or its revocation, forbids it. An empty text: nothing does.
+  [[nodiscard]] std::string objection(const Identity& who, const StoreAccess& access) const;
+  void note(Client& client, AuditEvent event);
   [[nodiscard]] std::optional<Failure> may_use(const Client& client, LeaseId lease) const;
   /// Up to `checked` there is known to be no change for it.
   [[nodiscard]] Reply changes_of(const WaitingPoll& poll, Revision checked) const;
@@ -118,6 +125,7 @@ class StoreService {
   PollId last_poll_ = 0;
   Revision served_ = 0;  ///< no poll waits for which there was a change up to here
   std::vector<WaitingLock> locks_;
+  std::vector<AuditEvent> events_;
 };
 
 }  // namespace concerto::embedded

@@ -83,13 +83,14 @@ JobAuthority::JobAuthority(const std::string& job, std::string_view advance_secr
 JobAuthority::~JobAuthority() = default;
 JobAuthority::JobAuthority(JobAuthority&&) noexcept = default;
 
-std::string JobAuthority::certify(EVP_PKEY& key, const Identity& identity) const {
+std::string JobAuthority::certify(EVP_PKEY& key, const Identity& identity, std::chrono::seconds life) const {
   if (identity.job != state_->job) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is of another job", to_uri(identity)),
                 fmt::format("authority of {}", state_->job));
   }
   const std::lock_guard lock(state_->mutex);
-  const CertificateOwner certificate = make_certificate(key, to_string(identity), state_->life);
+  const CertificateOwner certificate =
+      make_certificate(key, to_string(identity), life.count() > 0 ? life : state_->life);
   X509* issuer = state_->certificate.get();
   if (X509_set_issuer_name(certificate.get(), X509_get_subject_name(issuer)) != 1) fail("naming an issuer");
   add_extension(*certificate, issuer, NID_basic_constraints, "critical,CA:FALSE");
@@ -102,10 +103,11 @@ std::string JobAuthority::certify(EVP_PKEY& key, const Identity& identity) const
 
 Credentials JobAuthority::issue(const Identity& identity) const {
   const KeyOwner key = make_key();
-  return {certify(*key, identity), pem_of(*key), state_->pem};
+  return {certify(*key, identity, {}), pem_of(*key), state_->pem};
 }
 
-Result<std::string> JobAuthority::sign(std::string_view request, const Identity& identity) const {
+Result<std::string> JobAuthority::sign(std::string_view request, const Identity& identity,
+                                       std::chrono::seconds life) const {
   const auto* der = reinterpret_cast<const unsigned char*>(request.data());
   const auto* const end = der + request.size();
   const RequestOwner parsed(d2i_X509_REQ(nullptr, &der, static_cast<long>(request.size())));
@@ -118,7 +120,7 @@ Result<std::string> JobAuthority::sign(std::string_view request, const Identity&
   if (!is_sound) return Failure{FailureKind::kCorrupt, "what was sent is no certificate request"};
   if (!is_of_the_kind) return Failure{FailureKind::kRefused, "the key to certify is not one on P-256"};
   if (!is_signed) return Failure{FailureKind::kCorrupt, "the certificate request is not signed with its own key"};
-  return certify(*key, identity);
+  return certify(*key, identity, life);
 }
 
 const std::string& JobAuthority::certificate() const noexcept {

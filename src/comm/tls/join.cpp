@@ -33,12 +33,22 @@ Failure job_is_ending() {
 /// Whose certificates the requests of a launcher are for, in their order.
 std::vector<Identity> identities(const std::string& job, const JoinRequest& request) {
   if (request.purpose == JoinPurpose::kOperator) return {{job, Role::kOperator, 0, 0}};
+  if (request.purpose == JoinPurpose::kGrantedOperator) return {{job, Role::kOperator, request.node, 0}};
+  if (request.purpose == JoinPurpose::kGrantedReader) return {{job, Role::kReader, request.node, 0}};
   if (request.purpose == JoinPurpose::kLate) return {{job, Role::kLauncher, request.node | kFirstLateIndex, 0}};
   std::vector<Identity> all{{job, Role::kLauncher, request.node, 0}};
   for (Rank i = 0; i < request.shape.ranks_per_node; ++i) {
     all.push_back({job, Role::kRank, request.node * request.shape.ranks_per_node + i, kFirstLife});
   }
   return all;
+}
+
+AuditEvent event_of_decision(const std::string& job, const std::optional<JoinRequest>& request,
+                             const Result<JoinGrant>& grant, const std::string& address) {
+  if (!grant || !request) return {"refused", "launcher 0", fmt::format("{}: {}", address, grant.failure().message)};
+  const std::string who = to_string(identities(job, *request).front());
+  if (request->life_s == 0) return {"admitted", "launcher 0", fmt::format("{} at {}", who, address)};
+  return {"granted", "operator 0", fmt::format("{} for {} s, from {}", who, request->life_s, address)};
 }
 
 }  // namespace
@@ -78,7 +88,20 @@ Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
   if (control_secret_.empty() || !tls::is_same_secret(request.secret, control_secret_)) {
     return refused("the secret of the control file is not this job's");
   }
-  return certify(request);
+  return request.purpose == JoinPurpose::kOperator ? certify(request) : admit_granted(request, now);
+}
+
+Result<JoinGrant> JoinDesk::admit_granted(const JoinRequest& request, WallTime now) {
+  const Identity wanted = identities(token_.job, request).front();
+  const std::chrono::seconds life(request.life_s);
+  if (wanted.index == 0 || life.count() == 0 || life > kAuthorityLife)
+    return refused("what was sent is no request to join");
+  if (granted_.contains(to_uri(wanted))) return refused(to_string(wanted) + " is somebody else; ask again");
+  Result<JoinGrant> grant = certify(request);
+  if (!grant) return grant;
+  granted_.insert(to_uri(wanted));
+  if (observers_.on_granted) observers_.on_granted(wanted, now + life);
+  return grant;
 }
 
 Result<JoinGrant> JoinDesk::admit_late(const JoinRequest& request, std::int64_t now_s) {
@@ -88,7 +111,11 @@ Result<JoinGrant> JoinDesk::admit_late(const JoinRequest& request, std::int64_t 
   const std::optional<std::int64_t> expires_s = late_token_expiry(request.secret, control_secret_);
   if (!expires_s && !tls::is_same_secret(request.secret, token_.secret)) return refused(kForeignSecret);
   if (is_ending_ && is_ending_()) return job_is_ending();
-  if (!expires_s) return is_token_lasting_ ? certify(request) : needs_another("is for the start of the job");
+  if (!expires_s && !is_token_lasting_) return needs_another("is for the start of the job");
+  if (!expires_s) {
+    const bool is_revoked = observers_.is_token_revoked && observers_.is_token_revoked();
+    return is_revoked ? needs_another("was revoked with a launcher that had it") : certify(request);
+  }
   if (const auto known = spent_.find(request.secret); known != spent_.end() && known->second != request.requests) {
     return needs_another("has been used already");
   }
@@ -127,7 +154,8 @@ Result<JoinGrant> JoinDesk::certify(const JoinRequest& request) const {
   if (request.requests.size() != wanted.size()) return refused("what was sent is no request to join");
   JoinGrant grant{authority_.certificate(), {}};
   for (std::size_t i = 0; i < wanted.size(); ++i) {
-    Result<std::string> certificate = authority_.sign(request.requests[i], wanted[i]);
+    Result<std::string> certificate =
+        authority_.sign(request.requests[i], wanted[i], std::chrono::seconds(request.life_s));
     if (!certificate) return refused(certificate.failure().message);
     grant.certificates.push_back(std::move(certificate).value());
   }
@@ -147,6 +175,7 @@ void JoinDesk::serve(Channel& channel, const Message& message) {
   const auto request = tls::parse_join_request(message);
   const Result<JoinGrant> grant =
       request ? decide(*request, std::chrono::system_clock::now()) : refused("what was sent is no request to join");
+  if (observers_.audit) observers_.audit(event_of_decision(token_.job, request, grant, channel.peer_address()));
   (void)channel.send(grant ? tls::encode(grant.value()) : tls::encode(grant.failure()));  // who is gone asks no more
   channel.close();
   const bool is_conflict = !grant && grant.failure().kind == FailureKind::kConflict;
@@ -226,6 +255,13 @@ JoinApplicant::JoinApplicant(std::uint32_t node, const JoinShape& shape) : state
 
 JoinApplicant::JoinApplicant(JoinPurpose purpose) : JoinApplicant(std::random_device()(), {.ranks_per_node = 0}) {
   state_->request.purpose = purpose;
+}
+
+JoinApplicant::JoinApplicant(Role role, std::chrono::seconds life)
+    : JoinApplicant(role == Role::kOperator ? JoinPurpose::kGrantedOperator : JoinPurpose::kGrantedReader) {
+  constexpr std::uint32_t kLowest = 100'000'000;  // numbers of one length, which hardly ever meet
+  state_->request.node = kLowest + state_->request.node % (9 * kLowest);
+  state_->request.life_s = static_cast<std::uint32_t>(std::min(life, kAuthorityLife).count());
 }
 
 JoinApplicant::~JoinApplicant() = default;

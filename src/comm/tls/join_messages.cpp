@@ -11,13 +11,18 @@
 namespace concerto::tls {
 namespace {
 
-constexpr std::array<std::uint16_t, 3> kRequestOfPurpose = {0x4a00, 0x4a05, 0x4a06};
+constexpr std::array<std::uint16_t, 5> kRequestOfPurpose = {0x4a00, 0x4a05, 0x4a06, 0x4a07, 0x4a08};
 constexpr std::uint16_t kGrant = 0x4a01;
 constexpr std::uint16_t kRefusal = 0x4a02;
 constexpr std::uint16_t kOtherPlan = 0x4a03;
 constexpr std::uint16_t kJobEnding = 0x4a04;
 constexpr std::size_t kNumbers = 4;  // secret, node, nodes, ranks a node: before the certificate requests
 constexpr std::size_t kMostRefusal = 1'000;
+
+/// Then its life follows the numbers.
+bool is_granted(JoinPurpose purpose) {
+  return purpose == JoinPurpose::kGrantedOperator || purpose == JoinPurpose::kGrantedReader;
+}
 
 void pack(std::vector<std::byte>& bytes, std::string_view text) {
   append_numbers(bytes, static_cast<std::uint32_t>(text.size()));
@@ -48,6 +53,7 @@ Message encode(const JoinRequest& request) {
   for (const std::uint32_t value : {request.node, request.shape.nodes, request.shape.ranks_per_node}) {
     pack(message.payload, std::to_string(value));
   }
+  if (is_granted(request.purpose)) pack(message.payload, std::to_string(request.life_s));
   for (const std::string& one : request.requests) pack(message.payload, one);
   return message;
 }
@@ -75,7 +81,13 @@ std::optional<JoinRequest> parse_join_request(const Message& message) {
   const auto ranks = number(texts->at(3));
   if (!node || !nodes || !ranks) return std::nullopt;
   const auto purpose = static_cast<JoinPurpose>(type - kRequestOfPurpose.begin());
-  return JoinRequest{texts->front(), *node, {*nodes, *ranks}, {texts->begin() + kNumbers, texts->end()}, purpose};
+  JoinRequest request{texts->front(), *node, {*nodes, *ranks}, {texts->begin() + kNumbers, texts->end()}, purpose};
+  if (!is_granted(purpose)) return request;
+  const auto life = number(request.requests.front());
+  if (!life || request.requests.size() == 1) return std::nullopt;
+  request.life_s = *life;
+  request.requests.erase(request.requests.begin());
+  return request;
 }
 
 Result<JoinGrant> parse_join_answer(const Message& message) {

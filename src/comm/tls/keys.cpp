@@ -167,6 +167,12 @@ WallTime time_of(const ASN1_TIME& time) {
 
 }  // namespace
 
+Identity holder_of(const Credentials& credentials) {
+  const auto holder = tls::identity_of(tls::certificate_of(credentials.certificate).get());
+  if (!holder) throw Error(ErrorCode::kBadInput, "the certificate names no process of a job", "credentials");
+  return *holder;
+}
+
 Validity validity_of(const std::string& pem, const std::string& where) {
   const CertificateOwner certificate = tls::certificate_of(pem);
   if (!certificate) throw Error(ErrorCode::kBadInput, "no certificate (PEM)", where);

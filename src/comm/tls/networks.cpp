@@ -1,10 +1,9 @@
 // Which wires a network has.
 #include "concerto/comm/networks.hpp"
 
-#include "concerto/base/error.hpp"
+#include "concerto/comm/trust.hpp"
 
 #include "joining_network.hpp"
-#include "keys.hpp"
 #include "plain_wire.hpp"
 #include "stream_network.hpp"
 #include "tls_wire.hpp"
@@ -17,11 +16,11 @@ std::unique_ptr<Network> make_tls_network(const Credentials& credentials, const 
 }
 
 std::unique_ptr<Network> make_keyring_network(const std::shared_ptr<const Keyring>& keyring,
-                                              const NetworkLimits& limits, StrangerHandler on_stranger) {
+                                              const NetworkLimits& limits, StrangerHandler on_stranger,
+                                              NetworkGuard guard) {
   tls::WireMaker wires = tls::tls_wires(keyring, static_cast<bool>(on_stranger));
-  const auto self = tls::identity_of(tls::certificate_of(keyring->credentials().certificate).get());
-  if (!self) throw Error(ErrorCode::kBadInput, "the certificate names no process of a job", "credentials");
-  return std::make_unique<tls::StreamNetwork>(self->job, std::move(wires), limits, std::move(on_stranger));
+  return std::make_unique<tls::StreamNetwork>(holder_of(keyring->credentials()).job, std::move(wires), limits,
+                                              std::move(on_stranger), std::move(guard));
 }
 
 std::unique_ptr<Network> make_plain_network(const Identity& self, const NetworkLimits& limits) {

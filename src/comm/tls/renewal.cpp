@@ -69,12 +69,6 @@ void sign_requests(const JobAuthority& authority, const std::string& job, Store&
   }
 }
 
-Identity holder_of(const Credentials& credentials) {
-  const auto holder = tls::identity_of(tls::certificate_of(credentials.certificate).get());
-  if (!holder) throw Error(ErrorCode::kBadInput, "the certificate names no process of a job", "credentials");
-  return *holder;
-}
-
 /// The least time between two tries.
 WallTime::duration renewal_pause(const Validity& validity) {
   const WallTime::duration life = validity.until - validity.from - kBackdating;

@@ -135,8 +135,12 @@ struct StreamNetwork::Attempt : std::enable_shared_from_this<Attempt> {
 };
 
 StreamNetwork::StreamNetwork(const std::string& job, WireMaker make_wire, const NetworkLimits& limits,
-                             StrangerHandler on_stranger)
-    : job_(job), make_wire_(std::move(make_wire)), limits_(limits), on_stranger_(std::move(on_stranger)) {
+                             StrangerHandler on_stranger, NetworkGuard guard)
+    : job_(job),
+      make_wire_(std::move(make_wire)),
+      limits_(limits),
+      on_stranger_(std::move(on_stranger)),
+      guard_(std::move(guard)) {
   thread_ = start_thread([this] { core_->io.run(); });
 }
 
@@ -205,20 +209,29 @@ void StreamNetwork::accept_next(const std::shared_ptr<Accepting>& accepting) {
   });
 }
 
+std::optional<Failure> StreamNetwork::objection(const Connection& connection) const {
+  const Identity& peer = connection.peer();
+  if (connection.is_stranger() || !guard_.purpose || may(peer.role, *guard_.purpose)) return std::nullopt;
+  return Failure{FailureKind::kRefused, refusal_of(to_string(peer) + " at " + connection.address(), *guard_.purpose)};
+}
+
 void StreamNetwork::adopt(const std::shared_ptr<Accepting>& accepting, const std::shared_ptr<Connection>& connection) {
-  connection->handshake(true, job_, limits_.handshake,
-                        [this, accepting, connection](const std::optional<Failure>& failure) {
-                          if (failure || !accepting->on_accept) {
-                            connection->end(failure.value_or(Failure{FailureKind::kAborted, "no longer listening"}));
-                            return;
-                          }
-                          const auto channel = std::make_shared<StreamChannel>(connection);
-                          if (connection->is_stranger()) {
-                            connection->start_stranger(channel, on_stranger_(channel), limits_.handshake);
-                            return;
-                          }
-                          connection->start(channel, accepting->on_accept(channel));
-                        });
+  connection->handshake(true, job_, limits_.handshake, [this, accepting, connection](std::optional<Failure> failure) {
+    if (!failure) failure = objection(*connection);
+    const bool is_refused =
+        failure && (failure->kind == FailureKind::kRefused || failure->kind == FailureKind::kMismatch);
+    if (is_refused && guard_.on_refusal) guard_.on_refusal(failure->message);
+    if (failure || !accepting->on_accept) {
+      connection->end(failure.value_or(Failure{FailureKind::kAborted, "no longer listening"}));
+      return;
+    }
+    const auto channel = std::make_shared<StreamChannel>(connection);
+    if (connection->is_stranger()) {
+      connection->start_stranger(channel, on_stranger_(channel), limits_.handshake);
+      return;
+    }
+    connection->start(channel, accepting->on_accept(channel));
+  });
 }
 
 void StreamNetwork::start_connect(const std::string& address, const Identity& expected, ChannelEvents events,

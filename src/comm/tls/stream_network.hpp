@@ -20,7 +20,7 @@ struct Accepting;
 class StreamNetwork final : public Network {
  public:
   StreamNetwork(const std::string& job, WireMaker make_wire, const NetworkLimits& limits,
-                StrangerHandler on_stranger = {});
+                StrangerHandler on_stranger = {}, NetworkGuard guard = {});
   ~StreamNetwork() override;
   StreamNetwork(const StreamNetwork&) = delete;
   StreamNetwork& operator=(const StreamNetwork&) = delete;
@@ -34,12 +34,15 @@ class StreamNetwork final : public Network {
   struct Attempt;
   void accept_next(const std::shared_ptr<Accepting>& accepting);
   void adopt(const std::shared_ptr<Accepting>& accepting, const std::shared_ptr<Connection>& connection);
+  /// Why the peer of a session that has come about is sent away, if it is.
+  [[nodiscard]] std::optional<Failure> objection(const Connection& connection) const;
   std::shared_ptr<Connection> new_connection();
 
   const std::string job_;
   const WireMaker make_wire_;
   const NetworkLimits limits_;
   const StrangerHandler on_stranger_;
+  const NetworkGuard guard_;
   std::shared_ptr<Core> core_ = std::make_shared<Core>();
   asio::executor_work_guard<asio::io_context::executor_type> work_ = asio::make_work_guard(core_->io);
   // On the network's thread alone.

@@ -50,8 +50,8 @@ Assembly::Assembly(const std::filesystem::path& directory, RawRatings about, Sel
       train_(std::move(training.kept)),
       users_(assign(Side::kUsers, about)),
       items_(assign(Side::kItems, about)),
-      writer_(directory, users_.map, items_.map),
-      test_(space.folder()) {
+      writer_(directory, users_.map, items_.map, space.key()),
+      test_(space.place()) {
   facts_.counts = training.counts;
   if (is_split_) take_test(std::move(training.held_out), about, users_.lookup, items_.lookup);
 }
@@ -100,7 +100,7 @@ void Assembly::add_test(const SpilledPreparation::MakeTest& make) {
 /// Known entries wait for their users' training entries; the others are written now.
 void Assembly::take_test(EntryFile entries, const RawRatings& about, const RowLookup& users, const RowLookup& items) {
   test_counts_.resize(users_.map.size());
-  EntryFile unknown(space_->folder());
+  EntryFile unknown(space_->place());
   space_->for_each_batch(entries.size, [&](EntryIndex begin, EntryIndex end) {
     const Triples batch = entries.read(begin, end);
     Triples in_rows;

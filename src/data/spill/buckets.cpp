@@ -81,11 +81,7 @@ std::vector<RowRange> cut_keys(std::span<const EntryIndex> counts, EntryIndex ba
 }
 
 Buckets::Buckets(std::vector<RowRange> ranges, std::span<const EntryIndex> counts, const Workspace& space)
-    : space_(&space),
-      ranges_(std::move(ranges)),
-      bucket_of_(counts.size()),
-      begins_(size() + 1),
-      file_(space.folder()) {
+    : space_(&space), ranges_(std::move(ranges)), bucket_of_(counts.size()), begins_(size() + 1), file_(space.place()) {
   for (std::uint32_t bucket = 0; bucket < size(); ++bucket) {
     begins_[bucket + 1] = begins_[bucket];
     for (RowIndex key = ranges_[bucket].begin; key < ranges_[bucket].end; ++key) {

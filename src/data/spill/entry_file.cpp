@@ -1,6 +1,7 @@
 // O_TMPFILE, or where a file system has none, a name that is removed at once.
 #include "spill/entry_file.hpp"
 
+#include <algorithm>
 #include <cerrno>
 #include <cstdlib>
 #include <string>
@@ -13,11 +14,12 @@
 namespace concerto::spill {
 
 NamelessFile::NamelessFile(NamelessFile&& other) noexcept
-    : folder_(std::move(other.folder_)), descriptor_(std::exchange(other.descriptor_, -1)) {}
+    : place_(std::move(other.place_)), cipher_(other.cipher_), descriptor_(std::exchange(other.descriptor_, -1)) {}
 
 NamelessFile& NamelessFile::operator=(NamelessFile&& other) noexcept {
   discard();
-  folder_ = std::move(other.folder_);
+  place_ = std::move(other.place_);
+  cipher_ = other.cipher_;
   descriptor_ = std::exchange(other.descriptor_, -1);
   return *this;
 }
@@ -28,21 +30,35 @@ void NamelessFile::discard() noexcept {
 
 void NamelessFile::fail(const char* action) const {
   const bool is_full = errno == ENOSPC || errno == EDQUOT || errno == EFBIG;
-  const Error error = io_error(std::string(action) + " the entries that do not fit into memory", folder_.string());
+  const Error error =
+      io_error(std::string(action) + " the entries that do not fit into memory", place_.folder.string());
   throw Error(ErrorCode::kIo, error.message() + (is_full ? "; make room there, or write to another disk" : ""),
               error.where(), error.cause());
 }
 
 void NamelessFile::create() {
-  descriptor_ = ::open(folder_.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
+  if (place_.is_encrypted) cipher_.emplace();
+  descriptor_ = ::open(place_.folder.c_str(), O_TMPFILE | O_RDWR | O_CLOEXEC, 0600);
   if (is_there()) return;
-  std::string name = (folder_ / ".concerto-spill-").string() + std::string(6, 'X');
+  std::string name = (place_.folder / ".concerto-spill-").string() + std::string(6, 'X');
   descriptor_ = ::mkostemp(name.data(), O_CLOEXEC);
   if (!is_there() || ::unlink(name.c_str()) != 0) fail("make a file for");
 }
 
 void NamelessFile::write_at(std::uint64_t offset, std::span<const std::byte> bytes) {
   if (!bytes.empty() && !is_there()) create();
+  if (!cipher_) return put(offset, bytes);
+  constexpr std::size_t kEncryptedTogether = std::size_t{256} << 10U;
+  std::vector<std::byte> hidden;
+  for (std::size_t done = 0; done < bytes.size(); done += hidden.size()) {
+    const auto piece = bytes.subspan(done, std::min(kEncryptedTogether, bytes.size() - done));
+    hidden.assign(piece.begin(), piece.end());
+    cipher_->apply(offset + done, hidden);
+    put(offset + done, hidden);
+  }
+}
+
+void NamelessFile::put(std::uint64_t offset, std::span<const std::byte> bytes) {
   while (!bytes.empty()) {
     const ssize_t count = ::pwrite(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0 && errno == EINTR) continue;
@@ -58,6 +74,7 @@ void NamelessFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) con
     if (count < 0 && errno == EINTR) continue;
     if (count == 0) errno = EIO;  // it has lost what was written
     if (count <= 0) fail("read");
+    if (cipher_) cipher_->apply(offset, bytes.first(static_cast<std::size_t>(count)));
     bytes = bytes.subspan(static_cast<std::size_t>(count));
     offset += static_cast<std::uint64_t>(count);
   }

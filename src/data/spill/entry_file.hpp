@@ -5,18 +5,25 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <optional>
 #include <span>
 #include <utility>
 #include <vector>
 
+#include "concerto/base/stored_file.hpp"
 #include "concerto/data/reader.hpp"
 
 namespace concerto::spill {
 
+struct SpillPlace {
+  std::filesystem::path folder;
+  bool is_encrypted = false;
+};
+
 /// Made by the first write. Error{kIo} naming the folder. Move-only.
 class NamelessFile {
  public:
-  explicit NamelessFile(std::filesystem::path folder) : folder_(std::move(folder)) {}
+  explicit NamelessFile(SpillPlace place) : place_(std::move(place)) {}
   ~NamelessFile() { discard(); }
   NamelessFile(NamelessFile&& other) noexcept;
   NamelessFile& operator=(NamelessFile&& other) noexcept;
@@ -28,9 +35,11 @@ class NamelessFile {
 
  private:
   void create();
+  void put(std::uint64_t offset, std::span<const std::byte> bytes);
   [[noreturn]] void fail(const char* action) const;
 
-  std::filesystem::path folder_;
+  SpillPlace place_;
+  std::optional<ScratchCipher> cipher_;
   int descriptor_ = -1;
 };
 
@@ -52,8 +61,7 @@ class Column : private NamelessFile {
 };
 
 struct EntryFile {
-  explicit EntryFile(const std::filesystem::path& folder)
-      : users(folder), items(folder), values(folder), times(folder) {}
+  explicit EntryFile(const SpillPlace& place) : users(place), items(place), values(place), times(place) {}
 
   void append(const Triples& entries);
   [[nodiscard]] Triples read(EntryIndex begin, EntryIndex end) const;

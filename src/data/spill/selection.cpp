@@ -32,7 +32,7 @@ Triples entries_of(const RawRatings& batch, const std::vector<Part>& parts, Part
 Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
                          const std::optional<SplitOptions>& split, const Workspace& space) {
   EntryFile all = std::move(ratings.entries);
-  Selection result{EntryFile(space.folder()), EntryFile(space.folder()), {}};
+  Selection result{EntryFile(space.place()), EntryFile(space.place()), {}};
   BuildCounts& counts = result.counts;
   counts.read = all.size;
   if (!options.use_values) {

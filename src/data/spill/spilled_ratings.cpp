@@ -18,7 +18,7 @@ class FileSink final : public data::EntrySink {
  public:
   FileSink(const SpilledRatings* other, Workspace& space)
       : space_(&space),
-        file_(space.folder()),
+        file_(space.place()),
         other_tables_(other != nullptr ? other->tables : IdTables{}),
         other_entries_(other != nullptr ? other->entries.size : 0) {}
 

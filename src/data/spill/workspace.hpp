@@ -10,6 +10,8 @@
 
 #include "concerto/data/spill.hpp"
 
+#include "spill/entry_file.hpp"
+
 namespace concerto::spill {
 
 /// What the users and items of a file take, in all tables that there are of them at a time.
@@ -23,7 +25,8 @@ class Workspace {
  public:
   Workspace(std::filesystem::path folder, SpillOptions options, ThreadPool& pool);
 
-  [[nodiscard]] const std::filesystem::path& folder() const noexcept { return folder_; }
+  [[nodiscard]] SpillPlace place() const { return {folder_, options_.key != nullptr}; }
+  [[nodiscard]] const SharedKey& key() const noexcept { return options_.key; }
   [[nodiscard]] ThreadPool& pool() const noexcept { return *pool_; }
   /// How much text a thread parses at a time.
   [[nodiscard]] std::size_t chunk_bytes() const noexcept { return chunk_bytes_; }

@@ -35,6 +35,26 @@ struct GroupListeners {
   std::list<std::function<void()>> wakes;
 };
 
+class RollListener {
+ public:
+  void listen(std::function<void(const ReaderRoll&)> follow) {
+    const std::scoped_lock lock(mutex_);
+    follow_ = std::move(follow);
+    if (follow_) follow_(roll_);
+  }
+  void take(const RunRecords& records) {
+    ReaderRoll roll{records.values_under(run_keys::kReaders), records.values_under(run_keys::kRevoked)};
+    std::erase_if(roll.readers, [&](const auto& reader) { return roll.revoked.contains(reader.first); });
+    const std::scoped_lock lock(mutex_);
+    if (std::exchange(roll_, roll) != roll && follow_) follow_(roll_);
+  }
+
+ private:
+  std::mutex mutex_;
+  ReaderRoll roll_;
+  std::function<void(const ReaderRoll&)> follow_;
+};
+
 std::chrono::steady_clock::time_point meeting_deadline(const GroupSetup& setup) {
   return std::chrono::steady_clock::now() + Tick(setup.config.cluster.meet_limit_ms);
 }
@@ -155,6 +175,7 @@ class Group::Impl {
   std::string mark;
   MemberPlaces places;
   std::shared_ptr<GroupListeners> listeners = std::make_shared<GroupListeners>();
+  std::shared_ptr<RollListener> roll = std::make_shared<RollListener>();
 
  private:
   [[nodiscard]] MemberHooks hooks(const RankLinks& first, const RankLinks& now);
@@ -200,6 +221,7 @@ MemberHooks Group::Impl::hooks(const RankLinks& first, const RankLinks& now) {
   hooks.on_records = [this](const RunRecords& records) {
     const std::vector<std::string> authorities = places.follow(records);
     if (std::exchange(trusted_, authorities) != authorities) setup.meeting_place.trust(authorities);
+    roll->take(records);
   };
   hooks.on_change = [this] {
     const std::scoped_lock lock(listeners->mutex);
@@ -256,6 +278,14 @@ void Group::Impl::join() const {
   }
   const std::optional<GroupEnd> ended = end();
   if (ended && ended->kind != GroupEnd::Kind::kTooLate) throw error_of(ended->why, setup.job.rank);
+}
+
+Roster last_start(const Group& group, const Roster& roster) {
+  Roster start;
+  for (Roster& each : group.rosters_after(0)) {
+    if (each.epoch <= roster.epoch && each.stage == RunStage::kStarting) start = std::move(each);
+  }
+  return start;
 }
 
 Error error_of(const FailRun& failure, Rank rank) {
@@ -336,6 +366,11 @@ std::shared_ptr<void> Group::on_change(std::function<void()> wake) {
             const std::scoped_lock erasing(listeners->mutex);
             listeners->wakes.erase(place);
           }};
+}
+
+std::shared_ptr<void> Group::on_readers(std::function<void(const ReaderRoll&)> follow) {
+  impl_->roll->listen(std::move(follow));
+  return {impl_->roll.get(), [roll = impl_->roll](void*) { roll->listen({}); }};
 }
 
 void Group::report(const Heartbeat& heartbeat, std::string place) {

@@ -4,6 +4,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <memory>
 #include <optional>
 #include <stop_token>
@@ -44,6 +45,14 @@ struct GroupSetup {
   std::function<std::string(const std::string& snapshot)> refuse_rollback;
 };
 
+/// Who has asked ranks to listen, and who is revoked: the values under run_keys::kReaders and kRevoked, by
+/// name_in_keys.
+struct ReaderRoll {
+  std::map<std::string, std::string> readers;  ///< without the revoked
+  std::map<std::string, std::string> revoked;
+  friend bool operator==(const ReaderRoll&, const ReaderRoll&) = default;
+};
+
 /// Thread-safe. What "throws the end" throws error_of(end()->why).
 class Group {
  public:
@@ -78,6 +87,8 @@ class Group {
   /// Calls `wake`, which must not block but may ask what is so, when roster, pause, end or that request have changed;
   /// never after what is returned has been destroyed.
   [[nodiscard]] std::shared_ptr<void> on_change(std::function<void()> wake);
+  /// Likewise for one listener, which is told at once and of every change, and must not call the group.
+  [[nodiscard]] std::shared_ptr<void> on_readers(std::function<void(const ReaderRoll&)> follow);
 
   // -- what this rank says; none waits but give_up() --
   /// How far its node is, and `place` as it follows "rank 0 was" (empty: as before). Between nodes: a Heartbeat that
@@ -114,5 +125,8 @@ class Group {
   class Impl;
   std::unique_ptr<Impl> impl_;
 };
+
+/// The last roster up to `roster` in which all were given the state to begin with.
+[[nodiscard]] Roster last_start(const Group& group, const Roster& roster);
 
 }  // namespace concerto

@@ -2,7 +2,9 @@
 #include "runtime/cluster/job_client.hpp"
 
 #include <algorithm>
+#include <charconv>
 #include <chrono>
+#include <map>
 #include <utility>
 
 #include <fmt/format.h>
@@ -12,9 +14,11 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/networks.hpp"
 #include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/roles.hpp"
 #include "concerto/comm/run_keys.hpp"
 #include "concerto/node/peer_monitor.hpp"
 
+#include "runtime/cluster/audit_trail.hpp"
 #include "runtime/cluster/rendezvous.hpp"
 
 namespace concerto {
@@ -28,15 +32,18 @@ constexpr std::chrono::milliseconds kOperatorStep{1'000};
 template <class Call>
 auto answer_of_job(const std::string& job, const Call& call) {
   auto result = repeat_until(std::chrono::steady_clock::now() + kOperatorPatience, call);
+  if (!result && result.failure().kind == FailureKind::kRefused) {
+    throw Error(ErrorCode::kBadInput, "refuses: " + result.failure().message, "job " + job);
+  }
   if (!result) throw Error(ErrorCode::kIo, "has ended, or does not answer: " + result.failure().message, "job " + job);
   return std::move(result).value();
 }
 
 /// A file without its lock is tried too: it may be a copy.
-JoinedCredentials operator_credentials(const FoundJob& found) {
+JoinedCredentials credentials_for_owner(const FoundJob& found, const JoinApplicant& applicant) {
   const JobContact& contact = found.contact;
   const JoinToken token{contact.job, contact.address_from(machine_name()), contact.fingerprint, contact.secret};
-  Result<JoinedCredentials> granted = JoinApplicant(JoinPurpose::kOperator).ask(token, kOperatorPatience);
+  Result<JoinedCredentials> granted = applicant.ask(token, kOperatorPatience);
   if (granted) return std::move(granted).value();
   const Failure& failure = granted.failure();
   const std::string file = found.file.string();
@@ -55,10 +62,26 @@ JoinedCredentials operator_credentials(const FoundJob& found) {
 
 }  // namespace
 
-JobClient::JobClient(const FoundJob& found) : job_(found.contact.job) {
-  const JoinedCredentials granted = operator_credentials(found);
-  network_ = make_tls_network(granted.launcher, {.linger = kOperatorStep});
-  store_ = make_embedded_store(*network_, granted.address, {job_, Role::kLauncher, 0, 0});
+JobAccess grant_access(const FoundJob& found, Role role, std::chrono::seconds life) {
+  const JobContact& contact = found.contact;
+  return {contact.address, contact.local_address, contact.host,
+          credentials_for_owner(found, JoinApplicant(role, life)).launcher};
+}
+
+JobClient::JobClient(const FoundJob& found) {
+  const JoinedCredentials granted = credentials_for_owner(found, JoinApplicant(JoinPurpose::kOperator));
+  connect(granted.launcher, granted.address);
+}
+
+JobClient::JobClient(const JobAccess& access) {
+  connect(access.credentials, access.host == machine_name() ? access.local_address : access.address);
+}
+
+void JobClient::connect(const Credentials& credentials, const std::string& address) {
+  job_ = holder_of(credentials).job;
+  credentials_ = credentials;
+  network_ = make_tls_network(credentials, {.linger = kOperatorStep});
+  store_ = make_embedded_store(*network_, address, {job_, Role::kLauncher, 0, 0});
 }
 
 JobClient::JobClient(const EtcdConfig& config)
@@ -78,6 +101,35 @@ Result<bool> JobClient::is_running() const {
     if (std::ranges::any_of(listing.value().entries, [](const StoreEntry& one) { return one.lease != 0; })) return true;
   }
   return false;
+}
+
+void JobClient::audit(const std::string& kind, const std::string& what) const {
+  if (credentials_ || !audit_head_in(*store_)) return;
+  const StoreEntry entry = reported_entry({job_, Role::kOperator, 0, 0}, draw_join_secret().substr(0, 12),
+                                          {kind, "", fmt::format("{}, from {}", what, machine_name())});
+  (void)store_->put(entry.key, entry.value);
+}
+
+std::vector<AccessStatus> JobClient::access() const {
+  std::map<std::string, AccessStatus> all;
+  for (const std::string_view prefix : {run_keys::kGranted, run_keys::kReaders, run_keys::kRevoked}) {
+    for (const StoreEntry& entry : answer_of_job(job_, [&] { return store_->list(prefix); }).entries) {
+      const auto identity = parse_name_in_keys(job_, std::string_view(entry.key).substr(prefix.size()));
+      if (!identity || identity->role == Role::kRank) continue;
+      AccessStatus& status = all.try_emplace(name_in_keys(*identity), AccessStatus{*identity}).first->second;
+      if (prefix == run_keys::kRevoked) status.revoked = entry.value;
+      if (prefix == run_keys::kGranted)
+        std::from_chars(entry.value.data(), entry.value.data() + entry.value.size(), status.expires_s);
+    }
+  }
+  std::vector<AccessStatus> listed;
+  for (auto& [name, status] : all) listed.push_back(std::move(status));
+  return listed;
+}
+
+void JobClient::revoke(const Identity& identity) const {
+  const std::string by = credentials_ ? to_string(holder_of(*credentials_)) : "an operator";
+  (void)answer_of_job(job_, [&] { return store_->compare_and_swap(revocation_key(identity), 0, "by " + by); });
 }
 
 std::vector<Roster> JobClient::rosters() const {
@@ -111,6 +163,7 @@ std::vector<MemberStatus> JobClient::members(const Roster& roster) const {
 RequestOutcome JobClient::request(const std::string& what, const std::stop_token& stop) const {
   const std::string name = fmt::format("request-{:.12}", draw_join_secret());
   const std::string key = run_keys::request(name);
+  audit("request", what);
   const Revision before = answer_of_job(job_, [&] { return store_->list(key); }).revision;
   (void)answer_of_job(job_, [&] { return store_->compare_and_swap(key, 0, what); });
   std::optional<RequestOutcome> outcome = await_outcome(name, before, stop);

@@ -1,6 +1,7 @@
-// A running job as its operator reaches it: through its store, without being a member.
+// A running job as an operator or a reader reaches it: through its store, without being a member.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <memory>
 #include <optional>
@@ -8,6 +9,8 @@
 #include <string>
 #include <vector>
 
+#include "concerto/comm/access_file.hpp"
+#include "concerto/comm/audit_log.hpp"
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/control_file.hpp"
 #include "concerto/comm/store.hpp"
@@ -25,15 +28,35 @@ struct MemberStatus {
   std::optional<std::uint32_t> epoch{};  ///< of training, as of its last heartbeat in the store
 };
 
-/// All calls throw Error{kIo} where the store does not answer.
+/// An operator or reader that is, or was, let in.
+struct AccessStatus {
+  Identity identity;
+  std::int64_t expires_s = 0;  ///< since 1970; 0: not known
+  std::string revoked{};       ///< why; empty: it is not
+};
+
+/// By the job's owner: a new operator or reader, for `life`. The errors of JobClient(found).
+[[nodiscard]] JobAccess grant_access(const FoundJob& found, Role role, std::chrono::seconds life);
+
+/// All calls throw Error{kIo} where the store does not answer, kBadInput where it refuses.
 class JobClient {
  public:
   /// Of an embedded store. Error{kBadInput} where the file is stale or its secret is wrong.
   explicit JobClient(const FoundJob& found);
+  explicit JobClient(const JobAccess& access);
   /// The errors of open_etcd_store(), and kBadInput where no launcher of the job lives.
   explicit JobClient(const EtcdConfig& config);
 
   [[nodiscard]] const std::string& job() const noexcept { return job_; }
+  [[nodiscard]] Store& store() const noexcept { return *store_; }
+  /// Nothing with etcd.
+  [[nodiscard]] const std::optional<Credentials>& credentials() const noexcept { return credentials_; }
+  /// Whether a launcher holds a lease: etcd keeps the other keys of a job that was killed.
+  [[nodiscard]] Result<bool> is_running() const;
+  /// With etcd, which tells the audit log nothing, an operator says there what they do.
+  void audit(const std::string& kind, const std::string& what) const;
+  [[nodiscard]] std::vector<AccessStatus> access() const;
+  void revoke(const Identity& identity) const;
   /// All, in order; none until ranks have met.
   [[nodiscard]] std::vector<Roster> rosters() const;
   /// Up to three calls of the store for each.
@@ -43,12 +66,12 @@ class JobClient {
   [[nodiscard]] RequestOutcome request(const std::string& what, const std::stop_token& stop) const;
 
  private:
-  /// Whether a launcher holds a lease: etcd keeps the other keys of a job that was killed.
-  [[nodiscard]] Result<bool> is_running() const;
+  void connect(const Credentials& credentials, const std::string& address);
   [[nodiscard]] std::optional<RequestOutcome> await_outcome(const std::string& name, Revision after,
                                                             const std::stop_token& stop) const;
 
   std::string job_;
+  std::optional<Credentials> credentials_;
   std::unique_ptr<Network> network_;  ///< null with etcd
   std::unique_ptr<Store> store_;
 };

@@ -99,6 +99,12 @@ std::chrono::seconds own_certificate_life() {
 }  // namespace
 
 JobStore::JobStore(const JobEnvironment& job, const Config& config) {
+  connect(job, config);
+  if (config.security.audit_log.empty()) return;
+  trail_ = std::make_unique<AuditTrail>(*store_, Identity{job.job, Role::kRank, job.rank, job.incarnation});
+}
+
+void JobStore::connect(const JobEnvironment& job, const Config& config) {
   const std::string address = store_of(job, config.cluster);
   if (!address.starts_with(kEmbedded)) {
     store_ = open_etcd(address, job, config);
@@ -124,8 +130,20 @@ JobStore::~JobStore() {
   store_->limit_calls(std::chrono::milliseconds(1));  // a renewal may be waiting for it
 }
 
-std::unique_ptr<Network> JobStore::make_network(const NetworkLimits& limits) const {
-  return make_keyring_network(keyring_, limits);
+std::unique_ptr<Network> JobStore::make_network(const NetworkLimits& limits, Privilege purpose) const {
+  return make_keyring_network(keyring_, limits, {}, guard(purpose));
+}
+
+NetworkGuard JobStore::guard(Privilege purpose) const {
+  return {purpose, [this](const std::string& why) { audit({"refused", "", why}); }};
+}
+
+void JobStore::audit(const AuditEvent& event) const {
+  if (trail_) trail_->add(event);
+}
+
+std::optional<AuditHead> JobStore::audit_head() const {
+  return trail_ ? trail_->settled_head() : std::nullopt;
 }
 
 void JobStore::trust(std::vector<std::string> authorities) const {

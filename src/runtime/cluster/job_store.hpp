@@ -11,10 +11,13 @@
 #include "concerto/comm/identity.hpp"
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/comm/keyring.hpp"
+#include "concerto/comm/networks.hpp"
 #include "concerto/comm/renewal.hpp"
 #include "concerto/comm/store.hpp"
 #include "concerto/comm/trust.hpp"
 #include "concerto/config/config.hpp"
+
+#include "runtime/cluster/audit_trail.hpp"
 
 namespace concerto {
 
@@ -37,17 +40,26 @@ class JobStore {
   /// there. So whom etcd lets in is of the job, and no launcher must live to say it. Empty: the launcher's authority.
   [[nodiscard]] const std::string& own_authority() const noexcept { return own_authority_; }
   /// For encrypted channels with other ranks. It follows renewals and trust().
-  [[nodiscard]] std::unique_ptr<Network> make_network(const NetworkLimits& limits = {}) const;
+  [[nodiscard]] std::unique_ptr<Network> make_network(const NetworkLimits& limits = {},
+                                                      Privilege purpose = Privilege::kExchangeFactors) const;
+  /// That of make_network().
+  [[nodiscard]] NetworkGuard guard(Privilege purpose) const;
+  /// For the job's audit log; they do nothing where the configuration names none.
+  void audit(const AuditEvent& event) const;
+  [[nodiscard]] std::optional<AuditHead> audit_head() const;
   /// Where ranks are their own authorities: from now on all its networks trust these and no others.
   void trust(std::vector<std::string> authorities) const;
 
  private:
+  void connect(const JobEnvironment& job, const Config& config);
+
   std::optional<JobAuthority> authority_;
   std::shared_ptr<Keyring> keyring_;
   std::string own_authority_;
   std::unique_ptr<Network> network_;
   std::unique_ptr<Store> store_;
   std::optional<CertificateRenewer> renewer_;
+  std::unique_ptr<AuditTrail> trail_;
 };
 
 /// `job` with the limits of the policy that its launcher has put into the store; as it is where there is none.

@@ -95,7 +95,12 @@ void MemberDriver::tell_records(const std::function<void(Member&)>& event) {
 }
 
 void MemberDriver::tell_failure(const Failure& failure) {
-  if (!may_pass(failure)) tell([&](Member& member) { member.store_lost(failure.message); });
+  if (may_pass(failure)) return;
+  // A rank that was expelled is refused everything but to read that.
+  if (const auto listing = failure.kind == FailureKind::kRefused ? store_.list(run_keys::kAll) : failure) {
+    tell_records([&](Member& member) { member.watched(listing.value()); });
+  }
+  tell([&](Member& member) { member.store_lost(failure.message); });
 }
 
 void MemberDriver::await(const std::function<bool(const Member&)>& is_so) {

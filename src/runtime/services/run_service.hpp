@@ -58,6 +58,8 @@ class ServiceHost {
   virtual bool send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) = 0;
   /// Does `work` on the thread of steps, unpaced, before another step is prepared; then `done` here.
   virtual void between_steps(std::function<void()> work, std::function<void()> done) = 0;
+  /// What has poll() called soon; for any thread, also when the host is gone.
+  [[nodiscard]] virtual std::function<void()> waker() = 0;
   /// Offers a successor of the roster of epoch `after`, and does not wait. Some successor follows: this or another.
   virtual void propose(std::uint32_t after, RosterChange change, std::string evidence, std::string order) = 0;
 };

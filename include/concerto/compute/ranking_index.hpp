@@ -1,0 +1,39 @@
+// A table that is ranked again and again, for a few queries at a time; by the cpu backend. Lists and scores are those
+// of its Backend::top_k, to the bit.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/compute/backend.hpp"
+
+namespace concerto {
+
+class RankingIndex {
+ public:
+  /// What is referred to outlives the index.
+  struct Candidates {
+    const FactorTable* table = nullptr;
+    std::span<const RowIndex> tie_order;      ///< as in TopKQuery, like `cosine`
+    std::span<const std::uint8_t> is_listed;  ///< by row: 0 keeps it out of all lists; empty: all are
+    bool cosine = false;
+  };
+
+  /// With a pool it keeps a copy in bytes, a quarter of the table, by which most candidates need not be scored. Making
+  /// that takes as long as some thirty queries without it.
+  RankingIndex(const Candidates& candidates, ThreadPool* pool);
+  ~RankingIndex();
+  RankingIndex(const RankingIndex&) = delete;
+  RankingIndex& operator=(const RankingIndex&) = delete;
+
+  /// For all rows of `queries`, on the calling thread; from several at once. `exclude` may be null.
+  [[nodiscard]] TopKResult top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const;
+
+ private:
+  struct State;
+  std::unique_ptr<State> state_;
+};
+
+}  // namespace concerto

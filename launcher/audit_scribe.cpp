@@ -1,0 +1,107 @@
+// See audit_scribe.hpp.
+#include "audit_scribe.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <iostream>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/roles.hpp"
+#include "concerto/comm/run_keys.hpp"
+
+namespace concerto {
+namespace {
+
+/// Most jobs never name a log.
+constexpr std::size_t kMostWaitingEvents = 10'000;
+constexpr std::string_view kFollowedKey = "audit/followed";
+
+void warn_of_audit(LogLevel /*level*/, const std::string& line) {
+  std::cerr << fmt::format("concerto-launch: {}\n", line);
+}
+
+std::string event_of_change(RosterChange change) {
+  switch (change) {
+    case RosterChange::kAdvanced:
+      return "stage";
+    case RosterChange::kDialed:
+      return "level";
+    case RosterChange::kLeased:
+      return "owners";
+    case RosterChange::kRolledBack:
+      return "rollback";
+    default:
+      return std::string(to_string(change));
+  }
+}
+
+/// Who reports it is in the key, which only they may write.
+std::optional<AuditEvent> reported_event(const std::string& job, const StoreEntry& entry) {
+  const std::string_view name = std::string_view(entry.key).substr(run_keys::kAuditEvents.size());
+  const std::optional<Identity> who = parse_name_in_keys(job, name.substr(0, name.rfind('/')));
+  const std::size_t space = entry.value.find(' ');
+  if (!who || space == std::string::npos) return std::nullopt;
+  return AuditEvent{entry.value.substr(0, space), to_string(*who), entry.value.substr(space + 1)};
+}
+
+}  // namespace
+
+void AuditScribe::add(const AuditEvent& event) {
+  const std::scoped_lock lock(mutex_);
+  if (log_) return log_->add(event);
+  // Refusals, which anybody can cause, leave room for the rest.
+  if (waiting_.size() < kMostWaitingEvents / (event.kind == "refused" ? 2 : 1)) return waiting_.push_back(event);
+  ++dropped_;
+}
+
+void AuditScribe::open(const std::string& path, Store& store) {
+  if (std::exchange(has_tried_, true)) return;
+  try {
+    const std::scoped_lock lock(mutex_);
+    log_.emplace(path, name_, "job " + job_, Log(warn_of_audit), AuditLog::Open::kContinue);
+    for (const AuditEvent& event : std::exchange(waiting_, {})) log_->add(event);
+    if (dropped_ > 0) log_->add({"gap", name_, fmt::format("{} events came before the log was named", dropped_)});
+  } catch (const Error& error) {
+    warn_of_audit(LogLevel::kWarning, fmt::format("the audit log is NOT kept from here on: {}", error.what()));
+    (void)store.put(run_keys::kAuditFailure, error.what());
+    return;
+  }
+  if (const auto before = store.get(kFollowedKey); before && before.value()) {
+    const std::string& digits = before.value()->value;
+    std::from_chars(digits.data(), digits.data() + digits.size(), followed_);
+  }
+}
+
+void AuditScribe::follow(const Roster& roster) {
+  if (roster.epoch <= followed_ || !log_) return;
+  followed_ = roster.epoch;
+  log_->add(
+      {event_of_change(roster.change), "the ranks", fmt::format("roster {}: {}", roster.epoch, describe(roster))});
+}
+
+void AuditScribe::collect(Store& store) {
+  if (!log_) return;
+  auto listing = store.list(run_keys::kAuditEvents);
+  std::vector<StoreEntry> entries = listing ? std::move(listing).value().entries : std::vector<StoreEntry>();
+  std::ranges::sort(entries, {}, &StoreEntry::modified);
+  for (const StoreEntry& entry : entries) {
+    if (entry.modified <= collected_) continue;  // it could not be erased
+    collected_ = entry.modified;
+    if (const auto event = reported_event(job_, entry)) log_->add(*event);
+  }
+  // The head first: who sees that their event is gone finds a head that has it.
+  if (const AuditHead head = log_->sync(); head.records != published_) {
+    if (!store.put(run_keys::kAuditHead, encode_audit_head(head)) ||
+        !store.put(kFollowedKey, std::to_string(followed_))) {
+      return;
+    }
+    published_ = head.records;
+  }
+  for (const StoreEntry& entry : entries) {
+    if (!store.erase(entry.key)) return;
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,98 @@
+// `concerto key new|show|change`: keys at rest, and what is encrypted with them.
+#include <algorithm>
+#include <filesystem>
+#include <map>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/secret_file.hpp"
+#include "concerto/base/stored_file.hpp"
+
+#include "app/commands/access.hpp"
+
+namespace concerto {
+namespace {
+
+/// Of models, their versions, snapshots and prepared data; not what is hidden, which is on its way in or out.
+std::vector<std::filesystem::path> stored_files_under(const std::string& folder) {
+  if (std::error_code unknown; !std::filesystem::is_directory(folder, unknown)) {
+    throw Error(ErrorCode::kBadInput, "is no folder; give a model, a prepared directory or a folder of snapshots",
+                folder);
+  }
+  std::vector<std::filesystem::path> files;
+  for (std::filesystem::recursive_directory_iterator at(folder), end; at != end; ++at) {
+    const std::string name = at->path().filename().string();
+    if (name.starts_with('.')) {
+      at.disable_recursion_pending();
+    } else if (at->is_regular_file() && name != "current_version") {
+      files.push_back(at->path());
+    }
+  }
+  std::ranges::sort(files);
+  return files;
+}
+
+std::string files_in_words(std::size_t count) {
+  return fmt::format("{} file{}", count, count == 1 ? "" : "s");
+}
+
+void make_key_file(const std::string& file, Console& console) {
+  write_secret_file(file, AtRestKey::draw_text());
+  if (console.is_quiet) return;
+  console.out << fmt::format("{} holds the key {}. Keep a copy elsewhere: what it encrypts is lost for good with it.\n",
+                             file, checksum_text(AtRestKey::read(file)->id()));
+}
+
+void show_keys(const std::string& path, Console& console) {
+  if (std::error_code unknown; std::filesystem::is_regular_file(path, unknown) && !is_encrypted(path)) {
+    console.out << fmt::format("{}: holds the key {}\n", path, checksum_text(AtRestKey::read(path)->id()));
+    return;
+  }
+  std::map<std::string, std::size_t> counts;
+  for (const std::filesystem::path& file : stored_files_under(path)) {
+    std::string keys;
+    for (const std::uint64_t id : key_ids_of(file))
+      keys += (keys.empty() ? "under the key " : " or ") + checksum_text(id);
+    ++counts[keys.empty() ? "NOT encrypted" : keys];
+  }
+  if (counts.empty()) console.out << path << ": no files\n";
+  for (const auto& [keys, count] : counts) console.out << fmt::format("{}: {} {}\n", path, files_in_words(count), keys);
+}
+
+void change_keys(const KeyArguments& arguments, Console& console) {
+  const SharedKey key = AtRestKey::read(arguments.to);
+  std::vector<std::filesystem::path> encrypted;
+  for (const std::string& path : arguments.paths) {
+    std::vector<std::filesystem::path> files = stored_files_under(path);
+    const std::size_t plain =
+        std::erase_if(files, [](const std::filesystem::path& file) { return !is_encrypted(file); });
+    if (files.empty()) {
+      throw Error(ErrorCode::kBadInput, "is not encrypted; train or prepare it anew with the key", path);
+    }
+    if (plain > 0)
+      console.log.warn(fmt::format("{} has {} that are NOT encrypted, and stay so", path, files_in_words(plain)));
+    encrypted.insert(encrypted.end(), files.begin(), files.end());
+  }
+  change_key(encrypted, *key);
+  if (!console.is_quiet)
+    console.out << fmt::format("{} are under the key {} now\n", files_in_words(encrypted.size()),
+                               checksum_text(key->id()));
+}
+
+}  // namespace
+
+void run_key(const KeyArguments& arguments, Console& console) {
+  const bool has_new_key = !arguments.to.empty();
+  if (arguments.action == "new" && arguments.paths.size() == 1 && !has_new_key)
+    return make_key_file(arguments.paths.front(), console);
+  if (arguments.action == "change" && has_new_key) return change_keys(arguments, console);
+  if (arguments.action != "show" || has_new_key) {
+    throw Error(ErrorCode::kBadInput, "key takes new FILE, show PATH... or change PATH... --to KEY (see --help)",
+                "command line");
+  }
+  for (const std::string& path : arguments.paths) show_keys(path, console);
+}
+
+}  // namespace concerto

@@ -1,0 +1,184 @@
+// `concerto serve MODEL | JOB`: lists, scores and factors over HTTP. What is wrong with the options is said before a
+// model is loaded.
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <charconv>
+#include <condition_variable>
+#include <filesystem>
+#include <functional>
+#include <optional>
+#include <thread>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
+#include "concerto/comm/audit_log.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "app/commands/access.hpp"
+#include "app/signals.hpp"
+#include "serve/service.hpp"
+#include "serve/sources/job_source.hpp"
+#include "serve/sources/model_source.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+std::uint64_t parse_size(const std::string& text, const std::string& option) {
+  constexpr std::array<std::pair<std::string_view, double>, 10> kSizeUnits = {{{"", 1.0},
+                                                                               {"b", 1.0},
+                                                                               {"kb", 1e3},
+                                                                               {"mb", 1e6},
+                                                                               {"gb", 1e9},
+                                                                               {"tb", 1e12},
+                                                                               {"kib", 0x1p10},
+                                                                               {"mib", 0x1p20},
+                                                                               {"gib", 0x1p30},
+                                                                               {"tib", 0x1p40}}};
+  double count = 0.0;
+  const char* const end = text.data() + text.size();
+  std::string unit(std::from_chars(text.data(), end, count, std::chars_format::fixed).ptr, end);
+  std::erase(unit, ' ');
+  for (char& letter : unit) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  for (const auto& [name, bytes] : kSizeUnits) {
+    if (name == unit && count * bytes >= 1.0 && count * bytes < 0x1p62)
+      return static_cast<std::uint64_t>(count * bytes);
+  }
+  throw Error(ErrorCode::kBadInput, "is a size above 0, such as 500MB or 1GiB", option + " " + text);
+}
+
+std::chrono::milliseconds parse_wait(const std::string& text, const std::string& option) {
+  constexpr double kLongestWait = 86'400.0;
+  const std::chrono::duration<double> seconds(std::min(parse_duration(text, option), kLongestWait));
+  return std::chrono::ceil<std::chrono::milliseconds>(seconds);
+}
+
+serve::HttpOptions http_options_of(const ServeArguments& arguments) {
+  if (arguments.certificate.empty() != arguments.private_key.empty()) {
+    throw Error(ErrorCode::kBadInput, "--certificate and --private-key go together", "command line");
+  }
+  return {.address = arguments.listen,
+          .certificate = arguments.certificate,
+          .private_key = arguments.private_key,
+          .may_leave_machine = !arguments.certificate.empty() && !arguments.tokens.empty(),
+          .most_body_bytes = parse_size(arguments.most_body, "--max-body"),
+          .most_connections = arguments.most_connections,
+          .transfer_limit = parse_wait(arguments.time_limit, "--time-limit")};
+}
+
+/// A path that is there is a model, unless options say where a job is.
+bool is_of_job(const ServeArguments& arguments) {
+  if (arguments.job.is_given()) return true;
+  if (arguments.source.empty())
+    throw Error(ErrorCode::kBadInput, "give a MODEL, or the name of a JOB (see --help)", "command line");
+  if (means_model(arguments.source)) return false;
+  const auto is_named = [&](const FoundJob& one) { return one.contact.job == arguments.source; };
+  if (std::ranges::any_of(list_control_files(), is_named)) return true;
+  if (std::error_code unknown; std::filesystem::exists(arguments.source, unknown)) return false;
+  throw Error(ErrorCode::kBadInput, "is neither a model nor a job of yours that runs here (see concerto job list)",
+              arguments.source);
+}
+
+/// The job's owner reads as a reader like any other.
+std::unique_ptr<JobClient> reach_as_reader(const ServeArguments& arguments) {
+  const JobPlace& place = arguments.job;
+  if (!place.rendezvous.empty() || !place.access_file.empty())
+    return std::make_unique<JobClient>(reach_job(place, arguments.source));
+  return std::make_unique<JobClient>(
+      grant_access(find_control_file(arguments.source, place.control_file), Role::kReader, kAuthorityLife));
+}
+
+/// The first reason for a server to end by itself. Thread-safe.
+class ServerEnd {
+ public:
+  void request(std::optional<Error> error) {
+    const std::scoped_lock lock(mutex_);
+    if (source_.request_stop()) error_ = std::move(error);
+  }
+  [[nodiscard]] std::stop_token token() const { return source_.get_token(); }
+  void throw_if_failed() {
+    const std::scoped_lock lock(mutex_);
+    if (error_) throw Error(*error_);
+  }
+
+ private:
+  std::mutex mutex_;
+  std::stop_source source_;
+  std::optional<Error> error_;
+};
+
+std::unique_ptr<serve::Source> source_of(const ServeArguments& arguments, unsigned threads, const Log& log,
+                                         const AuditSink& audit, ServerEnd& end) {
+  const std::uint64_t cache = arguments.cache.empty() ? 0 : parse_size(arguments.cache, "--cache");
+  const std::chrono::milliseconds refresh = parse_wait(arguments.refresh, "--refresh");
+  for (const NamedPath& file :
+       {NamedPath{"--exclude", arguments.exclude}, NamedPath{"--items-file", arguments.items_file},
+        NamedPath{"--exclude-items-file", arguments.exclude_items_file}}) {
+    if (!file.path.empty()) require_data(file.path, file.what);
+  }
+  const serve::ListRules rules{{arguments.items_file, arguments.exclude_items_file, arguments.min_count},
+                               arguments.exclude,
+                               arguments.files,
+                               threads};
+  if (!is_of_job(arguments)) {
+    require_model(arguments.source, "MODEL");
+    return serve::make_model_source({arguments.source, cache, rules, log, audit});
+  }
+  constexpr std::uint64_t kCacheOfUsers = std::uint64_t{1} << 30U;
+  const auto on_end = [&end, &log](std::optional<Error> error) {
+    if (!error) log.info("the job's training is over; serve its model");
+    end.request(std::move(error));
+  };
+  return serve::make_job_source(
+      reach_as_reader(arguments),
+      {{cache > 0 ? cache : kCacheOfUsers, refresh, rules, log}, refresh, arguments.snapshots, on_end});
+}
+
+std::jthread each_second(std::function<void()> chore) {
+  return std::jthread([chore = std::move(chore)](const std::stop_token& stop) {
+    std::mutex mutex;
+    std::unique_lock lock(mutex);
+    std::condition_variable_any never;
+    while (!never.wait_for(lock, stop, std::chrono::seconds(1), [&] { return stop.stop_requested(); })) chore();
+  });
+}
+
+}  // namespace
+
+void run_serve(const ServeArguments& arguments, Console& console) {
+  const Log& log = console.log;
+  StopSignals signals(console.err);
+  signals.leaves("requests that have begun are answered");
+  signals.cuts_short("stopped before it had begun to serve");
+  const serve::HttpOptions http = http_options_of(arguments);
+  serve::HttpServer server(http);
+  if (!arguments.tokens.empty()) (void)serve::read_tokens(arguments.tokens);
+  std::optional<AuditLog> audit_log;
+  if (!arguments.audit_log.empty())
+    audit_log.emplace(arguments.audit_log, "serve", fmt::format("serving {} at {}", arguments.source, server.url()),
+                      log);
+  const AuditSink audit = audit_log ? std::bind_front(&AuditLog::add, &*audit_log) : AuditSink();
+  std::optional<serve::TokenFile> tokens;
+  if (!arguments.tokens.empty()) tokens.emplace(arguments.tokens, log, audit);
+  const unsigned threads = arguments.compute.threads > 0 ? arguments.compute.threads : default_threads();
+  ServerEnd end;
+  const std::unique_ptr<serve::Source> source = source_of(arguments, threads, log, audit, end);
+  const auto service = serve::make_service(*source, {threads, arguments.most_list, arguments.rate, http.transfer_limit,
+                                                     tokens ? &*tokens : nullptr, log, audit});
+  const std::jthread chores = each_second([&] {
+    if (tokens) tokens->reload();
+    if (audit_log) (void)audit_log->sync();
+  });
+  const std::stop_callback on_signal(signals.token(), [&end] { end.request(std::nullopt); });
+  signals.cuts_short(nullptr);
+  console.out << "listening at " << server.url() << std::endl;
+  server.run(*service, end.token());
+  if (audit_log) console.out << fmt::format(R"({{"audit":{}}})", encode_audit_head(audit_log->sync())) << std::endl;
+  end.throw_if_failed();
+}
+
+}  // namespace concerto

@@ -1,0 +1,82 @@
+// `concerto token new|list|revoke`: the file by which `concerto serve --tokens` knows its clients.
+#include <algorithm>
+#include <ctime>
+#include <filesystem>
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+#include "concerto/base/lock_file.hpp"
+#include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/roles.hpp"
+
+#include "app/commands/access.hpp"
+#include "serve/tokens.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+void write_tokens(const std::filesystem::path& file, const std::vector<serve::Token>& tokens) {
+  write_file(file, serve::format_tokens(tokens));
+  std::filesystem::permissions(file, std::filesystem::perms::others_write, std::filesystem::perm_options::remove);
+}
+
+void add_token(const TokenArguments& arguments, Console& console) {
+  constexpr double kLongestTokenLife = 100 * 365.25 * 86'400;
+  const std::optional<Role> role = parse_role(arguments.role);
+  if (!role || !may(*role, Privilege::kQuery))
+    throw Error(ErrorCode::kBadInput, "is reader or operator", "--role " + arguments.role);
+  if (!is_job_name(arguments.name)) throw Error(ErrorCode::kBadInput, "is 1 to 64 letters, digits, - and _", "NAME");
+  const double life = std::min(parse_duration(arguments.expires, "--expires"), kLongestTokenLife);
+  require_file_target(arguments.file, "FILE");
+  const LockFile turn(arguments.file + ".turn");
+  auto tokens =
+      std::filesystem::exists(arguments.file) ? serve::read_tokens(arguments.file) : std::vector<serve::Token>();
+  if (std::ranges::count(tokens, arguments.name, &serve::Token::name) > 0) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("has a token {} already; revoke it, or choose another name", arguments.name),
+                arguments.file);
+  }
+  const std::string secret = serve::draw_token();
+  tokens.push_back({arguments.name, *role, std::time(nullptr) + 1 + static_cast<std::int64_t>(life),
+                    serve::digest_of_token(secret)});
+  write_tokens(arguments.file, tokens);
+  console.out << secret << '\n';
+}
+
+void revoke_token(const TokenArguments& arguments, Console& console) {
+  const LockFile turn(arguments.file + ".turn");
+  std::vector<serve::Token> tokens = serve::read_tokens(arguments.file);
+  if (std::erase_if(tokens, [&](const serve::Token& token) { return token.name == arguments.name; }) == 0) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("has no token {}; `concerto token list` shows the names", arguments.name), arguments.file);
+  }
+  write_tokens(arguments.file, tokens);
+  if (!console.is_quiet) console.out << arguments.name << " is revoked\n";
+}
+
+void list_tokens(const TokenArguments& arguments, Console& console) {
+  const std::vector<serve::Token> tokens = serve::read_tokens(arguments.file);
+  console.out << fmt::format("{:<24}  {:<8}  expires\n", "name", "role");
+  for (const serve::Token& token : tokens) {
+    console.out << fmt::format("{:<24}  {:<8}  {:%Y-%m-%dT%H:%M:%SZ}{}\n", token.name, to_string(token.role),
+                               fmt::gmtime(std::time_t{token.expires_s}),
+                               token.expires_s <= std::time(nullptr) ? "  expired" : "");
+  }
+}
+
+}  // namespace
+
+void run_token(const TokenArguments& arguments, Console& console) {
+  const bool has_name = !arguments.name.empty();
+  if (arguments.action == "new" && has_name) return add_token(arguments, console);
+  if (arguments.action == "revoke" && has_name) return revoke_token(arguments, console);
+  if (arguments.action == "list" && !has_name) return list_tokens(arguments, console);
+  throw Error(ErrorCode::kBadInput, "token takes new FILE NAME, list FILE or revoke FILE NAME (see --help)",
+              "command line");
+}
+
+}  // namespace concerto

@@ -1,0 +1,146 @@
+// The few functions are declared here as OpenSSL 3 has them, whose ABI is fixed.
+#include "crypto_library.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+
+#include <dlfcn.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/little_endian.hpp"
+
+namespace concerto::crypto {
+namespace {
+
+constexpr int kGetTag = 0x10;  // EVP_CTRL_AEAD_GET_TAG
+constexpr int kSetTag = 0x11;
+
+struct Functions {
+  void* (*new_context)() = nullptr;
+  void (*free_context)(void*) = nullptr;
+  const void* (*fetch_cipher)(void*, const char*, const char*) = nullptr;
+  int (*begin)(void*, const void*, void*, const void*, const void*, int) = nullptr;
+  int (*update)(void*, void*, int*, const void*, int) = nullptr;
+  int (*end)(void*, void*, int*) = nullptr;
+  int (*control)(void*, int, int, void*) = nullptr;
+  int (*random_bytes)(void*, int) = nullptr;
+  void* (*digest)(const void*, std::size_t, void*) = nullptr;
+  const void* gcm = nullptr;
+  const void* ctr = nullptr;
+};
+
+Functions load_functions() {
+  const auto missing = [](const std::string& what) {
+    return Error(ErrorCode::kUnsupported, "needs OpenSSL 3 (Debian's libssl3), and there is no " + what,
+                 "encryption at rest");
+  };
+  void* const library = ::dlopen("libcrypto.so.3", RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+  if (library == nullptr) throw missing("libcrypto.so.3");
+  const auto take = [&]<class Function>(Function& function, const char* name) {
+    function = reinterpret_cast<Function>(::dlsym(library, name));
+    if (function == nullptr) throw missing(name);
+  };
+  Functions all;
+  take(all.new_context, "EVP_CIPHER_CTX_new");
+  take(all.free_context, "EVP_CIPHER_CTX_free");
+  take(all.fetch_cipher, "EVP_CIPHER_fetch");
+  take(all.begin, "EVP_CipherInit_ex");
+  take(all.update, "EVP_CipherUpdate");
+  take(all.end, "EVP_CipherFinal_ex");
+  take(all.control, "EVP_CIPHER_CTX_ctrl");
+  take(all.random_bytes, "RAND_bytes");
+  take(all.digest, "SHA256");
+  all.gcm = all.fetch_cipher(nullptr, "AES-256-GCM", nullptr);
+  all.ctr = all.fetch_cipher(nullptr, "AES-256-CTR", nullptr);
+  if (all.gcm == nullptr || all.ctr == nullptr) throw missing("AES-256 in it");
+  return all;
+}
+
+const Functions& functions() {
+  static const Functions kLoaded = load_functions();
+  return kLoaded;
+}
+
+void require_success(bool has_succeeded) {
+  if (!has_succeeded) throw Error(ErrorCode::kIo, "OpenSSL has failed", "encryption at rest");
+}
+
+/// One use of a cipher.
+class Pass {
+ public:
+  Pass(const void* cipher, KeyBytes key, const void* nonce, bool encrypts)
+      : context_(functions().new_context(), functions().free_context) {
+    require_success(context_ &&
+                    functions().begin(context_.get(), cipher, nullptr, key.data(), nonce, encrypts ? 1 : 0) == 1);
+  }
+  /// Without `to` the bytes are only authenticated.
+  void update(std::span<const std::byte> from, std::byte* to) {
+    constexpr std::size_t kMostAtOnce = std::size_t{1} << 30U;
+    for (std::size_t done = 0; done < from.size(); done += kMostAtOnce) {
+      int count = 0;
+      require_success(functions().update(context_.get(), to != nullptr ? to + done : nullptr, &count,
+                                         from.data() + done,
+                                         static_cast<int>(std::min(from.size() - done, kMostAtOnce))) == 1);
+    }
+  }
+  [[nodiscard]] bool end() {
+    std::array<std::byte, kTagBytes> none{};
+    int count = 0;
+    return functions().end(context_.get(), none.data(), &count) == 1;
+  }
+  void tag(int action, std::byte* bytes) {
+    require_success(functions().control(context_.get(), action, kTagBytes, bytes) == 1);
+  }
+
+ private:
+  std::unique_ptr<void, void (*)(void*)> context_;
+};
+
+}  // namespace
+
+void draw(std::span<std::byte> bytes) {
+  require_success(functions().random_bytes(bytes.data(), static_cast<int>(bytes.size())) == 1);
+}
+
+std::array<std::byte, 32> sha256(std::span<const std::byte> bytes) {
+  std::array<std::byte, 32> digest{};
+  require_success(functions().digest(bytes.data(), bytes.size(), digest.data()) != nullptr);
+  return digest;
+}
+
+void seal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> plain,
+          std::span<std::byte> sealed) {
+  CONCERTO_CHECK(sealed.size() == plain.size() + kSealBytes, "room for what is sealed");
+  draw(sealed.first(kNonceBytes));
+  Pass pass(functions().gcm, key, sealed.data(), true);
+  pass.update(bound, nullptr);
+  pass.update(plain, sealed.data() + kNonceBytes);
+  require_success(pass.end());
+  pass.tag(kGetTag, sealed.last(kTagBytes).data());
+}
+
+bool unseal(KeyBytes key, std::span<const std::byte> bound, std::span<const std::byte> sealed,
+            std::span<std::byte> plain) {
+  CONCERTO_CHECK(sealed.size() == plain.size() + kSealBytes, "room for what was sealed");
+  Pass pass(functions().gcm, key, sealed.data(), false);
+  pass.update(bound, nullptr);
+  pass.update(sealed.subspan(kNonceBytes, plain.size()), plain.data());
+  std::array<std::byte, kTagBytes> tag{};
+  std::ranges::copy(sealed.last(kTagBytes), tag.begin());
+  pass.tag(kSetTag, tag.data());
+  return pass.end();
+}
+
+void add_key_stream(KeyBytes key, std::uint64_t offset, std::span<std::byte> bytes) {
+  constexpr std::size_t kBlockBytes = 16;
+  auto counter = little_endian(std::uint64_t{offset / kBlockBytes}, std::uint64_t{0});
+  std::ranges::reverse(counter);
+  Pass pass(functions().ctr, key, counter.data(), true);
+  std::array<std::byte, kBlockBytes> before{};
+  pass.update(std::span(before).first(offset % kBlockBytes), before.data());
+  pass.update(bytes, bytes.data());
+}
+
+}  // namespace concerto::crypto

@@ -1,0 +1,119 @@
+// See file_cipher.hpp.
+#include "file_cipher.hpp"
+
+#include <algorithm>
+#include <cstring>
+#include <string_view>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/little_endian.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::string_view kCipherMark{"concerto-encrypted\n\0\0\0\0\0", 24};
+constexpr std::uint32_t kCipherFormat = 1;
+constexpr std::size_t kBoundBytes = 40;
+constexpr std::size_t kSealedKeyBytes = AtRestKey::kBytes + crypto::kSealBytes;
+/// 1,024 rows of the highest rank.
+constexpr std::uint64_t kMostChunkBytes = std::uint64_t{1} << 28U;
+
+auto bound_of_chunk(std::uint64_t chunk, bool is_last) {
+  return little_endian(chunk, static_cast<std::uint8_t>(is_last));
+}
+
+Error key_is_missing(const CipherHeader& header, const std::string& path) {
+  std::string ids;
+  for (std::size_t slot = 0; slot < CipherHeader::kSlots; ++slot) {
+    if (header.key_id(slot) != 0) ids += (ids.empty() ? "" : " or ") + checksum_text(header.key_id(slot));
+  }
+  if (ids.empty()) return {ErrorCode::kCorrupt, "is encrypted, and its header has lost the key", path};
+  return {ErrorCode::kBadInput,
+          fmt::format("is encrypted with the key {}, which was not given; name it by --at-rest-key, "
+                      "security.at_rest_key or {}. If that key is lost, so is the data: nothing can recover it",
+                      ids, kAtRestKeyVariable),
+          path};
+}
+
+}  // namespace
+
+std::optional<CipherHeader> CipherHeader::of(const InputFile& file) {
+  if (file.size() < kCipherMark.size()) return std::nullopt;
+  CipherHeader header;
+  file.read_at(0, std::span(header.bytes).first(kCipherMark.size()));
+  if (LittleEndianReader(header.bytes).text(kCipherMark.size()) != kCipherMark) return std::nullopt;
+  file.read_at(0, header.bytes);
+  return header;
+}
+
+std::uint64_t CipherHeader::key_id(std::size_t slot) const {
+  return LittleEndianReader(std::span(bytes).subspan(place_of_slot(slot))).number<std::uint64_t>();
+}
+
+FileCipher::FileCipher(SharedKey key, std::uint64_t chunk_bytes) : key_(std::move(key)), chunk_bytes_(chunk_bytes) {
+  CONCERTO_CHECK(chunk_bytes > 0 && chunk_bytes <= kMostChunkBytes, "the size of a chunk");
+  crypto::draw(own_key_);
+  std::memcpy(header_.bytes.data(), kCipherMark.data(), kCipherMark.size());
+  std::ranges::copy(little_endian(kCipherFormat, std::uint32_t{0}, chunk_bytes), &header_.bytes[kCipherMark.size()]);
+  std::ranges::copy(slot_for(*key_), &header_.bytes[CipherHeader::place_of_slot(0)]);
+}
+
+FileCipher::FileCipher(const CipherHeader& header, std::string path) : path_(std::move(path)), header_(header) {
+  LittleEndianReader in(std::span(header.bytes).subspan(kCipherMark.size()));
+  if (const auto format = in.number<std::uint32_t>(); format != kCipherFormat) {
+    throw Error(ErrorCode::kUnsupported,
+                fmt::format("is encrypted in format {}; this program reads format {}", format, kCipherFormat), path_);
+  }
+  in.skip(sizeof(std::uint32_t));
+  in.read(chunk_bytes_);
+  const std::span<const std::byte> all(header.bytes);
+  for (std::size_t slot = 0; slot < CipherHeader::kSlots; ++slot) {
+    SharedKey key = header.key_id(slot) != 0 ? AtRestKey::find(header.key_id(slot)) : nullptr;
+    if (!key) continue;
+    key_ = std::move(key);
+    const auto sealed = all.subspan(CipherHeader::place_of_slot(slot) + sizeof(std::uint64_t), kSealedKeyBytes);
+    const bool is_opened = crypto::unseal(key_->bytes(), all.first(kBoundBytes), sealed, own_key_);
+    if (is_opened && chunk_bytes_ > 0 && chunk_bytes_ <= kMostChunkBytes) return;
+  }
+  if (!key_) throw key_is_missing(header, path_);
+  throw Error(ErrorCode::kCorrupt, "was altered: its header does not authenticate", path_);
+}
+
+FileCipher::~FileCipher() {
+  ::explicit_bzero(own_key_.data(), own_key_.size());
+}
+
+std::array<std::byte, CipherHeader::kSectorBytes> FileCipher::slot_for(const AtRestKey& key) const {
+  std::array<std::byte, CipherHeader::kSectorBytes> slot{};
+  std::ranges::copy(little_endian(key.id()), slot.begin());
+  crypto::seal(key.bytes(), std::span(header_.bytes).first(kBoundBytes), own_key_,
+               std::span(slot).subspan(sizeof(std::uint64_t), kSealedKeyBytes));
+  return slot;
+}
+
+std::uint64_t FileCipher::size_of_content(std::uint64_t stored) const {
+  const std::uint64_t body = stored - std::min<std::uint64_t>(stored, CipherHeader::kBytes);
+  const std::uint64_t seals = (body + chunk_bytes_ + crypto::kSealBytes - 1) / (chunk_bytes_ + crypto::kSealBytes);
+  const std::uint64_t size = body - std::min(body, seals * crypto::kSealBytes);
+  if (stored_size(size) != stored) throw Error(ErrorCode::kCorrupt, "is truncated", path_);
+  return size;
+}
+
+void FileCipher::seal(std::uint64_t chunk, bool is_last, std::span<const std::byte> plain,
+                      std::vector<std::byte>& sealed) const {
+  sealed.resize(plain.size() + crypto::kSealBytes);
+  crypto::seal(own_key_, bound_of_chunk(chunk, is_last), plain, sealed);
+}
+
+void FileCipher::unseal(std::uint64_t chunk, bool is_last, std::span<const std::byte> sealed,
+                        std::span<std::byte> plain) const {
+  if (crypto::unseal(own_key_, bound_of_chunk(chunk, is_last), sealed, plain)) return;
+  throw Error(ErrorCode::kCorrupt, fmt::format("was altered or cut: its chunk {} does not authenticate", chunk), path_);
+}
+
+}  // namespace concerto

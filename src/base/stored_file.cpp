@@ -1,0 +1,226 @@
+// Contents to chunks and back (see stored_file.hpp); the format is in file_cipher.hpp.
+#include "concerto/base/stored_file.hpp"
+
+#include <algorithm>
+#include <system_error>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
+
+#include "file_cipher.hpp"
+
+namespace concerto {
+namespace {
+
+/// Who reads a part decrypts at most two of these in vain.
+constexpr std::uint64_t kStreamChunkBytes = std::uint64_t{64} << 10U;
+
+std::shared_ptr<const FileCipher> cipher_of(const InputFile& file, const std::filesystem::path& path) {
+  const std::optional<CipherHeader> header = CipherHeader::of(file);
+  return header ? std::make_shared<const FileCipher>(*header, path.string()) : nullptr;
+}
+
+std::shared_ptr<const FileCipher> cipher_of_places(const std::filesystem::path& path, std::uint64_t chunk_bytes,
+                                                   const SharedKey& key, StoredPlaces::Open open) {
+  if (open == StoredPlaces::Open::kMake) return key ? std::make_shared<const FileCipher>(key, chunk_bytes) : nullptr;
+  auto cipher = cipher_of(InputFile(path), path);
+  if ((cipher != nullptr) == (key != nullptr)) return cipher;
+  throw Error(ErrorCode::kBadInput, "is encrypted for some of its writers only", path.string());
+}
+
+void write_slot(const std::filesystem::path& path, std::size_t slot, std::span<const std::byte> sector) {
+  PlacedFile file(path);
+  file.write_at(CipherHeader::place_of_slot(slot), sector);
+  file.finish();
+}
+
+}  // namespace
+
+std::vector<std::uint64_t> key_ids_of(const std::filesystem::path& path) {
+  std::error_code missing;
+  if (!std::filesystem::is_regular_file(path, missing)) return {};
+  const std::optional<CipherHeader> header = CipherHeader::of(InputFile(path));
+  std::vector<std::uint64_t> ids;
+  for (std::size_t slot = 0; header && slot < CipherHeader::kSlots; ++slot) {
+    if (header->key_id(slot) != 0) ids.push_back(header->key_id(slot));
+  }
+  return ids;
+}
+
+void require_no_fall_back(const std::filesystem::path& present, const std::filesystem::path& place,
+                          const SharedKey& key) {
+  try {
+    if (key || !is_encrypted(present)) return;
+  } catch (const Error&) {
+    return;  // what cannot be read, or is being replaced, may be replaced as ever
+  }
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("is encrypted, and would be followed by plain files; name a key by security.at_rest_key, "
+                          "--at-rest-key or {}, or write elsewhere",
+                          kAtRestKeyVariable),
+              place.string());
+}
+
+StoredInput::StoredInput(const std::filesystem::path& path)
+    : path_(path),
+      file_(path),
+      cipher_(cipher_of(file_, path)),
+      size_(cipher_ ? cipher_->size_of_content(file_.size()) : file_.size()) {}
+
+SharedKey StoredInput::key() const noexcept {
+  return cipher_ ? cipher_->key() : nullptr;
+}
+
+void StoredInput::require_like(const SharedKey& key) const {
+  if ((cipher_ != nullptr) == (key != nullptr)) return;
+  throw Error(ErrorCode::kCorrupt,
+              key ? "was altered: it is plain among encrypted files" : "was altered: it is encrypted among plain files",
+              path_.string());
+}
+
+void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes) const {
+  if (!cipher_) return file_.read_at(offset, bytes);
+  std::vector<std::byte> sealed;
+  const auto fetch = [&](std::uint64_t from, std::size_t count) {
+    sealed.resize(count);
+    file_.read_at(from, sealed);
+    return std::span<const std::byte>(sealed);
+  };
+  read_at(offset, bytes, fetch, kStreamChunkBytes);
+}
+
+void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes, const Fetch& fetch,
+                          std::size_t most) const {
+  if (offset > size_ || bytes.size() > size_ - offset) throw Error(ErrorCode::kCorrupt, "is truncated", path_.string());
+  if (bytes.empty() && size_ > 0) return;
+  const std::uint64_t step = cipher_->chunk_bytes();
+  const std::uint64_t end = cipher_->chunks(offset + bytes.size());
+  const std::uint64_t together = std::max<std::uint64_t>(most / (step + crypto::kSealBytes), 1);
+  std::span<const std::byte> fetched;
+  std::vector<std::byte> whole;
+  for (std::uint64_t chunk = offset / step; chunk < end; ++chunk) {
+    if (fetched.empty()) {
+      const std::uint64_t from = cipher_->place_of_chunk(chunk);
+      fetched = fetch(from, std::min(cipher_->place_of_chunk(std::min(chunk + together, end)), file_.size()) - from);
+    }
+    const std::uint64_t length = std::min(step, size_ - chunk * step);
+    const std::uint64_t skipped = offset - chunk * step;
+    const std::span<std::byte> wanted = bytes.first(std::min<std::uint64_t>(bytes.size(), length - skipped));
+    const bool is_part = wanted.size() < length;
+    if (is_part) whole.resize(length);
+    cipher_->unseal(chunk, chunk + 1 == cipher_->chunks(size_), fetched.first(length + crypto::kSealBytes),
+                    is_part ? whole : wanted);
+    if (is_part) std::ranges::copy(std::span(whole).subspan(skipped, wanted.size()), wanted.begin());
+    fetched = fetched.subspan(length + crypto::kSealBytes);
+    bytes = bytes.subspan(wanted.size());
+    offset += wanted.size();
+  }
+}
+
+std::string StoredInput::text() const {
+  std::string content(size_, '\0');
+  read_at(0, std::as_writable_bytes(std::span(content)));
+  return content;
+}
+
+MappedFile StoredInput::whole() const {
+  if (!cipher_) return MappedFile(path_);
+  return MappedFile::in_memory(size_, [this](std::span<std::byte> bytes) { read_at(0, bytes); });
+}
+
+StoredStream::StoredStream(const SharedKey& key, Sink sink) : sink_(std::move(sink)) {
+  if (!key) return;
+  cipher_ = std::make_shared<const FileCipher>(key, kStreamChunkBytes);
+  sink_(cipher_->header().bytes);
+}
+
+void StoredStream::put(std::span<const std::byte> chunk, bool is_last) {
+  cipher_->seal(chunks_++, is_last, chunk, sealed_);
+  sink_(sealed_);
+}
+
+void StoredStream::write(std::span<const std::byte> bytes) {
+  if (!cipher_) return sink_(bytes);
+  while (!bytes.empty()) {
+    if (waiting_.size() == kStreamChunkBytes) {
+      put(waiting_, false);
+      waiting_.clear();
+    }
+    const auto piece = bytes.first(std::min<std::size_t>(bytes.size(), kStreamChunkBytes - waiting_.size()));
+    bytes = bytes.subspan(piece.size());
+    if (piece.size() == kStreamChunkBytes && !bytes.empty()) {
+      put(piece, false);
+    } else {
+      waiting_.insert(waiting_.end(), piece.begin(), piece.end());
+    }
+  }
+}
+
+void StoredStream::finish() {
+  if (cipher_) put(waiting_, true);
+}
+
+void StoredOutput::finish() {
+  stream_.finish();
+  file_.finish();
+}
+
+StoredPlaces::StoredPlaces(const std::filesystem::path& path, std::uint64_t size, std::uint64_t chunk_bytes,
+                           const SharedKey& key, Open open)
+    : cipher_(cipher_of_places(path, chunk_bytes, key, open)),
+      size_(size),
+      file_(open == Open::kMake ? PlacedFile(path, cipher_ ? cipher_->stored_size(size) : size) : PlacedFile(path)) {
+  if (!cipher_ || open != Open::kMake) return;
+  file_.write_at(0, cipher_->header().bytes);
+  if (size == 0) write_at(0, {});
+  file_.sync();  // writers on other machines read the header
+}
+
+void StoredPlaces::write_at(std::uint64_t offset, std::span<const std::byte> chunk) {
+  constexpr std::uint64_t kStoredTogether = std::uint64_t{16} << 20U;
+  if (cipher_) {
+    const std::uint64_t step = cipher_->chunk_bytes();
+    CONCERTO_CHECK(offset % step == 0 && chunk.size() == std::min(step, size_ - offset), "a whole chunk is written");
+    cipher_->seal(offset / step, offset + chunk.size() == size_, chunk, sealed_);
+    file_.write_at(cipher_->place_of_chunk(offset / step), sealed_);
+  } else {
+    file_.write_at(offset, chunk);
+  }
+  waiting_bytes_ += chunk.size();
+  if (waiting_bytes_ < kStoredTogether) return;
+  waiting_bytes_ = 0;
+  file_.begin_storing();
+}
+
+ScratchCipher::ScratchCipher() {
+  crypto::draw(key_);
+}
+
+void ScratchCipher::apply(std::uint64_t offset, std::span<std::byte> bytes) const {
+  crypto::add_key_stream(key_, offset, bytes);
+}
+
+void change_key(std::span<const std::filesystem::path> files, const AtRestKey& key) {
+  const auto open = [](const std::filesystem::path& path) {
+    auto cipher = cipher_of(InputFile(path), path);
+    if (!cipher) throw Error(ErrorCode::kBadInput, "is not encrypted", path.string());
+    return cipher;
+  };
+  const auto slot_of = [](const FileCipher& cipher, std::uint64_t id) -> std::size_t {
+    return cipher.header().key_id(0) == id ? 0 : 1;
+  };
+  for (const auto& path : files) (void)open(path);
+  // Each is opened anew: two names may be one file.
+  for (const auto& path : files) {
+    const auto cipher = open(path);
+    if (cipher->key()->id() == key.id()) continue;
+    write_slot(path, 1 - slot_of(*cipher, cipher->key()->id()), cipher->slot_for(key));
+  }
+  constexpr std::array<std::byte, CipherHeader::kSectorBytes> kEmptySlot{};
+  for (const auto& path : files) write_slot(path, 1 - slot_of(*open(path), key.id()), kEmptySlot);
+}
+
+}  // namespace concerto

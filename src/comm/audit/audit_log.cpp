@@ -1,0 +1,236 @@
+// The writer holds a lock on the file itself, by which a second one, and whoever verifies, knows of it.
+#include "concerto/comm/audit_log.hpp"
+
+#include <algorithm>
+#include <cerrno>
+#include <chrono>
+#include <exception>
+#include <fstream>
+#include <mutex>
+#include <thread>
+#include <utility>
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+
+#include "records.hpp"
+
+namespace concerto {
+namespace {
+
+class LogFile {
+ public:
+  LogFile(const std::filesystem::path& path, int flags) : descriptor_(::open(path.c_str(), flags | O_CLOEXEC, 0600)) {
+    if (descriptor_ < 0) throw io_error("open", path.string());
+  }
+  ~LogFile() { ::close(descriptor_); }
+  LogFile(const LogFile&) = delete;
+  LogFile& operator=(const LogFile&) = delete;
+  [[nodiscard]] int get() const noexcept { return descriptor_; }
+  /// On a file system without locks everybody gets it.
+  [[nodiscard]] bool lock(int kind) const { return ::flock(descriptor_, kind | LOCK_NB) == 0 || errno != EWOULDBLOCK; }
+  [[nodiscard]] bool is_regular() const {
+    struct stat facts {};
+    return ::fstat(descriptor_, &facts) == 0 && S_ISREG(facts.st_mode);
+  }
+
+ private:
+  int descriptor_;
+};
+
+/// Nothing where the file does not end with one.
+std::optional<audit::Record> last_record(const InputFile& file) {
+  std::string tail(std::min<std::uint64_t>(file.size(), audit::kMostLineBytes + 1), '\0');
+  file.read_at(file.size() - tail.size(), std::as_writable_bytes(std::span(tail)));
+  if (!tail.ends_with('\n')) return std::nullopt;
+  tail.pop_back();
+  return audit::parse_record(std::string_view(tail).substr(tail.rfind('\n') + 1));
+}
+
+/// What is wrong with `record` after `head`; empty: nothing.
+std::string break_in_chain(const AuditHead& head, const audit::Record& record, bool is_closed) {
+  if (record.head.records != head.records + 1) {
+    return fmt::format("is record {} where {} belongs: records were removed, added or moved", record.head.records,
+                       head.records + 1);
+  }
+  if (is_closed && record.kind != audit::kOpened) return "has no writer: it was added";
+  if (!audit::is_signed(record.head)) return "was changed: its signature does not hold";
+  return record.previous == head.hash ? "" : "does not follow the line before: one of them is of another log";
+}
+
+}  // namespace
+
+class AuditLog::Impl {
+ public:
+  Impl(const std::filesystem::path& path, std::string by, const std::string& purpose, Log log, Open open)
+      : path_(path.string()),
+        by_(std::move(by)),
+        log_(std::move(log)),
+        file_(path, O_WRONLY | O_APPEND | O_NONBLOCK | (open == Open::kContinue ? 0 : O_CREAT)) {
+    if (!file_.is_regular()) throw Error(ErrorCode::kBadInput, "is no regular file, as an audit log must be", path_);
+    take_lock();
+    const InputFile present(path);
+    size_ = present.size();
+    if (size_ > 0 || open == Open::kContinue) {
+      const std::optional<audit::Record> last = last_record(present);
+      if (!last) {
+        throw Error(ErrorCode::kBadInput, "is no audit log, or its end is damaged; move it away, or name another",
+                    path_);
+      }
+      head_ = last->head;
+    }
+    write({std::string(audit::kOpened), by_, purpose});
+  }
+
+  void add(const AuditEvent& event) noexcept {
+    const std::scoped_lock lock(mutex_);
+    if (event.kind == "refused" && !has_room_for_refusal()) return;
+    try_to_write(event);
+  }
+
+  AuditHead sync() {
+    std::unique_lock lock(mutex_);
+    if (Clock::now() >= second_ends_) tell_of_surplus();
+    AuditHead head = head_;
+    const bool is_news = std::exchange(synced_, head.records) != head.records;
+    lock.unlock();
+    if (is_news && ::fdatasync(file_.get()) != 0) log_.warn(io_error("fsync", path_).what());
+    return head;
+  }
+
+  void close() noexcept {
+    const std::scoped_lock lock(mutex_);
+    tell_of_surplus();
+    try_to_write({std::string(audit::kClosed), by_, ""});
+    ::fdatasync(file_.get());
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  /// Whoever verifies has it for a moment.
+  void take_lock() const {
+    constexpr int kAttempts = 20;
+    for (int attempt = 0; attempt < kAttempts; ++attempt) {
+      if (file_.lock(LOCK_EX)) return;
+      std::this_thread::sleep_for(std::chrono::milliseconds(25));
+    }
+    throw Error(ErrorCode::kBadInput, "is written by another process; give each job and server its own", path_);
+  }
+
+  void write(const AuditEvent& event) {
+    AuditHead next = head_;
+    const std::string line = signer_.next_line(event, next);
+    errno = ENOSPC;  // which a short write means
+    if (::write(file_.get(), line.data(), line.size()) != std::ssize(line)) {
+      const int reason = errno;
+      if (::ftruncate(file_.get(), static_cast<off_t>(size_)) == 0) errno = reason;
+      throw io_error("write", path_);
+    }
+    size_ += line.size();
+    head_ = std::move(next);
+  }
+
+  void try_to_write(const AuditEvent& event) noexcept {
+    try {
+      if (lost_ > 0) write({"gap", by_, fmt::format("{} records could not be written", lost_)});
+      lost_ = 0;
+      write(event);
+    } catch (const std::exception& error) {
+      if (lost_++ == 0) log_.warn(std::string("records of the audit log are lost: ") + error.what());
+    }
+  }
+
+  bool has_room_for_refusal() {
+    if (const Clock::time_point now = Clock::now(); now >= second_ends_) {
+      tell_of_surplus();
+      second_ends_ = now + std::chrono::seconds(1);
+      refusals_ = 0;
+    }
+    if (refusals_++ < kMostRefusalsASecond) return true;
+    ++surplus_;
+    return false;
+  }
+
+  void tell_of_surplus() {
+    if (surplus_ == 0) return;
+    try_to_write({"refused", by_, fmt::format("{} more within that second", std::exchange(surplus_, 0))});
+  }
+
+  std::string path_;
+  std::string by_;
+  Log log_;
+  audit::Signer signer_;
+  LogFile file_;
+  std::mutex mutex_;  // of what follows
+  AuditHead head_ = audit::first_head();
+  std::uint64_t size_ = 0;
+  std::uint64_t synced_ = 0;
+  std::uint64_t lost_ = 0;
+  Clock::time_point second_ends_;
+  std::uint64_t refusals_ = 0;  ///< in that second
+  std::uint64_t surplus_ = 0;
+};
+
+AuditLog::AuditLog(const std::filesystem::path& path, const std::string& by, const std::string& purpose, Log log,
+                   Open open)
+    : impl_(std::make_unique<Impl>(path, by, purpose, std::move(log), open)) {}
+
+AuditLog::~AuditLog() {
+  impl_->close();
+}
+
+void AuditLog::add(const AuditEvent& event) noexcept {
+  if (event.kind != audit::kOpened && event.kind != audit::kClosed) impl_->add(event);
+}
+
+AuditHead AuditLog::sync() {
+  return impl_->sync();
+}
+
+AuditVerdict verify_audit_log(const std::filesystem::path& path, std::span<const AuditHead> heads) {
+  const auto is_being_written = [&] { return !LogFile(path, O_RDONLY | O_NONBLOCK).lock(LOCK_SH); };
+  AuditVerdict verdict{audit::first_head(), 0, {}, is_being_written()};
+  const auto damage = [&](const std::string& what) {
+    return Error(ErrorCode::kCorrupt, what, fmt::format("{}:{}", path.string(), verdict.head.records + 1));
+  };
+  std::ifstream in(path, std::ios::binary);
+  std::string line(audit::kMostLineBytes, '\0');
+  bool is_closed = true;
+  while (in.getline(line.data(), std::ssize(line)) && !in.eof()) {
+    auto record = audit::parse_record(std::string_view(line).substr(0, static_cast<std::size_t>(in.gcount()) - 1));
+    if (!record) throw damage("is no record of an audit log: it was changed");
+    const bool is_opening = record->kind == audit::kOpened;
+    if (!is_opening) record->head.signer = verdict.head.signer;
+    if (const std::string why = break_in_chain(verdict.head, *record, is_closed); !why.empty()) throw damage(why);
+    const auto differs = [&](const AuditHead& one) {
+      return one.records == record->head.records && one != record->head;
+    };
+    if (std::ranges::any_of(heads, differs))
+      throw damage("is not the record that the report has: the log was written anew");
+    if (is_opening && !is_closed) verdict.unclosed.push_back(verdict.head.records);
+    verdict.writers += is_opening ? 1 : 0;
+    is_closed = record->kind == audit::kClosed;
+    verdict.head = std::move(record->head);
+  }
+  if (in.bad()) throw io_error("read", path.string());
+  verdict.is_being_written = verdict.is_being_written || is_being_written();
+  if (!in.eof() || (in.gcount() > 0 && !verdict.is_being_written))
+    throw damage("is no whole line: it was changed or cut");
+  for (const AuditHead& head : heads) {
+    if (head.records <= verdict.head.records) continue;
+    throw damage(fmt::format("is missing: the report knows of {} records, so the end was cut", head.records));
+  }
+  if ((!is_closed || verdict.head.records == 0) && !verdict.is_being_written) {
+    throw damage("is missing: the log does not end with \"closed\", so its end was cut or its writer was killed");
+  }
+  return verdict;
+}
+
+}  // namespace concerto

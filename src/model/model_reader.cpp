@@ -1,0 +1,274 @@
+// The manifest first, then every length before memory is taken for it, then every byte that is asked for.
+#include "concerto/model/model_reader.hpp"
+
+#include <algorithm>
+#include <cstring>
+#include <map>
+#include <new>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/stored_file.hpp"
+#include "concerto/base/thread_pool.hpp"
+
+#include "manifest.hpp"
+#include "model_files.hpp"
+
+namespace concerto {
+
+StoredInput model::open_manifest(const std::filesystem::path& folder) {
+  // Checksums of the chunks of two tables of as many rows as there can be take half of it.
+  constexpr std::uintmax_t kMostManifestBytes = std::uintmax_t{1} << 29U;
+  const std::filesystem::path file = folder / kManifestName;
+  std::error_code error;
+  if (!std::filesystem::is_directory(folder, error)) {
+    throw Error(ErrorCode::kBadInput,
+                std::filesystem::exists(folder, error) ? "is not a model directory" : "there is no such model",
+                folder.string());
+  }
+  if (!std::filesystem::is_regular_file(file, error)) {
+    throw Error(ErrorCode::kBadInput, "is not a model directory: it has no manifest.json", folder.string());
+  }
+  if (std::filesystem::file_size(file, error) > kMostManifestBytes || error) {
+    throw Error(ErrorCode::kCorrupt, "is too long for a manifest", file.string());
+  }
+  return StoredInput(file);
+}
+
+class ModelReader::Impl {
+ public:
+  explicit Impl(std::filesystem::path folder) : folder_(std::move(folder)) {
+    const StoredInput file = model::open_manifest(folder_);
+    const std::string text = file.text();
+    key_ = file.key();
+    digest_ = checksum(std::as_bytes(std::span(text)));
+    manifest_ = model::parse_manifest(text, (folder_ / model::kManifestName).string());
+    check_file_list();
+    for (const Side side : {Side::kUsers, Side::kItems}) open_side(side);
+    open_numbers(model::kItemCounts, sizeof(std::uint32_t), manifest_.items, manifest_.items);
+    open_numbers(model::kTrainedPairs, sizeof(std::uint64_t), 0, PairSample::kMost);
+  }
+
+  [[nodiscard]] std::uint64_t digest() const noexcept { return digest_; }
+  [[nodiscard]] TableShape shape(Side side) const noexcept {
+    return {side == Side::kUsers ? manifest_.users : manifest_.items, manifest_.rank, manifest_.objective.biases};
+  }
+  [[nodiscard]] RowIndex piece_rows(Side side) const noexcept { return piece_rows_[static_cast<std::size_t>(side)]; }
+
+  [[nodiscard]] Model without_factors() const {
+    Model result;
+    result.objective = manifest_.objective;
+    result.values_ignored = manifest_.values_ignored;
+    result.lowest_value = manifest_.lowest_value;
+    result.highest_value = manifest_.highest_value;
+    result.config_json = manifest_.config_json;
+    result.metrics_json = manifest_.metrics_json;
+    result.trained_json = manifest_.trained_json;
+    result.user_ids = ids(Side::kUsers);
+    result.item_ids = ids(Side::kItems);
+    result.item_counts = whole<std::uint32_t>(model::kItemCounts);
+    result.trained_pairs.lowest = whole<std::uint64_t>(model::kTrainedPairs);
+    result.key = key_;
+    return result;
+  }
+
+  [[nodiscard]] IdMap ids(Side side) const {
+    const std::string_view name = model::names_of(side).ids;
+    IdMap map = IdMap::deserialize(whole<std::byte>(name), (folder_ / name).string());
+    if (map.size() != shape(side).rows) {
+      corrupt(name, fmt::format("has {} ids where the model has {} rows", map.size(), shape(side).rows));
+    }
+    return map;
+  }
+
+  [[nodiscard]] FactorTable rows(Side side, RowRange rows) const {
+    constexpr std::uint64_t kBytesOfThread = std::uint64_t{16} << 20U;
+    constexpr unsigned kMostThreads = 8;
+    FactorTable table = allocated({rows.size(), manifest_.rank, manifest_.objective.biases});
+    const std::uint64_t step = piece_rows(side);
+    const std::uint64_t worth = std::max<std::uint64_t>(rows.size() * row_bytes() / kBytesOfThread, 1);
+    ThreadPool pool(static_cast<unsigned>(std::min<std::uint64_t>(worth, std::min(usable_processors(), kMostThreads))));
+    pool.parallel_for((rows.size() + step - 1) / step, 1, [&](std::size_t piece, std::size_t, unsigned) {
+      const std::uint64_t begin = rows.begin + piece * step;
+      const RowRange own{static_cast<RowIndex>(begin),
+                         static_cast<RowIndex>(std::min<std::uint64_t>(begin + step, rows.end))};
+      read_piece(model::names_of(side), own, own.begin - rows.begin, table);
+    });
+    return table;
+  }
+
+ private:
+  struct File {
+    const model::FileRecord* listed;
+    StoredInput input;
+    std::uint64_t unit;  ///< bytes of a row; 1 of other files
+    [[nodiscard]] std::uint64_t piece_bytes() const noexcept {
+      return listed->piece_bytes == 0 ? std::max(listed->bytes, unit) : listed->piece_bytes;
+    }
+  };
+
+  [[nodiscard]] std::uint64_t row_bytes() const noexcept { return std::uint64_t{manifest_.rank} * sizeof(float); }
+
+  [[noreturn]] void corrupt(std::string_view name, const std::string& problem) const {
+    throw Error(ErrorCode::kCorrupt, problem, (folder_ / name).string());
+  }
+
+  /// Null where the manifest has none.
+  [[nodiscard]] const model::FileRecord* record(std::string_view name) const {
+    const auto found = std::ranges::find(manifest_.files, name, &model::FileRecord::name);
+    return found == manifest_.files.end() ? nullptr : &*found;
+  }
+
+  void check_file_list() const {
+    std::vector<std::string_view> expected;
+    for (const model::SideNames* side : {&model::kUserFiles, &model::kItemFiles}) {
+      expected.push_back(side->factors);
+      expected.push_back(side->ids);
+      if (manifest_.objective.biases) expected.push_back(side->biases);
+    }
+    for (const model::FileRecord& file : manifest_.files) {
+      if (file.name == model::kItemCounts || file.name == model::kTrainedPairs) continue;
+      if (std::erase(expected, file.name) == 0) {
+        corrupt(model::kManifestName, fmt::format("lists {}, which is no file of such a model", file.name));
+      }
+    }
+    if (!expected.empty()) corrupt(model::kManifestName, fmt::format("does not list {}", expected.front()));
+  }
+
+  void open_side(Side side) {
+    const model::SideNames& names = model::names_of(side);
+    const std::uint64_t rows = shape(side).rows;
+    const auto rows_of_piece = [rows](const File& file) {
+      return static_cast<RowIndex>(std::min(file.piece_bytes() / file.unit, std::max<std::uint64_t>(rows, 1)));
+    };
+    const RowIndex step = rows_of_piece(open(names.factors, rows * row_bytes(), row_bytes()));
+    if (manifest_.objective.biases && rows_of_piece(open(names.biases, rows * sizeof(float), sizeof(float))) != step) {
+      corrupt(model::kManifestName, fmt::format("lists other pieces of {} than of {}", names.biases, names.factors));
+    }
+    piece_rows_[static_cast<std::size_t>(side)] = step;
+    open(names.ids, record(names.ids)->bytes, 1);
+  }
+
+  /// A file of `least` to `most` numbers, if the model has it.
+  void open_numbers(std::string_view name, std::uint64_t size, std::uint64_t least, std::uint64_t most) {
+    const model::FileRecord* const listed = record(name);
+    if (listed == nullptr) return;
+    if (listed->bytes / size < least || listed->bytes / size > most || listed->bytes % size != 0) {
+      corrupt(model::kManifestName, fmt::format("{} bytes of {} do not fit the model", listed->bytes, name));
+    }
+    open(name, listed->bytes, 1);
+  }
+
+  /// A file whose length and pieces are what the shape and the manifest say.
+  const File& open(std::string_view name, std::uint64_t expected_bytes, std::uint64_t unit) {
+    const std::filesystem::path path = folder_ / name;
+    if (!std::filesystem::exists(path)) corrupt(name, "is missing");
+    if (!std::filesystem::is_regular_file(path)) corrupt(name, "is not a file");
+    const File& file = files_.emplace(name, File{record(name), StoredInput(path), unit}).first->second;
+    const model::FileRecord& listed = *file.listed;
+    file.input.require_like(key_);
+    if (listed.bytes != expected_bytes) {
+      corrupt(model::kManifestName, fmt::format("{} bytes of {} do not fit the model's shape, which takes {}",
+                                                listed.bytes, name, expected_bytes));
+    }
+    if (file.input.size() != listed.bytes) {
+      corrupt(name, fmt::format("has {} bytes where the manifest says {}", file.input.size(), listed.bytes));
+    }
+    const std::uint64_t step = file.piece_bytes();
+    const std::uint64_t pieces = listed.piece_bytes == 0 ? 1 : (listed.bytes + step - 1) / step;
+    if (listed.checksums.size() != pieces || step % unit != 0) {
+      corrupt(model::kManifestName, fmt::format("lists {} pieces of {} bytes of {}, which do not fit its {} bytes",
+                                                listed.checksums.size(), listed.piece_bytes, name, listed.bytes));
+    }
+    return file;
+  }
+
+  /// Fills `bytes` with the whole pieces from `offset` on, and compares their checksums.
+  void read_verified(const File& file, std::uint64_t offset, std::span<std::byte> bytes) const {
+    file.input.read_at(offset, bytes);
+    const std::uint64_t step = file.piece_bytes();
+    for (std::uint64_t at = 0; at < bytes.size(); at += step) {
+      const auto piece = bytes.subspan(at, std::min<std::uint64_t>(step, bytes.size() - at));
+      if (checksum(piece) == file.listed->checksums[(offset + at) / step]) continue;
+      corrupt(file.listed->name,
+              file.listed->checksums.size() == 1
+                  ? "was altered: its checksum does not match the manifest"
+                  : fmt::format("was altered: the checksum of rows {} to {} does not match the manifest",
+                                (offset + at) / file.unit, (offset + at + piece.size()) / file.unit));
+    }
+  }
+
+  /// None where the model has no such file.
+  template <class Number>
+  [[nodiscard]] std::vector<Number> whole(std::string_view name) const {
+    const auto found = files_.find(name);
+    if (found == files_.end()) return {};
+    std::vector<Number> numbers(found->second.listed->bytes / sizeof(Number));
+    read_verified(found->second, 0, std::as_writable_bytes(std::span(numbers)));
+    return numbers;
+  }
+
+  /// Rows are read to where they belong as the file has them, and then moved apart for their padding.
+  void read_piece(const model::SideNames& names, RowRange rows, RowIndex place, FactorTable& table) const {
+    const std::size_t rank = table.rank();
+    const std::span<float> packed(table.row(place).data(), rows.size() * rank);
+    read_verified(files_.at(names.factors), rows.begin * row_bytes(), std::as_writable_bytes(packed));
+    for (RowIndex row = 0, checked = model::all_finite(packed) ? 0 : rows.size(); row < checked; ++row) {
+      if (model::all_finite(packed.subspan(row * rank, rank))) continue;
+      corrupt(names.factors, fmt::format("row {} is not finite", rows.begin + row));
+    }
+    for (RowIndex row = rows.size(); table.stride() != rank && row-- > 0;) {
+      float* const to = table.row(place + row).data();
+      std::memmove(to, packed.data() + row * rank, row_bytes());
+      std::fill(to + rank, to + table.stride(), 0.0F);
+    }
+    if (!table.shape().biases) return;
+    const std::span<float> biases = table.biases().subspan(place, rows.size());
+    read_verified(files_.at(names.biases), std::uint64_t{rows.begin} * sizeof(float), std::as_writable_bytes(biases));
+    if (!model::all_finite(biases)) corrupt(names.biases, "a bias is not finite");
+  }
+
+  [[nodiscard]] FactorTable allocated(const TableShape& shape) const {
+    try {
+      return FactorTable(shape);
+    } catch (const std::bad_alloc&) {
+      throw Error(ErrorCode::kOutOfMemory, fmt::format("a table needs {} bytes of memory", FactorTable::bytes(shape)),
+                  folder_.string());
+    }
+  }
+
+  std::filesystem::path folder_;
+  SharedKey key_;
+  std::uint64_t digest_ = 0;
+  model::Manifest manifest_;
+  std::map<std::string_view, File> files_;
+  std::array<RowIndex, 2> piece_rows_{};  ///< by Side
+};
+
+ModelReader::ModelReader(const std::filesystem::path& folder) : impl_(std::make_unique<Impl>(folder)) {}
+ModelReader::~ModelReader() = default;
+ModelReader::ModelReader(ModelReader&&) noexcept = default;
+
+std::uint64_t ModelReader::digest() const noexcept {
+  return impl_->digest();
+}
+TableShape ModelReader::shape(Side side) const noexcept {
+  return impl_->shape(side);
+}
+RowIndex ModelReader::piece_rows(Side side) const noexcept {
+  return impl_->piece_rows(side);
+}
+Model ModelReader::without_factors() const {
+  return impl_->without_factors();
+}
+IdMap ModelReader::ids(Side side) const {
+  return impl_->ids(side);
+}
+FactorTable ModelReader::rows(Side side, RowRange rows) const {
+  return impl_->rows(side, rows);
+}
+
+}  // namespace concerto

@@ -1,0 +1,36 @@
+// Requests and responses of HTTP/1.1, as far as the service looks at them.
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+namespace concerto::serve {
+
+struct HttpRequest {
+  std::string method;
+  std::string target;  ///< path and query, as they were sent
+  std::string host{};
+  std::string authorization{};
+  std::string body{};
+  bool keeps_alive = true;
+  std::string client{};  ///< its address, without the port
+};
+
+struct HttpResponse {
+  unsigned status = 200;
+  std::string body{};
+  std::string_view content_type = "application/json";
+  std::vector<std::pair<std::string, std::string>> headers{};
+};
+
+/// What is wrong before there is a request.
+struct HttpProblem {
+  unsigned status = 400;
+  std::string code;
+  std::string message;
+};
+
+}  // namespace concerto::serve

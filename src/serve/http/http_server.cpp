@@ -1,0 +1,334 @@
+// On Asio and OpenSSL. A connection has one request at a time; its timer runs whenever it is the client's turn.
+#include "serve/http/http_server.hpp"
+
+#include <algorithm>
+#include <array>
+#include <list>
+#include <optional>
+#include <utility>
+#include <variant>
+
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/post.hpp>
+#include <boost/asio/ssl/context.hpp>
+#include <boost/asio/ssl/stream.hpp>
+#include <boost/asio/steady_timer.hpp>
+#include <fmt/format.h>
+#include <sys/resource.h>
+
+#include "concerto/base/error.hpp"
+
+#include "serve/http/http_parser.hpp"
+
+namespace concerto::serve {
+namespace {
+
+namespace asio = boost::asio;
+using tcp = asio::ip::tcp;
+using SocketError = boost::system::error_code;
+/// One type for all, so that Asio's templates are compiled once.
+using Transferred = std::function<void(const SocketError&, std::size_t)>;
+
+/// A connection that is closed while bytes are coming is reset, and its client may lose the answer.
+constexpr std::chrono::milliseconds kLinger{1'000};
+/// Of a stop: a request that was on its way is still answered.
+constexpr std::chrono::milliseconds kLastCall{250};
+
+class Session;
+using Sessions = std::list<std::weak_ptr<Session>>;
+
+/// What the connections of a server share.
+struct Hall {
+  HttpOptions options;
+  std::optional<asio::ssl::context> tls{};
+  HttpHandler* handler = nullptr;
+  bool is_ending = false;
+  // Each is in one list, the longest there first.
+  Sessions strangers{};  ///< it is their turn, and they have never sent a whole request
+  Sessions waiting{};    ///< it is their turn
+  Sessions served{};
+  asio::io_context io{1};  // last: what it still holds at its end is in the lists
+};
+
+class Session : public std::enable_shared_from_this<Session> {
+ public:
+  Session(Hall& hall, tcp::socket socket)
+      : hall_(hall), socket_(std::move(socket)), timer_(hall.io), parser_(hall.options.most_body_bytes) {}
+
+  void start() {
+    SocketError ignored;
+    client_ = socket_.remote_endpoint(ignored).address().to_string();
+    socket_.set_option(tcp::no_delay(true), ignored);
+    list_ = &hall_.strangers;
+    place_ = list_->insert(list_->end(), weak_from_this());
+    allow(hall_.options.transfer_limit);
+    if (!hall_.tls) return read();
+    tls_.emplace(socket_, *hall_.tls)
+        .async_handshake(asio::ssl::stream_base::server, [self = shared_from_this()](const SocketError& error) {
+          error ? self->close() : self->read();
+        });
+  }
+
+  void close() {
+    if (list_ == nullptr) return;
+    std::exchange(list_, nullptr)->erase(place_);
+    SocketError ignored;
+    socket_.close(ignored);
+    timer_.cancel();
+  }
+
+  void end_if_idle() {
+    if (is_reading_ && !parser_.has_begun()) allow(kLastCall);
+  }
+
+ private:
+  void move_to(Sessions& list) { list.splice(list.end(), *std::exchange(list_, &list), place_); }
+
+  void allow(std::chrono::milliseconds time) {
+    timer_.expires_after(time);
+    timer_.async_wait([self = shared_from_this(), turn = ++turn_](const SocketError& error) {
+      if (!error && turn == self->turn_) self->time_is_over();
+    });
+  }
+
+  void time_is_over() {
+    if (list_ == nullptr || !is_reading_ || !parser_.has_begun()) return close();
+    is_reading_ = false;
+    refuse({408, "request_too_slow",
+            fmt::format("the request was not whole within {} ms", hall_.options.transfer_limit.count())});
+  }
+
+  void read() {
+    is_reading_ = true;
+    Transferred done = [self = shared_from_this()](const SocketError& error, std::size_t count) {
+      if (self->list_ == nullptr || !std::exchange(self->is_reading_, false)) return;
+      if (error) return self->close();
+      if (!self->parser_.has_begun()) self->allow(self->hall_.options.transfer_limit);
+      self->parser_.feed({self->buffer_.data(), count});
+      self->advance();
+    };
+    if (tls_) return tls_->async_read_some(asio::buffer(buffer_), std::move(done));
+    socket_.async_read_some(asio::buffer(buffer_), std::move(done));
+  }
+
+  void advance() {
+    HttpParser::Step step = parser_.next();
+    if (auto* const request = std::get_if<HttpRequest>(&step)) return hand_over(std::move(*request));
+    if (const auto* const problem = std::get_if<HttpProblem>(&step)) return refuse(*problem);
+    if (std::holds_alternative<HttpParser::NeedsMore>(step)) return read();
+    write("HTTP/1.1 100 Continue\r\n\r\n", &Session::advance);
+  }
+
+  void hand_over(HttpRequest request) {
+    ++turn_;
+    timer_.cancel();
+    move_to(hall_.served);
+    request.client = client_;
+    auto respond = [self = shared_from_this(), keeps_alive = request.keeps_alive, has_body = request.method != "HEAD",
+                    work = std::make_shared<Work>(hall_.io.get_executor())](HttpResponse response) {
+      asio::post(self->hall_.io, [self, keeps_alive, has_body, made = std::move(response)] {
+        self->send(made, keeps_alive, has_body);
+      });
+      work->reset();
+    };
+    hall_.handler->handle(std::move(request), std::move(respond));
+  }
+
+  void refuse(const HttpProblem& problem) { send(hall_.handler->refuse(problem), false, true); }
+
+  void send(const HttpResponse& response, bool keeps_alive, bool has_body) {
+    if (list_ == nullptr) return;
+    if (list_ == &hall_.served) move_to(hall_.waiting);
+    allow(hall_.options.transfer_limit);
+    const bool goes_on = keeps_alive && !hall_.is_ending;
+    write(format_response(response, goes_on, has_body), goes_on ? &Session::await_request : &Session::say_goodbye);
+  }
+
+  void await_request() {
+    const auto idle = hall_.is_ending ? kLastCall : hall_.options.idle_limit;
+    allow(parser_.has_begun() ? hall_.options.transfer_limit : idle);
+    advance();
+  }
+
+  void write(std::string bytes, void (Session::*then)()) {
+    unsent_ = std::move(bytes);
+    write_from(0, then);
+  }
+
+  void write_from(std::size_t offset, void (Session::*then)()) {
+    Transferred done = [self = shared_from_this(), offset, then](const SocketError& error, std::size_t count) {
+      if (error || self->list_ == nullptr) return self->close();
+      if (offset + count < self->unsent_.size()) return self->write_from(offset + count, then);
+      self->unsent_ = std::string();
+      ((*self).*then)();
+    };
+    const asio::const_buffer rest(unsent_.data() + offset, unsent_.size() - offset);
+    if (tls_) return tls_->async_write_some(rest, std::move(done));
+    socket_.async_write_some(rest, std::move(done));
+  }
+
+  void say_goodbye() {
+    SocketError ignored;
+    socket_.shutdown(tcp::socket::shutdown_send, ignored);
+    allow(kLinger);
+    discard();
+  }
+
+  void discard() {
+    socket_.async_read_some(asio::buffer(buffer_),
+                            Transferred([self = shared_from_this()](const SocketError& error, std::size_t) {
+                              error ? self->close() : self->discard();
+                            }));
+  }
+
+  using Work = asio::executor_work_guard<asio::io_context::executor_type>;
+
+  Hall& hall_;
+  tcp::socket socket_;
+  std::optional<asio::ssl::stream<tcp::socket&>> tls_;
+  asio::steady_timer timer_;
+  std::uint64_t turn_ = 0;  ///< of the timer: one that has run out cannot be cancelled
+  HttpParser parser_;
+  std::string client_;
+  Sessions* list_ = nullptr;  ///< null: it is closed
+  Sessions::iterator place_;
+  bool is_reading_ = false;
+  std::array<char, std::size_t{16} << 10U> buffer_{};
+  std::string unsent_;
+};
+
+tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address) {
+  const std::size_t colon = address.rfind(':');
+  std::string host = address.substr(0, colon);
+  const std::string port = colon == std::string::npos ? "" : address.substr(colon + 1);
+  if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
+  const bool is_port = !port.empty() && port.size() <= 5 && port.find_first_not_of("0123456789") == std::string::npos &&
+                       std::stoul(port) <= 65'535;
+  if (host.empty() || !is_port) {
+    throw Error(ErrorCode::kBadInput, "is HOST:PORT, such as 127.0.0.1:8080", "--listen " + address);
+  }
+  SocketError error;
+  const auto found =
+      tcp::resolver(io).resolve(host == "localhost" ? "127.0.0.1" : host, port, tcp::resolver::passive, error);
+  if (error) throw Error(ErrorCode::kBadInput, "names no address: " + error.message(), "--listen " + address);
+  return found->endpoint();
+}
+
+asio::ssl::context tls_of(const HttpOptions& options) {
+  asio::ssl::context tls(asio::ssl::context::tls_server);
+  SSL_CTX_set_min_proto_version(tls.native_handle(), TLS1_2_VERSION);
+  SSL_CTX_set_default_passwd_cb(tls.native_handle(), [](char*, int, int, void*) { return 0; });
+  SocketError error;
+  tls.use_certificate_chain_file(options.certificate, error);
+  if (error)
+    throw Error(ErrorCode::kBadInput, "cannot be read as certificates (PEM)", "--certificate " + options.certificate);
+  tls.use_private_key_file(options.private_key, asio::ssl::context::pem, error);
+  if (error || SSL_CTX_check_private_key(tls.native_handle()) != 1) {
+    throw Error(ErrorCode::kBadInput, "cannot be read as the key of that certificate (PEM, without a password)",
+                "--private-key " + options.private_key);
+  }
+  return tls;
+}
+
+/// As many of those that are wanted as the limit of open files, raised if it can be, has room for.
+std::size_t room_for_connections(std::size_t wanted) {
+  constexpr rlim_t kOtherFiles = 128;
+  rlimit limit{};
+  if (::getrlimit(RLIMIT_NOFILE, &limit) != 0) return wanted;
+  limit.rlim_cur = std::max(limit.rlim_cur, std::min<rlim_t>(limit.rlim_max, wanted + 8 * kOtherFiles));
+  (void)::setrlimit(RLIMIT_NOFILE, &limit);
+  return std::min<std::size_t>(wanted, std::max(limit.rlim_cur, kOtherFiles + 8) - kOtherFiles);
+}
+
+}  // namespace
+
+class HttpServer::Impl {
+ public:
+  explicit Impl(const HttpOptions& options) : hall_{options} {
+    const tcp::endpoint endpoint = endpoint_of(hall_.io, options.address);
+    if (!options.may_leave_machine && !endpoint.address().is_loopback()) {
+      throw Error(ErrorCode::kBadInput,
+                  "can be reached from other machines, and so needs --certificate, --private-key and --tokens; or "
+                  "listen at 127.0.0.1",
+                  "--listen " + options.address);
+    }
+    if (!options.certificate.empty()) hall_.tls.emplace(tls_of(options));
+    hall_.options.most_connections = room_for_connections(options.most_connections);
+    try {
+      acceptor_ = tcp::acceptor(hall_.io, endpoint);
+    } catch (const boost::system::system_error& error) {
+      throw Error(ErrorCode::kIo, fmt::format("cannot be listened at: {}; choose another", error.code().message()),
+                  "--listen " + options.address);
+    }
+    const tcp::endpoint taken = acceptor_.local_endpoint();
+    const std::string host = taken.address().to_string();
+    url_ = fmt::format("{}://{}:{}", hall_.tls ? "https" : "http", taken.address().is_v6() ? "[" + host + "]" : host,
+                       taken.port());
+  }
+
+  [[nodiscard]] const std::string& url() const noexcept { return url_; }
+
+  void run(HttpHandler& handler, const std::stop_token& stop) {
+    hall_.handler = &handler;
+    accept();
+    const std::stop_callback ending(stop, [this] { asio::post(hall_.io, [this] { end(); }); });
+    hall_.io.run();
+  }
+
+ private:
+  void accept() {
+    acceptor_.async_accept([this](const SocketError& error, tcp::socket socket) {
+      if (!error && make_room()) std::make_shared<Session>(hall_, std::move(socket))->start();
+      if (hall_.is_ending) return;
+      if (!error) return accept();
+      pause_.expires_after(std::chrono::milliseconds(20));  // descriptors have run out, for one
+      pause_.async_wait([this](const SocketError&) { accept(); });
+    });
+  }
+
+  /// Silent clients go first. False where all connections are being served.
+  bool make_room() {
+    if (hall_.strangers.size() + hall_.waiting.size() + hall_.served.size() < hall_.options.most_connections)
+      return true;
+    // Not the few newest, though: their first request may be on its way.
+    const bool has_strangers = hall_.strangers.size() > hall_.options.most_connections / 8 || hall_.waiting.empty();
+    const Sessions& list = has_strangers ? hall_.strangers : hall_.waiting;
+    if (list.empty()) return false;
+    list.front().lock()->close();
+    return true;
+  }
+
+  void end() {
+    hall_.is_ending = true;
+    SocketError error;
+    acceptor_.non_blocking(true, error);
+    while (!error) {  // those that the system has accepted already
+      tcp::socket socket = acceptor_.accept(error);
+      if (!error && make_room()) std::make_shared<Session>(hall_, std::move(socket))->start();
+    }
+    acceptor_.close(error);
+    for (const Sessions* list : {&hall_.strangers, &hall_.waiting}) {
+      for (const auto& session : *list) session.lock()->end_if_idle();
+    }
+  }
+
+  Hall hall_;
+  tcp::acceptor acceptor_{hall_.io};
+  asio::steady_timer pause_{hall_.io};
+  std::string url_;
+};
+
+HttpServer::HttpServer(const HttpOptions& options) : impl_(std::make_unique<Impl>(options)) {}
+HttpServer::~HttpServer() = default;
+
+std::string HttpServer::url() const {
+  return impl_->url();
+}
+
+void HttpServer::run(HttpHandler& handler, const std::stop_token& stop) {
+  impl_->run(handler, stop);
+}
+
+}  // namespace concerto::serve

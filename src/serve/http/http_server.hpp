@@ -1,0 +1,54 @@
+// Connections of HTTP clients, with or without TLS, on one thread that waits for none of them.
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+#include <functional>
+#include <memory>
+#include <stop_token>
+#include <string>
+
+#include "serve/http/http_message.hpp"
+
+namespace concerto::serve {
+
+struct HttpOptions {
+  std::string address = "127.0.0.1:8080";  ///< "HOST:PORT"; port 0: any
+  std::string certificate{};               ///< PEM files; empty: no TLS
+  std::string private_key{};
+  bool may_leave_machine = false;  ///< else an address that is no loopback is refused
+  std::size_t most_body_bytes = std::size_t{1} << 20U;
+  std::size_t most_connections = 1024;               ///< for one more, the one that has waited longest is closed
+  std::chrono::milliseconds transfer_limit{10'000};  ///< to send a request, or to take a response
+  std::chrono::milliseconds idle_limit{75'000};      ///< between two requests
+};
+
+/// On the server's thread; neither may wait.
+class HttpHandler {
+ public:
+  /// Exactly once, from any thread.
+  using Respond = std::function<void(HttpResponse)>;
+  virtual ~HttpHandler() = default;
+  virtual void handle(HttpRequest request, Respond respond) = 0;
+  [[nodiscard]] virtual HttpResponse refuse(const HttpProblem& problem) = 0;
+};
+
+class HttpServer {
+ public:
+  /// Takes the port; connections wait until run(). Error{kBadInput, kIo} naming the option.
+  explicit HttpServer(const HttpOptions& options);
+  ~HttpServer();
+  HttpServer(const HttpServer&) = delete;
+  HttpServer& operator=(const HttpServer&) = delete;
+
+  /// "http://127.0.0.1:8080", with the port that was really taken.
+  [[nodiscard]] std::string url() const;
+  /// Until `stop`, and then until the requests that have begun are answered.
+  void run(HttpHandler& handler, const std::stop_token& stop);
+
+ private:
+  class Impl;
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace concerto::serve

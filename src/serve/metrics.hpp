@@ -1,0 +1,36 @@
+// What a server has done, in the text format of Prometheus.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <map>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "serve/sources/source.hpp"
+
+namespace concerto::serve {
+
+/// Thread-safe.
+class ServerMetrics {
+ public:
+  /// `path` is one of few, and outlives this.
+  void count(std::string_view path, unsigned status, double seconds);
+  [[nodiscard]] std::string text(const SourceStatus& source, std::size_t in_flight) const;
+
+ private:
+  static constexpr std::array kBounds = {0.0005, 0.001, 0.0025, 0.005, 0.01, 0.02, 0.03,
+                                         0.05,   0.1,   0.25,   0.5,   1.0,  2.5,  10.0};
+  struct Durations {
+    std::array<std::uint64_t, kBounds.size() + 1> counts{};  ///< up to each bound, from the one before
+    double sum = 0.0;
+  };
+
+  mutable std::mutex mutex_;
+  std::map<std::pair<std::string_view, unsigned>, std::uint64_t> requests_;
+  std::map<std::string_view, Durations> durations_;
+};
+
+}  // namespace concerto::serve

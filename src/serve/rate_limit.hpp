@@ -1,0 +1,37 @@
+// How often each client may ask: the generic cell rate algorithm (ITU-T I.371), with a burst of one second. Pure.
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+#include <string>
+#include <unordered_map>
+
+namespace concerto::serve {
+
+class RateLimit {
+ public:
+  using Time = std::chrono::steady_clock::time_point;
+
+  /// Requests a second; 0: any number.
+  explicit RateLimit(unsigned rate) : interval_(rate == 0 ? Time::duration::zero() : Time::duration(kBurst) / rate) {}
+
+  [[nodiscard]] bool admits(const std::string& client, Time now) {
+    if (now >= forget_at_) {
+      std::erase_if(due_, [now](const auto& one) { return one.second <= now; });
+      forget_at_ = now + kBurst;
+    }
+    Time& due = due_[client];
+    const Time next = std::max(due, now) + interval_;
+    if (next > now + kBurst) return false;
+    due = next;
+    return true;
+  }
+
+ private:
+  static constexpr std::chrono::seconds kBurst{1};
+  Time::duration interval_;
+  Time forget_at_;
+  std::unordered_map<std::string, Time> due_;  ///< when each would be done at the rate
+};
+
+}  // namespace concerto::serve

@@ -1,0 +1,246 @@
+// See service.hpp.
+#include "serve/service.hpp"
+
+#include <algorithm>
+#include <array>
+#include <atomic>
+#include <ctime>
+#include <exception>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/comm/roles.hpp"
+#include "concerto/compute/backends.hpp"
+
+#include "serve/answers.hpp"
+#include "serve/metrics.hpp"
+#include "serve/pages.hpp"
+#include "serve/rate_limit.hpp"
+#include "serve/requests.hpp"
+#include "serve/workers.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto::serve {
+namespace {
+
+using ServiceClock = std::chrono::steady_clock;
+
+constexpr unsigned kThreadsThatWait = 32;
+constexpr std::size_t kInFlightOfThread = 256;
+
+struct Route {
+  std::string_view path;
+  std::optional<Privilege> privilege{};  ///< nothing: for anybody
+  std::optional<Query::Kind> kind{};
+};
+constexpr std::array kRoutes = std::to_array<Route>({
+    {"/recommend", Privilege::kQuery, Query::Kind::kRecommend},
+    {"/similar", Privilege::kQuery, Query::Kind::kSimilar},
+    {"/score", Privilege::kQuery, Query::Kind::kScore},
+    {"/factors", Privilege::kQuery, Query::Kind::kFactors},
+    {"/metrics", Privilege::kReadMetrics},
+    {"/health"},
+    {"/openapi.json"},
+    {"/"},
+});
+constexpr std::string_view kOtherPath = "other";
+
+HttpResponse response_of(const Refusal& refusal) {
+  HttpResponse response{refusal.status(), "{" + error_member(refusal.code(), refusal.what()) + "}\n"};
+  if (refusal.status() == 429 || refusal.status() == 503) response.headers.emplace_back("Retry-After", "1");
+  if (refusal.status() == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
+  if (refusal.status() == 405) response.headers.emplace_back("Allow", "GET, HEAD");
+  return response;
+}
+
+/// A page of any site can make its own name lead to 127.0.0.1; then a browser sends that name.
+bool is_name_of_loopback(std::string_view host) {
+  const std::string_view name = host.substr(0, host.starts_with('[') ? host.find(']') + 1 : host.find(':'));
+  const bool is_number = name.starts_with("127.") && name.find_first_not_of("0123456789.") == std::string_view::npos;
+  return host.empty() || is_number || name == "[::1]" || name == "localhost";
+}
+
+/// For the audit log.
+std::string words_for(const Query& query) {
+  constexpr std::size_t kMostNamed = 8;
+  std::vector<std::string_view> ids(query.users.begin(), query.users.end());
+  ids.insert(ids.end(), query.items.begin(), query.items.end());
+  for (const Ask& ask : query.asks) ids.push_back(ask.id ? std::string_view(*ask.id) : "a history");
+  return fmt::format("{}{}, at {}", fmt::join(std::span(ids).first(std::min(ids.size(), kMostNamed)), ", "),
+                     ids.size() > kMostNamed ? fmt::format(" and {} more", ids.size() - kMostNamed) : "",
+                     to_string(query.level));
+}
+
+class Service final : public HttpHandler {
+ public:
+  Service(Source& source, ServiceOptions options)
+      : source_(source),
+        options_(std::move(options)),
+        rates_(options_.rate),
+        engines_(options_.threads),
+        computing_(options_.threads) {}
+
+  HttpResponse refuse(const HttpProblem& problem) override {
+    metrics_.count(kOtherPath, problem.status, 0.0);
+    return response_of({problem.status, problem.code, problem.message});
+  }
+
+  void handle(HttpRequest request, Respond respond) override {
+    const auto call = std::make_shared<Call>(Call{std::move(request), std::move(respond)});
+    call->deadline = call->began + options_.time_limit;
+    ++in_flight_;
+    attempt(*call, [&] {
+      admit(*call);
+      if (!call->route->kind) return finish(*call, page_of(call->route->path));
+      if (in_flight_ > kInFlightOfThread * options_.threads)
+        throw Refusal(429, "overloaded", "too many requests wait already");
+      computing_.push([this, call](unsigned worker) { attempt(*call, [&] { begin(call, worker); }); });
+    });
+  }
+
+ private:
+  struct Call {
+    HttpRequest request;
+    Respond respond;
+    ServiceClock::time_point began = ServiceClock::now();
+    Deadline deadline{};
+    const Route* route = nullptr;
+    std::string audited_as{};  ///< an operator
+    Query query{};
+  };
+  struct Engine {
+    ThreadPool pool{1};
+    std::unique_ptr<Backend> backend = make_cpu_backend(pool);
+  };
+
+  /// Finds its route, and throws where it may not go there.
+  void admit(Call& call) {
+    const HttpRequest& request = call.request;
+    const std::string_view path = std::string_view(request.target).substr(0, request.target.find('?'));
+    const auto* const route = std::ranges::find(kRoutes, path, &Route::path);
+    if (route == kRoutes.end()) {
+      throw Refusal(
+          404, "unknown_path",
+          "there are /recommend, /similar, /score, /factors, /health, /metrics and /openapi.json; / explains them");
+    }
+    call.route = route;
+    if (request.method != "GET" && request.method != "HEAD" && (request.method != "POST" || !route->kind)) {
+      throw Refusal(405, "bad_method", route->kind ? "use GET or POST" : "use GET");
+    }
+    if (!route->privilege) return;
+    const std::string who = authorize(call, *route->privilege);
+    if (!rates_.admits(who, call.began)) {
+      throw Refusal(429, "rate_limit",
+                    fmt::format("more than {} requests a second; send batches, or raise --rate", options_.rate));
+    }
+  }
+
+  /// Returns whose rate it counts for.
+  std::string authorize(Call& call, Privilege privilege) {
+    const HttpRequest& request = call.request;
+    if (options_.tokens == nullptr) {
+      if (!is_name_of_loopback(request.host))
+        deny(call, 403, "without --tokens the server answers to localhost and 127.0.0.1 only");
+      call.audited_as = "somebody on this machine";
+      return request.client;
+    }
+    if (request.authorization.empty()) deny(call, 401, "send a token: Authorization: Bearer TOKEN");
+    const std::optional<Token> token = options_.tokens->find(request.authorization);
+    if (!token) deny(call, 401, "the token is not known here, or is revoked");
+    std::string who = fmt::format("{} {}", to_string(token->role), token->name);
+    if (token->expires_s <= std::time(nullptr)) deny(call, 401, fmt::format("the token of {} has expired", who));
+    if (!may(token->role, privilege)) deny(call, 403, refusal_of(who, privilege));
+    if (token->role == Role::kOperator) call.audited_as = who;
+    return who;
+  }
+
+  [[noreturn]] void deny(const Call& call, unsigned status, const std::string& why) {
+    const std::string what = fmt::format("{} from {}: {}", call.route->path, call.request.client, why);
+    if (options_.audit) options_.audit({"refused", "serve", what});
+    warn("refused " + what);
+    throw Refusal(status, status == 401 ? "unauthorized" : "forbidden", why);
+  }
+
+  /// Clients must not fill the disk by the log.
+  void warn(const std::string& line) {
+    const std::scoped_lock lock(warning_);
+    if (warnings_.admits("", ServiceClock::now())) options_.log.warn(line);
+  }
+
+  [[nodiscard]] HttpResponse page_of(std::string_view path) const {
+    if (path == "/") return {200, std::string(api_page()), "text/html; charset=utf-8"};
+    if (path == "/openapi.json") return {200, std::string(api_description())};
+    const SourceStatus status = source_.status();
+    if (path == "/metrics")
+      return {200, metrics_.text(status, in_flight_ - 1), "text/plain; version=0.0.4; charset=utf-8"};
+    if (status.version.empty()) throw Refusal(503, "starting", "there is nothing to answer from yet");
+    return {200, fmt::format(R"({{"status":"{}"}})", status.trouble.empty() ? "ok" : "stale") + '\n'};
+  }
+
+  void begin(const std::shared_ptr<Call>& call, unsigned worker) {
+    const HttpRequest& request = call->request;
+    const std::size_t mark = request.target.find('?');
+    const std::string_view parameters =
+        mark == std::string::npos ? "" : std::string_view(request.target).substr(mark + 1);
+    call->query = parse_query(*call->route->kind, parameters, request.body, options_.most_list);
+    if (options_.audit && !call->audited_as.empty()) {
+      options_.audit({"read", call->audited_as,
+                      fmt::format("{} from {}: {}", call->route->path, request.client, words_for(call->query))});
+    }
+    if (const std::optional<Reading> reading = source_.at_once(call->query)) return compute(*call, *reading, worker);
+    waiting_.push([this, call](unsigned) {
+      attempt(*call, [&] {
+        computing_.push([this, call, reading = source_.awaited(call->query, call->deadline)](unsigned other) {
+          attempt(*call, [&] { compute(*call, reading, other); });
+        });
+      });
+    });
+  }
+
+  void compute(Call& call, const Reading& reading, unsigned worker) {
+    if (ServiceClock::now() >= call.deadline)
+      throw Refusal(503, "busy", "the time was over before work on it could begin");
+    finish(call, {200, answer(call.query, reading, *engines_[worker].backend, call.deadline)});
+  }
+
+  /// What `step` throws is the answer.
+  template <class Step>
+  void attempt(Call& call, const Step& step) {
+    try {
+      step();
+    } catch (const Refusal& refusal) {
+      finish(call, response_of(refusal));
+    } catch (const std::exception& error) {
+      warn(fmt::format("a request has failed: {}", error.what()));
+      finish(call, response_of({500, "failed", "the server cannot answer that; its log says why"}));
+    }
+  }
+
+  void finish(Call& call, HttpResponse response) {
+    const std::chrono::duration<double> took = ServiceClock::now() - call.began;
+    metrics_.count(call.route != nullptr ? call.route->path : kOtherPath, response.status, took.count());
+    if (response.status == 405 && call.route->kind) response.headers.back().second += ", POST";
+    --in_flight_;
+    std::exchange(call.respond, nullptr)(std::move(response));
+  }
+
+  Source& source_;
+  ServiceOptions options_;
+  RateLimit rates_;  ///< of the server's thread
+  std::mutex warning_;
+  RateLimit warnings_{10};
+  ServerMetrics metrics_;
+  std::atomic<std::size_t> in_flight_{0};
+  std::vector<Engine> engines_;  ///< by worker
+  Workers computing_;
+  Workers waiting_{kThreadsThatWait};
+};
+
+}  // namespace
+
+std::unique_ptr<HttpHandler> make_service(Source& source, ServiceOptions options) {
+  return std::make_unique<Service>(source, std::move(options));
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,268 @@
+// One thread follows the store, another keeps the items fresh for `eventual`.
+#include "serve/sources/job_source.hpp"
+
+#include <condition_variable>
+#include <exception>
+#include <random>
+#include <thread>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/networks.hpp"
+#include "concerto/comm/roles.hpp"
+#include "concerto/comm/run_keys.hpp"
+#include "concerto/comm/trust.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "serve/sources/channel_links.hpp"
+#include "serve/views/model_views.hpp"
+
+namespace concerto::serve {
+namespace {
+
+using JobClock = std::chrono::steady_clock;
+
+constexpr std::chrono::milliseconds kFollowEvery{250};
+/// With etcd a reader is trusted for as long as it can write its key anew.
+constexpr std::chrono::milliseconds kRegisterEvery{2'000};
+constexpr std::chrono::milliseconds kRegistrationLife{7'000};
+/// A hand-over of blocks is over sooner; a loss is not, and clients are told to come again.
+constexpr std::chrono::milliseconds kRetryReadFor{500};
+constexpr std::chrono::milliseconds kRetryReadAfter{20};
+/// So long `eventual` outlasts a job that does not answer.
+constexpr std::chrono::seconds kJobSilence{60};
+
+/// With etcd: its own authority, for a drawn number.
+Credentials own_credentials(const std::string& job, std::string& fingerprint) {
+  const JobAuthority authority(job);
+  std::random_device draw;
+  Credentials credentials = authority.issue(
+      {job, Role::kReader, std::uniform_int_distribution<std::uint32_t>(100'000'000, 999'999'999)(draw), 0});
+  fingerprint = authority.fingerprint();
+  credentials.trusted = {fingerprint};
+  return credentials;
+}
+
+class JobSource final : public Source {
+ public:
+  JobSource(std::unique_ptr<JobClient> client, JobSourceOptions options)
+      : options_(std::move(options)),
+        client_(std::move(client)),
+        keyring_(std::make_shared<Keyring>(client_->credentials() ? *client_->credentials()
+                                                                  : own_credentials(client_->job(), fingerprint_))),
+        self_(holder_of(keyring_->credentials())),
+        links_(make_keyring_network(keyring_, {.linger = std::chrono::milliseconds(100)})),
+        replica_(links_, options_.replica) {
+    if (const Result<void> done = register_self(); !done) {
+      throw Error(done.failure().kind == FailureKind::kRefused ? ErrorCode::kBadInput : ErrorCode::kIo,
+                  done.failure().message, place());
+    }
+    options_.replica.log.info(fmt::format("reads job {} as {}", client_->job(), to_string(self_)));
+    following_ = std::jthread([this](const std::stop_token& stop) { follow(stop); });
+    refreshing_ = std::jthread([this](const std::stop_token& stop) { refresh(stop); });
+  }
+
+  ~JobSource() override {
+    client_->store().limit_calls(kFollowEvery);
+    refreshing_.request_stop();
+    following_ = {};
+    links_.follow({});
+    refreshing_ = {};
+    (void)client_->store().erase(own_key());
+  }
+  JobSource(const JobSource&) = delete;
+  JobSource& operator=(const JobSource&) = delete;
+
+  std::optional<Reading> at_once(const Query& query) override { return replica_.at_once(query); }
+
+  Reading awaited(const Query& query, Deadline deadline) override {
+    if (query.level.kind == ReadLevel::Kind::kAt) return snapshot(query.level.version, deadline);
+    for (const Deadline last = std::min(deadline, JobClock::now() + kRetryReadFor);;) {
+      try {
+        Reading reading = replica_.read(query, deadline);
+        is_failing_ = is_failing_ && query.level.kind == ReadLevel::Kind::kEventual;
+        return reading;
+      } catch (const Refusal&) {
+        if (is_failing_ || JobClock::now() + kRetryReadAfter >= last) {
+          is_failing_ = true;
+          throw;
+        }
+      }
+      std::this_thread::sleep_for(kRetryReadAfter);
+    }
+  }
+
+  [[nodiscard]] SourceStatus status() const override {
+    SourceStatus status = replica_.status();
+    const std::scoped_lock lock(mutex_);
+    status.trouble = trouble_;
+    status.failed_loads = failed_refreshes_;
+    return status;
+  }
+
+ private:
+  [[nodiscard]] std::string place() const { return "job " + client_->job(); }
+  [[nodiscard]] std::string own_key() const { return std::string(run_keys::kReaders) + name_in_keys(self_); }
+
+  [[nodiscard]] Reading snapshot(const std::string& name, Deadline deadline) {
+    const std::optional<Replica::Facts> facts = replica_.facts();
+    if (!facts) throw Refusal(503, "starting", "the job has not said yet what its model is");
+    const std::string folder = options_.snapshots.empty() ? facts->snapshots : options_.snapshots;
+    if (folder.empty()) throw Refusal(404, "unknown_version", "the job takes no snapshots: it has no output.snapshots");
+    std::optional<SnapshotEntry> entry;
+    try {
+      entry = find_snapshot(folder, name);
+    } catch (const Error& error) {
+      throw Refusal(404, "unknown_version",
+                    "the job's folder of snapshots, as this server sees it, " + error.message());
+    }
+    const auto load = [&] {
+      const Snapshot found = read_snapshot(entry->path);
+      if (found.head.data != facts->data)
+        throw Refusal(404, "unknown_version", "that snapshot is of other data than the job's");
+      return view_of_snapshot(found, facts->catalog);
+    };
+    return {named_.find_or_load(entry->name, deadline, load), entry->name};
+  }
+
+  [[nodiscard]] Result<void> register_self() {
+    Store& store = client_->store();
+    const Result<LeaseId> lease = fingerprint_.empty() ? Result<LeaseId>(0) : store.grant_lease(kRegistrationLife);
+    if (!lease) return lease.failure();
+    const Result<Revision> put = store.put(own_key(), fingerprint_, lease.value());
+    if (!put) return put.failure();
+    register_at_ = fingerprint_.empty() ? JobClock::time_point::max() : JobClock::now() + kRegisterEvery;
+    return {};
+  }
+
+  /// Connects to the members that listen.
+  [[nodiscard]] Result<void> look_at_store() {
+    Store& store = client_->store();
+    const auto revoked = store.get(revocation_key(self_));
+    if (!revoked) return revoked.failure();
+    if (revoked.value())
+      return Failure{FailureKind::kRefused, fmt::format("{} is revoked: {}", to_string(self_), revoked.value()->value)};
+    if (JobClock::now() >= register_at_) {
+      const Result<bool> runs = client_->is_running();
+      if (!runs || !runs.value())
+        return runs ? Failure{FailureKind::kLost, "none of its launchers lives"} : runs.failure();
+      if (Result<void> done = register_self(); !done) return done;
+    }
+    const auto listing = store.list(run_keys::kReplicas);
+    if (!listing) return listing.failure();
+    std::vector<ChannelLinks::Door> doors;
+    std::vector<std::string> authorities{fingerprint_};
+    for (const StoreEntry& entry : listing.value().entries) {
+      const auto rank = parse_name_in_keys(self_.job, "rank/" + entry.key.substr(run_keys::kReplicas.size()));
+      const std::string address = entry.value.substr(0, entry.value.find(' '));
+      if (!rank || !roster_.has(rank->index, rank->incarnation) || !is_store_address("embedded://" + address)) continue;
+      doors.push_back({*rank, address});
+      authorities.push_back(entry.value.substr(std::min(address.size() + 1, entry.value.size())));
+    }
+    if (!fingerprint_.empty()) keyring_->trust(std::move(authorities));
+    links_.follow(doors);
+    return {};
+  }
+
+  void take_roster(const StoreEntry& entry) {
+    if (auto roster = parse_roster(entry.value); roster && (roster_.members.empty() || roster->epoch > roster_.epoch))
+      roster_ = *std::move(roster);
+  }
+
+  /// Waits a little for news of the members.
+  [[nodiscard]] Result<void> follow_rosters() {
+    if (!watch_) {
+      const auto listing = client_->store().list(run_keys::kRosters);
+      if (!listing) return listing.failure();
+      for (const StoreEntry& entry : listing.value().entries) take_roster(entry);
+      auto made = client_->store().watch(run_keys::kRosters, listing.value().revision);
+      if (!made) return made.failure();
+      watch_ = std::move(made).value();
+      return {};
+    }
+    const auto batch = watch_->next(kFollowEvery);
+    if (!batch) return watch_.reset(), batch.failure();
+    for (const StoreEvent& event : batch.value().events) take_roster(event.entry);
+    return {};
+  }
+
+  void follow(const std::stop_token& stop) {
+    for (JobClock::time_point heard = JobClock::now(); !stop.stop_requested();) {
+      Result<void> looked = follow_rosters();
+      if (roster_.stage >= RunStage::kPublishing) return options_.on_end(std::nullopt);
+      if (looked) looked = look_at_store();
+      if (looked) {
+        heard = JobClock::now();
+        continue;
+      }
+      const Failure& failure = looked.failure();
+      if (failure.kind == FailureKind::kRefused)
+        return options_.on_end(Error(ErrorCode::kIo, failure.message, place()));
+      if (JobClock::now() - heard > kJobSilence) {
+        return options_.on_end(Error(ErrorCode::kIo, "has ended, or does not answer: " + failure.message, place()));
+      }
+      rest(kFollowEvery, stop);
+    }
+  }
+
+  void refresh(const std::stop_token& stop) {
+    constexpr std::chrono::seconds kToldAfter{10};
+    bool is_ready = false;
+    bool has_told = false;
+    for (JobClock::time_point fine = JobClock::now(); !stop.stop_requested();) {
+      const JobClock::time_point began = JobClock::now();
+      std::string trouble;
+      try {
+        replica_.refresh(began + std::chrono::hours(1));
+        if (!std::exchange(is_ready, true) || has_told)
+          options_.replica.log.info("has the job's items, at " + replica_.status().version);
+        fine = JobClock::now();
+        has_told = false;
+      } catch (const std::exception& error) {
+        trouble = links_.trouble().empty() ? error.what() : links_.trouble();
+        if (JobClock::now() - fine > kToldAfter && !std::exchange(has_told, true)) options_.replica.log.warn(trouble);
+      }
+      std::unique_lock lock(mutex_);
+      failed_refreshes_ += trouble.empty() ? 0 : 1;
+      trouble_ = trouble;
+      lock.unlock();
+      // Ranks spend at most half their time on one reader.
+      rest(std::max<JobClock::duration>(trouble.empty() ? options_.refresh : kFollowEvery, JobClock::now() - began),
+           stop);
+    }
+  }
+
+  void rest(JobClock::duration time, const std::stop_token& stop) {
+    std::unique_lock lock(mutex_);
+    never_.wait_for(lock, stop, time, [] { return false; });
+  }
+
+  JobSourceOptions options_;
+  std::unique_ptr<JobClient> client_;
+  std::string fingerprint_;  ///< with etcd
+  std::shared_ptr<Keyring> keyring_;
+  Identity self_;
+  ChannelLinks links_;
+  Replica replica_;
+  NamedViews named_;
+  std::atomic<bool> is_failing_{false};  ///< then a request is refused at its first attempt
+  Roster roster_;                        ///< these three are the following thread's
+  std::unique_ptr<StoreWatch> watch_;
+  JobClock::time_point register_at_;
+  mutable std::mutex mutex_;
+  std::condition_variable_any never_;
+  std::string trouble_;
+  std::uint64_t failed_refreshes_ = 0;
+  std::jthread following_;
+  std::jthread refreshing_;
+};
+
+}  // namespace
+
+std::unique_ptr<Source> make_job_source(std::unique_ptr<JobClient> client, JobSourceOptions options) {
+  return std::make_unique<JobSource>(std::move(client), std::move(options));
+}
+
+}  // namespace concerto::serve

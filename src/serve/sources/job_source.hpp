@@ -1,0 +1,29 @@
+// A running job as a source: a replica of it (replica.hpp) that follows its members, and its snapshots.
+#pragma once
+
+#include <chrono>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "concerto/base/error.hpp"
+
+#include "runtime/cluster/job_client.hpp"
+#include "serve/sources/replica.hpp"
+
+namespace concerto::serve {
+
+struct JobSourceOptions {
+  ReplicaOptions replica{};
+  std::chrono::milliseconds refresh{1'000};  ///< between two fetches of the items that have changed
+  std::string snapshots{};                   ///< their folder here; empty: as the job names it
+  /// Once, from a thread of the source: training is over; or with an error, this reader is revoked or the job is lost.
+  std::function<void(std::optional<Error>)> on_end{};
+};
+
+/// Returns once the ranks have been asked to listen; requests are refused until they have answered. The errors of
+/// JobClient's calls.
+[[nodiscard]] std::unique_ptr<Source> make_job_source(std::unique_ptr<JobClient> client, JobSourceOptions options);
+
+}  // namespace concerto::serve

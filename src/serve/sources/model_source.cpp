@@ -1,0 +1,212 @@
+// One thread loads; `strong` and `bounded` look at the directory themselves, and wait for it where that has changed.
+#include "serve/sources/model_source.hpp"
+
+#include <condition_variable>
+#include <exception>
+#include <thread>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+#include "concerto/base/pages.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "serve/views/model_views.hpp"
+
+namespace concerto::serve {
+namespace {
+
+constexpr std::chrono::seconds kLookEvery{1};
+constexpr std::chrono::seconds kRetryLoadAfter{10};
+
+/// Which model a path means, without reading it.
+struct ModelPlace {
+  std::filesystem::path folder;
+  FileIdentity manifest;
+  bool operator==(const ModelPlace&) const = default;
+};
+
+ModelPlace place_of_model(const std::filesystem::path& path) {
+  const std::filesystem::path folder = model_folder(path);
+  return {folder, identity_of(folder / "manifest.json")};
+}
+
+struct LoadedModel {
+  ModelPlace place;
+  std::string version;
+  std::shared_ptr<const View> view;
+};
+
+class ModelSource final : public Source {
+ public:
+  explicit ModelSource(ModelSourceOptions options) : options_(std::move(options)) {
+    take(load(options_.model, options_.cache_bytes));
+    thread_ = std::jthread([this](const std::stop_token& stop) { watch(stop); });
+  }
+
+  std::optional<Reading> at_once(const Query& query) override {
+    std::unique_lock lock(mutex_);
+    Reading reading = current_reading();
+    const ModelPlace place = current_.place;
+    lock.unlock();
+    if (query.level.kind == ReadLevel::Kind::kEventual) return reading;
+    if (query.level.kind != ReadLevel::Kind::kAt) {
+      return is_at(place) ? std::optional(Reading{reading.view, reading.version}) : std::nullopt;
+    }
+    if (query.level.version == reading.version) return Reading{reading.view, reading.version};
+    const auto view = named_.find(key_of(place_of_version(query.level.version)));
+    return view ? std::optional(Reading{view, query.level.version}) : std::nullopt;
+  }
+
+  Reading awaited(const Query& query, Deadline deadline) override {
+    if (query.level.kind == ReadLevel::Kind::kAt) {
+      const ModelPlace place = place_of_version(query.level.version);
+      const auto load_it = [&] { return load(place.folder, (options_.cache_bytes + 3) / 4).view; };
+      return {named_.find_or_load(key_of(place), deadline, load_it), query.level.version};
+    }
+    std::unique_lock lock(mutex_);
+    const std::uint64_t ticket = ++asked_;
+    changed_.notify_all();
+    if (!changed_.wait_until(lock, deadline, [&] { return answered_ >= ticket; })) {
+      throw Refusal(503, "loading", "a newer model is being loaded; the level eventual gets the one before");
+    }
+    if (!trouble_.empty()) {
+      throw Refusal(
+          503, "unavailable",
+          "the newest model cannot be loaded, as the server's log says; the level eventual gets the one before");
+    }
+    return {current_.view, current_.version};
+  }
+
+  [[nodiscard]] SourceStatus status() const override {
+    const std::scoped_lock lock(mutex_);
+    return {current_.version, trouble_, loads_, failed_loads_, counts_.hits, counts_.misses};
+  }
+
+ private:
+  using Clock = std::chrono::steady_clock;
+
+  [[nodiscard]] static std::string key_of(const ModelPlace& place) {
+    return fmt::format("{} {} {}", place.folder.string(), place.manifest.number, place.manifest.changed_ns);
+  }
+
+  [[nodiscard]] Reading current_reading() const {
+    return {current_.view, current_.version, is_behind_ ? 1U : 0U,
+            std::chrono::duration<double>(Clock::now() - looked_).count()};
+  }
+
+  [[nodiscard]] bool is_at(const ModelPlace& place) const {
+    try {
+      return place_of_model(options_.model) == place;
+    } catch (const Error&) {
+      return false;
+    }
+  }
+
+  /// Who serves MODEL@VERSION serves no other.
+  [[nodiscard]] ModelPlace place_of_version(const std::string& name) const {
+    if (has_versions(options_.model) && std::ranges::count(version_names(options_.model), name) > 0) {
+      return place_of_model(version_folder(options_.model, name));
+    }
+    throw Refusal(404, "unknown_version", fmt::format("there is no version {} here, or no longer", name));
+  }
+
+  /// Once its files are open it is one model; until then it may be replaced, or removed.
+  [[nodiscard]] LoadedModel load(const std::filesystem::path& path, std::uint64_t cache_bytes) {
+    for (;;) {
+      const ModelPlace place = place_of_model(path);
+      std::optional<ModelReader> reader;
+      try {
+        reader.emplace(place.folder);
+      } catch (const std::exception&) {
+        if (place_of_model(path) == place) throw;
+      }
+      if (!reader || identity_of(place.folder / "manifest.json") != place.manifest) continue;
+      const std::string version =
+          place.folder == path ? checksum_text(reader->digest()) : place.folder.filename().string();
+      return {place, version, view_of_model(*std::move(reader), cache_bytes, counts_, options_.rules, options_.log)};
+    }
+  }
+
+  void take(LoadedModel loaded) {
+    const Model& model = loaded.view->catalog().model();
+    const std::string what = fmt::format("version {} of {}", loaded.version, options_.model.string());
+    options_.log.info(fmt::format("{}: {} users, {} items", what, model.user_ids.used(), model.item_ids.used()));
+    if (!model.key && (was_encrypted_ || AtRestKey::held_or_read(""))) options_.log.warn(what + " is NOT encrypted");
+    was_encrypted_ = model.key != nullptr;
+    if (options_.audit) options_.audit({"model", "serve", what});
+    const std::scoped_lock lock(mutex_);
+    std::swap(current_, loaded);
+    ++loads_;
+  }
+
+  /// Why the model that is served is not the one at the path; empty: it is.
+  [[nodiscard]] std::string catch_up() {
+    if (is_at(current_.place)) return {};
+    if (failed_ && Clock::now() < retry_at_ && is_at(*failed_)) return trouble_;
+    {
+      const std::scoped_lock lock(mutex_);
+      is_behind_ = true;
+    }
+    try {
+      failed_.reset();
+      failed_ = place_of_model(options_.model);
+      take(load(options_.model, options_.cache_bytes));
+      failed_.reset();
+      release_freed_memory();
+      return {};
+    } catch (const std::exception& error) {
+      retry_at_ = Clock::now() + kRetryLoadAfter;
+      if (trouble_ != error.what())
+        options_.log.warn(fmt::format("version {} is served on: {}", current_.version, error.what()));
+      const std::scoped_lock lock(mutex_);
+      ++failed_loads_;
+      return error.what();
+    }
+  }
+
+  void watch(const std::stop_token& stop) {
+    std::unique_lock lock(mutex_);
+    while (changed_.wait_for(lock, stop, kLookEvery, [this] { return asked_ > answered_; }), !stop.stop_requested()) {
+      const std::uint64_t ticket = asked_;
+      const Clock::time_point began = Clock::now();
+      lock.unlock();
+      std::string trouble = catch_up();
+      lock.lock();
+      trouble_ = std::move(trouble);
+      is_behind_ = !trouble_.empty();
+      looked_ = began;
+      answered_ = ticket;
+      changed_.notify_all();
+    }
+  }
+
+  ModelSourceOptions options_;
+  CacheCounts counts_;
+  NamedViews named_;
+  std::optional<ModelPlace> failed_;  ///< these three are the loading thread's
+  Clock::time_point retry_at_;
+  bool was_encrypted_ = false;
+  mutable std::mutex mutex_;  // held to change what follows, and by other threads to read it
+  std::condition_variable_any changed_;
+  LoadedModel current_;
+  Clock::time_point looked_ = Clock::now();
+  bool is_behind_ = false;
+  std::string trouble_;
+  std::uint64_t asked_ = 0;
+  std::uint64_t answered_ = 0;
+  std::uint64_t loads_ = 0;
+  std::uint64_t failed_loads_ = 0;
+  std::jthread thread_;
+};
+
+}  // namespace
+
+std::unique_ptr<Source> make_model_source(ModelSourceOptions options) {
+  return std::make_unique<ModelSource>(std::move(options));
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,366 @@
+// A copy never changes: a survey or a fetch makes the next one, which shares all that has stayed.
+#include "serve/sources/replica.hpp"
+
+#include <algorithm>
+#include <cstring>
+#include <limits>
+#include <map>
+#include <numeric>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "serve/sources/job_layout.hpp"
+
+namespace concerto::serve {
+namespace {
+
+using ReadClock = std::chrono::steady_clock;
+
+/// A rank that is frozen holds readers up for so long.
+constexpr std::chrono::milliseconds kSurveyLimit{1'000};
+constexpr std::chrono::milliseconds kFetchLimit{4'000};
+constexpr std::chrono::milliseconds kEventualLimit{250};
+constexpr std::chrono::milliseconds kDescriptionLimit{60'000};
+constexpr std::size_t kQuestionsAtOnce = 16;
+
+Deadline within(std::chrono::milliseconds limit, Deadline deadline) {
+  return std::min(deadline, ReadClock::now() + limit);
+}
+
+Refusal no_owner() {
+  return {
+      503, "unavailable",
+      "no owner answers for some of these rows just now: a rank is lost, blocks are changing hands, or training has "
+      "not begun or is over"};
+}
+
+std::uint32_t epochs_behind(const BlockStamp& held, const BlockStamp& newest) {
+  if (held.start < newest.start) return newest.epoch + 1;  // the run was rolled back
+  return held.is_before(newest) ? newest.epoch - std::min(newest.epoch, held.epoch) : 0;
+}
+
+bool keeps_level(const BlockStamp& held, const BlockStamp& newest, const ReadLevel& level) {
+  if (held.start == 0 || !held.is_before(newest)) return held.start != 0;
+  return level.kind == ReadLevel::Kind::kBounded && held.start == newest.start &&
+         epochs_behind(held, newest) <= level.max_lag;
+}
+
+/// Nothing where it is not an answer with these rows, of that state or a later one.
+std::optional<FactorTable> rows_of_answer(const ReadAnswer& answer, const JobLayout& layout, std::size_t rows,
+                                          const OwnedBlock& least) {
+  FactorTable table(layout.catalog->shape(rows));
+  const std::size_t factor_bytes = table.rank() * sizeof(float);
+  const std::size_t row_bytes = factor_bytes + (table.shape().biases ? sizeof(float) : 0);
+  if (!answer.is_served || answer.layout != layout.digest || answer.bytes.size() != rows * row_bytes ||
+      answer.blocks.size() != 1 || answer.blocks.front().block != least.block ||
+      answer.blocks.front().stamp.is_before(least.stamp)) {
+    return std::nullopt;
+  }
+  for (RowIndex row = 0; row < table.rows(); ++row) {
+    const std::byte* const from = answer.bytes.data() + row * row_bytes;
+    std::memcpy(table.row(row).data(), from, factor_bytes);
+    if (table.shape().biases) std::memcpy(&table.biases()[row], from + factor_bytes, sizeof(float));
+  }
+  return table;
+}
+
+template <class Row>
+void sort_and_drop_repeats(std::vector<Row>& rows) {
+  std::ranges::sort(rows);
+  rows.erase(std::unique(rows.begin(), rows.end()), rows.end());
+}
+
+}  // namespace
+
+struct Replica::Copy {
+  /// The newest state that an owner has named of a block.
+  struct Claim {
+    Rank rank = kNoRank;
+    BlockStamp stamp{};
+    std::uint64_t survey = 0;  ///< that last confirmed it
+  };
+  struct Held {
+    std::shared_ptr<const Segment> segment;
+    BlockStamp stamp;
+  };
+  std::shared_ptr<const JobLayout> layout;
+  std::vector<Claim> claims{};  ///< by block
+  std::vector<Held> items{};    ///< by unit
+  std::uint64_t survey = 0;
+  ReadClock::time_point heard{};  ///< when the last survey began in which every block had an owner
+
+  [[nodiscard]] const Claim& claim_of_unit(std::size_t unit) const { return claims[layout->units[unit].block]; }
+  [[nodiscard]] bool has_owner(std::uint32_t block) const { return claims[block].survey == survey; }
+};
+
+/// The rows that a query reads.
+struct Replica::Needs {
+  Needs(const Query& query, const JobLayout& layout) {
+    const auto add_user = [&](const std::string& id) {
+      if (const auto row = layout.catalog->find(Side::kUsers, id)) users.push_back(*row);
+    };
+    const auto add_item = [&](const std::string& id) {
+      if (const auto row = layout.catalog->find(Side::kItems, id)) units.push_back(layout.unit_of_item(*row));
+    };
+    bool reads_all = query.kind == Query::Kind::kRecommend || query.kind == Query::Kind::kSimilar;
+    std::ranges::for_each(query.users, add_user);
+    std::ranges::for_each(query.items, add_item);
+    for (const Ask& ask : query.asks) {
+      if (ask.id && !ask.history && query.kind != Query::Kind::kSimilar) add_user(*ask.id);
+      if (ask.items) std::ranges::for_each(*ask.items, add_item);
+      reads_all = reads_all || ask.history;
+    }
+    if (reads_all) {
+      units.resize(layout.units.size());
+      std::iota(units.begin(), units.end(), std::size_t{0});
+    }
+    sort_and_drop_repeats(users);
+    sort_and_drop_repeats(units);
+  }
+  std::vector<RowIndex> users;
+  std::vector<std::size_t> units;
+};
+
+struct Replica::UserRows {
+  std::map<RowIndex, FetchedUser> held;
+  std::vector<RowIndex> wanted;  ///< not held, or too old
+};
+
+class Replica::CopyView final : public View {
+ public:
+  CopyView(std::shared_ptr<const Copy> copy, std::map<RowIndex, FetchedUser> users)
+      : copy_(std::move(copy)), users_(std::move(users)) {}
+
+  [[nodiscard]] const Catalog& catalog() const noexcept override { return *copy_->layout->catalog; }
+  [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
+    FactorTable table(catalog().shape(rows.size()));
+    for (RowIndex place = 0; place < table.rows(); ++place) {
+      if (side == Side::kUsers) {
+        copy_factors(users_.at(rows[place]).factors, 0, table, place);
+        continue;
+      }
+      const Segment& segment = *copy_->items[copy_->layout->unit_of_item(rows[place])].segment;
+      copy_factors(segment.factors(), segment.place_of(rows[place]).value(), table, place);
+    }
+    return table;
+  }
+  void for_each_segment(const std::function<void(const Segment&)>& visit) const override {
+    for (const Copy::Held& held : copy_->items) visit(*held.segment);
+  }
+
+ private:
+  std::shared_ptr<const Copy> copy_;
+  std::map<RowIndex, FetchedUser> users_;
+};
+
+Replica::Replica(ReaderLinks& links, ReplicaOptions options) : links_(links), options_(std::move(options)) {}
+Replica::~Replica() = default;
+
+std::shared_ptr<const Replica::Copy> Replica::ready() const {
+  const std::scoped_lock lock(mutex_);
+  return ready_;
+}
+
+std::shared_ptr<const JobLayout> Replica::fetch_layout(Rank rank, std::uint64_t layout) {
+  std::vector<std::byte> bytes;
+  for (std::uint64_t total = 1; bytes.size() < total;) {
+    const ReadQuestion question{.kind = ReadQuestion::Kind::kDescription, .layout = layout, .offset = bytes.size()};
+    const ReadAnswer answer = links_.ask({{rank, question}}, ReadClock::now() + kDescriptionLimit).front();
+    if (!answer.is_served || answer.bytes.empty()) throw no_owner();
+    total = answer.total;
+    bytes.insert(bytes.end(), answer.bytes.begin(), answer.bytes.end());
+  }
+  return std::make_shared<const JobLayout>(layout, parse_description(bytes), options_.cache_bytes, options_.rules,
+                                           options_.log);
+}
+
+void Replica::survey(Deadline deadline) {
+  const std::uint64_t number = ++surveys_;
+  const ReadClock::time_point began = ReadClock::now();
+  std::vector<RankQuestion> questions;
+  for (const Rank rank : links_.ranks()) questions.push_back({rank});
+  const std::vector<ReadAnswer> answers = links_.ask(questions, within(kSurveyLimit, deadline));
+  const auto start_of = [](const ReadAnswer& one) {
+    return one.is_served && !one.blocks.empty() ? one.blocks.front().stamp.start : 0;
+  };
+  const auto latest = std::ranges::max_element(answers, {}, start_of);
+  const std::uint32_t start = latest != answers.end() ? start_of(*latest) : 0;
+  if (!newest_ && start == 0) throw no_owner();
+  Copy next = newest_ ? *newest_ : Copy{};
+  if (start > 0 && (!next.layout || next.layout->digest != latest->layout)) {
+    next = {fetch_layout(questions[latest - answers.begin()].rank, latest->layout)};
+    next.claims.resize(next.layout->blocks);
+    next.items.resize(next.layout->units.size());
+  }
+  next.survey = number;
+  for (std::size_t k = 0; k < answers.size(); ++k) {
+    if (start == 0 || start_of(answers[k]) != start || answers[k].layout != next.layout->digest) continue;
+    for (const auto& [block, stamp] : answers[k].blocks) {
+      // Who names an earlier state than another has is no longer the owner, and will learn so.
+      if (block < next.claims.size() && !stamp.is_before(next.claims[block].stamp))
+        next.claims[block] = {questions[k].rank, stamp, number};
+    }
+  }
+  if (std::ranges::all_of(next.claims, [number](const Copy::Claim& claim) { return claim.survey == number; }))
+    next.heard = began;
+  newest_ = std::make_shared<const Copy>(std::move(next));
+}
+
+bool Replica::fetch_units(Copy& copy, std::span<const std::size_t> units, Deadline deadline) {
+  const JobLayout& layout = *copy.layout;
+  for (std::size_t first = 0; first < units.size(); first += kQuestionsAtOnce) {
+    const auto some = units.subspan(first, std::min(kQuestionsAtOnce, units.size() - first));
+    std::vector<RankQuestion> questions;
+    for (const std::size_t unit : some) {
+      const auto& [block, rows] = layout.units[unit];
+      questions.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block, 0, rows}});
+    }
+    const std::vector<ReadAnswer> answers = links_.ask(std::move(questions), within(kFetchLimit, deadline));
+    bool has_all = true;
+    for (std::size_t k = 0; k < some.size(); ++k) {
+      const auto& [block, rows] = layout.units[some[k]];
+      auto factors = rows_of_answer(answers[k], layout, rows.size(), {block, copy.claims[block].stamp});
+      has_all = has_all && factors;
+      if (!factors) continue;
+      copy.items[some[k]] = {std::make_shared<const Segment>(rows, *std::move(factors), *layout.catalog),
+                             answers[k].blocks.front().stamp};
+      ++loads_;
+    }
+    if (!has_all) return false;
+  }
+  return true;
+}
+
+std::shared_ptr<const Replica::Copy> Replica::catch_up(const Query& query, Deadline deadline) {
+  const std::uint64_t before = surveys_;
+  const std::unique_lock turn(working_, std::chrono::system_clock::now() + (deadline - ReadClock::now()));
+  if (!turn) throw Refusal(503, "loading", "the job's items are still being fetched");
+  if (!newest_ || newest_->survey <= before) survey(deadline);
+  std::vector<std::size_t> stale;
+  bool has_all = true;
+  for (const std::size_t unit : Needs(query, *newest_->layout).units) {
+    const bool has_owner = newest_->has_owner(newest_->layout->units[unit].block);
+    has_all = has_all && has_owner;
+    if (has_owner && !keeps_level(newest_->items[unit].stamp, newest_->claim_of_unit(unit).stamp, query.level))
+      stale.push_back(unit);
+  }
+  if (!stale.empty()) {
+    Copy next = *newest_;
+    has_all = fetch_units(next, stale, deadline) && has_all;
+    newest_ = std::make_shared<const Copy>(std::move(next));
+  }
+  if (std::ranges::all_of(newest_->items, [](const Copy::Held& held) { return held.segment != nullptr; })) {
+    const std::scoped_lock lock(mutex_);
+    ready_ = newest_;
+  }
+  if (!has_all) throw no_owner();
+  return newest_;
+}
+
+void Replica::refresh(Deadline deadline) {
+  (void)catch_up({.level = {ReadLevel::Kind::kStrong}}, deadline);
+}
+
+Replica::UserRows Replica::cached_users(const Copy& copy, const Needs& needs, const ReadLevel& level) const {
+  UserRows users;
+  for (const RowIndex user : needs.users) {
+    const std::uint32_t block = copy.layout->block_of_user(user);
+    const bool is_eventual = level.kind == ReadLevel::Kind::kEventual;
+    if (!is_eventual && !copy.has_owner(block)) throw no_owner();
+    std::optional<FetchedUser> cached = copy.layout->users.find(Side::kUsers, user);
+    const bool is_good = cached && (keeps_level(cached->stamp, copy.claims[block].stamp, level) ||
+                                    (is_eventual && ReadClock::now() - cached->fetched < options_.user_life));
+    if (!is_good) users.wanted.push_back(user);
+    if (is_good || (cached && is_eventual)) users.held.emplace(user, *std::move(cached));
+  }
+  return users;
+}
+
+void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) {
+  const JobLayout& layout = *copy.layout;
+  std::map<std::uint32_t, std::vector<RowIndex>> by_block;
+  for (const RowIndex user : users.wanted) by_block[layout.block_of_user(user)].push_back(user);
+  std::vector<RankQuestion> all;
+  for (const auto& [block, rows] : by_block) {
+    for (std::size_t k = 0; k < rows.size(); ++k) {
+      if (k % layout.most_rows() == 0)
+        all.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block}});
+      all.back().question.rows.push_back(rows[k]);
+    }
+  }
+  for (std::size_t first = 0; first < all.size(); first += kQuestionsAtOnce) {
+    const auto some = std::span(all).subspan(first, std::min(kQuestionsAtOnce, all.size() - first));
+    const std::vector<ReadAnswer> answers = links_.ask({some.begin(), some.end()}, within(kFetchLimit, deadline));
+    for (std::size_t k = 0; k < some.size(); ++k) {
+      const ReadQuestion& asked = some[k].question;
+      const auto factors =
+          rows_of_answer(answers[k], layout, asked.rows.size(), {asked.block, copy.claims[asked.block].stamp});
+      for (RowIndex place = 0; factors && place < factors->rows(); ++place) {
+        FetchedUser user{FactorTable(layout.catalog->shape(1)), answers[k].blocks.front().stamp, ReadClock::now()};
+        copy_factors(*factors, place, user.factors, 0);
+        layout.users.put(Side::kUsers, asked.rows[place], user);
+        users.held.insert_or_assign(asked.rows[place], std::move(user));
+      }
+    }
+  }
+}
+
+Reading Replica::reading_of(std::shared_ptr<const Copy> copy, const Needs& needs, UserRows users) {
+  counts_.misses += users.wanted.size();
+  counts_.hits += needs.users.size() - users.wanted.size();
+  if (users.held.size() < needs.users.size()) throw no_owner();
+  Reading reading{nullptr, "", 0, std::chrono::duration<double>(ReadClock::now() - copy->heard).count()};
+  std::optional<std::uint32_t> oldest;
+  const auto count = [&](const BlockStamp& held, const Copy::Claim& claim) {
+    oldest = std::min(oldest.value_or(held.epoch), held.epoch);
+    reading.lag = std::max(reading.lag, epochs_behind(held, claim.stamp));
+  };
+  for (const std::size_t unit : needs.units) count(copy->items[unit].stamp, copy->claim_of_unit(unit));
+  for (const auto& [row, user] : users.held) count(user.stamp, copy->claims[copy->layout->block_of_user(row)]);
+  for (std::size_t unit = 0; !oldest && unit < copy->items.size(); ++unit) oldest = copy->items[unit].stamp.epoch;
+  reading.version = fmt::format("epoch-{}", oldest.value_or(0));
+  reading.view = std::make_shared<const CopyView>(std::move(copy), std::move(users.held));
+  return reading;
+}
+
+std::optional<Reading> Replica::at_once(const Query& query) {
+  if (query.level.kind != ReadLevel::Kind::kEventual) return std::nullopt;
+  std::shared_ptr<const Copy> copy = ready();
+  if (!copy)
+    throw Refusal(503, "starting", "the job's items are not here yet; under strong they come at the end of an epoch");
+  const Needs needs(query, *copy->layout);
+  UserRows users = cached_users(*copy, needs, query.level);
+  if (!users.wanted.empty()) return std::nullopt;
+  return reading_of(std::move(copy), needs, std::move(users));
+}
+
+Reading Replica::read(const Query& query, Deadline deadline) {
+  const bool is_eventual = query.level.kind == ReadLevel::Kind::kEventual;
+  std::shared_ptr<const Copy> copy = is_eventual ? ready() : catch_up(query, deadline);
+  if (!copy) throw no_owner();
+  const Needs needs(query, *copy->layout);
+  UserRows users = cached_users(*copy, needs, query.level);
+  const bool can_do_without = users.held.size() == needs.users.size();
+  fetch_users(*copy, users, can_do_without ? within(kEventualLimit, deadline) : deadline);
+  Reading reading = reading_of(std::move(copy), needs, std::move(users));
+  if (!is_eventual) reading.age_seconds = 0.0;
+  return reading;
+}
+
+std::optional<Replica::Facts> Replica::facts() const {
+  const std::shared_ptr<const Copy> copy = ready();
+  return copy ? std::optional(Facts{copy->layout->catalog, copy->layout->snapshots, copy->layout->data}) : std::nullopt;
+}
+
+SourceStatus Replica::status() const {
+  SourceStatus status{"", "", loads_, 0, counts_.hits, counts_.misses};
+  const std::shared_ptr<const Copy> copy = ready();
+  if (!copy) return status;
+  std::uint32_t oldest = std::numeric_limits<std::uint32_t>::max();
+  for (const Copy::Held& held : copy->items) oldest = std::min(oldest, held.stamp.epoch);
+  status.version = fmt::format("epoch-{}", oldest);
+  return status;
+}
+
+}  // namespace concerto::serve

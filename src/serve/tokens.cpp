@@ -1,0 +1,129 @@
+// Digests are compared, so the time of a comparison tells nothing of a token.
+#include "serve/tokens.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cctype>
+#include <charconv>
+#include <sstream>
+#include <utility>
+
+#include <fmt/format.h>
+#include <openssl/sha.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+#include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/join.hpp"
+#include "concerto/comm/roles.hpp"
+
+namespace concerto::serve {
+namespace {
+
+/// The end of the year 9999.
+constexpr std::int64_t kLatestExpiry = 253'402'300'799;
+
+std::optional<Token> token_of_line(const std::string& line) {
+  Token token;
+  std::string role;
+  std::string expires;
+  std::string rest;
+  std::istringstream(line) >> token.name >> role >> expires >> token.digest >> rest;
+  const auto [end, error] = std::from_chars(expires.data(), expires.data() + expires.size(), token.expires_s);
+  const bool is_time = error == std::errc{} && *end == '\0' && token.expires_s >= 0 && token.expires_s <= kLatestExpiry;
+  const bool is_digest = token.digest.size() == std::size_t{2} * SHA256_DIGEST_LENGTH &&
+                         token.digest.find_first_not_of("0123456789abcdef") == std::string::npos;
+  if (!is_job_name(token.name) || !parse_role(role) || !is_time || !is_digest || !rest.empty()) return std::nullopt;
+  token.role = *parse_role(role);
+  return token;
+}
+
+}  // namespace
+
+std::string draw_token() {
+  return "concerto-serve-" + draw_join_secret();
+}
+
+std::string digest_of_token(std::string_view secret) {
+  std::array<unsigned char, SHA256_DIGEST_LENGTH> digest{};
+  SHA256(reinterpret_cast<const unsigned char*>(secret.data()), secret.size(), digest.data());
+  return fmt::format("{:02x}", fmt::join(digest, ""));
+}
+
+std::string format_tokens(const std::vector<Token>& tokens) {
+  std::string text = "# Tokens of concerto serve: name, role, expiry, SHA-256\n";
+  for (const Token& token : tokens) {
+    text += fmt::format("{} {} {} {}\n", token.name, to_string(token.role), token.expires_s, token.digest);
+  }
+  return text;
+}
+
+std::vector<Token> parse_tokens(std::string_view text, const std::string& where) {
+  std::vector<Token> tokens;
+  std::istringstream lines{std::string(text)};
+  std::size_t number = 0;
+  for (std::string line; ++number, std::getline(lines, line);) {
+    if (line.starts_with('#') || line.find_first_not_of(" \t\r") == std::string::npos) continue;
+    std::optional<Token> token = token_of_line(line);
+    if (!token) {
+      throw Error(ErrorCode::kBadInput, "is not NAME ROLE EXPIRES SHA-256; `concerto token new` writes such lines",
+                  fmt::format("{}:{}", where, number));
+    }
+    tokens.push_back(*std::move(token));
+  }
+  return tokens;
+}
+
+std::vector<Token> read_tokens(const std::filesystem::path& file) {
+  std::error_code missing;
+  const std::filesystem::file_status status = std::filesystem::status(file, missing);
+  if (!std::filesystem::is_regular_file(status)) {
+    throw Error(ErrorCode::kBadInput, "is no file of tokens; `concerto token new FILE NAME` makes one", file.string());
+  }
+  if ((status.permissions() & std::filesystem::perms::others_write) != std::filesystem::perms::none) {
+    throw Error(ErrorCode::kBadInput, "may be written by all users; chmod o-w " + file.string(), file.string());
+  }
+  return parse_tokens(read_file(file), file.string());
+}
+
+TokenFile::TokenFile(std::filesystem::path file, Log log, AuditSink audit)
+    : file_(std::move(file)), log_(std::move(log)), audit_(std::move(audit)) {
+  take(read_tokens(file_));
+}
+
+void TokenFile::reload() {
+  try {
+    take(read_tokens(file_));
+    if (!std::exchange(trouble_, "").empty()) log_.info(file_.string() + " is read again");
+  } catch (const Error& error) {
+    if (std::exchange(trouble_, error.what()) != error.what()) log_.warn("NO token is good for now: " + trouble_);
+    take({});
+  }
+}
+
+void TokenFile::take(std::vector<Token> tokens) {
+  std::ranges::sort(tokens, {}, &Token::digest);
+  if (tokens == tokens_) return;
+  const auto tell_of_those_only_in = [this](const auto& these, const auto& others, const char* kind) {
+    for (const Token& token : these) {
+      if (!audit_ || std::ranges::count(others, token) > 0) continue;
+      audit_({kind, file_.string(), fmt::format("{} {}", to_string(token.role), token.name)});
+    }
+  };
+  tell_of_those_only_in(tokens_, tokens, "revoked");
+  tell_of_those_only_in(tokens, tokens_, "granted");
+  const std::scoped_lock lock(mutex_);
+  tokens_ = std::move(tokens);
+}
+
+std::optional<Token> TokenFile::find(std::string_view authorization) const {
+  constexpr std::string_view kBearer = "bearer ";
+  const auto is_alike = [](unsigned char given, char wanted) { return std::tolower(given) == wanted; };
+  if (!std::ranges::equal(authorization.substr(0, kBearer.size()), kBearer, is_alike)) return std::nullopt;
+  const std::string digest = digest_of_token(authorization.substr(kBearer.size()));
+  const std::scoped_lock lock(mutex_);
+  const auto found = std::ranges::lower_bound(tokens_, digest, {}, &Token::digest);
+  return found != tokens_.end() && found->digest == digest ? std::optional(*found) : std::nullopt;
+}
+
+}  // namespace concerto::serve

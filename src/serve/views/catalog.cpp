@@ -1,0 +1,43 @@
+// See catalog.hpp.
+#include "serve/views/catalog.hpp"
+
+#include <utility>
+
+#include "results/histories.hpp"
+#include "setup/overlaps.hpp"
+
+namespace concerto::serve {
+
+Catalog::Catalog(Model model, std::uint32_t rank, const ListRules& rules, const Log& log)
+    : model_(std::move(model)),
+      rank_(rank),
+      entry_rules_(concerto::entry_rules(model_, std::nullopt)),
+      is_listed_(model_.item_ids.size()) {
+  for (const RowIndex item : choose_items(model_, rules.items, log)) is_listed_[item] = true;
+  if (rules.exclude.empty()) return;
+  ThreadPool pool(rules.threads);
+  const FileRules reading = file_rules(model_, rules.layout, {rules.exclude}, std::nullopt, log);
+  HeldOut seen = seen_entries(rules.exclude, model_.user_ids, model_, reading, pool);
+  log_match(rules.exclude, seen, "the model", FitLog(log));
+  seen_ = std::move(seen.known);
+}
+
+std::optional<RowIndex> Catalog::find(Side side, std::string_view id) const {
+  const std::optional<RowIndex> row = ids(side).find(id);
+  return row && ids(side).is_used(*row) ? row : std::nullopt;
+}
+
+std::span<const RowIndex> Catalog::seen_by(RowIndex user) const noexcept {
+  return user < seen_.rows ? seen_.view().row_columns(user) : std::span<const RowIndex>();
+}
+
+const PopularItems& Catalog::popular() const {
+  std::call_once(ranking_popular_, [this] {
+    std::vector<RowIndex> listed = model_.item_ids.used_rows();
+    std::erase_if(listed, [this](RowIndex item) { return !is_listed_[item]; });
+    popular_.emplace(model_, listed, "fallback");
+  });
+  return *popular_;
+}
+
+}  // namespace concerto::serve

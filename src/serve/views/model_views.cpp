@@ -1,0 +1,178 @@
+// See model_views.hpp.
+#include "serve/views/model_views.hpp"
+
+#include <algorithm>
+#include <map>
+#include <numeric>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "setup/memory.hpp"
+
+namespace concerto::serve {
+namespace {
+
+std::vector<RowIndex> rows_in(RowRange range) {
+  std::vector<RowIndex> rows(range.size());
+  std::iota(rows.begin(), rows.end(), range.begin);
+  return rows;
+}
+
+class WholeView final : public View {
+ public:
+  WholeView(std::shared_ptr<const Catalog> catalog, FactorTable users, FactorTable items)
+      : catalog_(std::move(catalog)),
+        users_(std::move(users)),
+        items_(rows_in({0, catalog_->ids(Side::kItems).size()}), std::move(items), *catalog_) {}
+
+  void prepare(ThreadPool& pool) const { items_.prepare(pool); }
+  [[nodiscard]] const Catalog& catalog() const noexcept override { return *catalog_; }
+  [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
+    FactorTable table(catalog_->shape(rows.size()));
+    for (RowIndex place = 0; place < table.rows(); ++place) {
+      copy_factors(side == Side::kUsers ? users_ : items_.factors(), rows[place], table, place);
+    }
+    return table;
+  }
+  void for_each_segment(const std::function<void(const Segment&)>& visit) const override { visit(items_); }
+
+ private:
+  std::shared_ptr<const Catalog> catalog_;
+  FactorTable users_;
+  Segment items_;
+};
+
+/// Lists go through all items in turn, so a cache of the last used would never have the next one: the first are kept.
+class PagedView final : public View {
+ public:
+  PagedView(std::shared_ptr<const Catalog> catalog, ModelReader reader, std::uint64_t cache_bytes, CacheCounts& counts)
+      : catalog_(std::move(catalog)),
+        reader_(std::move(reader)),
+        counts_(counts),
+        hot_(cache_bytes / 4, FactorTable::bytes(catalog_->shape(1)) + 2 * kAlignmentBytes) {
+    constexpr std::uint64_t kSegmentBytes = std::uint64_t{2} << 20U;  // stay in the processor's cache once verified
+    const RowIndex piece = reader_.piece_rows(Side::kItems);
+    const std::uint64_t pieces = std::min(kSegmentBytes, cache_bytes / 16) / FactorTable::bytes(catalog_->shape(piece));
+    segment_rows_ = piece * std::max<std::uint64_t>(pieces, 1);
+    const std::uint64_t room = cache_bytes / 4 * 3 / Segment::bytes(catalog_->shape(segment_rows_));
+    // What is damaged must show now, while the model before it is still served.
+    for (std::uint64_t s = 0; s < count_of(Side::kItems, segment_rows_); ++s) {
+      auto segment = read_segment(s);
+      if (s < room) held_.push_back(std::move(segment));
+    }
+    for (std::uint64_t p = 0; p < count_of(Side::kUsers, reader_.piece_rows(Side::kUsers)); ++p) {
+      (void)reader_.rows(Side::kUsers, range_of(Side::kUsers, reader_.piece_rows(Side::kUsers), p));
+    }
+  }
+
+  [[nodiscard]] const Catalog& catalog() const noexcept override { return *catalog_; }
+
+  [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override {
+    FactorTable table(catalog_->shape(rows.size()));
+    std::map<RowIndex, std::vector<RowIndex>> missing;  // places, by piece
+    for (RowIndex place = 0; place < table.rows(); ++place) {
+      const RowIndex row = rows[place];
+      if (side == Side::kItems && row / segment_rows_ < held_.size()) {
+        copy_factors(held_[row / segment_rows_]->factors(), static_cast<RowIndex>(row % segment_rows_), table, place);
+      } else if (const auto cached = hot_.find(side, row)) {
+        ++counts_.hits;
+        copy_factors(*cached, 0, table, place);
+      } else {
+        ++counts_.misses;
+        missing[row / reader_.piece_rows(side)].push_back(place);
+      }
+    }
+    for (const auto& [piece, places] : missing) {
+      const RowRange range = range_of(side, reader_.piece_rows(side), piece);
+      const FactorTable read = reader_.rows(side, range);
+      for (const RowIndex place : places) {
+        FactorTable one(catalog_->shape(1));
+        copy_factors(read, rows[place] - range.begin, one, 0);
+        copy_factors(one, 0, table, place);
+        hot_.put(side, rows[place], std::move(one));
+      }
+    }
+    return table;
+  }
+
+  void for_each_segment(const std::function<void(const Segment&)>& visit) const override {
+    for (const auto& segment : held_) visit(*segment);
+    for (std::uint64_t s = held_.size(); s < count_of(Side::kItems, segment_rows_); ++s) visit(*read_segment(s));
+  }
+
+ private:
+  static constexpr std::uint64_t kAlignmentBytes = 64;
+
+  [[nodiscard]] std::uint64_t count_of(Side side, std::uint64_t step) const {
+    return (reader_.shape(side).rows + step - 1) / step;
+  }
+  [[nodiscard]] RowRange range_of(Side side, std::uint64_t step, std::uint64_t number) const {
+    return {static_cast<RowIndex>(number * step),
+            static_cast<RowIndex>(std::min<std::uint64_t>((number + 1) * step, reader_.shape(side).rows))};
+  }
+  [[nodiscard]] std::unique_ptr<const Segment> read_segment(std::uint64_t number) const {
+    const RowRange range = range_of(Side::kItems, segment_rows_, number);
+    return std::make_unique<const Segment>(rows_in(range), reader_.rows(Side::kItems, range), *catalog_);
+  }
+
+  std::shared_ptr<const Catalog> catalog_;
+  ModelReader reader_;
+  CacheCounts& counts_;
+  std::uint64_t segment_rows_ = 1;
+  std::vector<std::unique_ptr<const Segment>> held_;
+  mutable RowCache<FactorTable> hot_;
+};
+
+/// A model of format 1 has one checksum for each table.
+void require_small_pieces(const ModelReader& reader, std::uint64_t cache_bytes) {
+  constexpr RowIndex kUsualPiece = 1024;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const TableShape piece{reader.piece_rows(side), reader.shape(side).rank, reader.shape(side).biases};
+    if (piece.rows <= kUsualPiece || FactorTable::bytes(piece) <= cache_bytes) continue;
+    throw Error(ErrorCode::kBadInput, "is too small: a model of format 1 can only be read whole; train it again",
+                "--cache");
+  }
+}
+
+}  // namespace
+
+std::shared_ptr<const View> view_of_model(ModelReader reader, std::uint64_t cache_bytes, CacheCounts& counts,
+                                          const ListRules& rules, const Log& log) {
+  const TableShape users = reader.shape(Side::kUsers);
+  const TableShape items = reader.shape(Side::kItems);
+  const std::uint64_t whole = FactorTable::bytes(users) + Segment::bytes(items);
+  const bool is_paged = cache_bytes > 0 && cache_bytes < whole;
+  require_memory(is_paged ? cache_bytes : whole, {}, "serving the model",
+                 is_paged ? "lower --cache" : "hold a part of it by --cache");
+  auto catalog = std::make_shared<const Catalog>(reader.without_factors(), items.rank, rules, log);
+  if (is_paged) {
+    require_small_pieces(reader, cache_bytes);
+    return std::make_shared<const PagedView>(std::move(catalog), std::move(reader), cache_bytes, counts);
+  }
+  auto view = std::make_shared<const WholeView>(std::move(catalog), reader.rows(Side::kUsers, {0, users.rows}),
+                                                reader.rows(Side::kItems, {0, items.rows}));
+  ThreadPool pool(rules.threads);
+  view->prepare(pool);
+  return view;
+}
+
+std::shared_ptr<const View> view_of_snapshot(const Snapshot& snapshot, std::shared_ptr<const Catalog> catalog) {
+  const TableShape user_shape = catalog->shape(catalog->ids(Side::kUsers).size());
+  const TableShape item_shape = catalog->shape(catalog->ids(Side::kItems).size());
+  require_memory(FactorTable::bytes(user_shape) + Segment::bytes(item_shape), {}, "serving the snapshot", "");
+  FactorTable users(user_shape);
+  FactorTable items(item_shape);
+  std::vector<SnapshotTarget> targets;
+  for (const auto& [name, table] : {std::pair<std::string, FactorTable*>("users", &users), {"items", &items}}) {
+    targets.push_back({{name, table->rows(), table->rank()}, table->data(), table->stride()});
+    if (table->shape().biases) targets.push_back({{name + ".biases", table->rows(), 1}, table->biases().data(), 1});
+  }
+  ThreadPool alone(1);
+  load_snapshot(snapshot, targets, alone);
+  return std::make_shared<const WholeView>(std::move(catalog), std::move(users), std::move(items));
+}
+
+}  // namespace concerto::serve

@@ -1,0 +1,73 @@
+// What a client wants to know, and why it may get no answer.
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <stdexcept>
+#include <string>
+#include <utility>
+#include <vector>
+
+namespace concerto::serve {
+
+using Deadline = std::chrono::steady_clock::time_point;
+
+/// Ends one request, with this status of HTTP. 429 and 503 mean: try again in a second.
+class Refusal : public std::runtime_error {
+ public:
+  Refusal(unsigned status, std::string code, const std::string& message)
+      : std::runtime_error(message), status_(status), code_(std::move(code)) {}
+  [[nodiscard]] unsigned status() const noexcept { return status_; }
+  [[nodiscard]] const std::string& code() const noexcept { return code_; }
+
+ private:
+  unsigned status_;
+  std::string code_;
+};
+
+/// Refusal where it is over.
+inline void require_time(Deadline deadline) {
+  if (std::chrono::steady_clock::now() < deadline) return;
+  throw Refusal(504, "time_limit", "the answer would take too long; ask for less at once, or raise --time-limit");
+}
+
+struct ReadLevel {
+  enum class Kind : std::uint8_t { kStrong, kBounded, kEventual, kAt };
+  Kind kind = Kind::kEventual;
+  std::uint32_t max_lag = 0;  ///< kBounded, in epochs
+  std::string version{};      ///< kAt
+  friend bool operator==(const ReadLevel&, const ReadLevel&) = default;
+};
+
+/// Null: not given. The asks of a batch share what it says for all.
+using Ids = std::shared_ptr<const std::vector<std::string>>;
+
+struct HistoryEntry {
+  std::string item;
+  std::optional<float> value{};
+};
+
+/// One list, or one user's scores.
+struct Ask {
+  std::optional<std::string> id{};  ///< of the user, or of the item that others are to be like
+  std::shared_ptr<const std::vector<HistoryEntry>> history{};  ///< then the user is folded in
+  std::uint32_t top = 10;
+  Ids allow{};
+  Ids exclude{};
+  Ids items{};              ///< to be scored
+  bool falls_back = false;  ///< to popular items, where the model has nothing of the user
+};
+
+struct Query {
+  enum class Kind : std::uint8_t { kRecommend, kSimilar, kScore, kFactors };
+  Kind kind = Kind::kRecommend;
+  ReadLevel level{};
+  bool is_batch = false;
+  std::vector<Ask> asks{};
+  std::vector<std::string> users{};  ///< kFactors, like the next
+  std::vector<std::string> items{};
+};
+
+}  // namespace concerto::serve

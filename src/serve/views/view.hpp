@@ -1,0 +1,52 @@
+// The factors that one request is answered from. Nothing in a view changes, so no answer mixes two models.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <mutex>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "serve/views/catalog.hpp"
+#include "serve/views/segment.hpp"
+
+namespace concerto::serve {
+
+/// Thread-safe. What reads files may throw their Error.
+class View {
+ public:
+  virtual ~View() = default;
+  [[nodiscard]] virtual const Catalog& catalog() const noexcept = 0;
+  /// In their order.
+  [[nodiscard]] virtual FactorTable factors(Side side, std::span<const RowIndex> rows) const = 0;
+  /// Every item is in one.
+  virtual void for_each_segment(const std::function<void(const Segment&)>& visit) const = 0;
+
+  /// Of all items; made by the first call.
+  [[nodiscard]] const std::vector<double>& gram(Backend& backend) const {
+    const std::scoped_lock lock(summing_);
+    if (!gram_.empty()) return gram_;
+    std::vector<double> sum(SystemLayout{catalog().shape(0).rank}.gram_floats());
+    for_each_segment([&](const Segment& segment) {
+      const std::vector<double>& part = segment.gram(backend);
+      for (std::size_t k = 0; k < sum.size(); ++k) sum[k] += part[k];
+    });
+    return gram_ = std::move(sum);
+  }
+
+ private:
+  mutable std::mutex summing_;
+  mutable std::vector<double> gram_;
+};
+
+/// A view, and how current it is.
+struct Reading {
+  std::shared_ptr<const View> view;
+  std::string version;
+  std::uint32_t lag = 0;  ///< behind the newest that is known here: epochs of a job; else 1 if there is a newer model
+  double age_seconds = 0.0;  ///< since that was last looked for
+};
+
+}  // namespace concerto::serve
