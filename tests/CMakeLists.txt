@@ -111,6 +111,7 @@ concerto_test(comm_embedded unit/comm_embedded concerto_comm_embedded concerto_c
 target_sources(comm_embedded_test PRIVATE support/inproc_network.cpp)
 target_include_directories(comm_embedded_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm/embedded)
 concerto_test(comm_tls unit/comm_tls concerto_comm_tls concerto_comm_embedded concerto_comm)
+concerto_test(comm_audit unit/comm_audit concerto_comm_audit nlohmann_json::nlohmann_json)
 concerto_test(comm_etcd unit/comm_etcd concerto_comm_etcd)
 target_include_directories(comm_etcd_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm/etcd)
 concerto_test(config unit/config concerto_config concerto_data)

@@ -246,18 +246,17 @@ StoreService::Reply StoreService::reply(const Caller& caller, Unlock& unlock) {
 
 StoreService::Reply StoreService::answer(ClientId id, Request& request) {
   Client& client = clients_.at(id);
-  if (client.identity.job != job_)
-    return failed(FailureKind::kRefused, fmt::format("this is the store of job '{}'", job_));
-  if (!client.is_greeted && !std::holds_alternative<Hello>(request.body))
-    return failed(FailureKind::kRefused, "a request before the greeting");
   const std::optional<StoreAccess> access = access_of(client.identity, request.body);
-  const std::string why = access ? objection(client.identity, *access) : "";
-  Reply body = why.empty() ? std::visit(
-                                 [&](auto& one) {
-                                   return reply(Caller{id, request.id, client}, one);
-                                 },
-                                 request.body)
-                           : failed(FailureKind::kRefused, why);
+  std::string why;
+  if (client.identity.job != job_) {
+    why = fmt::format("this is the store of job '{}', and not for {}", job_, to_uri(client.identity));
+  } else if (!client.is_greeted && !std::holds_alternative<Hello>(request.body)) {
+    why = fmt::format("a request before the greeting, by {}", to_string(client.identity));
+  } else if (access) {
+    why = objection(client.identity, *access);
+  }
+  const auto serve = [&](auto& one) { return reply(Caller{id, request.id, client}, one); };
+  Reply body = why.empty() ? std::visit(serve, request.body) : failed(FailureKind::kRefused, why);
   const auto* const failure = body ? std::get_if<Failed>(&*body) : nullptr;
   if (failure != nullptr && failure->kind == FailureKind::kRefused) {
     note(client, {"refused", "the store", failure->message});
@@ -290,13 +289,20 @@ void StoreService::serve_waiting(std::vector<Outgoing>& out) {
   std::erase_if(locks_, [&](const WaitingLock& lock) {
     Reply body = turn_of(lock);
     if (!body) return false;
-    --clients_.at(lock.client).waiting;
+    Client& client = clients_.at(lock.client);
+    if (const std::string why = objection(client.identity, {Privilege::kWriteAnyKey}); !why.empty()) {
+      note(client, {"refused", "the store", why});  // it was revoked while it waited
+      body = failed(FailureKind::kRefused, why);
+    }
+    --client.waiting;
     out.push_back({lock.client, {lock.request, std::move(*body)}});
     return true;
   });
   for (const PollId id : polls_concerned()) {
     const WaitingPoll& poll = polls_.at(id);
-    const std::string why = objection(clients_.at(poll.client).identity, access_of_reading(poll.prefix));
+    Client& client = clients_.at(poll.client);
+    const std::string why = objection(client.identity, access_of_reading(poll.prefix));
+    if (!why.empty()) note(client, {"refused", "the store", why});
     Reply body = why.empty() ? changes_of(poll, served_) : failed(FailureKind::kRefused, why);
     if (!body) continue;
     out.push_back({poll.client, {poll.request, std::move(*body)}});

@@ -108,6 +108,31 @@ TEST_F(StoreServiceTest, OtherJobsOtherVersionsAndTheUngreetedAreRefused) {
   EXPECT_TRUE(service_.handle(99, {1, Ping{}}, now_).empty()) << "somebody who never came";
 }
 
+TEST_F(StoreServiceTest, AClientOfAnotherJobIsReportedOnce) {
+  service_.connect(10, {"other", Role::kLauncher, 0, 0});
+  for (int i = 0; i < 3; ++i) EXPECT_EQ(failure(ask(10, Hello{})), FailureKind::kRefused);
+  const std::vector<AuditEvent> events = service_.take_events();
+  ASSERT_EQ(events.size(), 1U);
+  EXPECT_EQ(events[0].kind, "refused");
+  EXPECT_TRUE(events[0].what.ends_with("concerto://other/launcher/0")) << events[0].what;
+}
+
+TEST_F(StoreServiceTest, WhoIsRevokedWhileWaitingGetsNeitherChangesNorALock) {
+  constexpr ClientId kFirst = 9;
+  connect(kFirst, {"job", Role::kLauncher, 0, 0});
+  const auto lease_of = [&](ClientId client) { return std::get<Granted>(ask(client, Grant{1'000})).lease; };
+  (void)ask(kFirst, Lock{"coordinator", "a", lease_of(kFirst)});
+  EXPECT_EQ(send(kLauncher, 50, Lock{"coordinator", "b", lease_of(kLauncher)}), std::nullopt);
+  EXPECT_EQ(send(kRank3, 51, Poll{"members/", 0}), std::nullopt);
+  for (const char* key : {"run/revoked/launcher/1", "run/revoked/rank/3/1", "members/1"}) {
+    (void)ask(kFirst, Put{key, "gone", 0});
+  }
+  (void)ask(kFirst, Unlock{"coordinator", "a"});
+  ASSERT_EQ(others_.size(), 2U);
+  for (const Outgoing& out : others_) EXPECT_EQ(failure(out.answer.body), FailureKind::kRefused);
+  EXPECT_EQ(service_.take_events().size(), 2U);
+}
+
 TEST_F(StoreServiceTest, APollWaitsForAChangeOfItsPrefix) {
   EXPECT_EQ(send(kRank3, 50, Poll{"members/", 0}), std::nullopt);
   (void)ask(kLauncher, Put{"config", "", 0});

@@ -1,0 +1,72 @@
+// A RankingIndex, with its screen and without, gives the lists and scores of the cpu backend to the bit.
+#include "concerto/compute/ranking_index.hpp"
+
+#include <numeric>
+
+#include <gtest/gtest.h>
+
+#include "concerto/base/rng.hpp"
+#include "concerto/compute/backends.hpp"
+
+#include "support/same_bytes.hpp"
+
+namespace concerto::test::of_ranking_indexes {
+namespace {
+
+/// Few `levels` make ties. Every seventh row is zero, the others differ in length.
+FactorTable drawn_table(const TableShape& shape, std::uint32_t levels, Random& random) {
+  FactorTable table(shape);
+  const auto draw = [&] { return 2.0F * float(random.below(levels)) / float(levels - 1) - 1.0F; };
+  for (RowIndex row = 0; row < shape.rows; ++row) {
+    for (float& value : table.row(row)) value = draw() * float((row + 1) % 7);
+    if (shape.biases) table.biases()[row] = draw();
+  }
+  return table;
+}
+
+TEST(RankingIndex, EqualsTheBackendToTheBit) {
+  ThreadPool pool(2);
+  const auto backend = make_cpu_backend(pool);
+  const auto on_backend = [&](const FactorTable& table) {
+    auto buffer = backend->create_table(table.shape());
+    backend->write_rows(*buffer, {0, table.rows()}, table);
+    return buffer;
+  };
+  for (std::uint32_t seed = 0; seed < 192; ++seed) {  // each choice of the six, three times
+    SCOPED_TRACE(seed);
+    const bool cosine = seed & 1, biases = seed & 2, ties = seed & 4, ordered = seed & 8, excludes = seed & 16,
+               lists = seed & 32;
+    Random random(seed);
+    const auto one_of = [&](std::array<std::uint32_t, 4> values) { return values[random.below(4)]; };
+    const std::uint32_t rank = one_of({1, 5, 17, 64}), k = one_of({1, 10, 10, 100});
+    const FactorTable items = drawn_table({one_of({3, 70, 1000, 3001}), rank, biases}, ties ? 3 : 100'000, random);
+    const FactorTable users = drawn_table({one_of({1, 7, 64, 530}), rank, biases}, ties ? 3 : 100'000, random);
+    std::vector<RowIndex> rows(users.rows()), order(ordered ? items.rows() : 0);
+    std::iota(rows.begin(), rows.end(), 0);
+    std::iota(order.rbegin(), order.rend(), 0);
+    std::vector<std::uint8_t> is_listed(lists ? items.rows() : 0);
+    for (std::uint8_t& one : is_listed) one = random.below(3) == 0;
+    // The backend is told of what is not listed by exclusions.
+    CompressedMatrix own{users.rows(), items.rows(), {0}, {}, {}}, all = own;
+    for (RowIndex user = 0; user < users.rows(); ++user) {
+      for (RowIndex item = 0; item < items.rows(); ++item) {
+        const bool is_excluded = excludes && (item + user) % 5 == 0;
+        if (is_excluded) own.columns.push_back(item);
+        if (is_excluded || (lists && is_listed[item] == 0)) all.columns.push_back(item);
+      }
+      for (CompressedMatrix* matrix : {&own, &all}) matrix->offsets.push_back(matrix->columns.size());
+    }
+    const CompressedRows own_rows = own.view(), all_rows = all.view();
+    const TopKResult expected =
+        backend->top_k({on_backend(users).get(), rows, on_backend(items).get(), &all_rows, k, cosine, order});
+    for (ThreadPool* screening : {&pool, static_cast<ThreadPool*>(nullptr)}) {
+      const TopKResult found =
+          RankingIndex({&items, order, is_listed, cosine}, screening).top_k(users, excludes ? &own_rows : nullptr, k);
+      ASSERT_EQ(found.candidates, expected.candidates) << "screened: " << (screening != nullptr);
+      ASSERT_TRUE(same_bytes<float>(found.scores, expected.scores));
+    }
+  }
+}
+
+}  // namespace
+}  // namespace concerto::test::of_ranking_indexes
