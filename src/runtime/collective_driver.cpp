@@ -249,8 +249,8 @@ void Driver::perform(const DecideEpoch& e) {
   const auto goes_on = std::make_shared<bool>(false);
   compute(
       [this, e, goes_on] {
-        *goes_on = trainer_.decide(e.epoch);
-        if (run_.watch.shelf != nullptr) run_.watch.shelf->put(trainer_, run_.node.rank, e.epoch);
+        EpochShelf* const shelf = run_.watch.shelf;
+        *goes_on = shelf != nullptr ? shelf->decide(trainer_, run_.node.rank, e.epoch) : trainer_.decide(e.epoch);
       },
       [this, goes_on] {
         const CommCounters counters = communicator_.counters();

@@ -29,3 +29,8 @@ target_include_directories(join_fuzz PRIVATE ${PROJECT_SOURCE_DIR}/src/comm/tls)
 target_link_libraries(join_fuzz PRIVATE concerto_comm_tls concerto_comm concerto_base)
 target_include_directories(framing_fuzz PRIVATE ${PROJECT_SOURCE_DIR}/src/comm)
 target_link_libraries(framing_fuzz PRIVATE concerto_comm concerto_base)
+foreach(harness serve_fuzz access_fuzz)
+  target_include_directories(${harness} PRIVATE ${PROJECT_SOURCE_DIR}/src)
+  target_link_libraries(${harness} PRIVATE concerto_serve concerto_runtime concerto_comm_audit concerto_comm_tls concerto_comm
+    concerto_model concerto_data concerto_base)
+endforeach()

@@ -10,18 +10,18 @@
 
 namespace concerto {
 
-class EpochShelf::Copies final : public ReplicaSource {
- public:
+struct EpochShelf::Epoch {
   struct Block {
     RowIndex first = 0;
     std::vector<float> values;
   };
-  struct Epoch {
-    BlockStamp stamp;
-    std::size_t width = 0;
-    std::map<std::uint32_t, Block> blocks{};
-  };
+  BlockStamp stamp;
+  std::size_t width = 0;
+  std::map<std::uint32_t, Block> blocks{};
+};
 
+class EpochShelf::Copies final : public ReplicaSource {
+ public:
   void replace(std::shared_ptr<const Epoch> epoch) {
     const std::scoped_lock lock(mutex_);
     epoch_.swap(epoch);
@@ -39,7 +39,7 @@ class EpochShelf::Copies final : public ReplicaSource {
     }
     const auto found = epoch->blocks.find(question.block);
     if (found == epoch->blocks.end()) return reply({});
-    const Block& block = found->second;
+    const Epoch::Block& block = found->second;
     answer.blocks.push_back({question.block, epoch->stamp});
     for (const RowIndex row : question.rows) {
       append_array(answer.bytes, std::span(block.values).subspan((row - block.first) * epoch->width, epoch->width));
@@ -55,10 +55,18 @@ class EpochShelf::Copies final : public ReplicaSource {
 EpochShelf::EpochShelf(ReplicaServer& server, std::uint32_t start, std::uint64_t term)
     : server_(server), stamp_{start, term}, copies_(std::make_shared<Copies>()) {}
 
-void EpochShelf::put(const ShardedTrainer& trainer, Rank place, std::uint32_t epoch) try {
-  if (!server_.has_readers()) return copies_->replace(nullptr);
+bool EpochShelf::decide(ShardedTrainer& trainer, Rank place, std::uint32_t epoch) {
+  std::shared_ptr<const Epoch> copied = copy(trainer, place, epoch);
+  const bool goes_on = trainer.decide(epoch);
+  copies_->replace(std::move(copied));
+  return goes_on;
+}
+
+std::shared_ptr<const EpochShelf::Epoch> EpochShelf::copy(const ShardedTrainer& trainer, Rank place,
+                                                          std::uint32_t epoch) try {
+  if (!server_.has_readers()) return nullptr;
   stamp_.serial = stamp_.epoch = epoch;
-  const auto made = std::make_shared<Copies::Epoch>(Copies::Epoch{stamp_});
+  const auto made = std::make_shared<Epoch>(Epoch{stamp_});
   std::vector<BlockRows> layout;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const TableShards& shards = trainer.plan().of(side);
@@ -68,7 +76,7 @@ void EpochShelf::put(const ShardedTrainer& trainer, Rank place, std::uint32_t ep
       const RowRange rows = shards.blocks[b];
       layout.push_back({side, {rows}});
       if (shards.owners[b] != place) continue;
-      Copies::Block& block = made->blocks[static_cast<std::uint32_t>(layout.size() - 1)];
+      Epoch::Block& block = made->blocks[static_cast<std::uint32_t>(layout.size() - 1)];
       block.first = rows.begin;
       block.values.reserve(rows.size() * made->width);
       for (RowIndex row = rows.begin; row < rows.end; ++row) {
@@ -77,10 +85,10 @@ void EpochShelf::put(const ShardedTrainer& trainer, Rank place, std::uint32_t ep
       }
     }
   }
-  copies_->replace(made);
   if (!offer_) offer_ = server_.offer(std::move(layout), copies_);
+  return made;
 } catch (const std::bad_alloc&) {  // training matters more
-  copies_->replace(nullptr);
+  return nullptr;
 }
 
 }  // namespace concerto

@@ -16,11 +16,16 @@ class EpochShelf {
  public:
   /// `start` and `term` as in BlockStamp. `server` outlives this.
   EpochShelf(ReplicaServer& server, std::uint32_t start, std::uint64_t term);
-  /// After ShardedTrainer::decide(), on its thread. `place`: this rank's in the trainer's plan.
-  void put(const ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
+  /// ShardedTrainer::decide(), which sets the tables aside: they are copied before it, and shown unless it throws.
+  /// `place`: this rank's in the trainer's plan.
+  [[nodiscard]] bool decide(ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
 
  private:
   class Copies;
+  struct Epoch;
+  /// Null where nobody reads, or there is no memory for it.
+  [[nodiscard]] std::shared_ptr<const Epoch> copy(const ShardedTrainer& trainer, Rank place, std::uint32_t epoch);
+
   ReplicaServer& server_;
   BlockStamp stamp_;
   std::shared_ptr<Copies> copies_;

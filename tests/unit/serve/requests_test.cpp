@@ -33,7 +33,8 @@ TEST(Requests, UrlAndBodyHaveTheSameNamesAndTheBodyWins) {
 }
 
 TEST(Requests, ABatchSharesWhatItSaysForAll) {
-  const Query query = recommend_query("", R"({"top": 2, "allow": [1], "batch": [{"user": 7}, {"history": [8], "top": 1}]})");
+  const Query query =
+      recommend_query("", R"({"top": 2, "allow": [1], "batch": [{"user": 7}, {"history": [8], "top": 1}]})");
   ASSERT_EQ(query.asks.size(), 2U);
   EXPECT_EQ(query.asks[0].id, "7");
   EXPECT_EQ(query.asks[0].top, 2U);
@@ -82,7 +83,8 @@ TEST(Http, RequestsAreTheSameHoweverTheBytesAreCut) {
   const std::string bytes =
       "GET /a?b=c HTTP/1.1\r\nHost: h\r\nAuthorization: Bearer t\r\n\r\n"
       "POST /b HTTP/1.1\r\nHost: h\r\nContent-Length: 3\r\n\r\nabc"
-      "POST /c HTTP/1.1\r\nHost: h\r\nConnection: close\r\nTransfer-Encoding: chunked\r\n\r\n2\r\nde\r\n1\r\nf\r\n0\r\n\r\n";
+      "POST /c HTTP/1.1\r\nHost: h\r\nConnection: close\r\nTransfer-Encoding: "
+      "chunked\r\n\r\n2\r\nde\r\n1\r\nf\r\n0\r\n\r\n";
   for (unsigned seed = 0; seed < 200; ++seed) {
     std::mt19937 draw(seed);
     HttpParser parser(16);
@@ -92,7 +94,8 @@ TEST(Http, RequestsAreTheSameHoweverTheBytesAreCut) {
       parser.feed(std::string_view(bytes).substr(at, count));
       for (auto step = parser.next(); !std::holds_alternative<HttpParser::NeedsMore>(step); step = parser.next()) {
         const auto& request = std::get<HttpRequest>(step);
-        seen.push_back(request.target + "|" + request.authorization + "|" + request.body + (request.keeps_alive ? "" : "."));
+        seen.push_back(request.target + "|" + request.authorization + "|" + request.body +
+                       (request.keeps_alive ? "" : "."));
       }
     }
     EXPECT_THAT(seen, ElementsAre("/a?b=c|Bearer t|", "/b||abc", "/c||def.")) << seed;

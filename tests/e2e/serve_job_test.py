@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""`concerto serve JOB`: reads at each level while four ranks train and one is killed; who may read; its end."""
+import functools
+import json
+import os
+import random
+import shutil
+import signal
+import struct
+import time
+import unittest
+
+from elastic_jobs import ElasticJobsTest
+from launching import PROGRAM
+from read_history import Read, judge, read_states
+from serving import Server, meanwhile
+
+EXACT = ("solver.inner=cholesky",)
+PACED = "emulation.pace=50"
+ROW = struct.Struct("<7f")
+IDS = ",".join(map(str, range(1, 250, 21)))
+LEVELS = ("strong", "bounded=2", "eventual")
+# Of each level, before the kill and after it.
+READS = int(os.environ.get("CONCERTO_READS", "40"))
+
+
+def rows_in(answer):
+    """(table, id) -> the bytes of its factors and its bias."""
+    return {(table, one[word]): ROW.pack(*one["factors"], one["bias"])
+            for table, word in enumerate(("user", "item")) for one in answer[f"{word}s"]}
+
+
+class ServeJobTest(ElasticJobsTest):
+    def serve(self, job, *arguments):
+        job.await_line(r"epoch \d+/")
+        job.await_line(r"epoch \d+/")
+        server = Server(self, *(arguments or [self.scratch.name]), "--refresh", "0.3s")
+        server.await_reply("/health")
+        return server
+
+    def rows_of_ids(self):
+        """By the finished model, whose files have the rows."""
+        rows = {}
+        for table, word in enumerate(("user", "item")):
+            factors = (self.scratch / f"out/model/{word}_factors.bin").read_bytes()
+            rows[table] = {factors[at:at + 24]: at // 24 for at in range(0, len(factors), 24)}
+        served = rows_in(Server(self, "out/model").answer(f"/factors?users={IDS}&items={IDS}"))
+        return {key: rows[key[0]][values[:24]] for key, values in served.items()}
+
+    def read_amid_a_kill(self, level, *settings):
+        """By level, how many reads were so many states behind."""
+        job = self.start_job(4, PACED, "output.versions=log", f"replication.level={level}", *settings,
+                             options=("--max-restarts", 0, "--min-ranks", 2))
+        server = self.serve(job)
+        answers, refusals = {level: [] for level in LEVELS}, []
+
+        def read(level):
+            began = time.time()
+            reply = server.ask(f"/factors?users={IDS}&items={IDS}&{level}")
+            if reply.status == 200:
+                self.assertLessEqual(reply.body["lag"], {"strong": 0, "bounded=2": 2}.get(level, 1e9))
+                return answers[level].append((began, time.time(), reply.body))
+            self.assertEqual((reply.status, reply.headers["Retry-After"]), (503, "1"), reply.body)
+            return refusals.append(level)
+
+        def await_reads():
+            wanted = {level: len(some) + READS for level, some in answers.items()}
+            for _ in range(200 + 50 * READS):
+                job.await_epoch()
+                if all(len(answers[level]) >= wanted[level] for level in LEVELS):
+                    return
+            self.fail(server.said())
+
+        def list_items():
+            reply = server.ask(f"/recommend?user=1&{random.choice(LEVELS)}")
+            self.assertTrue(reply.status == 503 or len(reply.body["items"]) == 10, reply.body)
+
+        victim = random.randrange(4)
+        with meanwhile(*(functools.partial(read, level) for level in LEVELS), list_items, pause=0.02):
+            await_reads()
+            killed_at = time.time()
+            self.signal_rank(victim)
+            job.await_line(f"rank {victim} is lost", since=0)
+            await_reads()
+        job.stop()
+        server.await_end()
+        rows = self.rows_of_ids()
+        reads = [Read(began, ended, level, key[0], rows[key], values) for level, some in answers.items()
+                 for began, ended, answer in some for key, values in rows_in(answer).items()]
+        states = read_states(self.scratch / "log", ROW.size, f"rank-{victim}.versions", level == "strong")
+        behind = judge(reads, states, killed_at)
+        print(json.dumps({"job": level, "killed": victim, "rows_behind": behind,
+                          "told_to_retry": {level: refusals.count(level) for level in LEVELS}}))
+        self.assertEqual(max(behind["strong"]), 0)
+        return behind
+
+    def test_reads_keep_their_level_under_collectives(self):
+        self.assertLessEqual(max(self.read_amid_a_kill("strong", *EXACT)["bounded=2"]), 2)
+
+    def test_reads_keep_their_level_under_bounded(self):
+        self.assertLessEqual(max(self.read_amid_a_kill("bounded", *EXACT)["bounded=2"]), 2)
+
+    def test_reads_keep_their_level_under_eventual_sgd(self):
+        self.read_amid_a_kill("eventual", "solver.kind=sgd")  # items have many states an epoch
+
+    def test_under_collectives_a_version_is_the_model_of_that_epoch(self):
+        for ranks, *settings in ((1, *EXACT), (2, *EXACT), (2, *EXACT, "replication.collective=grams"),
+                                 (2, "solver.kind=sgd", "compute.deterministic=true")):
+            with self.subTest(settings):
+                job = self.start_job(ranks, PACED, *settings, "output.model=stopped")
+                server = self.serve(job)
+                # One row at a time: owners end an epoch a moment apart.
+                answers = {one: server.await_reply(one) for one in ("/factors?users=1&strong", "/factors?items=1&strong")}
+                job.stop()
+                shutil.rmtree(self.scratch / "stopped")
+                for question, answer in answers.items():
+                    self.train(ranks, *settings, f"solver.epochs={answer['version'].removeprefix('epoch-')}")
+                    self.assertEqual(rows_in(answer), rows_in(Server(self, "out/model").answer(question)))
+
+    def test_a_snapshot_stays_and_a_rollback_is_followed(self):
+        job = self.start_job(2, PACED, *EXACT, "output.snapshots=snaps", "output.snapshot_every=2",
+                             "output.snapshot_keep=1000", options=("--min-ranks", 1))
+        name, epoch = job.await_line(r"snapshot (\d+-epoch-(\d+)) is written").groups()
+        server = self.serve(job)
+        question = f"/factors?users={IDS}&items={IDS}"
+        first = server.answer(f"{question}&at={name}")
+        self.assertEqual(first["version"], name)
+        self.train(0, *EXACT, f"solver.epochs={int(epoch)}", "output.model=then", "output.report=")
+        self.assertEqual(rows_in(first), rows_in(Server(self, "then").answer(question)))
+
+        def epoch_of(reply):
+            return int(reply.body["version"].removeprefix("epoch-")) if reply.status == 200 else None
+
+        late = int(epoch) + 40
+        server.await_reply(f"{question}&strong", lambda reply: (epoch_of(reply) or 0) > late)
+        self.control("rollback", name)
+        server.await_reply(f"{question}&strong", lambda reply: (epoch_of(reply) or late) < late)
+        self.assertEqual(rows_in(server.answer(f"{question}&at={name}")), rows_in(first))
+        self.assertEqual(server.ask(f"{question}&at=999999").status, 404)
+        job.stop()
+        server.await_end()
+
+    def test_a_frozen_rank_fails_strong_reads_only_and_a_revoked_reader_is_cut_off(self):
+        job = self.start_job(2, PACED, "replication.level=bounded", "security.audit_log=audit.log",
+                             options=("--min-ranks", 1))
+        job.await_epoch()
+        reader = self.control("grant", "reader", "--out", "reader.access").stdout.split()[2]
+        server = self.serve(job, "--access-file", "reader.access")
+        server.await_reply("/recommend?user=1&strong")
+        self.signal_rank(1, signal.SIGSTOP)
+        strong, eventual = server.ask("/recommend?user=1&strong"), server.ask("/recommend?user=1")
+        self.signal_rank(1, signal.SIGCONT)
+        self.assertEqual(eventual.status, 200)
+        self.assertTrue(strong.status == 503 or job.await_line("rank 1 is lost", since=0))
+        server.await_reply("/recommend?user=1&strong")
+        self.control("revoke", reader)
+        server.await_end(1)
+        self.assertIn("revoked", server.said())
+        self.assertIn("revoked", self.call(PROGRAM, "serve", "--access-file", "reader.access", "--listen",
+                                           "127.0.0.1:0", status=2).stderr)
+        job.stop()
+        events = [json.loads(line) for line in (self.scratch / "audit.log").read_text().splitlines()]
+        self.assertLessEqual({"granted", "revoked", "refused"},
+                             {one["event"] for one in events if reader.split("/")[1] in one["what"] + one["by"]})
+
+
+if __name__ == "__main__":
+    unittest.main()

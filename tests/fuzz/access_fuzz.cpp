@@ -1,0 +1,75 @@
+// Names in certificates and keys, files of tokens and of access, heads of audit logs, and what readers and ranks send
+// each other: what is understood is understood the same once it is written again. The first byte chooses which.
+#include <cstdint>
+#include <cstdlib>
+#include <span>
+#include <string>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/access_file.hpp"
+#include "concerto/comm/audit_log.hpp"
+#include "concerto/comm/roles.hpp"
+
+#include "runtime/reading/read_messages.hpp"
+#include "serve/tokens.hpp"
+
+namespace {
+
+using namespace concerto;
+
+void must(bool holds) {
+  if (!holds) std::abort();
+}
+
+void check_names(const std::string& text) {
+  if (const auto identity = parse_identity(text)) must(to_uri(*identity) == text);
+  if (const auto identity = parse_name_in_keys("job", text)) must(name_in_keys(*identity) == text);
+  must(may_write({"job", Role::kReader, 7, 0}, text) == (text == std::string(run_keys::kReaders) + "reader/7"));
+}
+
+void check_files(const std::string& text) try {
+  if (const auto head = parse_audit_head(text)) must(parse_audit_head(encode_audit_head(*head)) == head);
+  const auto tokens = serve::parse_tokens(text, "here");
+  must(serve::parse_tokens(serve::format_tokens(tokens), "here") == tokens);
+} catch (const Error& error) {
+  must(error.code() == ErrorCode::kBadInput);
+}
+
+void check_access(const std::string& text) try {
+  const std::string again = format_job_access(parse_job_access(text, "here"));
+  must(format_job_access(parse_job_access(again, "here")) == again);
+} catch (const Error& error) {
+  must(error.code() == ErrorCode::kBadInput);
+}
+
+void check_reads(std::span<const std::byte> bytes) try {
+  const std::vector payload(bytes.begin(), bytes.end());
+  if (const auto question = parse_read_question({encode_read(ReadQuestion{}).type, 0, payload}))
+    must(encode_read(*question).payload == payload);
+  if (const auto answer = parse_read_answer({encode_read(ReadAnswer{}).type, 0, payload}))
+    must(encode_read(*answer).payload == payload);
+  (void)parse_description(bytes);
+} catch (const Error& error) {
+  must(error.code() == ErrorCode::kCorrupt || error.code() == ErrorCode::kUnsupported);
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  if (size == 0) return 0;
+  const std::string text(reinterpret_cast<const char*>(data + 1), size - 1);
+  switch (data[0] % 4) {
+    case 0:
+      check_names(text);
+      break;
+    case 1:
+      check_files(text);
+      break;
+    case 2:
+      check_access(text);
+      break;
+    default:
+      check_reads(std::as_bytes(std::span(text)));
+  }
+  return 0;
+}

@@ -1,0 +1,58 @@
+// What a stranger may send `concerto serve`: the bytes of a connection, in pieces as long as the first byte says, down
+// to the query of each request in them. What is taken keeps the limits.
+#include <cstdint>
+#include <cstdlib>
+#include <string_view>
+
+#include "serve/http/http_parser.hpp"
+#include "serve/requests.hpp"
+
+namespace {
+
+using namespace concerto::serve;
+
+constexpr std::size_t kMostBody = 1024;
+constexpr std::size_t kMostList = 8;
+
+void must(bool holds) {
+  if (!holds) std::abort();
+}
+
+void check_query(Query::Kind kind, std::string_view parameters, std::string_view body) try {
+  const Query query = parse_query(kind, parameters, body, kMostList);
+  must(query.asks.size() <= kMostList && query.users.size() <= kMostList && query.items.size() <= kMostList);
+  must(kind == Query::Kind::kFactors || query.is_batch || query.asks.size() == 1);
+  must(to_string(query.level).find('/') == std::string::npos);  // a version is no path
+  for (const Ask& ask : query.asks) {
+    must(ask.top >= 1 && (ask.id || ask.history) && (kind != Query::Kind::kScore || ask.items));
+    for (const Ids& ids : {ask.allow, ask.exclude, ask.items}) must(!ids || ids->size() <= kMostList);
+  }
+} catch (const Refusal& refusal) {
+  must(refusal.status() == 400 || refusal.status() == 422);
+}
+
+void check_request(const HttpRequest& request) {
+  must(request.body.size() <= kMostBody && request.target.size() <= HttpParser::kMostHeaderBytes);
+  const std::string_view parameters = std::string_view(request.target).substr(request.target.find('?') + 1);
+  for (const auto kind : {Query::Kind::kRecommend, Query::Kind::kSimilar, Query::Kind::kScore, Query::Kind::kFactors})
+    check_query(kind, parameters, request.body);
+}
+
+}  // namespace
+
+extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
+  if (size == 0) return 0;
+  const std::string_view bytes(reinterpret_cast<const char*>(data + 1), size - 1);
+  // A body is seldom as long as a header that was mutated apart from it says.
+  if (bytes.starts_with('{') || bytes.starts_with('[')) check_query(static_cast<Query::Kind>(data[0] % 4), "", bytes);
+  HttpParser parser(kMostBody);
+  const std::size_t piece = 1 + data[0];
+  for (std::size_t at = 0; at < bytes.size(); at += piece) {
+    parser.feed(bytes.substr(at, piece));
+    for (auto step = parser.next(); !std::holds_alternative<HttpParser::NeedsMore>(step); step = parser.next()) {
+      if (std::holds_alternative<HttpProblem>(step)) return 0;
+      if (const auto* request = std::get_if<HttpRequest>(&step)) check_request(*request);
+    }
+  }
+  return 0;
+}
