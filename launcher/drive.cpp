@@ -303,6 +303,11 @@ class Loop {
   void take(const PeerLost& event) { recovery_.node_lost(event.node, event.evidence, now()); }
   void take(const JobFailed& event) { supervisor_.job_failed(event.failure, now()); }
   void take(const StoreGone& event) {
+    // The words of the store (store_service.cpp). Ranks that were asked to stop would stop the others too.
+    if (event.evidence.find(" is revoked: ") != std::string::npos) {
+      const std::string words = "this launcher is cut off, and the job goes on without its ranks: " + event.evidence;
+      return supervisor_.withdraw(launcher_failure(services_.seat().node, 1, words), now());
+    }
     is_store_gone_ = true;
     supervisor_.store_gone(event.is_first_launcher, event.evidence, now());
   }

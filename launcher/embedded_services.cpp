@@ -11,10 +11,12 @@
 #include <unistd.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/machine_name.hpp"
 #include "concerto/comm/control_file.hpp"
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/networks.hpp"
 #include "concerto/comm/renewal.hpp"
+#include "concerto/comm/roles.hpp"
 #include "concerto/comm/stores.hpp"
 #include "concerto/comm/trust.hpp"
 
@@ -263,6 +265,9 @@ class JoinedServices final : public EmbeddedServices {
       options.is_late = true;
     }
     meet_peers(options);
+    // For `concerto job access`: the number by which it is revoked need not be that of its node.
+    (void)client_->put(std::string(run_keys::kGranted) + name_in_keys(holder_of(joined.credentials.launcher)),
+                       fmt::format("0 node {} on {}", seat().node, machine_name()));
   }
   ~JoinedServices() override {
     ending_.request_stop();

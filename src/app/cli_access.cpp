@@ -49,7 +49,7 @@ void add_job(CLI::App& program, JobArguments& arguments) {
       "  leave NAME RANK         the rank hands its blocks over and ends\n"
       "  rollback NAME SNAPSHOT  training goes on from that snapshot\n"
       "  grant NAME ROLE         an access file for a reader or an operator, with --out\n"
-      "  access NAME             the readers and operators that were let in\n"
+      "  access NAME             the readers, operators and launchers that were let in\n"
       "  revoke NAME ROLE/NUMBER  cuts a reader, an operator or a launcher off\n"
       "  init NAME               prints the users and roles that etcd needs for the job; --apply makes them\n\n"
       "level, leave and rollback wait until it is done; Ctrl-C withdraws what the job has not begun.\n"

@@ -62,7 +62,7 @@ void show_job(const JobArguments& arguments, Console& console) {
   const JobClient client = reach_job(arguments.place, named_job(arguments));
   client.audit("read", "the status");
   JobStatus status{client.job(), client.rosters()};
-  status.audit = audit_head_in(client.store());
+  if (client.may_read_any_key()) status.audit = audit_head_in(client.store());
   if (!status.rosters.empty()) status.members = client.members(status.rosters.back());
   console.out << (arguments.is_json ? job_status_json(status) : job_status_text(status));
 }

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <ctime>
 #include <filesystem>
+#include <thread>
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
@@ -25,13 +26,18 @@ std::string expiry_text(std::int64_t seconds) {
 }
 
 /// A number that is mistyped would else be revoked without a word.
-void require_known(const JobClient& client, const Identity& identity) {
+void require_known(const JobClient& client, const Identity& identity, const Log& log) {
   const auto is_it = [&](const AccessStatus& one) { return one.identity == identity; };
+  if (std::ranges::any_of(client.access(), is_it)) return;
+  std::this_thread::sleep_for(std::chrono::seconds(1));  // the launcher lists a grant a moment after it is made
   if (std::ranges::any_of(client.access(), is_it)) return;
   if (identity.role == Role::kLauncher) {
     const auto found = client.store().get(kPolicyKey);
     const auto policy = found && found.value() ? parse_policy(found.value()->value) : std::nullopt;
-    if (identity.index >= kFirstLateIndex || (policy && identity.index < policy->nodes)) return;
+    if (policy && identity.index < policy->nodes) return;
+    // One that has not listed itself is still in the audit log.
+    if (identity.index >= kFirstLateIndex)
+      return log.warn(name_in_keys(identity) + " is not in the list of concerto job access; is its number right?");
   }
   throw Error(ErrorCode::kBadInput, fmt::format("has no {}; see concerto job access", name_in_keys(identity)),
               "job " + client.job());
@@ -81,11 +87,11 @@ void list_access(const JobArguments& arguments, const std::string& name, Console
   const std::vector<AccessStatus> all = client.access();
   console.out << fmt::format("{:<20}  expires\n", "who");
   for (const AccessStatus& one : all) {
-    std::string revoked = one.revoked;
+    std::string remarks = one.place.empty() ? "" : "  " + one.place;
+    if (!one.revoked.empty()) remarks += "  revoked: " + one.revoked;
     std::ranges::replace_if(
-        revoked, [](char letter) { return letter < ' ' || letter > '~'; }, '?');
-    console.out << fmt::format("{:<20}  {}{}\n", name_in_keys(one.identity), expiry_text(one.expires_s),
-                               revoked.empty() ? "" : "  revoked: " + revoked);
+        remarks, [](char letter) { return letter < ' ' || letter > '~'; }, '?');
+    console.out << fmt::format("{:<20}  {}{}\n", name_in_keys(one.identity), expiry_text(one.expires_s), remarks);
   }
 }
 
@@ -100,7 +106,7 @@ void revoke_access(const JobArguments& arguments, const std::string& name, Conso
   if (!can_be_revoked(*identity)) throw refuse("is the job's own, and ends with it");
   if (!client.credentials() && identity->role != Role::kReader)
     throw refuse("with etcd, take their user away: etcdctl user delete");
-  require_known(client, *identity);
+  require_known(client, *identity, console.log);
   client.revoke(*identity);
   if (!console.is_quiet) console.out << word << " is revoked\n";
 }

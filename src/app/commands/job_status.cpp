@@ -102,7 +102,7 @@ std::string job_status_text(const JobStatus& status) {
   text += fmt::format(kRow, "rank", "incarnation", "process", "epoch", "host", "");
   for (const MemberStatus& one : status.members) {
     text +=
-        fmt::format(kRow, one.member.rank, one.member.incarnation, one.process,
+        fmt::format(kRow, one.member.rank, one.member.incarnation, one.process > 0 ? std::to_string(one.process) : "-",
                     one.epoch ? std::to_string(*one.epoch) : "-", one.host, one.member.is_leaving ? "  (leaving)" : "");
   }
   return text + '\n' + job_changes_text(status.rosters);

@@ -103,6 +103,12 @@ Result<bool> JobClient::is_running() const {
   return false;
 }
 
+bool JobClient::may_read_any_key() const {
+  if (credentials_) return may(holder_of(*credentials_).role, Privilege::kReadAnyKey);
+  const auto answer = store_->get(run_keys::kAuditHead);
+  return answer || answer.failure().kind != FailureKind::kRefused;
+}
+
 void JobClient::audit(const std::string& kind, const std::string& what) const {
   if (credentials_ || !audit_head_in(*store_)) return;
   const StoreEntry entry = reported_entry({job_, Role::kOperator, 0, 0}, draw_join_secret().substr(0, 12),
@@ -118,8 +124,10 @@ std::vector<AccessStatus> JobClient::access() const {
       if (!identity || identity->role == Role::kRank) continue;
       AccessStatus& status = all.try_emplace(name_in_keys(*identity), AccessStatus{*identity}).first->second;
       if (prefix == run_keys::kRevoked) status.revoked = entry.value;
-      if (prefix == run_keys::kGranted)
-        std::from_chars(entry.value.data(), entry.value.data() + entry.value.size(), status.expires_s);
+      if (prefix != run_keys::kGranted) continue;
+      const char* const end = entry.value.data() + entry.value.size();
+      const char* const rest = std::from_chars(entry.value.data(), end, status.expires_s).ptr;
+      if (rest != end) status.place.assign(rest + 1, end);
     }
   }
   std::vector<AccessStatus> listed;
@@ -145,9 +153,11 @@ std::vector<Roster> JobClient::rosters() const {
 }
 
 std::vector<MemberStatus> JobClient::members(const Roster& roster) const {
+  const bool may_look = may_read_any_key();  // a reader is told who they are, and no more
   std::vector<MemberStatus> all;
   for (const RosterMember& member : roster.members) {
-    MemberStatus status{member};
+    MemberStatus& status = all.emplace_back(MemberStatus{member});
+    if (!may_look) continue;
     if (const auto facts = read_facts(*store_, member.rank, member.incarnation)) {
       status.host = facts->place.host;
       status.process = facts->process;
@@ -155,7 +165,6 @@ std::vector<MemberStatus> JobClient::members(const Roster& roster) const {
     const auto entry = answer_of_job(job_, [&] { return store_->get(run_keys::heartbeat(member.rank)); });
     const std::optional<Beat> beat = entry ? parse_beat(entry->value) : std::nullopt;
     if (beat && beat->node.incarnation == member.incarnation) status.epoch = beat->node.epoch;
-    all.push_back(std::move(status));
   }
   return all;
 }

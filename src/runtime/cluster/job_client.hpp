@@ -28,11 +28,12 @@ struct MemberStatus {
   std::optional<std::uint32_t> epoch{};  ///< of training, as of its last heartbeat in the store
 };
 
-/// An operator or reader that is, or was, let in.
+/// An operator, reader or launcher that is, or was, let in.
 struct AccessStatus {
   Identity identity;
   std::int64_t expires_s = 0;  ///< since 1970; 0: not known
   std::string revoked{};       ///< why; empty: it is not
+  std::string place{};         ///< of a launcher, as it says
 };
 
 /// By the job's owner: a new operator or reader, for `life`. The errors of JobClient(found).
@@ -53,6 +54,8 @@ class JobClient {
   [[nodiscard]] const std::optional<Credentials>& credentials() const noexcept { return credentials_; }
   /// Whether a launcher holds a lease: etcd keeps the other keys of a job that was killed.
   [[nodiscard]] Result<bool> is_running() const;
+  /// A reader may not. Its role in etcd is known only by trying.
+  [[nodiscard]] bool may_read_any_key() const;
   /// With etcd, which tells the audit log nothing, an operator says there what they do.
   void audit(const std::string& kind, const std::string& what) const;
   [[nodiscard]] std::vector<AccessStatus> access() const;
