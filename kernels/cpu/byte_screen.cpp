@@ -27,6 +27,8 @@ namespace {
 
 constexpr std::size_t kBlock = 64;
 constexpr std::size_t kQuad = 4;
+/// So few queries are faster one by one than as a group.
+constexpr std::size_t kMostAlone = 4;
 /// Below it squares are zero, and lengths unknown.
 constexpr float kSmallest = 1e-17F;
 
@@ -108,13 +110,14 @@ HWY_INLINE hn::Vec<Words> multiply_pairs(hn::Vec<Bytes> raised, hn::Vec<Bytes> b
 #endif
 }
 
-/// totals = products of kTileRows queries with a block, which has `quads` rows after its first.
+/// totals = products of kRows queries with a block, which has `quads` rows after its first.
+template <std::size_t kRows>
 HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, const std::int8_t* block,
-                               std::size_t quads, hn::Vec<Sums> (&totals)[kTileRows][kVectors]) {
+                               std::size_t quads, hn::Vec<Sums> (&totals)[kRows][kVectors]) {
   const Bytes d;
   const Words d16;
   const Sums d32;
-  hn::Vec<Words> sums[kTileRows][kVectors];
+  hn::Vec<Words> sums[kRows][kVectors];
 #pragma GCC unroll 8
   for (auto& row : sums) {
 #pragma GCC unroll 2
@@ -125,7 +128,7 @@ HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, c
     const auto first = hn::Load(d, block);
     const auto second = hn::Load(d, block + hn::Lanes(d));
 #pragma GCC unroll 8
-    for (std::size_t u = 0; u < kTileRows; ++u) {
+    for (std::size_t u = 0; u < kRows; ++u) {
       std::int32_t quad;
       std::memcpy(&quad, queries + u * stride + k * kQuad, kQuad);
       const auto raised = hn::BitCast(d, hn::Set(d32, quad));
@@ -136,7 +139,7 @@ HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, c
   const auto ones = hn::Set(d16, 1);
   auto unused = hn::Zero(d32);
 #pragma GCC unroll 8
-  for (std::size_t u = 0; u < kTileRows; ++u) {
+  for (std::size_t u = 0; u < kRows; ++u) {
 #pragma GCC unroll 2
     for (std::size_t v = 0; v < kVectors; ++v) {
       totals[u][v] = hn::ReorderWidenMulAccumulate(d32, sums[u][v], ones, hn::Zero(d32), unused);
@@ -144,22 +147,23 @@ HWY_INLINE void multiply_block(const std::int8_t* queries, std::size_t stride, c
   }
 }
 
-/// totals = products of kTileRows queries with the strip.
+/// totals = products of kRows queries with the strip.
+template <std::size_t kRows>
 HWY_INLINE void multiply(const std::int8_t* queries, std::size_t stride, const std::int8_t* strip,
-                         hn::Vec<Sums> (&totals)[kTileRows][kVectors]) {
+                         hn::Vec<Sums> (&totals)[kRows][kVectors]) {
   const Sums d;
   multiply_block(queries, stride, strip, std::min(stride, kBlock) / kQuad, totals);
   for (std::size_t k = kBlock; k < stride; k += kBlock) {
-    HWY_ALIGN std::int32_t before[kTileRows * kWidth];
+    HWY_ALIGN std::int32_t before[kRows * kWidth];
 #pragma GCC unroll 8
-    for (std::size_t u = 0; u < kTileRows; ++u) {
+    for (std::size_t u = 0; u < kRows; ++u) {
 #pragma GCC unroll 2
       for (std::size_t v = 0; v < kVectors; ++v) hn::Store(totals[u][v], d, before + u * kWidth + v * kLanes);
     }
     strip += (kBlock / kQuad + 1) * kQuad * kWidth;
     multiply_block(queries + k, stride, strip, std::min(stride - k, kBlock) / kQuad, totals);
 #pragma GCC unroll 8
-    for (std::size_t u = 0; u < kTileRows; ++u) {
+    for (std::size_t u = 0; u < kRows; ++u) {
 #pragma GCC unroll 2
       for (std::size_t v = 0; v < kVectors; ++v) {
         totals[u][v] = hn::Add(totals[u][v], hn::Load(d, before + u * kWidth + v * kLanes));
@@ -174,14 +178,15 @@ HWY_INLINE std::uint32_t bits_of(hn::Mask<Tag> mask) {
   return bytes[0] | static_cast<std::uint32_t>(bytes[1]) << 8U;
 }
 
-/// find_hits for kTileRows queries, the first of which is `query`.
+/// find_hits for kRows queries, the first of which is `query`.
+template <std::size_t kRows>
 HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride, const float* scales,
                                    const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
   const Tag d;
-  hn::Vec<Sums> totals[kTileRows][kVectors];
+  hn::Vec<Sums> totals[kRows][kVectors];
   multiply(bytes, stride, strip.bytes, totals);
 #pragma GCC unroll 8
-  for (std::size_t u = 0; u < kTileRows; ++u) {
+  for (std::size_t u = 0; u < kRows; ++u) {
     const Vec scale = hn::Set(d, scales[u]);
     const Vec bound = hn::Set(d, bounds[u]);
     hn::Mask<Tag> below[kVectors];  // not so what is no number
@@ -204,9 +209,10 @@ HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride,
 
 inline constexpr std::size_t kWidth = 16;
 
+template <std::size_t kRows>
 HWY_INLINE ScreenHit* find_of_tile(const std::int8_t* bytes, std::size_t stride, const float* scales,
                                    const float* bounds, std::size_t query, const ScreenStrip& strip, ScreenHit* hit) {
-  for (std::size_t u = 0; u < kTileRows; ++u) {
+  for (std::size_t u = 0; u < kRows; ++u) {
     std::int32_t totals[kWidth] = {};
     const std::int8_t* quads = strip.bytes;
     for (std::size_t k = 0; k < stride; k += kQuad, quads += kQuad * kWidth) {
@@ -248,9 +254,16 @@ std::size_t find(const ScreenQueries& queries, const ScreenStrip& strip, ScreenH
       error = hn::MulAdd(hn::Load(d, queries.losses + q), length, error);
       hn::Store(hn::Sub(hn::Load(d, queries.thresholds.data() + q), error), d, bounds + i);
     }
+    if (const std::size_t left = queries.count - group; left <= kMostAlone) {
+      for (std::size_t i = 0; i < left; ++i) {
+        hit = find_of_tile<1>(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i, bounds + i,
+                              group + i, strip, hit);
+      }
+      break;
+    }
     for (std::size_t i = 0; i < kQueryGroup; i += kTileRows) {
-      hit = find_of_tile(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i, bounds + i,
-                         group + i, strip, hit);
+      hit = find_of_tile<kTileRows>(queries.bytes + (group + i) * queries.stride, queries.stride, scales + i,
+                                    bounds + i, group + i, strip, hit);
     }
   }
   return static_cast<std::size_t>(hit - hits);

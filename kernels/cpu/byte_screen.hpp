@@ -43,6 +43,7 @@ struct ScreenQueries {
   const float* scales = nullptr;
   const float* lengths = nullptr;
   const float* losses = nullptr;
+  std::size_t count = thresholds.size();  ///< without those that are missing from the last group
 };
 
 /// screen_width() candidates, as pack_strip has left them.

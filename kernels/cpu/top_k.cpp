@@ -224,7 +224,8 @@ class BatchRanker {
       if (strip % kStripsBetween == 0) drop_done(strip);
       if (slots_ == 0) break;
       const ScreenQueries queries{bytes_.data(),  queries_.stride(), std::span(thresholds_).first(grouped(slots_)),
-                                  scales_.data(), lengths_.data(),   losses_.data()};
+                                  scales_.data(), lengths_.data(),   losses_.data(),
+                                  slots_};
       const std::span<const RowIndex> rows = strips_->rows(strip);
       for (const ScreenHit& hit : std::span(hits_).first(find_hits(queries, (*strips_)[strip], hits_))) {
         if (hit.query < slots_ && hit.candidate < rows.size()) wait(hit.query, rows[hit.candidate]);
