@@ -248,8 +248,8 @@ set_tests_properties(cluster_test configs_test conformance_communicator conforma
 set_tests_properties(comm_tls conformance_channel runtime bench_sweep_test gpu_check_test interrupt_test levels_test
   namespaces_test PROPERTIES RUN_SERIAL ON)
 # These look for a free port and give it to a server.
-set_tests_properties(access_test conformance_store cluster_test etcd_test job_test lost_launchers_test slurm_test
-  PROPERTIES RESOURCE_LOCK free_ports)
+set_tests_properties(access_test conformance_store cluster_test etcd_test job_test lost_launchers_test serve_job_test
+  slurm_test PROPERTIES RESOURCE_LOCK free_ports)
 
 # What a merge need not wait for (scripts/test --long runs it): more orders of threads, and groups of eight ranks.
 if(NOT CONCERTO_LONG_TESTS)

@@ -10,6 +10,7 @@ import struct
 import time
 import unittest
 
+import etcd_process
 from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
 from read_history import Read, judge, read_states
@@ -110,7 +111,8 @@ class ServeJobTest(ElasticJobsTest):
                 job = self.start_job(ranks, PACED, *settings, "output.model=stopped")
                 server = self.serve(job)
                 # One row at a time: owners end an epoch a moment apart.
-                answers = {one: server.await_reply(one) for one in ("/factors?users=1&strong", "/factors?items=1&strong")}
+                questions = ("/factors?users=1&strong", "/factors?items=1&strong")
+                answers = {question: server.await_reply(question) for question in questions}
                 job.stop()
                 shutil.rmtree(self.scratch / "stopped")
                 for question, answer in answers.items():
@@ -162,6 +164,27 @@ class ServeJobTest(ElasticJobsTest):
         events = [json.loads(line) for line in (self.scratch / "audit.log").read_text().splitlines()]
         self.assertLessEqual({"granted", "revoked", "refused"},
                              {one["event"] for one in events if reader.split("/")[1] in one["what"] + one["by"]})
+
+    def test_with_etcd_a_reader_reads_by_its_login_until_that_is_taken_away(self):
+        if etcd_process.why_not():
+            print(etcd_process.why_not(), flush=True)
+            self.skipTest(etcd_process.why_not())
+        etcd = etcd_process.Etcd()
+        self.addCleanup(etcd.remove)
+        name = self.scratch.name
+        self.control("init", "--rendezvous", etcd.address, "--apply", "--out", ".")
+        etcd.ask_for_passwords()
+        reach = ("--rendezvous", etcd.address, "--store-credentials")
+        job = self.start_job(2, PACED, options=(*reach, f"{name}-launcher.login"))
+        server = self.serve(job, name, *reach, f"{name}-reader.login")
+        server.await_reply("/recommend?user=1&strong")
+        etcd.token = etcd.post("/v3/auth/authenticate", name="root", password=etcd_process.ROOT_PASSWORD)["token"]
+        etcd.post("/v3/auth/user/delete", name=f"{name}-reader")
+        began = time.monotonic()
+        server.await_end(1)
+        print(f"cut off after {time.monotonic() - began:.1f} s")
+        job.await_line(r"epoch \d+/", since=len(job.lines))
+        job.stop()
 
 
 if __name__ == "__main__":

@@ -87,7 +87,8 @@ class ServeTest(ProgramTest):
         stranger = '<b>"\\\n\u00e9'
         self.assert_refused(server.ask("/recommend", {"user": stranger}), 404, "does not know")
         unknown, known = server.answer("/recommend", [{"user": stranger}, {"user": users[0]}])["results"]
-        self.assertEqual((unknown["user"], unknown["error"]["code"], len(known["items"])), (stranger, "unknown_user", 10))
+        self.assertEqual((unknown["user"], unknown["error"]["code"]), (stranger, "unknown_user"))
+        self.assertEqual(len(known["items"]), 10)
         self.assertEqual(server.answer("/recommend?user=nobody&fallback=popular")["fallback"], "popular")
 
     def test_a_small_cache_and_encryption_change_no_answer(self):
@@ -178,7 +179,8 @@ class ServeTest(ProgramTest):
         server.answer("/health")  # an idle connection
         body = json.dumps({"user": self.users[0]}).encode()
         with socket.create_connection(("127.0.0.1", server.port), SECONDS) as client, client.makefile("rb") as lines:
-            client.sendall(b"POST /recommend HTTP/1.1\r\nExpect: 100-continue\r\nContent-Length: %d\r\n\r\n" % len(body))
+            client.sendall(b"POST /recommend HTTP/1.1\r\nExpect: 100-continue\r\n")
+            client.sendall(b"Content-Length: %d\r\n\r\n" % len(body))
             self.assertIn(b" 100 ", lines.readline())
             server.process.terminate()
             while "stopping" not in server.said():
