@@ -2,8 +2,8 @@
 #include "audit_scribe.hpp"
 
 #include <algorithm>
-#include <charconv>
 #include <iostream>
+#include <sstream>
 
 #include <fmt/format.h>
 
@@ -56,32 +56,45 @@ void AuditScribe::add(const AuditEvent& event) {
   ++dropped_;
 }
 
+void AuditScribe::add_once(Revision revision, const AuditEvent& event) {
+  if (revision <= taken_) return;
+  taken_ = revision;
+  add(event);
+}
+
 void AuditScribe::open(const std::string& path, Store& store) {
-  if (std::exchange(has_tried_, true)) return;
+  if (!path_.empty()) return;
+  path_ = path;
+  if (const auto before = store.get(kFollowedKey); before && before.value())
+    std::istringstream(before.value()->value) >> followed_ >> taken_;
+  try_to_open(store);
+}
+
+void AuditScribe::try_to_open(Store& store) {
+  constexpr std::chrono::seconds kReopenAfter{5};
   try {
     const std::scoped_lock lock(mutex_);
-    log_.emplace(path, name_, "job " + job_, Log(warn_of_audit), AuditLog::Open::kContinue);
+    log_.emplace(path_, name_, "job " + job_, Log(warn_of_audit), AuditLog::Open::kContinue);
     for (const AuditEvent& event : std::exchange(waiting_, {})) log_->add(event);
-    if (dropped_ > 0) log_->add({"gap", name_, fmt::format("{} events came before the log was named", dropped_)});
+    if (dropped_ > 0) log_->add({"gap", name_, fmt::format("{} events came before the log was open", dropped_)});
   } catch (const Error& error) {
-    warn_of_audit(LogLevel::kWarning, fmt::format("the audit log is NOT kept from here on: {}", error.what()));
+    if (std::exchange(retry_at_, std::chrono::steady_clock::now() + kReopenAfter)) return;
+    warn_of_audit(LogLevel::kWarning, fmt::format("the audit log is NOT kept for now: {}", error.what()));
     (void)store.put(run_keys::kAuditFailure, error.what());
     return;
   }
-  if (const auto before = store.get(kFollowedKey); before && before.value()) {
-    const std::string& digits = before.value()->value;
-    std::from_chars(digits.data(), digits.data() + digits.size(), followed_);
-  }
+  if (retry_at_) warn_of_audit(LogLevel::kInfo, "the audit log is kept again");
+  (void)store.erase(run_keys::kAuditFailure);
 }
 
 void AuditScribe::follow(const Roster& roster) {
-  if (roster.epoch <= followed_ || !log_) return;
+  if (roster.epoch <= followed_ || path_.empty()) return;
   followed_ = roster.epoch;
-  log_->add(
-      {event_of_change(roster.change), "the ranks", fmt::format("roster {}: {}", roster.epoch, describe(roster))});
+  add({event_of_change(roster.change), "the ranks", fmt::format("roster {}: {}", roster.epoch, describe(roster))});
 }
 
 void AuditScribe::collect(Store& store) {
+  if (!log_ && retry_at_ && std::chrono::steady_clock::now() >= *retry_at_) try_to_open(store);
   if (!log_) return;
   auto listing = store.list(run_keys::kAuditEvents);
   std::vector<StoreEntry> entries = listing ? std::move(listing).value().entries : std::vector<StoreEntry>();
@@ -94,7 +107,7 @@ void AuditScribe::collect(Store& store) {
   // The head first: who sees that their event is gone finds a head that has it.
   if (const AuditHead head = log_->sync(); head.records != published_) {
     if (!store.put(run_keys::kAuditHead, encode_audit_head(head)) ||
-        !store.put(kFollowedKey, std::to_string(followed_))) {
+        !store.put(kFollowedKey, fmt::format("{} {}", followed_, taken_))) {
       return;
     }
     published_ = head.records;

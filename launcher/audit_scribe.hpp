@@ -2,6 +2,7 @@
 // begins the file and names it in the store; until then events wait here.
 #pragma once
 
+#include <chrono>
 #include <cstdint>
 #include <mutex>
 #include <optional>
@@ -22,9 +23,11 @@ class AuditScribe {
   [[nodiscard]] const std::string& name() const noexcept { return name_; }
   [[nodiscard]] bool is_open() const noexcept { return log_.has_value(); }
   void add(const AuditEvent& event);
+  /// Of a key of the store, unless the launcher before it has logged that revision.
+  void add_once(Revision revision, const AuditEvent& event);
 
   /// Once; later calls do nothing. Only a file that is an audit log already is written to, whoever names it. A failure
-  /// is told to the store and to standard error.
+  /// is told to the store and to standard error, and collect() tries again.
   void open(const std::string& path, Store& store);
   /// Rosters that it, or the launcher before it, has logged are passed over.
   void follow(const Roster& roster);
@@ -32,10 +35,14 @@ class AuditScribe {
   void collect(Store& store);
 
  private:
+  void try_to_open(Store& store);
+
   std::string job_;
   std::string name_;
-  bool has_tried_ = false;
-  std::uint32_t followed_ = 0;  ///< the last roster that is logged
+  std::string path_;
+  std::optional<std::chrono::steady_clock::time_point> retry_at_;  ///< once opening has failed
+  Revision taken_ = 0;                                             ///< by add_once
+  std::uint32_t followed_ = 0;                                     ///< the last roster that is logged
   std::uint64_t published_ = 0;
   Revision collected_ = 0;
   std::mutex mutex_;  // held to change what follows, and by add()

@@ -81,7 +81,8 @@ void Gatekeeper::take(Store& store, std::vector<StoreEvent> events) {
       const auto who = parse_name_in_keys(job_, std::string_view(entry.key).substr(run_keys::kRevoked.size()));
       if (!who || !can_be_revoked(*who)) continue;
       if (who->role == Role::kLauncher) has_revoked_a_launcher_ = true;
-      scribe_.add({"revoked", scribe_.name(), fmt::format("{}: {}", to_string(*who), entry.value)});
+      scribe_.add_once(entry.modified,
+                       {"revoked", scribe_.name(), fmt::format("{}: {}", to_string(*who), entry.value)});
     }
   }
 }

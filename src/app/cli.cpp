@@ -384,9 +384,12 @@ void add_bench_page(CLI::App& program, BenchPageArguments& arguments) {
 void add_at_rest_key(CLI::App& program, std::string& source) {
   for (const char* name : {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export",
                            "versions", "snapshot", "key", "prepare", "doctor"}) {
-    program.get_subcommand(name)->add_option(
-        "--at-rest-key", source,
-        fmt::format("key of encrypted files: a file, or command:LINE; by default {}", kAtRestKeyVariable));
+    program.get_subcommand(name)
+        ->add_option("--at-rest-key", source,
+                     fmt::format("key of encrypted files: a file, or command:LINE; by default {}", kAtRestKeyVariable))
+        ->check([](const std::string& given) {
+          return given.empty() ? "is empty; name a key, or leave it out for plain files" : "";
+        });
   }
 }
 
@@ -394,7 +397,7 @@ void add_at_rest_key(CLI::App& program, std::string& source) {
 SharedKey take_at_rest_key(const std::string& name, AllArguments& arguments) {
   const std::string& source = arguments.prepare.at_rest_key = arguments.at_rest_key;
   if (source.empty()) return nullptr;
-  for (auto* overrides : {&arguments.train.overrides, &arguments.doctor.overrides}) {
+  for (auto* overrides : {&arguments.train.overrides, &arguments.tune.overrides, &arguments.doctor.overrides}) {
     overrides->push_back(text_override("security.at_rest_key", source));
   }
   return name == "train" || name == "doctor" ? nullptr : AtRestKey::read(source);

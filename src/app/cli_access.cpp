@@ -73,7 +73,7 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--items-file", arguments.items_file, "list only items of this file: an id a line, or a table");
   add("--exclude-items-file", arguments.exclude_items_file, "list no item of this file");
   add_min_count(command, arguments.min_count);
-  add("--cache", arguments.cache, "memory for factors, such as 1GiB; the rest is read when it is needed");
+  add("--cache", arguments.cache, "memory for factors, such as 1GiB; the rest is read when needed. Job: for users");
   add("--max-body", arguments.most_body, "the largest body of a request");
   add("--max-list", arguments.most_list, "the longest list, batch and top")->check(whole(1, kMostCount));
   add("--max-connections", arguments.most_connections, "for one more, a silent one is closed")
@@ -103,6 +103,7 @@ void add_token(CLI::App& program, TokenArguments& arguments) {
   command.add_option("--role", arguments.role, "new: reader, or operator, who may also read metrics")
       ->capture_default_str();
   command.add_option("--expires", arguments.expires, "new: for how long it is good")->capture_default_str();
+  command.add_option("--out", arguments.out, "new: write it to this new file, which only you can read");
   command.footer(
       "Actions:\n"
       "  new FILE NAME     prints a new token, this once\n"

@@ -56,7 +56,10 @@ SharedKey held_key_that(const Suits& suits) {
 
 std::string source_or_variable(const std::string& source) {
   const char* const variable = std::getenv(kAtRestKeyVariable);
-  return source.empty() && variable != nullptr ? variable : source;
+  if (!source.empty() || variable == nullptr) return source;
+  if (*variable == '\0')
+    throw Error(ErrorCode::kBadInput, "is empty; name a key, or unset it for plain files", kAtRestKeyVariable);
+  return variable;
 }
 
 /// With its output going to `out`, and open to the signals that the caller may have blocked. 0: it could not begin.
@@ -164,6 +167,10 @@ AtRestKey::~AtRestKey() {
 SharedKey AtRestKey::read(const std::string& source) {
   const std::string named = source_or_variable(source);
   if (named.empty()) return nullptr;
+  if (std::error_code unknown;
+      (key_of_digits(named) || key_of_base64(named)) && !std::filesystem::exists(named, unknown))
+    throw Error(ErrorCode::kBadInput, "is given as itself; give the path of its file, or command:LINE",
+                "the key at rest");
   const RawKey bytes = named.starts_with(kCommandMark)
                            ? parse_key(output_of_command(named.substr(kCommandMark.size())), kKeyCommand)
                            : parse_key(read_secret_file(named), named);

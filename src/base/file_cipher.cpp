@@ -34,7 +34,8 @@ Error key_is_missing(const CipherHeader& header, const std::string& path) {
   }
   if (ids.empty()) return {ErrorCode::kCorrupt, "is encrypted, and its header has lost the key", path};
   return {ErrorCode::kBadInput,
-          fmt::format("is encrypted with the key {}, which was not given; name it by --at-rest-key, "
+          fmt::format("is encrypted with the key {}, which was not given (`concerto key show FILE` tells which key a "
+                      "file holds); name it by --at-rest-key, "
                       "security.at_rest_key or {}. If that key is lost, so is the data: nothing can recover it",
                       ids, kAtRestKeyVariable),
           path};

@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/check.hpp"
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
 #include "file_cipher.hpp"
@@ -52,10 +53,19 @@ std::vector<std::uint64_t> key_ids_of(const std::filesystem::path& path) {
 
 void require_no_fall_back(const std::filesystem::path& present, const std::filesystem::path& place,
                           const SharedKey& key) {
+  std::vector<std::uint64_t> ids;
   try {
-    if (key || !is_encrypted(present)) return;
+    ids = key_ids_of(present);
   } catch (const Error&) {
     return;  // what cannot be read, or is being replaced, may be replaced as ever
+  }
+  if (ids.empty() || (key && std::ranges::count(ids, key->id()) > 0)) return;
+  if (key) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("is encrypted with the key {}, not with {}; give that one, change it by `concerto key "
+                            "change`, or write elsewhere",
+                            checksum_text(ids.front()), checksum_text(key->id())),
+                place.string());
   }
   throw Error(ErrorCode::kBadInput,
               fmt::format("is encrypted, and would be followed by plain files; name a key by security.at_rest_key, "

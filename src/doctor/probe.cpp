@@ -9,6 +9,8 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/at_rest_key.hpp"
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/comm/communicators.hpp"
 
@@ -252,6 +254,17 @@ void probe_links(Communicator& communicator, Facts& facts) {
   }
 }
 
+/// Machines may have one key in different places.
+Config with_id_of_key(Config config) {
+  try {
+    const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
+    config.security.at_rest_key = key ? "the key " + checksum_text(key->id()) : "";
+  } catch (const Error&) {
+    config.security.at_rest_key = "a key that cannot be read";
+  }
+  return config;
+}
+
 std::vector<Facts> probe_together(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
                                   bool has_config, Facts mine) {
   Store& store = meeting_place.store();
@@ -263,7 +276,7 @@ std::vector<Facts> probe_together(const JobEnvironment& job, const JobStore& mee
   me.command = "doctor";
   me.version = CONCERTO_VERSION;
   me.world_size = job.world_size;
-  me.config_json = comparable_config(config_to_json(config));
+  me.config_json = comparable_config(config_to_json(with_id_of_key(config)));
   me.place = mine.place;
   me.place.authority = meeting_place.own_authority();
   me.incarnation = job.incarnation;

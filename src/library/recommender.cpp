@@ -87,7 +87,9 @@ Recommender::Recommender(Recommender&&) noexcept = default;
 Recommender& Recommender::operator=(Recommender&&) noexcept = default;
 
 Recommender Recommender::open(const std::filesystem::path& model, const ComputeConfig& compute) {
-  return Recommender(std::make_unique<State>(open_model(model, "Recommender::open", 2), compute));
+  Model opened = open_model(model, "Recommender::open", 2);
+  if (!opened.key) opened.key = AtRestKey::held_or_read("");  // for save()
+  return Recommender(std::make_unique<State>(std::move(opened), compute));
 }
 
 void Recommender::save(const std::filesystem::path& model) const {

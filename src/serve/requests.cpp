@@ -240,7 +240,13 @@ class QueryReader {
       throw unfit(fmt::format("give one request, or {}, or batch", many));
     }
     if (!query_.is_batch) add(common);
-    for (std::size_t k = 0; batch != nullptr && k < batch->size(); ++k) add(ask_of((*batch)[k], common, {}));
+    for (std::size_t k = 0; batch != nullptr && k < batch->size(); ++k) {
+      try {
+        add(ask_of((*batch)[k], common, {}));
+      } catch (const Refusal& refusal) {
+        throw Refusal(refusal.status(), refusal.code(), fmt::format("batch[{}]: {}", k, refusal.what()));
+      }
+    }
     for (std::size_t k = 0; subjects && k < subjects->size(); ++k) {
       common.id = (*subjects)[k];
       add(common);
@@ -256,12 +262,16 @@ class QueryReader {
     asked_for_ += ask.top + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) + size_of(ask.history);
     if (asked_for_ > kListsOfRequest * most_list_)
       throw too_long(fmt::format("the lists of this batch add up to {} times", kListsOfRequest));
+    answered_ += ask.items ? ask.items->size() : ask.top;
+    if (answered_ > kListsOfAnswer * most_list_)
+      throw too_long(fmt::format("the answers to this batch add up to {} times", kListsOfAnswer));
     query_.asks.push_back(std::move(ask));
   }
 
   Query query_;
   std::size_t most_list_;
   std::size_t asked_for_ = 0;
+  std::size_t answered_ = 0;
 };
 
 }  // namespace

@@ -12,6 +12,8 @@ namespace concerto::serve {
 
 /// A request as a whole may ask for so many times the longest list.
 inline constexpr std::size_t kListsOfRequest = 100;
+/// And so many times that may be in its answer.
+inline constexpr std::size_t kListsOfAnswer = 20;
 
 /// `parameters`: what follows the "?" of the URL; `body`: JSON, or empty. Both have the same names, and the body wins.
 /// `most_list`: the longest list, batch and `top`.

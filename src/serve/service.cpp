@@ -6,6 +6,8 @@
 #include <atomic>
 #include <ctime>
 #include <exception>
+#include <map>
+#include <mutex>
 #include <utility>
 
 #include <fmt/format.h>
@@ -26,8 +28,18 @@ namespace {
 
 using ServiceClock = std::chrono::steady_clock;
 
-constexpr unsigned kThreadsThatWait = 32;
+constexpr unsigned kThreadsThatWait = 16;
+/// Of one client.
 constexpr std::size_t kInFlightOfThread = 256;
+
+/// Such requests have threads of their own, so that no small one waits for them.
+bool is_large(const Query& query) {
+  constexpr std::size_t kMostSmallAsks = 8;
+  constexpr std::size_t kMostSmallIds = 2'000;
+  std::size_t ids = query.users.size() + query.items.size();
+  for (const Ask& ask : query.asks) ids += ask.top + (ask.items ? ask.items->size() : 0);
+  return query.asks.size() > kMostSmallAsks || ids > kMostSmallIds;
+}
 
 struct Route {
   std::string_view path;
@@ -78,8 +90,8 @@ class Service final : public HttpHandler {
       : source_(source),
         options_(std::move(options)),
         rates_(options_.rate),
-        engines_(options_.threads),
-        computing_(options_.threads) {}
+        small_(options_.threads),
+        large_(options_.threads) {}
 
   HttpResponse refuse(const HttpProblem& problem) override {
     metrics_.count(kOtherPath, problem.status, 0.0);
@@ -93,9 +105,9 @@ class Service final : public HttpHandler {
     attempt(*call, [&] {
       admit(*call);
       if (!call->route->kind) return finish(*call, page_of(call->route->path));
-      if (in_flight_ > kInFlightOfThread * options_.threads)
-        throw Refusal(429, "overloaded", "too many requests wait already");
-      computing_.push([this, call](unsigned worker) { attempt(*call, [&] { begin(call, worker); }); });
+      take_place(*call);
+      small_.workers.push(call->client,
+                          [this, call](unsigned worker) { attempt(*call, [&] { begin(call, worker); }); });
     });
   }
 
@@ -106,6 +118,8 @@ class Service final : public HttpHandler {
     ServiceClock::time_point began = ServiceClock::now();
     Deadline deadline{};
     const Route* route = nullptr;
+    std::string client{};      ///< whose rate and turn it counts for
+    bool has_place = false;    ///< in `places_`
     std::string audited_as{};  ///< an operator
     Query query{};
   };
@@ -113,6 +127,20 @@ class Service final : public HttpHandler {
     ThreadPool pool{1};
     std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   };
+  struct Lane {
+    explicit Lane(unsigned threads) : engines(threads), workers(threads) {}
+    std::vector<Engine> engines;  ///< by worker
+    Workers workers;
+  };
+
+  void take_place(Call& call) {
+    const std::scoped_lock lock(placing_);
+    std::size_t& taken = places_[call.client];
+    if (taken >= kInFlightOfThread * options_.threads)
+      throw Refusal(429, "overloaded", "too many of your requests wait already");
+    ++taken;
+    call.has_place = true;
+  }
 
   /// Finds its route, and throws where it may not go there.
   void admit(Call& call) {
@@ -129,8 +157,8 @@ class Service final : public HttpHandler {
       throw Refusal(405, "bad_method", route->kind ? "use GET or POST" : "use GET");
     }
     if (!route->privilege) return;
-    const std::string who = authorize(call, *route->privilege);
-    if (!rates_.admits(who, call.began)) {
+    call.client = authorize(call, *route->privilege);
+    if (!rates_.admits(call.client, call.began)) {
       throw Refusal(429, "rate_limit",
                     fmt::format("more than {} requests a second; send batches, or raise --rate", options_.rate));
     }
@@ -188,20 +216,31 @@ class Service final : public HttpHandler {
       options_.audit({"read", call->audited_as,
                       fmt::format("{} from {}: {}", call->route->path, request.client, words_for(call->query))});
     }
-    if (const std::optional<Reading> reading = source_.at_once(call->query)) return compute(*call, *reading, worker);
-    waiting_.push([this, call](unsigned) {
-      attempt(*call, [&] {
-        computing_.push([this, call, reading = source_.awaited(call->query, call->deadline)](unsigned other) {
-          attempt(*call, [&] { compute(*call, reading, other); });
-        });
-      });
+    if (std::optional<Reading> reading = source_.at_once(call->query)) {
+      return is_large(call->query) ? queue(call, *std::move(reading))
+                                   : compute(*call, *reading, small_.engines[worker]);
+    }
+    // A level that cannot be kept holds up no other.
+    const ReadLevel::Kind kind = call->query.level.kind;
+    Workers& waiting = kind == ReadLevel::Kind::kEventual ? fetching_
+                       : kind == ReadLevel::Kind::kAt     ? loading_
+                                                          : catching_up_;
+    waiting.push(call->client, [this, call](unsigned) {
+      attempt(*call, [&] { queue(call, source_.awaited(call->query, call->deadline)); });
     });
   }
 
-  void compute(Call& call, const Reading& reading, unsigned worker) {
+  void queue(const std::shared_ptr<Call>& call, Reading reading) {
+    Lane& lane = is_large(call->query) ? large_ : small_;
+    lane.workers.push(call->client, [this, &lane, call, held = std::move(reading)](unsigned worker) {
+      attempt(*call, [&] { compute(*call, held, lane.engines[worker]); });
+    });
+  }
+
+  void compute(Call& call, const Reading& reading, Engine& engine) {
     if (ServiceClock::now() >= call.deadline)
       throw Refusal(503, "busy", "the time was over before work on it could begin");
-    finish(call, {200, answer(call.query, reading, *engines_[worker].backend, call.deadline)});
+    finish(call, {200, answer(call.query, reading, *engine.backend, call.deadline)});
   }
 
   /// What `step` throws is the answer.
@@ -222,6 +261,8 @@ class Service final : public HttpHandler {
     metrics_.count(call.route != nullptr ? call.route->path : kOtherPath, response.status, took.count());
     if (response.status == 405 && call.route->kind) response.headers.back().second += ", POST";
     --in_flight_;
+    if (const std::scoped_lock lock(placing_); call.has_place && --places_[call.client] == 0)
+      places_.erase(call.client);
     std::exchange(call.respond, nullptr)(std::move(response));
   }
 
@@ -232,9 +273,13 @@ class Service final : public HttpHandler {
   RateLimit warnings_{10};
   ServerMetrics metrics_;
   std::atomic<std::size_t> in_flight_{0};
-  std::vector<Engine> engines_;  ///< by worker
-  Workers computing_;
-  Workers waiting_{kThreadsThatWait};
+  std::mutex placing_;
+  std::map<std::string, std::size_t> places_;  ///< requests in flight, by client
+  Lane small_;
+  Lane large_;
+  Workers fetching_{kThreadsThatWait};
+  Workers catching_up_{2 * kThreadsThatWait};
+  Workers loading_{2};
 };
 
 }  // namespace

@@ -16,7 +16,7 @@
 namespace concerto::serve {
 
 struct ServiceOptions {
-  unsigned threads = 1;  ///< that compute
+  unsigned threads = 1;  ///< that compute small requests; as many again compute large ones
   std::size_t most_list = 10'000;
   unsigned rate = 10'000;  ///< requests a second, of each token or address; 0: any number
   std::chrono::milliseconds time_limit{10'000};

@@ -24,7 +24,7 @@ ValuedItems entries_that_count(const std::vector<HistoryEntry>& history, const C
   for (const auto& [id, value] : history) {
     if (!value && !catalog.model().objective.is_implicit()) {
       throw Refusal(422, "invalid",
-                    R"(this model is of ratings: an entry of history is {"item": ID, "value": NUMBER})");
+                    R"(this model is of ratings: POST a history whose entries are {"item": ID, "value": NUMBER})");
     }
     const std::optional<RowIndex> item = catalog.find(Side::kItems, id);
     subject.unknown_items += item ? 0 : 1;

@@ -1,11 +1,13 @@
-// Threads that take work from one queue, in its order.
+// Threads that take the work of clients in turn, and each client's in its order.
 #pragma once
 
 #include <condition_variable>
 #include <deque>
 #include <functional>
+#include <map>
 #include <mutex>
 #include <stop_token>
+#include <string>
 #include <thread>
 #include <utility>
 #include <vector>
@@ -24,9 +26,9 @@ class Workers {
     }
   }
 
-  void push(Work work) {
+  void push(const std::string& client, Work work) {
     const std::scoped_lock lock(mutex_);
-    waiting_.push_back(std::move(work));
+    waiting_[client].push_back(std::move(work));
     changed_.notify_one();
   }
 
@@ -34,8 +36,12 @@ class Workers {
   void run(unsigned worker, const std::stop_token& stop) {
     std::unique_lock lock(mutex_);
     while (changed_.wait(lock, stop, [this] { return !waiting_.empty(); })) {
-      Work work = std::move(waiting_.front());
-      waiting_.pop_front();
+      auto next = waiting_.upper_bound(last_client_);
+      if (next == waiting_.end()) next = waiting_.begin();
+      last_client_ = next->first;
+      Work work = std::move(next->second.front());
+      next->second.pop_front();
+      if (next->second.empty()) waiting_.erase(next);
       lock.unlock();
       std::exchange(work, nullptr)(worker);
       lock.lock();
@@ -44,7 +50,8 @@ class Workers {
 
   std::mutex mutex_;
   std::condition_variable_any changed_;
-  std::deque<Work> waiting_;
+  std::map<std::string, std::deque<Work>> waiting_;
+  std::string last_client_;
   std::vector<std::jthread> threads_;
 };
 

@@ -108,6 +108,18 @@ class AtRestTest(LaunchingTest):
                      self.call("inspect", "model", CONCERTO_AT_REST_KEY="key")):
             self.assertIn(f"with the key {self.key}", said.stdout)
 
+    def test_mistakes_with_a_key_write_nothing_plain_and_do_not_tell_it(self):
+        secret = (self.scratch / "key").read_text().strip()
+        self.assertIn("is empty", self.call(*PREPARE, "--out", "more", "--at-rest-key", "", status=2).stderr)
+        self.assertIn("is empty", self.call(*PREPARE, "--out", "more", status=2, CONCERTO_AT_REST_KEY="").stderr)
+        self.assertNotIn(secret, self.train("--at-rest-key", secret, status=2))
+        self.train("--at-rest-key", f"command:echo {secret}", "output.report=report.json")
+        self.assertNotIn(secret, (self.scratch / "report.json").read_text())
+        self.call(*PREPARE, "--out", "plain-data")
+        self.assertRegex(self.train(*KEY, *PLAIN), "plain-data has .* NOT encrypted")
+        self.new_key("other")
+        self.assertIn("key change", self.train("--at-rest-key", "other", *PLAIN[:2], "output.snapshots=new", status=2))
+
     def test_data_that_went_through_the_disk_is_encrypted(self):
         items, limit = (1_000_000, 320_000_000) if IS_SANITIZED else (200_000, 64_000_000)
         self.call(*PREPARE, "--items", items, "--out", "whole")

@@ -5,6 +5,7 @@ import math
 import struct
 
 HEADER_BYTES = 40
+USERS, ITEMS = 0, 1
 RECORD = struct.Struct("<qIIII")
 
 
@@ -31,24 +32,25 @@ def read_states(folder, row_bytes, killed_file, is_collective):
     """By table and row, oldest first.
 
     By messages a state is promised once it is made. Under collectives it is when its epoch is complete, which is
-    before its rank writes the same rows again or begins with the next epoch's first.
+    before its rank writes items again after users.
     """
     states = collections.defaultdict(list)
     for file in folder.iterdir():
-        data, at, of_epoch = file.read_bytes(), HEADER_BYTES, {}
+        data, at, of_epoch, last_table = file.read_bytes(), HEADER_BYTES, [], ITEMS
         while at + RECORD.size <= len(data):
             microseconds, table, first, rows, _ = RECORD.unpack_from(data, at)
             made, at = microseconds / 1e6, at + RECORD.size
             if at + rows * row_bytes > len(data):
                 break
-            if (table, first) in of_epoch or not is_collective:
-                for state in (state for some in of_epoch.values() for state in some):
+            if (last_table, table) == (USERS, ITEMS):
+                for state in of_epoch:
                     state.promised = min(state.promised, made)
-                of_epoch = {}
+                of_epoch = []
+            last_table = table
             for row in range(first, first + rows):
                 state = State(made, data[at:at + row_bytes], file.name == killed_file,
                               math.inf if is_collective else made)
-                of_epoch.setdefault((table, first), []).append(state)
+                of_epoch.append(state)
                 states[table, row].append(state)
                 at += row_bytes
     return {key: sorted(some, key=lambda state: state.made) for key, some in states.items()}

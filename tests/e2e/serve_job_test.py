@@ -127,6 +127,7 @@ class ServeJobTest(ElasticJobsTest):
         question = f"/factors?users={IDS}&items={IDS}"
         first = server.answer(f"{question}&at={name}")
         self.assertEqual(first["version"], name)
+        self.assertEqual(server.answer(f"{question}&at=epoch-{epoch}")["version"], name)
         self.train(0, *EXACT, f"solver.epochs={int(epoch)}", "output.model=then", "output.report=")
         self.assertEqual(rows_in(first), rows_in(Server(self, "then").answer(question)))
 
@@ -142,6 +143,18 @@ class ServeJobTest(ElasticJobsTest):
         job.stop()
         server.await_end()
 
+    def test_eventual_knows_its_lag_and_options_that_do_not_suit_end_the_server(self):
+        job = self.start_job(2, PACED)
+        job.await_epoch()
+        server = Server(self, self.scratch.name, "--refresh", "1h")
+        first = server.await_reply("/similar?item=1")
+        later = server.await_reply("/similar?item=1", lambda reply: reply.body["lag"] > 2)
+        self.assertEqual((later["version"], later["items"]), (first["version"], first["items"]))
+        (self.scratch / "none.txt").write_text("nothing\n")
+        self.assertIn("none.txt", self.call(PROGRAM, "serve", self.scratch.name, "--items-file", "none.txt", "--listen",
+                                            "127.0.0.1:0", status=2).stderr)
+        job.stop()
+
     def test_a_frozen_rank_fails_strong_reads_only_and_a_revoked_reader_is_cut_off(self):
         job = self.start_job(2, PACED, "replication.level=bounded", "security.audit_log=audit.log",
                              options=("--min-ranks", 1))
@@ -150,7 +163,10 @@ class ServeJobTest(ElasticJobsTest):
         server = self.serve(job, "--access-file", "reader.access")
         server.await_reply("/recommend?user=1&strong")
         self.signal_rank(1, signal.SIGSTOP)
-        strong, eventual = server.ask("/recommend?user=1&strong"), server.ask("/recommend?user=1")
+        crowd = [server.connect() for _ in range(70)]
+        for one in crowd:
+            one.request("GET", "/recommend?user=1&strong")
+        eventual, strong = server.ask("/recommend?user=1"), crowd[0].getresponse()
         self.signal_rank(1, signal.SIGCONT)
         self.assertEqual(eventual.status, 200)
         self.assertTrue(strong.status == 503 or job.await_line("rank 1 is lost", since=0))
@@ -178,7 +194,6 @@ class ServeJobTest(ElasticJobsTest):
         job = self.start_job(2, PACED, options=(*reach, f"{name}-launcher.login"))
         server = self.serve(job, name, *reach, f"{name}-reader.login")
         server.await_reply("/recommend?user=1&strong")
-        etcd.token = etcd.post("/v3/auth/authenticate", name="root", password=etcd_process.ROOT_PASSWORD)["token"]
         etcd.post("/v3/auth/user/delete", name=f"{name}-reader")
         began = time.monotonic()
         server.await_end(1)

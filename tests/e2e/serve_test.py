@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """`concerto serve MODEL`: answers as those of the commands, replacement, limits, tokens and TLS, metrics."""
+import http.client
 import itertools
 import json
 import os
@@ -104,6 +105,27 @@ class ServeTest(ProgramTest):
         for word in ("hits", "misses"):
             self.assertRegex(paged.answer("/metrics"), rf"concerto_cache_{word}_total [1-9]")
 
+    def test_clicks_are_folded_in_as_by_the_command_also_from_parts(self):
+        self.make_data(users=3000, items=5000, entries=30000)
+        self.train(*settings(model={"objective": "implicit", "biases": "false"}))
+        self.write("new.csv", "".join(f"newcomer,{item},1\n" for item in self.items[:6]))
+        printed = self.run_well("recommend", "m", "--history", "new.csv", "--top", 4)
+        for server in (Server(self, "m"), Server(self, "m", "--cache", "64KiB")):
+            self.assert_lists([server.answer("/recommend", {"history": self.items[:6], "top": 4})], printed)
+
+    def test_answers_that_nobody_takes_are_dropped(self):
+        self.write("ratings.csv", "".join(f"u{k % 7},{k:0400},1\n" for k in range(2000)))
+        self.train()
+        server = Server(self, "m", "--time-limit", "1h")
+        clients = [server.connect() for _ in range(6)]
+        for client in clients:  # 34 MB each
+            client.request("POST", "/recommend", json.dumps({"users": ["u1"] * 40, "top": 2000}))
+            client.sock.recv(1, socket.MSG_PEEK)
+            server.answer("/recommend?user=u1")
+        with self.assertRaises((http.client.IncompleteRead, ConnectionError)):
+            clients[0].getresponse().read()
+        self.assertEqual(clients[-1].getresponse().read().count(b'"score"'), 80000)
+
     def test_a_model_is_replaced_under_load_and_no_answer_is_lost_or_mixed(self):
         question = f"/recommend?users={','.join(self.users[:8])}&top=3"
         for tag, regularization in (("a", 0.05), ("b", 0.5)):
@@ -191,7 +213,9 @@ class ServeTest(ProgramTest):
 
     def test_beyond_loopback_it_needs_tls_and_tokens(self):
         self.train()
-        self.run_well("token", "new", "tokens", "shop")
+        self.run_well("token", "new", "tokens", "shop", "--out", "shop.token")
+        self.assertEqual((self.scratch / "shop.token").stat().st_mode & 0o777, 0o600)
+        self.assertEqual(self.call("token", "new", "tokens", "more", "--out", "shop.token").returncode, 2)
         tls = self.make_certificate()
         for words in ([], ["--tokens", "tokens"], tls):
             finished = self.call("serve", "m", "--listen", "0.0.0.0:0", *words)

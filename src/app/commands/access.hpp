@@ -42,6 +42,7 @@ struct TokenArguments {
   std::string name;
   std::string role = "reader";
   std::string expires = "90 days";
+  std::string out;  ///< new: a file for the token; empty: it is printed
 };
 void run_token(const TokenArguments& arguments, Console& console);
 
@@ -58,5 +59,7 @@ struct KeyArguments {
   std::string to;  ///< change: the source of the new key
 };
 void run_key(const KeyArguments& arguments, Console& console);
+/// Of a folder of stored files.
+void warn_of_plain_files(const std::string& folder, const Log& log);
 
 }  // namespace concerto

@@ -109,6 +109,8 @@ void revoke_access(const JobArguments& arguments, const std::string& name, Conso
   require_known(client, *identity, console.log);
   client.revoke(*identity);
   if (!console.is_quiet) console.out << word << " is revoked\n";
+  if (!client.credentials())
+    console.log.warn("its login still lets it in anew, until etcdctl user passwd or user delete");
 }
 
 void init_etcd(const JobArguments& arguments, const std::string& name, Console& console) {

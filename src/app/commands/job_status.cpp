@@ -45,7 +45,7 @@ std::string job_dial_text(const JobDial& dial) {
   return fmt::format("level      {}\n  items    {}\n  users    {}\ncontrol    {}{}\nplacement  {}\nsweep      {}\n\n",
                      describe(setting), of_table(Side::kItems), of_table(Side::kUsers), dial.facts.control,
                      is_overruled ? ", held by an operator until the level is set to auto" : "", dial.facts.placement,
-                     dial.sweep);
+                     dial.sweep > 0 ? std::to_string(dial.sweep) : "-");
 }
 
 std::string job_changes_text(const std::vector<Roster>& rosters) {

@@ -66,13 +66,11 @@ void change_keys(const KeyArguments& arguments, Console& console) {
   std::vector<std::filesystem::path> encrypted;
   for (const std::string& path : arguments.paths) {
     std::vector<std::filesystem::path> files = stored_files_under(path);
-    const std::size_t plain =
-        std::erase_if(files, [](const std::filesystem::path& file) { return !is_encrypted(file); });
+    std::erase_if(files, [](const std::filesystem::path& file) { return !is_encrypted(file); });
     if (files.empty()) {
       throw Error(ErrorCode::kBadInput, "is not encrypted; train or prepare it anew with the key", path);
     }
-    if (plain > 0)
-      console.log.warn(fmt::format("{} has {} that are NOT encrypted, and stay so", path, files_in_words(plain)));
+    warn_of_plain_files(path, console.log);
     encrypted.insert(encrypted.end(), files.begin(), files.end());
   }
   change_key(encrypted, *key);
@@ -82,6 +80,12 @@ void change_keys(const KeyArguments& arguments, Console& console) {
 }
 
 }  // namespace
+
+void warn_of_plain_files(const std::string& folder, const Log& log) {
+  const auto is_plain = [](const std::filesystem::path& file) { return !is_encrypted(file); };
+  const auto plain = static_cast<std::size_t>(std::ranges::count_if(stored_files_under(folder), is_plain));
+  if (plain > 0) log.warn(fmt::format("{} has {} that are NOT encrypted, and stay so", folder, files_in_words(plain)));
+}
 
 void run_key(const KeyArguments& arguments, Console& console) {
   const bool has_new_key = !arguments.to.empty();

@@ -77,8 +77,11 @@ bool is_of_job(const ServeArguments& arguments) {
     throw Error(ErrorCode::kBadInput, "give a MODEL, or the name of a JOB (see --help)", "command line");
   if (means_model(arguments.source)) return false;
   const auto is_named = [&](const FoundJob& one) { return one.contact.job == arguments.source; };
-  if (std::ranges::any_of(list_control_files(), is_named)) return true;
-  if (std::error_code unknown; std::filesystem::exists(arguments.source, unknown)) return false;
+  // A job that was started a moment ago has no control file yet.
+  for (int look = 0; look < 20; ++look, std::this_thread::sleep_for(std::chrono::milliseconds(100))) {
+    if (std::ranges::any_of(list_control_files(), is_named)) return true;
+    if (std::error_code unknown; std::filesystem::exists(arguments.source, unknown)) return false;
+  }
   throw Error(ErrorCode::kBadInput, "is neither a model nor a job of yours that runs here (see concerto job list)",
               arguments.source);
 }

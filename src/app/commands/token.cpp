@@ -9,6 +9,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/base/lock_file.hpp"
+#include "concerto/base/secret_file.hpp"
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/comm/roles.hpp"
 
@@ -32,6 +33,9 @@ void add_token(const TokenArguments& arguments, Console& console) {
   if (!is_job_name(arguments.name)) throw Error(ErrorCode::kBadInput, "is 1 to 64 letters, digits, - and _", "NAME");
   const double life = std::min(parse_duration(arguments.expires, "--expires"), kLongestTokenLife);
   require_file_target(arguments.file, "FILE");
+  if (!arguments.out.empty()) require_file_target(arguments.out, "--out");
+  if (std::filesystem::exists(arguments.out) || arguments.out == arguments.file)
+    throw Error(ErrorCode::kBadInput, "exists, and is left as it is; name another file", arguments.out);
   const LockFile turn(arguments.file + ".turn");
   auto tokens =
       std::filesystem::exists(arguments.file) ? serve::read_tokens(arguments.file) : std::vector<serve::Token>();
@@ -43,8 +47,9 @@ void add_token(const TokenArguments& arguments, Console& console) {
   const std::string secret = serve::draw_token();
   tokens.push_back({arguments.name, *role, std::time(nullptr) + 1 + static_cast<std::int64_t>(life),
                     serve::digest_of_token(secret)});
+  if (!arguments.out.empty()) write_secret_file(arguments.out, secret + '\n');
   write_tokens(arguments.file, tokens);
-  console.out << secret << '\n';
+  if (arguments.out.empty()) console.out << secret << '\n';
 }
 
 void revoke_token(const TokenArguments& arguments, Console& console) {

@@ -12,9 +12,11 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/comm/job_environment.hpp"
+#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "app/commands/access.hpp"
 #include "app/commands/commands.hpp"
 #include "app/commands/train_checks.hpp"
 #include "app/commands/train_run.hpp"
@@ -49,6 +51,13 @@ void warn_of_no_place_beside(const std::string& model, const Log& log) {
                        partial.string(), partial.parent_path().string()));
 }
 
+void warn_of_what_stays_plain(const Config& config, const Log& log) {
+  if (Dataset::is_prepared(config.data.train)) warn_of_plain_files(config.data.train, log);
+  if (has_versions(config.output.model)) warn_of_plain_files(config.output.model, log);
+  if (std::error_code unknown; std::filesystem::is_directory(config.output.snapshots, unknown))
+    warn_of_plain_files(config.output.snapshots, log);
+}
+
 }  // namespace
 
 std::string text_override(const std::string& key, const std::string& text) {
@@ -81,6 +90,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (arguments.resume && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported, "is the log of a whole run; leave it out with --resume", "output.versions");
   }
+  if (key && is_first) warn_of_what_stays_plain(config, console.log);
   Engine engine(config.compute, console.log, job ? job->local_size : 1);
   if (job) config.compute.threads = engine.pool().size();
   check_abilities(config, options, job.has_value(), engine);

@@ -86,7 +86,9 @@ DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const Shar
 }
 
 void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report) {
-  report.config_json = config_to_json(run.kept);
+  Config shown = run.kept;  // a report is plain, and a command may hold a secret
+  if (shown.security.at_rest_key.starts_with("command:")) shown.security.at_rest_key = "command:...";
+  report.config_json = config_to_json(shown);
   report.machine = machine_facts(run.engine);
   report.data.mean = result.mean;
   report.epochs = result.epochs;

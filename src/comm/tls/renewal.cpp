@@ -40,7 +40,8 @@ bool rest_until(WallTime time, const std::stop_token& stop) {
 void sign_request(const JobAuthority& authority, const std::string& job, Store& store, const StoreEntry& request) {
   const auto identity = parse_identity(std::string_view(request.key).substr(kCertificateRequests.size()));
   if (!identity || identity->job != job) return;
-  // Nobody else may pass for the store's server.
+  // Only the job's owner lets readers and operators in, and nobody else may pass for the store's server.
+  if (identity->role != Role::kRank && identity->role != Role::kLauncher) return;
   if (identity->role == Role::kLauncher && identity->index == 0) return;
   try {
     const Result<std::string> certificate = authority.sign(request.value, *identity);

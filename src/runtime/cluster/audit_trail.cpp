@@ -43,6 +43,7 @@ StoreEntry reported_entry(const Identity& who, const std::string& name, const Au
 }
 
 std::optional<AuditHead> audit_head_in(Store& store) {
+  if (const auto failure = store.get(run_keys::kAuditFailure); failure && failure.value()) return std::nullopt;
   const auto found = store.get(run_keys::kAuditHead);
   return found && found.value() ? parse_audit_head(found.value()->value) : std::nullopt;
 }

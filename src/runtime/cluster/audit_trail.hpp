@@ -24,7 +24,7 @@ void begin_audit_log(Store& store, const std::string& path, const std::string& j
 /// The key and value by which `who` reports an event; `name` tells it from their others.
 [[nodiscard]] StoreEntry reported_entry(const Identity& who, const std::string& name, const AuditEvent& event);
 
-/// Nothing where the job keeps no log, or the store does not answer.
+/// Nothing where the job keeps no log, its launcher cannot write it, or the store does not answer.
 [[nodiscard]] std::optional<AuditHead> audit_head_in(Store& store);
 
 /// Thread-safe. One thread of its own.

@@ -8,7 +8,27 @@
 
 #include "concerto/base/little_endian.hpp"
 
+#include "setup/machine.hpp"
+
 namespace concerto {
+namespace {
+
+/// Twice over, as the other ranks of the machine make theirs at the same moment. Where memory is overcommitted, too
+/// little of it does not fail an allocation but kills the rank.
+bool has_room_for_copy(const ShardedTrainer& trainer, Rank place) {
+  constexpr std::uint64_t kNotWorthALook = std::uint64_t{4} << 20U;
+  std::uint64_t bytes = 0;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const TableShards& shards = trainer.plan().of(side);
+    for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
+      if (shards.owners[b] == place)
+        bytes += std::uint64_t{shards.blocks[b].size()} * (trainer.host_table(side).rank() + 1) * sizeof(float);
+    }
+  }
+  return bytes < kNotWorthALook || 2 * bytes < available_memory_bytes();
+}
+
+}  // namespace
 
 struct EpochShelf::Epoch {
   struct Block {
@@ -64,7 +84,7 @@ bool EpochShelf::decide(ShardedTrainer& trainer, Rank place, std::uint32_t epoch
 
 std::shared_ptr<const EpochShelf::Epoch> EpochShelf::copy(const ShardedTrainer& trainer, Rank place,
                                                           std::uint32_t epoch) try {
-  if (!server_.has_readers()) return nullptr;
+  if (!server_.has_readers() || !has_room_for_copy(trainer, place)) return nullptr;
   stamp_.serial = stamp_.epoch = epoch;
   const auto made = std::make_shared<Epoch>(Epoch{stamp_});
   std::vector<BlockRows> layout;

@@ -35,6 +35,8 @@ using Transferred = std::function<void(const SocketError&, std::size_t)>;
 constexpr std::chrono::milliseconds kLinger{1'000};
 /// Of a stop: a request that was on its way is still answered.
 constexpr std::chrono::milliseconds kLastCall{250};
+/// Of all answers that their clients have not taken yet.
+constexpr std::size_t kMostUnsentBytes = std::size_t{128} << 20U;
 
 class Session;
 using Sessions = std::list<std::weak_ptr<Session>>;
@@ -45,6 +47,7 @@ struct Hall {
   std::optional<asio::ssl::context> tls{};
   HttpHandler* handler = nullptr;
   bool is_ending = false;
+  std::size_t unsent_bytes = 0;
   // Each is in one list, the longest there first.
   Sessions strangers{};  ///< it is their turn, and they have never sent a whole request
   Sessions waiting{};    ///< it is their turn
@@ -74,6 +77,7 @@ class Session : public std::enable_shared_from_this<Session> {
   void close() {
     if (list_ == nullptr) return;
     std::exchange(list_, nullptr)->erase(place_);
+    hall_.unsent_bytes -= unsent_.size();
     SocketError ignored;
     socket_.close(ignored);
     timer_.cancel();
@@ -153,15 +157,26 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
   void write(std::string bytes, void (Session::*then)()) {
+    make_room(bytes.size());
     unsent_ = std::move(bytes);
+    hall_.unsent_bytes += unsent_.size();
     write_from(0, then);
+  }
+
+  /// At the cost of those who have left their answers longest.
+  void make_room(std::size_t bytes) {
+    for (auto at = hall_.waiting.begin(); at != hall_.waiting.end() && hall_.unsent_bytes + bytes > kMostUnsentBytes;) {
+      const std::shared_ptr<Session> other = (at++)->lock();
+      if (other && other.get() != this && !other->unsent_.empty()) other->close();
+    }
   }
 
   void write_from(std::size_t offset, void (Session::*then)()) {
     Transferred done = [self = shared_from_this(), offset, then](const SocketError& error, std::size_t count) {
       if (error || self->list_ == nullptr) return self->close();
       if (offset + count < self->unsent_.size()) return self->write_from(offset + count, then);
-      self->unsent_ = std::string();
+      self->hall_.unsent_bytes -= self->unsent_.size();
+      std::string().swap(self->unsent_);
       ((*self).*then)();
     };
     const asio::const_buffer rest(unsent_.data() + offset, unsent_.size() - offset);

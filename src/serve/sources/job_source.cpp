@@ -1,6 +1,7 @@
 // One thread follows the store, another keeps the items fresh for `eventual`.
 #include "serve/sources/job_source.hpp"
 
+#include <algorithm>
 #include <condition_variable>
 #include <exception>
 #include <random>
@@ -113,10 +114,15 @@ class JobSource final : public Source {
     if (folder.empty()) throw Refusal(404, "unknown_version", "the job takes no snapshots: it has no output.snapshots");
     std::optional<SnapshotEntry> entry;
     try {
-      entry = find_snapshot(folder, name);
+      const std::vector<SnapshotEntry> all = list_snapshots(folder);
+      const auto of_epoch = std::ranges::find_if(all, [&](const SnapshotEntry& one) {
+        return name.starts_with("epoch-") && one.name.ends_with("-" + name) && !one.is_set_aside;
+      });
+      entry = of_epoch != all.end() ? *of_epoch : find_snapshot(folder, name);
     } catch (const Error& error) {
-      throw Refusal(404, "unknown_version",
-                    "the job's folder of snapshots, as this server sees it, " + error.message());
+      throw Refusal(
+          404, "unknown_version",
+          "only snapshots can be read again; the job's folder of them, as this server sees it, " + error.message());
     }
     const auto load = [&] {
       const Snapshot found = read_snapshot(entry->path);
@@ -220,6 +226,8 @@ class JobSource final : public Source {
           options_.replica.log.info("has the job's items, at " + replica_.status().version);
         fine = JobClock::now();
         has_told = false;
+      } catch (const Error& error) {  // of the options or the machine: asking again would only cost the ranks
+        return options_.on_end(error);
       } catch (const std::exception& error) {
         trouble = links_.trouble().empty() ? error.what() : links_.trouble();
         if (JobClock::now() - fine > kToldAfter && !std::exchange(has_told, true)) options_.replica.log.warn(trouble);
@@ -229,8 +237,22 @@ class JobSource final : public Source {
       trouble_ = trouble;
       lock.unlock();
       // Ranks spend at most half their time on one reader.
-      rest(std::max<JobClock::duration>(trouble.empty() ? options_.refresh : kFollowEvery, JobClock::now() - began),
-           stop);
+      keep_looking(
+          std::max<JobClock::duration>(trouble.empty() ? options_.refresh : kFollowEvery, JobClock::now() - began),
+          stop);
+    }
+  }
+
+  void keep_looking(JobClock::duration time, const std::stop_token& stop) {
+    constexpr std::chrono::seconds kSurveyEvery{1};
+    const JobClock::time_point end = JobClock::now() + time;
+    while (rest(std::min<JobClock::duration>(kSurveyEvery, end - JobClock::now()), stop), JobClock::now() < end) {
+      if (stop.stop_requested()) return;
+      try {
+        replica_.look(JobClock::now() + kSurveyEvery);
+      } catch (const std::exception&) {  // the refresh that follows says what is wrong
+        return;
+      }
     }
   }
 

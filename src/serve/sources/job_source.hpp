@@ -18,7 +18,8 @@ struct JobSourceOptions {
   ReplicaOptions replica{};
   std::chrono::milliseconds refresh{1'000};  ///< between two fetches of the items that have changed
   std::string snapshots{};                   ///< their folder here; empty: as the job names it
-  /// Once, from a thread of the source: training is over; or with an error, this reader is revoked or the job is lost.
+  /// From a thread of the source; the first call counts. Training is over; or with an error, this reader is revoked,
+  /// the job is lost, or its model does not suit the rules or the memory.
   std::function<void(std::optional<Error>)> on_end{};
 };
 

@@ -32,7 +32,7 @@ Refusal no_owner() {
   return {
       503, "unavailable",
       "no owner answers for some of these rows just now: a rank is lost, blocks are changing hands, or training has "
-      "not begun or is over"};
+      "not begun or is over; or this server is no longer let in"};
 }
 
 std::uint32_t epochs_behind(const BlockStamp& held, const BlockStamp& newest) {
@@ -262,6 +262,10 @@ void Replica::refresh(Deadline deadline) {
   (void)catch_up({.level = {ReadLevel::Kind::kStrong}}, deadline);
 }
 
+void Replica::look(Deadline deadline) {
+  (void)catch_up({Query::Kind::kFactors}, deadline);
+}
+
 Replica::UserRows Replica::cached_users(const Copy& copy, const Needs& needs, const ReadLevel& level) const {
   UserRows users;
   for (const RowIndex user : needs.users) {
@@ -269,8 +273,10 @@ Replica::UserRows Replica::cached_users(const Copy& copy, const Needs& needs, co
     const bool is_eventual = level.kind == ReadLevel::Kind::kEventual;
     if (!is_eventual && !copy.has_owner(block)) throw no_owner();
     std::optional<FetchedUser> cached = copy.layout->users.find(Side::kUsers, user);
-    const bool is_good = cached && (keeps_level(cached->stamp, copy.claims[block].stamp, level) ||
-                                    (is_eventual && ReadClock::now() - cached->fetched < options_.user_life));
+    const bool is_good =
+        cached &&
+        (keeps_level(cached->stamp, copy.claims[block].stamp, level) ||
+         (is_eventual && (!copy.has_owner(block) || ReadClock::now() - cached->fetched < options_.user_life)));
     if (!is_good) users.wanted.push_back(user);
     if (is_good || (cached && is_eventual)) users.held.emplace(user, *std::move(cached));
   }
@@ -283,6 +289,7 @@ void Replica::fetch_users(const Copy& copy, UserRows& users, Deadline deadline) 
   for (const RowIndex user : users.wanted) by_block[layout.block_of_user(user)].push_back(user);
   std::vector<RankQuestion> all;
   for (const auto& [block, rows] : by_block) {
+    if (!copy.has_owner(block)) continue;  // who was silent a moment ago is not waited for
     for (std::size_t k = 0; k < rows.size(); ++k) {
       if (k % layout.most_rows() == 0)
         all.push_back({copy.claims[block].rank, {ReadQuestion::Kind::kRows, layout.digest, block}});

@@ -65,6 +65,8 @@ class Replica {
   [[nodiscard]] Reading read(const Query& query, Deadline deadline);
   /// Fetches the items that have changed, as far as their owners answer. Throws where one does not.
   void refresh(Deadline deadline);
+  /// A survey alone: `eventual` learns how far it lags, and who the owners are.
+  void look(Deadline deadline);
 
   struct Facts {
     std::shared_ptr<const Catalog> catalog;

@@ -58,7 +58,8 @@ TEST_F(SignerTest, WhatIsNoRequestOrIsForTheServerIsPassedOver) {
   for (const char* uri : {"nobody", "concerto://job/rank/1/1"}) {
     ASSERT_TRUE(store_->put(std::string(kCertificateRequests) + uri, "junk").ok());
   }
-  for (const Identity& wrong : {launcher_of(0), Identity{"other", Role::kRank, 1, 1}}) {
+  for (const Identity& wrong : {launcher_of(0), Identity{"other", Role::kRank, 1, 1},
+                                Identity{"job", Role::kOperator, 0, 0}, Identity{"job", Role::kReader, 7, 0}}) {
     EXPECT_FALSE(request_credentials(*store_, wrong, authority_.certificate(), {}).ok());
   }
   EXPECT_TRUE(ask(authority_.issue(life_of(2)), life_of(2)).ok());

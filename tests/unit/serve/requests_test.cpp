@@ -58,6 +58,7 @@ TEST(Requests, WhatIsWrongIsSaid) {
       {"", std::string(100'000, '['), 422, "deeply"},
       {"", "", 422, "give a user"},
       {"usr=1", "", 422, "did you mean user"},
+      {"", R"([{"user": 1}, {"usr": 2}])", 422, "batch[1]: "},
       {"user=1&user=2", "", 422, "twice"},
       {"user=1&top=0", "", 422, "from 1"},
       {"user=1&top=5", "", 422, "--max-list"},
