@@ -38,7 +38,7 @@ TEST(ConfigKeys, AreDistinctAndExplained) {
     EXPECT_FALSE(one.help.empty()) << one.name;
     EXPECT_EQ(one.help.find('\n'), std::string::npos) << one.name;
   }
-  EXPECT_EQ(names.size(), 114U);
+  EXPECT_EQ(names.size(), 116U);
 }
 
 TEST(ConfigKeys, DefaultsShownAreThoseOfADefaultConfig) {
@@ -105,7 +105,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("operation_limit_ms": 120000, "heartbeat_ms": 1000, "dead_after_ms": 5000, "stalled_after_ms": 30000, )"
       R"("store_silence_ms": 60000, "ports": null}, )"
       R"("security": {"require_encryption": false, "trusted_fabric": false, "plain_channel": false, "authority": null, "certificate": null, )"
-      R"("private_key": null, "credentials": null}, )"
+      R"("private_key": null, "credentials": null, "at_rest_key": null, "audit_log": null}, )"
       R"("evaluate": {"metrics": ["rmse", "mae"], "every": 1, "sampled_users": 300, )"
       R"("clip": "none", "item_to_item": false}, )"
       R"("output": {"model": "out", "report": null, "publish_if": null, "versions": null, "tag": null, )"
