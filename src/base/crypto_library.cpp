@@ -59,8 +59,8 @@ Functions load_functions() {
 }
 
 const Functions& functions() {
-  static const Functions kLoaded = load_functions();
-  return kLoaded;
+  static const Functions loaded = load_functions();
+  return loaded;
 }
 
 void require_success(bool has_succeeded) {

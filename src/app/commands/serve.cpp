@@ -16,6 +16,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/comm/audit_log.hpp"
+#include "concerto/comm/trust.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/access.hpp"
