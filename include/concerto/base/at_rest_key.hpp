@@ -28,7 +28,7 @@ class AtRestKey {
  public:
   static constexpr std::size_t kBytes = 32;
 
-  /// Reads `source`, or where that is empty the one in kAtRestKeyVariable; null where there is neither.
+  /// Reads `source`, or where that is empty the one in kAtRestKeyVariable; null where that is unset too.
   /// Error{kBadInput} that never tells the key; Error{kUnsupported} where OpenSSL's libcrypto cannot be loaded.
   [[nodiscard]] static SharedKey read(const std::string& source);
   /// The same, but a source whose key is still held is not read again.

@@ -29,7 +29,8 @@ class FileCipher;
   return !key_ids_of(path).empty();
 }
 
-/// Error{kBadInput} where `present` is encrypted and what is to replace or follow it, in `place`, has no `key`.
+/// Error{kBadInput} where `present` is encrypted and what is to replace or follow it, in `place`, has no `key` or
+/// another.
 void require_no_fall_back(const std::filesystem::path& present, const std::filesystem::path& place,
                           const SharedKey& key);
 

@@ -41,7 +41,7 @@ struct Model {
   SharedKey key{};  ///< that it was read with, and that it is written with (base/stored_file.hpp); null: plain files
 };
 
-/// Error{kBadInput} where there is no `key` and the model at `path`, or its current version, is encrypted.
+/// Error{kBadInput} where the model at `path`, or its current version, is encrypted, and not with `key`.
 void require_key_to_follow(const std::filesystem::path& path, const SharedKey& key);
 
 /// Error{kBadInput} unless a model may be written to `path`: nothing is there, an empty directory, or a model directory
