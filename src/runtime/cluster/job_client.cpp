@@ -131,6 +131,7 @@ std::vector<AccessStatus> JobClient::access() const {
     }
   }
   std::vector<AccessStatus> listed;
+  listed.reserve(all.size());
   for (auto& [name, status] : all) listed.push_back(std::move(status));
   return listed;
 }
