@@ -253,6 +253,23 @@ def test_is_kept_in_files_and_pickles(tmp_path):
         Factorization.open(tmp_path / "absent")
 
 
+def test_what_is_opened_under_a_key_is_saved_encrypted(tmp_path, monkeypatch):
+    def readable(name):
+        content = b"".join(path.read_bytes() for path in (tmp_path / name).rglob("*") if path.is_file())
+        return [plain in content for plain in (b"implicit", model.item_factors_[0].tobytes())]
+
+    model = trained()
+    model.save(tmp_path / "plain")
+    assert readable("plain") == [True, True]
+    (tmp_path / "key").touch(0o600)
+    (tmp_path / "key").write_text(bytes(range(32)).hex())
+    monkeypatch.setenv("CONCERTO_AT_REST_KEY", str(tmp_path / "key"))
+    for source, target in (("plain", "encrypted"), ("encrypted", "again")):
+        Factorization.open(tmp_path / source).save(tmp_path / target)
+        assert readable(target) == [False, False]
+        assert np.array_equal(Factorization.open(tmp_path / target).item_factors_, model.item_factors_)
+
+
 def test_a_folder_holds_versions(tmp_path):
     folder = tmp_path / "m"
     models = {rank: Factorization(rank=rank).fit(ratings()) for rank in (2, 3, 4)}

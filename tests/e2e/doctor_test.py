@@ -30,7 +30,8 @@ class DoctorTest(LaunchingTest):
         super().setUp()
         for folder in ("data", "models"):
             (self.scratch / folder).mkdir()
-        for words in (("synth", "--users", "900", "--items", "400", "--entries", "20000", "--rank", "4", "--out", "synthetic"),
+        for words in (("synth", "--users", "900", "--items", "400", "--entries", "20000", "--rank", "4",
+                       "--out", "synthetic"),
                       ("prepare", "synthetic/train.txt", "--test", "synthetic/test.txt", "--out", "data/train")):
             finished = self.call(*words)
             self.assertEqual(finished.returncode, 0, finished.stderr)
@@ -69,7 +70,8 @@ class DoctorTest(LaunchingTest):
         page = json.loads(self.doctor("--json", "--set", "output.model=nowhere/model", status=1))
         self.assertEqual((page["schema_version"], page["command"], len(page["facts"])), (1, "doctor", 1))
         problems = [one for one in page["findings"] if one["level"] == "problem"]
-        self.assertEqual([(one["check"], one["ranks"], one["mend"]) for one in problems], [("output", [0], "output.model")])
+        self.assertEqual([(one["check"], one["ranks"], one["mend"]) for one in problems],
+                         [("output", [0], "output.model")])
         self.assertIn("nowhere", problems[0]["what"])
 
     def test_one_page_for_all_ranks(self):
@@ -89,13 +91,14 @@ class DoctorTest(LaunchingTest):
     def test_an_interface_that_is_not_there(self):
         for page in (self.doctor("--set", "cluster.network_interface=none7", status=1),
                      self.launch_doctor(2, "--set", "cluster.network_interface=none7", status=1)):
-            self.assert_problem(page, "interfaces", "'none7'.*no such interface", 'cluster.network_interface = "none7": '
-                                r"there are .*lo 127\.0\.0\.1")
+            self.assert_problem(page, "interfaces", "'none7'.*no such interface",
+                                r'cluster.network_interface = "none7": there are .*lo 127\.0\.0\.1')
 
     def test_a_memory_limit_that_is_too_low(self):
         for page in (self.doctor("--set", "compute.memory_limit_bytes=1000000", status=1),
                      self.launch_doctor(2, "--set", "compute.memory_limit_bytes=1000000", status=1)):
-            self.assert_problem(page, "memory", "training at rank 12 takes about .*, beyond compute.memory_limit_bytes = 1000000",
+            self.assert_problem(page, "memory",
+                                "training at rank 12 takes about .*, beyond compute.memory_limit_bytes = 1000000",
                                 r"compute.memory_limit_bytes of at least \d+")
 
     def test_data_that_is_not_there(self):
@@ -106,7 +109,8 @@ class DoctorTest(LaunchingTest):
         finished = self.launch("--nproc-per-node", 2, "--", "sh", "-c",
                                f"ulimit -n 40; exec {PROGRAM} doctor run.toml")
         self.assertEqual(finished.returncode, 1, finished.stderr)
-        self.assert_problem(finished.stdout, "open files", "ranks 0-1: up to 72 may be needed, 40 are allowed", "nofile")
+        self.assert_problem(finished.stdout, "open files", "ranks 0-1: up to 72 may be needed, 40 are allowed",
+                            "nofile")
 
     def test_configurations_that_differ(self):
         (self.scratch / "other.toml").write_text(CONFIG.replace("rank = 12", "rank = 13"))
@@ -115,6 +119,25 @@ class DoctorTest(LaunchingTest):
                                f"*) exec {PROGRAM} doctor other.toml;; esac")
         self.assertEqual(finished.returncode, 1, finished.stderr)
         self.assertIn("model.rank is 12 on rank 0 and 13 on rank 1", finished.stdout)
+
+    def test_keys_at_rest_are_compared_and_not_their_paths(self):
+        ids = [re.search(r"holds the key (\w+)", self.call("key", "new", name).stdout)[1] for name in ("key0", "other")]
+        secrets = [(self.scratch / name).read_text().strip() for name in ("key0", "other")]
+
+        def page_with(key_of_rank_1, status, options=""):
+            shutil.copy(self.scratch / key_of_rank_1, self.scratch / "key1")
+            finished = self.launch_shell(2, f"exec {PROGRAM} doctor run.toml {options} "
+                                            "--set security.at_rest_key=key$CONCERTO_RANK")
+            said = finished.stdout + finished.stderr
+            self.assertEqual(finished.returncode, status, said)
+            for secret in secrets:
+                self.assertNotIn(secret, said)
+            return finished.stdout
+
+        for options in ("", "--json"):
+            self.assertIn("all 2 are here", page_with("key0", 0, options))
+            self.assertRegex(page_with("other", 1, options),
+                             f"at_rest_key is .*the key {ids[0]}.* on rank 0 and .*the key {ids[1]}.* on rank 1")
 
     def test_an_etcd_that_nobody_reaches(self):
         port, = etcd_process.free_ports(1)
@@ -131,9 +154,9 @@ class DoctorTest(LaunchingTest):
 
     @unittest.skipUnless(shutil.which("openssl"), "SKIPPED: openssl is not installed")
     def test_a_certificate_that_ends_soon(self):
-        made = subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes",
-                               "-days", "1", "-subj", "/O=ca", "-keyout", "ca.key", "-out", "ca.pem"], cwd=self.scratch,
-                              capture_output=True, text=True)
+        made = subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
+                               "-nodes", "-days", "1", "-subj", "/O=ca", "-keyout", "ca.key", "-out", "ca.pem"],
+                              cwd=self.scratch, capture_output=True, text=True)
         self.assertEqual(made.returncode, 0, made.stderr)
         page = self.doctor("--set", "security.authority=ca.pem")
         self.assertRegex(page, r"(?m)^warning  certificates  ca.pem ends in 2[34]\.\d h\n +mend: ")

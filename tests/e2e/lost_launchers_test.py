@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
 """A training that loses a launcher, with either store, or a member of its etcd."""
+import base64
+import json
 import os
 import signal
 import socket
@@ -7,8 +9,8 @@ import time
 import unittest
 
 from elastic_jobs import ElasticJobsTest
-from etcd_process import Etcd, start_cluster, why_not
-from launching import children_of, clean_environment
+from etcd_process import Etcd, base64_of, start_cluster, why_not
+from launching import PROGRAM, children_of, clean_environment
 
 PACED = ("emulation.pace=10", "cluster.dead_after_ms=60000")
 
@@ -89,6 +91,37 @@ class LostLaunchersTest(ElasticJobsTest):
         second.stop()
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 1)
         self.assertEqual(etcd.keys(), [])
+
+    def test_with_etcd_a_successor_keeps_the_audit_log_once_the_frozen_first_launcher_is_gone(self):
+        self.require_etcd()
+        etcd = Etcd()
+        self.addCleanup(etcd.remove)
+        log = self.scratch / "audit.log"
+        with open(self.scratch / "run.toml", "a") as config:
+            config.write('security = {audit_log = "audit.log"}\n')
+        first = self.start_node(0, etcd.address, "--min-ranks", 1)
+        second = self.start_node(1, etcd.address, "--lost-after", 20)
+        first.await_epoch()
+        followed = base64_of(f"/concerto/{self.scratch.name}/keys/audit/followed")
+        self.await_that(lambda: any(base64.b64decode(one["value"]).startswith(b"2 ")
+                                    for one in etcd.post("/v3/kv/range", key=followed).get("kvs", [])),
+                        "word in the store that the start of training is logged")
+        (launcher,) = children_of(first.process.pid)
+        os.kill(launcher, signal.SIGSTOP)  # with the lock of the file
+        try:
+            second.await_line("the audit log is NOT kept for now: .*is written by another process")
+            second.await_line("rank 0 is lost", since=0)
+        finally:
+            os.kill(launcher, signal.SIGKILL)
+        second.await_line("the audit log is kept again", since=0)
+        self.assertEqual(second.stop().count("NOT kept"), 1)
+        self.call(PROGRAM, "audit", "verify", log, "--report", "report.json")
+        records = [json.loads(line) for line in log.read_text().splitlines()]
+        events = [(one["event"], one["by"], one["what"]) for one in records]
+        self.assertEqual(len(events), len(set(events)), events)
+        self.assertEqual([by for event, by, _ in events if event == "opened"], ["rank 0", "launcher 0", "launcher 1"])
+        self.assertEqual([event for event, by, _ in events if by == "the ranks"],
+                         ["founded", "stage", "lost", "stage", "stage"])
 
     def test_the_leader_of_etcd_and_the_first_launcher_are_killed(self):
         self.require_etcd()

@@ -3,7 +3,9 @@
 import functools
 import json
 import os
+import pathlib
 import random
+import re
 import shutil
 import signal
 import struct
@@ -180,6 +182,28 @@ class ServeJobTest(ElasticJobsTest):
         events = [json.loads(line) for line in (self.scratch / "audit.log").read_text().splitlines()]
         self.assertLessEqual({"granted", "revoked", "refused"},
                              {one["event"] for one in events if reader.split("/")[1] in one["what"] + one["by"]})
+
+    def test_a_rank_without_room_for_a_copy_trains_on_and_answers_nothing(self):
+        self.require_mounts()
+        real = pathlib.Path("/proc/meminfo").read_text()
+        seen = self.scratch / "meminfo"  # by the rank, in place of the machine's
+        seen.write_text(real)
+        # 5 MB of rows: for less than 4 MiB nobody looks.
+        large = ("data.train=text/train.txt", "data.test=", "data.users=20000", "model.rank=64", "solver.kind=sgd")
+        script = 'exec unshare --mount sh -ec \'mount --bind meminfo /proc/meminfo; exec "$@"\' sh "$@"'
+        job = self.start_job(1, PACED, *large, script=script)
+        server = self.serve(job)
+        question = "/factors?users=1&strong"
+        server.await_reply(question)
+        seen.write_text(re.sub(r"MemAvailable:.*", "MemAvailable: 8000 kB", real))  # room for them once, not twice
+        server.await_reply(question, lambda reply: reply.status == 503)
+        job.seen = len(job.lines)
+        for _ in range(3):
+            epoch = job.await_epoch()
+            self.assertEqual(server.ask(question).status, 503)
+        seen.write_text(real)
+        self.assertGreaterEqual(int(server.await_reply(question)["version"].removeprefix("epoch-")), epoch)
+        job.stop()
 
     def test_with_etcd_a_reader_reads_by_its_login_until_that_is_taken_away(self):
         if etcd_process.why_not():
