@@ -379,7 +379,7 @@ class PeerLink::Impl {
       // A watch of etcd may be behind, and show the end of a lease before the new one.
       const auto present = is_embedded() ? std::optional<StoreEntry>() : store_.get(key_of(node, "alive"));
       if (!present) return;
-      if (!present.value()) tell(PeerLost{node, unheard()});
+      if (!present.value()) tell(PeerLost{node, unheard() + (is_embedded() ? ", or it is revoked" : "")});
       lock.lock();
       judge_.forget(node);
     }

@@ -1,13 +1,15 @@
 #!/usr/bin/env python3
 """Who may do what with a running job, how they are cut off, and what its audit log tells of it."""
 import json
+import os
 import re
+import signal
 import unittest
 import urllib.error
 
 import etcd_process
 from elastic_jobs import ElasticJobsTest
-from launching import PROGRAM, clean_environment
+from launching import PROGRAM, children_of, clean_environment
 from training_jobs import train_command
 
 AUDITED = ("security.audit_log=audit.log", "emulation.pace=20", "cluster.dead_after_ms=60000",
@@ -102,6 +104,26 @@ class AccessTest(ElasticJobsTest):
         self.assert_records(f"admitted: .*{name}", "joined: .*rank 2", "refused: .*has been used already",
                             f"revoked: .*{name}", "lost: .*rank 2")
         self.verify("report.json")
+
+    def test_the_ranks_of_a_revoked_launcher_go_although_it_is_frozen_and_would_be_waited_for(self):
+        patient = ("--lost-after", 3600)
+        job = self.start_training(options=(*ELASTIC, *patient))
+        token = self.control("token").stdout.strip()
+        late = self.start_launcher(["--join", "--nproc-per-node", 1, *patient], *AUDITED,
+                                   environment=clean_environment(CONCERTO_JOIN_TOKEN=token))
+        job.await_line("rank 2 has joined")
+        launcher = re.search(r"(launcher/\d+) +-  node 1 on ", self.control("access").stdout)[1]
+        (frozen,) = children_of(late.process.pid)
+        os.kill(frozen, signal.SIGSTOP)
+        try:
+            self.control("revoke", launcher)
+            self.await_record("revoked: .*rank 2")
+            job.await_line("the run has 2 ranks")
+        finally:
+            os.kill(frozen, signal.SIGCONT)
+        late.await_end(1)
+        job.await_epoch()
+        self.assertIn("the launcher of rank 2 is lost", job.stop())
 
     def test_what_has_expired_or_is_of_another_job_is_refused(self):
         job = self.start_training()

@@ -64,6 +64,13 @@ void StoreService::forget_ended_leases() {
   std::erase_if(lease_owners_, [&](const auto& owned) { return !machine_.has_lease(owned.first); });
 }
 
+void StoreService::end_leases_if_revocation(std::string_view key) {
+  if (!key.starts_with(run_keys::kRevoked)) return;
+  for (const auto& [lease, owner] : lease_owners_) {
+    if (owner.role == Role::kLauncher && can_be_revoked(owner) && revocation_key(owner) == key) machine_.revoke(lease);
+  }
+}
+
 std::optional<Failure> StoreService::may_use(const Client& client, LeaseId lease) const {
   const auto owner = lease_owners_.find(lease);
   if (!machine_.has_lease(lease)) return std::nullopt;  // the machine says that there is no such lease
@@ -105,6 +112,7 @@ StoreService::Reply StoreService::reply(const Caller& caller, Put& put) {
   if (const auto refusal = may_use(caller.client, put.lease)) return failed(*refusal);
   const auto written = machine_.put(put.key, put.value, put.lease);
   if (!written) return failed(written.failure());
+  end_leases_if_revocation(put.key);
   return Written{written.value()};
 }
 
@@ -131,6 +139,7 @@ StoreService::Reply StoreService::reply(const Caller& caller, Swap& swap) {
   auto outcome = machine_.compare_and_swap(swap.key, swap.expected, swap.value, swap.lease);
   if (!outcome) return failed(outcome.failure());
   SwapOutcome& found = outcome.value();
+  if (found.swapped) end_leases_if_revocation(swap.key);
   return Swapped{found.swapped, found.revision, std::move(found.present)};
 }
 

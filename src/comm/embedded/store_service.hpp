@@ -112,6 +112,8 @@ class StoreService {
   /// Answers those for whom something has changed since the last call.
   void serve_waiting(std::vector<Outgoing>& out);
   void forget_ended_leases();
+  /// A launcher that pays no heed to its revocation is thereby lost at once, and its ranks with it.
+  void end_leases_if_revocation(std::string_view key);
 
   std::string job_;
   std::string store_;

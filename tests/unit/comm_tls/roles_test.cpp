@@ -231,5 +231,21 @@ TEST_F(Roles, ARevokedIdentityIsRefusedAndReportedOnItsOpenConnection) {
   EXPECT_TRUE(first_.store->get("job/news"));
 }
 
+TEST_F(Roles, TheLeasesOfARevokedLauncherEndAtOnceAndNoOthers) {
+  const auto hold = [&](const Identity& who, const std::string& key) {
+    const Client holding = client(who);
+    ASSERT_TRUE(holding.store->put(key, "here", holding.store->grant_lease(std::chrono::hours(1)).value()));
+  };
+  hold(holder(Role::kLauncher, 0), "launchers/0/alive");
+  hold(holder(Role::kLauncher, 3), "launchers/3/alive");
+  hold(holder(Role::kLauncher, 30), "launchers/30/alive");
+  for (const std::uint32_t index : {0U, 3U}) {
+    ASSERT_TRUE(first_.store->compare_and_swap(revocation_key(holder(Role::kLauncher, index)), 0, "by an operator"));
+  }
+  EXPECT_TRUE(first_.store->get("launchers/0/alive").value()) << "the job's own cannot be revoked";
+  EXPECT_FALSE(first_.store->get("launchers/3/alive").value());
+  EXPECT_TRUE(first_.store->get("launchers/30/alive").value());
+}
+
 }  // namespace
 }  // namespace concerto::test::of_roles
