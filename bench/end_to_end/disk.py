@@ -26,14 +26,15 @@ def read_seconds(files: list[pathlib.Path], flags: int) -> float:
         return time.monotonic() - begin
 
 
-def write_seconds(file: pathlib.Path, size: int) -> float:
+def write_seconds(file: pathlib.Path, size: int, flags: int) -> float:
     """Until so many bytes are durable; the file is removed."""
-    buffer = os.urandom(BUFFER_BYTES)
-    begin = time.monotonic()
-    with file.open("wb", buffering=0) as opened:
-        for _ in range(size // len(buffer)):
-            opened.write(buffer)
-        os.fsync(opened.fileno())
-    seconds = time.monotonic() - begin
+    with mmap.mmap(-1, BUFFER_BYTES) as buffer:
+        buffer.write(os.urandom(BUFFER_BYTES))
+        begin = time.monotonic()
+        with open(os.open(file, os.O_WRONLY | os.O_CREAT | flags), "wb", buffering=0) as opened:
+            for _ in range(size // len(buffer)):
+                opened.write(buffer)
+            os.fsync(opened.fileno())
+        seconds = time.monotonic() - begin
     file.unlink()
     return seconds

@@ -10,6 +10,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/base/processors.hpp"
 
 #include "file_cipher.hpp"
 
@@ -39,6 +40,17 @@ void write_slot(const std::filesystem::path& path, std::size_t slot, std::span<c
 }
 
 }  // namespace
+
+ThreadPool threads_to_move(std::uint64_t bytes) {
+  constexpr std::uint64_t kBytesOfThread = std::uint64_t{16} << 20U;
+  constexpr std::uint64_t kMostThreads = 8;
+  const auto worth = static_cast<unsigned>(std::min(bytes / kBytesOfThread, kMostThreads));
+  try {
+    return ThreadPool(worth > 1 ? std::min(worth, default_threads()) : 1);
+  } catch (const Error&) {
+    return ThreadPool(1);  // a trained model is not lost for want of a thread
+  }
+}
 
 std::vector<std::uint64_t> key_ids_of(const std::filesystem::path& path) {
   std::error_code missing;
@@ -138,7 +150,12 @@ std::string StoredInput::text() const {
 
 MappedFile StoredInput::whole() const {
   if (!cipher_) return MappedFile(path_);
-  return MappedFile::in_memory(size_, [this](std::span<std::byte> bytes) { read_at(0, bytes); });
+  return MappedFile::in_memory(size_, [this](std::span<std::byte> bytes) {
+    constexpr std::size_t kBytesOfTask = 64 * kStreamChunkBytes;
+    threads_to_move(size_).parallel_for(size_, kBytesOfTask, [&](std::size_t begin, std::size_t end, unsigned) {
+      read_at(begin, bytes.subspan(begin, end - begin));
+    });
+  });
 }
 
 StoredStream::StoredStream(const SharedKey& key, Sink sink) : sink_(std::move(sink)) {
@@ -185,24 +202,23 @@ StoredPlaces::StoredPlaces(const std::filesystem::path& path, std::uint64_t size
       file_(open == Open::kMake ? PlacedFile(path, cipher_ ? cipher_->stored_size(size) : size) : PlacedFile(path)) {
   if (!cipher_ || open != Open::kMake) return;
   file_.write_at(0, cipher_->header().bytes);
-  if (size == 0) write_at(0, {});
+  std::vector<std::byte> scratch;
+  if (size == 0) write_at(0, {}, scratch);
   file_.sync();  // writers on other machines read the header
 }
 
-void StoredPlaces::write_at(std::uint64_t offset, std::span<const std::byte> chunk) {
+void StoredPlaces::write_at(std::uint64_t offset, std::span<const std::byte> chunk,
+                            std::vector<std::byte>& scratch) const {
   constexpr std::uint64_t kStoredTogether = std::uint64_t{16} << 20U;
   if (cipher_) {
     const std::uint64_t step = cipher_->chunk_bytes();
     CONCERTO_CHECK(offset % step == 0 && chunk.size() == std::min(step, size_ - offset), "a whole chunk is written");
-    cipher_->seal(offset / step, offset + chunk.size() == size_, chunk, sealed_);
-    file_.write_at(cipher_->place_of_chunk(offset / step), sealed_);
+    cipher_->seal(offset / step, offset + chunk.size() == size_, chunk, scratch);
+    file_.write_at(cipher_->place_of_chunk(offset / step), scratch);
   } else {
     file_.write_at(offset, chunk);
   }
-  waiting_bytes_ += chunk.size();
-  if (waiting_bytes_ < kStoredTogether) return;
-  waiting_bytes_ = 0;
-  file_.begin_storing();
+  if (offset / kStoredTogether != (offset + chunk.size()) / kStoredTogether) file_.begin_storing();
 }
 
 ScratchCipher::ScratchCipher() {

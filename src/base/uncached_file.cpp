@@ -1,4 +1,4 @@
-// O_DIRECT takes only whole sectors at aligned addresses, so all bytes pass through one buffer that has both.
+// O_DIRECT takes only whole sectors at aligned addresses, so all bytes pass through buffers that have both.
 #include "concerto/base/uncached_file.hpp"
 
 #include <algorithm>
@@ -37,15 +37,18 @@ void UncachedFile::Unmap::operator()(std::byte* buffer) const noexcept {
 UncachedFile::UncachedFile(std::filesystem::path path, Open open)
     : path_(std::move(path)),
       buffer_(map_transfer_room()),
+      other_buffer_(open == Open::kMake ? map_transfer_room() : nullptr),
       descriptor_(
           ::open(path_.c_str(), O_CLOEXEC | (open == Open::kRead ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC), 0666)) {
   if (descriptor_ < 0) throw io_error(open == Open::kRead ? "open" : "create", path_.string());
   if (open == Open::kRead && std::cmp_less(::lseek(descriptor_, 0, SEEK_END), kTransferBytes)) return;
   prefer_large_pages(buffer_.get(), kTransferBytes);  // a disk takes only so many pages in one request
+  prefer_large_pages(other_buffer_.get(), kTransferBytes);
   pass_cache(true);
 }
 
 UncachedFile::~UncachedFile() {
+  storing_ = {};  // waits for its thread
   if (descriptor_ >= 0) ::close(descriptor_);
 }
 
@@ -80,22 +83,31 @@ void UncachedFile::write(std::span<const std::byte> bytes) {
     std::memcpy(buffer_.get() + filled_, bytes.data(), count);
     filled_ += count;
     bytes = bytes.subspan(count);
-    if (filled_ == kTransferBytes) flush();
+    if (filled_ < kTransferBytes) return;
+    await_disk();
+    buffer_.swap(other_buffer_);
+    // Deferred where the system starts no further thread.
+    storing_ = std::async(std::launch::async | std::launch::deferred, &UncachedFile::store, this,
+                          std::span(other_buffer_.get(), std::exchange(filled_, 0)));
   }
 }
 
-void UncachedFile::flush() {
-  for (std::size_t done = 0; done < filled_;) {
-    const ssize_t moved = ::write(descriptor_, buffer_.get() + done, filled_ - done);
+void UncachedFile::store(std::span<const std::byte> bytes) {
+  while (!bytes.empty()) {
+    const ssize_t moved = ::write(descriptor_, bytes.data(), bytes.size());
     if (moved < 0 && !may_try_again()) throw io_error("write", path_.string());
-    if (moved > 0) done += static_cast<std::size_t>(moved);
+    if (moved > 0) bytes = bytes.subspan(static_cast<std::size_t>(moved));
   }
-  filled_ = 0;
+}
+
+void UncachedFile::await_disk() {
+  if (storing_.valid()) storing_.get();
 }
 
 void UncachedFile::finish() {
+  await_disk();
   pass_cache(false);  // the rest is no whole number of sectors
-  flush();
+  store({buffer_.get(), std::exchange(filled_, 0)});
   if (::fsync(descriptor_) != 0) throw io_error("fsync", path_.string());
   if (::close(std::exchange(descriptor_, -1)) != 0) throw io_error("close", path_.string());
 }

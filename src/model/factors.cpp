@@ -12,13 +12,22 @@
 
 namespace concerto {
 
-FactorTable::FactorTable(const TableShape& shape)
-    : shape_(shape), stride_(padded(shape.rank)), biases_(shape.biases ? shape.rows : 0) {
+FactorTable::FactorTable(const TableShape& shape) : FactorTable(for_overwrite(shape)) {
+  std::ranges::fill(values_, 0.0F);
+}
+
+FactorTable::~FactorTable() = default;
+FactorTable& FactorTable::operator=(FactorTable&& other) noexcept = default;
+
+FactorTable FactorTable::for_overwrite(const TableShape& shape) {
   CONCERTO_CHECK(shape.rank > 0, "a factor table has at least one column");
-  const std::size_t floats = std::size_t{shape.rows} * stride_;
-  values_.reserve(floats);
-  prefer_large_pages(values_.data(), floats * sizeof(float));  // solvers gather rows from all over it
-  values_.resize(floats);
+  FactorTable table;
+  table.shape_ = shape;
+  table.stride_ = padded(shape.rank);
+  table.biases_.resize(shape.biases ? shape.rows : 0);
+  table.values_.resize(std::size_t{shape.rows} * table.stride_);
+  prefer_large_pages(table.data(), table.values_.size() * sizeof(float));  // solvers gather rows from all over it
+  return table;
 }
 
 std::uint64_t FactorTable::bytes(const TableShape& shape) noexcept {

@@ -85,12 +85,9 @@ class ModelReader::Impl {
   }
 
   [[nodiscard]] FactorTable rows(Side side, RowRange rows) const {
-    constexpr std::uint64_t kBytesOfThread = std::uint64_t{16} << 20U;
-    constexpr unsigned kMostThreads = 8;
     FactorTable table = allocated({rows.size(), manifest_.rank, manifest_.objective.biases});
     const std::uint64_t step = piece_rows(side);
-    const std::uint64_t worth = std::max<std::uint64_t>(rows.size() * row_bytes() / kBytesOfThread, 1);
-    ThreadPool pool(static_cast<unsigned>(std::min<std::uint64_t>(worth, std::min(usable_processors(), kMostThreads))));
+    ThreadPool pool = threads_to_move(rows.size() * row_bytes());
     pool.parallel_for((rows.size() + step - 1) / step, 1, [&](std::size_t piece, std::size_t, unsigned) {
       const std::uint64_t begin = rows.begin + piece * step;
       const RowRange own{static_cast<RowIndex>(begin),
@@ -233,7 +230,7 @@ class ModelReader::Impl {
 
   [[nodiscard]] FactorTable allocated(const TableShape& shape) const {
     try {
-      return FactorTable(shape);
+      return FactorTable::for_overwrite(shape);
     } catch (const std::bad_alloc&) {
       throw Error(ErrorCode::kOutOfMemory, fmt::format("a table needs {} bytes of memory", FactorTable::bytes(shape)),
                   folder_.string());

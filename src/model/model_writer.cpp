@@ -8,6 +8,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/base/thread_pool.hpp"
 #include "concerto/data/partition.hpp"
 
 #include "manifest.hpp"
@@ -42,6 +43,35 @@ FileRecord write_whole(const fs::path& folder, std::string_view name, std::span<
   return {std::string(name), bytes.size(), 0, {checksum(bytes)}};
 }
 
+void require_finite(std::span<const float> values, std::string_view what, std::string_view file) {
+  if (model::all_finite(values)) return;
+  throw Error(ErrorCode::kBadInput, std::string(what) + " are not finite; the model is not written", std::string(file));
+}
+
+/// One thread's buffers.
+class ChunkWriter {
+ public:
+  /// The rows without padding, valid until the next call.
+  [[nodiscard]] std::span<const float> packed(const FactorTable& table, RowRange rows) {
+    if (table.stride() == table.rank()) return {table.row(rows.begin).data(), rows.size() * table.stride()};
+    packed_.clear();
+    for (RowIndex row = rows.begin; row < rows.end; ++row) {
+      packed_.insert(packed_.end(), table.row(row).begin(), table.row(row).end());
+    }
+    return packed_;
+  }
+
+  /// Returns their checksum.
+  [[nodiscard]] std::uint64_t write(const StoredPlaces& file, std::uint64_t offset, std::span<const float> values) {
+    file.write_at(offset, std::as_bytes(values), sealed_);
+    return checksum(std::as_bytes(values));
+  }
+
+ private:
+  std::vector<float> packed_;
+  std::vector<std::byte> sealed_;
+};
+
 void check_shapes(const Model& model) {
   const TableShape& users = model.users.shape();
   const TableShape& items = model.items.shape();
@@ -62,11 +92,11 @@ fs::path place_to_stage(const ModelTarget& target) {
 }  // namespace
 
 bool model::all_finite(std::span<const float> values) {
-  constexpr std::uint32_t kExponent =
-      0x7f800000;  // all ones in infinities and NaNs; without a branch this is vector code
-  bool any = false;
-  for (const float value : values) any |= (std::bit_cast<std::uint32_t>(value) & kExponent) == kExponent;
-  return !any;
+  constexpr std::uint32_t kExponent = 0x7f800000;  // all ones in infinities and NaNs
+  constexpr std::uint32_t kItsLowestBit = 0x00800000;
+  std::uint32_t carries = 0;  // into the sign; with a bool instead, GCC makes no vector code of this
+  for (const float value : values) carries |= (std::bit_cast<std::uint32_t>(value) & kExponent) + kItsLowestBit;
+  return carries >> 31U == 0;
 }
 
 PieceChecksums::PieceChecksums(const ModelShape& shape) : shape_(shape) {
@@ -111,35 +141,25 @@ ModelRowFiles::SideFiles ModelRowFiles::open_side(const fs::path& folder, const 
 }
 
 void ModelRowFiles::write(Side side, RowRange rows, const FactorTable& table, PieceChecksums& checksums) {
+  if (rows.size() == 0) return;
   const TableShape& shape = shape_.of(side);
-  SideFiles& files = side == Side::kUsers ? users_ : items_;
-  const auto put = [&](StoredPlaces& file, std::string_view name, std::uint64_t offset, std::span<const float> values,
-                       PieceChecksums::Run run) {
-    if (!model::all_finite(values)) {
-      throw Error(ErrorCode::kBadInput,
-                  std::string(name == names_of(side).factors ? "the factors" : "the biases") +
-                      " are not finite; the model is not written",
-                  std::string(name));
-    }
-    file.write_at(offset, std::as_bytes(values));
-    checksums.all()[run.begin] = checksum(std::as_bytes(values));
-  };
-  std::vector<float> packed;
+  const SideFiles& files = side == Side::kUsers ? users_ : items_;
   const RowIndex size = chunk_rows(shape.rows);
-  for (RowIndex begin = rows.begin; begin < rows.end;) {
-    const RowRange chunk = chunk_range(shape.rows, begin / size);
-    packed.clear();
-    for (RowIndex row = chunk.begin; row < chunk.end; ++row) {
-      const std::span<const float> values = table.row(row);
-      packed.insert(packed.end(), values.begin(), values.end());
-    }
-    put(files.factors, names_of(side).factors, chunk.begin * row_bytes(shape), packed, checksums.factors(side, chunk));
-    if (shape.biases) {
-      put(files.biases.front(), names_of(side).biases, std::uint64_t{chunk.begin} * sizeof(float),
-          table.biases().subspan(chunk.begin, chunk.size()), checksums.biases(side, chunk));
-    }
-    begin = chunk.end;
-  }
+  ThreadPool pool = threads_to_move(rows.size() * row_bytes(shape));
+  std::vector<ChunkWriter> writers(pool.size());
+  pool.parallel_for(checksums.factors(side, rows).count, 1, [&](std::size_t k, std::size_t, unsigned worker) {
+    const RowRange chunk = chunk_range(shape.rows, static_cast<RowIndex>(rows.begin / size + k));
+    ChunkWriter& writer = writers[worker];
+    const std::span<const float> factors = writer.packed(table, chunk);
+    require_finite(factors, "the factors", names_of(side).factors);
+    checksums.all()[checksums.factors(side, chunk).begin] =
+        writer.write(files.factors, chunk.begin * row_bytes(shape), factors);
+    if (!shape.biases) return;
+    const std::span<const float> biases = table.biases().subspan(chunk.begin, chunk.size());
+    require_finite(biases, "the biases", names_of(side).biases);
+    checksums.all()[checksums.biases(side, chunk).begin] =
+        writer.write(files.biases.front(), std::uint64_t{chunk.begin} * sizeof(float), biases);
+  });
 }
 
 void ModelRowFiles::finish() {

@@ -22,6 +22,16 @@ struct CacheAlignedAllocator {
   friend bool operator==(const CacheAlignedAllocator&, const CacheAlignedAllocator&) noexcept { return true; }
 };
 
+/// The same; but `resize` leaves new numbers indeterminate, and their pages untouched.
+template <class T>
+struct UninitializedAllocator : CacheAlignedAllocator<T> {
+  using CacheAlignedAllocator<T>::CacheAlignedAllocator;
+  template <class U>
+  void construct(U* place) noexcept {
+    ::new (static_cast<void*>(place)) U;
+  }
+};
+
 template <class T>
 using AlignedVector = std::vector<T, CacheAlignedAllocator<T>>;
 

@@ -18,10 +18,15 @@
 
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/file.hpp"
+#include "concerto/base/thread_pool.hpp"
 
 namespace concerto {
 
 class FileCipher;
+
+/// As many as it pays to have read or write so many bytes: at most 8, and default_threads(). The caller alone below
+/// 32 MiB, and where the system starts no more.
+[[nodiscard]] ThreadPool threads_to_move(std::uint64_t bytes);
 
 /// Of the keys that open the file; none where it is plain, or no file. Needs no key.
 [[nodiscard]] std::vector<std::uint64_t> key_ids_of(const std::filesystem::path& path);
@@ -104,16 +109,15 @@ class StoredPlaces {
   enum class Open : std::uint8_t { kMake, kExisting };
   StoredPlaces(const std::filesystem::path& path, std::uint64_t size, std::uint64_t chunk_bytes, const SharedKey& key,
                Open open);
-  /// One whole chunk. The disk begins with it soon, while the next ones are made.
-  void write_at(std::uint64_t offset, std::span<const std::byte> chunk);
+  /// One whole chunk; from several threads at once, each with `scratch` of its own. The disk begins with it soon, while
+  /// the next ones are made.
+  void write_at(std::uint64_t offset, std::span<const std::byte> chunk, std::vector<std::byte>& scratch) const;
   void finish() { file_.finish(); }
 
  private:
   std::shared_ptr<const FileCipher> cipher_;
   std::uint64_t size_;
   PlacedFile file_;
-  std::uint64_t waiting_bytes_ = 0;  ///< that the disk was not told of
-  std::vector<std::byte> sealed_;
 };
 
 /// For files that end with their process: hides their bytes under a key that is drawn and never written

@@ -6,6 +6,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <future>
 #include <memory>
 #include <span>
 
@@ -14,7 +15,7 @@ namespace concerto {
 /// Either written from its beginning or read, by one thread. Error{kIo} naming the path.
 class UncachedFile {
  public:
-  /// What is moved at a time, and about the memory that this takes.
+  /// What is moved at a time, and about the memory that this takes; a writer takes twice that.
   static constexpr std::size_t kTransferBytes = std::size_t{1} << 22U;
   enum class Open : std::uint8_t { kRead, kMake };
 
@@ -26,6 +27,7 @@ class UncachedFile {
   /// At most kTransferBytes, valid until the next call; Error{kCorrupt} where the file ends before.
   [[nodiscard]] std::span<const std::byte> read_at(std::uint64_t offset, std::size_t count);
 
+  /// The disk takes one transfer while the caller fills the next; so an error may come with a later call.
   void write(std::span<const std::byte> bytes);
   /// Writes the rest; fsync and close.
   void finish();
@@ -36,10 +38,13 @@ class UncachedFile {
   };
   void pass_cache(bool passes);
   [[nodiscard]] bool may_try_again();
-  void flush();
+  void store(std::span<const std::byte> bytes);
+  void await_disk();
 
   std::filesystem::path path_;
   std::unique_ptr<std::byte, Unmap> buffer_;
+  std::unique_ptr<std::byte, Unmap> other_buffer_;  ///< of a writer: what the disk is taking
+  std::shared_future<void> storing_;                ///< its error is that of every later transfer
   std::size_t filled_ = 0;
   int descriptor_;
   bool passes_cache_ = false;

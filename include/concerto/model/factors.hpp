@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <span>
+#include <vector>
 
 #include "concerto/base/aligned.hpp"
 #include "concerto/base/ids.hpp"
@@ -18,11 +19,19 @@ struct TableShape {
 };
 
 /// The owner of one table: fp32, row-major, rows aligned to cache lines. `stride()` is the rank rounded up to 16; the
-/// padding is zero and every writer keeps it zero. A new table is all zeros.
+/// padding is zero and every writer keeps it zero. The constructor makes it all zeros.
 class FactorTable {
  public:
   FactorTable() = default;
   explicit FactorTable(const TableShape& shape);
+  /// Its factors and their padding are indeterminate: the caller writes all, and its threads share the page faults.
+  [[nodiscard]] static FactorTable for_overwrite(const TableShape& shape);
+  // Not inline: below -O2, GCC steps through every float that it destroys, 0.1 s a gigabyte.
+  ~FactorTable();
+  FactorTable(const FactorTable&) = default;
+  FactorTable(FactorTable&&) noexcept = default;
+  FactorTable& operator=(const FactorTable&) = default;
+  FactorTable& operator=(FactorTable&& other) noexcept;
 
   [[nodiscard]] const TableShape& shape() const noexcept { return shape_; }
   [[nodiscard]] RowIndex rows() const noexcept { return shape_.rows; }
@@ -43,7 +52,7 @@ class FactorTable {
  private:
   TableShape shape_;
   std::size_t stride_ = 0;
-  AlignedVector<float> values_;
+  std::vector<float, UninitializedAllocator<float>> values_;
   AlignedVector<float> biases_;
 };
 

@@ -58,7 +58,8 @@ class ModelRowFiles {
   ModelRowFiles(const std::filesystem::path& folder, const ModelShape& shape, Open open, const SharedKey& key = {});
 
   /// Writes rows of one side, whole chunks, and puts their checksums into their places. Error{kBadInput} naming the
-  /// file where a factor or bias is not finite; Error{kIo}. A buffer of one chunk.
+  /// file where a factor or bias is not finite; Error{kIo}. More than 32 MiB are written on several threads, each
+  /// with buffers of one chunk.
   void write(Side side, RowRange rows, const FactorTable& table, PieceChecksums& checksums);
   /// fsync and close.
   void finish();

@@ -7,7 +7,9 @@
 #include <gmock/gmock.h>
 
 #include "concerto/base/rng.hpp"
+#include "concerto/base/uncached_file.hpp"
 
+#include "support/same_bytes.hpp"
 #include "support/stored_files.hpp"
 
 namespace concerto::test::of_stored_files {
@@ -46,9 +48,10 @@ class StoredFiles : public WithSecretFolder {
   std::string place(const fs::path& path, const std::string& content) const {
     StoredPlaces(path, content.size(), 100, key_, StoredPlaces::Open::kMake).finish();
     StoredPlaces file(path, content.size(), 100, key_, StoredPlaces::Open::kExisting);
+    std::vector<std::byte> scratch;
     for (std::size_t chunk = (content.size() + 99) / 100; chunk-- > 0;) {
       const std::string piece = content.substr(chunk * 100, 100);
-      file.write_at(chunk * 100, std::as_bytes(std::span(piece)));
+      file.write_at(chunk * 100, std::as_bytes(std::span(piece)), scratch);
     }
     file.finish();
     return read_file(path);
@@ -97,6 +100,28 @@ TEST_F(StoredFiles, ComeBackWholeAndInPartsAndShowNothing) {
       EXPECT_EQ(code_thrown_by([&] { input.read_at(size, beyond); }), ErrorCode::kCorrupt);
     }
   }
+}
+
+TEST_F(StoredFiles, ALargeOneIsWrittenBehindItsWriterAndReadOnSeveralThreads) {
+  const std::string content = content_of(9 * UncachedFile::kTransferBytes + 11);
+  UncachedFile file(path_, UncachedFile::Open::kMake);
+  StoredStream stream(key_, std::bind_front(&UncachedFile::write, &file));
+  stream.write(std::as_bytes(std::span(content)));
+  stream.finish();
+  file.finish();
+  const MappedFile whole = StoredInput(path_).whole();
+  EXPECT_TRUE(same_bytes(whole.bytes(), std::as_bytes(std::span(content))));
+}
+
+TEST_F(StoredFiles, AnErrorBehindTheWriterIsNotLost) {
+  const std::vector<std::byte> transfer(UncachedFile::kTransferBytes);
+  UncachedFile ending("/dev/full", UncachedFile::Open::kMake);
+  ending.write(transfer);
+  EXPECT_THAT([&] { ending.finish(); }, testing::ThrowsMessage<Error>(HasSubstr("No space")));
+  UncachedFile going_on("/dev/full", UncachedFile::Open::kMake);
+  going_on.write(transfer);
+  EXPECT_EQ(code_thrown_by([&] { going_on.write(transfer); }), ErrorCode::kIo);
+  EXPECT_THAT([&] { going_on.finish(); }, testing::ThrowsMessage<Error>(HasSubstr("No space")));
 }
 
 TEST_F(StoredFiles, AreWrittenInPlaceByWritersThatAllHaveTheKey) {

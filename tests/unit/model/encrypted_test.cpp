@@ -58,6 +58,24 @@ TEST_F(Encrypted, AModelComesBackWithItsKeyAndShowsNothingWithout) {
   EXPECT_EQ(loaded.key, key) << "what is made of it is encrypted too";
 }
 
+TEST_F(Encrypted, AModelThatIsLargeEnoughForSeveralThreadsComesBackOrIsRefusedWhole) {
+  for (const std::uint32_t rank : {1776U, 1779U}) {  // without and with padding
+    model_.users = FactorTable({.rows = 5000, .rank = rank, .biases = true});
+    model_.items = FactorTable({.rows = 3, .rank = rank, .biases = true});
+    for (RowIndex row = 0; row < 5000; ++row) {
+      std::iota(model_.users.row(row).begin(), model_.users.row(row).end(), float(row));
+      model_.users.biases()[row] = float(row);
+    }
+    save_model(model_, path_);
+    const float before = std::exchange(model_.users.row(4321)[7], std::numeric_limits<float>::infinity());
+    EXPECT_EQ(code_thrown_by([&] { save_model(model_, path_); }), ErrorCode::kBadInput);
+    model_.users.row(4321)[7] = before;
+    const FactorTable loaded = load_model(path_).users;
+    ASSERT_TRUE(same_bytes(loaded, model_.users)) << rank;
+    EXPECT_TRUE(std::equal(loaded.data(), loaded.data() + 5000 * loaded.stride(), model_.users.data())) << "padding";
+  }
+}
+
 TEST_F(Encrypted, PiecesOfAModelAreReadApartAndDamageCostsOnlyItsOwn) {
   save_model(model_, path_);
   const fs::path largest = std::ranges::max(
