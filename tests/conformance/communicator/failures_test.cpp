@@ -17,8 +17,9 @@ namespace {
 using ::testing::HasSubstr;
 using Start = std::function<OperationHandle(Communicator&)>;
 
+/// For operations that never end; long enough that a busy machine has begun them.
 CommLimits hasty() {
-  return {milliseconds(200), milliseconds(60'000)};
+  return {milliseconds(1'000), milliseconds(60'000)};
 }
 
 class CommunicatorFailures : public Communicators {};
@@ -182,7 +183,7 @@ TEST_P(CommunicatorFailures, WhoeverDoesNotComeIsWaitedForUntilTheLimit) {
       EXPECT_GE(std::chrono::steady_clock::now() - begin, hasty().operation) << "counted from the call";
       EXPECT_EQ(failure.tag, tag(5)) << "the oldest";
       EXPECT_EQ(failure.suspects.size(), is_nccl(GetParam().kind) ? 0U : 1U) << "NCCL does not say who";
-      EXPECT_THAT(failure.failure.message, HasSubstr("within 200 ms"));
+      EXPECT_THAT(failure.failure.message, HasSubstr("within 1000 ms"));
     } else {
       EXPECT_EQ(failure.failure.kind, FailureKind::kLost) << failure.failure.message;
     }
@@ -193,7 +194,7 @@ TEST_P(CommunicatorFailures, WhoeverDoesNotComeIsWaitedForUntilTheLimit) {
 }
 
 TEST_P(CommunicatorFailures, AFailureIsFinal) {
-  const Group group(GetParam(), hasty());
+  const Group group(GetParam(), is_nccl(GetParam().kind) ? hasty() : patient());
   group.ranks[0]->abort("enough");
   for (std::uint64_t index = 0; index < 3; ++index) {
     const auto operation = group.ranks[0]->barrier(tag(index));
@@ -267,6 +268,27 @@ TEST_P(CommunicatorFailures, DestructionGivesUpWhatIsPending) {
 }
 
 INSTANTIATE_TEST_SUITE_P(Groups, CommunicatorFailures, ::testing::ValuesIn(cases_of({2, 3, 4, 8})),
+                         ::testing::PrintToStringParamName());
+
+class Suspects : public Communicators {};
+
+TEST_P(Suspects, IncludeARankThatFellBeforeTheOneThatWasAwaited) {
+  Group group(GetParam(), patient());
+  Communicator& left = *group.ranks[0];
+  Communicator& awaited = *group.ranks[1];
+  Bytes given(4);
+  Bytes taken(4);
+  group.ranks[2].reset();
+  // What rank 0 reads now has come after the end of its connections with rank 2.
+  const auto sending = awaited.send(tag(0), 0, given);
+  ASSERT_TRUE(left.wait(left.receive(tag(0), 1, taken)));
+  ASSERT_TRUE(awaited.wait(sending));
+  awaited.abort("it falls too");
+  ASSERT_FALSE(left.wait(left.receive(tag(1), 1, taken)));
+  EXPECT_THAT(left.failure().value_or(CommFailure{}).suspects, ::testing::ElementsAre(1, 2));
+}
+
+INSTANTIATE_TEST_SUITE_P(OverSockets, Suspects, ::testing::Values(Case{Kind::kGloo, 4}, Case{Kind::kChannel, 4}),
                          ::testing::PrintToStringParamName());
 
 TEST(InprocFaults, APausedRankIsOnlyLate) {

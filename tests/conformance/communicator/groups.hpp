@@ -2,6 +2,7 @@
 // NCCL whose device memory is the host's, with buffers on the device and, staged, of the host.
 #pragma once
 
+#include <algorithm>
 #include <chrono>
 #include <cstddef>
 #include <functional>
@@ -133,8 +134,14 @@ inline OperationTag tag(std::uint64_t index) {
 
 /// Bytes that tell places and salts apart.
 inline Bytes pattern(std::size_t size, std::uint64_t salt) {
+  // It repeats after this many, and copying is many times faster than computing in a build with a sanitizer.
+  constexpr std::size_t kPeriod = 65'536;
   Bytes bytes(size);
-  for (std::size_t i = 0; i < size; ++i) bytes[i] = static_cast<std::byte>((i * 31 + i / 256 + salt * 101) & 0xff);
+  for (std::size_t i = 0; i < std::min(size, kPeriod); ++i) {
+    bytes[i] = static_cast<std::byte>((i * 31 + i / 256 + salt * 101) & 0xff);
+  }
+  for (std::size_t i = kPeriod; i < size; i += kPeriod)
+    std::copy_n(bytes.data(), std::min(size - i, kPeriod), &bytes[i]);
   return bytes;
 }
 

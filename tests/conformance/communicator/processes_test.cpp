@@ -5,6 +5,7 @@
 #include <array>
 #include <cstring>
 #include <string>
+#include <vector>
 
 #include <poll.h>
 #include <signal.h>
@@ -48,33 +49,34 @@ class Processes : public ::testing::TestWithParam<Kind> {
     munmap(endings_, kSize * sizeof(Ending));
   }
 
-  /// Starts the ranks; each gathers again and again until that fails.
-  void start(const CommLimits& limits) {
+  /// Starts the ranks; each gathers `share` bytes of every rank again and again until that fails.
+  void start(const CommLimits& limits, std::size_t share) {
+    // Made here: what a rank does between connecting and its first operation counts against the others' limit.
+    const Layout layout = even_layout(kSize, share);
     for (Rank rank = 0; rank < kSize; ++rank) {
       children_[rank] = fork();
       CONCERTO_CHECK(children_[rank] >= 0, "no process");
       if (children_[rank] == 0) {
-        run_rank(rank, limits);
+        run_rank(rank, limits, layout);
         _exit(0);
       }
     }
     for (Rank rank = 0; rank < kSize; ++rank) {
       pollfd waited{under_way_[0], POLLIN, 0};
       char byte = 0;
-      ASSERT_EQ(poll(&waited, 1, 60'000), 1) << "the ranks do not get under way";
+      ASSERT_EQ(poll(&waited, 1, 60'000), 1) << "the ranks do not get under way\n" << endings();
       ASSERT_EQ(read(under_way_[0], &byte, 1), 1);
     }
   }
 
-  void run_rank(Rank rank, const CommLimits& limits) {
+  void run_rank(Rank rank, const CommLimits& limits, const Layout& layout) {
     alarm(100);  // whatever happens to the parent
+    Bytes buffer = layout.part_of(rank);
     FolderStore store(folder_.path());
     std::unique_ptr<Network> network;
     auto made = make(rank, store, network, limits);
     if (!made) return tell(rank, {made.failure(), OperationKind::kBarrier, {}, {}});
     Communicator& communicator = *made.value();
-    const Layout layout = even_layout(kSize, 3'000'000);
-    Bytes buffer = layout.part_of(rank);
     for (std::uint64_t index = 0;; ++index) {
       if (!communicator.wait(communicator.all_gather(tag(index), buffer, layout.blocks))) break;
       if (index == 2) CONCERTO_CHECK(write(under_way_[1], "", 1) == 1, "the parent is gone");
@@ -104,6 +106,25 @@ class Processes : public ::testing::TestWithParam<Kind> {
     ending.is_told = true;
   }
 
+  /// What the ranks have told, a line each.
+  [[nodiscard]] std::string endings() const {
+    std::string lines;
+    for (Rank rank = 0; rank < kSize; ++rank)
+      lines += std::to_string(rank) + ": " + endings_[rank].message.data() + "\n";
+    return lines;
+  }
+
+  /// Whether one comes from `rank` to the victim by asking each suspect whom it suspects.
+  [[nodiscard]] bool leads_to_victim(Rank rank) const {
+    std::vector<Rank> asked{rank};
+    for (std::size_t next = 0; next < asked.size(); ++next) {
+      for (Rank other = 0; other < kSize; ++other) {
+        if (endings_[asked[next]].suspects[other] && std::ranges::count(asked, other) == 0) asked.push_back(other);
+      }
+    }
+    return std::ranges::count(asked, kVictim) == 1;
+  }
+
   /// Waits for a child to end, at most for its own alarm; the status as of waitpid.
   int join(Rank rank) {
     int status = 0;
@@ -119,8 +140,9 @@ class Processes : public ::testing::TestWithParam<Kind> {
   std::array<pid_t, kSize> children_{};
 };
 
-TEST_P(Processes, OfAKilledRankEveryRankHearsAndSuspectsIt) {
-  start(patient());
+// The connections of a killed process end one after another, so a rank may hear first of one that it took along.
+TEST_P(Processes, OfAKilledRankEveryRankHearsAndItsSuspectsLeadToIt) {
+  ASSERT_NO_FATAL_FAILURE(start(patient(), 3'000'000));
   ASSERT_EQ(kill(children_[kVictim], SIGKILL), 0);
   for (Rank rank = 0; rank < kSize; ++rank) {
     const int status = join(rank);
@@ -132,13 +154,14 @@ TEST_P(Processes, OfAKilledRankEveryRankHearsAndSuspectsIt) {
     const Ending& ending = endings_[rank];
     ASSERT_TRUE(ending.is_told);
     EXPECT_EQ(ending.kind, FailureKind::kLost) << ending.message.data();
-    EXPECT_TRUE(ending.suspects[kVictim]) << ending.message.data();
     EXPECT_FALSE(ending.suspects[rank]) << ending.message.data();
   }
+  for (Rank rank = 0; rank < kSize; ++rank) EXPECT_TRUE(leads_to_victim(rank)) << "rank " << rank << "\n" << endings();
 }
 
 TEST_P(Processes, AStoppedRankIsATimeoutAndFailsItselfWhenItGoesOn) {
-  start({milliseconds(1500), milliseconds(60'000)});
+  // The limit also holds for the healthy operations before the stop: they are small, and far from it on a busy machine.
+  ASSERT_NO_FATAL_FAILURE(start({milliseconds(5'000), milliseconds(60'000)}, 100'000));
   ASSERT_EQ(kill(children_[kVictim], SIGSTOP), 0);
   int timeouts = 0;
   for (Rank rank = 0; rank < kSize; ++rank) {
