@@ -1,4 +1,5 @@
-# Builds the example against an installed Concerto: cmake -S examples -B build-example && cmake --build build-example
+# Builds the example against an installed Concerto:
+#   cmake -G Ninja -S examples -B build-example && cmake --build build-example
 cmake_minimum_required(VERSION 3.25)
 project(concerto_example LANGUAGES CXX)
 

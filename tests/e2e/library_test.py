@@ -43,7 +43,7 @@ class LibraryTest(unittest.TestCase):
         self.assertIn("users               41", model)
 
     def test_find_package(self):
-        run("cmake", "-S", self.folder / "examples", "-B", self.folder / "build",
+        run("cmake", "-G", "Ninja", "-S", self.folder / "examples", "-B", self.folder / "build",
             f"-DCMAKE_PREFIX_PATH={self.folder / 'installed'}")
         run("cmake", "--build", self.folder / "build")
         self.check(self.folder / "build/recommend")
