@@ -39,7 +39,7 @@ pkg_check_modules(HWY REQUIRED IMPORTED_TARGET libhwy)
 
 # Flags that every target of ours shares; vendor headers are system headers and stay out of the warnings.
 add_library(concerto_flags INTERFACE)
-target_include_directories(concerto_flags INTERFACE ${PROJECT_SOURCE_DIR}/include)
+target_include_directories(concerto_flags INTERFACE ${PROJECT_SOURCE_DIR}/include ${PROJECT_SOURCE_DIR}/src)
 target_compile_options(concerto_flags INTERFACE
   $<$<COMPILE_LANGUAGE:CXX>:-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=>  # messages of bugs name files of the project
   $<$<COMPILE_LANGUAGE:CXX>:-Wall -Wextra -Wpedantic -Wshadow -Wconversion

@@ -11,6 +11,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/addresses.hpp"
+
 namespace concerto {
 namespace {
 
@@ -77,15 +79,6 @@ std::uint32_t small_number_of(const EnvironmentVariables& variables, const char*
   return static_cast<std::uint32_t>(number_of(variables, name, lowest, highest));
 }
 
-bool is_address(std::string_view text) {
-  const auto colon = text.rfind(':');
-  if (colon == std::string_view::npos || colon == 0) return false;
-  const std::string_view host = text.substr(0, colon);
-  const auto port = whole_number(text.substr(colon + 1));
-  const bool is_bracketed = host.front() == '[' && host.back() == ']' && host.size() > 2;
-  return port && *port >= 1 && *port <= 65535 && (is_bracketed || host.find_first_of(":[]/, ") == std::string::npos);
-}
-
 void check_store(const std::string& store) {
   if (is_store_address(store)) return;
   throw bad(kStore, fmt::format("must be embedded://HOST:PORT or etcd://HOST:PORT[,HOST:PORT...], not '{}'", store));
@@ -112,16 +105,7 @@ bool is_job_name(std::string_view name) noexcept {
 }
 
 bool is_store_address(std::string_view text) noexcept {
-  constexpr std::string_view kEmbedded = "embedded://";
-  constexpr std::string_view kEtcd = "etcd://";
-  if (text.starts_with(kEmbedded)) return is_address(text.substr(kEmbedded.size()));
-  if (!text.starts_with(kEtcd)) return false;
-  for (std::string_view rest = text.substr(kEtcd.size());;) {
-    const auto comma = rest.find(',');
-    if (!is_address(rest.substr(0, comma))) return false;
-    if (comma == std::string_view::npos) return true;
-    rest.remove_prefix(comma + 1);
-  }
+  return addresses::is_store(text);
 }
 
 std::optional<JobEnvironment> parse_job_environment(const EnvironmentVariables& variables) {

@@ -2,7 +2,6 @@
 // they end with their process.
 #include "concerto/comm/ports.hpp"
 
-#include <charconv>
 #include <system_error>
 
 #include <fmt/format.h>
@@ -12,17 +11,11 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/addresses.hpp"
 #include "socket.hpp"
 
 namespace concerto {
 namespace {
-
-/// 0: none.
-std::uint16_t port_number(std::string_view text) {
-  std::uint16_t number = 0;
-  const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), number);
-  return status == std::errc{} && end == text.data() + text.size() ? number : std::uint16_t{0};
-}
 
 bool claim_port(const Socket& claim, std::uint32_t port) {
   sockaddr_un name{};
@@ -34,11 +27,9 @@ bool claim_port(const Socket& claim, std::uint32_t port) {
 }  // namespace
 
 std::optional<PortRange> parse_port_range(std::string_view text) {
-  const std::size_t dash = text.find('-');
-  const PortRange range{port_number(text.substr(0, dash)),
-                        port_number(dash == std::string_view::npos ? text : text.substr(dash + 1))};
-  if (range.first == 0 || range.last < range.first) return std::nullopt;
-  return range;
+  const auto ports = addresses::parse_ports(text);
+  if (!ports) return std::nullopt;
+  return PortRange{ports->first, ports->second};
 }
 
 std::string host_and_port(const std::string& host, std::uint32_t port) {

@@ -6,9 +6,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/comm/job_environment.hpp"
-#include "concerto/comm/ports.hpp"
 #include "concerto/model/versions.hpp"
+
+#include "base/addresses.hpp"
 
 namespace concerto::config {
 namespace {
@@ -154,17 +154,17 @@ class Checker {
 
   void cluster() const {
     const std::string& store = config_.cluster.store;
-    if (store != "embedded" && !(store.starts_with("etcd://") && is_store_address(store))) {
+    if (store != "embedded" && !(store.starts_with("etcd://") && addresses::is_store(store))) {
       fail("cluster.store",
            fmt::format(R"(cluster.store is "embedded" or "etcd://HOST:PORT[,HOST:PORT...]", not "{}")", store));
     }
     if (const std::string& at = config_.cluster.channel_reached_at; !at.empty()) {
-      if (!is_store_address("embedded://" + at)) {
+      if (!addresses::is_store("embedded://" + at)) {
         fail("cluster.channel_reached_at", fmt::format("cluster.channel_reached_at is HOST:PORT, not \"{}\"", at));
       }
     }
     if (const std::string& ports = config_.cluster.ports; !ports.empty()) {
-      if (!parse_port_range(ports)) {
+      if (!addresses::parse_ports(ports)) {
         fail("cluster.ports",
              fmt::format(R"(cluster.ports is FIRST-LAST from 1 to 65535, such as "29400-29499", not "{}")", ports));
       }

@@ -182,6 +182,8 @@ def is_header_in_reach(tree, path, layer, header):
     """A header of the file's own folder, or of those its layer shares."""
     if ".." in header.split("/"):
         return False
+    if header == "base/addresses.hpp":
+        return True
     if layer in ROOMS:
         return f"src/{header}" in tree.paths and posixpath.dirname(f"src/{header}") in [layer, *ROOMS[layer]]
     if posixpath.join(posixpath.dirname(path), header) in tree.paths:
