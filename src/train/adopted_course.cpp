@@ -98,7 +98,7 @@ bool Training::take_adopted_course(std::uint32_t epoch) {
   course_.epoch = record_.epoch;
   stopped_early_ = adopted.stopped_early;
   was_stopped_ = !stopped_early_;
-  phase_ = Standing::Phase::kOver;
+  phase_ = Phase::kOver;
   run_.users.is_finite = run_.items.is_finite = true;  // the best epoch was
   if (was_stopped_ || measures_.is_state_wanted()) show_state();
   return false;

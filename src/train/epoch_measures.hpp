@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "concerto/data/dataset.hpp"
+#include "concerto/train/state.hpp"
 
 #include "epoch_sums.hpp"
 #include "training_run.hpp"

@@ -128,10 +128,11 @@ class ShardedTrainer::Impl {
 ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test,
                            const SharedHeldOut& validation, const TrainOptions& options,
                            const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding)
-    : run_(backend, data, test, validation, options, sharding),
+    : run_(backend, data, test, validation, options, sharding, shard_plan),
       test_(test),
       validation_(validation),
       warm_users_(warm_start ? warm_start->users : nullptr) {
+  run_.holdings = std::make_shared<Holdings>(run_.plan, run_.options);
   take_entries(run_.plan, sharding.rank);
   if (!sharding.only_concludes) run_.create_tables(warm_start);
   // With sgd items pass from rank to rank with all their state; users never do.
@@ -211,7 +212,7 @@ void ShardedTrainer::Impl::recompute(std::span<const EpochBlock> users) {
   for (const EpochBlock& block : users) (block.epoch == 0 ? initial : solved).push_back(block);
   if (!initial.empty()) {
     const FactorTable values = start_values(run_.options, Side::kUsers, run_.data.lengths(Side::kUsers), warm_users_);
-    run_.holdings.save(std::move(initial), values, {});
+    run_.holdings->save(std::move(initial), values, {});
   }
   training_->recompute(solved);
 }
@@ -249,7 +250,7 @@ void ShardedTrainer::Impl::save_start(std::span<const Rank> successors) {
   const auto save = [&](Side side, std::vector<EpochBlock> blocks) {
     TrainedTable& mine = run_.table(side);
     for (const EpochBlock& block : blocks) mine.read(run_.backend, mine.shards->blocks[block.block]);
-    run_.holdings.save(std::move(blocks), mine.host.factors, run_.rates(side));
+    run_.holdings->save(std::move(blocks), mine.host.factors, run_.rates(side));
   };
   save(Side::kItems, blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch));
   if (run_.options.solver != SolverKind::kSgd) return;
@@ -259,7 +260,7 @@ void ShardedTrainer::Impl::save_start(std::span<const Rank> successors) {
 
 ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<const Rank> successors) {
   training_->end_steps();
-  Holdings& holdings = run_.holdings;
+  Holdings& holdings = *run_.holdings;
   const std::uint32_t best = training_->kept_epoch();
   holdings.recycle([&](const EpochBlock& block) { return block.epoch + 1 < epoch && block.epoch != best; });
   holdings.save(blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch), run_.items.host.factors,
@@ -298,7 +299,9 @@ void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_
 }
 
 void ShardedTrainer::Impl::prepare_result() {
-  const bool is_solved_anew = training_->restore_kept();
+  const bool is_solved_anew = training_->restore_kept([this] {
+    if (run_.sharding.is_elastic) training_->save_kept(Side::kUsers);  // solving them twice would give other bytes
+  });
   gathers_users_ = run_.are_users_apart || is_solved_anew;
   if (!gathers_users_) return;
   if (run_.sharding.only_concludes) run_.users.packed = PackedRows(run_.users.host.factors.shape(), false);
@@ -433,7 +436,7 @@ std::span<const EpochRecord> ShardedTrainer::epochs() const noexcept {
   return impl_->training_->epochs();
 }
 Holdings& ShardedTrainer::holdings() noexcept {
-  return impl_->run_.holdings;
+  return *impl_->run_.holdings;
 }
 void ShardedTrainer::save_start(std::span<const Rank> successors) {
   impl_->save_start(successors);

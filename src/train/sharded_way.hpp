@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <memory>
 
+#include "concerto/train/sharded.hpp"
+
 #include "training_way.hpp"
 
 namespace concerto {

@@ -7,10 +7,20 @@
 #include "concerto/train/state.hpp"
 
 #include "local_way.hpp"
+#include "table_cut.hpp"
 #include "training.hpp"
 
 namespace concerto {
 namespace {
+
+ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options, const ShardedOptions& /*sharding*/) {
+  ShardPlan plan;
+  plan.users = cut_table(data.lengths(Side::kUsers), work_of(options));
+  plan.items = cut_table(data.lengths(Side::kItems), work_of(options));
+  deal_rounds(plan.users, plan.ranks, plan.rounds);
+  deal_rounds(plan.items, plan.ranks, plan.rounds);
+  return plan;
+}
 
 /// False where a stop request was met between two steps.
 bool run_epoch(Training& training, LocalWay& way, std::uint32_t epoch, const TrainObserver& observer,
@@ -39,7 +49,7 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
 TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, const HeldOut* validation,
                   const TrainOptions& options, const std::optional<WarmStart>& warm_start,
                   const TrainObserver& observer, const std::stop_token& stop, Continuity continuity) {
-  TrainingRun run(backend, data, test, validation, options, {});
+  TrainingRun run(backend, data, test, validation, options, {}, plan_of_one_process);
   run.users.entries = data.by_user();
   run.items.entries = data.by_item();
   run.test.own = test;

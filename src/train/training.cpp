@@ -11,8 +11,6 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "lone_users.hpp"
-
 namespace concerto {
 namespace {
 
@@ -155,7 +153,7 @@ bool Training::decide(std::uint32_t epoch) {
   was_stopped_ = !is_last && measures_.does_anyone_stop();
   course_.epoch = epoch;
   stopped_early_ = has_waited_in_vain();
-  if (was_stopped_ || phase_ == Standing::Phase::kUnmeasured) phase_ = Standing::Phase::kOver;
+  if (was_stopped_ || phase_ == Phase::kUnmeasured) phase_ = Phase::kOver;
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
   if (options.momentum > 0.0) {  // which the loss guards: it is part of the method
@@ -224,7 +222,7 @@ void Training::resume(TrainingState state) {
 }
 
 bool Training::is_best(double score) const {
-  const bool has_no_rival = phase_ == Standing::Phase::kUnmeasured && !kept_.is_aside;
+  const bool has_no_rival = phase_ == Phase::kUnmeasured && !kept_.is_aside;
   if (!stops_early() || kept_.epoch == 0 || has_no_rival) return true;
   return stop_metrics_.front().higher_is_better() ? score > kept_.score : score < kept_.score;
 }
@@ -247,7 +245,7 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
   for (TrainedTable* table : {&run_.users, &run_.items}) table->kept_clocks = table->clocks;
   // On ranks rows pass through the host's tables all through the next epoch, in which another rank may be lost.
   const bool has_others = run_.sharding.ranks > 1 || run_.sharding.is_elastic;
-  const bool goes_on = epoch < run_.options.epochs && phase_ != Standing::Phase::kUnmeasured;
+  const bool goes_on = epoch < run_.options.epochs && phase_ != Phase::kUnmeasured;
   if (stops_early() || (has_others && goes_on)) set_kept_aside();
 }
 
@@ -296,12 +294,12 @@ bool Training::is_kept_unsettled() const {
          accelerating_momentum(run_.options, kept_.epoch) > 0.0;
 }
 
-bool Training::restore_kept() {
+bool Training::restore_kept(const std::function<void()>& before_solving) {
   take_kept_back();
   const bool is_unsettled = is_kept_unsettled();
   for (TrainedTable* table : {&run_.users, &run_.items}) table->stamp(table->all_rows(), kNoClock);
   if (is_unsettled) {
-    if (run_.sharding.is_elastic) save_kept(Side::kUsers);  // solving them twice would give other bytes
+    if (before_solving) before_solving();
     kept_.test.reset();
     kept_.validation.reset();
   }
@@ -329,54 +327,11 @@ void Training::keep_unmeasured(std::uint32_t epoch) {
   kept_ = {};
   kept_.epoch = epoch;
   kept_.is_mixed = run_.options.solver != SolverKind::kSgd;
-  phase_ = Standing::Phase::kUnmeasured;
+  phase_ = Phase::kUnmeasured;
   for (TrainedTable* table : {&run_.users, &run_.items}) {
     table->stamp(table->all_rows(), epoch);
     table->kept_clocks = table->clocks;
   }
-}
-
-Salvage Training::salvage() {
-  if (adopted_ && adopted_->best_epoch > 0) {
-    course_.epochs = std::move(adopted_->epochs);
-    keep_adopted_best(*adopted_);
-    is_suspended_ = run_.are_users_apart = false;
-  }
-  take_kept_back();
-  TrainedTable& users = run_.users;
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    TrainedTable& mine = run_.table(side);
-    if (is_suspended_) load_kept(side, mine.host.factors);
-    mine.write(run_.backend, mine.all_rows());
-  }
-  // Under other levels blocks may have gone to other owners than the plan's.
-  std::vector<RowRange> lacking;
-  for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
-    const bool is_own = run_.plan.users.owners[b] == run_.sharding.rank;
-    if (is_own && users.kept_clocks[b] != kept_.epoch) lacking.push_back(run_.plan.users.blocks[b]);
-  }
-  RowIndex remade = remade_users_ + (lacking.empty() ? 0 : remake_users(run_, lacking));
-  // The loss of this epoch may not have been looked at. That of own users tells as much.
-  double loss = 0.0;
-  for (const RowRange rows : users.own) {
-    loss += run_.backend.entry_loss(*users.ratings, rows, *users.table, *run_.items.table, run_.objective);
-  }
-  const bool is_sound = users.is_finite && run_.items.is_finite &&
-                        all_finite(run_.items.host.factors, run_.items.all_rows()) &&
-                        loss <= highest_loss(run_.objective, values_, users.entries.entries());
-  if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
-  for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
-    if (run_.are_users_apart && owner != run_.sharding.rank) {
-      remade += remake_users(run_, owned_rows(run_.plan.users, owner));
-    } else if (is_kept_unsettled()) {
-      settle_users_of(run_, owner);
-    }
-  }
-  if (remade > 0 || is_kept_unsettled() || kept_.is_sampled) {
-    kept_.test.reset();
-    kept_.validation.reset();
-  }
-  return {finish(), remade};
 }
 
 TrainResult Training::finish() {

@@ -9,6 +9,7 @@
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <optional>
 #include <span>
 #include <string>
@@ -16,12 +17,20 @@
 #include <utility>
 #include <vector>
 
+#include "concerto/train/adopted_course.hpp"
+#include "concerto/train/salvage.hpp"
+#include "concerto/train/state.hpp"
+
 #include "epoch_measures.hpp"
 #include "start.hpp"
 #include "training_run.hpp"
 #include "training_way.hpp"
 
 namespace concerto {
+
+struct EpochBlock;
+struct RecoveryPlan;
+struct Standing;
 
 class Training {
  public:
@@ -39,7 +48,7 @@ class Training {
   void tie(Continuity continuity);
   /// The epoch that is to be trained next; one after the last where none is.
   [[nodiscard]] std::uint32_t next_epoch() const noexcept {
-    return (stopped_early_ || phase_ == Standing::Phase::kOver ? run_.options.epochs : course_.epoch) + 1;
+    return (stopped_early_ || phase_ == Phase::kOver ? run_.options.epochs : course_.epoch) + 1;
   }
   /// Of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
@@ -63,7 +72,8 @@ class Training {
   void stop_within_epoch();
 
   /// What is kept goes into the host's tables. True where users were solved once more, each rank its own.
-  [[nodiscard]] bool restore_kept();
+  /// `before_solving` is called first in that case.
+  [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving = {});
   /// Measures what is kept, where that has not been done; then come sums() and take_result().
   void measure_result();
   void take_result();
@@ -77,10 +87,11 @@ class Training {
     if (adopted_ && adopted_->best_epoch > 0) return adopted_->best_epoch;
     return has_facts_ ? kept_.epoch : 0;
   }
+
+  // Only the workers of a job call the following, as sharded.hpp describes. They are defined with the cluster code, in
+  // training_recovery.cpp.
   /// Instead of whatever is left to do, on a rank of several: the result, without the others. Error on divergence.
   [[nodiscard]] Salvage salvage();
-
-  // Where members change, as in sharded.hpp (training_recovery.cpp).
   struct Progress {
     double mean = 0.0;
     ValueRange values;
@@ -91,12 +102,17 @@ class Training {
   /// Error{kCorrupt} for other bytes.
   [[nodiscard]] static Progress parse_progress(std::string_view bytes);
   [[nodiscard]] Standing standing() const;
+  /// Copies the kept epoch of one side to the holdings.
+  void save_kept(Side side);
   void suspend();
   void recompute(std::span<const EpochBlock> users);
   void restore(const RecoveryPlan& plan, Rank place, Progress progress);
   void go_by(TrainingWay& way) noexcept { way_ = &way; }
 
  private:
+  /// Has the values of Standing::Phase.
+  enum class Phase : std::uint8_t { kTraining, kUnmeasured, kOver };
+
   /// The epoch that is kept. Its factors are in the host's tables, or here where a later epoch may be the worse one, or
   /// may never be complete.
   struct Kept {
@@ -123,8 +139,7 @@ class Training {
   [[nodiscard]] bool has_waited_in_vain() const;
   void set_kept_aside();
   void take_kept_back();
-  /// From the kept table to the holdings, and back.
-  void save_kept(Side side);
+  /// The reverse of save_kept().
   void load_kept(Side side, FactorTable& into);
   [[nodiscard]] bool is_kept_unsettled() const;
   void keep(std::uint32_t epoch, double score, std::optional<MetricValues> test,
@@ -157,7 +172,7 @@ class Training {
   bool stopped_early_ = false;
   bool have_steps_ended_ = false;
   bool is_suspended_ = false;  ///< all is in the holdings, and the tables mean nothing
-  Standing::Phase phase_ = Standing::Phase::kTraining;
+  Phase phase_ = Phase::kTraining;
 };
 
 }  // namespace concerto

@@ -8,16 +8,39 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
+#include "concerto/node/recovery.hpp"
+#include "concerto/train/holdings.hpp"
 
 #include "lone_users.hpp"
 #include "training.hpp"
 
 namespace concerto {
 
+namespace {
+
+/// Puts these versions, by block, into the host's table and the backend's, as far as they are held.
+void load_held(TrainingRun& run, Side side, std::span<const std::uint32_t> clocks) {
+  TrainedTable& mine = run.table(side);
+  const Holdings& holdings = *run.holdings;
+  std::vector<float> held_rates(run.options.solver == SolverKind::kSgd ? mine.shards->rows : 0, 1.0F);
+  for (std::uint32_t b = 0; b < clocks.size(); ++b) {
+    const EpochBlock block{side, b, clocks[b]};
+    mine.clocks[b] = holdings.has(block) ? block.epoch : kNoClock;
+    if (holdings.has(block)) holdings.load(block, mine.host.factors, held_rates);
+  }
+  mine.write(run.backend, mine.all_rows());
+  mine.write_rates(run.backend, held_rates);
+}
+
+}  // namespace
+
 Standing Training::standing() const {
-  using Phase = Standing::Phase;
-  if (phase_ == Phase::kUnmeasured) return {phase_, kept_.epoch, kept_.epoch, run_.are_users_apart};
-  return {next_epoch() > run_.options.epochs ? Phase::kOver : Phase::kTraining, course_.epoch, kept_.epoch,
+  using Public = Standing::Phase;
+  static_assert(static_cast<Public>(Phase::kTraining) == Public::kTraining &&
+                static_cast<Public>(Phase::kUnmeasured) == Public::kUnmeasured &&
+                static_cast<Public>(Phase::kOver) == Public::kOver);
+  if (phase_ == Phase::kUnmeasured) return {Public::kUnmeasured, kept_.epoch, kept_.epoch, run_.are_users_apart};
+  return {next_epoch() > run_.options.epochs ? Public::kOver : Public::kTraining, course_.epoch, kept_.epoch,
           run_.are_users_apart};
 }
 
@@ -50,9 +73,9 @@ void Training::save_kept(Side side) {
   std::vector<EpochBlock> blocks;
   for (std::uint32_t b = 0; b < mine.kept_clocks.size(); ++b) {
     const EpochBlock block{side, b, kept_.epoch};
-    if (mine.kept_clocks[b] == kept_.epoch && !run_.holdings.has(block)) blocks.push_back(block);
+    if (mine.kept_clocks[b] == kept_.epoch && !run_.holdings->has(block)) blocks.push_back(block);
   }
-  run_.holdings.save(std::move(blocks), table, {});
+  run_.holdings->save(std::move(blocks), table, {});
   mine.kept_clocks.clear();
 }
 
@@ -72,9 +95,9 @@ void Training::suspend() {
     for (std::uint32_t b = 0; b < mine.clocks.size(); ++b) {
       const EpochBlock block{side, b, mine.clocks[b]};
       const bool is_of_use = block.epoch != kNoClock && block.epoch >= course_.epoch;
-      if (!is_of_use || run_.holdings.has(block)) continue;
+      if (!is_of_use || run_.holdings->has(block)) continue;
       run_.backend.read_rows(*mine.table, mine.shards->blocks[b], mine.host.factors);
-      run_.holdings.save({block}, mine.host.factors, rates);
+      run_.holdings->save({block}, mine.host.factors, rates);
     }
     mine.stamp(mine.all_rows(), kNoClock);
     if (!rates.empty()) put_kept_away();
@@ -91,20 +114,20 @@ void Training::recompute(std::span<const EpochBlock> users) {
         std::stable_partition(left.begin(), left.end(), [&](const EpochBlock& b) { return b.epoch != epoch; });
     std::vector<EpochBlock> blocks(of_epoch, left.end());
     left.resize(left.size() - blocks.size());
-    run_.load_held(Side::kItems, std::vector(run_.items.clocks.size(), epoch));
+    load_held(run_, Side::kItems, std::vector(run_.items.clocks.size(), epoch));
     std::vector<RowRange> rows;
     rows.reserve(blocks.size());
     for (const EpochBlock& block : blocks) rows.push_back(run_.plan.users.blocks[block.block]);
     remake_users(run_, rows);
-    run_.holdings.save(std::move(blocks), run_.users.host.factors, estimate_user_rates(run_));
+    run_.holdings->save(std::move(blocks), run_.users.host.factors, estimate_user_rates(run_));
   }
 }
 
 /// What was measured of the kept epoch is measured again, should it be the result: not all members know it.
 void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) {
   const Standing& standing = plan.standing;
-  phase_ = standing.phase;
-  if (phase_ != Standing::Phase::kUnmeasured) adopted_.reset();  // another member has decided
+  phase_ = static_cast<Phase>(standing.phase);
+  if (phase_ != Phase::kUnmeasured) adopted_.reset();  // another member has decided
   course_ = std::move(progress.course);
   was_stopped_ = progress.was_stopped;
   run_.are_users_apart = standing.are_users_apart;
@@ -114,12 +137,12 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
   kept_.is_mixed = course_.is_unsettled;
   stopped_early_ = has_waited_in_vain();
 
-  Holdings& holdings = run_.holdings;
+  Holdings& holdings = *run_.holdings;
   holdings.drop([&](const EpochBlock& block) { return !std::ranges::binary_search(plan.needs[place], block); });
-  run_.load_held(Side::kUsers, plan.user_clocks);
-  run_.load_held(Side::kItems, plan.item_clocks);
+  load_held(run_, Side::kUsers, plan.user_clocks);
+  load_held(run_, Side::kItems, plan.item_clocks);
   holdings.drop([&](const EpochBlock& block) { return block.epoch > standing.epoch; });
-  const bool is_training = phase_ == Standing::Phase::kTraining;
+  const bool is_training = phase_ == Phase::kTraining;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = run_.table(side);
     mine.is_finite = std::ranges::all_of(mine.own, [&](RowRange rows) { return all_finite(mine.host.factors, rows); });
@@ -144,10 +167,53 @@ void Training::load_kept(Side side, FactorTable& into) {
   TrainedTable& mine = run_.table(side);
   mine.kept_clocks.assign(mine.clocks.size(), kNoClock);
   for (std::uint32_t b = 0; b < mine.clocks.size(); ++b) {
-    if (!run_.holdings.has({side, b, kept_.epoch})) continue;
-    run_.holdings.load({side, b, kept_.epoch}, into, {});
+    if (!run_.holdings->has({side, b, kept_.epoch})) continue;
+    run_.holdings->load({side, b, kept_.epoch}, into, {});
     mine.kept_clocks[b] = kept_.epoch;
   }
+}
+
+Salvage Training::salvage() {
+  if (adopted_ && adopted_->best_epoch > 0) {
+    course_.epochs = std::move(adopted_->epochs);
+    keep_adopted_best(*adopted_);
+    is_suspended_ = run_.are_users_apart = false;
+  }
+  take_kept_back();
+  TrainedTable& users = run_.users;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TrainedTable& mine = run_.table(side);
+    if (is_suspended_) load_kept(side, mine.host.factors);
+    mine.write(run_.backend, mine.all_rows());
+  }
+  // Under other levels blocks may have gone to other owners than the plan's.
+  std::vector<RowRange> lacking;
+  for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {
+    const bool is_own = run_.plan.users.owners[b] == run_.sharding.rank;
+    if (is_own && users.kept_clocks[b] != kept_.epoch) lacking.push_back(run_.plan.users.blocks[b]);
+  }
+  RowIndex remade = remade_users_ + (lacking.empty() ? 0 : remake_users(run_, lacking));
+  // The loss of this epoch may not have been looked at. That of own users tells as much.
+  double loss = 0.0;
+  for (const RowRange rows : users.own) {
+    loss += run_.backend.entry_loss(*users.ratings, rows, *users.table, *run_.items.table, run_.objective);
+  }
+  const bool is_sound = users.is_finite && run_.items.is_finite &&
+                        all_finite(run_.items.host.factors, run_.items.all_rows()) &&
+                        loss <= highest_loss(run_.objective, values_, users.entries.entries());
+  if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
+  for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
+    if (run_.are_users_apart && owner != run_.sharding.rank) {
+      remade += remake_users(run_, owned_rows(run_.plan.users, owner));
+    } else if (is_kept_unsettled()) {
+      settle_users_of(run_, owner);
+    }
+  }
+  if (remade > 0 || is_kept_unsettled() || kept_.is_sampled) {
+    kept_.test.reset();
+    kept_.validation.reset();
+  }
+  return {finish(), remade};
 }
 
 }  // namespace concerto

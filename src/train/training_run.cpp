@@ -9,7 +9,7 @@ namespace concerto {
 
 TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
                          const SharedHeldOut& validation_part, const TrainOptions& its_options,
-                         ShardedOptions its_sharding)
+                         ShardedOptions its_sharding, ShardPlanner planner)
     : backend(its_backend),
       data(its_data),
       options(its_options),
@@ -24,8 +24,7 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
     require_measurable(validation.whole, options.metrics, "data.validation");
     if (options.stop_after > 0) require_measurable(validation.whole, stop_metrics(options), "data.validation");
   }
-  plan = shard_plan(data, options, sharding);
-  holdings = Holdings(plan, options);
+  plan = planner(data, options, sharding);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     table(side).shards = &plan.of(side);
     table(side).own = owned_rows(plan.of(side), sharding.rank);
@@ -60,18 +59,6 @@ std::vector<float> TrainingRun::rates(Side side) {
   std::vector<float> all(plan.of(side).rows);
   backend.read_state(*table(side).table, table(side).all_rows(), all);
   return all;
-}
-
-void TrainingRun::load_held(Side side, std::span<const std::uint32_t> clocks) {
-  TrainedTable& mine = table(side);
-  std::vector<float> held_rates(options.solver == SolverKind::kSgd ? mine.shards->rows : 0, 1.0F);
-  for (std::uint32_t b = 0; b < clocks.size(); ++b) {
-    const EpochBlock block{side, b, clocks[b]};
-    mine.clocks[b] = holdings.has(block) ? block.epoch : kNoClock;
-    if (holdings.has(block)) holdings.load(block, mine.host.factors, held_rates);
-  }
-  mine.write(backend, mine.all_rows());
-  mine.write_rates(backend, held_rates);
 }
 
 }  // namespace concerto

@@ -12,13 +12,16 @@
 #include <vector>
 
 #include "concerto/compute/backend.hpp"
-#include "concerto/train/sharded.hpp"
+#include "concerto/data/dataset.hpp"
+#include "concerto/train/shards.hpp"
 
 #include "packed_gram.hpp"
 #include "packed_rows.hpp"
 #include "start.hpp"
 
 namespace concerto {
+
+class Holdings;
 
 /// The clock of a block that is no epoch's version.
 inline constexpr std::uint32_t kNoClock = std::numeric_limits<std::uint32_t>::max();
@@ -69,19 +72,21 @@ struct MeasuredPart {
   HeldOut taken;                 ///< what `own` shows, where ranks share the part
 };
 
+/// Decides which worker owns which block.
+using ShardPlanner = ShardPlan (*)(const Dataset&, const TrainOptions&, const ShardedOptions&);
+
 struct TrainingRun {
   /// Plans who owns what; tables and entries are still to come. `data` outlives the run. Error for options that
   /// contradict each other, and where a part has nothing to measure on.
   TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
-              const SharedHeldOut& validation_part, const TrainOptions& its_options, ShardedOptions its_sharding);
+              const SharedHeldOut& validation_part, const TrainOptions& its_options, ShardedOptions its_sharding,
+              ShardPlanner planner);
 
   /// Makes both tables, with their start values.
   void create_tables(const std::optional<WarmStart>& warm_start);
 
   /// Of all rows, from the backend; none unless the solver is sgd.
   [[nodiscard]] std::vector<float> rates(Side side);
-  /// Puts these versions, by block, into the host's table and the backend's, as far as they are held.
-  void load_held(Side side, std::span<const std::uint32_t> clocks);
 
   TrainedTable& table(Side side) noexcept { return side == Side::kUsers ? users : items; }
   TrainedTable& other(Side side) noexcept { return table(side == Side::kUsers ? Side::kItems : Side::kUsers); }
@@ -96,7 +101,7 @@ struct TrainingRun {
   float low = std::numeric_limits<float>::lowest();
   float high = std::numeric_limits<float>::max();
   ShardPlan plan;
-  Holdings holdings{plan, options};
+  std::shared_ptr<Holdings> holdings;  ///< Only the workers of a job have them.
   TrainedTable users;
   TrainedTable items;
   std::unique_ptr<Buffer> grid;  ///< of sgd in one process: all entries, and no ratings beside it

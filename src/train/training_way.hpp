@@ -1,7 +1,7 @@
 // The way in which factors move during an epoch: what differs between solvers, and between one process and several.
 #pragma once
 
-#include "concerto/node/effects.hpp"
+#include "concerto/base/ids.hpp"
 
 #include "solver_steps.hpp"
 #include "training_run.hpp"

@@ -1,6 +1,7 @@
 // Integer types that every layer shares: rows are 32-bit, counts and offsets 64-bit.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <limits>
 
@@ -33,5 +34,21 @@ using Incarnation = std::uint64_t;
 
 /// Which factor table.
 enum class Side : std::uint8_t { kUsers = 0, kItems = 1 };
+
+/// What a piece of work belongs to. `round` counts the steps of a rank within a sweep.
+struct StepId {
+  std::uint32_t epoch = 1;
+  Side side = Side::kItems;
+  std::uint32_t round = 0;
+  friend bool operator==(const StepId&, const StepId&) = default;
+};
+
+/// Where an all-gather's block lies in the buffer, and who gives it.
+struct GatherBlock {
+  Rank owner = 0;
+  std::size_t offset = 0;
+  std::size_t bytes = 0;
+  friend bool operator==(const GatherBlock&, const GatherBlock&) = default;
+};
 
 }  // namespace concerto

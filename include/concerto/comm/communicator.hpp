@@ -92,14 +92,6 @@ struct CommCounters {
   std::uint64_t interrupted_operations = 0;  ///< of these: pending when the communicator failed, or started later
 };
 
-/// Where an all-gather's block lies in the buffer, and who gives it.
-struct GatherBlock {
-  Rank owner = 0;
-  std::size_t offset = 0;
-  std::size_t bytes = 0;
-  friend bool operator==(const GatherBlock&, const GatherBlock&) = default;
-};
-
 class Communicator {
  public:
   virtual ~Communicator() = default;

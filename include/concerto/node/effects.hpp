@@ -15,14 +15,6 @@
 
 namespace concerto {
 
-/// What a piece of work belongs to. `round` counts the steps of a rank within a sweep.
-struct StepId {
-  std::uint32_t epoch = 1;
-  Side side = Side::kItems;
-  std::uint32_t round = 0;
-  friend bool operator==(const StepId&, const StepId&) = default;
-};
-
 /// A part of a table on its way from the rank that has worked on it to the one that does so in `stratum`.
 struct BlockPass {
   std::uint32_t epoch = 1;

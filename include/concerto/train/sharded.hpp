@@ -37,33 +37,11 @@
 
 namespace concerto {
 
-/// What an all-gather moves: the buffer that all ranks lay out alike, and its blocks.
-struct Exchange {
-  std::span<std::byte> buffer;
-  std::vector<GatherBlock> blocks;
-};
-
 /// What a gather to one rank moves: the same sizes on all, in the order of ranks; `received` on that rank only.
 struct PartialGather {
   std::span<const std::byte> mine;
   std::span<std::byte> received;
   std::vector<std::size_t> sizes;
-};
-
-struct ShardedOptions {
-  Rank rank = 0;
-  Rank ranks = 1;
-  std::uint32_t rounds = 16;
-  std::uint32_t digest_every = 5;                ///< epochs between comparisons of all copies; 0: never
-  Collective collective = Collective::kFactors;  ///< of als: what choose_collective() says
-  /// Since the run was founded; `rank` is a place in the last, which has `ranks`. Empty: ranks are their places.
-  std::vector<Lineup> lineups{};
-  bool is_elastic = false;  ///< members may change: what that calls for is held
-  /// Epochs are trained elsewhere: there are no tables until adopt(), tie() or suspend(), and nothing that only steps
-  /// need.
-  bool only_concludes = false;
-
-  [[nodiscard]] Rank rank_at(Rank place) const { return lineups.empty() ? place : lineups.back()[place]; }
 };
 
 [[nodiscard]] ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const ShardedOptions& sharding);

@@ -4,6 +4,7 @@
 // every rank computes alike.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <initializer_list>
 #include <span>
@@ -12,6 +13,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/data/ratings.hpp"
+#include "concerto/train/collective.hpp"
 
 namespace concerto {
 
@@ -44,6 +46,28 @@ using Lineup = std::vector<Rank>;
 /// The plan after changes of members, each of which moves only what it must. Owners are places in the last lineup.
 [[nodiscard]] ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
                                           std::span<const Lineup> lineups, std::uint32_t rounds);
+
+struct ShardedOptions {
+  Rank rank = 0;
+  Rank ranks = 1;
+  std::uint32_t rounds = 16;
+  std::uint32_t digest_every = 5;                ///< epochs between comparisons of all copies; 0: never
+  Collective collective = Collective::kFactors;  ///< of als: what choose_collective() says
+  /// Since the run was founded; `rank` is a place in the last, which has `ranks`. Empty: ranks are their places.
+  std::vector<Lineup> lineups{};
+  bool is_elastic = false;  ///< members may change: what that calls for is held
+  /// Epochs are trained elsewhere: there are no tables until adopt(), tie() or suspend(), and nothing that only steps
+  /// need.
+  bool only_concludes = false;
+
+  [[nodiscard]] Rank rank_at(Rank place) const { return lineups.empty() ? place : lineups.back()[place]; }
+};
+
+/// What an all-gather moves: the buffer that all ranks lay out alike, and its blocks.
+struct Exchange {
+  std::span<std::byte> buffer;
+  std::vector<GatherBlock> blocks;
+};
 
 /// Gives each block its round anew. Those that are solved already, by block (empty: none), are in no round.
 void deal_rounds(TableShards& shards, Rank ranks, std::uint32_t rounds, const std::vector<bool>& is_solved = {});
