@@ -24,7 +24,6 @@ target_link_libraries(bench_replicator PRIVATE concerto_flags concerto_replicati
 
 # A channel over TLS beside a bare stream of the same library.
 add_executable(bench_channel comm/channel_bench.cpp)
-target_compile_options(bench_channel PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>)
 target_link_libraries(bench_channel PRIVATE concerto_flags concerto_comm_tls concerto_comm concerto_base OpenSSL::SSL
   fmt::fmt)
 
@@ -32,13 +31,13 @@ target_link_libraries(bench_channel PRIVATE concerto_flags concerto_comm_tls con
 add_executable(bench_store comm/store_bench.cpp ${PROJECT_SOURCE_DIR}/tests/support/etcd_process.cpp)
 set_source_files_properties(${PROJECT_SOURCE_DIR}/tests/support/etcd_process.cpp PROPERTIES COMPILE_OPTIONS
   -Wno-conversion)
-target_include_directories(bench_store PRIVATE ${PROJECT_SOURCE_DIR}/tests ${PROJECT_SOURCE_DIR}/src/comm/etcd)
+target_include_directories(bench_store PRIVATE ${PROJECT_SOURCE_DIR}/tests)
 target_link_libraries(bench_store PRIVATE concerto_flags concerto_comm_embedded concerto_comm_etcd concerto_comm_tls
   concerto_comm concerto_base fmt::fmt)
 
 # Epochs on many GPUs, predicted.
 add_executable(bench_cluster_model comm/cluster_model.cpp)
-target_link_libraries(bench_cluster_model PRIVATE concerto_flags concerto_train concerto_replication concerto_data
+target_link_libraries(bench_cluster_model PRIVATE concerto_flags concerto_cluster_train concerto_data
   concerto_base fmt::fmt)
 
 # The cpu backend's part of the GPU's time to quality.
@@ -70,5 +69,5 @@ endif()
 
 # The same program on the host machine of the tests, and tests of what can be tested there.
 if(CONCERTO_BUILD_TESTS)
-  add_subdirectory(${PROJECT_SOURCE_DIR}/tests/unit/bench_cuda ${PROJECT_BINARY_DIR}/tests/unit/bench_cuda)
+  add_subdirectory(${PROJECT_SOURCE_DIR}/tests/unit/bench/kernels/cuda ${PROJECT_BINARY_DIR}/tests/unit/bench/kernels/cuda)
 endif()

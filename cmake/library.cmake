@@ -7,13 +7,14 @@ add_library(concerto_public INTERFACE)
 add_library(Concerto::concerto ALIAS concerto_public)
 target_compile_features(concerto_public INTERFACE cxx_std_20)
 target_include_directories(concerto_public INTERFACE ${PROJECT_SOURCE_DIR}/include)
-target_link_libraries(concerto_public INTERFACE $<LINK_ONLY:concerto_library> $<LINK_ONLY:concerto_config>)
+target_link_libraries(concerto_public INTERFACE $<LINK_ONLY:concerto_library> $<LINK_ONLY:concerto_config>
+  $<LINK_ONLY:concerto_cluster_train> $<LINK_ONLY:concerto_comm>)
 
 if(NOT PROJECT_IS_TOP_LEVEL)
   return()  # who builds it as a part of something else needs no archive, and installs their own
 endif()
 
-set(layers library results tune setup config settings train comm node replication kernels_cuda kernels_cpu kernels_reference model data base)
+set(layers library pipeline recommend tune setup config settings cluster_train train comm node replication kernels_cuda kernels_cpu kernels_reference model data base)
 set(archive ${PROJECT_BINARY_DIR}/libconcerto.a)
 set(script "CREATE libconcerto.a\n")  # ar reads no path with a space or an @
 set(targets "")

@@ -17,13 +17,13 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/run_keys.hpp"
 
-#include "error_lines.hpp"
-#include "line_buffer.hpp"
-#include "memory_kills.hpp"
-#include "output_sink.hpp"
-#include "rank_log.hpp"
-#include "run_link.hpp"
-#include "witness.hpp"
+#include "process/error_lines.hpp"
+#include "process/line_buffer.hpp"
+#include "process/memory_kills.hpp"
+#include "process/output_sink.hpp"
+#include "process/rank_log.hpp"
+#include "rendezvous/run_link.hpp"
+#include "supervise/witness.hpp"
 
 namespace concerto {
 namespace {

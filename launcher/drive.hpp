@@ -6,11 +6,11 @@
 #include <functional>
 #include <map>
 
-#include "descriptor.hpp"
-#include "job_services.hpp"
-#include "process_posix.hpp"
-#include "recovery.hpp"
-#include "supervisor.hpp"
+#include "process/descriptor.hpp"
+#include "process/process_posix.hpp"
+#include "rendezvous/job_services.hpp"
+#include "supervise/recovery.hpp"
+#include "supervise/supervisor.hpp"
 
 namespace concerto {
 

@@ -21,10 +21,10 @@
 #include "concerto/comm/stores.hpp"
 
 #include "drive.hpp"
-#include "guard.hpp"
 #include "plan.hpp"
-#include "services.hpp"
-#include "stop_watcher.hpp"
+#include "process/guard.hpp"
+#include "process/stop_watcher.hpp"
+#include "rendezvous/services.hpp"
 
 namespace concerto {
 namespace {

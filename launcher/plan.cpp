@@ -11,7 +11,7 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "devices.hpp"
+#include "options/devices.hpp"
 
 namespace concerto {
 namespace {

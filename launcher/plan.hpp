@@ -6,10 +6,10 @@
 #include <string>
 #include <vector>
 
-#include "assignment.hpp"
-#include "job_services.hpp"
-#include "options.hpp"
-#include "process_posix.hpp"
+#include "options/assignment.hpp"
+#include "options/options.hpp"
+#include "process/process_posix.hpp"
+#include "rendezvous/job_services.hpp"
 
 namespace concerto {
 

@@ -16,11 +16,12 @@ find_program(symbolizer NAMES llvm-symbolizer-19 llvm-symbolizer)
 set(sanitizer_settings ASAN_OPTIONS=detect_stack_use_after_return=0:external_symbolizer_path=${symbolizer}
   TSAN_OPTIONS=external_symbolizer_path=${symbolizer})
 
-# As in the project's CMakeLists.txt: sources that are compiled alone.
-set_source_files_properties(unit/comm_tls/network_test.cpp unit/config/sweep_test.cpp unit/kernels_cpu/sgd_epoch_test.cpp
-  unit/launcher/plan_test.cpp unit/launcher/schedulers_test.cpp unit/replication/replicator_test.cpp unit/runtime/collective_driver_test.cpp
-  unit/train/sharded_test.cpp conformance/store/store_test.cpp support/allocations.cpp
-  ${PROJECT_SOURCE_DIR}/src/node/failure_judge.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+# These sources are compiled alone, as in cmake/layers.cmake.
+set_source_files_properties(${sources_compiled_alone} conformance/store/store_test.cpp support/allocations.cpp
+  unit/cluster/async/replication/replicator_test.cpp unit/cluster/sync/collective_driver_test.cpp
+  unit/cluster/sync/sharded_test.cpp unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
+  unit/kernels/cpu/sgd/sgd_epoch_test.cpp unit/launcher/options/schedulers_test.cpp unit/launcher/plan_test.cpp
+  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # The conformance suite of the backends is compiled once, and so are the headers of all tests.
 file(GLOB conformance_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/*_test.cpp)
@@ -42,19 +43,21 @@ function(concerto_test_program name sources)
     "CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;${sanitizer_settings}")
 endfunction()
 
+# Adds a program of all sources below FOLDERS, which may contain EXCEPT and more folders, as in concerto_sources().
 #   concerto_test(NAME "FOLDERS" libraries...)
 function(concerto_test name folders)
-  list(TRANSFORM folders REPLACE "(.+)" "${CMAKE_CURRENT_SOURCE_DIR}/\\1/*_test.cpp")
-  file(GLOB sources CONFIGURE_DEPENDS ${folders})
-  if(sources)
-    concerto_test_program(${name} "${sources}" ${ARGN})
+  list(TRANSFORM folders PREPEND tests/ REGEX /)
+  concerto_sources(sources ${folders})
+  concerto_test_program(${name} "${sources}" ${ARGN})
+  if(folders MATCHES "^tests/unit/")
+    set_tests_properties(${name} PROPERTIES LABELS unit)
   endif()
 endfunction()
 
 # The cuda backend on the host machine of support/simt: its own sources, compiled as C++.
-file(GLOB cuda_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/kernels/cuda/*.cpp ${PROJECT_SOURCE_DIR}/kernels/cuda/*.cu)
+file(GLOB_RECURSE cuda_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/kernels/cuda/*.cpp ${PROJECT_SOURCE_DIR}/kernels/cuda/*.cu)
 file(GLOB simt_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/simt/*.cpp)
-list(REMOVE_ITEM cuda_sources ${PROJECT_SOURCE_DIR}/kernels/cuda/absent.cpp)
+list(FILTER cuda_sources EXCLUDE REGEX "/kernels/cuda/(absent[.]cpp|nvidia/)")
 set_source_files_properties(${cuda_sources} PROPERTIES LANGUAGE CXX)
 add_library(concerto_kernels_cuda_on_host OBJECT ${cuda_sources} ${simt_sources})
 target_include_directories(concerto_kernels_cuda_on_host PUBLIC ${PROJECT_SOURCE_DIR}/kernels/cuda
@@ -68,23 +71,18 @@ target_link_libraries(concerto_kernels_cuda_on_host PUBLIC concerto_flags PRIVAT
 
 concerto_test(base unit/base)
 concerto_test(data unit/data concerto_data)
-target_include_directories(data_test PRIVATE ${PROJECT_SOURCE_DIR}/src/data)
 concerto_test(model unit/model concerto_model concerto_data)
-concerto_test(replication unit/replication concerto_replication)
+concerto_test(replication "unit/cluster/async/replication;unit/cluster/placement;unit/legacy" concerto_cluster_train
+  concerto_replication concerto_data)
 target_sources(replication_test PRIVATE support/allocations.cpp)
 target_link_options(replication_test PRIVATE -Wl,-z,muldefs)  # ThreadSanitizer brings an operator new of its own
-concerto_test(node unit/node concerto_node)
 # The simulation of clusters: nodes as they are, over a replicator in which bugs can be planted.
-file(GLOB replication_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/src/replication/*.cpp)
-file(GLOB node_sources CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/src/node/*.cpp)
-file(GLOB sim_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/sim/*.cpp)
-add_executable(concerto-sim ${sim_sources} ${replication_sources} ${node_sources})
+concerto_sources(sim_sources tests/sim)
+add_executable(concerto-sim ${sim_sources} ${state_machines})
 target_precompile_headers(concerto-sim REUSE_FROM concerto_base)
-target_include_directories(concerto-sim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/sim
-  ${CMAKE_CURRENT_SOURCE_DIR}/sim/planted
-  ${PROJECT_SOURCE_DIR}/src/replication ${PROJECT_SOURCE_DIR}/src/node)
+target_include_directories(concerto-sim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/sim/planted)
 target_compile_options(concerto-sim PRIVATE -Wno-conversion)
-target_link_libraries(concerto-sim PRIVATE concerto_train concerto_kernels_reference concerto_model concerto_data
+target_link_libraries(concerto-sim PRIVATE concerto_cluster_train concerto_train concerto_kernels_reference concerto_model concerto_data
   concerto_base fmt::fmt CLI11::CLI11)
 # Two halves, for two cores; with a sanitizer a seed takes twenty times as long. It ends with what it found.
 set(sim_seeds 1000)
@@ -107,61 +105,60 @@ foreach(scenario ${scenarios})
 endforeach()
 
 # The store's machine, service and protocol are private headers: its parts are tested one by one, and whole in conformance.
-concerto_test(comm_embedded unit/comm_embedded concerto_comm_embedded concerto_comm)
+concerto_test(comm_embedded unit/comm/embedded concerto_comm_embedded concerto_comm)
 target_sources(comm_embedded_test PRIVATE support/inproc_network.cpp)
-target_include_directories(comm_embedded_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm/embedded)
-concerto_test(comm_tls unit/comm_tls concerto_comm_tls concerto_comm_embedded concerto_comm)
-concerto_test(comm_audit unit/comm_audit concerto_comm_audit nlohmann_json::nlohmann_json)
-concerto_test(comm_etcd unit/comm_etcd concerto_comm_etcd)
-target_include_directories(comm_etcd_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm/etcd)
+concerto_test(comm_tls unit/comm/tls concerto_comm_tls concerto_comm_embedded concerto_comm)
+concerto_test(comm_audit unit/comm/audit concerto_comm_audit nlohmann_json::nlohmann_json)
+concerto_test(comm_etcd unit/comm/etcd concerto_comm_etcd)
 concerto_test(config unit/config concerto_config concerto_data)
-concerto_test(kernels_cuda unit/kernels_cuda concerto_train concerto_kernels_cuda_on_host concerto_kernels_reference
+concerto_test(kernels_cuda unit/kernels/cuda concerto_cluster_train concerto_train concerto_kernels_cuda_on_host concerto_kernels_reference
   concerto_model concerto_data)
 set_target_properties(kernels_cuda_test PROPERTIES UNITY_BUILD OFF)  # nearly all have the same private names
-concerto_test(kernels_cpu unit/kernels_cpu concerto_kernels_cpu concerto_model concerto_data)
-concerto_test(train unit/train concerto_node concerto_train concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
+concerto_test(kernels_cpu unit/kernels/cpu concerto_kernels_cpu concerto_model concerto_data)
+# It links none of the cluster code, and so shows that one machine does not need any.
+concerto_test(train unit/train concerto_train concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
 # The public headers as an earlier release declared them.
-concerto_test(compatibility_headers compatibility/headers concerto_config concerto_train concerto_kernels_cuda
+concerto_test(compatibility_headers compatibility/headers concerto_library concerto_config concerto_cluster_train concerto_train concerto_kernels_cuda
   concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
 concerto_test(launcher unit/launcher concerto_launcher concerto_node concerto_comm_embedded concerto_comm)
 target_sources(launcher_test PRIVATE support/inproc_network.cpp)
-target_include_directories(launcher_test PRIVATE ${PROJECT_SOURCE_DIR}/launcher)
-concerto_test(runtime "unit/runtime;unit/runtime/cluster;unit/runtime/metrics" concerto_runtime concerto_setup
-  concerto_config concerto_train concerto_node concerto_comm_inproc concerto_comm_embedded concerto_comm
-  concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
-target_sources(runtime_test PRIVATE support/inproc_network.cpp)
-concerto_test(app "unit/app;unit/app/output;unit/doctor;unit/results;unit/setup;unit/sweep;unit/tune" concerto_app concerto_tune concerto_sweep concerto_doctor
-  concerto_runtime concerto_results concerto_setup concerto_config concerto_comm_inproc concerto_comm concerto_model concerto_data)
+set(cluster_libraries concerto_runtime concerto_cluster_train concerto_comm_inproc concerto_kernels_cpu concerto_kernels_reference)
+concerto_test(cluster_sync "unit/cluster/sync;unit/cluster/checkpoint;unit/cluster/recovery" ${cluster_libraries})
+concerto_test(cluster_async "unit/cluster/async;EXCEPT;unit/cluster/async/replication" ${cluster_libraries})
+concerto_test(cluster_control "unit/cluster;EXCEPT;unit/cluster/sync;unit/cluster/checkpoint;unit/cluster/recovery;unit/cluster/async;unit/cluster/placement" ${cluster_libraries})
+foreach(program cluster_async_test cluster_control_test)
+  target_sources(${program} PRIVATE support/inproc_network.cpp)
+endforeach()
+concerto_test(app "unit/app;unit/doctor;unit/pipeline;unit/recommend;unit/setup;unit/sweep;unit/tune;EXCEPT;unit/app/cuda;unit/sweep/relay"
+  concerto_app concerto_comm_inproc)
 concerto_test(library unit/library concerto_library)
-concerto_test(serve unit/serve concerto_serve concerto_runtime concerto_results concerto_setup concerto_config concerto_comm
+concerto_test(serve unit/serve concerto_serve concerto_runtime concerto_recommend concerto_setup concerto_config concerto_comm
   concerto_kernels_cpu concerto_model concerto_data)
-target_include_directories(serve_test PRIVATE ${PROJECT_SOURCE_DIR}/src)
-concerto_test(comm unit/comm concerto_comm)
-target_include_directories(comm_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm)
+list(TRANSFORM transports PREPEND unit/comm/ OUTPUT_VARIABLE transport_tests)
+concerto_test(comm "unit/comm;EXCEPT;${transport_tests}" concerto_comm)
 
 # A libnccl that does what it is told, and a libcudart, over host memory; loaded as the real ones are.
 add_library(fake_nccl SHARED support/fake_nccl/fake_nccl.cpp support/fake_nccl/process_links.cpp)
 add_library(fake_cudart SHARED support/fake_nccl/fake_cudart.cpp)
 foreach(library fake_nccl fake_cudart)
-  target_include_directories(${library} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${PROJECT_SOURCE_DIR}/src/comm/nccl)
+  target_include_directories(${library} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
   target_compile_options(${library} PRIVATE -Wno-conversion)
   target_link_libraries(${library} PRIVATE concerto_flags Threads::Threads)
 endforeach()
 target_sources(fake_cudart PRIVATE ${PROJECT_SOURCE_DIR}/src/base/check.cpp)
-concerto_test(comm_nccl unit/comm_nccl concerto_comm_nccl concerto_comm_gloo concerto_comm)
+concerto_test(comm_nccl unit/comm/nccl concerto_comm_nccl concerto_comm_gloo concerto_comm)
 target_sources(comm_nccl_test PRIVATE support/thread_sanitizer_settings.cpp)
 
 # The program with the cuda backend on the host machine. The library of the app asks for the device's backend; naming its
 # file alone leaves that out.
 set(program_rooms concerto_app concerto_serve concerto_library concerto_tune concerto_sweep concerto_doctor concerto_runtime
-  concerto_results concerto_setup)
+  concerto_pipeline concerto_recommend concerto_setup)
 list(TRANSFORM program_rooms REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE program_files)
-concerto_test(app_cuda unit/app_cuda ${program_files} concerto_relay concerto_config concerto_settings concerto_train concerto_node
+concerto_test(app_cuda unit/app/cuda ${program_files} concerto_relay concerto_config concerto_settings concerto_cluster_train concerto_train concerto_node
   concerto_replication concerto_comm_audit concerto_comm_gloo concerto_comm_nccl concerto_comm_etcd concerto_comm_embedded concerto_comm_tls
   concerto_comm concerto_kernels_cuda_on_host concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data
   CLI11::CLI11 spdlog::spdlog)
 add_dependencies(app_cuda_test ${program_rooms})
-target_include_directories(app_cuda_test PRIVATE ${PROJECT_SOURCE_DIR}/src)
 
 # The suite of the backends, linked with each list of cases. Both cuda libraries define the cuda backend: a program has one
 # of them.
@@ -179,20 +176,14 @@ set_property(TEST conformance_cuda_on_host APPEND PROPERTY ENVIRONMENT "GTEST_TO
 # The stores' suite: the embedded one on a network of this process, and real etcds where etcd is installed.
 concerto_test(conformance_store conformance/store concerto_comm_embedded concerto_comm_etcd concerto_comm)
 target_sources(conformance_store_test PRIVATE support/etcd_process.cpp support/inproc_network.cpp)
-target_include_directories(conformance_store_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm/etcd)
 # The channels' and meshes' suite: over memory, TLS and plain TCP.
 concerto_test(conformance_channel conformance/channel concerto_comm_tls concerto_comm OpenSSL::SSL)
 target_sources(conformance_channel_test PRIVATE support/inproc_network.cpp)
-target_compile_options(conformance_channel_test PRIVATE $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>)
-target_include_directories(conformance_channel_test PRIVATE ${PROJECT_SOURCE_DIR}/src/comm)
 # The relay of src/sweep as a program, for tests of slow networks.
 add_executable(relay support/relay/main.cpp)
 target_link_libraries(relay PRIVATE concerto_flags concerto_relay concerto_base fmt::fmt Threads::Threads)
 concerto_test(relay unit/sweep/relay concerto_relay)
-foreach(target relay relay_test)
-  target_compile_options(${target} PRIVATE -Wno-conversion $<$<CXX_COMPILER_ID:GNU>:-Wno-tsan>)
-  target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src)
-endforeach()
+target_compile_options(relay PRIVATE -Wno-conversion)
 # With a sanitizer kernels take ten times as long: there, each operation once, on its small problems.
 if(CMAKE_BUILD_TYPE STREQUAL "Debug")
   set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more APPEND PROPERTY ENVIRONMENT
@@ -212,18 +203,17 @@ if(CMAKE_CXX_FLAGS_DEBUG MATCHES "fsanitize=thread")
   target_sources(concerto PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/support/thread_sanitizer_settings.cpp)
 endif()
 foreach(program comm_nccl_test conformance_communicator_test)
-  target_include_directories(${program} PRIVATE ${PROJECT_SOURCE_DIR}/src/comm ${PROJECT_SOURCE_DIR}/src/comm/nccl)
   target_compile_definitions(${program} PRIVATE CONCERTO_FAKE_NCCL="$<TARGET_FILE:fake_nccl>")
   add_dependencies(${program} fake_nccl)
 endforeach()
 
-file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/lint/*_test.py ${CMAKE_CURRENT_SOURCE_DIR}/e2e/*_test.py
+file(GLOB_RECURSE scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/lint/*_test.py ${CMAKE_CURRENT_SOURCE_DIR}/e2e/*_test.py
   ${CMAKE_CURRENT_SOURCE_DIR}/compatibility/*_test.py)
 foreach(script ${scripts})
   get_filename_component(name ${script} NAME_WE)
   add_test(NAME ${name} COMMAND Python3::Interpreter ${script})
   set_tests_properties(${name} PROPERTIES TIMEOUT 900 ENVIRONMENT
-    "CONCERTO=$<TARGET_FILE:concerto>;CONCERTO_LAUNCH=$<TARGET_FILE:concerto-launch>;CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;CONCERTO_FAKE_NCCL=$<TARGET_FILE:fake_nccl>;CONCERTO_FAKE_CUDART=$<TARGET_FILE:fake_cudart>;${sanitizer_settings}")
+    "PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/e2e:${CMAKE_CURRENT_SOURCE_DIR}/e2e/commands;CONCERTO=$<TARGET_FILE:concerto>;CONCERTO_LAUNCH=$<TARGET_FILE:concerto-launch>;CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;CONCERTO_FAKE_NCCL=$<TARGET_FILE:fake_nccl>;CONCERTO_FAKE_CUDART=$<TARGET_FILE:fake_cudart>;${sanitizer_settings}")
 endforeach()
 
 # Kernels against their budgets of registers: a script that reads what the device compiler said of every object. Where
@@ -245,7 +235,7 @@ set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kern
 set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda PROPERTIES COST 1000)
 set_tests_properties(cluster_test configs_test conformance_communicator conformance_store container_test
   outages_test stress_test PROPERTIES COST 500)
-set_tests_properties(comm_tls conformance_channel runtime bench_sweep_test gpu_check_test interrupt_test levels_test
+set_tests_properties(comm_tls conformance_channel bench_sweep_test gpu_check_test interrupt_test levels_test
   namespaces_test PROPERTIES RUN_SERIAL ON)
 # These look for a free port and give it to a server.
 set_tests_properties(access_test conformance_store cluster_test etcd_test job_test lost_launchers_test serve_job_test

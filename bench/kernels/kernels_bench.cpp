@@ -12,7 +12,7 @@
 #include "concerto/compute/backends.hpp"
 
 #include "ceilings.hpp"
-#include "row_system.hpp"
+#include "core/row_system.hpp"
 #include "vector_kernels.hpp"
 
 namespace concerto::bench {

@@ -6,10 +6,10 @@
 #include <hwy/foreach_target.h>
 #include <hwy/highway.h>
 
-#include "batched_cholesky-inl.h"
-#include "cholesky-inl.h"
-#include "entry_pass-inl.h"
-#include "row_system.hpp"
+#include "als/batched_cholesky-inl.h"
+#include "als/cholesky-inl.h"
+#include "als/entry_pass-inl.h"
+#include "core/row_system.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {

@@ -11,7 +11,7 @@
 #include <hwy/foreach_target.h>
 #include <hwy/highway.h>
 
-#include "dense-inl.h"
+#include "core/dense-inl.h"
 #include "gram_tile.hpp"
 
 HWY_BEFORE_NAMESPACE();
@@ -68,7 +68,7 @@ HWY_AFTER_NAMESPACE();
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "cpu_backend.hpp"
+#include "core/cpu_backend.hpp"
 
 namespace concerto::cpu {
 namespace {

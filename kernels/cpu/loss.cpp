@@ -6,9 +6,9 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "cpu_backend.hpp"
-#include "row_kernel.hpp"
-#include "sgd_grid.hpp"
+#include "core/cpu_backend.hpp"
+#include "core/row_kernel.hpp"
+#include "sgd/sgd_grid.hpp"
 
 namespace concerto::cpu {
 namespace {

@@ -5,13 +5,13 @@
 #include "concerto/compute/backends.hpp"
 #include "concerto/compute/sgd_order.hpp"
 
-#include "als_cg.hpp"
-#include "als_exact.hpp"
-#include "cpu_backend.hpp"
+#include "als/als_cg.hpp"
+#include "als/als_exact.hpp"
+#include "als/subspace_scratch.hpp"
+#include "core/cpu_backend.hpp"
+#include "core/row_system.hpp"
 #include "gram_tile.hpp"
-#include "row_system.hpp"
-#include "sgd_kernel.hpp"
-#include "subspace_scratch.hpp"
+#include "sgd/sgd_kernel.hpp"
 
 namespace concerto {
 namespace {

@@ -8,7 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
 
-#include "cpu_backend.hpp"
+#include "core/cpu_backend.hpp"
 
 namespace concerto {
 namespace {

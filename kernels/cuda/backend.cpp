@@ -3,7 +3,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "cuda_backend.hpp"
+#include "core/cuda_backend.hpp"
 
 namespace concerto {
 

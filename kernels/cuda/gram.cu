@@ -13,10 +13,10 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "cuda_backend.hpp"
+#include "core/cuda_backend.hpp"
+#include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "gram.hpp"
-#include "shadow.hpp"
 
 namespace concerto::cuda {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "dense.hpp"
+#include "runtime/dense.hpp"
 
 namespace concerto::cuda {
 

@@ -10,12 +10,12 @@
 #include "concerto/base/tree_sum.hpp"
 
 #include "chunk_sums.hpp"
-#include "cuda_backend.hpp"
+#include "core/cuda_backend.hpp"
+#include "core/row_terms.hpp"
+#include "core/shadow.hpp"
 #include "device/launch.cuh"
-#include "row_terms.hpp"
 #include "score_row.cuh"
-#include "sgd_buffer.cuh"
-#include "shadow.hpp"
+#include "sgd/sgd_buffer.cuh"
 
 namespace concerto::cuda {
 namespace {

@@ -8,17 +8,17 @@
 
 #include "concerto/data/partition.hpp"
 
-#include "als_large.hpp"
+#include "als/large/als_large.hpp"
+#include "als/large/large_plan.hpp"
+#include "als/large/large_rows.hpp"
+#include "als/rows/row_solver.hpp"
+#include "als/subspace_batch.hpp"
+#include "als/systems.hpp"
 #include "chunk_sums.hpp"
-#include "cuda_backend.hpp"
+#include "core/cuda_backend.hpp"
 #include "gram.hpp"
-#include "large_plan.hpp"
-#include "large_rows.hpp"
-#include "row_solver.hpp"
-#include "sgd_grid.hpp"
-#include "subspace_batch.hpp"
-#include "systems.hpp"
-#include "top_k.hpp"
+#include "sgd/sgd_grid.hpp"
+#include "top_k/top_k.hpp"
 
 namespace concerto::cuda {
 namespace {

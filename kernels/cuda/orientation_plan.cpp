@@ -7,7 +7,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "sort.hpp"
+#include "runtime/sort.hpp"
 
 namespace concerto::cuda {
 namespace {

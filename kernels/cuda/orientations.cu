@@ -6,10 +6,10 @@
 #include <algorithm>
 #include <bit>
 
+#include "core/shadow.hpp"
 #include "device/launch.cuh"
 #include "orientations.hpp"
-#include "shadow.hpp"
-#include "sort.hpp"
+#include "runtime/sort.hpp"
 
 namespace concerto::cuda {
 namespace {

@@ -7,7 +7,7 @@
 #include <memory>
 #include <span>
 
-#include "cuda_backend.hpp"
+#include "core/cuda_backend.hpp"
 #include "orientation_plan.hpp"
 
 namespace concerto::cuda {

@@ -1,10 +1,10 @@
 // Storage: tables with their bf16 shadow, and orientations of the ratings.
 #include <algorithm>
 
-#include "bf16.cuh"
-#include "cuda_backend.hpp"
+#include "core/bf16.cuh"
+#include "core/cuda_backend.hpp"
+#include "core/shadow.hpp"
 #include "device/launch.cuh"
-#include "shadow.hpp"
 
 namespace concerto::cuda {
 namespace {

@@ -22,9 +22,9 @@
 
 #include "app/cli_options.hpp"
 #include "app/commands/commands.hpp"
-#include "app/commands/job.hpp"
+#include "app/commands/job/job.hpp"
 #include "app/commands/snapshot.hpp"
-#include "app/log.hpp"
+#include "app/process/log.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Parses port ranges and store addresses (see addresses.hpp).
-#include "addresses.hpp"
+#include "base/addresses.hpp"
 
 #include <charconv>
 #include <system_error>

@@ -23,7 +23,7 @@
 #include "concerto/base/little_endian.hpp"
 #include "concerto/base/secret_file.hpp"
 
-#include "crypto_library.hpp"
+#include "base/crypto_library.hpp"
 
 namespace concerto {
 namespace {

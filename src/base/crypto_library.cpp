@@ -1,5 +1,5 @@
 // The few functions are declared here as OpenSSL 3 has them, whose ABI is fixed.
-#include "crypto_library.hpp"
+#include "base/crypto_library.hpp"
 
 #include <algorithm>
 #include <memory>

@@ -1,5 +1,5 @@
 // See file_cipher.hpp.
-#include "file_cipher.hpp"
+#include "base/file_cipher.hpp"
 
 #include <algorithm>
 #include <cstring>

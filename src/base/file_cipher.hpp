@@ -23,7 +23,7 @@
 #include "concerto/base/at_rest_key.hpp"
 #include "concerto/base/file.hpp"
 
-#include "crypto_library.hpp"
+#include "base/crypto_library.hpp"
 
 namespace concerto {
 

@@ -11,7 +11,7 @@
 
 #include "concerto/base/rng.hpp"
 
-#include "philox.hpp"
+#include "base/philox.hpp"
 
 namespace concerto {
 namespace {

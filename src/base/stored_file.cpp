@@ -12,7 +12,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
 
-#include "file_cipher.hpp"
+#include "base/file_cipher.hpp"
 
 namespace concerto {
 namespace {

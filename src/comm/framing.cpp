@@ -1,5 +1,5 @@
 // Frames (see framing.hpp).
-#include "framing.hpp"
+#include "comm/framing.hpp"
 
 #include <algorithm>
 

@@ -3,7 +3,7 @@
 
 #include <algorithm>
 
-#include "rendezvous.hpp"
+#include "comm/rendezvous.hpp"
 
 namespace concerto {
 

@@ -12,7 +12,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/addresses.hpp"
-#include "socket.hpp"
+#include "comm/socket.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Announcements in the store, and waiting for them by a watch from the revision at which they were not there.
-#include "rendezvous.hpp"
+#include "comm/rendezvous.hpp"
 
 #include <algorithm>
 #include <map>

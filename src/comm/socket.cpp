@@ -1,5 +1,5 @@
 // Sockets that never block, and poll.
-#include "socket.hpp"
+#include "comm/socket.hpp"
 
 #include <algorithm>
 #include <array>

@@ -13,7 +13,7 @@
 
 #include "concerto/base/result.hpp"
 
-#include "rendezvous.hpp"
+#include "comm/rendezvous.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Signal masks of threads.
-#include "threads.hpp"
+#include "comm/threads.hpp"
 
 #include <ctime>
 #include <utility>

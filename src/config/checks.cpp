@@ -1,5 +1,5 @@
 // Contradictions between keys, each as one sentence that says what to change.
-#include "checks.hpp"
+#include "config/checks.hpp"
 
 #include <filesystem>
 

@@ -7,10 +7,10 @@
 #include <utility>
 #include <variant>
 
-#include "given.hpp"
-#include "keys.hpp"
-#include "unnamed.hpp"
-#include "values.hpp"
+#include "config/given.hpp"
+#include "config/keys.hpp"
+#include "config/unnamed.hpp"
+#include "config/values.hpp"
 
 namespace concerto {
 namespace {

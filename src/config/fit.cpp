@@ -8,8 +8,8 @@
 
 #include <fmt/format.h>
 
-#include "unnamed.hpp"
-#include "values.hpp"
+#include "config/unnamed.hpp"
+#include "config/values.hpp"
 
 namespace concerto {
 namespace config {

@@ -1,5 +1,5 @@
 // Names are looked up as they come, values when all are there.
-#include "given.hpp"
+#include "config/given.hpp"
 
 #include <algorithm>
 
@@ -8,9 +8,9 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/nearest.hpp"
 
-#include "keys.hpp"
-#include "unnamed.hpp"
-#include "values.hpp"
+#include "config/keys.hpp"
+#include "config/unnamed.hpp"
+#include "config/values.hpp"
 
 namespace concerto::config {
 namespace {

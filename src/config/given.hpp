@@ -7,8 +7,8 @@
 
 #include "concerto/config/config.hpp"
 
-#include "checks.hpp"
-#include "value.hpp"
+#include "config/checks.hpp"
+#include "config/value.hpp"
 
 namespace concerto::config {
 

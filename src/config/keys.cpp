@@ -1,5 +1,5 @@
 // The keys themselves. To add one: a member in config.hpp and a row here.
-#include "keys.hpp"
+#include "config/keys.hpp"
 
 #include <algorithm>
 #include <array>

@@ -1,5 +1,5 @@
 // Escapes, which JSON and TOML share.
-#include "text.hpp"
+#include "config/text.hpp"
 
 #include <algorithm>
 

@@ -3,9 +3,9 @@
 
 #include "concerto/config/config.hpp"
 
-#include "keys.hpp"
-#include "text.hpp"
-#include "values.hpp"
+#include "config/keys.hpp"
+#include "config/text.hpp"
+#include "config/values.hpp"
 
 namespace concerto {
 namespace {

@@ -3,8 +3,8 @@
 
 #include "concerto/config/config.hpp"
 
-#include "keys.hpp"
-#include "values.hpp"
+#include "config/keys.hpp"
+#include "config/values.hpp"
 
 namespace concerto {
 

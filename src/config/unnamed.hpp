@@ -4,7 +4,7 @@
 #include <span>
 #include <string_view>
 
-#include "checks.hpp"
+#include "config/checks.hpp"
 
 namespace concerto::config {
 

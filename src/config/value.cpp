@@ -1,9 +1,9 @@
 // Values in messages.
-#include "value.hpp"
+#include "config/value.hpp"
 
 #include <fmt/format.h>
 
-#include "text.hpp"
+#include "config/text.hpp"
 
 namespace concerto::config {
 namespace {

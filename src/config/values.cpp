@@ -1,5 +1,5 @@
 // One overload a kind of key, for reading and for printing.
-#include "values.hpp"
+#include "config/values.hpp"
 
 #include <algorithm>
 #include <charconv>
@@ -13,7 +13,7 @@
 #include "concerto/config/snapshot_interval.hpp"
 #include "concerto/train/metrics.hpp"
 
-#include "text.hpp"
+#include "config/text.hpp"
 
 namespace concerto::config {
 namespace {

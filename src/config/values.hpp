@@ -4,8 +4,8 @@
 #include <optional>
 #include <string>
 
-#include "keys.hpp"
-#include "value.hpp"
+#include "config/keys.hpp"
+#include "config/value.hpp"
 
 namespace concerto::config {
 

@@ -11,12 +11,12 @@
 
 #include "concerto/base/error.hpp"
 
-#include "bytes/encoding.hpp"
-#include "bytes/text_input.hpp"
-#include "text/dialect.hpp"
-#include "text/header.hpp"
-#include "text/ids.hpp"
-#include "text_fields.hpp"
+#include "data/bytes/encoding.hpp"
+#include "data/bytes/text_input.hpp"
+#include "data/text/dialect.hpp"
+#include "data/text/header.hpp"
+#include "data/text/ids.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto {
 namespace {

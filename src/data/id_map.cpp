@@ -13,7 +13,7 @@
 #include "concerto/base/little_endian.hpp"
 #include "concerto/base/rng.hpp"
 
-#include "text/ids.hpp"
+#include "data/text/ids.hpp"
 
 namespace concerto {
 namespace {

@@ -7,12 +7,12 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/spill.hpp"
 
-#include "array_sink.hpp"
-#include "input_file.hpp"
-#include "npz_reader.hpp"
-#include "text/foreign.hpp"
-#include "text/times.hpp"
-#include "text_reader.hpp"
+#include "data/bytes/input_file.hpp"
+#include "data/npz/npz_reader.hpp"
+#include "data/parser/array_sink.hpp"
+#include "data/parser/text_reader.hpp"
+#include "data/text/foreign.hpp"
+#include "data/text/times.hpp"
 
 namespace concerto {
 namespace {

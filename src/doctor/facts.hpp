@@ -7,9 +7,9 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "runtime/cluster/fabric.hpp"
+#include "cluster/rendezvous/fabric.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/disk_space.hpp"
-#include "setup/training_data.hpp"
 
 namespace concerto::doctor {
 

@@ -24,16 +24,16 @@
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"
 
-#include "runtime/cluster/connections.hpp"
-#include "runtime/rank_memory.hpp"
+#include "cluster/membership/connections.hpp"
+#include "cluster/run/rank_memory.hpp"
+#include "setup/data/reading_rules.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/disk_space.hpp"
-#include "setup/fitted_settings.hpp"
 #include "setup/machine.hpp"
 #include "setup/memory.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/paths.hpp"
-#include "setup/reading_rules.hpp"
 #include "setup/train_options.hpp"
-#include "setup/training_data.hpp"
 #include "setup/training_memory.hpp"
 
 namespace concerto::doctor {

@@ -12,7 +12,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/processors.hpp"
 
-#include "runtime/cluster/connections.hpp"
+#include "cluster/membership/connections.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/memory.hpp"
 

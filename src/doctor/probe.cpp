@@ -14,9 +14,9 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/communicators.hpp"
 
-#include "runtime/cluster/connections.hpp"
-#include "runtime/cluster/rendezvous.hpp"
-#include "runtime/rank_steps.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+#include "cluster/membership/connections.hpp"
+#include "cluster/rendezvous/rendezvous.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto::doctor {

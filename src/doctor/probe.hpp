@@ -10,8 +10,8 @@
 #include "concerto/comm/store.hpp"
 #include "concerto/config/config.hpp"
 
+#include "cluster/rendezvous/job_store.hpp"
 #include "doctor/facts.hpp"
-#include "runtime/cluster/job_store.hpp"
 
 namespace concerto::doctor {
 

@@ -11,8 +11,8 @@
 #include "concerto/base/thread_pool.hpp"
 
 #include "library/entries.hpp"
+#include "setup/data/reading_rules.hpp"
 #include "setup/paths.hpp"
-#include "setup/reading_rules.hpp"
 
 namespace concerto {
 namespace {

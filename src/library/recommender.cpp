@@ -10,11 +10,11 @@
 
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
-#include "results/explained_score.hpp"
-#include "results/histories.hpp"
-#include "results/measuring.hpp"
+#include "pipeline/measuring.hpp"
+#include "recommend/explained_score.hpp"
+#include "recommend/histories.hpp"
 #include "setup/json_text.hpp"
-#include "setup/model_files.hpp"
+#include "setup/model/model_files.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {

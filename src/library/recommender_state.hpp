@@ -10,7 +10,7 @@
 #include "concerto/library/recommender.hpp"
 #include "concerto/model/model.hpp"
 
-#include "results/item_ranking.hpp"
+#include "recommend/item_ranking.hpp"
 #include "setup/engine.hpp"
 
 namespace concerto {

@@ -10,8 +10,8 @@
 #include "concerto/data/partition.hpp"
 #include "concerto/train/trainer.hpp"
 
-#include "setup/fitted_settings.hpp"
 #include "setup/machine.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
 

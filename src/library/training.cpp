@@ -11,12 +11,12 @@
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
 #include "library/setting_search.hpp"
-#include "results/local_training.hpp"
-#include "setup/fitted_settings.hpp"
+#include "pipeline/local_training.hpp"
+#include "setup/data/reading_rules.hpp"
+#include "setup/data/training_data.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/provenance.hpp"
-#include "setup/reading_rules.hpp"
 #include "setup/train_options.hpp"
-#include "setup/training_data.hpp"
 
 namespace concerto {
 

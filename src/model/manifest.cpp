@@ -1,6 +1,6 @@
 // The manifest as JSON. The last member is a checksum of all text before it, so that damage to the manifest itself is
 // found; it is checked on the text, before any value is believed.
-#include "manifest.hpp"
+#include "model/manifest.hpp"
 
 #include <array>
 #include <charconv>

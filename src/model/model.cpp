@@ -12,8 +12,8 @@
 #include "concerto/model/model_reader.hpp"
 #include "concerto/model/versions.hpp"
 
-#include "manifest.hpp"
-#include "model_files.hpp"
+#include "model/manifest.hpp"
+#include "model/model_files.hpp"
 
 namespace concerto {
 namespace {

@@ -9,7 +9,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/base/stored_file.hpp"
 
-#include "manifest.hpp"
+#include "model/manifest.hpp"
 
 namespace concerto::model {
 

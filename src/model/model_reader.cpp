@@ -14,8 +14,8 @@
 #include "concerto/base/stored_file.hpp"
 #include "concerto/base/thread_pool.hpp"
 
-#include "manifest.hpp"
-#include "model_files.hpp"
+#include "model/manifest.hpp"
+#include "model/model_files.hpp"
 
 namespace concerto {
 

@@ -11,9 +11,9 @@
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "manifest.hpp"
-#include "model_files.hpp"
-#include "version_files.hpp"
+#include "model/manifest.hpp"
+#include "model/model_files.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 namespace {

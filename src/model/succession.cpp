@@ -12,7 +12,7 @@
 #include "concerto/base/lock_file.hpp"
 #include "concerto/base/lock_probe.hpp"
 
-#include "version_files.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 namespace {

@@ -16,8 +16,8 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
-#include "model_files.hpp"
-#include "version_files.hpp"
+#include "model/model_files.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 namespace {

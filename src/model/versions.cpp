@@ -12,8 +12,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "manifest.hpp"
-#include "version_files.hpp"
+#include "model/manifest.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 namespace {

@@ -10,7 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/train/fold_in.hpp"
 
-#include "setup/value_checks.hpp"
+#include "setup/data/value_checks.hpp"
 
 namespace concerto::serve {
 namespace {

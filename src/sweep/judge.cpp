@@ -9,9 +9,9 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/version_log.hpp"
 
+#include "setup/data/reading_rules.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
-#include "setup/reading_rules.hpp"
-#include "setup/training_data.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -7,8 +7,8 @@
 
 #include "concerto/base/check.hpp"
 
-#include "lone_users.hpp"
-#include "training.hpp"
+#include "train/lone_users.hpp"
+#include "train/training.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Measuring by shares (see epoch_measures.hpp).
-#include "epoch_measures.hpp"
+#include "train/epoch_measures.hpp"
 
 #include <algorithm>
 #include <cstring>
@@ -10,7 +10,7 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/train/salvage.hpp"
 
-#include "stopwatch.hpp"
+#include "train/stopwatch.hpp"
 
 namespace concerto {
 namespace {

@@ -11,8 +11,8 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/state.hpp"
 
-#include "epoch_sums.hpp"
-#include "training_run.hpp"
+#include "train/epoch_sums.hpp"
+#include "train/training_run.hpp"
 
 namespace concerto {
 

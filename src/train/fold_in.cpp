@@ -6,7 +6,7 @@
 
 #include "concerto/base/check.hpp"
 
-#include "packed_gram.hpp"
+#include "train/packed_gram.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Steps over all rows in one process (see local_way.hpp).
-#include "local_way.hpp"
+#include "train/local_way.hpp"
 
 #include <algorithm>
 #include <array>

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "training_way.hpp"
+#include "train/training_way.hpp"
 
 namespace concerto {
 

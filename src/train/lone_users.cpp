@@ -1,5 +1,5 @@
 // Other ranks' users (see lone_users.hpp).
-#include "lone_users.hpp"
+#include "train/lone_users.hpp"
 
 #include <algorithm>
 #include <cstddef>
@@ -11,7 +11,7 @@
 #include "concerto/base/processors.hpp"
 #include "concerto/base/thread_pool.hpp"
 
-#include "solver_steps.hpp"
+#include "train/solver_steps.hpp"
 
 namespace concerto {
 namespace {

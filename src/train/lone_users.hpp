@@ -8,7 +8,7 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "training_run.hpp"
+#include "train/training_run.hpp"
 
 namespace concerto {
 

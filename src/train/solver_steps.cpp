@@ -1,5 +1,5 @@
 // Steps of the solvers (see solver_steps.hpp).
-#include "solver_steps.hpp"
+#include "train/solver_steps.hpp"
 
 #include <algorithm>
 

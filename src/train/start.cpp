@@ -1,5 +1,5 @@
 // What training begins with, whoever runs the epochs.
-#include "start.hpp"
+#include "train/start.hpp"
 
 #include <algorithm>
 #include <bit>

@@ -6,9 +6,9 @@
 
 #include "concerto/train/state.hpp"
 
-#include "local_way.hpp"
-#include "table_cut.hpp"
-#include "training.hpp"
+#include "train/local_way.hpp"
+#include "train/table_cut.hpp"
+#include "train/training.hpp"
 
 namespace concerto {
 namespace {

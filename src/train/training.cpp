@@ -1,5 +1,5 @@
 // Measuring, deciding and keeping (see training.hpp).
-#include "training.hpp"
+#include "train/training.hpp"
 
 #include <algorithm>
 #include <cmath>

@@ -21,10 +21,10 @@
 #include "concerto/train/salvage.hpp"
 #include "concerto/train/state.hpp"
 
-#include "epoch_measures.hpp"
-#include "start.hpp"
-#include "training_run.hpp"
-#include "training_way.hpp"
+#include "train/epoch_measures.hpp"
+#include "train/start.hpp"
+#include "train/training_run.hpp"
+#include "train/training_way.hpp"
 
 namespace concerto {
 

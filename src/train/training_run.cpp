@@ -1,5 +1,5 @@
 // The beginning of a run (see training_run.hpp).
-#include "training_run.hpp"
+#include "train/training_run.hpp"
 
 #include <algorithm>
 #include <future>

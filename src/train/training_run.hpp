@@ -15,9 +15,9 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/shards.hpp"
 
-#include "packed_gram.hpp"
-#include "packed_rows.hpp"
-#include "start.hpp"
+#include "train/packed_gram.hpp"
+#include "train/packed_rows.hpp"
+#include "train/start.hpp"
 
 namespace concerto {
 

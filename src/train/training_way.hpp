@@ -3,8 +3,8 @@
 
 #include "concerto/base/ids.hpp"
 
-#include "solver_steps.hpp"
-#include "training_run.hpp"
+#include "train/solver_steps.hpp"
+#include "train/training_run.hpp"
 
 namespace concerto {
 

@@ -10,7 +10,7 @@
 #include "concerto/comm/audit_log.hpp"
 #include "concerto/comm/roles.hpp"
 
-#include "runtime/reading/read_messages.hpp"
+#include "cluster/reads/read_messages.hpp"
 #include "serve/tokens.hpp"
 
 namespace {

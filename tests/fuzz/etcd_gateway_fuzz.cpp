@@ -3,7 +3,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "gateway.hpp"
+#include "comm/etcd/gateway.hpp"
 
 extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size) {
   using namespace concerto::etcd;  // NOLINT

@@ -7,7 +7,7 @@
 #include <string>
 #include <vector>
 
-#include "framing.hpp"
+#include "comm/framing.hpp"
 
 namespace {
 

@@ -8,7 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/join.hpp"
 
-#include "join_messages.hpp"
+#include "comm/tls/join_messages.hpp"
 
 namespace {
 

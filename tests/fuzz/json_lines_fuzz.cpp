@@ -12,7 +12,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
-#include "bytes/json_lines.hpp"
+#include "data/bytes/json_lines.hpp"
 
 namespace {
 

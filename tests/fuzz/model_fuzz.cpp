@@ -16,7 +16,7 @@
 #include "concerto/base/little_endian.hpp"
 #include "concerto/model/model.hpp"
 
-#include "snapshot_format.hpp"
+#include "model/snapshot/snapshot_format.hpp"
 
 namespace {
 

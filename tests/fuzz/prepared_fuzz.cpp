@@ -20,7 +20,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "prepared_header.hpp"
+#include "data/prepared/prepared_header.hpp"
 
 namespace {
 

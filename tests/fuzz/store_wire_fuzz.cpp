@@ -4,9 +4,9 @@
 #include <cstdint>
 #include <cstdlib>
 
-#include "paged_listing.hpp"
-#include "store_service.hpp"
-#include "wire.hpp"
+#include "comm/embedded/paged_listing.hpp"
+#include "comm/embedded/store_service.hpp"
+#include "comm/embedded/wire.hpp"
 
 namespace {
 

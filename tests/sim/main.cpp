@@ -16,12 +16,12 @@
 
 #include "concerto/base/error.hpp"
 
-#include "group_run.hpp"
-#include "planted_names.hpp"
-#include "protocol_trial.hpp"
-#include "recovery_run.hpp"
-#include "simulator.hpp"
-#include "whole_run.hpp"
+#include "sim/control/protocol_trial.hpp"
+#include "sim/membership/group_run.hpp"
+#include "sim/membership/recovery_run.hpp"
+#include "sim/membership/whole_run.hpp"
+#include "sim/planted_names.hpp"
+#include "sim/replication/simulator.hpp"
 
 namespace concerto::sim {
 namespace {

@@ -1,5 +1,5 @@
 // What the planted bugs are called.
-#include "planted_names.hpp"
+#include "sim/planted_names.hpp"
 
 namespace concerto::sim {
 

@@ -22,7 +22,7 @@
 
 #include "concerto/base/file.hpp"
 
-#include "gateway.hpp"
+#include "comm/etcd/gateway.hpp"
 
 namespace concerto::test {
 namespace {

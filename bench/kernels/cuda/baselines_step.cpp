@@ -9,7 +9,7 @@
 
 #include "baselines.hpp"
 #include "bench.hpp"
-#include "shadow.hpp"
+#include "core/shadow.hpp"
 
 namespace concerto::bench {
 namespace {

@@ -6,8 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "core/shadow.hpp"
 #include "probes.hpp"
-#include "shadow.hpp"
 
 namespace concerto::bench {
 namespace {

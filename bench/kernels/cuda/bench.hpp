@@ -13,8 +13,8 @@
 
 #include "concerto/base/thread_pool.hpp"
 
+#include "core/cuda_backend.hpp"
 #include "costs.hpp"
-#include "cuda_backend.hpp"
 #include "device_ratings.hpp"
 #include "timing.hpp"
 

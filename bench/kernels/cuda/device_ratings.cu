@@ -6,7 +6,7 @@
 #include "device/launch.cuh"
 #include "device_ratings.hpp"
 #include "random.cuh"
-#include "sort.hpp"
+#include "runtime/sort.hpp"
 
 namespace concerto::bench {
 namespace {

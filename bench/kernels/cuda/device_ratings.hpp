@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <memory>
 
-#include "cuda_backend.hpp"
+#include "core/cuda_backend.hpp"
 
 namespace concerto::bench {
 

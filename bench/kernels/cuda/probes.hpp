@@ -3,7 +3,7 @@
 
 #include <cstdint>
 
-#include "runtime.hpp"
+#include "runtime/runtime.hpp"
 
 namespace concerto::bench {
 

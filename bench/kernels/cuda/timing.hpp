@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "runtime.hpp"
+#include "runtime/runtime.hpp"
 
 namespace concerto::bench {
 

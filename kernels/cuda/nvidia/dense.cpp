@@ -1,6 +1,6 @@
 // Dense products through cuBLAS, which is loaded when the first of them is made. cuBLAS is column-major: a row-major
 // matrix is its transpose there, so that c = a b^T is asked for as c^T = b a^T.
-#include "dense.hpp"
+#include "runtime/dense.hpp"
 
 #include <fmt/format.h>
 

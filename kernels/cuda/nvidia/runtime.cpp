@@ -1,5 +1,5 @@
 // The device through the CUDA runtime: stream, events, memory, copies, and whether there is one at all, with cuBLAS.
-#include "runtime.hpp"
+#include "runtime/runtime.hpp"
 
 #include <cuda_runtime.h>
 #include <fmt/format.h>

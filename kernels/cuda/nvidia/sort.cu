@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "nvidia/checked.hpp"
-#include "sort.hpp"
+#include "runtime/sort.hpp"
 
 namespace concerto::cuda {
 namespace {

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "app/commands/commands.hpp"
-#include "app/commands/job.hpp"
-#include "app/log.hpp"
+#include "app/commands/job/job.hpp"
+#include "app/process/log.hpp"
 
 namespace concerto {
 

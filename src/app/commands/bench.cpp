@@ -11,8 +11,8 @@
 #include "concerto/config/sweep.hpp"
 
 #include "app/commands/commands.hpp"
-#include "app/signals.hpp"
-#include "runtime/cluster/job_store.hpp"
+#include "app/process/signals.hpp"
+#include "cluster/rendezvous/job_store.hpp"
 #include "sweep/runner.hpp"
 
 namespace concerto {

@@ -10,7 +10,7 @@
 #include "concerto/config/config.hpp"
 #include "concerto/data/synth.hpp"
 
-#include "app/log.hpp"
+#include "app/process/log.hpp"
 
 namespace concerto {
 

@@ -9,11 +9,11 @@
 #include "concerto/comm/stores.hpp"
 
 #include "app/commands/commands.hpp"
+#include "cluster/rendezvous/job_store.hpp"
 #include "doctor/gather.hpp"
 #include "doctor/judge.hpp"
 #include "doctor/page.hpp"
 #include "doctor/probe.hpp"
-#include "runtime/cluster/job_store.hpp"
 
 namespace concerto {
 namespace {

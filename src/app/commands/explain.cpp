@@ -13,13 +13,13 @@
 
 #include "app/commands/commands.hpp"
 #include "app/output/lists.hpp"
-#include "results/explained_score.hpp"
-#include "results/histories.hpp"
+#include "recommend/explained_score.hpp"
+#include "recommend/histories.hpp"
+#include "setup/data/entry_files.hpp"
 #include "setup/engine.hpp"
-#include "setup/entry_files.hpp"
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"
-#include "setup/model_files.hpp"
+#include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

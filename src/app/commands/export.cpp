@@ -3,7 +3,7 @@
 #include "concerto/model/model.hpp"
 
 #include "app/commands/commands.hpp"
-#include "setup/model_files.hpp"
+#include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

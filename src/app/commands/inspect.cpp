@@ -13,14 +13,14 @@
 #include "app/output/data_json.hpp"
 #include "app/output/model_json.hpp"
 #include "app/output/summary.hpp"
-#include "setup/built_file.hpp"
+#include "setup/data/built_file.hpp"
+#include "setup/data/reading_rules.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"
-#include "setup/model_files.hpp"
+#include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
-#include "setup/reading_rules.hpp"
-#include "setup/training_data.hpp"
 
 namespace concerto {
 namespace {

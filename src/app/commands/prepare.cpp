@@ -4,10 +4,10 @@
 #include "concerto/base/error.hpp"
 
 #include "app/commands/commands.hpp"
-#include "app/signals.hpp"
+#include "app/process/signals.hpp"
+#include "setup/data/preparing.hpp"
+#include "setup/data/reading_rules.hpp"
 #include "setup/paths.hpp"
-#include "setup/preparing.hpp"
-#include "setup/reading_rules.hpp"
 
 namespace concerto {
 

@@ -20,7 +20,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/access.hpp"
-#include "app/signals.hpp"
+#include "app/process/signals.hpp"
 #include "serve/service.hpp"
 #include "serve/sources/job_source.hpp"
 #include "serve/sources/model_source.hpp"

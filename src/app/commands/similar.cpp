@@ -7,10 +7,10 @@
 #include "app/commands/commands.hpp"
 #include "app/output/list_output.hpp"
 #include "app/output/lists.hpp"
-#include "results/item_choice.hpp"
-#include "results/item_ranking.hpp"
+#include "recommend/item_choice.hpp"
+#include "recommend/item_ranking.hpp"
 #include "setup/engine.hpp"
-#include "setup/model_files.hpp"
+#include "setup/model/model_files.hpp"
 
 namespace concerto {
 

@@ -3,7 +3,7 @@
 
 #include <string>
 
-#include "app/log.hpp"
+#include "app/process/log.hpp"
 
 namespace concerto {
 

@@ -8,7 +8,7 @@
 
 #include "app/commands/commands.hpp"
 #include "app/output/summary.hpp"
-#include "app/signals.hpp"
+#include "app/process/signals.hpp"
 #include "setup/memory.hpp"
 #include "setup/paths.hpp"
 

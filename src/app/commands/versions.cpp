@@ -17,7 +17,7 @@
 #include "app/commands/commands.hpp"
 #include "app/output/model_json.hpp"
 #include "app/output/version_tables.hpp"
-#include "setup/version_facts.hpp"
+#include "setup/model/version_facts.hpp"
 
 namespace concerto {
 namespace {

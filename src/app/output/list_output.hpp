@@ -6,7 +6,7 @@
 #include <string>
 #include <vector>
 
-#include "app/log.hpp"
+#include "app/process/log.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

@@ -5,7 +5,7 @@
 
 #include "concerto/model/model.hpp"
 
-#include "setup/version_facts.hpp"
+#include "setup/model/version_facts.hpp"
 
 namespace concerto {
 

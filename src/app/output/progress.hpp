@@ -7,7 +7,7 @@
 
 #include "concerto/train/trainer.hpp"
 
-#include "app/log.hpp"
+#include "app/process/log.hpp"
 
 namespace concerto {
 

@@ -6,8 +6,8 @@
 
 #include <nlohmann/json.hpp>
 
-#include "runtime/metrics/level_words.hpp"
-#include "runtime/metrics/propagation_delay.hpp"
+#include "cluster/metrics/level_words.hpp"
+#include "cluster/metrics/propagation_delay.hpp"
 
 namespace concerto {
 namespace {

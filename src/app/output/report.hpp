@@ -11,10 +11,10 @@
 #include "concerto/comm/audit_log.hpp"
 #include "concerto/train/trainer.hpp"
 
-#include "results/publication.hpp"
-#include "runtime/metrics/membership_facts.hpp"
-#include "runtime/metrics/replication_facts.hpp"
-#include "runtime/metrics/snapshot_facts.hpp"
+#include "cluster/metrics/membership_facts.hpp"
+#include "cluster/metrics/replication_facts.hpp"
+#include "cluster/metrics/snapshot_facts.hpp"
+#include "pipeline/publication.hpp"
 
 namespace concerto {
 

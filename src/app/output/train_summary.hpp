@@ -3,8 +3,8 @@
 
 #include "concerto/config/config.hpp"
 
-#include "app/log.hpp"
 #include "app/output/report.hpp"
+#include "app/process/log.hpp"
 
 namespace concerto {
 

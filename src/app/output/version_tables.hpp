@@ -3,7 +3,7 @@
 
 #include <ostream>
 
-#include "setup/version_facts.hpp"
+#include "setup/model/version_facts.hpp"
 
 namespace concerto {
 

@@ -19,7 +19,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "records.hpp"
+#include "comm/audit/records.hpp"
 
 namespace concerto {
 namespace {

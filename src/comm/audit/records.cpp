@@ -1,5 +1,5 @@
 // JSON by nlohmann, hashes and signatures by OpenSSL.
-#include "records.hpp"
+#include "comm/audit/records.hpp"
 
 #include <array>
 #include <charconv>

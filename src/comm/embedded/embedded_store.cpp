@@ -7,7 +7,7 @@
 #include "concerto/comm/store_keys.hpp"
 #include "concerto/comm/stores.hpp"
 
-#include "store_client.hpp"
+#include "comm/embedded/store_client.hpp"
 
 namespace concerto {
 namespace {

@@ -9,7 +9,7 @@
 
 #include "concerto/comm/store.hpp"
 
-#include "wire.hpp"
+#include "comm/embedded/wire.hpp"
 
 namespace concerto::embedded {
 

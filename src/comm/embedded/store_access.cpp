@@ -1,5 +1,5 @@
 // A request that is not named here does not compile.
-#include "store_access.hpp"
+#include "comm/embedded/store_access.hpp"
 
 #include <variant>
 

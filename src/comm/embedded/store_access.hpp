@@ -7,7 +7,7 @@
 
 #include "concerto/comm/roles.hpp"
 
-#include "wire.hpp"
+#include "comm/embedded/wire.hpp"
 
 namespace concerto::embedded {
 

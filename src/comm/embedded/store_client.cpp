@@ -1,5 +1,5 @@
 // Calls over a connection that may be lost at any time.
-#include "store_client.hpp"
+#include "comm/embedded/store_client.hpp"
 
 #include <algorithm>
 
@@ -7,8 +7,8 @@
 
 #include "concerto/base/check.hpp"
 
-#include "paged_listing.hpp"
-#include "random_token.hpp"
+#include "comm/embedded/paged_listing.hpp"
+#include "comm/embedded/random_token.hpp"
 
 namespace concerto::embedded {
 namespace {

@@ -20,7 +20,7 @@
 #include "concerto/comm/store_deadline.hpp"
 #include "concerto/comm/stores.hpp"
 
-#include "wire.hpp"
+#include "comm/embedded/wire.hpp"
 
 namespace concerto::embedded {
 

@@ -1,5 +1,5 @@
 // Keys, leases, history and locks of the embedded store.
-#include "store_machine.hpp"
+#include "comm/embedded/store_machine.hpp"
 
 #include <algorithm>
 

@@ -11,8 +11,8 @@
 
 #include "concerto/comm/stores.hpp"
 
-#include "random_token.hpp"
-#include "store_service.hpp"
+#include "comm/embedded/random_token.hpp"
+#include "comm/embedded/store_service.hpp"
 
 namespace concerto {
 namespace {

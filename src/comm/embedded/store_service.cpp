@@ -1,5 +1,5 @@
 // Rights, answers and waiting of the embedded store.
-#include "store_service.hpp"
+#include "comm/embedded/store_service.hpp"
 
 #include <algorithm>
 #include <limits>
@@ -9,7 +9,7 @@
 
 #include "concerto/base/check.hpp"
 
-#include "paged_listing.hpp"
+#include "comm/embedded/paged_listing.hpp"
 
 namespace concerto::embedded {
 namespace {

@@ -16,9 +16,9 @@
 #include "concerto/comm/audit_event.hpp"
 #include "concerto/comm/identity.hpp"
 
-#include "store_access.hpp"
-#include "store_machine.hpp"
-#include "wire.hpp"
+#include "comm/embedded/store_access.hpp"
+#include "comm/embedded/store_machine.hpp"
+#include "comm/embedded/wire.hpp"
 
 namespace concerto::embedded {
 

@@ -1,5 +1,5 @@
 // One list of fields for each struct serves writing and reading, so that the two cannot disagree.
-#include "wire.hpp"
+#include "comm/embedded/wire.hpp"
 
 #include <type_traits>
 #include <utility>

@@ -1,5 +1,5 @@
 // One call is a series of attempts within its time limit.
-#include "cluster.hpp"
+#include "comm/etcd/cluster.hpp"
 
 #include <algorithm>
 #include <utility>

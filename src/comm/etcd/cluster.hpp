@@ -14,9 +14,9 @@
 #include "concerto/comm/store_deadline.hpp"
 #include "concerto/comm/stores.hpp"
 
-#include "credentials.hpp"
-#include "gateway.hpp"
-#include "http.hpp"
+#include "comm/etcd/credentials.hpp"
+#include "comm/etcd/gateway.hpp"
+#include "comm/etcd/http.hpp"
 
 namespace concerto::etcd {
 

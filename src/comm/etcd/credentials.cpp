@@ -1,5 +1,5 @@
 // The file's rights are those of the opened file, not of a name that may be another file a moment later.
-#include "credentials.hpp"
+#include "comm/etcd/credentials.hpp"
 
 #include <array>
 

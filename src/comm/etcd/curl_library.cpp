@@ -1,5 +1,5 @@
 // dlopen, and each function by its name.
-#include "curl_library.hpp"
+#include "comm/etcd/curl_library.hpp"
 
 #include <string>
 

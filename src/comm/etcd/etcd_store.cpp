@@ -17,8 +17,8 @@
 #include "concerto/comm/store_keys.hpp"
 #include "concerto/comm/stores.hpp"
 
-#include "cluster.hpp"
-#include "etcd_watch.hpp"
+#include "comm/etcd/cluster.hpp"
+#include "comm/etcd/etcd_watch.hpp"
 
 namespace concerto {
 namespace {

@@ -6,7 +6,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/roles.hpp"
 
-#include "cluster.hpp"
+#include "comm/etcd/cluster.hpp"
 
 namespace concerto {
 

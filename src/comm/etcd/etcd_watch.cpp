@@ -1,5 +1,5 @@
 // Listing and watching a range of keys.
-#include "etcd_watch.hpp"
+#include "comm/etcd/etcd_watch.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -7,7 +7,7 @@
 
 #include "concerto/comm/store.hpp"
 
-#include "cluster.hpp"
+#include "comm/etcd/cluster.hpp"
 
 namespace concerto::etcd {
 

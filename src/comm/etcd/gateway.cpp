@@ -1,5 +1,5 @@
 // Writing and reading the gateway's JSON. A member that is absent has its default, as protocol buffers have it.
-#include "gateway.hpp"
+#include "comm/etcd/gateway.hpp"
 
 #include <algorithm>
 #include <array>

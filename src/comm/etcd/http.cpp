@@ -1,5 +1,5 @@
 // libcurl: a pair of handles for each stream and each call under way; those of calls are kept for their connections.
-#include "http.hpp"
+#include "comm/etcd/http.hpp"
 
 #include <algorithm>
 #include <array>
@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "curl_library.hpp"
+#include "comm/etcd/curl_library.hpp"
 
 namespace concerto::etcd {
 namespace {

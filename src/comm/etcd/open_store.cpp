@@ -8,7 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/stores.hpp"
 
-#include "cluster.hpp"
+#include "comm/etcd/cluster.hpp"
 
 namespace concerto {
 namespace {

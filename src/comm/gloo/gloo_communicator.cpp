@@ -12,11 +12,11 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/comm/communicators.hpp"
 
-#include "gloo_transport.hpp"
-#include "introductions.hpp"
-#include "rendezvous.hpp"
-#include "scheduled_communicator.hpp"
-#include "threads.hpp"
+#include "comm/collectives/scheduled_communicator.hpp"
+#include "comm/gloo/gloo_transport.hpp"
+#include "comm/gloo/introductions.hpp"
+#include "comm/rendezvous.hpp"
+#include "comm/threads.hpp"
 
 namespace concerto {
 namespace {

@@ -16,7 +16,7 @@
 //   therefore has two connections. On one the lower rank's payload goes up, on the other the higher rank's goes down,
 //   and headers and notices go against the payload, where nothing is in their way (over a link of 1 Gbit/s with a queue
 //   of 20 ms: from 64 % of its rate in each direction to what plain sockets reach).
-#include "gloo_transport.hpp"
+#include "comm/gloo/gloo_transport.hpp"
 
 #include <algorithm>
 #include <array>
@@ -44,7 +44,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/ports.hpp"
 
-#include "threads.hpp"
+#include "comm/threads.hpp"
 
 namespace concerto {
 namespace {

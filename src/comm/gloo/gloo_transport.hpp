@@ -11,8 +11,8 @@
 #include "concerto/base/result.hpp"
 #include "concerto/comm/communicators.hpp"
 
-#include "socket.hpp"
-#include "transport.hpp"
+#include "comm/collectives/transport.hpp"
+#include "comm/socket.hpp"
 
 namespace concerto {
 

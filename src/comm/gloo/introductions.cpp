@@ -1,5 +1,5 @@
 // A caller says its group and its rank, in one write.
-#include "introductions.hpp"
+#include "comm/gloo/introductions.hpp"
 
 #include <chrono>
 #include <cstddef>

@@ -12,8 +12,8 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
 
-#include "rendezvous.hpp"
-#include "socket.hpp"
+#include "comm/rendezvous.hpp"
+#include "comm/socket.hpp"
 
 namespace concerto {
 

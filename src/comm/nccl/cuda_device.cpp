@@ -6,8 +6,8 @@
 
 #include "concerto/base/error.hpp"
 
-#include "loaded_library.hpp"
-#include "nccl_device.hpp"
+#include "comm/nccl/loaded_library.hpp"
+#include "comm/nccl/nccl_device.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // The first transfer of each queue, a stage at a time.
-#include "host_transfers.hpp"
+#include "comm/nccl/host_transfers.hpp"
 
 #include <algorithm>
 #include <exception>

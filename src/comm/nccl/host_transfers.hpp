@@ -10,8 +10,8 @@
 
 #include "concerto/comm/communicator.hpp"
 
-#include "nccl_work.hpp"
-#include "staging.hpp"
+#include "comm/nccl/nccl_work.hpp"
+#include "comm/nccl/staging.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // The dynamic loader's functions.
-#include "loaded_library.hpp"
+#include "comm/nccl/loaded_library.hpp"
 
 #include <filesystem>
 #include <system_error>

@@ -1,5 +1,5 @@
 // Operations become turns of NCCL or transfers between hosts; the first failure gives both up.
-#include "nccl_communicator.hpp"
+#include "comm/nccl/nccl_communicator.hpp"
 
 #include <algorithm>
 #include <future>
@@ -13,8 +13,8 @@
 
 #include "concerto/base/check.hpp"
 
-#include "arguments.hpp"
-#include "threads.hpp"
+#include "comm/collectives/arguments.hpp"
+#include "comm/threads.hpp"
 
 namespace concerto {
 namespace {

@@ -13,13 +13,13 @@
 
 #include "concerto/comm/communicators.hpp"
 
-#include "host_transfers.hpp"
-#include "nccl_device.hpp"
-#include "nccl_lane.hpp"
-#include "nccl_library.hpp"
-#include "operation_book.hpp"
-#include "rendezvous.hpp"
-#include "schedule.hpp"
+#include "comm/collectives/operation_book.hpp"
+#include "comm/collectives/schedule.hpp"
+#include "comm/nccl/host_transfers.hpp"
+#include "comm/nccl/nccl_device.hpp"
+#include "comm/nccl/nccl_lane.hpp"
+#include "comm/nccl/nccl_library.hpp"
+#include "comm/rendezvous.hpp"
 
 namespace concerto {
 

@@ -1,6 +1,6 @@
 // Ranks meet in the store, where the first has left the name of their NCCL communicator; then hosts connect, then
 // devices.
-#include "nccl_factory.hpp"
+#include "comm/nccl/nccl_factory.hpp"
 
 #include <algorithm>
 #include <cstring>
@@ -16,9 +16,9 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
-#include "nccl_communicator.hpp"
-#include "rendezvous.hpp"
-#include "staged_communicator.hpp"
+#include "comm/nccl/nccl_communicator.hpp"
+#include "comm/nccl/staged_communicator.hpp"
+#include "comm/rendezvous.hpp"
 
 namespace concerto {
 namespace {

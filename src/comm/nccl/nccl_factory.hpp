@@ -5,8 +5,8 @@
 
 #include "concerto/comm/communicators.hpp"
 
-#include "nccl_device.hpp"
-#include "nccl_library.hpp"
+#include "comm/nccl/nccl_device.hpp"
+#include "comm/nccl/nccl_library.hpp"
 
 namespace concerto {
 

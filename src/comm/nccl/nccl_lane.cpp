@@ -1,5 +1,5 @@
 // Turns over one NCCL communicator, a phase at a time.
-#include "nccl_lane.hpp"
+#include "comm/nccl/nccl_lane.hpp"
 
 #include <algorithm>
 #include <stdexcept>

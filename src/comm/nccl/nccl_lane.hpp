@@ -17,8 +17,8 @@
 
 #include "concerto/comm/communicator.hpp"
 
-#include "nccl_api.hpp"
-#include "nccl_work.hpp"
+#include "comm/nccl/nccl_api.hpp"
+#include "comm/nccl/nccl_work.hpp"
 
 namespace concerto {
 

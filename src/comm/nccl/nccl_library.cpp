@@ -1,5 +1,5 @@
 // Filling the table of NCCL's functions.
-#include "nccl_library.hpp"
+#include "comm/nccl/nccl_library.hpp"
 
 #include <fmt/format.h>
 

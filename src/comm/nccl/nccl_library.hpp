@@ -3,8 +3,8 @@
 
 #include <string>
 
-#include "loaded_library.hpp"
-#include "nccl_api.hpp"
+#include "comm/nccl/loaded_library.hpp"
+#include "comm/nccl/nccl_api.hpp"
 
 namespace concerto {
 

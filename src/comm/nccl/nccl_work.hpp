@@ -6,9 +6,9 @@
 #include <memory>
 #include <vector>
 
-#include "nccl_device.hpp"
-#include "operation_book.hpp"
-#include "operation_header.hpp"
+#include "comm/collectives/operation_book.hpp"
+#include "comm/collectives/operation_header.hpp"
+#include "comm/nccl/nccl_device.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Operations on their way up, below, and down again.
-#include "staged_communicator.hpp"
+#include "comm/nccl/staged_communicator.hpp"
 
 #include <algorithm>
 #include <chrono>
@@ -12,9 +12,9 @@
 
 #include "concerto/base/check.hpp"
 
-#include "arguments.hpp"
-#include "schedule.hpp"
-#include "threads.hpp"
+#include "comm/collectives/arguments.hpp"
+#include "comm/collectives/schedule.hpp"
+#include "comm/threads.hpp"
 
 namespace concerto {
 namespace {

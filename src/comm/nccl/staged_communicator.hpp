@@ -19,8 +19,8 @@
 
 #include "concerto/comm/communicator.hpp"
 
-#include "operation_book.hpp"
-#include "staging.hpp"
+#include "comm/collectives/operation_book.hpp"
+#include "comm/nccl/staging.hpp"
 
 namespace concerto {
 

@@ -1,5 +1,5 @@
 // Pieces of pinned memory in turn, and device memory by size.
-#include "staging.hpp"
+#include "comm/nccl/staging.hpp"
 
 #include <algorithm>
 #include <bit>

@@ -12,7 +12,7 @@
 #include <mutex>
 #include <span>
 
-#include "nccl_device.hpp"
+#include "comm/nccl/nccl_device.hpp"
 
 namespace concerto {
 

@@ -13,7 +13,7 @@
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "keys.hpp"
+#include "comm/tls/keys.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Handshakes, frames and goodbyes.
-#include "connection.hpp"
+#include "comm/tls/connection.hpp"
 
 #include <algorithm>
 

@@ -18,8 +18,8 @@
 
 #include "concerto/comm/channel.hpp"
 
-#include "framing.hpp"
-#include "wire.hpp"
+#include "comm/framing.hpp"
+#include "comm/tls/wire.hpp"
 
 namespace concerto::tls {
 

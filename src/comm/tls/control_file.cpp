@@ -23,8 +23,8 @@
 #include "concerto/base/machine_name.hpp"
 #include "concerto/comm/job_environment.hpp"
 
-#include "keys.hpp"
-#include "owned_descriptor.hpp"
+#include "comm/tls/keys.hpp"
+#include "comm/tls/owned_descriptor.hpp"
 
 namespace concerto {
 namespace {

@@ -12,7 +12,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "owned_descriptor.hpp"
+#include "comm/tls/owned_descriptor.hpp"
 
 namespace concerto {
 namespace {

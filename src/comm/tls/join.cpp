@@ -8,9 +8,9 @@
 
 #include <fmt/format.h>
 
-#include "join_messages.hpp"
-#include "joining_network.hpp"
-#include "keys.hpp"
+#include "comm/tls/join_messages.hpp"
+#include "comm/tls/joining_network.hpp"
+#include "comm/tls/keys.hpp"
 
 namespace concerto {
 namespace {

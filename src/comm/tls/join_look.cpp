@@ -12,8 +12,8 @@
 
 #include "concerto/comm/join.hpp"
 
-#include "keys.hpp"
-#include "tls_wire.hpp"
+#include "comm/tls/keys.hpp"
+#include "comm/tls/tls_wire.hpp"
 
 namespace concerto {
 namespace {

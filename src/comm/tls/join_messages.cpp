@@ -1,5 +1,5 @@
 // Lists of texts, each with its length (32 bits, little-endian) in front.
-#include "join_messages.hpp"
+#include "comm/tls/join_messages.hpp"
 
 #include <algorithm>
 #include <array>

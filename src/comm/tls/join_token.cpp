@@ -10,7 +10,7 @@
 #include "concerto/comm/job_environment.hpp"
 #include "concerto/comm/join.hpp"
 
-#include "keys.hpp"
+#include "comm/tls/keys.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // On OpenSSL.
-#include "keys.hpp"
+#include "comm/tls/keys.hpp"
 
 #include <array>
 #include <ctime>

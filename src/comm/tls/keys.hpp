@@ -7,7 +7,7 @@
 
 #include "concerto/comm/identity.hpp"
 
-#include "openssl_owners.hpp"
+#include "comm/tls/openssl_owners.hpp"
 
 namespace concerto::tls {
 

@@ -3,10 +3,10 @@
 
 #include "concerto/comm/trust.hpp"
 
-#include "joining_network.hpp"
-#include "plain_wire.hpp"
-#include "stream_network.hpp"
-#include "tls_wire.hpp"
+#include "comm/tls/joining_network.hpp"
+#include "comm/tls/plain_wire.hpp"
+#include "comm/tls/stream_network.hpp"
+#include "comm/tls/tls_wire.hpp"
 
 namespace concerto {
 

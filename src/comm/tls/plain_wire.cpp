@@ -1,6 +1,6 @@
 // Who one is: magic and version (4 bytes), length (2, little-endian), the identity's URI. A side that speaks TLS sends
 // something else, and is refused.
-#include "plain_wire.hpp"
+#include "comm/tls/plain_wire.hpp"
 
 #include <array>
 

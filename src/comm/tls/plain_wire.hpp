@@ -1,7 +1,7 @@
 // Sessions without encryption: each side says who it is, and is believed. Only where the configuration asks for it.
 #pragma once
 
-#include "wire.hpp"
+#include "comm/tls/wire.hpp"
 
 namespace concerto::tls {
 

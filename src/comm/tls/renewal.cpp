@@ -13,8 +13,8 @@
 
 #include "concerto/base/error.hpp"
 
-#include "keys.hpp"
-#include "threads.hpp"
+#include "comm/threads.hpp"
+#include "comm/tls/keys.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Listening, accepting and connecting, whatever the bytes go through.
-#include "stream_network.hpp"
+#include "comm/tls/stream_network.hpp"
 
 #include <algorithm>
 #include <atomic>
@@ -13,7 +13,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "threads.hpp"
+#include "comm/threads.hpp"
 
 namespace concerto::tls {
 namespace {

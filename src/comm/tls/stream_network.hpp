@@ -11,7 +11,7 @@
 #include "concerto/comm/channel.hpp"
 #include "concerto/comm/networks.hpp"
 
-#include "connection.hpp"
+#include "comm/tls/connection.hpp"
 
 namespace concerto::tls {
 

@@ -1,5 +1,5 @@
 // Contexts, handshakes, and who a certificate names.
-#include "tls_wire.hpp"
+#include "comm/tls/tls_wire.hpp"
 
 #include <algorithm>
 #include <functional>
@@ -11,7 +11,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "keys.hpp"
+#include "comm/tls/keys.hpp"
 
 namespace concerto::tls {
 namespace {

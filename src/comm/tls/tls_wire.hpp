@@ -8,7 +8,7 @@
 
 #include "concerto/comm/keyring.hpp"
 
-#include "wire.hpp"
+#include "comm/tls/wire.hpp"
 
 namespace concerto::tls {
 

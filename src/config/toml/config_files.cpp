@@ -6,9 +6,9 @@
 
 #include "concerto/config/config.hpp"
 
-#include "document.hpp"
-#include "given.hpp"
-#include "keys.hpp"
+#include "config/given.hpp"
+#include "config/keys.hpp"
+#include "config/toml/document.hpp"
 
 namespace concerto {
 namespace {

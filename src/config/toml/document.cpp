@@ -1,6 +1,6 @@
 // Reads TOML with toml++ and flattens it. Limits on size and line length bound the depth of nesting, which toml++ walks
 // recursively.
-#include "document.hpp"
+#include "config/toml/document.hpp"
 
 #include <algorithm>
 #include <optional>
@@ -13,7 +13,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "text.hpp"
+#include "config/text.hpp"
 
 namespace concerto::config {
 namespace {

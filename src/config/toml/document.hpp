@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "value.hpp"
+#include "config/value.hpp"
 
 namespace concerto::config {
 

@@ -12,9 +12,9 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/nearest.hpp"
 
-#include "document.hpp"
-#include "keys.hpp"
-#include "text.hpp"
+#include "config/keys.hpp"
+#include "config/text.hpp"
+#include "config/toml/document.hpp"
 
 namespace concerto {
 namespace {

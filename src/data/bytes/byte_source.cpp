@@ -1,5 +1,5 @@
 // Full reads from partial ones, and errors in their place.
-#include "bytes/byte_source.hpp"
+#include "data/bytes/byte_source.hpp"
 
 #include <utility>
 

@@ -1,5 +1,5 @@
 // Members in a row: zero bytes between them are padding, and anything that no member begins with is damage.
-#include "bytes/compressed_source.hpp"
+#include "data/bytes/compressed_source.hpp"
 
 #include <algorithm>
 #include <string_view>

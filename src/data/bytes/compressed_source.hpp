@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "bytes/byte_source.hpp"
-#include "bytes/decoder.hpp"
-#include "input_file.hpp"
+#include "data/bytes/byte_source.hpp"
+#include "data/bytes/input_file.hpp"
+#include "data/compression/decoder.hpp"
 
 namespace concerto::data {
 

@@ -1,5 +1,5 @@
 // Serving pieces in the sizes that are asked for.
-#include "bytes/converting_source.hpp"
+#include "data/bytes/converting_source.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -6,7 +6,7 @@
 #include <memory>
 #include <string>
 
-#include "bytes/byte_source.hpp"
+#include "data/bytes/byte_source.hpp"
 
 namespace concerto::data {
 

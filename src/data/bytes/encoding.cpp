@@ -1,5 +1,5 @@
 // Recognizing encodings, validating UTF-8 where the text already lies, and converting what is in another encoding.
-#include "bytes/encoding.hpp"
+#include "data/bytes/encoding.hpp"
 
 #include <algorithm>
 #include <array>
@@ -12,7 +12,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "text_fields.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {

@@ -9,8 +9,8 @@
 #include <string_view>
 #include <vector>
 
-#include "bytes/byte_source.hpp"
-#include "bytes/converting_source.hpp"
+#include "data/bytes/byte_source.hpp"
+#include "data/bytes/converting_source.hpp"
 
 namespace concerto::data {
 

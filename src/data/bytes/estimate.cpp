@@ -4,9 +4,9 @@
 
 #include "concerto/data/reader.hpp"
 
-#include "bytes/file_source.hpp"
-#include "bytes/part_files.hpp"
-#include "bytes/peeked_source.hpp"
+#include "data/bytes/file_source.hpp"
+#include "data/bytes/part_files.hpp"
+#include "data/bytes/peeked_source.hpp"
 
 namespace concerto {
 namespace {

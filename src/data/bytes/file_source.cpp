@@ -1,5 +1,5 @@
 // Plain files, and which decoder a compressed one needs.
-#include "bytes/file_source.hpp"
+#include "data/bytes/file_source.hpp"
 
 #include <algorithm>
 #include <array>
@@ -10,9 +10,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "bytes/compressed_source.hpp"
-#include "bytes/decoder.hpp"
-#include "input_file.hpp"
+#include "data/bytes/compressed_source.hpp"
+#include "data/bytes/input_file.hpp"
+#include "data/compression/decoder.hpp"
 
 namespace concerto::data {
 namespace {

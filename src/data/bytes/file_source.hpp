@@ -5,7 +5,7 @@
 #include <filesystem>
 #include <memory>
 
-#include "bytes/byte_source.hpp"
+#include "data/bytes/byte_source.hpp"
 
 namespace concerto::data {
 

@@ -1,5 +1,5 @@
 // Walking through objects with simdjson's On-Demand parser, which looks closely only at the fields that are wanted.
-#include "bytes/json_lines.hpp"
+#include "data/bytes/json_lines.hpp"
 
 #include <algorithm>
 #include <cstring>
@@ -9,8 +9,8 @@
 
 #include "concerto/base/error.hpp"
 
-#include "text/foreign.hpp"
-#include "text_fields.hpp"
+#include "data/text/foreign.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {

@@ -1,5 +1,5 @@
 // Replacing or leaving out carriage returns where the text already lies.
-#include "bytes/line_ends.hpp"
+#include "data/bytes/line_ends.hpp"
 
 #include <algorithm>
 #include <utility>

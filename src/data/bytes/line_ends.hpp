@@ -5,7 +5,7 @@
 #include <memory>
 #include <string_view>
 
-#include "bytes/byte_source.hpp"
+#include "data/bytes/byte_source.hpp"
 
 namespace concerto::data {
 

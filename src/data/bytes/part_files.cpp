@@ -1,5 +1,5 @@
 // Telling part files from other files by their names.
-#include "bytes/part_files.hpp"
+#include "data/bytes/part_files.hpp"
 
 #include <algorithm>
 #include <string>
@@ -9,7 +9,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/reader.hpp"
 
-#include "text_fields.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {

@@ -1,5 +1,5 @@
 // One part after another. A line never goes on in the next part.
-#include "bytes/parts_source.hpp"
+#include "data/bytes/parts_source.hpp"
 
 #include <algorithm>
 #include <string_view>

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "bytes/byte_source.hpp"
-#include "bytes/peeked_source.hpp"
-#include "text_fields.hpp"
+#include "data/bytes/byte_source.hpp"
+#include "data/bytes/peeked_source.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 

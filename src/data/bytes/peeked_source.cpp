@@ -1,5 +1,5 @@
 // The beginning from a buffer, the rest from its source.
-#include "bytes/peeked_source.hpp"
+#include "data/bytes/peeked_source.hpp"
 
 #include <algorithm>
 #include <utility>

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "bytes/byte_source.hpp"
+#include "data/bytes/byte_source.hpp"
 
 namespace concerto::data {
 

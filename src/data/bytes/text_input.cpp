@@ -1,17 +1,17 @@
 // Layers over a file: unpacking, encoding, line ends, JSON. Plain UTF-8 passes through all of them without a copy.
-#include "bytes/text_input.hpp"
+#include "data/bytes/text_input.hpp"
 
 #include <algorithm>
 #include <utility>
 
 #include "concerto/base/error.hpp"
 
-#include "bytes/encoding.hpp"
-#include "bytes/file_source.hpp"
-#include "bytes/line_ends.hpp"
-#include "bytes/part_files.hpp"
-#include "text/foreign.hpp"
-#include "text_fields.hpp"
+#include "data/bytes/encoding.hpp"
+#include "data/bytes/file_source.hpp"
+#include "data/bytes/line_ends.hpp"
+#include "data/bytes/part_files.hpp"
+#include "data/text/foreign.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {

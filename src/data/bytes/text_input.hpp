@@ -9,10 +9,10 @@
 #include <string_view>
 #include <vector>
 
-#include "bytes/byte_source.hpp"
-#include "bytes/json_lines.hpp"
-#include "bytes/parts_source.hpp"
-#include "bytes/peeked_source.hpp"
+#include "data/bytes/byte_source.hpp"
+#include "data/bytes/json_lines.hpp"
+#include "data/bytes/parts_source.hpp"
+#include "data/bytes/peeked_source.hpp"
 
 namespace concerto::data {
 

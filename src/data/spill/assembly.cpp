@@ -1,5 +1,5 @@
 // The steps of build_dataset behind the split, a bucket at a time (see assembly.hpp).
-#include "spill/assembly.hpp"
+#include "data/spill/assembly.hpp"
 
 #include <algorithm>
 #include <numeric>
@@ -7,7 +7,7 @@
 
 #include "concerto/base/pages.hpp"
 
-#include "held_out.hpp"
+#include "data/dataset/held_out.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -6,11 +6,11 @@
 #include <optional>
 #include <vector>
 
-#include "grouping.hpp"
-#include "prepared_writer.hpp"
-#include "row_assignment.hpp"
-#include "spill/buckets.hpp"
-#include "spill/selection.hpp"
+#include "data/dataset/grouping.hpp"
+#include "data/dataset/row_assignment.hpp"
+#include "data/prepared/prepared_writer.hpp"
+#include "data/spill/buckets.hpp"
+#include "data/spill/selection.hpp"
 
 namespace concerto::spill {
 

@@ -1,5 +1,5 @@
 // Counting ids, and dealing batches to buckets (see buckets.hpp).
-#include "spill/buckets.hpp"
+#include "data/spill/buckets.hpp"
 
 #include <algorithm>
 #include <numeric>
@@ -7,7 +7,7 @@
 
 #include "concerto/base/check.hpp"
 
-#include "id_ranks.hpp"
+#include "data/dataset/id_ranks.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -6,8 +6,8 @@
 #include <span>
 #include <vector>
 
-#include "spill/entry_file.hpp"
-#include "spill/workspace.hpp"
+#include "data/spill/entry_file.hpp"
+#include "data/spill/workspace.hpp"
 
 namespace concerto::spill {
 

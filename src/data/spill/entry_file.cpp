@@ -1,5 +1,5 @@
 // O_TMPFILE, or where a file system has none, a name that is removed at once.
-#include "spill/entry_file.hpp"
+#include "data/spill/entry_file.hpp"
 
 #include <algorithm>
 #include <cerrno>

@@ -1,5 +1,5 @@
 // Distinct ids by estimate, and what each costs (see id_survey.hpp).
-#include "spill/id_survey.hpp"
+#include "data/spill/id_survey.hpp"
 
 #include <algorithm>
 #include <bit>
@@ -7,8 +7,8 @@
 
 #include "concerto/base/checksum.hpp"
 
-#include "pair_hash.hpp"
-#include "row_assignment.hpp"
+#include "data/dataset/pair_hash.hpp"
+#include "data/dataset/row_assignment.hpp"
 
 namespace concerto::spill {
 namespace {

@@ -8,7 +8,7 @@
 #include <span>
 #include <string_view>
 
-#include "spill/workspace.hpp"
+#include "data/spill/workspace.hpp"
 
 namespace concerto::spill {
 

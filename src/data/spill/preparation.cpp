@@ -5,8 +5,8 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/data/spill.hpp"
 
-#include "spill/assembly.hpp"
-#include "split.hpp"
+#include "data/dataset/split.hpp"
+#include "data/spill/assembly.hpp"
 
 namespace concerto {
 namespace {

@@ -1,11 +1,11 @@
 // Entries are gathered by user only where something depends on a user's other entries.
-#include "spill/selection.hpp"
+#include "data/spill/selection.hpp"
 
 #include <utility>
 
-#include "repeats.hpp"
-#include "spill/buckets.hpp"
-#include "split.hpp"
+#include "data/dataset/repeats.hpp"
+#include "data/dataset/split.hpp"
+#include "data/spill/buckets.hpp"
 
 namespace concerto::spill {
 namespace {

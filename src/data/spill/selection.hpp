@@ -4,7 +4,7 @@
 
 #include <optional>
 
-#include "spill/spilled_ratings.hpp"
+#include "data/spill/spilled_ratings.hpp"
 
 namespace concerto::spill {
 

@@ -1,15 +1,15 @@
 // The sink that writes chunks to files. Once ids are too many it keeps nothing, and only surveys the rest.
-#include "spill/spilled_ratings.hpp"
+#include "data/spill/spilled_ratings.hpp"
 
 #include <array>
 #include <atomic>
 #include <mutex>
 #include <utility>
 
-#include "entry_sink.hpp"
-#include "spill/id_survey.hpp"
-#include "text/times.hpp"
-#include "text_reader.hpp"
+#include "data/parser/entry_sink.hpp"
+#include "data/parser/text_reader.hpp"
+#include "data/spill/id_survey.hpp"
+#include "data/text/times.hpp"
 
 namespace concerto::spill {
 namespace {

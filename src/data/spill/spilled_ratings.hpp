@@ -3,8 +3,8 @@
 
 #include <filesystem>
 
-#include "spill/entry_file.hpp"
-#include "spill/workspace.hpp"
+#include "data/spill/entry_file.hpp"
+#include "data/spill/workspace.hpp"
 
 namespace concerto::spill {
 

@@ -1,5 +1,5 @@
 // Memory is planned, not watched: the same file and limit always fit, or never do.
-#include "spill/workspace.hpp"
+#include "data/spill/workspace.hpp"
 
 #include <cmath>
 #include <condition_variable>

@@ -10,7 +10,7 @@
 
 #include "concerto/data/spill.hpp"
 
-#include "spill/entry_file.hpp"
+#include "data/spill/entry_file.hpp"
 
 namespace concerto::spill {
 

@@ -1,6 +1,6 @@
 // A file that is read as lists by mistake gives a model of nonsense, so doubt speaks for a table, which has more to say
 // against what does not fit.
-#include "text/adjacency.hpp"
+#include "data/text/adjacency.hpp"
 
 #include <algorithm>
 #include <cstdint>
@@ -11,9 +11,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "parse_number.hpp"
-#include "text/times.hpp"
-#include "text/values.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/times.hpp"
+#include "data/text/values.hpp"
 
 namespace concerto::data {
 namespace {

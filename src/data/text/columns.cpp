@@ -1,5 +1,5 @@
 // Finding columns. What is not certain is refused with the columns, a value of each, and the setting that answers.
-#include "text/columns.hpp"
+#include "data/text/columns.hpp"
 
 #include <algorithm>
 #include <array>
@@ -9,10 +9,10 @@
 
 #include "concerto/base/error.hpp"
 
-#include "parse_number.hpp"
-#include "text/header.hpp"
-#include "text/times.hpp"
-#include "text/values.hpp"
+#include "data/text/header.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/times.hpp"
+#include "data/text/values.hpp"
 
 namespace concerto::data {
 namespace {

@@ -8,7 +8,7 @@
 
 #include "concerto/data/reader.hpp"
 
-#include "text_fields.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 

@@ -1,5 +1,5 @@
 // Judging delimiters by how evenly they divide lines.
-#include "text/dialect.hpp"
+#include "data/text/dialect.hpp"
 
 #include <algorithm>
 #include <array>
@@ -8,8 +8,8 @@
 
 #include "concerto/base/error.hpp"
 
-#include "parse_number.hpp"
-#include "text/sample.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/sample.hpp"
 
 namespace concerto::data {
 namespace {

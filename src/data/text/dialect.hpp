@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "text_fields.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 

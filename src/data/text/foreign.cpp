@@ -1,5 +1,5 @@
 // Kinds of files by the bytes they begin with, and the commands that make text of them.
-#include "text/foreign.hpp"
+#include "data/text/foreign.hpp"
 
 #include <algorithm>
 #include <array>
@@ -8,9 +8,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "parse_number.hpp"
-#include "text/header.hpp"
-#include "text_fields.hpp"
+#include "data/text/header.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {

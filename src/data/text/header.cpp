@@ -1,11 +1,11 @@
 // The known names of columns, and telling a line of names from a line of data.
-#include "text/header.hpp"
+#include "data/text/header.hpp"
 
 #include <algorithm>
 #include <array>
 
-#include "text/missing.hpp"
-#include "text/values.hpp"
+#include "data/text/missing.hpp"
+#include "data/text/values.hpp"
 
 namespace concerto::data {
 namespace {

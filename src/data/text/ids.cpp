@@ -1,5 +1,5 @@
 // Spellings of ids. Text in ASCII, which is nearly all, is passed over eight characters at a time.
-#include "text/ids.hpp"
+#include "data/text/ids.hpp"
 
 #include <algorithm>
 #include <cstdlib>
@@ -10,7 +10,7 @@
 
 #include <utf8proc.h>
 
-#include "parse_number.hpp"
+#include "data/text/parse_number.hpp"
 
 namespace concerto::data {
 namespace {

@@ -1,5 +1,5 @@
 // Lists of words, in the order of their bytes.
-#include "text/missing.hpp"
+#include "data/text/missing.hpp"
 
 #include <algorithm>
 #include <array>

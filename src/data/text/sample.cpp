@@ -1,5 +1,5 @@
 // Lines at the top, each judged by those below it.
-#include "text/sample.hpp"
+#include "data/text/sample.hpp"
 
 #include <algorithm>
 #include <array>
@@ -7,8 +7,8 @@
 #include <map>
 #include <set>
 
-#include "parse_number.hpp"
-#include "text/header.hpp"
+#include "data/text/header.hpp"
+#include "data/text/parse_number.hpp"
 
 namespace concerto::data {
 namespace {

@@ -2,7 +2,7 @@
 //
 // A date whose year is last is kept in its parts, far above every other time, until the whole column has been read: one
 // day above 12 tells where the day stands in all of them.
-#include "text/times.hpp"
+#include "data/text/times.hpp"
 
 #include <algorithm>
 #include <array>
@@ -13,7 +13,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "parse_number.hpp"
+#include "data/text/parse_number.hpp"
 
 namespace concerto::data {
 namespace {

@@ -1,9 +1,9 @@
 // Commas are made points, and parse_float does the rest.
-#include "text/values.hpp"
+#include "data/text/values.hpp"
 
 #include <algorithm>
 
-#include "text_fields.hpp"
+#include "data/text/text_fields.hpp"
 
 namespace concerto::data {
 namespace {

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-#include "parse_number.hpp"
+#include "data/text/parse_number.hpp"
 
 namespace concerto::data {
 

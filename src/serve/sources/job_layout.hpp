@@ -8,7 +8,7 @@
 #include <string>
 #include <vector>
 
-#include "runtime/reading/read_messages.hpp"
+#include "cluster/reads/read_messages.hpp"
 #include "serve/views/catalog.hpp"
 #include "serve/views/row_cache.hpp"
 

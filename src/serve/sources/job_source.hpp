@@ -9,7 +9,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "runtime/cluster/job_client.hpp"
+#include "cluster/client/job_client.hpp"
 #include "serve/sources/replica.hpp"
 
 namespace concerto::serve {

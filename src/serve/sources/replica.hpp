@@ -20,7 +20,7 @@
 #include <string>
 #include <vector>
 
-#include "runtime/reading/read_messages.hpp"
+#include "cluster/reads/read_messages.hpp"
 #include "serve/sources/source.hpp"
 
 namespace concerto::serve {

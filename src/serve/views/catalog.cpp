@@ -3,8 +3,8 @@
 
 #include <utility>
 
-#include "results/histories.hpp"
-#include "setup/overlaps.hpp"
+#include "recommend/histories.hpp"
+#include "setup/data/overlaps.hpp"
 
 namespace concerto::serve {
 

@@ -14,8 +14,8 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
-#include "results/item_choice.hpp"
-#include "results/popular_items.hpp"
+#include "recommend/item_choice.hpp"
+#include "recommend/popular_items.hpp"
 
 namespace concerto::serve {
 

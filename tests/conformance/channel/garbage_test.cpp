@@ -6,7 +6,7 @@
 #include <boost/asio/write.hpp>
 #include <gmock/gmock.h>
 
-#include "framing.hpp"
+#include "comm/framing.hpp"
 #include "links.hpp"
 
 namespace concerto {

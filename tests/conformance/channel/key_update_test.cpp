@@ -10,9 +10,9 @@
 #include <boost/asio/read.hpp>
 #include <boost/asio/write.hpp>
 
+#include "comm/tls/stream_network.hpp"
+#include "comm/tls/tls_wire.hpp"
 #include "links.hpp"
-#include "tls/stream_network.hpp"
-#include "tls/tls_wire.hpp"
 
 namespace concerto {
 namespace {

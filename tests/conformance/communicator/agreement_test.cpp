@@ -3,8 +3,8 @@
 #include <atomic>
 #include <numeric>
 
+#include "comm/collectives/operation_header.hpp"
 #include "groups.hpp"
-#include "operation_header.hpp"
 
 namespace concerto {
 namespace {

@@ -19,7 +19,7 @@
 #include "concerto/comm/networks.hpp"
 #include "concerto/comm/trust.hpp"
 
-#include "nccl_factory.hpp"
+#include "comm/nccl/nccl_factory.hpp"
 #include "support/fake_nccl/fake_device.hpp"
 #include "support/folder_store.hpp"
 

@@ -1,7 +1,7 @@
 // The replicator of the simulation: one bug at a time can be planted.
 #pragma once
 
-#include "planted_bugs.hpp"
+#include "cluster/planted/planted_bugs.hpp"
 #include "planted_node.hpp"  // for other lists of bugs
 
 namespace concerto {

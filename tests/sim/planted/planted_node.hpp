@@ -1,7 +1,7 @@
 // The nodes of the simulation: one bug at a time can be planted.
 #pragma once
 
-#include "node_bugs.hpp"
+#include "cluster/planted/node_bugs.hpp"
 
 namespace concerto {
 

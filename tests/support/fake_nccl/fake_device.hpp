@@ -14,7 +14,7 @@
 
 #include "concerto/base/check.hpp"
 
-#include "nccl_device.hpp"
+#include "comm/nccl/nccl_device.hpp"
 #include "support/fake_nccl/fake_stream.hpp"
 
 namespace concerto {

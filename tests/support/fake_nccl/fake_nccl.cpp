@@ -16,7 +16,7 @@
 
 #include <unistd.h>
 
-#include "nccl_api.hpp"
+#include "comm/nccl/nccl_api.hpp"
 #include "support/fake_nccl/fake_stream.hpp"
 #include "support/fake_nccl/process_links.hpp"
 

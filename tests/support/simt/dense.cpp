@@ -1,5 +1,5 @@
 // Dense products of kernels/cuda/dense.hpp as plain loops, summed in fp32 in ascending order (but see traits.hpp).
-#include "dense.hpp"
+#include "runtime/dense.hpp"
 
 #include <bit>
 

@@ -1,5 +1,5 @@
 // The device of kernels/cuda/runtime.hpp on the host machine: memory is the host's, streams are those of streams.hpp.
-#include "runtime.hpp"
+#include "runtime/runtime.hpp"
 
 #include <chrono>
 #include <cstring>

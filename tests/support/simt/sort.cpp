@@ -1,6 +1,6 @@
 // Sorting and scanning of kernels/cuda/sort.hpp by the standard library. Only the low `bits` of a key are looked at, as
 // on the device.
-#include "sort.hpp"
+#include "runtime/sort.hpp"
 
 #include <algorithm>
 #include <numeric>

@@ -1,5 +1,5 @@
 // Frames: whatever pieces bytes come in, the same messages; and nothing but what was written.
-#include "framing.hpp"
+#include "comm/framing.hpp"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

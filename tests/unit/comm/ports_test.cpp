@@ -11,7 +11,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/rng.hpp"
 
-#include "socket.hpp"
+#include "comm/socket.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // Meeting in the store: late ranks, taken ranks, lost answers.
-#include "rendezvous.hpp"
+#include "comm/rendezvous.hpp"
 
 #include <thread>
 

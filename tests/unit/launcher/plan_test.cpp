@@ -8,7 +8,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "devices.hpp"
+#include "options/devices.hpp"
 
 namespace concerto {
 namespace {

@@ -7,7 +7,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
 
-#include "app/log.hpp"
+#include "app/process/log.hpp"
 #include "unit/app/program.hpp"
 
 namespace concerto {

@@ -5,12 +5,12 @@
 
 #include <gmock/gmock.h>
 
-#include "results/local_training.hpp"
+#include "pipeline/local_training.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/disk_space.hpp"
 #include "setup/machine.hpp"
 #include "setup/memory.hpp"
 #include "setup/train_options.hpp"
-#include "setup/training_data.hpp"
 #include "support/planted_system.hpp"
 #include "unit/model/model_support.hpp"
 

@@ -8,7 +8,7 @@
 
 #include "device/simt.cuh"
 #include "nvidia/checked.hpp"
-#include "runtime.hpp"
+#include "runtime/runtime.hpp"
 
 namespace concerto::cuda {
 

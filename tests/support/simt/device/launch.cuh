@@ -6,7 +6,7 @@
 #include <type_traits>
 
 #include "device/simt.cuh"
-#include "runtime.hpp"
+#include "runtime/runtime.hpp"
 #include "streams.hpp"
 
 namespace concerto::cuda {

@@ -8,7 +8,7 @@
 #include "concerto/base/error.hpp"
 
 #include "app/output/progress.hpp"
-#include "runtime/rank_memory.hpp"
+#include "cluster/run/rank_memory.hpp"
 #include "setup/json_text.hpp"
 #include "setup/machine.hpp"
 #include "setup/memory.hpp"

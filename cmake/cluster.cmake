@@ -1,0 +1,43 @@
+# The libraries of distributed training. Its folders are sorted by feature, but its libraries by what they may link:
+# state machines use nothing but the base, trainers use no network, and the runtime drives both (see programs.cmake).
+set(state_machine_list ${PROJECT_SOURCE_DIR}/src/cluster/state_machines.txt)
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS ${state_machine_list})
+file(STRINGS ${state_machine_list} state_machines REGEX "^[^#].*[.]cpp$")
+list(TRANSFORM state_machines PREPEND ${PROJECT_SOURCE_DIR}/src/)
+
+concerto_sources(replicator src/cluster/async/replication src/cluster/placement/makespan.cpp
+  src/cluster/placement/placement.cpp src/legacy/disk.cpp)
+concerto_layer(replication ${replicator})
+concerto_layer(node ${state_machines} EXCEPT ${replicator} USES concerto_replication)
+foreach(target concerto_replication concerto_node)  # The simulation has other headers of the same names.
+  target_include_directories(${target} PRIVATE ${PROJECT_SOURCE_DIR}/src/cluster/planted/sound)
+endforeach()
+
+concerto_sources(cluster_trainers src/cluster/async/trainer src/cluster/async/epochs/sweep_measures.cpp
+  src/cluster/placement/shard_placement.cpp src/cluster/recovery/holdings.cpp src/cluster/recovery/training_recovery.cpp
+  src/cluster/sync/alternating_way.cpp src/cluster/sync/collective.cpp src/cluster/sync/rotating_way.cpp
+  src/cluster/sync/sharded.cpp src/cluster/sync/sharded_popularity.cpp src/cluster/sync/sharded_way.cpp
+  src/cluster/sync/summing_way.cpp src/legacy/epoch_cost.cpp)
+concerto_layer(cluster_train ${cluster_trainers} USES concerto_train concerto_node concerto_replication)
+
+set(transports audit embedded etcd gloo nccl tls)
+list(TRANSFORM transports PREPEND src/comm/ OUTPUT_VARIABLE transport_folders)
+concerto_layer(comm src/comm EXCEPT ${transport_folders} USES Threads::Threads)
+concerto_control_layers(node)
+if(NOT CONCERTO_CLUSTER AND NOT CONCERTO_PROGRAMS)
+  return()
+endif()
+
+# Transports, stores and the audit log.
+find_package(OpenSSL 3 REQUIRED)
+find_package(CURL REQUIRED)
+find_package(Gloo REQUIRED)
+concerto_layer(comm_audit src/comm/audit USES nlohmann_json::nlohmann_json OpenSSL::Crypto)
+concerto_layer(comm_embedded src/comm/embedded USES concerto_comm)
+concerto_layer(comm_etcd src/comm/etcd USES concerto_comm nlohmann_json::nlohmann_json OpenSSL::Crypto)
+target_include_directories(concerto_comm_etcd SYSTEM PRIVATE ${CURL_INCLUDE_DIRS})  # libcurl is loaded when it is needed
+concerto_layer(comm_gloo src/comm/gloo USES concerto_comm gloo)
+concerto_layer(comm_inproc src/legacy/inproc_communicator.cpp src/legacy/inproc_hub.cpp USES concerto_comm)
+concerto_layer(comm_nccl src/comm/nccl USES concerto_comm_gloo concerto_comm)
+concerto_layer(comm_tls src/comm/tls USES concerto_comm OpenSSL::SSL)
+concerto_control_layers(comm_audit comm_embedded comm_etcd comm_inproc)

@@ -1,0 +1,103 @@
+# Defines how the static libraries of Concerto are compiled: shared flags, precompiled headers, unity builds and
+# optimization levels.
+
+# Vendor headers are system headers, so they produce no warnings.
+add_library(concerto_flags INTERFACE)
+target_include_directories(concerto_flags INTERFACE ${PROJECT_SOURCE_DIR}/include ${PROJECT_SOURCE_DIR}/src)
+target_compile_options(concerto_flags INTERFACE
+  $<$<COMPILE_LANGUAGE:CXX>:-ffile-prefix-map=${PROJECT_SOURCE_DIR}/=>  # messages of bugs name files of the project
+  $<$<COMPILE_LANGUAGE:CXX>:-Wall -Wextra -Wpedantic -Wshadow -Wconversion
+  -Wno-sign-conversion -Wnon-virtual-dtor -Woverloaded-virtual -Wcast-qual>
+  # Nothing reads errno after mathematics: square roots may be instructions.
+  $<$<COMPILE_LANGUAGE:CXX>:-fno-math-errno>
+  # Functions of position independent code may be inlined: nobody replaces them.
+  $<$<COMPILE_LANGUAGE:CXX>:-fno-semantic-interposition>
+  # Programs are compiled like archives, whose precompiled headers they use.
+  $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>>:-fPIC>
+  # g++ 12 sees overlaps and lengths in "literal" + std::string that are not there (GCC bugs 105651, 105329)
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-restrict;-Wno-stringop-overflow;-Wno-array-bounds>
+  # g++ warns of Asio's fences under ThreadSanitizer, which does not see them.
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-tsan>
+  $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<BOOL:${CONCERTO_WARNINGS_AS_ERRORS}>>:-Werror>)
+target_link_libraries(concerto_flags INTERFACE fmt::fmt)
+
+# The presets compile several sources as one (CMAKE_UNITY_BUILD), which takes a third of the time.
+if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
+endif()
+if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Wno-subobject-linkage>)  # takes every source for a header then
+endif()
+# These sources are compiled alone, because another source of their library has the same private names.
+set(sources_compiled_alone
+  launcher/options/options.cpp launcher/plan.cpp launcher/process/guard.cpp launcher/rendezvous/job_claim.cpp
+  src/cluster/async/trainer/quantized_rows.cpp src/cluster/membership/failure_judge.cpp
+  src/cluster/rendezvous/rendezvous.cpp src/cluster/sync/collective_driver.cpp src/cluster/sync/rotating_way.cpp
+  src/comm/collectives/no_transport.cpp src/comm/etcd/etcd_watch.cpp src/comm/nccl/nccl_lane.cpp
+  src/comm/nccl/staging.cpp src/comm/tls/keys.cpp src/data/synth/synth.cpp)
+list(TRANSFORM sources_compiled_alone PREPEND ${PROJECT_SOURCE_DIR}/)
+set_source_files_properties(${sources_compiled_alone} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+
+# Most files need these, and reading them is two thirds of the time that compiling one takes.
+set(precompiled_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition_variable> <cstdint> <cstring> <deque>
+  <filesystem> <fstream> <functional> <limits> <map> <memory> <mutex> <numeric> <optional> <random> <set> <span> <sstream>
+  <stop_token> <string> <string_view> <thread> <utility> <variant> <vector> <fmt/format.h>)
+
+# Sets OUT to the absolute paths of sources. Each PLACE is a source, or a folder that stands for all sources below it.
+#   concerto_sources(OUT PLACE... [EXCEPT PLACE...])
+function(concerto_sources out)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" EXCEPT)
+  set(sources "")
+  foreach(place ${arg_UNPARSED_ARGUMENTS})
+    cmake_path(ABSOLUTE_PATH place BASE_DIRECTORY ${PROJECT_SOURCE_DIR})
+    set(found ${place})
+    if(IS_DIRECTORY ${place})
+      file(GLOB_RECURSE found CONFIGURE_DEPENDS ${place}/*.cpp)
+    endif()
+    list(APPEND sources ${found})
+  endforeach()
+  if(arg_EXCEPT)
+    concerto_sources(excepted ${arg_EXCEPT})
+    list(REMOVE_ITEM sources ${excepted})
+  endif()
+  set(${out} ${sources} PARENT_SCOPE)
+endfunction()
+
+# Adds the static library concerto_NAME. tests/lint/layers_test.py checks what its sources include.
+#   concerto_layer(NAME PLACE... [EXCEPT PLACE...] [USES library...])
+function(concerto_layer name)
+  cmake_parse_arguments(PARSE_ARGV 1 arg "" "" USES)
+  concerto_sources(sources ${arg_UNPARSED_ARGUMENTS})
+  add_library(concerto_${name} STATIC ${sources})
+  target_link_libraries(concerto_${name} PUBLIC concerto_flags PRIVATE ${arg_USES})
+  target_compile_definitions(concerto_${name} PRIVATE CONCERTO_VERSION="${PROJECT_VERSION}")
+  if(name STREQUAL "base")
+    target_precompile_headers(concerto_base PRIVATE ${precompiled_headers})
+  else()
+    target_link_libraries(concerto_${name} PRIVATE concerto_base)
+    target_precompile_headers(concerto_${name} REUSE_FROM concerto_base)
+  endif()
+endfunction()
+
+# Marks libraries that parse options, decide and wait, but do not loop over interactions or factors. A release build
+# optimizes them only lightly, which halves their compile time.
+#   concerto_control_layers(NAME...)
+function(concerto_control_layers)
+  if(CMAKE_BUILD_TYPE STREQUAL "Release")
+    foreach(name ${ARGN})
+      target_compile_options(concerto_${name} PRIVATE -O1 -g0)
+    endforeach()
+  endif()
+endfunction()
+
+# Compiles the files of a web page into a library, by the script embed.cmake in FOLDER.
+#   concerto_embed_page(NAME FOLDER OUTPUT [-DVARIABLE=VALUE...])
+function(concerto_embed_page name folder output)
+  set(source ${PROJECT_BINARY_DIR}/generated/${output})
+  file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*)
+  add_custom_command(OUTPUT ${source} DEPENDS ${files} VERBATIM
+    COMMAND ${CMAKE_COMMAND} -DFOLDER=${PROJECT_SOURCE_DIR}/${folder} ${ARGN} -DOUT=${source}
+      -P ${PROJECT_SOURCE_DIR}/${folder}/embed.cmake)
+  set_source_files_properties(${source} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
+  target_sources(concerto_${name} PRIVATE ${source})
+endfunction()

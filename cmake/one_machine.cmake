@@ -1,0 +1,41 @@
+# The libraries that train and recommend on one machine. None of them uses the cluster code.
+concerto_layer(base src/base USES PkgConfig::XXHASH Threads::Threads ${CMAKE_DL_LIBS})
+concerto_layer(data src/data
+  USES ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA Iconv::Iconv PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
+concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
+
+concerto_layer(kernels_reference kernels/reference USES concerto_model concerto_data)
+concerto_layer(kernels_cpu kernels/cpu USES concerto_model concerto_data PkgConfig::HWY)
+target_include_directories(concerto_kernels_cpu PRIVATE ${PROJECT_SOURCE_DIR}/kernels/cpu)
+set_target_properties(concerto_kernels_cpu PROPERTIES UNITY_BUILD OFF)  # Highway compiles a file once for each target
+# Instruction sets compiled for: AVX-512 (HWY_AVX3), AVX2 and portable code. Left out to bound compile time, by their bits
+# in hwy/detect_targets.h: AVX3_DL (7), SSE4 (11), SSSE3 (12).
+set(disabled_targets 0x1880)
+if(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=" AND NOT CONCERTO_LONG_TESTS)
+  set(disabled_targets 0x1980)  # AVX-512 too, a third of the time: the code is the same
+endif()
+target_compile_definitions(concerto_kernels_cpu PRIVATE HWY_DISABLED_TARGETS=${disabled_targets})
+add_subdirectory(kernels/cuda)
+
+concerto_layer(train src/train USES concerto_model concerto_data)
+concerto_layer(settings src/config EXCEPT src/config/toml USES concerto_train concerto_model)
+concerto_layer(setup src/setup USES concerto_settings concerto_train concerto_kernels_cuda concerto_kernels_cpu
+  concerto_kernels_reference concerto_model concerto_data nlohmann_json::nlohmann_json)
+concerto_layer(recommend src/recommend USES concerto_setup)
+concerto_layer(pipeline src/pipeline USES concerto_setup)
+concerto_layer(tune src/tune USES concerto_settings nlohmann_json::nlohmann_json)
+concerto_embed_page(tune src/tune/page tune_page.cpp -DPAGE=${PROJECT_SOURCE_DIR}/src/tune/page/index.html)
+concerto_layer(library src/library USES concerto_pipeline concerto_recommend concerto_tune concerto_setup)
+concerto_control_layers(settings tune)
+
+# The former name of these two libraries. With a source it can also be built by name.
+add_library(concerto_results INTERFACE ${CMAKE_CURRENT_LIST_FILE})
+target_link_libraries(concerto_results INTERFACE concerto_pipeline concerto_recommend)
+add_dependencies(concerto_results concerto_pipeline concerto_recommend)
+
+# The Python package reads no configuration files, and so does not need toml++.
+if(CONCERTO_LIBRARY OR CONCERTO_PROGRAMS)
+  pkg_check_modules(TOMLPLUSPLUS REQUIRED IMPORTED_TARGET tomlplusplus)
+  concerto_layer(config src/config/toml USES concerto_settings concerto_train PkgConfig::TOMLPLUSPLUS)
+  concerto_control_layers(config)
+endif()

@@ -1,0 +1,34 @@
+# The programs concerto and concerto-launch. All but their main functions is in libraries, so that tests can call it.
+find_package(spdlog REQUIRED)
+find_package(CLI11 REQUIRED)
+
+concerto_layer(runtime src/cluster EXCEPT ${state_machines} ${cluster_trainers}
+  USES concerto_setup concerto_config concerto_cluster_train concerto_node concerto_comm_nccl concerto_comm_gloo
+  concerto_comm_audit concerto_comm_etcd concerto_comm_embedded concerto_comm_tls nlohmann_json::nlohmann_json)
+concerto_layer(doctor src/doctor USES concerto_runtime nlohmann_json::nlohmann_json)
+concerto_layer(serve src/serve
+  USES concerto_runtime concerto_recommend concerto_comm_tls nlohmann_json::nlohmann_json OpenSSL::SSL)
+concerto_embed_page(serve src/serve/page serve_pages.cpp)
+
+concerto_layer(relay src/sweep/relay USES Threads::Threads)
+concerto_layer(sweep src/sweep EXCEPT src/sweep/relay
+  USES concerto_relay concerto_setup concerto_config concerto_comm nlohmann_json::nlohmann_json)
+find_file(CONCERTO_CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js /usr/share/javascript/Chart.js NO_DEFAULT_PATH)
+if(NOT EXISTS "${CONCERTO_CHART_JS}")
+  message(FATAL_ERROR "There is no chart.min.js: install libjs-chart.js, or say where it is by -DCONCERTO_CHART_JS=PATH")
+endif()
+concerto_embed_page(sweep src/sweep/page page_files.cpp -DCHART_JS=${CONCERTO_CHART_JS})
+add_custom_command(OUTPUT ${PROJECT_BINARY_DIR}/generated/page_files.cpp APPEND DEPENDS ${CONCERTO_CHART_JS})
+
+concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_library concerto_sweep concerto_doctor
+  concerto_runtime CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json)
+add_executable(concerto src/app/main.cpp)
+target_link_libraries(concerto PRIVATE concerto_app)
+
+concerto_layer(launcher launcher EXCEPT launcher/main.cpp USES concerto_node concerto_comm_audit concerto_comm_etcd
+  concerto_comm_embedded concerto_comm_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
+target_include_directories(concerto_launcher PUBLIC ${PROJECT_SOURCE_DIR}/launcher)
+add_executable(concerto-launch launcher/main.cpp)
+target_link_libraries(concerto-launch PRIVATE concerto_launcher)
+
+concerto_control_layers(app doctor launcher relay runtime sweep)

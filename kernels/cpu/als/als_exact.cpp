@@ -1,0 +1,184 @@
+// Which system stands for a row, and with which others it is factored (see als_exact.hpp). A thread lets rows wait
+// until it has a batch of one size. A row's result depends on nothing but the row.
+#include "als/als_exact.hpp"
+
+#include <algorithm>
+#include <atomic>
+#include <cmath>
+#include <span>
+#include <vector>
+
+#include "concerto/compute/row_errors.hpp"
+
+#include "als/row_work.hpp"
+
+#undef HWY_TARGET_INCLUDE
+#define HWY_TARGET_INCLUDE "als/als_exact.cpp"  // NOLINT: Highway compiles this file once for each instruction set
+#include <hwy/foreach_target.h>
+#include <hwy/highway.h>
+
+#include "als/batched_cholesky-inl.h"
+#include "als/cholesky-inl.h"
+#include "als/rows-inl.h"
+#include "als/short_rows-inl.h"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+static_assert(kMostBatchedSize < 128, "batches take rows that are as far apart as they are long");
+
+/// One thread's solver.
+class ExactSolver {
+ public:
+  ExactSolver(const RowStep& step, const TurnedTable* turned)
+      : step_(step), short_rows_(step, turned), waiting_(step.width / ShortRows::kSizeStep) {
+    allocate_system(scratch_, step);
+  }
+
+  void add(RowIndex row) {
+    if (step_.counted(row) == 0.0) return clear_row(step_, row);
+    const std::size_t size = short_rows_.size_of(row);
+    if (size == 0) return form(row);
+    std::vector<RowIndex>& rows = waiting_[size / ShortRows::kSizeStep];
+    rows.push_back(row);
+    if (rows.size() == at_a_time(size)) solve_short(size);
+  }
+
+  /// Solves the rows that still wait.
+  void finish() {
+    for (std::size_t size = ShortRows::kSizeStep; size < step_.width; size += ShortRows::kSizeStep) solve_short(size);
+    solve_formed();
+  }
+
+ private:
+  struct Formed {
+    RowIndex row = 0;
+    BiasSums bias;
+  };
+
+  static constexpr std::size_t at_a_time(std::size_t size) { return size <= kMostBatchedSize ? kGroup : 1; }
+  /// A matrix, two vectors, and a cache line, so that those of a batch fall into different sets.
+  static constexpr std::size_t floats(std::size_t size) { return (size + 2) * system_step(size) + kLineFloats; }
+  static float* grown(AlignedVector<float>& memory, std::size_t count) {
+    if (memory.size() < count) memory.resize(count);
+    return memory.data();
+  }
+  [[nodiscard]] bool is_finite(const float* x) const { return dot(x, scratch_.zero_row.data(), step_.width) == 0.0F; }
+
+  /// As SystemBatch::solve, for at_a_time(size) systems.
+  HWY_NOINLINE void solve(float* systems, std::size_t size, std::size_t sides) {
+    if (size <= kMostBatchedSize) {
+      return SystemBatch(grown(batch_, SystemBatch::floats(size, sides)), size, sides).solve(systems, floats(size));
+    }
+    const std::size_t apart = system_step(size);
+    if (!factor(systems, size, apart, scratch_.inverses.data())) return fill(systems + size * apart, size, NAN);
+    for (std::size_t side = 0; side < sides; ++side) {
+      solve_factored(systems, size, apart, scratch_.inverses.data(), systems + (size + side) * apart);
+    }
+  }
+
+  void solve_short(std::size_t size) {
+    std::vector<RowIndex>& rows = waiting_[size / ShortRows::kSizeStep];
+    if (rows.empty()) return;
+    float* systems = grown(short_systems_, at_a_time(size) * floats(size));
+    for (std::size_t u = 0; u < rows.size(); ++u) short_rows_.form(u, rows[u], size, systems + u * floats(size));
+    solve(systems, size, short_rows_.sides());
+    float biases[kGroup] = {};
+    const float* x = short_rows_.finish(rows, size, systems, floats(size), biases);
+    for (std::size_t u = 0; u < rows.size(); ++u, x += step_.width) {
+      is_finite(x) ? store_row(step_, rows[u], x, biases[u]) : form(rows[u]);
+    }
+    rows.clear();
+  }
+
+  /// base * gram, or zero, in the upper triangle and the vectors that the diagonal crosses.
+  void start_system(float* system) const {
+    const Tag d;
+    const std::size_t width = step_.width;
+    const Vec base = hn::Set(d, static_cast<float>(step_.objective.base_weight()));
+    for (std::size_t i = 0; i < width; ++i, system += system_step(width)) {
+      const float* from = step_.gram == nullptr ? scratch_.zero_row.data() : step_.gram + i * width;
+      for (std::size_t j = i / kLanes * kLanes; j < width; j += kLanes) {
+        hn::Store(hn::Mul(base, hn::Load(d, from + j)), d, system + j);
+      }
+    }
+  }
+
+  /// The normal equations of a row: its matrix, its right side, and for a bias the sum of its y.
+  HWY_NOINLINE void form(RowIndex row) {
+    const std::size_t width = step_.width;
+    const std::size_t apart = system_step(width);
+    float* system = grown(scratch_.system, at_a_time(width) * floats(width)) + formed_.size() * floats(width);
+    float* right = system + width * apart;
+    float* sum = step_.target_biases != nullptr ? right + apart : nullptr;
+    BiasSums bias;
+    start_system(system);
+    fill(right, 2 * apart, 0.0F);
+    bias.residuals = add_entries(step_, row, scratch_, system, right, sum);
+    const double counted = step_.counted(row);
+    if (sum != nullptr) {
+      bias.weight = counted + step_.objective.bias_penalty(counted);
+      add_outer_products(1, sum, sum, width, width, static_cast<float>(-1.0 / bias.weight), system, apart);
+      scale_add(static_cast<float>(-bias.residuals / bias.weight), sum, 1.0F, right, width);
+    }
+    const auto penalty = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows));
+    for (std::size_t i = 0; i < step_.rank; ++i) system[i * apart + i] += penalty;
+    for (std::size_t i = step_.rank; i < width; ++i) system[i * apart + i] = 1.0F;
+    formed_.push_back({row, bias});
+    if (formed_.size() == at_a_time(width)) solve_formed();
+  }
+
+  void solve_formed() {
+    if (formed_.empty()) return;
+    const std::size_t width = step_.width;
+    solve(scratch_.system.data(), width, 1);
+    for (std::size_t u = 0; u < formed_.size(); ++u) {
+      const auto& [row, bias] = formed_[u];
+      const float* x = scratch_.system.data() + u * floats(width) + width * system_step(width);
+      if (!is_finite(x)) throw not_positive_definite(RowSystem::kRow, row, step_.ratings.count(row), step_.objective);
+      store_row(step_, row, x,
+                static_cast<float>((bias.residuals - dot(x + system_step(width), x, width)) / bias.weight));
+    }
+    formed_.clear();
+  }
+
+  const RowStep& step_;
+  ShortRows short_rows_;
+  std::vector<std::vector<RowIndex>> waiting_;  ///< short rows, by the size of their systems
+  std::vector<Formed> formed_;                  ///< the others, whose systems are in the scratch
+  RowScratch scratch_;
+  AlignedVector<float> short_systems_;
+  AlignedVector<float> batch_;
+};
+
+/// Takes runs until none is left.
+void solve_exact_runs(const RowStep& step, const TurnedTable* turned, std::span<const RowRange> runs,
+                      std::atomic<std::size_t>& next) {
+  std::size_t run = next++;
+  if (run >= runs.size()) return;
+  ExactSolver solver(step, turned);
+  for (; run < runs.size(); run = next++) {
+    for (RowIndex row = runs[run].begin; row < runs[run].end; ++row) solver.add(row);
+  }
+  solver.finish();
+}
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#if HWY_ONCE
+
+namespace concerto::cpu {
+
+HWY_EXPORT(solve_exact_runs);
+
+void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const TurnedTable* turned) {
+  const double per_row = 8.0 + static_cast<double>(step.width) / 4.0;  // in entries
+  const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, {1.0, per_row}, pool.size());
+  std::atomic<std::size_t> next{0};
+  pool.run_on_all([&](unsigned) { HWY_DYNAMIC_DISPATCH(solve_exact_runs)(step, turned, runs, next); });
+}
+
+}  // namespace concerto::cpu
+
+#endif  // HWY_ONCE

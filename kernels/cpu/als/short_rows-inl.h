@@ -1,0 +1,201 @@
+// A row with fewer entries than columns, solved in the space of its entries (Woodbury's identity). With its n rows Y,
+// their weights W and right sides h, and B = base Y^T Y + penalty I of all rows,
+//
+//   x = B^-1 Y^T z,   (W^-1 + Y B^-1 Y^T) z = W^-1 (h - bias):
+//
+// n^2 width + n^3 / 3 flops instead of n width^2 + width^3 / 3. B is a number for explicit objectives, and else is
+// known from a TurnedTable. Compiled once for each instruction set.
+
+#if defined(CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_) == defined(HWY_TARGET_TOGGLE)
+#ifdef CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_
+#undef CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_
+#else
+#define CONCERTO_KERNELS_CPU_SHORT_ROWS_INL_H_
+#endif
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+#include <span>
+
+#include "als/entry_pass-inl.h"
+#include "als/rows-inl.h"
+#include "core/turned_table.hpp"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+class ShortRows {
+ public:
+  /// Systems have a multiple of this size.
+  static constexpr std::size_t kSizeStep = std::max(kGroup, kLanes);
+
+  /// `turned`: null for explicit objectives, and where no row is to be short.
+  ShortRows(const RowStep& step, const TurnedTable* turned)
+      : step_(step),
+        turned_(turned),
+        table_(turned != nullptr ? turned->rows() : step.fixed),
+        weights_(step.width),
+        zero_row_(step.width),
+        vectors_(2 * kGroup * step.width) {}
+
+  /// Right sides of a system: h, and with biases ones.
+  [[nodiscard]] std::size_t sides() const { return step_.target_biases != nullptr ? 2 : 1; }
+
+  /// The size of a row's system; 0 for a row that is not short.
+  [[nodiscard]] std::size_t size_of(RowIndex row) const {
+    const std::size_t count = step_.ratings.count(row);
+    const std::size_t size = (count + kSizeStep - 1) / kSizeStep * kSizeStep;
+    if (size >= step_.width || count >= step_.rank) return 0;
+    if (step_.gram == nullptr) return step_.objective.regularization > 0.0 ? size : 0;
+    if (turned_ == nullptr) return 0;
+    const auto is_negative = [&](float value) { return step_.objective.entry_weights(value, 0.0F).gram < 0.0F; };
+    const bool has_negative = step_.ratings.values.empty()
+                                  ? is_negative(1.0F)
+                                  : std::ranges::any_of(step_.ratings.row_values(row), is_negative);
+    return has_negative ? 0 : size;
+  }
+
+  /// The upper triangle of a row's matrix and then its right sides, in rows system_step(size) apart. `place`: among the
+  /// rows that are finished together.
+  HWY_NOINLINE void form(std::size_t place, RowIndex row, std::size_t size, float* system) {
+    constexpr float kLeastWeight = 1e-12F;  // for none at all: float cannot tell their solutions apart
+    constexpr std::size_t kDepth = 128;
+    const std::size_t apart = system_step(size);
+    const std::size_t count = step_.ratings.count(row);
+    gather_transposed(row, size);
+    fill(system, (size + sides()) * apart, 0.0F);
+    const float scale = turned_ != nullptr ? 1.0F : inverse_penalty(row);
+    for (std::size_t j = 0; j < step_.rank; j += kDepth) {
+      const float* part = panel_.data() + j * apart;
+      add_outer_products(std::min(kDepth, step_.rank - j), part, part, apart, size, scale, system, apart);
+    }
+    float* right = system + size * apart;
+    float* weights = weights_.data();
+    weigh_entries(step_, step_.ratings.offsets[row], count, weights, right);
+    float largest_score = 0.0F;
+    float largest_product = 0.0F;
+    for (std::size_t k = 0; k < count; ++k) {
+      const float inverse = 1.0F / std::max(weights[k], kLeastWeight);
+      largest_score = std::max(largest_score, std::fabs(right[k]) * std::min(inverse, 1.0F));
+      largest_product = std::max(largest_product, system[k * apart + k]);
+      right[k] *= inverse;
+      system[k * apart + k] += inverse;
+    }
+    largest_z_[place] = kMostCancellation * largest_score / largest_product;
+    for (std::size_t k = count; k < size; ++k) system[k * apart + k] = 1.0F;
+    if (sides() == 2) fill(right + apart, count, 1.0F);
+  }
+
+  /// Factors, one row after the other, and biases of up to kGroup rows from their solved systems, `apart` from each
+  /// other. NaN for a row that float cannot solve this way.
+  HWY_NOINLINE const float* finish(std::span<const RowIndex> rows, std::size_t size, float* systems, std::size_t apart,
+                                   float* biases) {
+    const std::size_t width = step_.width;
+    float* sums = vectors_.data();
+    fill(sums, kGroup * width, 0.0F);
+    for (std::size_t u = 0; u < rows.size(); ++u) {
+      const std::span<const RowIndex> columns = step_.ratings.row_columns(rows[u]);
+      const std::span<float> z(systems + u * apart + size * system_step(size), columns.size());
+      if (std::ranges::any_of(z, [&](float value) { return std::fabs(value) > largest_z_[u]; })) z[0] = NAN;
+      biases[u] = sides() == 2 ? take_out_bias(z, z.data() + system_step(size)) : 0.0F;
+      if (turned_ == nullptr) {
+        const float scale = inverse_penalty(rows[u]);
+        for (float& value : z) value *= scale;
+      }
+      add_block<0>(EntryBlock<0>{table_, width, columns.data(), columns.size()}, z.data(), sums + u * width);
+    }
+    if (turned_ == nullptr) return sums;
+    solve_base(rows, sums);
+    multiply_rows(rows.size(), sums, width, step_.rank, turned_->back(), width, width, sums + kGroup * width, width);
+    return sums + kGroup * width;
+  }
+
+ private:
+  /// Scores are Y B^-1 Y^T z. Where a row's y nearly depend on each other and the penalty is weak, their terms are far
+  /// larger than they, and so is their rounding.
+  static constexpr float kMostCancellation = 512.0F;
+
+  [[nodiscard]] std::size_t counted(RowIndex row) const { return static_cast<std::size_t>(step_.counted(row)); }
+  [[nodiscard]] float inverse_penalty(RowIndex row) const {
+    return static_cast<float>(1.0 / step_.objective.penalty(step_.counted(row), step_.fixed_rows));
+  }
+
+  /// The panel becomes Y^T, or of a turned table D^-1/2 L^-1 Y^T; zero in the columns without an entry.
+  HWY_INLINE void gather_transposed(RowIndex row, std::size_t size) {
+    const std::size_t width = step_.width;
+    const std::size_t apart = system_step(size);
+    const std::span<const RowIndex> columns = step_.ratings.row_columns(row);
+    if (panel_.size() < width * apart) panel_.resize(width * apart);
+    float* panel = panel_.data();
+    for (const RowIndex column : columns) prefetch_row(table_ + column * width, width);
+    for (std::size_t k = 0; k < size; k += kGroup) {
+      const float* rows[kGroup];
+      for (std::size_t r = 0; r < kGroup; ++r) {
+        rows[r] = k + r < columns.size() ? table_ + columns[k + r] * width : zero_row_.data();
+      }
+      for (std::size_t j = 0; j < width; j += kGroup) {
+        transpose_eight([&](std::size_t r) { return rows[r] + j; },
+                        [&](std::size_t c) { return panel + (j + c) * apart + k; });
+      }
+    }
+    if (turned_ == nullptr) return;
+    const Tag d;
+    const float* below = turned_->below(counted(row));
+    const float* scales = turned_->scales(counted(row));
+    for (std::size_t k = 0; k < size; k += kLanes) {
+      Vec solved = hn::Zero(d);
+      for (std::size_t j = 0; j < width; ++j) {
+        solved = hn::NegMulAdd(hn::Set(d, below[j]), solved, hn::Load(d, panel + j * apart + k));
+        hn::Store(hn::Mul(hn::Set(d, scales[j]), solved), d, panel + j * apart + k);
+      }
+    }
+  }
+
+  /// z is what remains of each entry's value, so its sum is the bias times its penalty.
+  float take_out_bias(std::span<float> z, const float* of_ones) const {
+    const double penalty = step_.objective.bias_penalty(static_cast<double>(z.size()));
+    const auto bias = static_cast<float>(std::accumulate(z.begin(), z.end(), 0.0) /
+                                         std::accumulate(of_ones, of_ones + z.size(), penalty));
+    for (std::size_t k = 0; k < z.size(); ++k) z[k] -= bias * of_ones[k];
+    return bias;
+  }
+
+  /// x_u <- (L D L^T)^-1 x_u. Each is a chain, so kGroup of them go in step.
+  HWY_INLINE void solve_base(std::span<const RowIndex> rows, float* HWY_RESTRICT x) const {
+    const hn::CappedTag<float, 1> d;  // fused or not, but alike for all u
+    const std::size_t width = step_.width;
+    const TurnedTable& turned = *turned_;
+    const std::size_t count = rows.size();
+    std::size_t lengths[kGroup] = {};
+    for (std::size_t u = 0; u < count; ++u) lengths[u] = counted(rows[u]);
+    const auto eliminate = [&](std::size_t from, std::size_t to) HWY_ATTR {
+      for (std::size_t u = 0; u < count; ++u) {
+        float* own = x + u * width;
+        hn::Store(hn::NegMulAdd(hn::Load(d, turned.below(lengths[u]) + std::max(from, to)), hn::Load(d, own + from),
+                                hn::Load(d, own + to)),
+                  d, own + to);
+      }
+    };
+    for (std::size_t j = 1; j < width; ++j) eliminate(j - 1, j);
+    for (std::size_t u = 0; u < count; ++u) {
+      const float* scales = turned.scales(lengths[u]);
+      for (std::size_t j = 0; j < width; ++j) x[u * width + j] *= scales[j] * scales[j];
+    }
+    for (std::size_t j = width - 1; j != 0; --j) eliminate(j, j - 1);
+  }
+
+  const RowStep& step_;
+  const TurnedTable* turned_;
+  const float* table_;
+  float largest_z_[kGroup] = {};
+  AlignedVector<float> weights_;
+  AlignedVector<float> zero_row_;
+  AlignedVector<float> vectors_;
+  AlignedVector<float> panel_;
+};
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#endif  // per-target include guard

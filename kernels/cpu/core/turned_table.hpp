@@ -1,0 +1,52 @@
+// The fixed side of an implicit half-sweep in a basis in which what all rows' systems share, base Y^T Y + penalty I, is
+// solved in a few operations a column. Private to kernels/cpu.
+//
+// Y^T Y = Q T Q^T with T tridiagonal. That serves as well as eigenvectors, which would make it diagonal, and takes a
+// third of their work and no iteration: base T + penalty I = L D L^T with L bidiagonal.
+#pragma once
+
+#include <cstddef>
+
+#include "concerto/base/aligned.hpp"
+#include "concerto/base/thread_pool.hpp"
+
+#include "core/row_system.hpp"
+
+namespace concerto::cpu {
+
+/// Does it pay to turn the fixed side for a target of so many rows? By shapes alone, so that all ranks decide alike.
+[[nodiscard]] constexpr bool is_worth_turning(std::size_t rows, std::size_t fixed_rows, std::size_t width) noexcept {
+  return width >= 32 && rows >= 4 * width && fixed_rows <= 2 * rows;
+}
+
+class TurnedTable {
+ public:
+  /// 4 rank^3 flops by one thread, and 2 rank^2 for each row of Y by all.
+  TurnedTable(ThreadPool& pool, const RowStep& step);
+  /// The most that one takes while it is made.
+  [[nodiscard]] static constexpr std::size_t bytes(std::size_t fixed_rows, std::size_t width) noexcept {
+    return (fixed_rows + 8 * width) * width * sizeof(float);
+  }
+
+  /// Is it of this step's table, and of its weights?
+  [[nodiscard]] bool serves(const RowStep& step) const noexcept;
+
+  /// Y Q, laid out as Y.
+  [[nodiscard]] const float* rows() const noexcept { return rows_.data(); }
+  /// Q^T, width x width: a turned row times it is in the model's basis again.
+  [[nodiscard]] const float* back() const noexcept { return back_.data(); }
+  /// For rows with `counted` < width entries, width floats each: L(j, j - 1), and D(j)^-1/2, which is not finite where
+  /// the matrix is not positive definite. Both are zero beyond the rank.
+  [[nodiscard]] const float* below(std::size_t counted) const noexcept { return &factors_[2 * counted * width_]; }
+  [[nodiscard]] const float* scales(std::size_t counted) const noexcept { return below(counted) + width_; }
+
+ private:
+  const float* source_;
+  Objective objective_;
+  std::size_t width_;
+  FactorTable rows_;
+  AlignedVector<float> back_;
+  AlignedVector<float> factors_;
+};
+
+}  // namespace concerto::cpu

@@ -1,0 +1,99 @@
+// See candidate_strips.hpp.
+#include "top_k/candidate_strips.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+
+namespace concerto::cpu {
+namespace {
+
+constexpr std::size_t kRowsAtATime = 1024;
+
+/// A row times its scale, in `scaled` unless it is the row itself.
+const float* scaled_row(const FactorTable& candidates, RowIndex row, const CandidateTerms& terms,
+                        AlignedVector<float>& scaled) {
+  const float* const values = candidates.data() + std::size_t{row} * candidates.stride();
+  if (terms.scales.empty()) return values;
+  scaled.resize(candidates.stride());
+  std::transform(values, values + candidates.stride(), scaled.begin(),
+                 [scale = terms.scales[row]](float value) { return value * scale; });
+  return scaled.data();
+}
+
+struct Measured {
+  ByteRange range;
+  RowIndex row;
+};
+
+std::vector<Measured> longest_first(const FactorTable& candidates, const CandidateTerms& terms, ThreadPool& pool) {
+  std::vector<Measured> measured(candidates.rows());
+  pool.parallel_for(measured.size(), kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
+    AlignedVector<float> scaled;
+    for (std::size_t place = begin; place < end; ++place) {
+      const auto row = static_cast<RowIndex>(place);
+      const float* const values = scaled_row(candidates, row, terms, scaled);
+      measured[place] = {measure_row(values, candidates.stride(), kCandidateForm), row};
+    }
+  });
+  std::ranges::sort(measured, [](const Measured& a, const Measured& b) {
+    return a.range.length != b.range.length ? a.range.length > b.range.length : a.row < b.row;
+  });
+  return measured;
+}
+
+}  // namespace
+
+CandidateStrips::CandidateStrips(const FactorTable& candidates, const CandidateTerms& terms, ThreadPool& pool)
+    : rows_(candidates.rows()) {
+  const std::vector<Measured> measured = longest_first(candidates, terms, pool);
+  std::ranges::transform(measured, rows_.begin(), &Measured::row);
+  const std::size_t width = screen_width();
+  const std::size_t count = (rows_.size() + width - 1) / width;
+  bytes_.resize(count * strip_bytes(candidates.stride()));
+  shifts_.resize(count * width);
+  strips_.resize(count);
+  highest_shifts_.resize(count);
+  pool.parallel_for(count, kRowsAtATime / width, [&](std::size_t begin, std::size_t end, unsigned) {
+    AlignedVector<float> scaled;
+    std::vector<std::int8_t> bytes(width * candidates.stride());
+    for (std::size_t strip = begin; strip < end; ++strip) {
+      ByteRange range{0.0F, measured[strip * width].range.length, 0.0F};
+      const std::span<const RowIndex> rows = this->rows(strip);
+      for (std::size_t c = 0; c < rows.size(); ++c) {
+        range.scale = std::max(range.scale, measured[strip * width + c].range.scale);
+      }
+      for (std::size_t c = 0; c < rows.size(); ++c) {
+        const float* const values = scaled_row(candidates, rows[c], terms, scaled);
+        range.loss = std::max(range.loss, write_bytes(values, candidates.stride(), kCandidateForm, range,
+                                                      bytes.data() + c * candidates.stride()));
+      }
+      std::int8_t* const packed = bytes_.data() + strip * strip_bytes(candidates.stride());
+      pack_strip(bytes.data(), candidates.stride(), packed);
+      strips_[strip] = {packed, shifts_.data() + strip * width, 0.0F, range};
+    }
+  });
+  if (!terms.shifts.empty()) take_shifts(terms.shifts);
+}
+
+std::span<const RowIndex> CandidateStrips::rows(std::size_t strip) const noexcept {
+  const std::size_t first = strip * screen_width();
+  return std::span(rows_).subspan(first, std::min(screen_width(), rows_.size() - first));
+}
+
+void CandidateStrips::take_shifts(std::span<const float> shifts) {
+  constexpr float kRounding = 4.0F * std::numeric_limits<float>::epsilon();
+  float highest = -std::numeric_limits<float>::infinity();
+  for (std::size_t strip = size(); strip-- > 0;) {
+    float* to = shifts_.data() + strip * screen_width();
+    for (const RowIndex row : rows(strip)) {
+      const float loss = kRounding * std::fabs(shifts[row]);
+      *to++ = shifts[row];
+      strips_[strip].shift_loss = std::max(strips_[strip].shift_loss, loss);
+      highest = std::max(highest, shifts[row] + loss);
+    }
+    highest_shifts_[strip] = highest;
+  }
+}
+
+}  // namespace concerto::cpu

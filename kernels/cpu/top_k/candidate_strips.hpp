@@ -1,0 +1,48 @@
+// All candidates of a ranking, made ready for the screen (byte_screen.hpp): the longest first, as they score highest
+// for most queries, and what follows can at some point enter no list any more.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "concerto/base/aligned.hpp"
+#include "concerto/base/ids.hpp"
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/model/factors.hpp"
+
+#include "top_k/byte_screen.hpp"
+
+namespace concerto::cpu {
+
+/// What products with candidates are multiplied by and raised by; empty: 1 and 0.
+struct CandidateTerms {
+  std::vector<float> scales;
+  std::span<const float> shifts;
+};
+
+class CandidateStrips {
+ public:
+  CandidateStrips(const FactorTable& candidates, const CandidateTerms& terms, ThreadPool& pool);
+
+  [[nodiscard]] std::size_t size() const noexcept { return strips_.size(); }
+  /// Up to screen_width() of them.
+  [[nodiscard]] std::span<const RowIndex> rows(std::size_t strip) const noexcept;
+  [[nodiscard]] const ScreenStrip& operator[](std::size_t strip) const noexcept { return strips_[strip]; }
+  /// No candidate of this strip or a later one scores higher for a query of this length.
+  [[nodiscard]] float reach(std::size_t strip, float length) const noexcept {
+    return length * strips_[strip].range.length + highest_shifts_[strip];
+  }
+
+ private:
+  void take_shifts(std::span<const float> shifts);
+
+  std::vector<RowIndex> rows_;
+  AlignedVector<std::int8_t> bytes_;
+  AlignedVector<float> shifts_;
+  std::vector<ScreenStrip> strips_;
+  std::vector<float> highest_shifts_;  ///< of a strip and all later ones, rounding included
+};
+
+}  // namespace concerto::cpu

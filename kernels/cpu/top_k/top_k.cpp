@@ -1,0 +1,384 @@
+// Ranking: candidates that may enter a query's list, all of them or those that a screen lets through
+// (candidate_strips.hpp), are scored a few at a time, and each query keeps its best k, exactly.
+//
+// A score is summed in one order whatever the batch, so the lists do not depend on the number of threads. Memory is
+// that of the screen, a quarter of the candidates', and of one batch a thread, whatever the number of queries.
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <limits>
+#include <memory>
+#include <numeric>
+#include <optional>
+
+#include "concerto/compute/ranking_index.hpp"
+
+#include "core/cpu_backend.hpp"
+#include "core/row_kernel.hpp"
+#include "top_k/candidate_strips.hpp"
+
+namespace concerto::cpu {
+namespace {
+
+/// So many queries are worth a screen.
+constexpr std::size_t kFewestScreened = 128;
+/// A strip is read once for a batch.
+constexpr std::size_t kMostQueries = 512;
+constexpr std::size_t kFewestQueries = 64;
+/// Candidates that are scored at a time.
+constexpr std::size_t kScoredTogether = 32;
+/// Strips after which it is seen whether queries are done.
+constexpr std::size_t kStripsBetween = 8;
+/// Places in the lists of a batch, 8 bytes each.
+constexpr std::size_t kMostPlaces = std::size_t{1} << 21;
+constexpr float kLowest = -std::numeric_limits<float>::infinity();
+
+struct Scored {
+  float score;
+  RowIndex row;
+};
+
+/// Better first; ties by their order, or to the lower row.
+struct Better {
+  std::span<const RowIndex> tie_order;
+  bool operator()(const Scored& a, const Scored& b) const noexcept {
+    if (a.score != b.score) return a.score > b.score;
+    return tie_order.empty() ? a.row < b.row : tie_order[a.row] < tie_order[b.row];
+  }
+};
+
+/// The best k of the scores that are offered. A short list is kept in order. A long one holds some more than k and
+/// drops the surplus when full, so that an offer costs constant time on average.
+class BestList {
+ public:
+  BestList(std::uint32_t k, std::span<const RowIndex> tie_order)
+      : k_(k), capacity_(k <= kShort ? k : std::size_t{2} * k), is_better_{tie_order} {
+    kept_.reserve(capacity_);
+  }
+
+  void clear() {
+    kept_.clear();
+    threshold_ = kLowest;
+  }
+  /// Only scores above it can still enter.
+  [[nodiscard]] float threshold() const noexcept { return threshold_; }
+  void offer(float score, RowIndex row) {
+    if (k_ <= kShort) {
+      insert({score, row});
+    } else {
+      kept_.push_back({score, row});
+      if (kept_.size() < capacity_) return;
+      drop_surplus();
+    }
+    if (kept_.size() == k_) threshold_ = std::nextafter(kept_.back().score, kLowest);  // an equal one may be better
+  }
+  /// The best k in order; fewer if fewer were offered.
+  [[nodiscard]] std::span<const Scored> finish() {
+    if (kept_.size() > k_) drop_surplus();
+    if (k_ > kShort) std::ranges::sort(kept_, is_better_);
+    return kept_;
+  }
+
+ private:
+  static constexpr std::size_t kShort = 64;
+
+  void insert(const Scored& scored) {
+    if (kept_.size() < k_) {
+      kept_.push_back(scored);
+    } else if (!is_better_(scored, kept_.back())) {
+      return;
+    }
+    std::size_t place = kept_.size() - 1;
+    for (; place > 0 && is_better_(scored, kept_[place - 1]); --place) kept_[place] = kept_[place - 1];
+    kept_[place] = scored;
+  }
+  void drop_surplus() {
+    std::nth_element(kept_.begin(), kept_.begin() + (k_ - 1), kept_.end(), is_better_);
+    kept_.resize(k_);
+  }
+
+  std::size_t k_;
+  std::size_t capacity_;
+  Better is_better_;
+  float threshold_ = kLowest;
+  std::vector<Scored> kept_;
+};
+
+/// Whether `row` is one of `rows`, which ascend. Without branches, which nobody could foresee.
+bool is_among(std::span<const RowIndex> rows, RowIndex row) {
+  if (rows.empty()) return false;
+  const RowIndex* first = rows.data();
+  for (std::size_t left = rows.size(); left > 1;) {
+    const std::size_t half = left / 2;
+    first = first[half] <= row ? first + half : first;
+    left -= half;
+  }
+  return *first == row;
+}
+
+float inverse_norm(const FactorTable& table, RowIndex row) {
+  const float square = squared_norm(table.row(row).data(), table.stride());
+  return square > 0.0F ? 1.0F / std::sqrt(square) : 0.0F;
+}
+
+CandidateTerms candidate_terms(const FactorTable& candidates, bool cosine) {
+  CandidateTerms terms;
+  if (cosine) {
+    terms.scales.resize(candidates.rows());
+    for (RowIndex c = 0; c < candidates.rows(); ++c) terms.scales[c] = inverse_norm(candidates, c);
+  } else if (candidates.shape().biases) {
+    terms.shifts = candidates.biases();
+  }
+  return terms;
+}
+
+/// So many that threads have work to share, and lists fit.
+std::size_t queries_of_batch(const TopKQuery& query, unsigned threads) {
+  const std::size_t shared = query.rows.size() / (std::size_t{2} * threads) + 1;
+  const std::size_t fitting = std::max<std::size_t>(kMostPlaces / (2 * std::size_t{query.k} + 64), kQueryGroup);
+  return std::min(std::clamp(shared, kFewestQueries, kMostQueries), fitting);
+}
+
+/// One thread's memory for a batch. Queries have a place in it; those that the screen still works for, a slot.
+class BatchRanker {
+ public:
+  /// strips: nullptr to score all candidates.
+  BatchRanker(const TopKQuery& query, const FactorTable& queries, const FactorTable& candidates,
+              const CandidateTerms& terms, const CandidateStrips* strips, std::size_t most,
+              std::span<const std::uint8_t> is_listed = {})
+      : query_(query),
+        queries_(queries),
+        candidates_(candidates),
+        terms_(terms),
+        strips_(strips),
+        is_listed_(is_listed),
+        values_(most * queries.stride()),
+        excluded_(most),
+        lists_(most, BestList(query.k, query.tie_order)) {
+    if (strips == nullptr) return;
+    waiting_.resize(most * kScoredTogether);
+    waiting_counts_.resize(most);
+    const std::size_t slots = (most + kQueryGroup - 1) / kQueryGroup * kQueryGroup;
+    bytes_.resize(slots * queries.stride());
+    for (AlignedVector<float>* const numbers : {&thresholds_, &scales_, &lengths_, &losses_}) numbers->resize(slots);
+    places_.resize(slots);
+    hits_.resize(slots * screen_width());
+  }
+
+  /// Ranks all candidates for query.rows[begin, end) and writes their lists.
+  void rank(std::size_t begin, std::size_t end, TopKResult& result) {
+    for (std::size_t q = begin; q < end; ++q) load(q - begin, query_.rows[q]);
+    if (strips_ != nullptr) {
+      rank_screened(end - begin);
+    } else {
+      rank_all(end - begin);
+    }
+    for (std::size_t q = begin; q < end; ++q) {
+      std::size_t place = q * query_.k;
+      for (const Scored& scored : lists_[q - begin].finish()) {
+        result.candidates[place] = scored.row;
+        result.scores[place++] = scored.score;
+      }
+    }
+  }
+
+ private:
+  void load(std::size_t place, RowIndex row) {
+    const float scale = query_.cosine ? inverse_norm(queries_, row) : 1.0F;
+    std::ranges::transform(queries_.row(row), values_.data() + place * queries_.stride(),
+                           [scale](float value) { return value * scale; });
+    excluded_[place] = query_.exclude == nullptr ? std::span<const RowIndex>() : query_.exclude->row_columns(row);
+    lists_[place].clear();
+  }
+
+  void rank_all(std::size_t count) {
+    for (RowIndex first = 0; first < candidates_.rows(); first += kScoredTogether) {
+      for (std::size_t place = 0; place < count; ++place) score_from(place, first);
+    }
+  }
+
+  void score_from(std::size_t place, RowIndex first) {
+    std::array<RowIndex, kScoredTogether> rows;
+    std::iota(rows.begin(), rows.end(), first);
+    score(place, std::span(rows).first(std::min<std::size_t>(kScoredTogether, candidates_.rows() - first)));
+  }
+
+  /// Scores some candidates, and offers those that are not excluded.
+  void score(std::size_t place, std::span<const RowIndex> rows) {
+    std::array<float, kScoredTogether> products;
+    gathered_products(values_.data() + place * queries_.stride(), candidates_.data(), queries_.stride(), rows,
+                      products.data());
+    BestList& list = lists_[place];
+    for (std::size_t i = 0; i < rows.size(); ++i) {
+      float score = products[i];
+      if (!terms_.scales.empty()) score *= terms_.scales[rows[i]];
+      if (!terms_.shifts.empty()) score += terms_.shifts[rows[i]];
+      if (!(score > list.threshold()) || is_among(excluded_[place], rows[i])) continue;
+      if (is_listed_.empty() || is_listed_[rows[i]] != 0) list.offer(score, rows[i]);
+    }
+  }
+
+  void rank_screened(std::size_t count) {
+    fill_slots(count);
+    for (std::size_t strip = 0; strip < strips_->size(); ++strip) {
+      if (strip % kStripsBetween == 0) drop_done(strip);
+      if (slots_ == 0) break;
+      const ScreenQueries queries{bytes_.data(),  queries_.stride(), std::span(thresholds_).first(grouped(slots_)),
+                                  scales_.data(), lengths_.data(),   losses_.data(),
+                                  slots_};
+      const std::span<const RowIndex> rows = strips_->rows(strip);
+      for (const ScreenHit& hit : std::span(hits_).first(find_hits(queries, (*strips_)[strip], hits_))) {
+        if (hit.query < slots_ && hit.candidate < rows.size()) wait(hit.query, rows[hit.candidate]);
+      }
+    }
+    for (std::size_t place = 0; place < count; ++place) score_waiting(place);
+  }
+
+  static std::size_t grouped(std::size_t slots) { return (slots + kQueryGroup - 1) / kQueryGroup * kQueryGroup; }
+
+  void fill_slots(std::size_t count) {
+    slots_ = 0;
+    for (std::size_t place = 0; place < count; ++place) {
+      const float* const values = values_.data() + place * queries_.stride();
+      const ByteRange range = measure_row(values, queries_.stride(), kQueryForm);
+      if (range.length == 0.0F && terms_.shifts.empty() && query_.tie_order.empty()) {
+        rank_equal(place);
+        continue;
+      }
+      losses_[slots_] =
+          write_bytes(values, queries_.stride(), kQueryForm, range, bytes_.data() + slots_ * queries_.stride());
+      lengths_[slots_] = range.length;
+      scales_[slots_] = range.scale;
+      thresholds_[slots_] = kLowest;
+      places_[slots_++] = place;
+    }
+  }
+
+  /// Where all scores are equal, the first rows are the best.
+  void rank_equal(std::size_t place) {
+    for (RowIndex first = 0; first < candidates_.rows() && lists_[place].threshold() == kLowest;
+         first += kScoredTogether) {
+      score_from(place, first);
+    }
+  }
+
+  /// Gives the slots of queries whose lists no later candidate can enter to others.
+  void drop_done(std::size_t strip) {
+    std::size_t kept = 0;
+    for (std::size_t slot = 0; slot < slots_; ++slot) {
+      if (strips_->reach(strip, lengths_[slot]) <= thresholds_[slot]) continue;
+      if (kept != slot) {
+        std::copy_n(bytes_.data() + slot * queries_.stride(), queries_.stride(),
+                    bytes_.data() + kept * queries_.stride());
+        for (AlignedVector<float>* const numbers : {&thresholds_, &scales_, &lengths_, &losses_}) {
+          (*numbers)[kept] = (*numbers)[slot];
+        }
+        places_[kept] = places_[slot];
+      }
+      ++kept;
+    }
+    slots_ = kept;
+    for (; kept < grouped(slots_); ++kept) {  // whose bytes may be anything
+      thresholds_[kept] = std::numeric_limits<float>::infinity();
+      scales_[kept] = lengths_[kept] = losses_[kept] = 0.0F;
+    }
+  }
+
+  void wait(std::size_t slot, RowIndex row) {
+    const std::size_t place = places_[slot];
+    waiting_[place * kScoredTogether + waiting_counts_[place]++] = row;
+    if (waiting_counts_[place] < kScoredTogether) return;
+    score_waiting(place);
+    thresholds_[slot] = lists_[place].threshold();
+  }
+
+  void score_waiting(std::size_t place) {
+    score(place, std::span(waiting_).subspan(place * kScoredTogether, waiting_counts_[place]));
+    waiting_counts_[place] = 0;
+  }
+
+  const TopKQuery& query_;
+  const FactorTable& queries_;
+  const FactorTable& candidates_;
+  const CandidateTerms& terms_;
+  const CandidateStrips* strips_;
+  std::span<const std::uint8_t> is_listed_;
+  // By place:
+  AlignedVector<float> values_;
+  std::vector<std::span<const RowIndex>> excluded_;
+  std::vector<BestList> lists_;
+  std::vector<RowIndex> waiting_;  ///< to be scored, kScoredTogether of each
+  std::vector<std::size_t> waiting_counts_;
+  // By slot:
+  std::size_t slots_ = 0;
+  AlignedVector<std::int8_t> bytes_;
+  AlignedVector<float> thresholds_;
+  AlignedVector<float> scales_;
+  AlignedVector<float> lengths_;
+  AlignedVector<float> losses_;
+  std::vector<std::size_t> places_;
+  std::vector<ScreenHit> hits_;
+};
+
+}  // namespace
+
+TopKResult CpuBackend::top_k(const TopKQuery& query) {
+  const FactorTable& queries = buffer_as<TableBuffer>(query.queries).factors;
+  const FactorTable& candidates = buffer_as<TableBuffer>(query.candidates).factors;
+  CONCERTO_CHECK(queries.rank() == candidates.rank(), "queries and candidates differ in rank");
+  const std::size_t places = query.rows.size() * query.k;
+  TopKResult result{std::vector<RowIndex>(places, kNoRow), std::vector<float>(places, kLowest)};
+  if (places == 0) return result;
+  const CandidateTerms terms = candidate_terms(candidates, query.cosine);
+  std::optional<CandidateStrips> strips;
+  if (query.rows.size() >= kFewestScreened) strips.emplace(candidates, terms, pool_);
+  std::vector<std::unique_ptr<BatchRanker>> rankers(pool_.size());
+  const std::size_t size = queries_of_batch(query, pool_.size());
+  pool_.parallel_for(
+      (query.rows.size() + size - 1) / size, 1, [&](std::size_t first, std::size_t last, unsigned worker) {
+        if (!rankers[worker]) {
+          rankers[worker] =
+              std::make_unique<BatchRanker>(query, queries, candidates, terms, strips ? &*strips : nullptr, size);
+        }
+        for (std::size_t batch = first; batch < last; ++batch) {
+          rankers[worker]->rank(batch * size, std::min((batch + 1) * size, query.rows.size()), result);
+        }
+      });
+  return result;
+}
+
+}  // namespace concerto::cpu
+
+namespace concerto {
+
+struct RankingIndex::State {
+  Candidates candidates;
+  cpu::CandidateTerms terms;
+  std::optional<cpu::CandidateStrips> strips{};
+};
+
+RankingIndex::RankingIndex(const Candidates& candidates, ThreadPool* pool)
+    : state_(std::make_unique<State>(State{candidates, cpu::candidate_terms(*candidates.table, candidates.cosine)})) {
+  if (pool != nullptr) state_->strips.emplace(*candidates.table, state_->terms, *pool);
+}
+
+RankingIndex::~RankingIndex() = default;
+
+TopKResult RankingIndex::top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const {
+  const auto& [candidates, terms, strips] = *state_;
+  CONCERTO_CHECK(queries.rank() == candidates.table->rank(), "queries and candidates differ in rank");
+  std::vector<RowIndex> rows(queries.rows());
+  std::iota(rows.begin(), rows.end(), RowIndex{0});
+  const TopKQuery query{
+      .rows = rows, .exclude = exclude, .k = k, .cosine = candidates.cosine, .tie_order = candidates.tie_order};
+  TopKResult result{std::vector<RowIndex>(rows.size() * k, kNoRow), std::vector<float>(rows.size() * k, cpu::kLowest)};
+  if (result.scores.empty()) return result;
+  const std::size_t size = std::min(rows.size(), cpu::queries_of_batch(query, 1));
+  cpu::BatchRanker ranker(query, queries, *candidates.table, terms, strips ? &*strips : nullptr, size,
+                          candidates.is_listed);
+  for (std::size_t begin = 0; begin < rows.size(); begin += size)
+    ranker.rank(begin, std::min(begin + size, rows.size()), result);
+  return result;
+}
+
+}  // namespace concerto

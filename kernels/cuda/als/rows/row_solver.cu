@@ -1,0 +1,141 @@
+// Which kernel solves which rows, and what they are told (row_solver.hpp).
+#include "als/rows/row_solver.cuh"
+#include "core/row_terms.hpp"
+
+namespace concerto::cuda {
+namespace {
+
+constexpr unsigned kClearThreads = 256;
+
+__global__ void clear_listed_rows(const RowIndex* rows, std::uint64_t count, float* master, std::uint16_t* shadow,
+                                  float* biases, std::uint64_t stride) {
+  const std::uint64_t at = std::uint64_t{blockIdx.x} * blockDim.x + threadIdx.x;
+  if (at >= count * stride) return;
+  const RowIndex row = rows[at / stride];
+  const std::uint64_t column = at % stride;
+  master[row * stride + column] = 0.0F;
+  if (shadow != nullptr) shadow[row * stride + column] = 0;
+  if (biases != nullptr && column == 0) biases[row] = 0.0F;
+}
+
+/// The widths that kernels exist for; a system takes the least that holds it.
+RowKernels kernels_for(std::uint32_t width, bool is_bf16, bool equal_weights) {
+  if (width <= 32) return row_kernels_of_width<32>(is_bf16, equal_weights);
+  if (width <= 64) return row_kernels_of_width<64>(is_bf16, equal_weights);
+  if (width <= 96) return row_kernels_of_width<96>(is_bf16, equal_weights);
+  if (width <= 128) return row_kernels_of_width<128>(is_bf16, equal_weights);
+  if (width <= 192) return row_kernels_of_width<192>(is_bf16, equal_weights);
+  CONCERTO_CHECK(width <= kMostSystemWidth, "a system wider than its kernels");
+  return row_kernels_of_width<256>(is_bf16, equal_weights);
+}
+
+LaunchShape shape_of(const RowKernels& kernels, std::size_t rows) {
+  return {.grid_x = static_cast<unsigned>(rows), .block = kernels.threads, .shared_bytes = kernels.shared_bytes};
+}
+
+}  // namespace
+
+std::uint32_t widest_system(const DeviceFacts& facts) {
+  std::uint32_t width = kMostSystemWidth;
+  // Of one width, the kernels that gather fp32 take the most.
+  while (width > 0 && kernels_for(width, false, false).shared_bytes > facts.shared_bytes_per_block) width -= 32;
+  return width;
+}
+
+std::uint32_t most_partial_sums(std::uint64_t width) noexcept {
+  return static_cast<std::uint32_t>(
+      std::max<std::size_t>(kMostSegments, kPartialBytes / (partial_floats(width) * sizeof(float))));
+}
+
+std::uint32_t light_entries(std::uint32_t width, const Objective& objective, bool exactly) {
+  const bool has_dual = !objective.is_implicit() && objective.regularization > 0.0 &&
+                        (!objective.biases || objective.bias_regularization > 0.0);
+  return exactly && !has_dual ? 0 : width / 3;
+}
+
+bool has_equal_weights(const RatingsBuffer& ratings, const Objective& objective) noexcept {
+  return !objective.is_implicit() || ratings.values.empty();
+}
+
+SystemArguments entry_arguments(const RatingsBuffer& ratings, const TableBuffer& fixed, const Objective& objective) {
+  CONCERTO_CHECK(ratings.column_count == fixed.shape.rows, "the ratings and the tables differ in size");
+  SystemArguments a;
+  a.columns = ratings.columns.data();
+  a.values = ratings.values.empty() ? nullptr : ratings.values.data();
+  a.column_biases = objective.biases ? fixed.biases.data() : nullptr;
+  a.objective = objective;
+  if (has_equal_weights(ratings, objective)) a.scale = objective.entry_weights(1.0F, 0.0F).gram;
+  a.fixed = fixed.gathered().data;
+  a.fixed_stride = fixed.stride;
+  a.width = fixed.shape.rank;
+  return a;
+}
+
+SystemArguments system_arguments(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
+                                 const TableBuffer& fixed, const GramBuffer* gram, TableBuffer& target,
+                                 const Objective& objective) {
+  CONCERTO_CHECK(ratings.rows == target.shape.rows, "the ratings and the tables differ in size");
+  CONCERTO_CHECK(fixed.shape.rank == target.shape.rank, "the two sides differ in rank");
+  CONCERTO_CHECK(gram != nullptr || !objective.is_implicit(), "implicit objectives need the Gram matrix");
+  const RowTerms& terms = row_terms(pool, stream, ratings, objective);
+  SystemArguments a = entry_arguments(ratings, fixed, objective);
+  if (gram != nullptr && objective.is_implicit()) {
+    a.gram = gram->values.data();
+    a.gram_stride = gram->stride;
+    a.base = static_cast<float>(objective.base_weight());
+  }
+  a.penalties = terms.penalties.data();
+  a.bias_divisors = objective.biases ? terms.bias_divisors.data() : nullptr;
+  a.bias_penalties = objective.biases ? terms.bias_penalties.data() : nullptr;
+  a.target = target.master.data();
+  a.target_shadow = target.shadow.empty() ? nullptr : target.shadow.data();
+  a.target_biases = target.biases.empty() ? nullptr : target.biases.data();
+  a.target_stride = target.stride;
+  return a;
+}
+
+void sum_segments(const Stream& stream, const SystemArguments& a, bool is_bf16, bool equal_weights,
+                  const WorkItem* segments, std::uint32_t count, float* sums) {
+  const RowKernels kernels = kernels_for(a.width, is_bf16, equal_weights);
+  launch(stream, "solve_medium_rows (segments)", kernels.medium, shape_of(kernels, count), a, segments, sums);
+}
+
+void solve_summed_rows(const Stream& stream, const SystemArguments& a, const GiantRow* rows, std::uint32_t count,
+                       std::uint32_t first_segment, const float* sums) {
+  const RowKernels kernels = kernels_for(a.width, true, true);  // nothing is gathered: the least shared memory
+  launch(stream, "solve_giant_rows", kernels.giant, shape_of(kernels, count), a, rows, first_segment, sums);
+}
+
+void solve_planned_rows(const Stream& stream, MemoryPool& pool, const SystemArguments& a, bool is_bf16,
+                        bool equal_weights, const DeviceRowPlan& plan, Scratch<float>& partials) {
+  const std::vector<GiantBatch> batches = batch_giants(plan.host_giants, most_partial_sums(a.width));
+  float* sums = partials.at_least(pool, most_segments(batches) * partial_floats(a.width), "sums of giant rows");
+  for (const GiantBatch& batch : batches) {
+    sum_segments(stream, a, is_bf16, equal_weights, plan.segments.data() + batch.first_segment, batch.segments, sums);
+    solve_summed_rows(stream, a, plan.giants.data() + batch.first_giant, batch.giants, batch.first_segment, sums);
+  }
+  if (!plan.medium.empty()) {
+    const RowKernels kernels = kernels_for(a.width, is_bf16, equal_weights);
+    launch(stream, "solve_medium_rows", kernels.medium, shape_of(kernels, plan.medium.size()), a, plan.medium.data(),
+           nullptr);
+  }
+  if (plan.light.empty()) return;
+  const unsigned most = light_entries(a.width, a.objective, a.by_cholesky);
+  const LaunchShape shape{
+      .grid_x = static_cast<unsigned>(plan.light.size()),
+      .block = kLightThreads,
+      .shared_bytes = (kLightVectors * a.width + kScalars) * sizeof(float) + light_bytes(a.width, most)};
+  launch(stream, "solve_light_rows", is_bf16 ? solve_light_rows<std::uint16_t> : solve_light_rows<float>, shape, a,
+         plan.light.data(), most);
+}
+
+void clear_rows(const Stream& stream, const DeviceArray<RowIndex>& rows, TableBuffer& table) {
+  if (rows.empty()) return;
+  const std::uint64_t values = rows.size() * table.stride;
+  launch(stream, "clear_listed_rows", clear_listed_rows,
+         {.grid_x = static_cast<unsigned>((values + kClearThreads - 1) / kClearThreads), .block = kClearThreads},
+         rows.data(), rows.size(), table.master.data(), table.shadow.empty() ? nullptr : table.shadow.data(),
+         table.biases.empty() ? nullptr : table.biases.data(), table.stride);
+}
+
+}  // namespace concerto::cuda

@@ -1,0 +1,8 @@
+// The kernels of row_solver.cuh for systems of up to 192 columns.
+#include "als/rows/row_solver.cuh"
+
+namespace concerto::cuda {
+
+template RowKernels row_kernels_of_width<192>(bool, bool);
+
+}  // namespace concerto::cuda

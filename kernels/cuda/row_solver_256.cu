@@ -1,8 +1,0 @@
-// The kernels of row_solver.cuh for systems of up to 256 columns.
-#include "row_solver.cuh"
-
-namespace concerto::cuda {
-
-template RowKernels row_kernels_of_width<256>(bool, bool);
-
-}  // namespace concerto::cuda

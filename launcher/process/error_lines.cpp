@@ -1,0 +1,60 @@
+// An error is known by how the program `concerto` begins it; lines of other programs are never held.
+#include "process/error_lines.hpp"
+
+#include <algorithm>
+#include <utility>
+
+namespace concerto {
+namespace {
+
+constexpr Tick kLongestHold{2'000};
+constexpr std::size_t kMostHeld = 64;
+constexpr std::size_t kScreenLines = 24;
+/// Fewer than a failure keeps of a line.
+constexpr std::size_t kComparedBytes = 900;
+
+bool is_error_line(const std::string& text) {
+  return text.starts_with("concerto: error: ");
+}
+
+}  // namespace
+
+bool ErrorLines::holds(const PrintLine& line, Tick now) {
+  if (line.stream != OutputStream::kErr || !is_error_line(line.text) || held_.size() == kMostHeld) {
+    note_shown(line.text);
+    return false;
+  }
+  if (!deadline_) deadline_ = now + kLongestHold;
+  const auto same = std::ranges::find_if(held_, [&](const Held& held) {
+    return held.text == line.text && std::ranges::find(held.ranks, line.rank) == held.ranks.end();
+  });
+  if (same == held_.end()) {
+    held_.push_back({line.text, {line.rank}});
+  } else {
+    same->ranks.push_back(line.rank);
+  }
+  return true;
+}
+
+std::vector<ErrorLines::Held> ErrorLines::release() {
+  deadline_.reset();
+  std::ranges::reverse(held_);
+  for (const Held& held : held_) note_shown(held.text);
+  return std::exchange(held_, {});
+}
+
+void ErrorLines::note_shown(const std::string& text) {
+  if (screen_.size() == kScreenLines) screen_.pop_front();
+  screen_.push_back(text.substr(0, kComparedBytes));
+}
+
+std::vector<std::string> ErrorLines::to_quote(const JobFailure& failure, bool is_here) const {
+  const std::vector<std::string>& lines = failure.last_lines;
+  const auto error = std::find_if(lines.rbegin(), lines.rend(), is_error_line);
+  if (lines.empty() || (error == lines.rend() && !is_here)) return lines;
+  const std::string& reason = error == lines.rend() ? lines.back() : *error;
+  if (std::ranges::find(screen_, reason.substr(0, kComparedBytes)) != screen_.end()) return {};
+  return {reason};
+}
+
+}  // namespace concerto

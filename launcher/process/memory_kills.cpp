@@ -1,0 +1,43 @@
+// The line "oom_kill N", which both versions of control groups have, in different files.
+#include "process/memory_kills.hpp"
+
+#include <algorithm>
+#include <fstream>
+#include <utility>
+
+#include <fmt/format.h>
+
+namespace concerto {
+
+MemoryKills::MemoryKills(std::vector<ControlGroup> groups) : groups_(std::move(groups)), explained_(kills()) {}
+
+std::uint64_t MemoryKills::kills() const {
+  for (const ControlGroup& group : groups_) {
+    std::ifstream file(group.folder / (group.is_unified ? "memory.events" : "memory.oom_control"));
+    std::string name;
+    std::uint64_t count = 0;
+    while (file >> name >> count) {
+      if (name == "oom_kill") return count;
+    }
+  }
+  return 0;
+}
+
+void MemoryKills::age() {
+  explained_ = std::max(explained_, std::exchange(aged_, kills()));
+}
+
+std::string MemoryKills::explain_kill() {
+  if (kills() <= explained_) return {};
+  ++explained_;
+  constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 60U;  // version 1 says about 2^63 for none, version 2 "max"
+  std::uint64_t least = kNoLimit;
+  for (const ControlGroup& group : groups_) least = std::min(least, memory_limit_bytes(group));
+  if (least == kNoLimit) return "out of memory, killed by the kernel; start fewer ranks on this machine";
+  return fmt::format(
+      "out of memory, killed at the limit of {} MiB of its container or control group; raise it, or start "
+      "fewer ranks there",
+      least >> 20U);
+}
+
+}  // namespace concerto

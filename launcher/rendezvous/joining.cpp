@@ -1,0 +1,176 @@
+// One try after another, each with the token as it is then.
+#include "rendezvous/joining.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+#include <variant>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/control_file.hpp"
+#include "concerto/comm/stores.hpp"
+
+#include "rendezvous/join_file.hpp"
+
+namespace concerto {
+namespace {
+
+/// The last try still gets the time to find out what is wrong.
+constexpr std::chrono::milliseconds kShortestTry{1'000};
+/// After this a port that swallows packets is reported.
+constexpr std::chrono::milliseconds kFirstTry{6'000};
+
+/// Silence is all that a firewall shows of itself.
+Failure with_port_named(Failure failure, const std::string& address) {
+  if (failure.kind != FailureKind::kTimeout) return failure;
+  const std::size_t colon = address.rfind(':');
+  failure.message = fmt::format("port {} of {} cannot be reached; is it open in the firewall? ({})",
+                                address.substr(colon + 1), address.substr(0, colon), failure.message);
+  return failure;
+}
+
+bool is_of_another_job(const AnyToken& given, const Assignment& assignment) {
+  const auto* token = std::get_if<JoinToken>(&given);
+  return token != nullptr && !assignment.job.empty() && assignment.job != token->job;
+}
+
+Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assignment,
+                                   std::chrono::milliseconds limit) {
+  if (const auto* token = std::get_if<JoinToken>(&given)) {
+    if (!is_of_another_job(given, assignment)) return *token;
+    return Failure{FailureKind::kMismatch,
+                   fmt::format("the join token is of job {}, not {}", token->job, assignment.job)};
+  }
+  const Result<ShownJob> shown = look_at_job(assignment.rendezvous, limit);
+  if (!shown) return with_port_named(shown.failure(), assignment.rendezvous);
+  if (!assignment.job.empty() && assignment.job != shown.value().job) {
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("launcher 0 at {} has --job {}, not {}", assignment.rendezvous, shown.value().job, assignment.job),
+        "--job");
+  }
+  return redeem(std::get<AdvanceToken>(given), shown.value());
+}
+
+Result<JoinedJob> try_to_join(const JoinApplicant& applicant, const Result<AnyToken>& given,
+                              const Assignment& assignment, std::chrono::milliseconds limit) {
+  if (!given) return given.failure();
+  const Result<JoinToken> token = token_of_the_job(given.value(), assignment, limit);
+  if (!token) return token.failure();
+  Result<JoinedCredentials> joined = applicant.ask(token.value(), limit);
+  if (!joined && joined.failure().kind == FailureKind::kMismatch &&
+      std::holds_alternative<AdvanceToken>(given.value())) {
+    return Failure{FailureKind::kLost, token.value().address + ": another launcher 0 has just taken its place"};
+  }
+  if (!joined) return with_port_named(joined.failure(), token.value().address);
+  return JoinedJob{token.value().job, std::move(joined).value()};
+}
+
+/// With the place that it is from.
+std::pair<AnyToken, const char*> late_token_of(const ServiceOptions& options) {
+  if (!options.join_token.empty()) return {parse_any_token(options.join_token, kJoinTokenVariable), kJoinTokenVariable};
+  if (!options.join_file.empty()) {
+    const Result<AnyToken> given = read_join_file(options.join_file);
+    if (given) return {given.value(), "--join-file"};
+    const bool is_missing = given.failure().kind == FailureKind::kUnreachable;
+    throw Error(ErrorCode::kBadInput,
+                is_missing ? options.join_file.string() + " is not there; write the line of concerto job token into it"
+                           : given.failure().message,
+                "--join-file");
+  }
+  if (options.assignment.job.empty() && options.control_file.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("needs the line of concerto job token in {} or --join-file; on the machine of launcher 0, "
+                            "--job or --control-file will do",
+                            kJoinTokenVariable),
+                "--join");
+  }
+  const JobContact contact = find_control_file(options.assignment.job, options.control_file).contact;
+  JoinToken token = make_late_token(contact, std::chrono::system_clock::now() + options.join_limit + kBackdating);
+  token.address = contact.address_from(options.host);
+  return {token, "--join"};
+}
+
+JoinedJob join_late(const ServiceOptions& options) {
+  const auto [given, source] = late_token_of(options);
+  const bool is_advance = std::holds_alternative<AdvanceToken>(given);
+  if (is_advance && options.assignment.rendezvous.empty()) {
+    throw Error(ErrorCode::kBadInput, "is needed with a token made in advance, which names no address", "--rendezvous");
+  }
+  const JoinApplicant applicant(JoinPurpose::kLate);
+  const auto end = std::chrono::steady_clock::now() + options.join_limit;
+  for (;;) {
+    Result<JoinedJob> joined = try_to_join(applicant, given, options.assignment, kFirstTry);
+    if (joined) return std::move(joined).value();
+    const Failure& failure = joined.failure();
+    if (!may_pass(failure)) throw Error(ErrorCode::kBadInput, failure.message, source);
+    // Only a token made in advance can be older than its job.
+    if ((!is_advance && failure.kind == FailureKind::kUnreachable) || std::chrono::steady_clock::now() >= end) {
+      throw Error(ErrorCode::kIo,
+                  "the job has ended, or its launcher 0 cannot be reached from here: " + failure.message, "--join");
+    }
+    options.pause("launcher 0: " + failure.message);
+  }
+}
+
+/// The token is right, and another launcher has had this one's number. That may be its dead forerunner, so the failure
+/// is one that a scheduler retries.
+JoinedJob join_as_successor(const AnyToken& given, const Assignment& assignment, const std::string& refusal) {
+  Result<JoinedJob> joined = try_to_join(JoinApplicant(JoinPurpose::kLate), given, assignment, kFirstTry);
+  if (!joined) throw Error(ErrorCode::kIo, refusal, "--rendezvous");
+  joined.value().refusal = refusal;
+  return std::move(joined).value();
+}
+
+}  // namespace
+
+JoinedJob join_job(const ServiceOptions& options) {
+  if (options.is_late) return join_late(options);
+  const Assignment& assignment = options.assignment;
+  const auto end = std::chrono::steady_clock::now() + options.join_limit;
+  const auto left = [end] {
+    return std::chrono::ceil<std::chrono::milliseconds>(end - std::chrono::steady_clock::now());
+  };
+  const JoinApplicant applicant(assignment.node_rank, {assignment.nodes, assignment.ranks_per_node});
+  const bool is_in_file = options.join_token.empty();
+  const char* const source = is_in_file ? "--join-file" : kJoinTokenVariable;
+  std::chrono::milliseconds longest = kFirstTry;
+  for (;;) {
+    const Result<AnyToken> given =
+        is_in_file ? read_join_file(options.join_file) : Result<AnyToken>(parse_any_token(options.join_token, source));
+    Result<JoinedJob> joined = try_to_join(applicant, given, assignment, std::clamp(left(), kShortestTry, longest));
+    if (joined) return std::move(joined).value();
+    const FailureKind kind = joined.failure().kind;
+    std::string reason = joined.failure().message;
+    // Launcher 0 may be busy with a thousand others, to which giving up and coming again only adds.
+    if (kind == FailureKind::kTimeout) longest = std::max(longest, store_patience(assignment.nodes));
+    if (kind == FailureKind::kConflict) throw Error(ErrorCode::kBadInput, reason);
+    if (kind == FailureKind::kRefused && given && std::holds_alternative<AdvanceToken>(given.value())) {
+      return join_as_successor(given.value(), assignment, reason);
+    }
+    const bool is_other_job = given && is_of_another_job(given.value(), assignment);
+    const char* const place = is_other_job ? "--job" : source;
+    // A file may be left over from a job that has died, as after a requeue: then the right one is still to come.
+    const bool may_change = is_in_file && (given ? std::holds_alternative<JoinToken>(given.value())
+                                                 : !is_given_join_file(options.join_file));
+    if (kind == FailureKind::kRefused || (!may_change && !may_pass(joined.failure()))) {
+      throw Error(ErrorCode::kBadInput, reason, place);
+    }
+    const bool is_stale = kind == FailureKind::kMismatch;
+    if (is_stale) {
+      reason += fmt::format("; the join file is left over from another job, or {}",
+                            is_other_job ? "the launchers differ in --job" : "two launchers have --node-rank 0");
+    }
+    if (left().count() <= 0) {
+      throw Error(is_stale ? ErrorCode::kBadInput : ErrorCode::kIo,
+                  fmt::format("launcher 0 was not found within {} s: {}",
+                              std::chrono::duration<double>(options.join_limit).count(), reason),
+                  is_stale || !given ? place : "--rendezvous");
+    }
+    options.pause("launcher 0: " + reason);
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,412 @@
+// Judging what has ended. What is started in its place is in recovery_lives.cpp.
+#include "supervise/recovery.hpp"
+
+#include <algorithm>
+#include <csignal>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/run_keys.hpp"
+
+#include "options/variables.hpp"
+
+namespace concerto {
+namespace {
+
+/// After it, what can be judged without the store is.
+constexpr Tick kReadingPatience{3'000};
+
+/// The signal that has ended a process, also as the status of a shell around the program; 0: none.
+int ending_signal(const ExitStatus& status) {
+  const int number = status.code() - ExitStatus{.is_signal = true, .value = 0}.code();
+  return number > 0 && number < NSIG ? number : 0;
+}
+
+/// Ctrl-C is a wish, and a reader that has gone would be gone for the next life too.
+bool is_accident(const ExitStatus& status) {
+  const int number = ending_signal(status);
+  return number != 0 && number != SIGINT && number != SIGPIPE;
+}
+
+/// As a rank ends that finds itself expelled, or cannot reach the members.
+bool is_shut_out(const ExitStatus& status) {
+  return status.code() == exit_status(ErrorCode::kIo);
+}
+
+}  // namespace
+
+JobRecovery::JobRecovery(const RecoveryOptions& options, Supervisor& supervisor, Tick now)
+    : options_(options), supervisor_(&supervisor), view_(options.policy), began_at_(now) {
+  for (const auto& [rank, posting] : view_.postings()) {
+    if (posting.node != options_.node) continue;
+    Local& local = locals_[rank];
+    local.life = posting.life;
+    local.slot = rank % options_.policy.ranks_per_node;
+    local.since = now;
+  }
+  if (options_.entries > 0) supervisor_->expect_lives(true, now);
+}
+
+std::vector<RecoveryEffect> JobRecovery::take_effects() {
+  return std::exchange(effects_, {});
+}
+
+bool JobRecovery::is_running(const LifeId& life) const {
+  const auto found = locals_.find(life.first);
+  return found != locals_.end() && found->second.life == life && found->second.state == Local::State::kRunning;
+}
+
+bool JobRecovery::has_local(Local::State state) const {
+  return std::ranges::any_of(locals_, [state](const auto& one) { return one.second.state == state; });
+}
+
+bool JobRecovery::is_closing() const {
+  return view_.is_past_training() || has_member_finished_ || supervisor_->is_stopping() ||
+         (!view_.has_begun() && supervisor_->have_founders_ended());
+}
+
+bool JobRecovery::is_due(Tick when, Tick now) {
+  if (now < when) deadline_ = std::min(deadline_.value_or(when), when);
+  return now >= when;
+}
+
+void JobRecovery::exited(Rank rank, const ExitStatus& status, Tick now, const std::string& cause) {
+  Local& local = locals_.at(rank);
+  if (now - local.since >= options_.short_life) local.backoff = Tick{0};
+  local.state = Local::State::kExited;
+  open_case({.rank = rank, .status = status, .words = cause}, now);
+}
+
+void JobRecovery::seen_stopped(Rank rank, bool is_stopped, Tick now) {
+  std::optional<Tick>& since = locals_.at(rank).stopped_at;
+  since = is_stopped ? std::optional(since.value_or(now)) : std::nullopt;
+}
+
+void JobRecovery::node_lost(std::uint32_t node, const std::string& evidence, Tick now) {
+  open_case({.node = node, .status = {}, .words = evidence}, now);
+}
+
+void JobRecovery::signalled(int number, Tick now) {
+  if (supervisor_->is_guest() && held_signal_ == 0) {
+    held_signal_ = number;
+    return;
+  }
+  heed_signal(number, now);
+}
+
+void JobRecovery::heed_signal(int number, Tick now) {
+  const bool is_joiner = options_.node >= options_.policy.nodes && !options_.is_successor;
+  const bool takes_part = view_.has_begun() && !is_closing() && !supervisor_->is_guest();
+  const bool do_others_train = std::ranges::any_of(view_.postings(), [this](const auto& one) {
+    return one.second.node != options_.node && view_.is_member(one.second.life);
+  });
+  if (leave_) {
+    const ExitStatus status{.is_signal = true, .value = number};
+    const std::string words = fmt::format("interrupted by {} before its ranks had left", signal_name(number));
+    supervisor_->withdraw(launcher_failure(options_.node, status.code(), words), now);
+  } else if (is_joiner && takes_part && do_others_train) {
+    leave_ = {.signal = number, .request = {}, .refusal = {}};
+    options_.entries = 0;
+    supervisor_->notice(signal_name(number) + ": the ranks here hand over and leave; again to end them at once");
+  } else if (!takes_part || !supervisor_->ask_others_to_stop(number)) {
+    supervisor_->signalled(number, now);
+  }
+}
+
+/// Asks anew under each roster but orders: a loss may call a leave off, and a life may have been on its way in.
+void JobRecovery::leave_run(Tick now) {
+  const std::optional<Roster>& roster = view_.roster();
+  if (!leave_ || !roster || is_closing()) return;
+  Leave& leave = *leave_;
+  const auto next = std::ranges::find_if(roster->members, [this](const RosterMember& one) {
+    return !one.is_leaving && is_running({one.rank, one.incarnation});
+  });
+  if (next == roster->members.end()) return;
+  const std::string name =
+      fmt::format("signal-{}-{}", next->rank, is_order(roster->change) ? roster->formed : roster->epoch);
+  if (std::exchange(leave.request, name) != name) {
+    leave.refusal.clear();
+    effects_.emplace_back(
+        CreateKey{.key = run_keys::request(name), .value = fmt::format("leave {} {}", next->rank, next->incarnation)});
+  } else if (!leave.refusal.empty()) {
+    supervisor_->notice(fmt::format("rank {} cannot leave, so the job stops: {}", next->rank, leave.refusal));
+    supervisor_->signalled(leave.signal, now);
+    leave_.reset();
+  }
+}
+
+/// A stop is asked of the run by the ranks of the launcher that was signalled, unless it has none among the members.
+void JobRecovery::relay_stop() {
+  const auto& stopping = supervisor_->stopping_nodes();
+  if (stopping.empty() || !view_.has_begun() || view_.is_past_training()) return;
+  const bool has_messenger = std::ranges::any_of(view_.postings(), [&](const auto& one) {
+    return stopping.contains(one.second.node) && view_.is_member(one.second.life);
+  });
+  if (!has_messenger) supervisor_->stop_for_others();
+}
+
+void JobRecovery::abandoned(const std::string& reason, Tick now) {
+  const bool is_dispensable = options_.policy.survives_losses() && view_.roster() && !options_.serves_store &&
+                              !supervisor_->working_nodes().empty() && !supervisor_->is_failing();
+  if (!is_dispensable && !supervisor_->is_guest()) {
+    supervisor_->abandoned(reason, now);
+    return;
+  }
+  const ExitStatus killed{.is_signal = true, .value = SIGKILL};
+  supervisor_->withdraw(launcher_failure(options_.node, killed.code(), reason), now);
+}
+
+JobRecovery::Reading JobRecovery::begin_reading(Tick now) {
+  effects_.emplace_back(ReadRun{++asked_});
+  return {.ticket = asked_, .since = now};
+}
+
+bool JobRecovery::is_over(const Reading& reading, Tick now) {
+  return reading.ticket <= read_ || supervisor_->is_store_away() || is_due(reading.since + kReadingPatience, now);
+}
+
+bool JobRecovery::knows_last_members(Tick now) {
+  if (view_.is_past_training()) return true;
+  if (!closing_reading_) closing_reading_ = begin_reading(now);
+  return is_over(*closing_reading_, now);
+}
+
+void JobRecovery::open_case(Case one, Tick now) {
+  if (needs_reading(one)) one.reading = begin_reading(now);
+  cases_.push_back(std::move(one));
+}
+
+bool JobRecovery::needs_reading(const Case& one) const {
+  if (supervisor_->is_failing() || view_.is_done()) return false;
+  if (view_.roster()) return true;
+  const bool is_success = one.rank != kNoRank && one.status == ExitStatus{};
+  return options_.policy.survives_losses() && !is_success && !supervisor_->is_store_away();
+}
+
+void JobRecovery::tick(Tick now) {
+  deadline_.reset();
+  if (supervisor_->is_over()) return;
+  if (std::ranges::any_of(locals_, [this](const auto& one) { return view_.has_joined(one.second.life); })) {
+    supervisor_->settle_in();
+  }
+  // A process that is reaped may have a successor: the supervisor must not end in between.
+  supervisor_->expect_lives(true, now);
+  if (view_.gone_nodes().contains(options_.node)) {
+    supervisor_->withdraw(launcher_failure(options_.node, 1,
+                                           "this launcher was cut off or stood still for longer than --lost-after, and "
+                                           "the job has gone on without it; --join brings it back"),
+                          now);
+  }
+  if (held_signal_ != 0 && knows_last_members(now)) heed_signal(std::exchange(held_signal_, 0), now);
+  judge_cases(now);
+  follow_nodes(now);
+  if (!supervisor_->is_failing()) fail_without_members(now);
+  stand_in_for_first_member(now);
+  fill_vacancies(now);
+  if (!supervisor_->is_failing()) enter(now);
+  if (supervisor_->is_failing()) judge_cases(now);
+  start_lives(now);
+  relieve_adopters();
+  end_outsiders(now);
+  end_stuck_lives(now);
+  leave_run(now);
+  relay_stop();
+  const bool have_all_left = !locals_.empty() && std::ranges::all_of(locals_, [this](const auto& one) {
+    return one.second.state == Local::State::kOver && (leave_ || view_.has_left(one.second.life));
+  });
+  if (have_all_left && !options_.serves_store && !is_closing() && !expects_lives()) supervisor_->depart();
+  supervisor_->expect_lives(expects_lives(), now);
+}
+
+void JobRecovery::judge_cases(Tick now) {
+  for (; !cases_.empty(); cases_.pop_front()) {
+    const Case& one = cases_.front();
+    if (one.reading.ticket > read_ && needs_reading(one) && !judge_unread(one, now)) return;
+    one.rank == kNoRank ? judge_node(one, now) : judge_exit(one, now);
+  }
+}
+
+/// Whether to judge though the store has not answered. A launcher that is cut off cannot know that its ranks were
+/// expelled, so it ends alone rather than fail a job that may have gone on.
+bool JobRecovery::judge_unread(const Case& one, Tick now) {
+  if (!is_over(one.reading, now)) return false;
+  if (!view_.has_begun() || !options_.policy.survives_losses()) return true;
+  if (one.rank == kNoRank) return false;
+  if (one.status == ExitStatus{} || is_accident(one.status)) return true;
+  if (options_.serves_store || supervisor_->working_nodes().empty()) return true;
+  if (has_local(Local::State::kRunning)) return false;
+  // A launcher that has stood still takes the store for silent until it has asked again.
+  if (!is_due(one.reading.since + kReadingPatience, now)) return false;
+  supervisor_->notice("the store does not answer this launcher: the job may have gone on without it");
+  supervisor_->withdraw(supervisor_->failure_of(one.rank, one.status), now);
+  return true;
+}
+
+/// Whether the exit is the supervisor's to deal with, as in a job that survives nothing.
+bool JobRecovery::is_fatal(const Case& one, const Local& local) const {
+  if (local.is_killed || view_.has_left(local.life)) return false;
+  if (supervisor_->is_failing() || !view_.has_begun()) return true;
+  const bool is_out_of_memory = !one.words.empty();
+  const bool is_own_failure = one.status != ExitStatus{} && !is_accident(one.status);
+  if (view_.has_joined(local.life)) {
+    if (is_out_of_memory || !options_.policy.survives_losses()) return true;
+    // The others may have missed it sooner than its end was judged here.
+    if (view_.expulsion(local.life)) return is_own_failure && !is_shut_out(one.status) && !is_closing();
+    // A script has gone on to other work, and tells how that has ended.
+    if (view_.is_done() && !one.status.is_signal && ending_signal(one.status) != SIGKILL) return true;
+    return !is_accident(one.status) || ending_signal(one.status) == supervisor_->stop_signal();
+  }
+  // The job needs it no more, has never counted on it, or has survived the same cut already.
+  if (is_closing() || view_.postings().at(one.rank).is_entry) return false;
+  if (local.may_be_cut_off && is_shut_out(one.status)) return false;
+  return is_out_of_memory || is_own_failure;
+}
+
+void JobRecovery::judge_exit(const Case& one, Tick now) {
+  Local& local = locals_.at(one.rank);
+  local.state = Local::State::kOver;
+  if (is_fatal(one, local)) {
+    if (view_.has_joined(local.life)) has_member_finished_ = true;
+    supervisor_->exited(one.rank, one.status, now, one.words);
+    return;
+  }
+  local.loss = supervisor_->failure_of(one.rank, one.status);
+  local.loss->status = std::max(local.loss->status, 1);
+  if (!one.words.empty()) local.loss->message += ": " + one.words;
+  if (!view_.has_joined(local.life)) {
+    local.is_unfit = one.status == ExitStatus{};
+  } else if (!local.is_killed) {
+    local.may_be_cut_off = is_shut_out(one.status);
+    if (view_.is_done() && view_.is_member(local.life)) {
+      supervisor_->notice(fmt::format("warning: {} when the run was done", local.loss->message));
+    }
+  }
+  supervisor_->exited(one.rank, {}, now);
+}
+
+void JobRecovery::judge_node(const Case& one, Tick now) {
+  const bool has_members = std::ranges::any_of(view_.postings(), [&](const auto& entry) {
+    return entry.second.node == one.node && view_.is_member(entry.second.life);
+  });
+  const bool is_survived =
+      (view_.has_begun() || one.node >= options_.policy.nodes) && (options_.policy.survives_losses() || !has_members);
+  if (is_survived && !supervisor_->is_failing()) {
+    lost_nodes_.emplace(one.node, one.words);
+  } else {
+    supervisor_->node_lost(one.node, one.words, now);
+  }
+}
+
+void JobRecovery::follow_nodes(Tick now) {
+  for (const std::uint32_t node : view_.gone_nodes()) {
+    if (node != options_.node) supervisor_->node_given_up(node, view_.has_taken_part(node), now);
+  }
+  for (const auto& [node, evidence] : lost_nodes_) {
+    if (view_.gone_nodes().contains(node)) continue;
+    if (view_.is_done() || supervisor_->is_failing()) {
+      supervisor_->node_given_up(node, view_.has_taken_part(node), now);
+    } else if (!supervisor_->is_guest()) {
+      propose({.kind = LedgerRecord::Kind::kGone, .node = node});
+    }
+  }
+  const bool is_heir = options_.node > 0 && supervisor_->is_first_remaining() && !supervisor_->is_guest() &&
+                       !supervisor_->has_withdrawn();
+  if (is_heir && !std::exchange(has_inherited_, true)) effects_.emplace_back(InheritJob{});
+}
+
+/// Processes that are no members and will not become any.
+void JobRecovery::end_outsiders(Tick now) {
+  for (auto& [rank, local] : locals_) {
+    if (local.state != Local::State::kRunning || local.is_killed || !view_.has_begun()) continue;
+    if (view_.is_member(local.life)) continue;
+    if (!view_.has_joined(local.life)) {
+      if (!is_closing() || !knows_last_members(now)) continue;
+    } else {
+      const Tick kill_at = local.kill_at.value_or(now + options_.fencing_grace);
+      local.kill_at = kill_at;
+      const bool is_waited_for = view_.has_left(local.life) || !(view_.is_done() || supervisor_->is_failing());
+      if (is_waited_for && !is_due(kill_at, now)) continue;
+      supervisor_->notice(fmt::format("rank {} is no member of the run any more and has not ended: killing it", rank));
+      local.may_be_cut_off = !local.stopped_at;
+    }
+    local.is_killed = true;
+    supervisor_->kill(rank, now);
+  }
+}
+
+void JobRecovery::end_stuck_lives(Tick now) {
+  const std::optional<Roster>& roster = view_.roster();
+  if (!roster || !view_.has_begun()) return;
+  if (!start_took_) start_took_ = now - began_at_;
+  const bool is_open = roster->stage == RunStage::kTraining && !supervisor_->is_store_away();
+  open_since_ = is_open ? std::optional(open_since_.value_or(now)) : std::nullopt;
+  const auto is_dead = [this](const RosterMember& one) { return view_.is_dead({one.rank, one.incarnation}); };
+  const bool is_unheeded = !supervisor_->is_store_away() && std::ranges::any_of(roster->members, is_dead);
+  unheeded_since_ = is_unheeded ? std::optional(unheeded_since_.value_or(now)) : std::nullopt;
+  for (auto& [rank, local] : locals_) {
+    if (local.state != Local::State::kRunning || local.is_killed) continue;
+    const std::string why = why_stuck(local, now);
+    if (why.empty()) continue;
+    supervisor_->notice(fmt::format("rank {} {}: killing it", rank, why));
+    local.is_killed = true;
+    supervisor_->kill(rank, now);
+  }
+}
+
+/// After the run a process that is not stopped may take its time: it can be a script with more to do.
+std::string JobRecovery::why_stuck(const Local& local, Tick now) {
+  const bool has_joined = view_.has_joined(local.life);
+  if (local.stopped_at && is_due(*local.stopped_at + options_.stop_patience, now)) {
+    if (!has_joined) return "stays stopped and has not joined";
+    if (view_.is_done()) return "stays stopped though the run is done";
+    if (supervisor_->is_failing()) return "stays stopped though the job has failed";
+    if (unheeded_since_ && is_due(*unheeded_since_ + options_.fencing_grace, now)) {
+      return "stays stopped, and no other member is left to go on";
+    }
+  }
+  if (has_joined || !open_since_ || !start_took_) return {};
+  const Tick limit = options_.join_limit + 2 * *start_took_;
+  if (!is_due(std::max(local.since, *open_since_) + limit, now)) return {};
+  return fmt::format("has not joined within {} s (--join-limit gives it longer)", limit.count() / 1000);
+}
+
+void JobRecovery::fail_without_members(Tick now) {
+  const std::optional<Roster>& roster = view_.roster();
+  if (!roster || !view_.has_begun() || view_.is_done()) return;
+  const Posting* last = nullptr;
+  for (const RosterMember& member : roster->members) {
+    const auto found = view_.postings().find(member.rank);
+    if (found == view_.postings().end()) return;
+    const Posting& posting = found->second;
+    const LifeId life{member.rank, member.incarnation};
+    const bool is_over = posting.life == life && (is_vacant(posting) || lost_nodes_.contains(posting.node));
+    if (!is_over && !view_.is_dead(life)) return;
+    if (is_over || last == nullptr) last = &posting;
+  }
+  if (last == nullptr) return;
+  supervisor_->notice("no rank of the run is left; --resume goes on from the last finished snapshot");
+  supervisor_->fail_job(loss_of(*last), now);
+}
+
+/// The first member alone ends with the status of a run that is done; the last roster has it too.
+void JobRecovery::stand_in_for_first_member(Tick now) {
+  const std::optional<Roster>& roster = view_.roster();
+  if (!roster || !view_.is_done()) return;
+  const auto status = static_cast<int>(whole_number(roster->note).value_or(0));
+  const auto first = view_.postings().find(roster->members.front().rank);
+  if (status == 0 || first == view_.postings().end()) return;
+  if (!is_vacant(first->second) && !lost_nodes_.contains(first->second.node)) return;
+  JobFailure failure = loss_of(first->second);
+  failure.status = status;
+  failure.message += fmt::format("; the run had ended with status {}", status);
+  supervisor_->fail_job(std::move(failure), now);
+}
+
+void JobRecovery::declare_dead(const LifeId& life, const std::string& evidence) {
+  if (view_.expulsion(life) || !declared_.insert(life).second) return;
+  effects_.emplace_back(CreateKey{.key = run_keys::death(life.first, life.second), .value = evidence});
+}
+
+}  // namespace concerto

@@ -1,0 +1,269 @@
+// Starting lives: a record in the ledger first, and the process when the ledger shows it.
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/run_keys.hpp"
+
+#include "supervise/recovery.hpp"
+
+namespace concerto {
+namespace {
+
+/// Launchers offer to adopt a rank in turn, the one with the fewest ranks first; the ledger takes one offer.
+constexpr Tick kAdoptionTurn{250};
+constexpr int kAdoptionTurns = 8;
+/// Then nobody has room for it.
+constexpr Tick kAdoptionLimit{15'000};
+
+}  // namespace
+
+void JobRecovery::propose(const LedgerRecord& record, std::string notice) {
+  if (proposal_) return;  // what is still wanted then is proposed again
+  proposal_ = {.index = view_.records(), .record = record, .notice = std::move(notice)};
+  effects_.emplace_back(CreateKey{.key = ledger_key(view_.records()), .value = encode_record(record)});
+}
+
+void JobRecovery::key_written(const std::string& key, const std::string& value) {
+  view_.take(key, value);
+  if (leave_ && key == run_keys::answer(leave_->request)) leave_->refusal = value;
+  if (!proposal_ || key != ledger_key(proposal_->index)) return;
+  const Proposal proposal = std::move(*proposal_);
+  proposal_.reset();
+  if (value != encode_record(proposal.record)) return;
+  if (proposal.record.kind == LedgerRecord::Kind::kEntry && options_.entries > 0) --options_.entries;
+  if (!proposal.notice.empty()) supervisor_->notice(proposal.notice);
+}
+
+/// Whether that life is lost, and the ledger does not say yet what follows.
+bool JobRecovery::is_vacant(const Posting& posting) const {
+  if (posting.is_dropped || view_.has_left(posting.life)) return false;
+  if (posting.node != options_.node) return view_.gone_nodes().contains(posting.node);
+  const auto local = locals_.find(posting.life.first);
+  if (local == locals_.end() || local->second.life != posting.life) return false;
+  return local->second.loss || (is_running(posting.life) && view_.expulsion(posting.life));
+}
+
+JobFailure JobRecovery::loss_of(const Posting& posting) const {
+  const Rank rank = posting.life.first;
+  if (const auto local = locals_.find(rank); local != locals_.end() && local->second.life == posting.life) {
+    if (const std::optional<JobFailure>& loss = local->second.loss) return *loss;
+  }
+  std::string message = fmt::format("rank {} is lost", rank);
+  if (view_.gone_nodes().contains(posting.node) || lost_nodes_.contains(posting.node)) {
+    message = fmt::format("the launcher of rank {} is lost", rank);
+  } else if (const auto evidence = view_.expulsion(posting.life)) {
+    message = fmt::format("rank {} was expelled ({})", rank, *evidence);
+  }
+  return launcher_failure(posting.node, 1, std::move(message));
+}
+
+JobRecovery::Remedy JobRecovery::remedy_for(const Posting& posting) const {
+  if (!view_.counts_on(posting)) return Remedy::kDrop;
+  const JobPolicy& policy = options_.policy;
+  const bool is_here = posting.node == options_.node;
+  const bool has_enough = view_.strength() > policy.min_ranks;
+  if (is_here && locals_.at(posting.life.first).is_unfit) return has_enough ? Remedy::kDrop : Remedy::kNone;
+  const bool may_restart = view_.restarts() < policy.max_restarts;
+  if (may_restart && is_here) return Remedy::kRestart;
+  if (policy.min_ranks > 0 && has_enough) return Remedy::kDrop;
+  return may_restart ? Remedy::kRestart : Remedy::kNone;
+}
+
+void JobRecovery::fill_vacancies(Tick now) {
+  if (view_.is_done()) return;
+  for (const auto& [rank, posting] : view_.postings()) {
+    const bool is_ours = posting.node == options_.node || !supervisor_->is_guest();
+    if (is_ours && is_vacant(posting) && !supervisor_->is_failing()) fill(posting, now);
+  }
+}
+
+void JobRecovery::fill(const Posting& posting, Tick now) {
+  const Rank rank = posting.life.first;
+  const std::string loss = loss_of(posting).message;
+  const std::uint32_t most = options_.policy.max_restarts;
+  const Remedy remedy = remedy_for(posting);
+  if (remedy == Remedy::kNone && !is_closing()) {
+    const std::string used_up = fmt::format("no restart is left (--max-restarts {})", most);
+    fail_at_limit(posting, view_.restarts() < most ? "it cannot be started again" : used_up, now);
+    return;
+  }
+  declare_dead(posting.life, loss);
+  if (is_closing()) return;
+  if (remedy == Remedy::kDrop) {
+    propose({.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
+            loss + "; the job goes on without it");
+  } else if (posting.node == options_.node) {
+    std::string words = fmt::format("{}; starting it again (restart {} of {})", loss, view_.restarts() + 1, most);
+    if (is_running(posting.life)) {
+      words += fmt::format(" once its process has ended, or is killed in {} s", options_.fencing_grace.count() / 1000);
+    }
+    propose({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank}, std::move(words));
+  } else {
+    adopt(posting, now);
+  }
+}
+
+void JobRecovery::adopt(const Posting& posting, Tick now) {
+  const Rank rank = posting.life.first;
+  const Tick since = orphaned_at_.emplace(posting.life, now).first->second;
+  std::map<std::uint32_t, std::uint32_t> loads;
+  for (const auto& [other, one] : view_.postings()) {
+    if (!one.is_dropped && !view_.has_left(one.life)) ++loads[one.node];
+  }
+  const std::pair own(loads[options_.node], options_.node);
+  if (own.first > 0 && own.first < options_.slots && !leave_) {
+    const auto before = std::ranges::count_if(supervisor_->working_nodes(),
+                                              [&](std::uint32_t node) { return std::pair(loads[node], node) < own; });
+    if (!is_due(since + kAdoptionTurn * std::min(static_cast<int>(before), kAdoptionTurns), now)) return;
+    propose({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank},
+            fmt::format("starting rank {} here, as its launcher is lost (restart {} of {})", rank, view_.restarts() + 1,
+                        options_.policy.max_restarts));
+  } else if (is_due(since + kAdoptionLimit, now)) {
+    if (view_.strength() <= options_.policy.min_ranks) {
+      fail_at_limit(posting, "no launcher has a GPU for it", now);
+      return;
+    }
+    propose({.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
+            fmt::format("no launcher has a GPU for rank {}: the job goes on without it; --join adds a machine", rank));
+  }
+}
+
+void JobRecovery::fail_at_limit(const Posting& posting, const std::string& limit, Tick now) {
+  JobFailure failure = loss_of(posting);
+  const Rank least = options_.policy.min_ranks;
+  failure.message += least == 0 ? fmt::format("; {}, and no --min-ranks lets the job go on with fewer", limit)
+                                : fmt::format("; {}, and too few ranks remain (--min-ranks {})", limit, least);
+  supervisor_->fail_job(std::move(failure), now);
+}
+
+/// A late launcher takes its numbers one by one; it has failed when none of them has come to join.
+void JobRecovery::enter(Tick now) {
+  const auto refuse = [&](ErrorCode code, std::string why) {
+    supervisor_->fail_job(launcher_failure(options_.node, exit_status(code), std::move(why)), now);
+  };
+  if (is_closing()) {
+    if (std::exchange(options_.entries, 0) > 0) supervisor_->notice("the job is ending: no rank joins it any more");
+  } else if (options_.entries == 0) {
+    if (!supervisor_->is_guest() || expects_lives() || locals_.empty()) return;
+    if (has_local(Local::State::kRunning) || has_local(Local::State::kExited)) return;
+    if (const std::optional<JobFailure>& loss = locals_.begin()->second.loss) supervisor_->fail_job(*loss, now);
+  } else if (!view_.has_begun()) {
+    if (is_due(began_at_ + options_.join_limit, now)) {
+      refuse(ErrorCode::kIo, "--join: the job has not begun to train within --join-limit");
+    }
+  } else if (!proposal_) {
+    // The lowest rank writes model and report, by its own command and working directory.
+    const Rank from = options_.is_successor ? 0 : options_.policy.world_size();
+    const std::vector<Rank> free = view_.free_ranks(options_.entries, from);
+    if (free.size() == options_.entries) {
+      propose({.kind = LedgerRecord::Kind::kEntry, .node = options_.node, .rank = free.front()},
+              fmt::format("joining the job with rank {}", free.front()));
+      return;
+    }
+    const std::string why =
+        fmt::format("the job has room for {} more ranks, not {}: it was started with --max-ranks {}", free.size(),
+                    options_.entries, options_.policy.max_ranks);
+    options_.entries = 0;
+    locals_.empty() ? refuse(ErrorCode::kBadInput, "--nproc-per-node: " + why) : supervisor_->notice(why);
+  }
+}
+
+/// Each rank of a successor that has joined takes the place of one that a survivor has adopted.
+void JobRecovery::relieve_adopters() {
+  if (is_closing()) return;
+  for (auto& [rank, local] : locals_) {
+    if (local.relieves == kNoRank || !view_.is_member(local.life)) continue;
+    const Posting& posting = view_.postings().at(local.relieves);
+    if (!posting.is_adopted || !view_.is_member(posting.life)) continue;
+    const auto [adopted, incarnation] = posting.life;
+    effects_.emplace_back(CreateKey{.key = run_keys::request(fmt::format("relief-{}-{}", adopted, incarnation)),
+                                    .value = fmt::format("leave {} {}", adopted, incarnation)});
+    local.relieves = kNoRank;
+  }
+}
+
+std::uint32_t JobRecovery::free_slot(Rank rank) const {
+  std::set<std::uint32_t> taken;
+  for (const auto& [other, local] : locals_) {
+    const Posting& posting = view_.postings().at(other);
+    const bool is_kept = posting.node == options_.node && !posting.is_dropped && !view_.has_left(posting.life);
+    if (other != rank && is_kept) taken.insert(local.slot);
+  }
+  if (const auto own = locals_.find(rank); own != locals_.end() && !taken.contains(own->second.slot)) {
+    return own->second.slot;
+  }
+  std::uint32_t slot = 0;
+  while (taken.contains(slot)) ++slot;
+  return slot;
+}
+
+void JobRecovery::prepare(const Posting& posting, Tick now) {
+  const Rank rank = posting.life.first;
+  Local next;
+  next.life = posting.life;
+  next.state = Local::State::kBackingOff;
+  next.slot = free_slot(rank);
+  next.since = now;
+  if (const auto last = locals_.find(rank); last != locals_.end()) {
+    next.backoff = std::clamp(2 * last->second.backoff, options_.first_backoff, options_.longest_backoff);
+    next.may_be_cut_off = last->second.may_be_cut_off;
+  } else if (posting.is_entry && options_.is_successor) {
+    for (const auto& [other, one] : view_.postings()) {
+      if (!one.is_adopted || !view_.counts_on(one) || !relieved_.insert(other).second) continue;
+      next.relieves = other;
+      break;
+    }
+  }
+  locals_[rank] = std::move(next);
+}
+
+void JobRecovery::start_lives(Tick now) {
+  if (is_closing()) return;
+  for (const auto& [rank, posting] : view_.postings()) {
+    if (posting.node != options_.node) continue;
+    // Not beside the life before, which has its ports and its GPU.
+    const auto last = locals_.find(rank);
+    if (last == locals_.end() || (last->second.life != posting.life && last->second.state == Local::State::kOver)) {
+      prepare(posting, now);
+    }
+    Local& local = locals_.at(rank);
+    if (local.state != Local::State::kBackingOff || !is_due(local.since + local.backoff, now)) continue;
+    local.state = Local::State::kStarting;
+    effects_.emplace_back(StartLife{.life = local.life, .slot = local.slot});
+  }
+}
+
+bool JobRecovery::is_awaited(const LifeId& life) const {
+  const Local& local = locals_.at(life.first);
+  return local.life == life && local.state == Local::State::kStarting && !is_closing() && !view_.is_dead(life);
+}
+
+void JobRecovery::started(Rank rank, std::int64_t process, Tick now) {
+  Local& local = locals_.at(rank);
+  local.state = Local::State::kRunning;
+  local.since = now;
+  supervisor_->started_anew(rank, process);
+}
+
+void JobRecovery::start_failed(Rank rank, int status, const std::string& message) {
+  Local& local = locals_.at(rank);
+  local.state = Local::State::kOver;
+  local.loss = launcher_failure(options_.node, status, fmt::format("rank {} could not be started: {}", rank, message));
+}
+
+bool JobRecovery::expects_lives() const {
+  if (is_closing()) return false;
+  if (options_.entries > 0 || proposal_) return true;
+  return std::ranges::any_of(view_.postings(), [this](const auto& entry) {
+    const Posting& posting = entry.second;
+    if (posting.node != options_.node || posting.is_dropped) return false;
+    const auto local = locals_.find(entry.first);
+    return local == locals_.end() || local->second.life != posting.life ||
+           local->second.state < Local::State::kRunning || is_vacant(posting);
+  });
+}
+
+}  // namespace concerto

@@ -1,0 +1,148 @@
+// Rosters and deaths are sets of facts; only the ledger needs its order.
+#include "supervise/run_view.hpp"
+
+#include <algorithm>
+#include <array>
+#include <sstream>
+
+#include <fmt/format.h>
+
+#include "concerto/comm/run_keys.hpp"
+
+#include "options/variables.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::string_view kLedger = "run/ledger/";
+constexpr std::array<std::string_view, 4> kRecordKinds = {"restart", "entry", "drop", "gone"};
+
+}  // namespace
+
+std::string ledger_key(std::uint32_t index) {
+  return fmt::format("{}{:010}", kLedger, index);
+}
+
+std::string encode_record(const LedgerRecord& record) {
+  return fmt::format("{} {} {}", kRecordKinds.at(static_cast<std::size_t>(record.kind)), record.node, record.rank);
+}
+
+std::optional<LedgerRecord> parse_record(const std::string& text) {
+  LedgerRecord record;
+  std::string word;
+  std::istringstream(text) >> word >> record.node >> record.rank;
+  const auto* const kind = std::ranges::find(kRecordKinds, word);
+  if (kind == kRecordKinds.end()) return std::nullopt;
+  record.kind = static_cast<LedgerRecord::Kind>(kind - kRecordKinds.begin());
+  return encode_record(record) == text ? std::optional(record) : std::nullopt;
+}
+
+std::vector<std::uint32_t> numbers_in_key(std::string_view key, std::string_view prefix) {
+  if (!key.starts_with(prefix)) return {};
+  std::vector<std::uint32_t> numbers;
+  for (std::size_t begin = prefix.size(); begin <= key.size();) {
+    const std::size_t end = std::min(key.find('/', begin), key.size());
+    const auto number = whole_number(key.substr(begin, end - begin));
+    if (!number) return {};
+    numbers.push_back(*number);
+    begin = end + 1;
+  }
+  return numbers;
+}
+
+RunView::RunView(const JobPolicy& policy) : policy_(policy) {
+  for (Rank rank = 0; rank < policy.world_size(); ++rank) {
+    postings_[rank] = {.life = {rank, 1}, .node = rank / policy.ranks_per_node};
+  }
+}
+
+void RunView::take(const std::string& key, const std::string& value) {
+  if (key.starts_with(run_keys::kRosters)) {
+    if (auto roster = parse_roster(value)) take(std::move(*roster));
+  } else if (const auto life = numbers_in_key(key, run_keys::kDeaths); life.size() == 2) {
+    dead_.emplace(life[0], life[1]);
+  } else if (const auto index = numbers_in_key(key, kLedger); index.size() == 1 && index[0] >= records_) {
+    early_records_[index[0]] = value;
+    while (const auto next = early_records_.extract(records_)) {
+      if (const auto record = parse_record(next.mapped())) apply(*record);
+      ++records_;
+    }
+  }
+}
+
+void RunView::take(Roster roster) {
+  const LifeId subject{roster.subject.rank, roster.subject.incarnation};
+  if (roster.change == RosterChange::kJoined) joined_.insert(subject);
+  const auto note_leaving = [&](const LifeId& life, bool is_leaving) {
+    auto& known = leaving_[life];
+    known = std::max(known, std::pair(roster.epoch, is_leaving));
+  };
+  if (roster.change == RosterChange::kLeaving) note_leaving(subject, true);
+  if (roster.change == RosterChange::kLeft) left_.insert(subject);
+  if (roster.change == RosterChange::kLost) {
+    expelled_[subject] = roster.evidence;
+    // Those who were to leave may be needed after all.
+    for (const RosterMember& one : roster.members) note_leaving({one.rank, one.incarnation}, one.is_leaving);
+  }
+  if (!roster_ || roster.epoch > roster_->epoch) roster_ = std::move(roster);
+}
+
+void RunView::apply(const LedgerRecord& record) {
+  if (record.kind == LedgerRecord::Kind::kGone) {
+    gone_.insert(record.node);
+    return;
+  }
+  Posting& posting = postings_[record.rank];
+  posting.is_dropped = record.kind == LedgerRecord::Kind::kDrop;
+  if (posting.is_dropped) return;
+  posting.life = {record.rank, posting.life.second + 1};
+  posting.is_entry = record.kind == LedgerRecord::Kind::kEntry;
+  posting.is_adopted = !posting.is_entry && (posting.is_adopted || posting.node != record.node);
+  posting.node = record.node;
+  if (posting.is_entry) entries_[posting.life] = record.node;
+  if (!posting.is_entry) ++restarts_;
+}
+
+bool RunView::has_joined(const LifeId& life) const {
+  const bool is_founder = life.first < policy_.world_size() && life.second == 1;
+  return is_founder ? has_begun() : joined_.contains(life);
+}
+
+std::optional<std::string> RunView::expulsion(const LifeId& life) const {
+  const auto found = expelled_.find(life);
+  return found == expelled_.end() ? std::nullopt : std::optional(found->second);
+}
+
+bool RunView::is_dead(const LifeId& life) const {
+  if (dead_.contains(life)) return true;
+  const auto found = postings_.find(life.first);
+  if (found == postings_.end() || found->second.life < life) return false;
+  return life < found->second.life || found->second.is_dropped || gone_.contains(found->second.node);
+}
+
+bool RunView::counts_on(const Posting& posting) const {
+  if (posting.is_dropped || has_left(posting.life)) return false;
+  if (const auto found = leaving_.find(posting.life); found != leaving_.end() && found->second.second) return false;
+  return !posting.is_entry || has_joined(posting.life);
+}
+
+Rank RunView::strength() const {
+  return static_cast<Rank>(std::ranges::count_if(postings_, [this](const auto& one) { return counts_on(one.second); }));
+}
+
+bool RunView::has_taken_part(std::uint32_t node) const {
+  return node < policy_.nodes ||
+         std::ranges::any_of(entries_, [&](const auto& one) { return one.second == node && has_joined(one.first); });
+}
+
+std::vector<Rank> RunView::free_ranks(std::uint32_t count, Rank from) const {
+  std::vector<Rank> ranks;
+  for (Rank i = 0; i < policy_.max_ranks && ranks.size() < count; ++i) {
+    const Rank rank = (from + i) % policy_.max_ranks;
+    const auto found = postings_.find(rank);
+    if (found == postings_.end() || found->second.is_dropped || has_left(found->second.life)) ranks.push_back(rank);
+  }
+  return ranks;
+}
+
+}  // namespace concerto

@@ -1,0 +1,224 @@
+// `concerto job`: checks its words, finds the job, and asks it.
+#include "app/commands/job/job.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <cmath>
+#include <limits>
+#include <optional>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/control_file.hpp"
+#include "concerto/comm/join.hpp"
+#include "concerto/comm/stores.hpp"
+#include "concerto/config/config.hpp"
+
+#include "app/commands/job/job_access.hpp"
+#include "app/commands/job/job_status.hpp"
+#include "app/process/signals.hpp"
+#include "cluster/client/job_client.hpp"
+#include "cluster/control/dial/dial_position.hpp"
+#include "cluster/metrics/level_words.hpp"
+#include "cluster/rendezvous/audit_trail.hpp"
+
+namespace concerto {
+namespace {
+
+[[noreturn]] void refuse_job_words(const std::string& problem) {
+  throw Error(ErrorCode::kBadInput, problem + " (see --help)", "command line");
+}
+
+/// Empty where the control file says it. `operand` names the word that must follow, if any.
+std::string named_job(const JobArguments& arguments, const std::string& operand = {}) {
+  const std::size_t operands = operand.empty() ? 0 : 1;
+  if (arguments.words.size() == operands &&
+      (!arguments.place.control_file.empty() || !arguments.place.access_file.empty()))
+    return {};
+  if (arguments.words.size() != operands + 1) {
+    refuse_job_words(fmt::format("{} takes the NAME of a job{}; concerto job list shows the names", arguments.action,
+                                 operand.empty() ? "" : " and a " + operand));
+  }
+  const std::string& name = arguments.words.front();
+  if (!is_job_name(name)) {
+    refuse_job_words(fmt::format("'{}' can be no job's name; a file is given by --control-file", name));
+  }
+  return name;
+}
+
+void list_jobs(const JobArguments& arguments, Console& console) {
+  if (!arguments.words.empty() || arguments.place.is_given()) {
+    refuse_job_words("list takes no NAME, --control-file or --rendezvous; status does");
+  }
+  std::vector<FoundJob> jobs = list_control_files();
+  std::erase_if(jobs, [](const FoundJob& one) { return one.is_stale; });
+  console.out << (arguments.is_json ? job_list_json(jobs) : job_list_text(jobs));
+}
+
+void show_job(const JobArguments& arguments, Console& console) {
+  const JobClient client = reach_job(arguments.place, named_job(arguments));
+  client.audit("read", "the status");
+  JobStatus status{client.job(), client.rosters()};
+  if (client.may_read_any_key()) status.audit = audit_head_in(client.store());
+  if (!status.rosters.empty()) status.members = client.members(status.rosters.back());
+  console.out << (arguments.is_json ? job_status_json(status) : job_status_text(status));
+}
+
+void print_job_token(const JobArguments& arguments, Console& console) {
+  const std::string name = named_job(arguments);
+  const std::chrono::seconds life = arguments.life(std::chrono::hours(1));
+  if (!arguments.place.access_file.empty())
+    refuse_job_words("only the job's owner lets launchers in, who has its control file");
+  (void)reach_job(arguments.place, name);  // no token of a job that is over
+  if (!arguments.place.rendezvous.empty()) {
+    console.err << fmt::format(
+        "concerto: with etcd no token is needed: concerto-launch --join --job {} --rendezvous {} ...\n", name,
+        arguments.place.rendezvous);
+    return;
+  }
+  const auto expires = std::chrono::system_clock::now() + life;
+  console.out << format_join_token(
+                     make_late_token(find_control_file(name, arguments.place.control_file).contact, expires))
+              << '\n';
+}
+
+/// `word_request` makes the request of the newest roster.
+template <class WordRequest>
+void ask_job(const JobArguments& arguments, const std::string& name, const WordRequest& word_request,
+             Console& console) {
+  StopSignals signals(console.err);
+  signals.leaves("the job goes on");
+  signals.cuts_short("signal: stopped before the job was asked");
+  const JobClient client = reach_job(arguments.place, name);
+  const std::string place = "job " + client.job();
+  const std::vector<Roster> rosters = client.rosters();
+  if (rosters.empty())
+    throw Error(ErrorCode::kBadInput, "its ranks have not met for a training; try again when they have", place);
+  if (rosters.back().stage > RunStage::kTraining) throw Error(ErrorCode::kBadInput, "its training is over", place);
+  const std::string what = word_request(rosters.back());
+  signals.cuts_short(nullptr);
+  const RequestOutcome outcome = client.request(what, signals.token());
+  if (outcome.kind == RequestOutcome::Kind::kRefused) throw Error(ErrorCode::kBadInput, outcome.words, place);
+  if (outcome.kind == RequestOutcome::Kind::kOvertaken) throw Error(ErrorCode::kIo, outcome.words, place);
+  if (!console.is_quiet) console.out << outcome.words << '\n';
+}
+
+void ask_rank_to_leave(const JobArguments& arguments, Console& console) {
+  const std::string name = named_job(arguments, "RANK");
+  const std::string& word = arguments.words.back();
+  Rank rank = 0;
+  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), rank);
+  if (error != std::errc{} || end != word.data() + word.size()) {
+    refuse_job_words(fmt::format("RANK must be the number of a rank, not '{}'", word));
+  }
+  const auto request = [rank](const Roster& roster) {
+    const std::optional<Rank> index = roster.index_of(rank);
+    if (!index) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("is no member of the run; its ranks are {}", fmt::join(roster.ranks(), ", ")),
+                  fmt::format("rank {}", rank));
+    }
+    return fmt::format("leave {} {}", rank, roster.members[*index].incarnation);
+  };
+  ask_job(arguments, name, request, console);
+}
+
+void ask_for_rollback(const JobArguments& arguments, Console& console) {
+  constexpr std::size_t kLongestName = 255;
+  const std::string name = named_job(arguments, "SNAPSHOT");
+  const std::string& snapshot = arguments.words.back();
+  if (snapshot.empty() || snapshot.size() > kLongestName || snapshot.find_first_of("/ \n") != std::string::npos) {
+    refuse_job_words("SNAPSHOT must be a name or a number that concerto snapshot list shows, without its folder");
+  }
+  const auto request = [&snapshot](const Roster&) { return "rollback " + snapshot; };
+  ask_job(arguments, name, request, console);
+}
+
+void ask_for_level(const JobArguments& arguments, Console& console) {
+  const std::string name = named_job(arguments, "LEVEL");
+  const std::string& word = arguments.words.back();
+  LevelRequest wanted{.level = level_of_word(word), .max_lag = arguments.max_lag};
+  if (!wanted.level && word != "auto") {
+    refuse_job_words(fmt::format("LEVEL must be strong, bounded, eventual or auto, not '{}'", word));
+  }
+  if (wanted.max_lag && wanted.level != Level::kBounded) refuse_job_words("--max-lag goes with the level bounded");
+  if (wanted.max_lag > kHighestMaxLag) refuse_job_words(fmt::format("--max-lag must be at most {}", kHighestMaxLag));
+  if (const auto& table = arguments.table) {
+    if (*table != "items" && *table != "users")
+      refuse_job_words(fmt::format("--table must be items or users, not '{}'", *table));
+    if (!wanted.level) refuse_job_words("auto chooses for both tables, and takes no --table");
+    wanted.table = *table == "items" ? Side::kItems : Side::kUsers;
+  }
+  const auto request = [&wanted](const Roster&) { return "level " + encode_level_request(wanted); };
+  ask_job(arguments, name, request, console);
+}
+
+}  // namespace
+
+EtcdConfig etcd_of(const JobPlace& place, const std::string& name) {
+  if (!place.rendezvous.starts_with("etcd://") || !is_store_address(place.rendezvous)) {
+    throw Error(ErrorCode::kBadInput,
+                "must be etcd://HOST:PORT[,HOST:PORT...]; a job without etcd is reached by its name or --control-file",
+                "--rendezvous");
+  }
+  return etcd_config(place.rendezvous, name, place.store_files, place.is_trusted_fabric);
+}
+
+JobClient reach_job(const JobPlace& place, const std::string& name) {
+  if (!place.rendezvous.empty()) return JobClient(etcd_of(place, name));
+  if (place.access_file.empty()) return JobClient(find_control_file(name, place.control_file));
+  const JobAccess access = read_access_file(place.access_file);
+  if (const std::string job = holder_of(access.credentials).job; !name.empty() && job != name) {
+    throw Error(ErrorCode::kBadInput, fmt::format("is of job {}, not {}", job, name), place.access_file);
+  }
+  return JobClient(access);
+}
+
+std::chrono::seconds JobArguments::life(std::chrono::seconds otherwise) const {
+  if (expires.empty()) return otherwise;
+  const bool is_count = expires.find_first_not_of("0123456789") == std::string::npos;
+  const double seconds = parse_duration(is_count ? expires + "s" : expires, "--expires");
+  return std::chrono::seconds(
+      std::llround(std::clamp<double>(seconds, 1.0, std::numeric_limits<std::uint32_t>::max())));
+}
+
+void run_job_action(const JobArguments& arguments, Console& console) {
+  const std::string& action = arguments.action;
+  if (arguments.is_json && action != "list" && action != "status") refuse_job_words("--json goes with list and status");
+  if ((arguments.table || arguments.max_lag) && action != "level")
+    refuse_job_words("--table and --max-lag go with level");
+  if (!arguments.out.empty() && action != "grant" && action != "init")
+    refuse_job_words("--out goes with grant and init");
+  if (arguments.applies && action != "init") refuse_job_words("--apply goes with init");
+  if (action == "list") {
+    list_jobs(arguments, console);
+  } else if (action == "status") {
+    show_job(arguments, console);
+  } else if (action == "level") {
+    ask_for_level(arguments, console);
+  } else if (action == "token") {
+    print_job_token(arguments, console);
+  } else if (action == "leave") {
+    ask_rank_to_leave(arguments, console);
+  } else if (action == "rollback") {
+    ask_for_rollback(arguments, console);
+  } else if (action == "grant") {
+    grant_role(arguments, named_job(arguments, "ROLE"), console);
+  } else if (action == "access") {
+    list_access(arguments, named_job(arguments), console);
+  } else if (action == "revoke") {
+    revoke_access(arguments, named_job(arguments, "ROLE/NUMBER"), console);
+  } else if (action == "init") {
+    if (arguments.words.empty()) refuse_job_words("init takes the NAME of a job");
+    init_etcd(arguments, named_job(arguments), console);
+  } else {
+    refuse_job_words(fmt::format(
+        "job has no action {}; there are list, status, token, leave, rollback, level, grant, access, revoke, init",
+        action));
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,151 @@
+// See job_access.hpp.
+#include "app/commands/job/job_access.hpp"
+
+#include <algorithm>
+#include <ctime>
+#include <filesystem>
+#include <thread>
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/secret_file.hpp"
+#include "concerto/comm/etcd_users.hpp"
+#include "concerto/comm/job_policy.hpp"
+#include "concerto/comm/join.hpp"
+#include "concerto/comm/roles.hpp"
+
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+std::string expiry_text(std::int64_t seconds) {
+  return seconds > 0 ? fmt::format("{:%Y-%m-%dT%H:%M:%SZ}", fmt::gmtime(std::time_t{seconds})) : "-";
+}
+
+/// A number that is mistyped would else be revoked without a word.
+void require_known(const JobClient& client, const Identity& identity, const Log& log) {
+  const auto is_it = [&](const AccessStatus& one) { return one.identity == identity; };
+  if (std::ranges::any_of(client.access(), is_it)) return;
+  std::this_thread::sleep_for(std::chrono::seconds(1));  // the launcher lists a grant a moment after it is made
+  if (std::ranges::any_of(client.access(), is_it)) return;
+  if (identity.role == Role::kLauncher) {
+    const auto found = client.store().get(kPolicyKey);
+    const auto policy = found && found.value() ? parse_policy(found.value()->value) : std::nullopt;
+    if (policy && identity.index < policy->nodes) return;
+    // One that has not listed itself is still in the audit log.
+    if (identity.index >= kFirstLateIndex)
+      return log.warn(name_in_keys(identity) + " is not in the list of concerto job access; is its number right?");
+  }
+  throw Error(ErrorCode::kBadInput, fmt::format("has no {}; see concerto job access", name_in_keys(identity)),
+              "job " + client.job());
+}
+
+std::string etcd_commands(const std::vector<EtcdUser>& users) {
+  std::string text;
+  for (const EtcdUser& user : users) {
+    text += fmt::format("etcdctl role add {}\n", user.name);
+    for (const auto& [kind, prefixes] : {std::pair("read", &user.readable), std::pair("readwrite", &user.writable)}) {
+      for (const std::string& prefix : *prefixes)
+        text += fmt::format("etcdctl role grant-permission {} {} --prefix {}\n", user.name, kind, prefix);
+    }
+    text += fmt::format("etcdctl user add {0}\netcdctl user grant-role {0} {0}\n\n", user.name);
+  }
+  return text;
+}
+
+}  // namespace
+
+void grant_role(const JobArguments& arguments, const std::string& name, Console& console) {
+  const std::optional<Role> role = parse_role(arguments.words.back());
+  if (role != Role::kReader && role != Role::kOperator) {
+    throw Error(ErrorCode::kBadInput, "is reader or operator; a launcher comes by concerto job token", "ROLE");
+  }
+  if (arguments.out.empty()) throw Error(ErrorCode::kBadInput, "is needed: the access file to write", "--out");
+  if (!arguments.place.rendezvous.empty()) {
+    throw Error(ErrorCode::kBadInput, "with etcd its users are the roles; see concerto job init", "grant");
+  }
+  if (!arguments.place.access_file.empty()) {
+    throw Error(ErrorCode::kBadInput, "only the job's owner grants, who has its control file", "--access-file");
+  }
+  require_file_target(arguments.out, "--out");
+  if (std::filesystem::exists(arguments.out))
+    throw Error(ErrorCode::kBadInput, "exists, and is left as it is; name another file", arguments.out);
+  const JobAccess access =
+      grant_access(find_control_file(name, arguments.place.control_file), *role, arguments.life(std::chrono::days(1)));
+  write_secret_file(arguments.out, format_job_access(access));
+  const WallTime until = validity_of(access.credentials.certificate, arguments.out).until;
+  console.out << fmt::format("{} is {} until {}\n", arguments.out, name_in_keys(holder_of(access.credentials)),
+                             expiry_text(std::chrono::system_clock::to_time_t(until)));
+}
+
+void list_access(const JobArguments& arguments, const std::string& name, Console& console) {
+  const JobClient client = reach_job(arguments.place, name);
+  client.audit("read", "who has access");
+  const std::vector<AccessStatus> all = client.access();
+  console.out << fmt::format("{:<20}  expires\n", "who");
+  for (const AccessStatus& one : all) {
+    std::string remarks = one.place.empty() ? "" : "  " + one.place;
+    if (!one.revoked.empty()) remarks += "  revoked: " + one.revoked;
+    std::ranges::replace_if(
+        remarks, [](char letter) { return letter < ' ' || letter > '~'; }, '?');
+    console.out << fmt::format("{:<20}  {}{}\n", name_in_keys(one.identity), expiry_text(one.expires_s), remarks);
+  }
+}
+
+void revoke_access(const JobArguments& arguments, const std::string& name, Console& console) {
+  const std::string& word = arguments.words.back();
+  const auto refuse = [&](const char* why) { return Error(ErrorCode::kBadInput, why, word); };
+  if (word.starts_with("rank"))
+    throw refuse("a rank goes by concerto job leave, or with its launcher, and is revoked then");
+  const JobClient client = reach_job(arguments.place, name);
+  const std::optional<Identity> identity = parse_name_in_keys(client.job(), word);
+  if (!identity) throw refuse("is not ROLE/NUMBER, such as reader/123456789 or launcher/1; see concerto job access");
+  if (!can_be_revoked(*identity)) throw refuse("is the job's own, and ends with it");
+  if (!client.credentials() && identity->role != Role::kReader)
+    throw refuse("with etcd, take their user away: etcdctl user delete");
+  require_known(client, *identity, console.log);
+  client.revoke(*identity);
+  if (!console.is_quiet) console.out << word << " is revoked\n";
+  if (!client.credentials())
+    console.log.warn("its login still lets it in anew, until etcdctl user passwd or user delete");
+}
+
+void init_etcd(const JobArguments& arguments, const std::string& name, Console& console) {
+  const std::vector<EtcdUser> users = etcd_users_of(name);
+  if (arguments.applies && (arguments.out.empty() || arguments.place.rendezvous.empty())) {
+    throw Error(ErrorCode::kBadInput, "needs --rendezvous etcd://..., and --out: a folder for the passwords",
+                "--apply");
+  }
+  console.out << etcd_commands(users) << std::flush;
+  if (!arguments.applies) {
+    console.out << "# Nothing was done. --apply --out FOLDER does it, with the --store-credentials of etcd's root.\n";
+    return;
+  }
+  const EtcdConfig admin = etcd_of(arguments.place, name);
+  const auto file_of = [&](const EtcdUser& user) {
+    return std::filesystem::path(arguments.out) / (user.name + ".login");
+  };
+  for (const EtcdUser& user : users) {
+    if (!std::filesystem::exists(file_of(user))) continue;
+    throw Error(ErrorCode::kBadInput, "exists; remove it to give that user a new password", file_of(user).string());
+  }
+  (void)open_etcd_store(admin, {"--rendezvous", "--store-credentials"});
+  std::filesystem::create_directories(arguments.out);
+  for (const EtcdUser& user : users) {
+    const std::string password = draw_join_secret();
+    write_secret_file(file_of(user), fmt::format("{}:{}\n", user.name, password));  // first: no password is lost
+    try {
+      add_etcd_user(admin, user, password);
+    } catch (const Error&) {
+      std::filesystem::remove(file_of(user));
+      throw;
+    }
+    console.out << fmt::format("# Done: {}\n", file_of(user).string());
+  }
+  console.out << "# Roles count once etcd asks for passwords: etcdctl auth enable\n";
+}
+
+}  // namespace concerto

@@ -1,0 +1,134 @@
+// Jobs, members and changes as text.
+#include "app/commands/job/job_status.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <optional>
+#include <string_view>
+
+#include <fmt/format.h>
+
+#include "app/output/report.hpp"
+#include "cluster/control/dial/dial_position.hpp"
+#include "cluster/rendezvous/run_origin.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto {
+namespace {
+
+/// Of the changes of level and of leases, which may be hundreds, people are shown the last of each kind.
+constexpr std::ptrdiff_t kOrdersShown = 10;
+
+/// Nothing until training has begun.
+std::optional<JobDial> dial_of_job(const JobStatus& status) {
+  const auto training = std::ranges::find(status.rosters, RunStage::kTraining, &Roster::stage);
+  if (training == status.rosters.end() || training->note.empty()) return std::nullopt;
+  const DialOrigin origin = parse_origin(training->note).dial;
+  DialFacts facts{origin.control, origin.placement};
+  DialPosition position{origin.setting};
+  for (const Roster& roster : status.rosters) {
+    const DialSetting from = position.setting;
+    if (const auto change = position.follow(roster)) facts.changes.push_back({from, *change});
+  }
+  JobDial dial{facts, position.setting, position.is_held};
+  for (const MemberStatus& one : status.members) dial.sweep = std::max(dial.sweep, one.epoch.value_or(0));
+  return dial;
+}
+
+std::string job_dial_text(const JobDial& dial) {
+  const DialSetting& setting = dial.setting;
+  const bool is_overruled = dial.facts.control == "auto" && dial.is_held;
+  const auto of_table = [&](Side table) {
+    const TableLevel level = setting.levels[static_cast<std::size_t>(table)];
+    return describe(DialSetting{{level, level}});
+  };
+  return fmt::format("level      {}\n  items    {}\n  users    {}\ncontrol    {}{}\nplacement  {}\nsweep      {}\n\n",
+                     describe(setting), of_table(Side::kItems), of_table(Side::kUsers), dial.facts.control,
+                     is_overruled ? ", held by an operator until the level is set to auto" : "", dial.facts.placement,
+                     dial.sweep > 0 ? std::to_string(dial.sweep) : "-");
+}
+
+std::string job_changes_text(const std::vector<Roster>& rosters) {
+  std::ptrdiff_t dialed = std::ranges::count(rosters, RosterChange::kDialed, &Roster::change);
+  std::ptrdiff_t leased = std::ranges::count(rosters, RosterChange::kLeased, &Roster::change);
+  std::string text = std::max(dialed, leased) > kOrdersShown
+                         ? "changes (of level and leases the last; --json has all)\n"
+                         : "changes\n";
+  for (const Roster& roster : rosters) {
+    if (roster.change == RosterChange::kDialed && dialed-- > kOrdersShown) continue;
+    if (roster.change == RosterChange::kLeased && leased-- > kOrdersShown) continue;
+    text += fmt::format("{:>4}  {}\n", roster.epoch, describe(roster));
+  }
+  return text;
+}
+
+/// A JSON array of what `to_json` makes of each.
+template <class Item, class ToJson>
+std::string job_array(const std::vector<Item>& items, const ToJson& to_json) {
+  std::string text;
+  for (const Item& item : items) text += (text.empty() ? "" : ",") + to_json(item);
+  return "[" + text + "]";
+}
+
+std::string job_member_json(const MemberStatus& one) {
+  return fmt::format(R"({{"rank":{},"incarnation":{},"host":{},"process":{},"epoch":{},"leaving":{}}})",
+                     one.member.rank, one.member.incarnation, json_quote(one.host), one.process,
+                     one.epoch ? std::to_string(*one.epoch) : "null", one.member.is_leaving);
+}
+
+std::string job_change_json(const Roster& roster) {
+  const bool has_subject = roster.subject.rank != kNoRank;
+  return fmt::format(R"({{"epoch":{},"change":"{}","stage":"{}","rank":{},"incarnation":{},"description":{}}})",
+                     roster.epoch, to_string(roster.change), to_string(roster.stage),
+                     has_subject ? std::to_string(roster.subject.rank) : "null",
+                     has_subject ? std::to_string(roster.subject.incarnation) : "null", json_quote(describe(roster)));
+}
+
+std::string found_job_json(const FoundJob& one) {
+  return fmt::format(R"({{"job":"{}","address":{},"host":{},"process":{},"control_file":{}}})", one.contact.job,
+                     json_quote(one.contact.address), json_quote(one.contact.host), one.contact.process,
+                     json_quote(one.file.string()));
+}
+
+}  // namespace
+
+std::string job_status_text(const JobStatus& status) {
+  if (status.rosters.empty())
+    return fmt::format("job {}: launched; its ranks have not met for a training\n", status.job);
+  constexpr std::string_view kRow = "{:>4}  {:>11}  {:>8}  {:>7}  {}{}\n";
+  std::string text = fmt::format("job {}: {}, {} rank{}\n\n", status.job, to_string(status.rosters.back().stage),
+                                 status.members.size(), status.members.size() == 1 ? "" : "s");
+  if (const auto dial = dial_of_job(status)) text += job_dial_text(*dial);
+  text += fmt::format(kRow, "rank", "incarnation", "process", "epoch", "host", "");
+  for (const MemberStatus& one : status.members) {
+    text +=
+        fmt::format(kRow, one.member.rank, one.member.incarnation, one.process > 0 ? std::to_string(one.process) : "-",
+                    one.epoch ? std::to_string(*one.epoch) : "-", one.host, one.member.is_leaving ? "  (leaving)" : "");
+  }
+  return text + '\n' + job_changes_text(status.rosters);
+}
+
+std::string job_status_json(const JobStatus& status) {
+  const std::string_view stage = status.rosters.empty() ? "launched" : to_string(status.rosters.back().stage);
+  const std::optional<JobDial> dial = dial_of_job(status);
+  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}{}{}}})", status.job, stage,
+                     job_array(status.members, job_member_json), job_array(status.rosters, job_change_json),
+                     dial ? R"(,"replication":)" + job_dial_json(*dial) : "",
+                     status.audit ? R"(,"audit":)" + encode_audit_head(*status.audit) : "") +
+         '\n';
+}
+
+std::string job_list_text(const std::vector<FoundJob>& jobs) {
+  constexpr std::string_view kRow = "{:<20}  {:>8}  {:<21}  {}\n";
+  std::string text = fmt::format(kRow, "job", "process", "address", "control file");
+  for (const FoundJob& one : jobs) {
+    text += fmt::format(kRow, one.contact.job, one.contact.process, one.contact.address, one.file.string());
+  }
+  return text;
+}
+
+std::string job_list_json(const std::vector<FoundJob>& jobs) {
+  return fmt::format(R"({{"jobs":{}}})", job_array(jobs, found_job_json)) + '\n';
+}
+
+}  // namespace concerto

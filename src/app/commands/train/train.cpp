@@ -1,0 +1,108 @@
+// `concerto train CONFIG.toml`: data in, model and report out.
+//
+// Everything that can be refused is refused before training: configuration, paths, memory, disk, data. The model is
+// written before the report, so a report tells of a model that is there.
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/job_environment.hpp"
+#include "concerto/data/dataset.hpp"
+#include "concerto/model/model.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "app/commands/access.hpp"
+#include "app/commands/commands.hpp"
+#include "app/commands/train/train_checks.hpp"
+#include "app/commands/train/train_run.hpp"
+#include "app/process/signals.hpp"
+#include "cluster/checkpoint/snapshot_fit.hpp"
+#include "cluster/rendezvous/job_store.hpp"
+#include "pipeline/publication.hpp"
+#include "setup/data/reading_rules.hpp"
+#include "setup/engine.hpp"
+#include "setup/json_text.hpp"
+#include "setup/paths.hpp"
+#include "setup/provenance.hpp"
+#include "setup/train_options.hpp"
+
+namespace concerto {
+namespace {
+
+/// A job that starts from what it wrote the last time has nothing to start from the first time.
+void begin_without_warm_start(Config& config, const Log& log) {
+  std::string& start = config.model.warm_start;
+  if (start.empty() || !is_same_place(start, config.output.model)) return;
+  if (has_versions(start) ? is_model(start) : std::filesystem::exists(start)) return;
+  log.info(fmt::format("there is no {} yet to start from", start));
+  start.clear();
+}
+
+/// Versions are written inside their directory, an unfinished run's epoch beside it.
+void warn_of_no_place_beside(const std::string& model, const Log& log) {
+  const std::filesystem::path partial = std::filesystem::absolute(partial_path(model));
+  if (!has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
+  log.warn(fmt::format("after SIGTERM or a lost rank the last epoch cannot be kept in {}; make {} writable",
+                       partial.string(), partial.parent_path().string()));
+}
+
+void warn_of_what_stays_plain(const Config& config, const Log& log) {
+  if (Dataset::is_prepared(config.data.train)) warn_of_plain_files(config.data.train, log);
+  if (has_versions(config.output.model)) warn_of_plain_files(config.output.model, log);
+  if (std::error_code unknown; std::filesystem::is_directory(config.output.snapshots, unknown))
+    warn_of_plain_files(config.output.snapshots, log);
+}
+
+}  // namespace
+
+std::string text_override(const std::string& key, const std::string& text) {
+  const bool reads_as_toml = text.find_first_of("\"'[{ \t") == 0;
+  return key + "=" + (reads_as_toml ? json_quote(text) : text);
+}
+
+int run_train(const TrainArguments& arguments, Console& console) {
+  StopSignals signals(console.err);
+  std::vector<std::string> overrides = arguments.overrides;
+  if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
+  if (arguments.refit) overrides.emplace_back("solver.refit=true");
+  Config config = load_config(arguments.config, overrides);
+  const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for all that the run reads and writes
+  const std::optional<JobEnvironment> job = job_of_this_process();
+  const bool joins = job && job->joins;
+  if (!joins) begin_without_warm_start(config, console.log);
+  const Config kept = config;
+  const TrainOptions options = train_options(config);  // what is wrong with them is said before data is read
+  // What a rank that joins finds at the outputs is the work of its own run.
+  const bool is_first = !job || (job->rank == 0 && !joins);
+  check_paths(config, arguments.config, is_first);
+  if (is_first) require_key_to_follow(config.output.model, key);
+  if (key && !config.output.versions.empty()) {
+    throw Error(ErrorCode::kUnsupported, "would hold factors in plain files; leave it out where there is a key at rest",
+                "output.versions");
+  }
+  if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
+  if (is_first) require_own_snapshots(config.output, arguments.resume);
+  if (arguments.resume && !config.output.versions.empty()) {
+    throw Error(ErrorCode::kUnsupported, "is the log of a whole run; leave it out with --resume", "output.versions");
+  }
+  if (key && is_first) warn_of_what_stays_plain(config, console.log);
+  Engine engine(config.compute, console.log, job ? job->local_size : 1);
+  if (job) config.compute.threads = engine.pool().size();
+  check_abilities(config, options, job.has_value(), engine);
+  if (is_first) {
+    warn_of_no_place_beside(config.output.model, console.log);
+    clear_abandoned(config.output.model, console.log);
+    if (!config.output.report.empty()) clear_abandoned(config.output.report, console.log);
+  }
+  const ReadingRules rules = reading_rules(config.model);
+  TrainRun run{config,          kept, options, rules, engine, signals, console, look_at_source(config.data.train),
+               arguments.resume};
+  return job ? train_as_rank(run, *job) : train_alone(run);
+}
+
+}  // namespace concerto

@@ -1,0 +1,143 @@
+// A run of `concerto train` by this process as one rank of several.
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "app/commands/train/train_checks.hpp"
+#include "app/commands/train/train_keeping.hpp"
+#include "app/commands/train/train_publishing.hpp"
+#include "app/commands/train/train_run.hpp"
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/rendezvous/job_store.hpp"
+#include "cluster/run/rank_memory.hpp"
+#include "cluster/run/ranked_training.hpp"
+#include "setup/data/file_layout.hpp"
+#include "setup/data/training_data.hpp"
+#include "setup/disk_space.hpp"
+#include "setup/model/model_files.hpp"
+
+namespace concerto {
+namespace {
+
+/// True of a user's signal and of that of a launcher which ends a failed run: a rank cannot tell them apart.
+constexpr const char* kLeavesEpochOfAll = "the last epoch that all ranks complete, if any, is kept";
+
+/// Returns this rank's exit status.
+int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& training) {
+  const Dataset& train = training.inputs().data.train;
+  std::optional<Progress> progress(std::in_place, run.console, run.options.epochs, train.entries());
+  std::uint32_t last_epoch = 0;
+  TrainObserver observer;
+  observer.on_epoch = [&](const EpochRecord& record) {
+    const bool is_first = training.roster().index_of(job.rank) == 0;
+    const bool is_rolled_back = record.epoch <= std::exchange(last_epoch, record.epoch);
+    if (is_first) progress->observer().on_epoch(record);
+    // The time that is left is estimated from the epochs that were shown in a row.
+    if (!is_first || is_rolled_back) progress.emplace(run.console, run.options.epochs, train.entries());
+  };
+  LastEpochKeeper keeper(run, train, training);
+  RankPublisher publisher(run, job, training);
+  try {
+    training.run(observer, std::bind_front(&RankPublisher::publish, &publisher));
+  } catch (const std::exception& failure) {
+    if (training.has_ended(GroupEnd::Kind::kLeft) || training.has_ended(GroupEnd::Kind::kTooLate)) {
+      run.console.log.info(failure.what());
+      return 0;
+    }
+    if (!publisher.is_settled() || !training.has_ended(GroupEnd::Kind::kFailed)) {
+      if (job.world_size > 1 || training.roster().formed > 1) keeper.keep(failure, publisher.take_achievement());
+      throw;
+    }
+    run.console.log.warn(fmt::format("the run's work was done when it failed: {}", failure.what()));
+  }
+  return publisher.finish();
+}
+
+/// model.warm_start may have been replaced, made or removed since the founders looked. A rank that joins gets its rows
+/// from the members, and what follows from that model from the founder.
+void settle_as_founder_did(TrainRun& run, const Dataset& train, Store& store) {
+  Config& config = run.config;
+  const std::string start = std::exchange(config.model.warm_start, "");
+  const std::optional<FounderOrigin> founder = start.empty() ? std::nullopt : await_founder(store, config.cluster);
+  const bool was_warm = founder && founder->warm_rank > 0;
+  if (was_warm) {
+    if (std::erase(config.unnamed, "model.rank") > 0) config.model.rank = founder->warm_rank;
+    if (config.model.objective == "explicit" && std::erase(config.unnamed, "model.biases") > 0) {
+      config.model.biases = founder->has_biases;
+    }
+  }
+  run.settle(train, Log{});
+  if (was_warm) run.kept.model.warm_start = config.model.warm_start = start;
+}
+
+int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
+  const Log& log = run.console.log;
+  const bool is_first = job.rank == 0 && !job.joins;
+  const std::uint32_t sharing = job.joins ? 1 : job.local_size;  // ranks that run have taken their memory
+  const SharedData data =
+      load_shared_data(run.config.data, run.rules, run.budget(sharing), run.engine.pool(), log, run.signals.token());
+  run.kept.data = remembered_reading(run.kept.data, data.format, data.read_as);
+  const double load_seconds = run.seconds();
+  if (!job.joins) run.settle(data.train, is_first ? log : Log{});
+  const Config& config = run.config;
+  require_test_part(config, data.test.is_there());
+  const JobStore meeting_place(job, config);
+  if (is_first && !config.security.audit_log.empty()) {
+    begin_audit_log(meeting_place.store(), config.security.audit_log, job.job,
+                    std::chrono::milliseconds(config.cluster.meet_limit_ms));
+  }
+  if (job.joins) settle_as_founder_did(run, data.train, meeting_place.store());
+  job = with_policy(job, meeting_place.store(), config.cluster);
+  require_rank_memory(config, run.options, data.train, run.engine, job.world_size, sharing, job.min_ranks > 0);
+  if (is_first) require_disk(predict_model_size(data.train, run.options), disk_of_model(config.output.model), log);
+  const std::optional<WarmTables> warm =
+      job.joins ? std::nullopt
+                : load_warm_start(config.model.warm_start, data.train, run.options, is_first ? log : Log{});
+  if (is_first && warm) {
+    const std::vector<RowRange> all = {{0, data.train.lengths(Side::kUsers).rows}};
+    const auto part = [&](const SharedHeldOut& shared) {
+      return shared.is_there() ? std::optional(shared.of_users(all, false)) : std::nullopt;
+    };
+    const std::optional<HeldOut> test = part(data.test);
+    const std::optional<HeldOut> validation = part(data.validation);
+    check_warm_start(warm, test ? &*test : nullptr, validation ? &*validation : nullptr, data.train, run.engine.pool(),
+                     log);
+  }
+  const std::optional<WarmStart> warm_start = start_from(warm);
+  std::optional<RunSnapshots> snapshots;
+  if (!config.output.snapshots.empty())
+    snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, job.rank,
+                      std::bind_front(&JobStore::audit, &meeting_place));
+  RankedTraining training(job, meeting_place,
+                          {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr, load_seconds},
+                          run.engine.backend(), log, run.signals.token());
+  has_met = true;
+  run.signals.cuts_short(nullptr);
+  run.signals.leaves(kLeavesEpochOfAll);
+  return train_and_publish(run, job, training);
+}
+
+}  // namespace
+
+int train_as_rank(TrainRun& run, const JobEnvironment& job) {
+  if (!job.joins) run.signals.cuts_short("stopped before the ranks had met; nothing is kept");
+  bool has_met = false;
+  try {
+    return load_and_train(run, job, has_met);
+  } catch (const Error& error) {
+    if (!job.joins || error.code() != ErrorCode::kCancelled || has_met) throw;
+    // What a stop makes of the job is for its members to say.
+    run.console.log.info("this rank was stopped before it had joined the run");
+    return 0;
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,90 @@
+// What a run of `concerto train` cannot do, by its configuration.
+#include "app/commands/train/train_checks.hpp"
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "concerto/base/error.hpp"
+#include "concerto/config/condition.hpp"
+
+#include "pipeline/item_to_item.hpp"
+#include "setup/data/reading_rules.hpp"
+#include "setup/data/training_data.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+/// What only ranks do, and what a GPU's steps have not.
+void check_emulation(const Config& config, bool is_rank, Engine& engine) {
+  const std::string key = config.emulation.pace > 0.0 ? "emulation.pace" : "output.versions";
+  const bool is_asked = config.emulation.pace > 0.0 || !config.output.versions.empty();
+  if (is_asked && !is_rank) {
+    throw Error(ErrorCode::kBadInput, key + " is for runs that concerto-launch starts", key);
+  }
+  if (config.emulation.pace > 0.0 && engine.backend().name() == "cuda") {
+    throw Error(ErrorCode::kUnsupported,
+                "emulation.pace needs compute.backend = \"cpu\": a step on a GPU takes no CPU time", key);
+  }
+}
+
+/// The baseline is refused before data is read where it cannot be measured.
+void check_item_to_item(const Config& config, const TrainOptions& options, bool is_rank) {
+  const std::string key = "evaluate.item_to_item";
+  if (!config.evaluate.item_to_item) return;
+  if (is_rank) {
+    throw Error(ErrorCode::kBadInput, "is measured by one process; use `concerto evaluate --item-to-item` on the model",
+                key);
+  }
+  require_ranking(options.metrics, key);
+}
+
+void check_refit(const Config& config, bool is_rank) {
+  if (!config.solver.refit) return;
+  if (is_rank) throw Error(ErrorCode::kUnsupported, "is for one process, not for several ranks", "solver.refit");
+  require_joinable_validation(config.data, reading_rules(config.model), "solver.refit");
+}
+
+}  // namespace
+
+void check_paths(const Config& config, const std::string& config_file, bool is_first) {
+  require_data(config.data.train, "data.train");
+  if (!config.data.test.empty()) require_data(config.data.test, "data.test");
+  if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
+  if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
+  if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
+  std::vector<NamedPath> inputs = {{"CONFIG", config_file},
+                                   {"data.train", config.data.train},
+                                   {"data.test", config.data.test},
+                                   {"data.validation", config.data.validation_file}};
+  require_apart({"output.model", config.output.model}, inputs);
+  inputs.push_back({"model.warm_start", config.model.warm_start});  // which a model may replace
+  require_apart({"output.report", config.output.report}, inputs);
+  require_apart({"output.versions", config.output.versions}, inputs);
+  require_apart({"output.snapshots", config.output.snapshots}, inputs);
+  const NamedPath audit_log{"security.audit_log", config.security.audit_log};
+  if (audit_log.path.empty() || !is_first) return;
+  require_file_target(audit_log.path, audit_log.what);
+  require_apart(audit_log, inputs);
+  require_apart({"output.report", config.output.report}, {audit_log});
+  require_apart({"output.model", config.output.model}, {audit_log});
+}
+
+void check_abilities(const Config& config, const TrainOptions& options, bool is_rank, Engine& engine) {
+  check_emulation(config, is_rank, engine);
+  check_item_to_item(config, options, is_rank);
+  check_refit(config, is_rank);
+}
+
+void require_test_part(const Config& config, bool is_there) {
+  const auto require = [&](bool is_asked, const char* key) {
+    if (!is_asked || is_there) return;
+    throw Error(ErrorCode::kBadInput, "is measured on a test part; add data.split.test = 0.1, or data.test", key);
+  };
+  require(config.evaluate.item_to_item, "evaluate.item_to_item");
+  const auto is_measured = [](const std::string& text) { return !parse_condition(text).is_of_size(); };
+  require(std::ranges::any_of(config.output.publish_if, is_measured), "output.publish_if");
+}
+
+}  // namespace concerto

@@ -1,0 +1,129 @@
+// The last complete epoch of a failed run (see train_keeping.hpp).
+#include "app/commands/train/train_keeping.hpp"
+
+#include <chrono>
+#include <filesystem>
+#include <string>
+#include <system_error>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/versions.hpp"
+#include "concerto/train/salvage.hpp"
+
+#include "pipeline/trained_model.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::chrono::milliseconds kAllNoticeWithin{3000};
+
+std::string file_of_survivors_turn(const Config& config) {
+  return partial_path(config.output.model).string() + ".lock";
+}
+
+std::unique_ptr<SurvivorsTurn> take_survivors_turn(const Config& config) {
+  return std::make_unique<SurvivorsTurn>(file_of_survivors_turn(config),
+                                         std::chrono::milliseconds(config.cluster.operation_limit_ms));
+}
+
+}  // namespace
+
+std::unique_ptr<SurvivorsTurn> hold_off_survivors(const Config& config) {
+  try {
+    return take_survivors_turn(config);
+  } catch (const Error&) {
+    return nullptr;
+  }
+}
+
+void break_survivors_turn(const Config& config) {
+  std::error_code ignored;
+  std::filesystem::remove(file_of_survivors_turn(config), ignored);
+}
+
+LastEpochKeeper::LastEpochKeeper(const TrainRun& run, const Dataset& data, RankedTraining& training)
+    : run_(run),
+      data_(data),
+      training_(training),
+      places_({run.config.output.model, partial_path(run.config.output.model)}),
+      presence_(absolute_place(run.config.output.model).parent_path(), training.mark()) {}
+
+void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achieved) {
+  const Log& log = run_.console.log;
+  presence_.withdraw();
+  if (training_.has_ended(GroupEnd::Kind::kExpelled)) {
+    run_.signals.leaves("this rank keeps nothing");
+    return;
+  }
+  // A model that all together could not write, or must not, is not written by one.
+  const bool is_settled =
+      achieved.fate && (!is_written(*achieved.fate, run_.config.output) || !training_.has_lost_touch());
+  if (is_settled || discredits_training(failure.what()) || training_.kept_epoch() == 0) {
+    run_.signals.leaves("this rank keeps nothing");
+    if (training_.kept_epoch() == 0) log.info("this rank has no complete epoch to keep");
+    return;
+  }
+  // Where the store itself is lost, all members find that out at about the same time.
+  const bool may_go_on = training_.has_ended(GroupEnd::Kind::kCutOff) && !presence_.await_absence(kAllNoticeWithin);
+  try {
+    write_in_turn(std::move(achieved), may_go_on);
+  } catch (const std::exception& error) {
+    run_.signals.leaves("this rank keeps nothing");
+    log.warn(fmt::format("this rank could not keep epoch {}: {}", training_.kept_epoch(), error.what()));
+  }
+}
+
+void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
+  const Log& log = run_.console.log;
+  const OutputConfig& output = run_.config.output;
+  const std::filesystem::path partial = partial_path(output.model);
+  const auto turn = take_survivors_turn(run_.config);
+  clear_abandoned(output.model, log);
+  // What is kept of a run that may go on must not pass for its end.
+  const std::string mark = training_.mark() + (may_go_on ? fmt::format("-{}", training_.roster().epoch) : "");
+  auto kept = places_.newcomer(mark);
+  // The first member may have put the judged model in its place, which bears no mark.
+  if (!kept && (achieved.fate || training_.has_ended(GroupEnd::Kind::kCutOff))) kept = places_.newcomer("");
+  if (kept) {
+    log.info(fmt::format("what the run has trained is in {} already", kept->string()));
+    return;
+  }
+  // The launcher knows these words (supervisor.cpp), so --quiet must not hide them.
+  log.warn(fmt::format("the run cannot go on; this rank begins to write epoch {}, within the launcher's --grace",
+                       training_.kept_epoch()));
+  Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
+  add_training_facts(run_.source, data_, training_.kept_epoch(), model);
+  mark_as_salvaged(model, mark);
+  const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
+  std::string beside;
+  if (is_unjudged) beside = ", since output.publish_if has not judged it";
+  if (is_model(output.model)) beside = fmt::format("; {} is as it was", output.model);
+  ModelTarget target = is_unjudged ? ModelTarget(partial) : unfinished_target(output);
+  if (may_go_on) {
+    target = partial;
+    beside = ", since other ranks may go on without this one";
+  } else if (achieved.fate == Fate::kRefused) {
+    target = {output.model, free_version_name(output.model, output.tag + ".partial"), false};
+    beside = ", and is not current: output.publish_if has refused it";
+  }
+  if (!output.snapshots.empty()) beside += "; --resume goes on from the newest snapshot";
+  save_model(model, target);
+  log.warn(fmt::format("the run has failed: epoch {}, the {} one, is kept in {}{}", training_.kept_epoch(),
+                       run_.options.stop_after > 0 ? "best" : "last complete", target.reference().string(), beside));
+}
+
+Model LastEpochKeeper::salvaged_model() {
+  Salvage salvage = training_.salvage();
+  if (salvage.remade_users > 0) {
+    run_.console.log.info(
+        fmt::format("{} users, which only other ranks had, are solved anew from the items and their entries",
+                    salvage.remade_users));
+  }
+  return trained_model(salvage.result, run_.options, data_, run_.kept);
+}
+
+}  // namespace concerto

@@ -1,0 +1,111 @@
+// The end of a run: judging, telling, reporting.
+#include "app/commands/train/train_outcome.hpp"
+
+#include <fmt/format.h>
+
+#include "concerto/base/file.hpp"
+#include "concerto/compute/backends.hpp"
+
+#include "app/output/train_summary.hpp"
+#include "setup/machine.hpp"
+
+namespace concerto {
+namespace {
+
+MachineFacts machine_facts(Engine& engine) {
+  MachineFacts machine;
+  machine.cpu = cpu_model();
+  machine.threads = engine.pool().size();
+  const auto sets = cpu_instruction_sets();
+  machine.instruction_set = "scalar";
+  if (engine.backend().name() == "cpu" && !sets.empty()) machine.instruction_set = sets.front();
+  if (engine.backend().name() == "cuda") machine.instruction_set = "cuda";
+  machine.memory_bytes = physical_memory_bytes();
+  machine.backend = engine.backend().description();
+  return machine;
+}
+
+std::string ending(const TrainResult& result) {
+  if (result.was_stopped) return "stopped";
+  return result.stopped_early ? "early" : "epochs";
+}
+
+}  // namespace
+
+int exit_status(Fate fate) {
+  constexpr int kNotGoodEnough = 3;
+  constexpr int kTerminated = 4;
+  if (fate == Fate::kRefused) return kNotGoodEnough;
+  return fate == Fate::kPartial ? kTerminated : 0;
+}
+
+Publication judge(const TrainRun& run, const Model& model, const std::vector<EpochRecord>& epochs, TrainResult& result,
+                  const std::optional<MetricValues>& popularity, const std::optional<MeasuredRun>& measured,
+                  bool was_terminated, const Log& log) {
+  const OutputConfig& output = run.config.output;
+  const bool has_conditions = !output.publish_if.empty() && !(was_terminated && is_model(output.model));
+  if (result.was_stopped && has_conditions && measured) result.final_test = measure_run(model, *measured);
+  const auto compare = [&](const Log& noting) {
+    return measured ? compare_with(output.model, model, *measured, noting) : Comparison{};
+  };
+  return decide_publication(output, {epochs, result.kept_epoch, result.final_test, popularity, model.trained_json},
+                            run.options, was_terminated, compare, log);
+}
+
+void tell_of_publication(const std::string& model, const Publication& publication, const Log& log,
+                         const std::string& writers) {
+  if (publication.fate == Fate::kRefused) {
+    log.warn(refusal_text(model, publication));
+    return;
+  }
+  log.info(fmt::format("the model is written to {}{}", publication.model.string(), writers));
+  if (publication.fate == Fate::kPublished) {
+    remove_partial(model, log);
+  } else {
+    log.warn(fmt::format("SIGTERM ended the run: {} is as it was, and the last complete epoch is in {}", model,
+                         publication.model.string()));
+  }
+}
+
+AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication) {
+  if (!is_written(publication.fate, output)) return {"model", "train", "none is written to " + output.model};
+  return {"model", "train", publication.model.string()};
+}
+
+DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
+                     const BuildCounts& counts) {
+  return {train.lengths(Side::kUsers).rows,
+          train.lengths(Side::kItems).rows,
+          train.entries(),
+          test.facts().entries(),
+          validation.facts().entries(),
+          counts.merged_duplicates,
+          counts.below_min_value,
+          counts.of_rare_items,
+          0.0};
+}
+
+void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report) {
+  Config shown = run.kept;  // a report is plain, and a command may hold a secret
+  if (shown.security.at_rest_key.starts_with("command:")) shown.security.at_rest_key = "command:...";
+  report.config_json = config_to_json(shown);
+  report.machine = machine_facts(run.engine);
+  report.data.mean = result.mean;
+  report.epochs = result.epochs;
+  report.kept_epoch = result.kept_epoch;
+  report.ended = ending(result);
+  report.test = result.final_test;
+  report.validation = result.final_validation;
+  report.total_seconds = seconds_since_process_start();
+  report.peak_rss_bytes = peak_resident_bytes();
+  report.device_bytes = run.engine.backend().peak_device_bytes();
+}
+
+int report_run(TrainRun& run, TrainResult& result, TrainReport& report) {
+  complete_report(run, result, report);
+  if (!run.config.output.report.empty()) write_file(run.config.output.report, to_json(report));
+  print_summary(run.config, report, run.console);
+  return exit_status(report.publication.fate);
+}
+
+}  // namespace concerto

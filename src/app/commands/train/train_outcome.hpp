@@ -1,0 +1,40 @@
+// What comes of a run of `concerto train`: whether its model is published, and what is said and reported of it.
+#pragma once
+
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "concerto/model/model.hpp"
+
+#include "app/commands/train/train_run.hpp"
+#include "app/output/report.hpp"
+#include "pipeline/measuring.hpp"
+#include "pipeline/publication.hpp"
+
+namespace concerto {
+
+/// Decides about a model. `measured` is nothing where there is no test part. What a stop left of a sample is measured
+/// whole first, if it matters.
+[[nodiscard]] Publication judge(const TrainRun& run, const Model& model, const std::vector<EpochRecord>& epochs,
+                                TrainResult& result, const std::optional<MetricValues>& popularity,
+                                const std::optional<MeasuredRun>& measured, bool was_terminated, const Log& log);
+
+/// Says where the model is, or why not, and removes what an earlier run has left. `writers`: who wrote it, if many.
+void tell_of_publication(const std::string& model, const Publication& publication, const Log& log,
+                         const std::string& writers = "");
+
+[[nodiscard]] DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
+                                   const BuildCounts& counts);
+
+[[nodiscard]] int exit_status(Fate fate);
+
+/// Adds the result, and what this process knows of itself.
+void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report);
+
+/// The model has its place, or has none: writes the report, says what came out, and returns the exit status.
+[[nodiscard]] int report_run(TrainRun& run, TrainResult& result, TrainReport& report);
+
+[[nodiscard]] AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication);
+
+}  // namespace concerto

@@ -1,0 +1,232 @@
+// Judging, writing and reporting by the members of a roster (see train_publishing.hpp).
+#include "app/commands/train/train_publishing.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <system_error>
+#include <utility>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/file.hpp"
+#include "concerto/model/succession.hpp"
+
+#include "app/commands/train/train_outcome.hpp"
+#include "app/output/train_summary.hpp"
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+#include "cluster/run/model_writing.hpp"
+#include "cluster/run/share_measures.hpp"
+#include "pipeline/trained_model.hpp"
+#include "setup/machine.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+/// What the first member has to say of the model to other machines, where its paths may mean nothing.
+std::string whereabouts(const std::string& target, const Publication& publication) {
+  const auto placed = [](const std::string& path) { return machine_name() + ":" + absolute_place(path).string(); };
+  if (publication.fate == Fate::kRefused && !publication.model.empty()) {
+    return fmt::format("the model is kept as {}, and is not current: {}", placed(publication.model),
+                       fmt::join(publication.reasons, "; "));
+  }
+  if (publication.fate == Fate::kRefused) {
+    return fmt::format("nothing is written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
+  }
+  if (publication.fate == Fate::kPublished) return "the model is at " + placed(publication.model);
+  return "the old model is left; the last complete epoch is at " + placed(publication.model);
+}
+
+/// Only the machine of the founders' rank 0 was asked to have a place for the outputs. Writing tells what is wrong.
+void make_places_for_outputs(const OutputConfig& output) {
+  for (const std::string& path : {output.model, output.report}) {
+    std::error_code ignored;
+    if (!path.empty()) std::filesystem::create_directories(absolute_place(path).parent_path(), ignored);
+  }
+}
+
+}  // namespace
+
+RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training)
+    : run_(run),
+      job_(job),
+      training_(training),
+      data_(training.inputs().data),
+      snapshots_(training.inputs().snapshots) {
+  report_.load_seconds = training.founder().load_seconds;
+  report_.data = data_facts(data_.train, data_.test, data_.validation, data_.counts);
+}
+
+int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
+  RankSteps steps(communicator, roster.formed, Purpose::kPublication);
+  is_first_ = steps.rank() == 0;
+  if (is_first_ && roster.formed > 1) make_places_for_outputs(run_.config.output);
+  const bool has_new_first = training_.first_of_publishing().members.front().rank != roster.members.front().rank;
+  if (has_new_first) {
+    is_settled_ = false;
+    if (is_first_) training_.confirm();
+    steps.work_together([&] {
+      if (is_first_) fence_predecessor();
+      if (snapshots_ != nullptr) snapshots_->follow(roster);
+    });
+  }
+  measure(roster, communicator, steps);
+  agree_on_verdict(steps);
+  place_model(roster, communicator, steps);
+  is_settled_ = true;
+  // After the model, which a slow or lost disk of snapshots must not cost.
+  if (snapshots_ != nullptr) finish_snapshots(roster, steps);
+  if (is_first_ && has_new_first) clear_abandoned(run_.config.output.model, run_.console.log);
+  if (is_first_) write_report();
+  (void)sum_over_ranks(steps, 0);  // nobody calls the run done before that
+  return exit_status(verdict_.publication.fate);
+}
+
+void RankPublisher::fence_predecessor() {
+  if (!has_verdict_) return;  // nothing is written before all have it
+  constexpr std::chrono::milliseconds kLivingWritersEndWithin{1000};
+  const OutputConfig& output = run_.config.output;
+  const Publication& publication = verdict_.publication;
+  std::ranges::for_each(staged_, revoke_staged);
+  if (is_written(publication.fate, output)) fence_model_writers(publication.target, kLivingWritersEndWithin);
+  if (!output.report.empty()) revoke_staged_for(output.report, kLivingWritersEndWithin);
+  break_survivors_turn(run_.config);
+}
+
+void RankPublisher::measure(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+  if (!has_model_) model_ = trained_model(training_.result(), run_.options, data_.train, run_.kept);
+  has_model_ = true;
+  model_.trained_pairs = sample_pairs_together(steps, data_.train, training_.trainer().share(), run_.engine.pool());
+  RankSteps counting(communicator, roster.formed, Purpose::kPopularity);
+  report_.popularity = popularity_together(counting, data_.train, training_.trainer(), run_.options);
+}
+
+/// Nothing is written before all members have the verdict, so a first member that has none may judge.
+void RankPublisher::agree_on_verdict(RankSteps& steps) {
+  TrainResult& result = training_.result();
+  const bool was_terminated = sum_over_ranks(steps, result.was_stopped && run_.signals.was_terminated() ? 1 : 0) > 0;
+  std::string bytes;
+  steps.work_together([&] {
+    if (!is_first_) return;
+    add_training_facts(run_.source, data_.train, result.kept_epoch, model_);
+    bytes = encode_verdict(has_verdict_ ? verdict_ : judged(was_terminated));
+  });
+  verdict_ = parse_verdict(steps.text_of_first(bytes));
+  has_verdict_ = true;
+  report_.publication = verdict_.publication;
+  report_.trained_json = model_.trained_json = verdict_.trained_json;
+  result.final_test = verdict_.test;
+}
+
+ModelVerdict RankPublisher::judged(bool was_terminated) {
+  TrainResult& result = training_.result();
+  std::optional<MeasuredRun> measured;
+  if (data_.test.is_there()) {
+    measured.emplace(MeasuredRun{data_.train, data_.test, run_.options.metrics, run_.options.clip_to_range,
+                                 run_.engine.backend(), run_.engine.pool()});
+  }
+  Publication publication =
+      judge(run_, model_, result.epochs, result, report_.popularity, measured, was_terminated, run_.console.log);
+  return {std::move(publication), result.final_test, model_.trained_json};
+}
+
+void RankPublisher::place_model(const Roster& roster, Communicator& communicator, RankSteps& steps) {
+  const Publication& publication = verdict_.publication;
+  const OutputConfig& output = run_.config.output;
+  // Before the writing, so that no exchange can fail a run whose model is in its place.
+  std::string word = steps.text_of_first(is_first_ ? whereabouts(output.model, publication) : "");
+  const bool is_elsewhere = is_first_ && model_address(output.model) != training_.founder().model;
+  const bool is_displaced = roster.formed > 1 && sum_over_ranks(steps, is_elsewhere ? 1 : 0) > 0;
+  std::string writers;
+  std::unique_ptr<SurvivorsTurn> turn;
+  bool is_missing = false;
+  steps.work_together([&] {
+    if (!is_first_ || !is_written(publication.fate, output)) return;
+    if (steps.ranks() > 1 || roster.formed > 1) turn = hold_off_survivors(run_.config);
+    is_missing = staged_.empty() || !complete_if_placed(model_, publication.target);
+  });
+  if (sum_over_ranks(steps, is_missing ? 1 : 0) > 0) {
+    const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
+                             [this] { training_.confirm(); }};
+    const WritingFacts written = write_model_together(model_, publication.target, training_.trainer().plan(),
+                                                      communicator, roster.formed, hooks);
+    writers = fmt::format(", its rows by {} of {} ranks", written.writers, steps.ranks());
+    if (!written.is_seen_here) word += ", in a folder that this machine does not share";
+  }
+  tell(word, writers, is_displaced);
+}
+
+/// The first of each machine says where the model is.
+void RankPublisher::tell(const std::string& word, const std::string& writers, bool is_displaced) {
+  const Log& log = run_.console.log;
+  if (is_first_) {
+    if (std::exchange(has_told_, true)) return;
+    tell_of_publication(run_.config.output.model, verdict_.publication, log, writers);
+  }
+  if (job_.local_rank != 0 && !is_first_) return;
+  if (is_displaced) {
+    const char* const judged = run_.config.output.publish_if.empty() ? "" : ", and output.publish_if has not seen it";
+    log.warn(
+        fmt::format("the run has ended in another place than it began, and its report is there too: {}. Unless the "
+                    "folder is shared, {} is NOT updated{}",
+                    word, training_.founder().model, judged));
+    return;
+  }
+  if (job_.local_size == job_.world_size) return;
+  if (verdict_.publication.fate == Fate::kPublished || is_first_) {  // which has warned already
+    log.info(word);
+  } else {
+    log.warn(word);
+  }
+}
+
+void RankPublisher::finish_snapshots(const Roster& roster, RankSteps& steps) {
+  SnapshotFacts facts;
+  steps.work_together([&] { snapshots_->wait(); });
+  steps.work_together([&] { facts = snapshots_->finish(); });
+  if (const Rank eldest = training_.eldest(roster); eldest != 0) {  // which has less where the first writes alone
+    facts.bytes = std::max(facts.bytes, values_of_ranks(steps, facts.bytes)[eldest]);
+    facts.seconds = std::max(facts.seconds, values_of_ranks(steps, facts.seconds)[eldest]);
+  }
+  report_.snapshots = std::move(facts);
+}
+
+void RankPublisher::write_report() {
+  is_settled_ = false;
+  report_.replication = training_.replication();
+  report_.membership = training_.membership();
+  training_.meeting_place().audit(event_of_publication(run_.config.output, verdict_.publication));
+  report_.audit = training_.meeting_place().audit_head();
+  complete_report(run_, training_.result(), report_);
+  if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
+  if (const std::string& path = run_.config.output.report; !path.empty()) {
+    StagedFile file(path);
+    // A successor that comes after this question finds the file, and takes it away. A failed run has none.
+    if (!training_.has_ended(GroupEnd::Kind::kFailed)) training_.confirm();
+    file.write(to_json(report_));
+    file.commit();
+  }
+  is_settled_ = has_reported_ = true;
+}
+
+int RankPublisher::finish() {
+  if (!is_first_) return 0;  // the launcher ends a job at the first other status, and the summary is still to come
+  if (!has_reported_) {
+    if (snapshots_ != nullptr) report_.snapshots = snapshots_->finish();
+    write_report();
+  }
+  print_summary(run_.config, report_, run_.console);
+  return exit_status(verdict_.publication.fate);
+}
+
+RankAchievement RankPublisher::take_achievement() {
+  RankAchievement achieved;
+  if (std::exchange(has_model_, false)) achieved.model = std::move(model_);
+  if (has_verdict_) achieved.fate = verdict_.publication.fate;
+  return achieved;
+}
+
+}  // namespace concerto

@@ -1,0 +1,59 @@
+// The end of a run of ranks: its model is judged and written, then its report. After a loss the survivors begin anew,
+// and find out how far they had come.
+#pragma once
+
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "app/commands/train/train_keeping.hpp"
+#include "app/commands/train/train_run.hpp"
+#include "app/commands/train/train_verdict.hpp"
+#include "app/output/report.hpp"
+#include "cluster/run/ranked_training.hpp"
+
+namespace concerto {
+
+class RankPublisher {
+ public:
+  /// What is referred to outlives this.
+  RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training);
+
+  /// RankedTraining::Publish.
+  [[nodiscard]] int publish(const Roster& roster, Communicator& communicator);
+  /// Has the model its place, or is it to have none, and has this rank not failed at the report?
+  [[nodiscard]] bool is_settled() const noexcept { return is_settled_; }
+  /// Then, alone: the first member writes the report if it has not, and the summary. Returns this rank's exit status.
+  [[nodiscard]] int finish();
+  /// Instead, where the run cannot go on.
+  [[nodiscard]] RankAchievement take_achievement();
+
+ private:
+  void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
+  void fence_predecessor();
+  void agree_on_verdict(RankSteps& steps);
+  [[nodiscard]] ModelVerdict judged(bool was_terminated);
+  void place_model(const Roster& roster, Communicator& communicator, RankSteps& steps);
+  void tell(const std::string& word, const std::string& writers, bool is_displaced);
+  void finish_snapshots(const Roster& roster, RankSteps& steps);
+  void write_report();
+
+  TrainRun& run_;
+  const JobEnvironment& job_;
+  RankedTraining& training_;
+  const SharedData& data_;
+  RunSnapshots* snapshots_;
+  TrainReport report_;
+  Model model_;
+  ModelVerdict verdict_;
+  std::vector<std::filesystem::path> staged_;  ///< temporary directories that the members were told of
+  bool is_first_ = false;
+  bool has_model_ = false;
+  bool has_verdict_ = false;
+  bool has_told_ = false;
+  bool is_settled_ = false;
+  bool has_reported_ = false;
+};
+
+}  // namespace concerto

@@ -1,0 +1,105 @@
+// The loop gives its node an event, and performs the effects. No event begins among the effects of another.
+#include <span>
+#include <utility>
+#include <variant>
+
+#include <fmt/format.h>
+
+#include "concerto/train/salvage.hpp"
+
+#include "cluster/async/driver/asynchronous_loop.hpp"
+
+namespace concerto {
+namespace {
+
+bool makes_version(ReplicaEffectKind kind) {
+  using Kind = ReplicaEffectKind;
+  return kind == Kind::kTookOver || kind == Kind::kReplace || kind == Kind::kMergeReceived ||
+         kind == Kind::kMergeWritten || kind == Kind::kMergeSealed || kind == Kind::kMergeOpen;
+}
+
+}  // namespace
+
+void AsynchronousLoop::perform_event(const std::function<void(AsynchronousEffects&)>& event,
+                                     const ParsedReplicaMessage* received) {
+  AsynchronousEffects out;
+  is_performing_ = true;
+  if (are_steps_allowed_ && !may_step()) {
+    are_steps_allowed_ = false;
+    node_.allow_steps(false, out);
+  }
+  event(out);
+  for (const ReplicaEffect& effect : out.replica.list) {
+    if (effect.kind == ReplicaEffectKind::kSend) {
+      send(effect, out.replica.frontiers);
+    } else {
+      perform(effect, received);
+    }
+  }
+  for (const auto& [peer, message] : out.sends) post(peer, mesh_type::kRun, encode_run_message(message));
+  for (const Effect& effect : out.run) {
+    if (const auto* failure = std::get_if<FailRun>(&effect)) outcome_.failure = *failure;
+  }
+  meter_.set_blocked(node_.phase() == RunPhase::kTraining && node_.waits_for().has_value());
+  if (out.step) next_step_ = std::move(out.step);
+  feed_lane();
+  is_performing_ = false;
+}
+
+void AsynchronousLoop::tell(const std::function<void(AsynchronousEffects&)>& event,
+                            const ParsedReplicaMessage* received) {
+  perform_event(event, received);
+  for (; !deferred_.empty(); deferred_.pop_front()) {
+    perform_event([this](AsynchronousEffects& out) { deferred_.front()(node_, out); }, nullptr);
+  }
+}
+
+void AsynchronousLoop::act(std::function<void(AsynchronousNode&, AsynchronousEffects&)> event) {
+  if (is_performing_) return deferred_.push_back(std::move(event));
+  tell([&](AsynchronousEffects& out) { event(node_, out); });
+}
+
+void AsynchronousLoop::perform(const ReplicaEffect& effect, const ParsedReplicaMessage* received) {
+  switch (effect.kind) {
+    case ReplicaEffectKind::kCompareDigest: {
+      const bool is_equal = trainer_.digest(effect.block) == received->digest;
+      act([effect, is_equal](AsynchronousNode& node, AsynchronousEffects& out) {
+        node.digest_compared(effect.peer, effect.block, effect.message.version, is_equal, out);
+      });
+      break;
+    }
+    case ReplicaEffectKind::kLostDeltas:
+      if (run_.on_loss && std::exchange(told_lost_deltas_, membership()) != membership()) {
+        run_.on_loss(fmt::format("the last changes of rank {} to some items are lost with the ranks that had them",
+                                 effect.peer));
+      }
+      break;
+    case ReplicaEffectKind::kDamaged:
+      fail(fmt::format("{}: block {} at rank {} has other bytes than rank {} published", kCopiesDiffer, effect.block,
+                       effect.peer, self_),
+           effect.peer);
+      break;
+    default:
+      if (!trainer_.perform(effect, received != nullptr ? received->body : std::span<const std::byte>{})) {
+        return fail(fmt::format("block {} came with another length than it has", effect.block), kNoRank);
+      }
+      for (RunService* service : run_.services) service->performed(*this, effect);
+      if (makes_version(effect.kind)) {
+        meter_.published(effect.block, effect.message.version);
+        log(effect.block);
+      }
+  }
+}
+
+void AsynchronousLoop::log(BlockId block) {
+  if (run_.watch.versions == nullptr) return;
+  const std::vector<float> state = trainer_.copy_state(block);
+  std::span<const float> rest = state;
+  const std::size_t floats = rest.size() / plan_.row_count(block);
+  for (const RowRange rows : plan_.pieces(block)) {
+    run_.watch.versions->add(plan_.blocks[block].table, rows, std::as_bytes(rest.first(rows.size() * floats)), floats);
+    rest = rest.subspan(rows.size() * floats);
+  }
+}
+
+}  // namespace concerto

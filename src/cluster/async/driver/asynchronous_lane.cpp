@@ -1,0 +1,133 @@
+// What the loop has its thread of steps do, one thing at a time: steps, recoveries, and the side jobs of services.
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "cluster/async/driver/asynchronous_loop.hpp"
+
+namespace concerto {
+
+bool AsynchronousLoop::may_step() const {
+  return !is_briefing_ && !is_at_side_job_ && side_jobs_.empty() &&
+         std::ranges::all_of(run_.services, [this](const RunService* service) { return service->allows_steps(*this); });
+}
+
+void AsynchronousLoop::resume_steps() {
+  if (are_steps_allowed_ || !may_step()) return;
+  tell([&](AsynchronousEffects& out) {
+    are_steps_allowed_ = true;
+    node_.allow_steps(true, out);
+  });
+}
+
+void AsynchronousLoop::between_steps(std::function<void()> work, std::function<void()> done) {
+  side_jobs_.push_back({std::move(work), std::move(done)});
+  if (!is_performing_) feed_lane();
+}
+
+void AsynchronousLoop::feed_lane() {
+  if (is_lane_busy_ || !lane_) return;
+  if (side_jobs_.empty()) {
+    if (const auto step = std::exchange(next_step_, std::nullopt)) begin(*step);
+    return;
+  }
+  is_at_side_job_ = true;
+  on_lane([this, job = std::move(side_jobs_.front())] {
+    job.work();
+    events_.push([this, done = job.done] {
+      if (done) done();
+      is_at_side_job_ = is_lane_busy_ = false;
+    });
+  });
+  side_jobs_.pop_front();
+}
+
+void AsynchronousLoop::close_lane() {
+  // The results of a step that is under way are dropped, and until then the tables are not to be looked at.
+  if (is_lane_busy_ && !is_at_side_job_) side_jobs_.clear();
+  for (SideJob& job : side_jobs_) on_lane(std::move(job.work));
+  lane_->await_idle(std::chrono::milliseconds(100), [this] { members_.report(heartbeat(true), node_.place()); });
+  members_.report(heartbeat(false), "");
+  lane_.reset();
+}
+
+/// Messages go on coming while a step hangs, and a step may take any time: only the lane's own clock tells them apart.
+Heartbeat AsynchronousLoop::heartbeat(bool owes) {
+  const std::uint32_t epoch = node_.sweep() == 0 ? 0 : run_.epochs_before + node_.epoch_of(node_.sweep());
+  return {run_.node.replicator.incarnation, epoch, 0, lane_ ? lane_->processor_us() : 0, owes};
+}
+
+void AsynchronousLoop::on_lane(std::function<void()> work) {
+  is_lane_busy_ = true;
+  lane_->push([this, work = std::move(work)] {
+    try {
+      work();
+    } catch (const std::exception& error) {
+      events_.push([this, message = std::string(error.what())] { fail(message, self_); });
+    }
+  });
+}
+
+void AsynchronousLoop::hand_in(std::function<void()> publish) {
+  events_.push([this, publish = std::move(publish)] {
+    if (node_.replicator().has_lease()) return publish();
+    unpublished_ = publish;
+  });
+}
+
+void AsynchronousLoop::begin(const BlockStep& step) {
+  trainer_.prepare(step, node_.replicator(), node_.level(step).level);
+  if (step.is_recovery) return on_lane([this, step] { recover(step); });
+  meter_.step_begins(node_, step);
+  const bool resumes = node_.is_in_place() && std::exchange(told_resumed_, membership()) != membership();
+  on_lane([this, step, resumes, record = membership(), sweep = node_.sweep()] {
+    const Clock::time_point began = Clock::now();
+    trainer_.load(step);
+    if (resumes) events_.push([this, record] { members_.resumed(record); });
+    const Clock::time_point loaded = Clock::now();
+    run_.watch.paced(sweep, step.table, [&] { trainer_.run(step); });
+    hand_in([this, step, began, loaded, ended = Clock::now()] {
+      outcome_.compute_seconds += std::chrono::duration<double>(ended - began).count();
+      step_done(step, std::chrono::duration<double>(ended - loaded).count());
+    });
+  });
+  for (RunService* service : run_.services) service->step_begins(*this, step);
+}
+
+void AsynchronousLoop::step_done(const BlockStep& step, double seconds) {
+  const SweepClock sweep = node_.sweep();
+  is_briefing_ = true;
+  tell([&](AsynchronousEffects& out) { node_.step_finished(out); });
+  for (RunService* service : run_.services) service->step_done(*this, step, seconds);
+  if (step.ends_sweep) sweep_done(node_.epoch_of(sweep));
+  is_briefing_ = is_lane_busy_ = false;
+}
+
+void AsynchronousLoop::sweep_done(SweepClock sweep) {
+  if (sweep <= swept_) return;
+  swept_ = sweep;
+  const double began = std::exchange(swept_at_, meter_.seconds());
+  if (run_.on_sweep) run_.on_sweep(sweep, swept_at_ - began);
+}
+
+/// On the lane.
+void AsynchronousLoop::recover(const BlockStep& step) {
+  const auto snapshot = run_.last_snapshot ? run_.last_snapshot() : std::nullopt;
+  hand_in([this, table = step.table, made = trainer_.recover(step, snapshot ? &*snapshot : nullptr)] {
+    const std::size_t recomputed = made.clocks.size() - made.restored;
+    outcome_.recovered.add(self_, run_.node.replicator.incarnation, {made.restored, recomputed});
+    for (const auto& [peer, connection] : connections_) send_sign_of_life(peer);
+    if (run_.on_loss) {
+      run_.on_loss(
+          fmt::format("no copy is left of {} of the blocks of {}: {} restored from the last snapshot, {} recomputed",
+                      made.clocks.size(), table == Side::kUsers ? "users" : "items", made.restored, recomputed));
+    }
+    is_lane_busy_ = false;
+    tell([&](AsynchronousEffects& out) { node_.recovery_finished(made.clocks, out); });
+  });
+}
+
+}  // namespace concerto

@@ -1,0 +1,161 @@
+// The loop's connections: what arrives goes to the node or a service, and what they say goes out.
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/little_endian.hpp"
+
+#include "cluster/async/driver/asynchronous_loop.hpp"
+
+namespace concerto {
+namespace {
+
+bool has_frontier(const ReplicaMessage& message) {
+  return message.kind == ReplicaMessageKind::kPut || message.kind == ReplicaMessageKind::kState;
+}
+
+}  // namespace
+
+MeshEvents AsynchronousLoop::mesh_events() {
+  MeshEvents events;
+  events.on_connected = [this](Rank peer, Incarnation incarnation, ConnectionNumber connection) {
+    events_.push([this, peer, incarnation, connection] {
+      connections_[peer] = connection;
+      lives_[peer] = incarnation;
+      if (run_.epochs != nullptr && run_.node.replicator.founders.at(peer) != incarnation) {
+        post(peer, mesh_type::kEpochs, run_.epochs->encode(kMaxPayload / 4));
+      }
+      tell([&](AsynchronousEffects& out) { node_.connected(peer, incarnation, out); });
+      send_sign_of_life(peer);
+      for (RunService* service : run_.services) service->reachable(*this, peer);
+    });
+  };
+  events.on_message = [this](Rank peer, ConnectionNumber connection, Message message) {
+    events_.push([this, peer, connection, shared = std::make_shared<const Message>(std::move(message))] {
+      receive(peer, connection, *shared);
+    });
+  };
+  events.on_disconnected = [this](Rank peer, ConnectionNumber connection, const Failure&) {
+    events_.push([this, peer, connection] {
+      const auto known = connections_.find(peer);
+      if (known == connections_.end() || known->second != connection) return;
+      const bool was_member = outcome_.record.members[peer] == lives_[peer];
+      connections_.erase(known);
+      node_.disconnected(peer);
+      // Once all have settled, whoever learns of it first closes its connections.
+      if (was_member && node_.phase() < RunPhase::kSettling) members_.lost_touch(peer);
+    });
+  };
+  events.on_room = [this](Rank peer, ConnectionNumber connection) {
+    events_.push([this, peer, connection] {
+      const auto known = connections_.find(peer);
+      if (known == connections_.end() || known->second != connection) return;
+      tell([&](AsynchronousEffects& out) { node_.room(peer, out); });
+      for (RunService* service : run_.services) service->reachable(*this, peer);
+    });
+  };
+  events.on_not_reached = [this](Rank peer, const std::string& address, const Failure& failure) {
+    events_.push([this, peer, address, why = failure.message] { node_.judge().not_reached(peer, address, why); });
+  };
+  return events;
+}
+
+void AsynchronousLoop::receive(Rank peer, ConnectionNumber connection, const Message& message) {
+  const auto known = connections_.find(peer);
+  if (known == connections_.end() || known->second != connection) return;
+  if (take(peer, message)) return links_.heard(peer, now());
+  mesh_->reject(peer, connection, fmt::format("a message of type {:#x} that makes no sense", message.type));
+}
+
+bool AsynchronousLoop::take(Rank peer, const Message& message) {
+  // Samples and snapshots are of blocks with their owners; while these change, none are taken.
+  const bool is_timely = message.epoch == membership() && node_.is_in_place();
+  switch (message.type) {
+    case mesh_type::kReplica:
+      return take_of_replicator(peer, message);
+    case mesh_type::kRun: {
+      const auto parsed = parse_run_message(message.payload);
+      if (parsed) tell([&](AsynchronousEffects& out) { node_.received(peer, *parsed, out); });
+      return parsed.has_value();
+    }
+    case mesh_type::kMarker:
+      return !is_timely || (message.payload.size() == sizeof(std::uint64_t) && peer == node_.coordinator() &&
+                            meter_.sample_at_marker(LittleEndianReader(message.payload).number<std::uint64_t>()));
+    case mesh_type::kSnapshot:
+      return run_.snapshots != nullptr &&
+             (!is_timely || run_.snapshots->receive(peer, message.payload, node_, snapshot_sender()));
+    case mesh_type::kEpochs:
+      return run_.epochs != nullptr && run_.epochs->merge(message.payload);
+    case mesh_type::kSignOfLife:
+      return outcome_.recovered.merge(message.payload);
+    default:
+      RunService* const service = service_of(message.type);
+      return service != nullptr && service->received(*this, peer, message.payload);
+  }
+}
+
+RunService* AsynchronousLoop::service_of(std::uint16_t type) const {
+  const auto found = std::ranges::find(run_.services, type, &RunService::message_type);
+  return found == run_.services.end() ? nullptr : *found;
+}
+
+bool AsynchronousLoop::take_of_replicator(Rank peer, const Message& message) {
+  auto parsed = parse_replica_message(message.payload);
+  if (!parsed) return false;
+  const Rank ranks = run_.node.replicator.ranks;
+  if (has_frontier(parsed->message) && parsed->frontier.size() < ranks) parsed->frontier.resize(ranks);
+  meter_.received(peer, parsed->message);
+  bool is_sound = true;
+  tell([&](AsynchronousEffects& out) { is_sound = node_.received(peer, parsed->message, parsed->frontier, out); },
+       &*parsed);
+  return is_sound;
+}
+
+bool AsynchronousLoop::send(Rank peer, Outgoing outgoing) {
+  const auto connection = connections_.find(peer);
+  if (connection == connections_.end()) return true;  // the next one begins with all that the peer may not know
+  const auto sent = mesh_->send(peer, connection->second, std::move(outgoing));
+  return sent || sent.failure().kind != FailureKind::kConflict;
+}
+
+void AsynchronousLoop::post(Rank peer, std::uint16_t type, std::vector<std::byte> payload) {
+  if (!send(peer, Outgoing(type, membership(), std::move(payload)))) node_.refused(peer);
+}
+
+bool AsynchronousLoop::send(Rank peer, std::uint16_t type, std::vector<std::byte> payload) {
+  if (peer == self_) {
+    events_.push([this, service = service_of(type), payload = std::move(payload)] {
+      const bool is_sound = service != nullptr && service->received(*this, self_, payload);
+      CONCERTO_CHECK(is_sound, "a service understands its own messages");
+    });
+    return true;
+  }
+  if (!connections_.contains(peer)) return false;
+  if (send(peer, Outgoing(type, membership(), std::move(payload)))) return true;
+  node_.refused(peer);
+  return false;
+}
+
+void AsynchronousLoop::send(const ReplicaEffect& effect, std::span<const FrontierEntry> frontiers) {
+  const ReplicaMessage& message = effect.message;
+  if (!connections_.contains(effect.peer)) return;
+  if (node_.is_full(effect.peer)) return node_.refused(effect.peer, message);
+  auto frontier = frontiers.subspan(effect.frontier, has_frontier(message) ? run_.node.replicator.ranks : 0);
+  // Most ranks that there is room for never come.
+  while (!frontier.empty() && frontier.back() == FrontierEntry{}) frontier = frontier.first(frontier.size() - 1);
+  const std::uint64_t digest = message.carries_digest ? trainer_.digest(effect.block) : 0;
+  Outgoing outgoing(mesh_type::kReplica, membership(), encode(message, frontier, digest));
+  // What is queued must not change while it is written.
+  const auto payload = trainer_.payload(message);
+  const auto copy = std::make_shared<const std::vector<std::byte>>(payload.begin(), payload.end());
+  outgoing.body = *copy;
+  outgoing.owner = copy;
+  const std::size_t bytes = outgoing.payload_bytes();
+  if (!send(effect.peer, std::move(outgoing))) return node_.refused(effect.peer, message);
+  meter_.sent(effect.peer, message, bytes);
+}
+
+}  // namespace concerto

@@ -1,0 +1,137 @@
+// Counting and sampling (see asynchronous_meter.hpp).
+#include "cluster/async/driver/asynchronous_meter.hpp"
+
+#include <algorithm>
+#include <numeric>
+#include <span>
+#include <vector>
+
+namespace concerto {
+namespace {
+
+std::int64_t microseconds_since_1970() {
+  const auto time = std::chrono::system_clock::now().time_since_epoch();
+  return std::chrono::duration_cast<std::chrono::microseconds>(time).count();
+}
+
+}  // namespace
+
+AsynchronousMeter::AsynchronousMeter(const AsynchronousTrainer& trainer, const BlockPlan& plan,
+                                     const AsynchronousRun& run, AsynchronousOutcome& outcome)
+    : trainer_(trainer),
+      plan_(plan),
+      run_(run),
+      outcome_(outcome),
+      propagation_(plan.blocks.size(), run.node.replicator.ranks),
+      samples_(no_samples()) {}
+
+double AsynchronousMeter::seconds() const {
+  return std::chrono::duration<double>(Clock::now() - origin_).count();
+}
+
+RunCounters AsynchronousMeter::counters() const {
+  const DurationHistogram& recent = propagation_.durations();
+  return {outcome_.compute_seconds, outcome_.blocked_seconds + (blocked_since_ ? seconds() - *blocked_since_ : 0.0),
+          std::accumulate(outcome_.bytes_sent.begin(), outcome_.bytes_sent.end(), std::uint64_t{0}),
+          outcome_.propagation.seconds() + recent.seconds(), outcome_.propagation.samples() + recent.samples()};
+}
+
+ConsistencySamples AsynchronousMeter::no_samples() const {
+  return ConsistencySamples(most_samples(run_.sampling.rows.size() * trainer_.row_values() * sizeof(float)));
+}
+
+void AsynchronousMeter::members_changed() {
+  samples_ = no_samples();
+}
+
+void AsynchronousMeter::owners_changed() {
+  // What was never acknowledged would be much later: by a lost rank's next life, or when the block is back.
+  outcome_.propagation.add(propagation_.durations());
+  propagation_ = PropagationDelay(plan_.blocks.size(), run_.node.replicator.ranks);
+}
+
+void AsynchronousMeter::published(BlockId block, const Version& version) {
+  const auto time = Clock::now() - origin_;
+  const Membership& record = outcome_.record;
+  for (Rank r = 0; r < record.members.size(); ++r) {
+    if (r == run_.node.replicator.self || !record.has(r)) continue;
+    if (plan_.blocks[block].is_read_by_all || record.places[block].is_backup(r)) {
+      propagation_.published(block, r, version, time);
+    }
+  }
+}
+
+void AsynchronousMeter::sent(Rank peer, const ReplicaMessage& message, std::size_t bytes) {
+  outcome_.bytes_sent[static_cast<std::size_t>(message.kind)] += bytes;
+  if (message.kind == ReplicaMessageKind::kPut) propagation_.sent(message.block, peer);
+}
+
+void AsynchronousMeter::received(Rank peer, const ReplicaMessage& message) {
+  if (message.kind != ReplicaMessageKind::kStatus) return;
+  propagation_.acknowledged(message.block, peer, message.version, Clock::now() - origin_);
+}
+
+/// Lags are by what replicas say, as the bound is.
+void AsynchronousMeter::step_begins(const AsynchronousNode& node, const BlockStep& step) {
+  const SweepClock need = node.need(step);
+  const auto count = [&](BlockId b) {
+    const std::uint32_t lag = lag_of(need, node.replicator().clock(b));
+    if (outcome_.lags.size() <= lag) outcome_.lags.resize(lag + std::size_t{1});
+    ++outcome_.lags[lag];
+  };
+  if (run_.node.is_adding) {
+    for (const BlockId b : step.blocks) count(b);
+    return;
+  }
+  for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
+    if (plan_.blocks[b].table == node.reads(step)) count(b);
+  }
+}
+
+void AsynchronousMeter::set_blocked(bool is_blocked) {
+  if (is_blocked && !blocked_since_) blocked_since_ = seconds();
+  if (is_blocked || !blocked_since_) return;
+  outcome_.blocked_seconds += seconds() - *blocked_since_;
+  blocked_since_.reset();
+}
+
+std::optional<std::uint64_t> AsynchronousMeter::sample_if_due() {
+  if (run_.sampling.rows.empty()) return std::nullopt;
+  const double time = seconds();
+  constexpr double kMost = 1e15;  // far below what the number holds
+  const auto number = samples_.due(static_cast<std::uint64_t>(std::min(time / run_.sampling.every_seconds, kMost)));
+  if (number) take_sample(*number, time, microseconds_since_1970());
+  return number;
+}
+
+bool AsynchronousMeter::sample_at_marker(std::uint64_t number) {
+  if (run_.sampling.rows.empty() || !samples_.may_follow(number)) return false;
+  take_sample(number, 0.0, 0);
+  return true;
+}
+
+void AsynchronousMeter::take_sample(std::uint64_t number, double seconds, std::int64_t sent_us) {
+  ConsistencySample* const sample = samples_.add(number);
+  if (sample == nullptr) return;
+  sample->seconds = seconds;
+  sample->sent_us = sent_us;
+  sample->values.resize(run_.sampling.rows.size() * trainer_.row_values());
+  std::span<float> rest(sample->values);
+  const Membership& record = outcome_.record;
+  std::vector<Rank> places(record.members.size());
+  for (Rank r = 1; r < places.size(); ++r) places[r] = places[r - 1] + (record.has(r - 1) ? 1 : 0);
+  for (const auto& [block, row] : run_.sampling.rows) {
+    sample->owners.push_back(places[record.places[block].owner]);
+    trainer_.copy_row(block, row, rest.first(trainer_.row_values()));
+    rest = rest.subspan(trainer_.row_values());
+  }
+  sample->copied_us = microseconds_since_1970();
+}
+
+void AsynchronousMeter::finish() {
+  outcome_.seconds = seconds();
+  outcome_.propagation.add(propagation_.durations());
+  outcome_.samples = samples_.take();
+}
+
+}  // namespace concerto

@@ -1,0 +1,117 @@
+// Candidates, the verdict, and how members put the best epoch together (see best_epoch.hpp).
+#include "cluster/async/epochs/best_epoch.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <iterator>
+#include <string>
+#include <vector>
+
+#include "concerto/base/little_endian.hpp"
+
+#include "cluster/exchange/gathered_values.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::size_t kLeastCandidates = 3;
+constexpr std::size_t kBytesOfMoreCandidates = std::size_t{32} << 20U;
+
+std::size_t bytes_of_runs(const EpochFactors::Rows& runs) {
+  std::size_t bytes = 0;
+  for (const auto& [first, run] : runs) bytes += run.size() * sizeof(float);
+  return bytes;
+}
+
+/// Adds to `to` those runs of the member at `root` that it lacks. `mine` is read there alone.
+void broadcast_runs(RankSteps& steps, Rank root, const EpochFactors::Rows& mine, EpochFactors::Rows& to) {
+  std::vector<std::byte> bytes;
+  for (const auto& [first, run] : mine) {
+    if (steps.rank() != root || to.contains(first)) continue;
+    append_numbers(bytes, first, std::uint64_t{run.size()});
+    append_array(bytes, run);
+  }
+  broadcast_list(steps, root, bytes);
+  for (LittleEndianReader in(bytes); !in.rest().empty();) {
+    const auto first = in.number<RowIndex>();
+    to.emplace(first, in.array<float>(in.number<std::uint64_t>()));
+  }
+}
+
+}  // namespace
+
+void BestEpoch::offer(std::uint32_t epoch, EpochFactors factors) {
+  if (const auto known = candidates_.find(epoch); known != candidates_.end()) {
+    known->second->users.merge(factors.users);
+    return;
+  }
+  candidates_.erase(candidates_.begin(), candidates_.upper_bound(last_.epoch));
+  if (candidates_.size() >= kLeastCandidates) {
+    const auto newest = std::prev(candidates_.end());
+    const std::size_t each = bytes_of_runs(newest->second->users) + bytes_of_runs(newest->second->items);
+    if (each * candidates_.size() > kBytesOfMoreCandidates) candidates_.erase(newest);
+  }
+  candidates_[epoch] = std::make_shared<EpochFactors>(std::move(factors));
+}
+
+void BestEpoch::judge(const EpochRecord& record) {
+  // While blocks change hands, epochs may be made of the same sums. That is no sign that training has stalled.
+  const bool repeats =
+      record.loss == last_.loss && record.validation == last_.validation && record.eval_seconds == last_.eval_seconds;
+  last_ = record;
+  const auto scored = std::ranges::find(record.validation, metric_.name, &std::pair<std::string, double>::first);
+  if (scored == record.validation.end() || repeats) return;
+  const double score = scored->second;
+  if (epoch_ == 0 || (metric_.higher_is_better() ? score > score_ : score < score_)) {
+    epoch_ = record.epoch;
+    score_ = score;
+    // As the ledger chooses shares.
+    auto chosen = candidates_.lower_bound(epoch_);
+    if (chosen == candidates_.end() && !candidates_.empty()) --chosen;
+    if (chosen != candidates_.end()) {
+      best_ = chosen->second;
+      distance_ = std::max(chosen->first, epoch_) - std::min(chosen->first, epoch_);
+    }
+  }
+  has_waited_in_vain_ = record.epoch - epoch_ >= stop_after_;
+}
+
+void BestEpoch::describe(AdoptedCourse& course) const {
+  if (!best_) return;
+  course.best_epoch = epoch_;
+  course.best_score = score_;
+  course.best = *best_;
+}
+
+void BestEpoch::gather(RankSteps& steps, AdoptedCourse& course) const {
+  struct Holding {
+    double score;
+    std::uint32_t epoch;
+    std::uint32_t distance;
+    std::uint32_t is_settled;
+    std::uint32_t has_waited_in_vain;
+  };
+  const EpochFactors none;
+  const EpochFactors& mine = best_ ? *best_ : none;
+  const std::vector<Holding> all = values_of_ranks(
+      steps, Holding{score_, best_ ? epoch_ : 0, distance_, mine.is_settled ? 1U : 0U, has_waited_in_vain_ ? 1U : 0U});
+  std::vector<Rank> holders;
+  for (Rank place = 0; place < all.size(); ++place) {
+    if (all[place].epoch > 0 && (holders.empty() || all[place].epoch == all[holders[0]].epoch))
+      holders.push_back(place);
+  }
+  if (holders.empty()) return;
+  const Holding& first = all[holders.front()];
+  course.best_epoch = first.epoch;
+  course.best_score = first.score;
+  course.stopped_early = first.has_waited_in_vain != 0;
+  course.best.is_settled = true;
+  std::ranges::sort(holders, {}, [&](Rank place) { return std::pair(all[place].distance, place); });
+  broadcast_runs(steps, holders.front(), mine.items, course.best.items);
+  for (const Rank place : holders) {
+    course.best.is_settled &= all[place].is_settled != 0 && all[place].distance == all[holders.front()].distance;
+    broadcast_runs(steps, place, mine.users, course.best.users);
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,376 @@
+// Shares go to the coordinator, records come back (see epoch_service.hpp). Each rank keeps all records, and its shares
+// until they are in one, and gives both to a new coordinator: first the records, so that none is made twice.
+#include "cluster/async/epochs/epoch_service.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <limits>
+#include <map>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/little_endian.hpp"
+#include "concerto/node/epoch_ledger.hpp"
+#include "concerto/train/sweep_measures.hpp"
+
+#include "cluster/async/driver/asynchronous_messages.hpp"
+#include "cluster/async/epochs/best_epoch.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+
+namespace concerto {
+namespace {
+
+/// The first byte of a message.
+enum class EpochMessage : std::uint8_t { kShares, kRecords };
+
+constexpr std::size_t kRecordsOfMessage = 1024;
+/// The node's progress is a sum over all blocks: too much for every event.
+constexpr double kSecondsBetweenLooks = 0.005;
+constexpr std::uint32_t kAllEpochsPassed = std::numeric_limits<std::uint32_t>::max();
+
+class MeasuringService final : public EpochService {
+ public:
+  MeasuringService(const ServiceSetup& setup, const EpochInputs& inputs, EpochHistory& history,
+                   std::function<void(const EpochRecord&)> on_epoch);
+
+  [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kEpochSums; }
+  [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
+  void reachable(ServiceHost& host, Rank peer) override;
+  void follow(ServiceHost& host, const Roster& roster) override;
+  void step_begins(ServiceHost& host, const BlockStep& step) override { schedule_.step_begins(host.node(), step); }
+  void step_done(ServiceHost& host, const BlockStep& step, double seconds) override;
+  void performed(ServiceHost& host, const ReplicaEffect& effect) override;
+  void poll(ServiceHost& host) override;
+  void finish(ServiceHost& host) override;
+
+  void swept(SweepClock sweep, double seconds) override;
+  [[nodiscard]] std::optional<double> last_loss() const override { return last_loss_; }
+  [[nodiscard]] AdoptedCourse conclude(RankSteps& steps, std::uint32_t last) override;
+  [[nodiscard]] AdoptedCourse salvage() const override;
+
+ private:
+  /// For the thread of steps to fill in.
+  struct Measurement {
+    MeasuredShare share;
+    EpochFactors factors;
+  };
+
+  [[nodiscard]] std::uint32_t recorded() const { return static_cast<std::uint32_t>(history_.records().size()); }
+  [[nodiscard]] bool is_over() const { return diverged_in_ > 0 || (best_ && best_->has_waited_in_vain()); }
+  void look(ServiceHost& host);
+  void note_progress(const ServiceHost& host);
+  void measure_if_due(ServiceHost& host);
+  /// False: it was not completed.
+  bool take_own(Measurement& measurement);
+  [[nodiscard]] bool take_shares(std::span<const std::byte> bytes);
+  void make_records(std::uint32_t before, std::uint32_t passed);
+  void follow_records();
+  void send_records(ServiceHost& host, Rank peer, std::size_t from) const;
+  void agree_on_records(RankSteps& steps, std::uint32_t last);
+
+  Rank self_;
+  MeasuredEpochs epochs_;
+  EpochHistory& history_;
+  std::function<void(const EpochRecord&)> on_epoch_;
+  SweepMeasures measures_;
+  ShareSchedule schedule_{measures_.user_blocks(), epochs_};
+  EpochLedger ledger_{measures_.user_blocks()};
+  std::optional<BestEpoch> best_;
+  std::vector<std::shared_ptr<Measurement>> under_way_;
+
+  bool is_measuring_;
+  bool knows_history_;  ///< a newcomer has to be told
+  bool is_beginning_ = knows_history_;
+  bool has_news_ = false;  ///< from which a record may be made
+  bool has_asked_for_end_ = false;
+  Rank coordinator_ = kNoRank;
+  // The last epoch that ...
+  std::uint32_t passed_ = epochs_.after;  ///< the run's progress has reached
+  std::uint32_t told_ = epochs_.after;    ///< on_epoch_ has got
+  std::uint32_t sent_ = epochs_.after;    ///< this rank, as the coordinator, has given to all
+  std::uint32_t followed_ = 0;
+  std::uint32_t diverged_in_ = 0;
+  std::map<std::uint32_t, double> seconds_;  ///< of epochs that are passed and have no record
+  double passed_at_ = 0.0;
+  double looked_at_ = 0.0;
+  std::optional<double> last_loss_;
+};
+
+void send_of_epochs(ServiceHost& host, Rank peer, EpochMessage kind, std::vector<std::byte> body) {
+  body.insert(body.begin(), static_cast<std::byte>(kind));
+  host.send(peer, mesh_type::kEpochSums, std::move(body));  // what is lost, reachable() repeats
+}
+
+MeasuringService::MeasuringService(const ServiceSetup& setup, const EpochInputs& inputs, EpochHistory& history,
+                                   std::function<void(const EpochRecord&)> on_epoch)
+    : self_(setup.node.replicator.self),
+      epochs_{setup.epochs_before, setup.options.epochs - 1,
+              setup.options.stop_after > 0 ? 1 : setup.options.evaluate_every},
+      history_(history),
+      on_epoch_(std::move(on_epoch)),
+      measures_({setup.trainer, setup.plan, setup.data, setup.options, inputs.test, inputs.validation},
+                inputs.data_facts),
+      is_measuring_(inputs.measures_from_start),
+      knows_history_(!inputs.is_newcomer) {
+  if (const std::optional<Metric>& metric = measures_.stop_metric()) {
+    BestEpoch& best = best_.emplace(*metric, setup.options.stop_after);
+    if (inputs.best) best.offer(epochs_.after, std::move(*inputs.best));
+    history_.score_by(*metric);
+  }
+  if (knows_history_) history_.extend_to(epochs_.after);
+  if (is_measuring_) follow_records();
+}
+
+// ---- events ----
+
+void MeasuringService::swept(SweepClock sweep, double seconds) {
+  if (is_measuring_) return;
+  const EpochRecord& record = history_.add(epochs_.after + sweep, seconds);
+  told_ = record.epoch;
+  // What a fast rank does beyond its share is not progress of the run.
+  if (on_epoch_ && record.epoch <= epochs_.last + 1) on_epoch_(record);
+}
+
+void MeasuringService::follow(ServiceHost& host, const Roster& roster) {
+  has_news_ = true;
+  if (std::exchange(is_beginning_, false)) passed_at_ = host.seconds();  // which a rollback does not take back
+  if (roster.change != RosterChange::kDialed || std::exchange(is_measuring_, true)) return;
+  // So far epochs were this rank's own sweeps.
+  note_progress(host);
+  const std::uint32_t past = std::min(passed_, epochs_.last);
+  history_.drop_unmeasured_after(past);
+  if (knows_history_) {
+    while (recorded() < past) history_.add(recorded() + 1, seconds_[recorded() + 1]);
+  }
+}
+
+void MeasuringService::performed(ServiceHost& /*host*/, const ReplicaEffect& effect) {
+  if (effect.kind == ReplicaEffectKind::kReplace && is_measuring_) schedule_.published(effect.block);
+}
+
+void MeasuringService::step_done(ServiceHost& host, const BlockStep& /*step*/, double /*seconds*/) {
+  if (is_measuring_) measure_if_due(host);
+}
+
+void MeasuringService::poll(ServiceHost& host) {
+  if (is_measuring_ && (has_news_ || host.seconds() - looked_at_ >= kSecondsBetweenLooks)) look(host);
+}
+
+void MeasuringService::finish(ServiceHost& host) {
+  if (is_measuring_) note_progress(host);
+}
+
+bool MeasuringService::received(ServiceHost& /*host*/, Rank /*peer*/, std::span<const std::byte> payload) {
+  if (payload.empty()) return false;
+  has_news_ = true;
+  const auto kind = static_cast<EpochMessage>(payload.front());
+  if (kind == EpochMessage::kShares) return take_shares(payload.subspan(1));
+  auto records = kind == EpochMessage::kRecords ? parse_records(payload.subspan(1)) : std::nullopt;
+  if (!records) return false;
+  for (EpochRecord& record : *records) history_.offer(std::move(record));
+  // Others have shown the epochs before this rank came.
+  if (records->size() < kRecordsOfMessage && !std::exchange(knows_history_, true)) told_ = std::max(told_, recorded());
+  return true;
+}
+
+void MeasuringService::reachable(ServiceHost& host, Rank peer) {
+  if (peer != coordinator_ && self_ != coordinator_) return;
+  send_records(host, peer, 0);
+  if (peer != coordinator_) return;
+  for (const MeasuredShare& share : ledger_.shares()) {
+    send_of_epochs(host, peer, EpochMessage::kShares, encode_shares({&share, 1}));
+  }
+}
+
+// ---- shares ----
+
+void MeasuringService::measure_if_due(ServiceHost& host) {
+  std::optional<MeasuredShare> due = schedule_.take_due(host.node());
+  if (!due || is_over()) return;
+  // Out of lockstep a share may serve for any epoch.
+  const bool evaluates = !best_ || !schedule_.is_in_lockstep() || measures_.is_evaluated(due->epoch);
+  const auto own = under_way_.emplace_back(std::make_shared<Measurement>());
+  own->share = *std::move(due);
+  // Others may not yet have solved the hot users among its own.
+  own->factors.is_settled = schedule_.is_in_lockstep() && !measures_.has_hot_users();
+  host.between_steps(
+      [this, own, evaluates, copy = best_ ? &own->factors : nullptr] {
+        own->share.sums = measures_.measure(own->share.blocks, evaluates, copy);
+      },
+      [this, own, &host] {
+        std::erase(under_way_, own);
+        if (!take_own(*own) || coordinator_ == self_ || coordinator_ == kNoRank) return;
+        send_of_epochs(host, coordinator_, EpochMessage::kShares, encode_shares({&own->share, 1}));
+      });
+}
+
+bool MeasuringService::take_own(Measurement& measurement) {
+  if (measurement.share.sums.empty()) return false;
+  if (best_) best_->offer(measurement.share.epoch, std::move(measurement.factors));
+  has_news_ = true;
+  return ledger_.add(measurement.share);
+}
+
+bool MeasuringService::take_shares(std::span<const std::byte> bytes) {
+  auto shares = parse_shares(bytes);
+  return shares && std::ranges::all_of(*shares, [&](MeasuredShare& share) {
+           return share.sums.size() == measures_.bytes() && share.epoch <= epochs_.last &&
+                  ledger_.add(std::move(share));
+         });
+}
+
+// ---- records ----
+
+void MeasuringService::note_progress(const ServiceHost& host) {
+  looked_at_ = host.seconds();
+  const std::uint32_t passed = epochs_.after + static_cast<std::uint32_t>(host.node().progress());
+  if (passed <= passed_) return;
+  const double each = (looked_at_ - std::exchange(passed_at_, looked_at_)) / (passed - passed_);
+  while (passed_ < passed) seconds_[std::min(++passed_, epochs_.last + 1)] += each;
+  has_news_ = true;
+}
+
+void MeasuringService::look(ServiceHost& host) {
+  const AsynchronousNode& node = host.node();
+  if (node.coordinator() == kNoRank) return;
+  note_progress(host);
+  if (!node.is_working()) measure_if_due(host);  // the rest of its sweep may have gone to others
+  if (std::exchange(coordinator_, node.coordinator()) != node.coordinator()) {
+    sent_ = 0;
+    if (coordinator_ != self_) reachable(host, coordinator_);
+  }
+  if (!std::exchange(has_news_, false)) return;
+  follow_records();
+  if (coordinator_ != self_) return;
+
+  std::vector<Rank> peers;
+  for (Rank r = 0; r < host.record().members.size(); ++r) {
+    if (r != self_ && host.record().has(r)) peers.push_back(r);
+  }
+  knows_history_ |= peers.empty();
+  if (knows_history_) make_records(epochs_.last + 1, passed_);
+  if (const std::uint32_t from = std::exchange(sent_, recorded()); from < recorded()) {
+    for (const Rank peer : peers) send_records(host, peer, from);
+  }
+  if (!is_over() || has_asked_for_end_) return;
+  host.act([this](AsynchronousNode& own, AsynchronousEffects& out) {
+    has_asked_for_end_ = own.judge().has_met_all();
+    if (has_asked_for_end_) own.end_training(out);
+  });
+}
+
+void MeasuringService::make_records(std::uint32_t before, std::uint32_t passed) {
+  for (std::uint32_t epoch = recorded() + 1; epoch < before && epoch <= passed && !is_over(); ++epoch) {
+    EpochRecord record;
+    if (epoch > epochs_.after && epochs_.every > 0 && epoch % epochs_.every == 0) {
+      const auto shares = ledger_.cover(epoch, passed);
+      if (!shares && passed != kAllEpochsPassed) return;
+      auto measured = shares ? measures_.add_up(epoch, *shares, last_loss_) : EpochRecord{};
+      if (!measured) {
+        diverged_in_ = epoch;
+        return;
+      }
+      record = *std::move(measured);
+    }
+    record.epoch = epoch;
+    record.seconds = seconds_[epoch];
+    history_.offer(std::move(record));
+    follow_records();
+  }
+}
+
+/// Whoever has made them.
+void MeasuringService::follow_records() {
+  for (; followed_ < std::min(recorded(), epochs_.last); ++followed_) {
+    const EpochRecord& record = history_.records()[followed_];
+    if (record.loss) last_loss_ = record.loss;
+    if (best_) best_->judge(record);
+    if (on_epoch_ && knows_history_ && record.epoch > told_) on_epoch_(record);
+  }
+  ledger_.recorded(followed_);
+  seconds_.erase(seconds_.begin(), seconds_.upper_bound(followed_));
+  // A snapshot that is taken on the way has one model, so a run is resumed from the best.
+  history_.count_snapshots_up_to(!best_ || best_->epoch() == followed_ ? followed_ : 0);
+}
+
+/// The last message is one that is not full.
+void MeasuringService::send_records(ServiceHost& host, Rank peer, std::size_t from) const {
+  const std::span<const EpochRecord> all = history_.records();
+  for (; from <= all.size(); from += kRecordsOfMessage) {
+    const std::size_t count = std::min(kRecordsOfMessage, all.size() - from);
+    send_of_epochs(host, peer, EpochMessage::kRecords, encode_records(all.subspan(from, count)));
+  }
+}
+
+// ---- the end ----
+
+/// The first of the members that have most records makes the rest, of everybody's shares.
+void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
+  for (const auto& own : std::exchange(under_way_, {})) take_own(*own);
+  std::vector<std::byte> bytes;
+  append_numbers(bytes, recorded());
+  append_array(bytes, encode_shares(ledger_.shares()));
+  std::vector<std::uint32_t> counts;
+  bool is_sound = true;
+  for (const std::string& message : gather_messages(steps, bytes)) {
+    LittleEndianReader in(std::as_bytes(std::span(message)));
+    counts.push_back(in.number<std::uint32_t>());
+    is_sound &= take_shares(in.rest());
+  }
+  const auto leader = static_cast<Rank>(std::ranges::max_element(counts) - counts.begin());
+  if (leader == steps.rank()) make_records(last, kAllEpochsPassed);
+  bytes.clear();
+  append_numbers(bytes, diverged_in_);
+  append_array(bytes, encode_records(history_.records()));
+  broadcast_list(steps, leader, bytes);
+  LittleEndianReader in(bytes);
+  in.read(diverged_in_);
+  auto records = parse_records(in.rest());
+  if (!is_sound || !records) throw Error(ErrorCode::kCorrupt, "another rank's record of epochs cannot be read");
+  for (EpochRecord& record : *records) history_.offer(std::move(record));
+  follow_records();
+}
+
+AdoptedCourse MeasuringService::conclude(RankSteps& steps, std::uint32_t last) {
+  measures_.release();
+  follow_records();
+  if (epochs_.every > 0) {
+    agree_on_records(steps, last);
+  } else {
+    make_records(last, kAllEpochsPassed);
+  }
+  AdoptedCourse course;
+  course.diverged_in = diverged_in_;
+  if (best_) best_->gather(steps, course);
+  EpochHistory all = history_;
+  if (recorded() < last && !course.stopped_early) all.add(last, seconds_[last]);
+  course.epochs = all.records();
+  return course;
+}
+
+AdoptedCourse MeasuringService::salvage() const {
+  AdoptedCourse course;
+  course.epochs = history_.records();
+  if (best_) best_->describe(course);
+  return course;
+}
+
+}  // namespace
+
+bool measures_from_start(const Config& config) {
+  const bool is_asked_for =
+      config.evaluate.every > 0 && std::ranges::find(config.named, "evaluate.every") != config.named.end();
+  return is_asked_for || config.solver.stop_after > 0 || config.replication.control != "fixed" ||
+         config.replication.placement == "leased";
+}
+
+std::unique_ptr<EpochService> make_epoch_service(const ServiceSetup& setup, const EpochInputs& inputs,
+                                                 EpochHistory& history,
+                                                 std::function<void(const EpochRecord&)> on_epoch) {
+  return std::make_unique<MeasuringService>(setup, inputs, history, std::move(on_epoch));
+}
+
+}  // namespace concerto

@@ -1,0 +1,244 @@
+// Sums of shares (see sweep_measures.hpp). As bytes: loss, seconds, whether it evaluates, then the MetricSums of the
+// test part and of the validation part.
+#include "concerto/train/sweep_measures.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <cmath>
+#include <utility>
+
+#include "concerto/base/little_endian.hpp"
+
+#include "train/epoch_measures.hpp"
+#include "train/packed_gram.hpp"
+#include "train/start.hpp"
+#include "train/training.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr auto kOfUsers = static_cast<std::size_t>(Side::kUsers);
+constexpr auto kOfItems = static_cast<std::size_t>(Side::kItems);
+
+}  // namespace
+
+struct SweepMeasures::Rules {
+  MeasurePlan plan;  ///< of an evaluated epoch before the last
+  Scorer scorer;     ///< without tables
+  double highest_loss = 0.0;
+  std::size_t test_bytes = 0;
+  std::size_t validation_bytes = 0;
+};
+
+struct SweepMeasures::Entries {
+  struct ItemPenalty {
+    RowIndex row = 0;
+    double of_factors = 0.0;
+    double of_bias = 0.0;
+  };
+
+  std::vector<BlockId> blocks;
+  std::vector<RowRange> users;
+  std::vector<ItemPenalty> items;
+  HeldOut test;
+  HeldOut validation;
+  std::unique_ptr<PackedGram> users_gram;  ///< implicit objectives
+  std::unique_ptr<PackedGram> items_gram;
+};
+
+SweepMeasures::SweepMeasures(Setup setup, std::string_view data_facts)
+    : setup_(std::move(setup)), rules_(std::make_unique<Rules>()) {
+  const TrainOptions& options = setup_.options;
+  for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
+    const bool is_of_users = setup_.plan.blocks[b].table == Side::kUsers;
+    if (setup_.plan.rows[b].size() > 0) {
+      (is_of_users ? user_blocks_ : item_blocks_).push_back(b);
+    } else if (is_of_users) {
+      hot_users_.push_back(b);
+    }
+  }
+  if (options.stop_after > 0 && setup_.validation.is_there()) stop_metric_ = stop_metrics(options).front();
+  rules_->plan = plan_measures(options, true, setup_.test.is_there(), setup_.validation.is_there());
+  rules_->plan.test_one_in = sampled_one_in(options, setup_.test.facts());
+  rules_->test_bytes = MetricSums(rules_->plan.test, setup_.test.facts().items).bytes();
+  rules_->validation_bytes = MetricSums(rules_->plan.validation, setup_.validation.facts().items).bytes();
+
+  const ValueRange values = Training::parse_progress(data_facts).values;
+  rules_->highest_loss = highest_loss(options.objective, values, setup_.data.entries());
+  rules_->scorer.mean = options.objective.mean;
+  rules_->scorer.item_order = order_of_ties(options, setup_.data);
+  if (setup_.data.has_values() && options.clip_to_range) {
+    rules_->scorer.low = values.low;
+    rules_->scorer.high = values.high;
+  }
+}
+
+SweepMeasures::~SweepMeasures() = default;
+
+bool SweepMeasures::is_evaluated(std::uint32_t epoch) const {
+  return is_evaluated_epoch(setup_.options, epoch);
+}
+
+std::size_t SweepMeasures::bytes() const noexcept {
+  return 2 * sizeof(double) + 1 + rules_->test_bytes + rules_->validation_bytes;
+}
+
+std::vector<BlockId> SweepMeasures::items_with(std::span<const BlockId> users) const {
+  std::vector<BlockId> items;
+  for (std::size_t i = 0; i < item_blocks_.size(); ++i) {
+    const BlockId partner = user_blocks_[i * user_blocks_.size() / item_blocks_.size()];
+    if (std::ranges::binary_search(users, partner)) items.push_back(item_blocks_[i]);
+  }
+  return items;
+}
+
+std::vector<RowRange> SweepMeasures::rows_of(std::span<const BlockId> blocks) const {
+  std::vector<RowRange> ranges;
+  for (const BlockId b : blocks) {
+    const RowRange rows = setup_.plan.rows[b];
+    if (ranges.empty() || ranges.back().end != rows.begin) ranges.push_back(rows);
+    ranges.back().end = rows.end;
+  }
+  return ranges;
+}
+
+// ---- on the thread of steps ----
+
+void SweepMeasures::release() {
+  entries_.reset();
+}
+
+/// Entries of unknown users go with the first block.
+void SweepMeasures::load(std::span<const BlockId> users, Backend& backend) {
+  release();
+  const Dataset& data = setup_.data;
+  const Objective& objective = setup_.options.objective;
+  auto entries = std::make_unique<Entries>();
+  entries->blocks.assign(users.begin(), users.end());
+  entries->users = rows_of(users);
+  const bool takes_unknown = users.front() == user_blocks_.front();
+  if (setup_.test.is_there()) entries->test = setup_.test.of_users(entries->users, takes_unknown);
+  if (setup_.validation.is_there()) entries->validation = setup_.validation.of_users(entries->users, takes_unknown);
+
+  const RowIndex user_count = data.lengths(Side::kUsers).rows;
+  const RowLengths lengths = data.lengths(Side::kItems);
+  const std::vector<RowRange> items = rows_of(items_with(users));
+  const bool do_all_count = objective.counts(0.0F) || !data.has_values();
+  const CompressedMatrix by_item = do_all_count ? CompressedMatrix{} : data.rows(Side::kItems, items);
+  const auto counts = [&](float value) { return objective.counts(value); };
+  for (const RowRange rows : items) {
+    for (RowIndex r = rows.begin; r < rows.end; ++r) {
+      const auto count = do_all_count
+                             ? static_cast<double>(lengths.count(r))
+                             : static_cast<double>(std::ranges::count_if(by_item.view().row_values(r), counts));
+      entries->items.push_back({r, objective.penalty(count, user_count), objective.bias_penalty(count)});
+    }
+  }
+  if (objective.is_implicit()) {
+    const std::uint32_t rank = setup_.options.rank;
+    const RowRange all{0, lengths.rows};
+    entries->users_gram = std::make_unique<PackedGram>(backend, TableShape{user_count, rank}, entries->users);
+    entries->items_gram = std::make_unique<PackedGram>(backend, TableShape{all.end, rank}, std::span(&all, 1));
+  }
+  entries_ = std::move(entries);
+}
+
+double SweepMeasures::penalty_of_items(const FactorTable& items) const {
+  double sum = 0.0;
+  for (const Entries::ItemPenalty& item : entries_->items) {
+    double squares = 0.0;
+    for (const double factor : items.row(item.row)) squares += factor * factor;
+    const double bias = items.bias(item.row);
+    sum += item.of_factors * squares + item.of_bias * bias * bias;
+  }
+  return sum;
+}
+
+double SweepMeasures::loss_of_users(const InspectedTables& tables) const {
+  const Buffer& users = *tables.tables[kOfUsers];
+  const Buffer& items = *tables.tables[kOfItems];
+  const Objective& objective = setup_.options.objective;
+  double sum = 0.0;
+  for (const RowRange rows : entries_->users) {
+    sum += tables.backend.entry_loss(*tables.ratings[kOfUsers], rows, users, items, objective);
+    sum += tables.backend.penalty(*tables.ratings[kOfUsers], rows, users, objective);
+  }
+  if (!objective.is_implicit()) return sum;
+  return sum + objective.base_weight() *
+                   inner_product(entries_->users_gram->of(users), entries_->items_gram->of(items), setup_.options.rank);
+}
+
+void SweepMeasures::copy_factors(const InspectedTables& tables, EpochFactors& to) const {
+  for (const BlockId b : entries_->blocks) {
+    to.users[setup_.plan.rows[b].begin] = run_of_rows(*tables.host[kOfUsers], setup_.plan.rows[b]);
+  }
+  to.items[0] = run_of_rows(*tables.host[kOfItems], {0, tables.host[kOfItems]->rows()});
+}
+
+std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy) {
+  const auto began = std::chrono::steady_clock::now();
+  double loss = 0.0;
+  MetricSums test(rules_->plan.test, setup_.test.facts().items);
+  MetricSums validation(rules_->plan.validation, setup_.validation.facts().items);
+  std::vector<BlockId> read = hot_users_;
+  read.insert(read.end(), users.begin(), users.end());
+  // Users that were solved go with the items that they were solved against.
+  const Freshness freshness = setup_.options.solver == SolverKind::kSgd ? Freshness::kNewest : Freshness::kAsLastRead;
+  setup_.trainer.inspect(read, freshness, [&](const InspectedTables& tables) {
+    if (!entries_ || !std::ranges::equal(entries_->blocks, users)) load(users, tables.backend);
+    if (copy != nullptr) copy_factors(tables, *copy);
+    loss = penalty_of_items(*tables.host[kOfItems]) + (evaluates ? loss_of_users(tables) : 0.0);
+    if (!std::isfinite(loss)) return;  // the run ends here
+    Scorer scorer = rules_->scorer;
+    scorer.backend = &tables.backend;
+    scorer.users = tables.tables[kOfUsers];
+    scorer.items = tables.tables[kOfItems];
+    scorer.host_users = tables.host[kOfUsers];
+    scorer.host_items = tables.host[kOfItems];
+    if (evaluates) test.measure(scorer, entries_->test, tables.entries[kOfUsers], rules_->plan.test_one_in);
+    validation.measure(scorer, entries_->validation, tables.entries[kOfUsers]);
+  });
+
+  std::vector<std::byte> sums;
+  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - began;
+  append_numbers(sums, loss, took.count(), static_cast<std::uint8_t>(evaluates));
+  const std::size_t head = sums.size();
+  sums.resize(bytes());
+  test.write(std::span(sums).subspan(head, rules_->test_bytes));
+  validation.write(std::span(sums).last(rules_->validation_bytes));
+  return sums;
+}
+
+// ---- on the coordinator ----
+
+std::optional<EpochRecord> SweepMeasures::add_up(std::uint32_t epoch, std::span<const MeasuredShare> shares,
+                                                 std::optional<double> last_loss) const {
+  EpochRecord record;
+  record.epoch = epoch;
+  double loss = 0.0;
+  bool evaluates = is_evaluated(epoch);
+  MetricSums test(rules_->plan.test, setup_.test.facts().items);
+  MetricSums validation(rules_->plan.validation, setup_.validation.facts().items);
+  for (const MeasuredShare& share : shares) {
+    LittleEndianReader in(share.sums);
+    loss += in.number<double>();
+    record.eval_seconds = std::max(record.eval_seconds, in.number<double>());
+    evaluates &= in.number<std::uint8_t>() != 0;
+    test.add(in.bytes(rules_->test_bytes));
+    validation.add(in.rest());
+  }
+  const bool runs_away = evaluates && !stop_metric_ && loss > rules_->highest_loss && loss > last_loss.value_or(loss);
+  if (!std::isfinite(loss) || runs_away) return std::nullopt;
+  const MetricValues validated = validation.values(setup_.validation.facts());
+  if (evaluates) {
+    record.loss = loss;
+    record.test = test.values(setup_.test.facts()).values;
+    record.validation = validated.values;
+    record.ranked_one_in = rules_->plan.test_one_in;
+  } else if (stop_metric_) {
+    record.validation.emplace_back(stop_metric_->name, validated.at(stop_metric_->name));
+  }
+  return record;
+}
+
+}  // namespace concerto

@@ -1,0 +1,329 @@
+// States and deltas of a rank (see asynchronous.hpp).
+#include "concerto/train/asynchronous.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+#include <cstring>
+#include <mutex>
+#include <numeric>
+#include <utility>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/checksum.hpp"
+
+#include "cluster/async/trainer/asynchronous_impl.hpp"
+#include "train/start.hpp"
+
+namespace concerto {
+namespace {
+
+std::vector<EntryIndex> counts_of(const RowLengths& lengths) {
+  std::vector<EntryIndex> counts(lengths.rows);
+  for (RowIndex r = 0; r < lengths.rows; ++r) counts[r] = lengths.count(r);
+  return counts;
+}
+
+using Floats = std::vector<float>;
+
+void add(const Floats& from, std::span<float> to) {
+  CONCERTO_CHECK(from.size() == to.size(), "a delta is as long as its block");
+  for (std::size_t i = 0; i < from.size(); ++i) to[i] += from[i];
+}
+
+/// Over the first `values` of each row's `floats`. Sums are by column, so that the loop vectorizes.
+BlockMove move_between(const Floats& before, const Floats& after, std::size_t values, std::size_t floats) {
+  Floats distances(values);
+  Floats norms(values);
+  for (std::size_t row = 0; row < after.size(); row += floats) {
+    for (std::size_t k = 0; k < values; ++k) {
+      const float value = after[row + k];
+      const float change = value - before[row + k];
+      distances[k] += change * change;
+      norms[k] += value * value;
+    }
+  }
+  const auto root = [](const Floats& sums) { return std::sqrt(std::accumulate(sums.begin(), sums.end(), 0.0)); };
+  return {root(distances), root(norms)};
+}
+
+}  // namespace
+
+AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const TrainOptions& options,
+                                const std::optional<WarmStart>& warm_start, const BlockPlan& plan)
+    : backend_(backend),
+      data_(data),
+      options_(options),
+      plan_(plan),
+      quantized_(options.rank, options.objective.biases),
+      blocks_(plan.rows.size()) {
+  check_options(options);
+  const WarmStart warm = warm_start.value_or(WarmStart{});
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TableSide& mine = sides_[index(side)];
+    const RowLengths lengths = data.lengths(side);
+    mine.states = std::make_unique<BlockStates>(backend, plan, side, lengths.rows, options);
+    mine.entries = data.rows(side, {});
+    if (is_sgd()) mine.counts = counts_of(lengths);
+    begin_with(side, {start_values(options, side, lengths, side == Side::kUsers ? warm.users : warm.items), {}, {}});
+  }
+}
+
+void AsynchronousTrainer::Impl::resume(TrainingState state) {
+  epochs_before_ = state.course.epoch;
+  for (const Side side : {Side::kUsers, Side::kItems}) begin_with(side, std::move(state.of(side)));
+}
+
+void AsynchronousTrainer::Impl::begin_with(Side side, TableState state) {
+  BlockStates& table = states(side);
+  table.assign(std::move(state));
+  for (const BlockId b : table.blocks()) {
+    blocks_[b].is_rounded = is_to_be_rounded(b, plan_.precision == Precision::kInt16AfterStart);
+    if (!blocks_[b].is_rounded) continue;
+    Floats rows = table.read(b);
+    quantized_.round(rows);
+    table.write(b, std::move(rows));
+  }
+}
+
+bool AsynchronousTrainer::Impl::is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept {
+  return plan_.precision != Precision::kFp32 && (!is_exact_wanted || exact_bytes(block) > plan_.most_payload_bytes);
+}
+
+Floats AsynchronousTrainer::Impl::view(BlockId block, const Replicator& replicator) const {
+  Floats view = states_of(block).read(block);
+  if (replicator.shows_sealed(block)) add(blocks_[block].sealed, view);
+  if (replicator.has_open(block)) add(blocks_[block].open, view);
+  return view;
+}
+
+Floats AsynchronousTrainer::Impl::unpack(BlockId block, std::span<const std::byte> payload) const {
+  Floats rows(exact_bytes(block) / sizeof(float));
+  if (payload.size() == exact_bytes(block)) {
+    std::memcpy(rows.data(), payload.data(), payload.size());
+  } else if (payload.size() == plan_.blocks[block].bytes) {
+    quantized_.unpack(payload, rows);
+  } else {
+    rows.clear();
+  }
+  return rows;
+}
+
+void AsynchronousTrainer::Impl::publish(BlockId block, bool is_in_backend) {
+  BlockStates& table = states_of(block);
+  if (is_sgd() && is_in_backend) {  // own users, which steps leave there
+    if (table.has_host_copy()) {
+      const std::scoped_lock lock(inspecting_);
+      download(Side::kUsers, std::span(&block, 1));
+    }
+    return table.accept(block);
+  }
+  Block& mine = blocks_[block];
+  Floats made = table.lent_rows(block);
+  mine.is_rounded = is_to_be_rounded(block, is_strong_);
+  if (mine.is_rounded) quantized_.round(made);  // to what the others will have
+  mine.move = move_between(table.read(block), made, row_values(), state_row_floats(options_));
+  if (is_in_backend && !mine.is_rounded) return table.accept(block);
+  table.take_back(block);
+  table.write(block, std::move(made));
+}
+
+/// Merges a contribution. Ranks that have not seen each other's correct the same errors, so that the sum of what many
+/// do goes too far, from round to round farther: where ranks that a slow one holds up all follow right behind it, sgd
+/// diverges. Two at a time do no harm (ml-1m, f = 64, 4 ranks: halving the second costs 0.05 % of RMSE), so the share
+/// of a contribution is one over the unseen, if there is more than one. Squares for adaptive rates are what they are.
+void AsynchronousTrainer::Impl::merge(const ReplicaEffect& effect, Floats delta) {
+  BlockStates& table = states_of(effect.block);
+  const Floats before = table.read(effect.block);
+  const std::size_t values = row_values();
+  const std::size_t floats = state_row_floats(options_);
+  if (effect.unseen > 1) {
+    const float share = 1.0F / static_cast<float>(effect.unseen);
+    for (std::size_t row = 0; row < delta.size(); row += floats) {
+      for (float& value : std::span(delta).subspan(row, values)) value *= share;
+    }
+  }
+  Floats after = std::move(delta);
+  add(before, after);
+  blocks_[effect.block].move = move_between(before, after, values, floats);
+  table.write(effect.block, std::move(after));
+}
+
+bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<const std::byte> payload) {
+  using Kind = ReplicaEffectKind;
+  const BlockId b = effect.block;
+  Block& mine = blocks_[b];
+  if (payload_.block == b) payload_.block.reset();
+  const bool has_rows = effect.kind == Kind::kInstall || effect.kind == Kind::kMergeReceived;
+  Floats received = has_rows ? unpack(b, payload) : Floats();
+  if (has_rows && received.empty()) return false;
+  switch (effect.kind) {
+    case Kind::kInstall:
+      mine.is_rounded = payload.size() != exact_bytes(b);
+      states_of(b).write(b, std::move(received));
+      break;
+    case Kind::kReplace:
+    case Kind::kRecover:
+      publish(b, effect.kind == Kind::kReplace);
+      break;
+    case Kind::kMergeReceived:
+      merge(effect, std::move(received));
+      break;
+    case Kind::kMergeWritten:
+      merge(effect, std::exchange(mine.written, {}));
+      break;
+    case Kind::kMergeSealed:
+      merge(effect, std::exchange(mine.sealed, {}));
+      break;
+    case Kind::kMergeOpen:
+      merge(effect, std::exchange(mine.open, {}));
+      break;
+    case Kind::kAddToOpen:
+      if (!mine.open.empty()) add(mine.open, mine.written);
+      mine.open = std::exchange(mine.written, {});
+      break;
+    case Kind::kSeal:
+      mine.sealed = std::exchange(mine.open, {});
+      break;
+    case Kind::kDropSealed:
+      mine.sealed = Floats();
+      break;
+    default:
+      break;
+  }
+  return true;
+}
+
+std::span<const std::byte> AsynchronousTrainer::Impl::payload(const ReplicaMessage& message) {
+  const BlockId b = message.block;
+  if (message.kind == ReplicaMessageKind::kDelta) return std::as_bytes(std::span(blocks_[b].sealed));
+  if (message.kind != ReplicaMessageKind::kPut && message.kind != ReplicaMessageKind::kState) return {};
+  const bool is_new = std::exchange(payload_.block, b) != b;
+  if (is_new) payload_.exact = states_of(b).read(b);
+  if (!blocks_[b].is_rounded) return std::as_bytes(std::span(payload_.exact));
+  payload_.packed.resize(plan_.blocks[b].bytes);
+  if (is_new) quantized_.pack(payload_.exact, payload_.packed);
+  return payload_.packed;
+}
+
+std::uint64_t AsynchronousTrainer::Impl::digest(BlockId block) const {
+  const Floats state = states_of(block).read(block);
+  return checksum(std::as_bytes(std::span(state)));
+}
+
+void AsynchronousTrainer::Impl::read_row(BlockId home, RowIndex row, std::span<float> to) const {
+  const Side side = plan_.blocks[home].table;
+  states(side).read_row(plan_.has_row(home, row) ? home : plan_.block_of(side, row), row, to);
+}
+
+void AsynchronousTrainer::Impl::copy_row(BlockId block, RowIndex row, std::span<float> to) const {
+  CONCERTO_CHECK(to.size() == row_values(), "room for a row");
+  read_row(block, row, to);
+}
+
+Floats AsynchronousTrainer::Impl::stored_rows(BlockId block) const {
+  const RowRange rows = plan_.rows[block];
+  if (rows.size() == plan_.row_count(block)) return states_of(block).read(block);
+  const std::size_t floats = state_row_floats(options_);
+  Floats stored(rows.size() * floats);
+  for (RowIndex r = rows.begin; r < rows.end; ++r) {
+    read_row(block, r, std::span(stored).subspan((r - rows.begin) * floats, floats));
+  }
+  return stored;
+}
+
+std::span<const float> AsynchronousTrainer::Impl::state(BlockId block) {
+  const Floats now = copy_state(block);
+  return blocks_[block].shown = now;  // into the same memory, which earlier callers may look at
+}
+
+const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
+  BlockStates& from = states(side);
+  FactorTable& shown = sides_[index(side)].shown;
+  if (shown.rows() == 0) shown = FactorTable(from.factors().shape());
+  Floats values(row_values());
+  for (const BlockId b : from.blocks()) {
+    for (const RowRange rows : plan_.pieces(b)) {
+      for (RowIndex r = rows.begin; r < rows.end; ++r) {
+        from.read_row(b, r, values);
+        std::copy_n(values.begin(), options_.rank, shown.row(r).begin());
+        if (options_.objective.biases) shown.biases()[r] = values.back();
+      }
+    }
+  }
+  return shown;
+}
+
+TableState AsynchronousTrainer::Impl::release(Side side) {
+  own({});
+  gram_ = {};
+  BlockStates& table = states(side);
+  for (const BlockId b : table.lent()) table.take_back(b);
+  table.settle();
+  return table.release();
+}
+
+AsynchronousTrainer::AsynchronousTrainer(Backend& backend, const Dataset& data, const TrainOptions& options,
+                                         const std::optional<WarmStart>& warm_start, const BlockPlan& plan)
+    : impl_(std::make_unique<Impl>(backend, data, options, warm_start, plan)) {}
+AsynchronousTrainer::~AsynchronousTrainer() = default;
+void AsynchronousTrainer::resume(TrainingState state) {
+  impl_->resume(std::move(state));
+}
+void AsynchronousTrainer::own(std::span<const BlockId> blocks) {
+  impl_->own(blocks);
+}
+void AsynchronousTrainer::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
+  impl_->prepare(step, replicator, level);
+}
+void AsynchronousTrainer::inspect(std::span<const BlockId> blocks, Freshness freshness,
+                                  const std::function<void(const InspectedTables&)>& look) {
+  impl_->inspect(blocks, freshness, look);
+}
+void AsynchronousTrainer::resume_after(std::uint32_t epochs) noexcept {
+  impl_->resume_after(epochs);
+}
+void AsynchronousTrainer::load(const BlockStep& step) {
+  impl_->load(step);
+}
+Recovery AsynchronousTrainer::recover(const BlockStep& step, const TrainingState* snapshot) {
+  return impl_->recover(step, snapshot);
+}
+void AsynchronousTrainer::run(const BlockStep& step) {
+  impl_->run(step);
+}
+bool AsynchronousTrainer::perform(const ReplicaEffect& effect, std::span<const std::byte> payload) {
+  return impl_->perform(effect, payload);
+}
+std::span<const std::byte> AsynchronousTrainer::payload(const ReplicaMessage& message) {
+  return impl_->payload(message);
+}
+std::vector<float> AsynchronousTrainer::copy_state(BlockId block) const {
+  return impl_->copy_state(block);
+}
+std::span<const float> AsynchronousTrainer::state(BlockId block) const noexcept {
+  return impl_->state(block);
+}
+std::uint64_t AsynchronousTrainer::digest(BlockId block) const {
+  return impl_->digest(block);
+}
+void AsynchronousTrainer::copy_row(BlockId block, RowIndex row, std::span<float> to) const {
+  impl_->copy_row(block, row, to);
+}
+std::size_t AsynchronousTrainer::row_values() const noexcept {
+  return impl_->row_values();
+}
+const FactorTable& AsynchronousTrainer::table(Side side) {
+  return impl_->table(side);
+}
+TableState AsynchronousTrainer::release(Side side) {
+  return impl_->release(side);
+}
+BlockMove AsynchronousTrainer::last_move(BlockId block) const noexcept {
+  return impl_->last_move(block);
+}
+std::vector<float> AsynchronousTrainer::stored_rows(BlockId block) const {
+  return impl_->stored_rows(block);
+}
+
+}  // namespace concerto

@@ -1,0 +1,147 @@
+// The state of an AsynchronousTrainer, and which file does what with it:
+//   asynchronous.cpp         states and deltas: effects and payloads
+//   asynchronous_steps.cpp   steps, and looks at the tables between them
+//   asynchronous_owning.cpp  the entries of own blocks as these change, and blocks of which no copy is left
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <list>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "concerto/train/asynchronous.hpp"
+
+#include "cluster/async/trainer/block_states.hpp"
+#include "cluster/async/trainer/quantized_rows.hpp"
+
+namespace concerto {
+
+class AsynchronousTrainer::Impl {
+ public:
+  Impl(Backend& backend, const Dataset& data, const TrainOptions& options, const std::optional<WarmStart>& warm_start,
+       const BlockPlan& plan);
+
+  void resume(TrainingState state);
+  void own(std::span<const BlockId> blocks);
+  void prepare(const BlockStep& step, const Replicator& replicator, Level level);
+  void load(const BlockStep& step);
+  void run(const BlockStep& step);
+  [[nodiscard]] Recovery recover(const BlockStep& step, const TrainingState* snapshot);
+  void inspect(std::span<const BlockId> blocks, Freshness freshness,
+               const std::function<void(const InspectedTables&)>& look);
+  void resume_after(std::uint32_t epochs) noexcept { epochs_before_ = epochs; }
+  bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);
+  void copy_row(BlockId block, RowIndex row, std::span<float> to) const;
+  [[nodiscard]] std::size_t row_values() const noexcept { return quantized_.row_floats(); }
+  std::span<const std::byte> payload(const ReplicaMessage& message);
+  [[nodiscard]] std::uint64_t digest(BlockId block) const;
+  [[nodiscard]] BlockMove last_move(BlockId block) const noexcept { return blocks_[block].move; }
+  [[nodiscard]] std::vector<float> copy_state(BlockId block) const { return states_of(block).read(block); }
+  [[nodiscard]] std::span<const float> state(BlockId block);
+  [[nodiscard]] std::vector<float> stored_rows(BlockId block) const;
+  [[nodiscard]] const FactorTable& table(Side side);
+  [[nodiscard]] TableState release(Side side);
+
+ private:
+  using Floats = std::vector<float>;
+  struct TableSide {
+    std::unique_ptr<BlockStates> states;
+    std::vector<RowRange> loaded;  ///< whose entries are here; with sgd no items
+    CompressedMatrix entries;
+    std::unique_ptr<Buffer> ratings;  ///< of them, once they are asked for
+    std::vector<EntryIndex> counts;   ///< of whole rows, for sgd
+    FactorTable shown;                ///< by table()
+  };
+  /// What a block has beside its state.
+  struct Block {
+    Floats sealed;  ///< empty: none
+    Floats open;
+    Floats written;           ///< what a step of sgd has added; until it has run, what it reads
+    bool is_rounded = false;  ///< the state can travel in 16 bits a value
+    BlockMove move;
+    Floats shown;  ///< by state()
+  };
+  /// The entries of own users and one step's items, for sgd.
+  struct Grid {
+    std::vector<BlockId> blocks;
+    CompressedMatrix by_user;
+    CompressedMatrix by_item;
+    std::unique_ptr<Buffer> buffer;
+  };
+  /// Of a table after so many changes.
+  struct Gram {
+    Side side = Side::kUsers;
+    std::uint64_t changes = 0;
+    std::unique_ptr<Buffer> buffer;
+  };
+  /// The last state that was sent: it goes to many peers in a row.
+  struct Payload {
+    std::optional<BlockId> block;
+    Floats exact;
+    std::vector<std::byte> packed;
+  };
+
+  [[nodiscard]] static std::size_t index(Side side) noexcept { return static_cast<std::size_t>(side); }
+  [[nodiscard]] static Side across(Side side) noexcept { return side == Side::kUsers ? Side::kItems : Side::kUsers; }
+  [[nodiscard]] BlockStates& states(Side side) const noexcept { return *sides_[index(side)].states; }
+  [[nodiscard]] BlockStates& states_of(BlockId block) const noexcept { return states(plan_.blocks[block].table); }
+  [[nodiscard]] bool is_sgd() const noexcept { return options_.solver == SolverKind::kSgd; }
+  [[nodiscard]] std::size_t exact_bytes(BlockId block) const noexcept {
+    return plan_.row_count(block) * state_row_floats(options_) * sizeof(float);
+  }
+
+  // asynchronous.cpp
+  void begin_with(Side side, TableState state);
+  [[nodiscard]] bool is_to_be_rounded(BlockId block, bool is_exact_wanted) const noexcept;
+  /// Empty where the length is wrong.
+  [[nodiscard]] Floats unpack(BlockId block, std::span<const std::byte> payload) const;
+  /// What the step has made of the block becomes its state.
+  void publish(BlockId block, bool is_in_backend);
+  void merge(const ReplicaEffect& effect, Floats delta);
+  /// What steps are to read of the block.
+  [[nodiscard]] Floats view(BlockId block, const Replicator& replicator) const;
+  void read_row(BlockId home, RowIndex row, std::span<float> to) const;
+
+  // asynchronous_steps.cpp
+  void prepare_solving(const BlockStep& step);
+  void prepare_descent(const BlockStep& step, const Replicator& replicator);
+  /// Null unless the objective is implicit.
+  [[nodiscard]] const Buffer* gram_of(Side side);
+  void solve(const BlockStep& step);
+  void descend(const BlockStep& step);
+  void download(Side side, std::span<const BlockId> blocks);
+
+  // asynchronous_owning.cpp
+  [[nodiscard]] const Buffer* ratings_of(Side side);
+  void own_also(std::span<const BlockId> blocks);
+  Grid& grid_of(const BlockStep& step);
+  void note_owners(const Replicator& replicator);
+  void restore(BlockId block, const TableState& from);
+  void recompute(Side side, std::span<const BlockId> blocks);
+  void fit_users_for_sgd(std::span<const RowRange> users);
+
+  Backend& backend_;
+  std::mutex inspecting_;  ///< sgd's users may be handed over meanwhile, for which a GPU must be free
+  const Dataset& data_;
+  TrainOptions options_;
+  const BlockPlan& plan_;
+  QuantizedRows quantized_;
+  std::array<TableSide, 2> sides_;
+  std::vector<Block> blocks_;
+  Payload payload_;
+  bool is_strong_ = false;  ///< the last step
+  Gram gram_;
+  std::vector<BlockId> loaded_;          ///< whose entries are here, ascending
+  std::vector<BlockId> wanted_;          ///< whose entries the next step is to have
+  std::vector<SweepClock> held_clocks_;  ///< of the blocks that are being recovered
+  std::list<Grid> grids_;
+  std::uint32_t epochs_before_ = 0;
+};
+
+}  // namespace concerto

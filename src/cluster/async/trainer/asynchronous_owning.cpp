@@ -1,0 +1,137 @@
+// The entries of a rank's blocks as these change hands, and blocks of which no copy is left (see asynchronous.hpp).
+#include <algorithm>
+#include <numeric>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/thread_pool.hpp"
+
+#include "cluster/async/trainer/asynchronous_impl.hpp"
+#include "cluster/async/trainer/entry_selection.hpp"
+#include "train/solver_steps.hpp"
+
+namespace concerto {
+
+void AsynchronousTrainer::Impl::own(std::span<const BlockId> blocks) {
+  loaded_.assign(blocks.begin(), blocks.end());
+  std::erase_if(loaded_, [&](BlockId b) { return plan_.blocks[b].has_many_writers; });
+  std::ranges::sort(loaded_);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TableSide& mine = sides_[index(side)];
+    std::vector<RowRange> rows = plan_.rows_of(loaded_, side);
+    if (rows == mine.loaded) continue;
+    grids_.clear();
+    mine.ratings.reset();
+    mine.entries = select_rows(data_, side, rows, mine.entries.view());
+    mine.loaded = std::move(rows);
+    if (!is_sgd()) mine.ratings = backend_.load_ratings(mine.entries.view());
+  }
+}
+
+void AsynchronousTrainer::Impl::own_also(std::span<const BlockId> blocks) {
+  std::vector<BlockId> all = loaded_;
+  for (const BlockId b : blocks) {
+    if (!std::ranges::binary_search(loaded_, b)) all.push_back(b);
+  }
+  if (all.size() > loaded_.size()) own(all);
+}
+
+const Buffer* AsynchronousTrainer::Impl::ratings_of(Side side) {
+  TableSide& mine = sides_[index(side)];
+  if (mine.ratings == nullptr) mine.ratings = backend_.load_ratings(mine.entries.view());
+  return mine.ratings.get();
+}
+
+/// Blocks that are being taken over count: their take-overs end one by one, and entries are to be read once. Not with
+/// sgd, which changes every user whose entries are here.
+void AsynchronousTrainer::Impl::note_owners(const Replicator& replicator) {
+  wanted_.clear();
+  for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
+    const bool is_wanted = is_sgd() ? replicator.is_at_work(b) : replicator.owns(b) || replicator.is_taking_over(b);
+    if (is_wanted && !plan_.blocks[b].has_many_writers) wanted_.push_back(b);
+  }
+}
+
+void AsynchronousTrainer::Impl::load(const BlockStep& step) {
+  // sgd passes over all entries that are here. Other solvers go on at once when they have only given blocks away.
+  if (is_sgd() ? loaded_ != wanted_ : !std::ranges::includes(loaded_, wanted_)) own(wanted_);
+  if (is_sgd()) grid_of(step);
+}
+
+AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockStep& step) {
+  const auto found = std::ranges::find(grids_, step.blocks, &Grid::blocks);
+  if (found != grids_.end()) return *found;
+  // After a change of members or of the dial steps are cut otherwise.
+  std::erase_if(
+      grids_, [&](const Grid& old) { return std::ranges::find_first_of(old.blocks, step.blocks) != old.blocks.end(); });
+  Grid& grid = grids_.emplace_back();
+  grid.blocks = step.blocks;
+  ThreadPool one(1);
+  grid.by_user = select_columns(sides_[index(Side::kUsers)].entries.view(), plan_.rows_of(step.blocks, Side::kItems));
+  grid.by_item = transpose(grid.by_user.view(), one);
+  grid.buffer = backend_.load_grid(grid.by_user.view(), grid.by_item.view(),
+                                   {sides_[index(Side::kUsers)].counts, sides_[index(Side::kItems)].counts});
+  return grid;
+}
+
+Recovery AsynchronousTrainer::Impl::recover(const BlockStep& step, const TrainingState* snapshot) {
+  Recovery recovery;
+  std::vector<BlockId> rest;
+  for (std::size_t i = 0; i < step.blocks.size(); ++i) {
+    if (snapshot != nullptr && snapshot->course.epoch + step.skipped >= epochs_before_ + held_clocks_[i]) {
+      restore(step.blocks[i], step.table == Side::kUsers ? snapshot->users : snapshot->items);
+      recovery.clocks.push_back(snapshot->course.epoch + step.skipped - epochs_before_);
+      ++recovery.restored;
+    } else {
+      rest.push_back(step.blocks[i]);
+      recovery.clocks.push_back(step.clock);
+    }
+  }
+  if (!rest.empty() && !plan_.blocks[rest.front()].has_many_writers) recompute(step.table, rest);
+  return recovery;
+}
+
+void AsynchronousTrainer::Impl::restore(BlockId block, const TableState& from) {
+  BlockStates& to = states_of(block);
+  for (const RowRange rows : plan_.pieces(block)) {
+    for (RowIndex r = rows.begin; r < rows.end; ++r) {
+      std::ranges::copy(from.factors.row(r), to.factors().row(r).begin());
+      if (options_.objective.biases) to.factors().biases()[r] = from.factors.biases()[r];
+      if (is_sgd()) to.rates()[r] = from.rates[r];
+    }
+  }
+}
+
+void AsynchronousTrainer::Impl::recompute(Side side, std::span<const BlockId> blocks) {
+  const std::vector<RowRange> ranges = plan_.rows_of(blocks, side);
+  const CompressedMatrix entries = select_rows(data_, side, ranges);
+  const auto ratings = backend_.load_ratings(entries.view());
+  const Side fixed = across(side);
+  const HalfSweep sweep{ratings.get(), &states(fixed).buffer(), gram_of(fixed), &states(side).buffer(), false};
+  const TrainOptions exactly = exact_solver(options_);
+  for (const RowRange rows : ranges) {
+    solve_rows(backend_, exactly, options_.objective, sweep, rows, 0.0);
+    states(side).begin_download(rows);
+  }
+  backend_.finish_reads();
+  if (is_sgd()) fit_users_for_sgd(ranges);
+}
+
+/// With the rate of a new row the first steps would undo the solution: an entry is taken to have added as much to its
+/// user's as to its item's.
+void AsynchronousTrainer::Impl::fit_users_for_sgd(std::span<const RowRange> users) {
+  TableSide& mine = sides_[index(Side::kUsers)];
+  const auto of_items = states(Side::kItems).rates();
+  const double growth = std::accumulate(of_items.begin(), of_items.end(), -static_cast<double>(of_items.size()));
+  const double of_entry = growth / static_cast<double>(data_.entries());
+  for (const RowRange rows : users) {
+    for (RowIndex r = rows.begin; r < rows.end; ++r) {
+      mine.states->rates()[r] = static_cast<float>(1.0 + of_entry * static_cast<double>(mine.counts[r]));
+      if (!options_.nonnegative) continue;
+      for (float& factor : mine.states->factors().row(r)) factor = std::max(factor, 0.0F);
+    }
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,132 @@
+// What a step reads and writes, and looks at the tables between steps (see asynchronous.hpp).
+#include <algorithm>
+#include <functional>
+#include <mutex>
+#include <span>
+#include <vector>
+
+#include "cluster/async/trainer/asynchronous_impl.hpp"
+#include "train/solver_steps.hpp"
+
+namespace concerto {
+namespace {
+
+/// Where rows travel beside work, so many calls a step: what the last of them solved is all that is waited for. More
+/// would leave a GPU too few rows at a time.
+constexpr std::size_t kCallsOfStep = 4;
+
+}  // namespace
+
+void AsynchronousTrainer::Impl::prepare(const BlockStep& step, const Replicator& replicator, Level level) {
+  is_strong_ = level == Level::kStrong;
+  note_owners(replicator);
+  for (const TableSide& side : sides_) {
+    // Only the users of sgd are worked on for longer than a step.
+    for (const BlockId b : side.states->lent()) {
+      if (!is_sgd() || !replicator.is_at_work(b)) side.states->take_back(b);
+    }
+    side.states->set_frozen(false);
+    side.states->settle();
+  }
+  if (is_sgd() && !step.is_recovery) return prepare_descent(step, replicator);
+  prepare_solving(step);
+  held_clocks_.clear();
+  for (const BlockId b : step.blocks) held_clocks_.push_back(replicator.clock(b));
+}
+
+void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step) {
+  BlockStates& fixed = states(across(step.table));
+  fixed.set_frozen(true);  // until the next step, for Freshness::kAsLastRead
+  fixed.upload(fixed.blocks());
+  for (const BlockId b : step.blocks) states(step.table).lend(b);
+  states(step.table).upload(step.blocks);
+}
+
+/// Nothing is frozen: such a step reads only the rows that it changes.
+void AsynchronousTrainer::Impl::prepare_descent(const BlockStep& step, const Replicator& replicator) {
+  for (const BlockId b : wanted_) states(Side::kUsers).lend(b);
+  states(Side::kUsers).upload(wanted_);
+  for (const BlockId b : step.blocks) {
+    blocks_[b].written = view(b, replicator);
+    states(Side::kItems).lend(b, blocks_[b].written);
+  }
+  states(Side::kItems).upload(step.blocks);
+}
+
+void AsynchronousTrainer::Impl::run(const BlockStep& step) {
+  if (is_sgd()) {
+    descend(step);
+  } else {
+    solve(step);
+  }
+}
+
+const Buffer* AsynchronousTrainer::Impl::gram_of(Side side) {
+  if (!options_.objective.is_implicit()) return nullptr;
+  const std::uint64_t changes = states(side).changes();
+  if (gram_.buffer == nullptr || gram_.side != side || gram_.changes != changes) {
+    gram_ = {side, changes, backend_.gram(states(side).buffer())};
+  }
+  return gram_.buffer.get();
+}
+
+void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
+  BlockStates& target = states(step.table);
+  const Side fixed = across(step.table);
+  const HalfSweep sweep{ratings_of(step.table), &states(fixed).buffer(), gram_of(fixed), &target.buffer(), is_strong_};
+  const std::size_t count = step.blocks.size();
+  const std::size_t most = backend_.reads_beside_work() ? (count + kCallsOfStep - 1) / kCallsOfStep : count;
+  for (std::size_t i = 0; i < count; i += most) {
+    const auto some = std::span(step.blocks).subspan(i, std::min(most, count - i));
+    for (const RowRange rows : plan_.rows_of(some, step.table)) {
+      solve_rows(backend_, options_, options_.objective, sweep, rows, 0.0);
+      target.begin_download(rows);
+    }
+  }
+  backend_.finish_reads();
+}
+
+void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
+  BlockStates& items = states(Side::kItems);
+  const auto count = static_cast<std::uint32_t>(plan_.rows.size());
+  const std::uint32_t epoch = epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
+  backend_.sgd_epoch(sgd_step(options_, options_.objective, epoch, step.blocks.front(), count,
+                              {grid_of(step).buffer.get(), &states(Side::kUsers).buffer(), &items.buffer()}));
+  download(Side::kItems, step.blocks);
+  for (const BlockId b : step.blocks) {
+    Floats& written = blocks_[b].written;
+    const Floats after = items.lent_rows(b);
+    for (std::size_t k = 0; k < written.size(); ++k) written[k] = after[k] - written[k];
+    items.take_back(b);
+  }
+}
+
+void AsynchronousTrainer::Impl::download(Side side, std::span<const BlockId> blocks) {
+  for (const RowRange rows : plan_.rows_of(blocks, side)) states(side).begin_download(rows);
+  backend_.finish_reads();
+}
+
+void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshness freshness,
+                                        const std::function<void(const InspectedTables&)>& look) {
+  const std::scoped_lock lock(inspecting_);
+  own_also(blocks);
+  InspectedTables seen{backend_};
+  std::array<bool, 2> was_read{};
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const std::size_t i = index(side);
+    BlockStates& table = states(side);
+    was_read[i] = table.set_frozen(true);
+    if (!was_read[i] || freshness == Freshness::kNewest) table.settle();
+    table.upload(table.blocks());
+    if (is_sgd()) download(side, table.lent());
+    seen.tables[i] = &table.buffer();
+    seen.host[i] = &table.factors();
+    seen.rates[i] = table.rates();
+    seen.entries[i] = sides_[i].entries.view();
+    seen.ratings[i] = ratings_of(side);
+  }
+  look(seen);
+  for (std::size_t i = 0; i < sides_.size(); ++i) sides_[i].states->set_frozen(was_read[i]);
+}
+
+}  // namespace concerto

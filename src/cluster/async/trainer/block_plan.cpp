@@ -1,0 +1,184 @@
+// How tables are cut into blocks for replication, and which rows are hot (see asynchronous.hpp).
+#include <algorithm>
+#include <cmath>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/check.hpp"
+#include "concerto/train/asynchronous.hpp"
+#include "concerto/train/shards.hpp"
+
+#include "cluster/async/trainer/block_states.hpp"
+#include "cluster/async/trainer/quantized_rows.hpp"
+#include "train/solver_steps.hpp"
+
+namespace concerto {
+namespace {
+
+/// A hot block has at most one over this of a rank's work, so that ranks can be balanced with it.
+constexpr double kHotBlocksOfShare = 16.0;
+/// In the key of a block's place; no chunk's number has it.
+constexpr std::uint64_t kHotKeyBit = std::uint64_t{1} << 31U;
+
+struct CutBlock {
+  RowRange stored;  ///< empty: it is hot
+  std::vector<RowRange> pieces;
+};
+
+void append_joined(std::vector<RowRange>& ranges, RowRange more) {
+  if (!ranges.empty() && ranges.back().end == more.begin) {
+    ranges.back().end = more.end;
+  } else {
+    ranges.push_back(more);
+  }
+}
+
+double predicted_work(const WorkModel& work, EntryIndex entries, RowIndex rows) {
+  return work.per_entry * static_cast<double>(entries) + work.per_row * rows;
+}
+
+/// By row. Of rows that are equally long the first are hot; every home keeps one, since a block is never empty.
+std::vector<bool> choose_hot_rows(const RowLengths& lengths, double share, std::span<const RowRange> homes) {
+  const auto is_hotter = [&](RowIndex a, RowIndex b) {
+    return std::pair(lengths.count(b), a) < std::pair(lengths.count(a), b);
+  };
+  std::vector<RowIndex> candidates;
+  for (const RowRange home : homes) {
+    RowIndex coldest = home.begin;
+    for (RowIndex r = home.begin; r < home.end; ++r) coldest = std::max(coldest, r, is_hotter);
+    for (RowIndex r = home.begin; r < home.end; ++r) {
+      if (r != coldest && lengths.count(r) > 0) candidates.push_back(r);
+    }
+  }
+  const auto wanted = static_cast<std::size_t>(std::max(1.0, std::round(share * lengths.rows)));
+  const std::size_t count = std::min(wanted, candidates.size());
+  std::ranges::nth_element(candidates, candidates.begin() + static_cast<std::ptrdiff_t>(count), is_hotter);
+  std::vector<bool> is_hot(lengths.rows);
+  for (std::size_t i = 0; i < count; ++i) is_hot[candidates[i]] = true;
+  return is_hot;
+}
+
+std::vector<CutBlock> cut_hot_blocks(const RowLengths& lengths, const std::vector<bool>& is_hot, const WorkModel& work,
+                                     double most_work, RowIndex most_rows) {
+  std::vector<CutBlock> blocks;
+  EntryIndex entries = 0;  // of the last block
+  RowIndex rows = 0;
+  for (RowIndex r = 0; r < lengths.rows; ++r) {
+    if (!is_hot[r]) continue;
+    entries += lengths.count(r);
+    ++rows;
+    if (blocks.empty() || rows > most_rows || predicted_work(work, entries, rows) > most_work) {
+      blocks.emplace_back();
+      entries = lengths.count(r);
+      rows = 1;
+    }
+    append_joined(blocks.back().pieces, {r, r + 1});
+  }
+  return blocks;
+}
+
+std::vector<CutBlock> cut_table(const RowLengths& lengths, const WorkModel& work, double hot_share, Rank ranks) {
+  const std::vector<RowRange> homes = cut_blocks(lengths, kBlocksPerTable, work);
+  std::vector<CutBlock> blocks;
+  if (hot_share <= 0.0) {
+    for (const RowRange home : homes) blocks.push_back({home, {home}});
+    return blocks;
+  }
+  const std::vector<bool> is_hot = choose_hot_rows(lengths, hot_share, homes);
+  const double parts = std::min(kHotBlocksOfShare * ranks, static_cast<double>(homes.size()));
+  const RowIndex longest = std::ranges::max(homes, {}, &RowRange::size).size();  // so no message grows
+  blocks =
+      cut_hot_blocks(lengths, is_hot, work, predicted_work(work, lengths.entries(), lengths.rows) / parts, longest);
+  for (const RowRange home : homes) {
+    blocks.push_back({home, {}});
+    for (RowIndex r = home.begin; r < home.end; ++r) {
+      if (!is_hot[r]) append_joined(blocks.back().pieces, {r, r + 1});
+    }
+  }
+  return blocks;
+}
+
+/// `row`: what the table's blocks are, with the bytes of one row and the bound of hot ones.
+void add_to_plan(BlockPlan& plan, CutBlock cut, ReplicatedBlock row, const RowLengths& lengths, const WorkModel& work) {
+  const auto id = static_cast<BlockId>(plan.rows.size());
+  plan.rows.push_back(cut.stored);
+  plan.scattered.push_back(std::move(cut.pieces));
+  ReplicatedBlock& block = plan.blocks.emplace_back(row);
+  block.bytes *= plan.row_count(id);
+  block.is_hot = cut.stored.size() == 0;
+  if (!block.is_hot) block.max_lag.reset();
+  const double weight = predicted_work(work, plan.entries(id, lengths), plan.row_count(id));
+  const std::uint64_t key = block.is_hot ? kHotKeyBit | id : cut.stored.begin / chunk_rows(lengths.rows);
+  plan.placed.push_back({static_cast<std::uint64_t>(block.table) << 32U | key, weight});
+  plan.weights.push_back(std::max<std::uint64_t>(1, static_cast<std::uint64_t>(weight)));
+}
+
+}  // namespace
+
+BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, const TrainOptions& options, Rank ranks,
+                      Precision precision, std::uint32_t steps, const std::array<HotRows, 2>& hot) {
+  const bool is_adding = options.solver == SolverKind::kSgd;
+  CONCERTO_CHECK(precision == Precision::kFp32 || !is_adding, "what is added up is not rounded");
+  const WorkModel work = work_of(options);
+  const std::size_t exact_bytes = state_row_floats(options) * sizeof(float);
+  const std::size_t rounded_bytes = QuantizedRows(options.rank, options.objective.biases).row_bytes();
+  BlockPlan plan;
+  // A payload's length tells its precision; at rank 1 it could not, and nothing would be saved.
+  plan.precision = rounded_bytes < exact_bytes ? precision : Precision::kFp32;
+  const auto row_bytes = static_cast<std::uint32_t>(plan.precision == Precision::kFp32 ? exact_bytes : rounded_bytes);
+  std::size_t most = 0;  // blocks of a table that steps write
+  for (const Side side : {Side::kItems, Side::kUsers}) {
+    const bool is_item = side == Side::kItems;
+    const RowLengths& lengths = is_item ? by_item : by_user;
+    if (lengths.rows == 0) continue;
+    const HotRows& wish = hot[static_cast<std::size_t>(side)];
+    ReplicatedBlock row{side, row_bytes, is_adding && is_item, is_item || !is_adding};
+    row.max_lag = wish.max_lag;
+    std::vector<CutBlock> cut = cut_table(lengths, work, row.is_read_by_all ? wish.share : 0.0, ranks);
+    if (row.is_read_by_all) most = std::max(most, cut.size());
+    for (CutBlock& block : cut) add_to_plan(plan, std::move(block), row, lengths, work);
+  }
+  if (std::ranges::none_of(plan.blocks, &ReplicatedBlock::is_hot)) plan.scattered.clear();
+  // With sgd a rank's sweep goes over all items, and over nothing else.
+  const std::size_t a_rank = is_adding ? most : (most + ranks - 1) / ranks;
+  plan.blocks_per_step = static_cast<std::uint32_t>(std::max<std::size_t>(1, a_rank / steps));
+  return plan;
+}
+
+RowIndex BlockPlan::row_count(BlockId block) const noexcept {
+  RowIndex count = 0;
+  for (const RowRange piece : pieces(block)) count += piece.size();
+  return count;
+}
+
+EntryIndex BlockPlan::entries(BlockId block, const RowLengths& lengths) const noexcept {
+  EntryIndex count = 0;
+  for (const RowRange piece : pieces(block)) count += lengths.offsets[piece.end] - lengths.offsets[piece.begin];
+  return count;
+}
+
+bool BlockPlan::has_row(BlockId block, RowIndex row) const noexcept {
+  const auto all = pieces(block);
+  const auto piece = std::ranges::upper_bound(all, row, {}, &RowRange::end);
+  return piece != all.end() && piece->begin <= row;
+}
+
+BlockId BlockPlan::block_of(Side side, RowIndex row) const noexcept {
+  BlockId b = 0;
+  while (b < blocks.size() && (blocks[b].table != side || !has_row(b, row))) ++b;
+  CONCERTO_CHECK(b < blocks.size(), "a row of the table");
+  return b;
+}
+
+std::vector<RowRange> BlockPlan::rows_of(std::span<const BlockId> chosen, Side side) const {
+  std::vector<RowRange> all;
+  for (const BlockId b : chosen) {
+    if (blocks[b].table == side) all.insert(all.end(), pieces(b).begin(), pieces(b).end());
+  }
+  std::ranges::sort(all, {}, &RowRange::begin);
+  std::vector<RowRange> ranges;
+  for (const RowRange piece : all) append_joined(ranges, piece);
+  return ranges;
+}
+
+}  // namespace concerto

@@ -1,0 +1,215 @@
+// The states that a run reads from snapshots (see run_snapshots.hpp): to begin with, to go back to, and for lost rows.
+#include <algorithm>
+#include <cstddef>
+#include <ctime>
+#include <exception>
+#include <span>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/checkpoint/snapshot_fit.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+
+namespace concerto {
+namespace {
+
+/// The first rank's work. All end with its error, so that the job's exit status does not depend on who ends first.
+template <class Work>
+void do_for_all_ranks(RankSteps& steps, const Work& work) {
+  ErrorCode code = ErrorCode::kIo;
+  std::string message;
+  steps.work_together([&] {
+    try {
+      if (steps.rank() == 0) work();
+    } catch (const Error& error) {
+      code = error.code();
+      message = error.what();
+    }
+  });
+  steps.broadcast(0, std::as_writable_bytes(std::span(&code, 1)));
+  message = steps.text_of_first(message);
+  if (!message.empty()) steps.fail_together(Error(code, message));
+}
+
+/// In pieces, each of which has the time limit of an operation.
+void spread_state(RankSteps& steps, Rank root, TrainingState& state) {
+  constexpr std::size_t kPieceFloats = std::size_t{4} << 20U;
+  for (const StateArray& array : state.arrays()) {
+    const std::span<float> all(array.data, array.rows * array.stride);
+    for (std::size_t at = 0; at < all.size(); at += kPieceFloats) {
+      steps.broadcast(root, std::as_writable_bytes(all.subspan(at, std::min(kPieceFloats, all.size() - at))));
+    }
+  }
+}
+
+}  // namespace
+
+TrainingCourse RunSnapshots::course_of(const Snapshot& snapshot) const {
+  require_fit(snapshot, origin_.data, config_);
+  std::optional<TrainingCourse> course = parse_course(snapshot.head.record);
+  if (!course || course->epoch != snapshot.head.epoch) {
+    throw Error(ErrorCode::kUnsupported,
+                "has a record of epochs that this version does not read; resume with the version that wrote it",
+                snapshot.path.string());
+  }
+  return *std::move(course);
+}
+
+std::vector<SnapshotTarget> RunSnapshots::make_room(const Snapshot& snapshot,
+                                                    std::optional<TrainingState>& state) const {
+  std::vector<SnapshotTarget> targets;
+  for (const StateArray& array : state.emplace(course_of(snapshot), train_, options_).arrays()) {
+    targets.push_back({{array.name, array.rows, array.width}, array.data, array.stride});
+  }
+  return targets;
+}
+
+std::optional<TrainingState> RunSnapshots::take_folder() {
+  const OutputConfig& output = config_.output;
+  Term& term = terms_.back();
+  SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_, finishing_);
+  term.writer.emplace(held, rank_, log_);
+  require_own_snapshots(output, resumes_);  // once more, now that no other run can write there
+  origin_.run = held.run();
+  origin_.began = std::time(nullptr);
+  std::optional<TrainingState> state;
+  if (!resumes_) return state;
+  if (const auto there = list_snapshots(output.snapshots); !there.empty()) origin_.last_number = there.front().number;
+  const auto targets_of = [&](const Snapshot& snapshot) { return make_room(snapshot, state); };
+  const std::optional<Snapshot> restored = restore_snapshot(output.snapshots, targets_of, pool_, log_);
+  if (!restored) {
+    log_.info(fmt::format("there is no snapshot in {} yet; training begins with epoch 1", output.snapshots));
+    return std::nullopt;
+  }
+  origin_.resumed_from = restored->path.filename().string();
+  origin_.resumed_epoch = restored->head.epoch;
+  log_.info(fmt::format("resuming from snapshot {}: {} of {} epochs are done{}", origin_.resumed_from,
+                        origin_.resumed_epoch, options_.epochs,
+                        config_.model.warm_start.empty() ? "" : "; it takes the place of model.warm_start"));
+  return state;
+}
+
+std::optional<TrainingState> RunSnapshots::begin_alone(const HeldOut* validation) {
+  origin_.data = data_line(train_, validation != nullptr ? validation->entries() : 0,
+                           digest_of_users(train_.by_user(), validation, pool_));
+  std::optional<TrainingState> state = take_folder();
+  count_from(turn_of(origin_.resumed_epoch, true));
+  return state;
+}
+
+std::optional<TrainingState> RunSnapshots::begin_together(const SharedData& data, const RankShare& share,
+                                                          RankSteps& steps) {
+  place_ = steps.rank();
+  ranks_ = steps.ranks();
+  origin_.data = data_line(train_, data.validation.facts().entries(),
+                           sum_over_ranks(steps, digest_of_users(share.by_user, share.validation, pool_)));
+  std::optional<TrainingState> state;
+  do_for_all_ranks(steps, [&] { state = take_folder(); });
+  origin_ = parse_origin(steps.text_of_first(encode_origin({.snapshots = origin_}))).snapshots;
+  spread(0, state, steps);
+  return state;
+}
+
+void RunSnapshots::begin_late(SnapshotOrigin origin) {
+  origin_ = std::move(origin);
+}
+
+void RunSnapshots::spread(Rank root, std::optional<TrainingState>& state, RankSteps& steps) {
+  std::string record = state ? encode_course(state->course) : "";
+  broadcast_list(steps, root, record);
+  auto course = parse_course(record);
+  if (course && !state) state.emplace(*std::move(course), train_, options_);
+  if (state) spread_state(steps, root, *state);
+  find_writers(steps);
+  count_from(turn_of(state ? state->course.epoch : 0, true));
+}
+
+std::string RunSnapshots::refuse_rollback(const std::string& name) {
+  const auto spare = [this](const std::string& spared) {
+    const std::scoped_lock lock(mutex_);
+    spared_ = spared;
+    if (auto& held = terms_.back().folder) held->spare(spared);
+  };
+  try {
+    const SnapshotEntry entry = find_snapshot(folder(), name);
+    spare(entry.name);
+    const Snapshot snapshot = read_snapshot(entry.path);
+    (void)course_of(snapshot);
+    require_own(snapshot);
+    ThreadPool alone(1);  // the run's threads are training
+    load_snapshot(snapshot, {}, alone);
+    return "";
+  } catch (const std::exception& error) {
+    spare("");
+    return error.what();
+  }
+}
+
+TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& steps) {
+  {
+    const std::scoped_lock lock(mutex_);
+    spared_.clear();  // the term that begins removes nothing before it is the newest
+  }
+  follow(roster);
+  // The member that has granted it may be lost, and its successor on another machine.
+  for (Rank reader = 0; reader < steps.ranks(); ++reader) {
+    std::optional<TrainingState> state;
+    steps.work_together([&] {
+      if (steps.rank() == reader) state = state_of(roster.snapshot);
+    });
+    if (sum_over_ranks(steps, state ? 1 : 0) == 0) continue;
+    steps.work_together([&] {
+      if (steps.rank() == 0) set_newer_aside(roster.snapshot);
+    });
+    spread(reader, state, steps);
+    return std::move(state).value();
+  }
+  steps.fail_together(Error(ErrorCode::kIo,
+                            "no rank can read it any more, and the run cannot go back to it; use `concerto snapshot "
+                            "rollback` and --resume where it lies",
+                            "snapshot " + roster.snapshot));
+}
+
+std::optional<TrainingState> RunSnapshots::state_of(const std::string& name) const {
+  try {
+    std::optional<TrainingState> state;
+    const Snapshot snapshot = read_snapshot(find_snapshot(folder(), name).path);
+    require_own(snapshot);
+    load_snapshot(snapshot, make_room(snapshot, state), pool_);
+    return state;
+  } catch (const Error& error) {
+    log_.warn(fmt::format("rank {} cannot read the snapshot to go back to: {}", rank_, error.what()));
+    return std::nullopt;
+  }
+}
+
+void RunSnapshots::set_newer_aside(const std::string& name) const {
+  try {
+    const std::optional<SnapshotFolder>& held = terms_.back().folder;
+    if (!held) throw Error(ErrorCode::kIo, "is not held by this run", path_);
+    held->roll_back(find_snapshot(held->path(), name));
+  } catch (const Error& error) {
+    log_.warn(fmt::format("snapshots after {} are not set aside, and --resume may take them: {}", name, error.what()));
+  }
+}
+
+std::optional<TrainingState> RunSnapshots::last_state() const {
+  std::optional<TrainingState> state;
+  const auto targets_of = [&](const Snapshot& snapshot) {
+    require_own(snapshot);
+    return make_room(snapshot, state);
+  };
+  try {
+    ThreadPool alone(1);
+    if (restore_snapshot(folder(), targets_of, alone, log_)) return state;
+  } catch (const Error& error) {
+    log_.warn(fmt::format("lost rows cannot be taken from a snapshot: {}", error.what()));
+  }
+  return std::nullopt;
+}
+
+}  // namespace concerto

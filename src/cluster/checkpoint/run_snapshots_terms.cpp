@@ -1,0 +1,154 @@
+// How snapshots follow the members of a run (see run_snapshots.hpp): who holds the folder, and who writes.
+#include <algorithm>
+#include <chrono>
+#include <ctime>
+#include <mutex>
+#include <span>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/checkpoint/snapshot_fit.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+void add_writers_counts(const std::optional<SnapshotWriter>& writer, SnapshotFacts& facts) {
+  if (!writer) return;
+  const SnapshotCounts counts = writer->counts();
+  facts.finished += counts.finished;
+  facts.bytes += counts.bytes;
+  facts.seconds += counts.seconds;
+  if (!counts.newest.empty()) facts.newest = counts.newest;
+}
+
+/// The newest that is not set aside and whose manifest can be read.
+std::optional<Snapshot> newest_manifest(const std::string& folder) {
+  for (const SnapshotEntry& entry : list_snapshots(folder)) {
+    try {
+      if (!entry.is_set_aside) return read_snapshot(entry.path);
+    } catch (const Error&) {
+      continue;
+    }
+  }
+  return std::nullopt;
+}
+
+}  // namespace
+
+void RunSnapshots::follow(const Roster& roster) {
+  if (roster.formed <= formed_) return;
+  formed_ = roster.formed;
+  place_ = roster.index_of(rank_).value_or(kNoRank);
+  ranks_ = static_cast<Rank>(roster.members.size());
+  are_writers_known_ = do_all_write_ = false;
+  taken_.reset();
+  gather_ = {};
+  const std::scoped_lock lock(mutex_);
+  forget_past_terms();
+  if (auto& writer = terms_.back().writer) writer->retire();
+  terms_.emplace_back();
+  if (place_ != 0) return;
+  try {
+    take_folder_over();
+  } catch (const Error& error) {
+    log_.warn(fmt::format("no snapshots are written until the members change again: {}", error.what()));
+  }
+}
+
+void RunSnapshots::forget_past_terms() {
+  while (terms_.size() > 1) {
+    const std::optional<SnapshotWriter>& writer = terms_.front().writer;
+    if (writer && writer->is_busy()) return;
+    add_writers_counts(writer, facts_);
+    terms_.pop_front();
+  }
+}
+
+/// On another machine than the founder's, the folder's name may mean that of another run.
+void RunSnapshots::require_own(const Snapshot& snapshot) const {
+  if (is_same_run(snapshot.run, origin_.run)) return;
+  if (origin_.resumed_from.empty()) {
+    throw Error(ErrorCode::kBadInput, "is of another run; remove its folder on this machine", snapshot.path.string());
+  }
+  require_fit(snapshot, origin_.data, config_);
+}
+
+void RunSnapshots::take_folder_over() {
+  if (const std::optional<Snapshot> newest = newest_manifest(path_)) require_own(*newest);
+  Term& term = terms_.back();
+  SnapshotFolder& held =
+      term.folder.emplace(path_, config_.output.snapshot_keep, log_, run_in_term(origin_.run, formed_), finishing_);
+  held.spare(spared_);
+  term.writer.emplace(held, rank_, log_);
+  count_from_newest();
+}
+
+/// By what is on the disk, or changes that come faster than snapshots would put them off for ever.
+void RunSnapshots::count_from_newest() {
+  const std::optional<Snapshot> newest = newest_manifest(path_);
+  count_from(turn_of(newest ? newest->head.epoch : 0, !newest || !config_.replication.is_asynchronous()));
+  const std::int64_t since = std::max(origin_.began, newest ? newest->finished : 0);
+  last_time_ -= std::chrono::seconds(std::max<std::int64_t>(0, std::time(nullptr) - since));
+}
+
+void RunSnapshots::follow_together(const Roster& roster, const ShardPlan& plan, RankSteps& steps) {
+  follow(roster);
+  plan_ = plan;
+  find_writers(steps);
+  steps.broadcast(0, std::as_writable_bytes(std::span(&last_turn_, 1)));
+}
+
+void RunSnapshots::find_writers(RankSteps& steps) {
+  const std::string held = steps.text_of_first(folder());
+  choose_writers(sum_over_ranks(steps, place_ == 0 || look_at(held) ? 0 : 1));
+}
+
+std::string RunSnapshots::folder() const {
+  const std::scoped_lock lock(mutex_);
+  return absolute_place(path_).string();
+}
+
+bool RunSnapshots::look_at(const std::string& folder) {
+  if (terms_.back().writer) return true;
+  const std::uint64_t run = run_in_term(origin_.run, formed_);
+  if (!sees_snapshot_folder(folder, run)) return false;
+  const std::scoped_lock lock(mutex_);
+  if (!is_same_place(path_, folder)) path_ = folder;
+  terms_.back().writer.emplace(folder, run, rank_, log_);
+  return true;
+}
+
+void RunSnapshots::choose_writers(std::uint64_t blind) {
+  do_all_write_ = blind == 0;
+  if (!do_all_write_ && !are_writers_known_ && terms_.back().folder) {
+    log_.info(fmt::format("{} is not seen by {} of {} ranks: rank {} writes the snapshots alone", path_, blind, ranks_,
+                          rank_));
+  }
+  are_writers_known_ = true;
+}
+
+SnapshotFacts RunSnapshots::finish() {
+  wait();
+  SnapshotFacts all = facts_;
+  for (const Term& term : terms_) add_writers_counts(term.writer, all);
+  all.failed = begun_ - all.finished;  // a full disk may not even take another rank's word that it has failed
+  all.resumed_from = origin_.resumed_from;
+  all.resumed_epoch = origin_.resumed_epoch;
+  if (formed_ == kFirstMembership || !terms_.back().folder) return all;
+  try {  // the numbers in the folder count what other holders have finished
+    const std::vector<SnapshotEntry> entries = list_snapshots(path_);
+    if (entries.empty() || entries.front().number <= origin_.last_number) return all;
+    all.finished = std::max(all.finished, entries.front().number - origin_.last_number);
+    all.newest = entries.front().name;
+  } catch (const Error& error) {
+    log_.warn(fmt::format("the report counts only this rank's snapshots: {}", error.what()));
+  }
+  return all;
+}
+
+}  // namespace concerto

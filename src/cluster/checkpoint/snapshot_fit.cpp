@@ -1,0 +1,102 @@
+// Comparing a snapshot with a run (see snapshot_fit.hpp).
+#include "cluster/checkpoint/snapshot_fit.hpp"
+
+#include <array>
+#include <atomic>
+#include <cstddef>
+#include <map>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+
+#include "setup/json_text.hpp"
+
+namespace concerto {
+namespace {
+
+std::uint64_t sum_of_row_digests(const CompressedRows& rows, std::uint64_t salt, ThreadPool& pool) {
+  std::atomic<std::uint64_t> all = 0;
+  pool.parallel_for(rows.rows, 1024, [&](std::size_t begin, std::size_t end, unsigned) {
+    std::uint64_t sum = 0;
+    for (auto r = static_cast<RowIndex>(begin); r < end; ++r) {
+      if (rows.count(r) == 0) continue;
+      const std::array<std::uint64_t, 4> row = {salt, r, checksum(std::as_bytes(rows.row_columns(r))),
+                                                rows.values.empty() ? 0 : checksum(std::as_bytes(rows.row_values(r)))};
+      sum += checksum(std::as_bytes(std::span(row)));
+    }
+    all += sum;
+  });
+  return all;
+}
+
+bool shapes_the_state(const std::string& key, const Config& config) {
+  if (key == "evaluate.clip") return config.solver.stop_after > 0;  // the best score was measured so
+  if (key == "solver.epochs" || key == "solver.refit" || key == "model.warm_start") return false;
+  return key.starts_with("model.") || key.starts_with("solver.");
+}
+
+std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config) {
+  std::map<std::string, std::pair<std::string, std::string>> values;
+  for (const auto& [key, value] : json_leaves(snapshot.head.config, snapshot.path.string())) values[key].first = value;
+  for (const auto& [key, value] : json_leaves(config_to_json(config), "configuration")) values[key].second = value;
+  const auto shown = [](const std::string& value) { return value.empty() || value == "null" ? "not set" : value; };
+  std::vector<std::string> found;
+  for (const auto& [key, both] : values) {
+    if (shown(both.first) == shown(both.second) || !shapes_the_state(key, config)) continue;
+    found.push_back(fmt::format("{} was {} and is {}", key, shown(both.first), shown(both.second)));
+  }
+  return found;
+}
+
+}  // namespace
+
+void require_own_snapshots(const OutputConfig& output, bool resumes) {
+  if (resumes && output.snapshots.empty()) {
+    throw Error(ErrorCode::kBadInput, "needs output.snapshots, the folder of the snapshots to go on from", "--resume");
+  }
+  if (resumes || output.snapshots.empty() || list_snapshots(output.snapshots).empty()) return;
+  throw Error(
+      ErrorCode::kBadInput,
+      output.snapshots +
+          " holds snapshots of an earlier run; go on with --resume, or remove the folder or name another to begin anew",
+      "output.snapshots");
+}
+
+std::uint64_t digest_of_users(const CompressedRows& train, const HeldOut* validation, ThreadPool& pool) {
+  return sum_of_row_digests(train, 0, pool) +
+         (validation != nullptr ? sum_of_row_digests(validation->known.view(), 1, pool) : 0);
+}
+
+std::string data_line(const Dataset& train, EntryIndex validation_entries, std::uint64_t digest) {
+  return fmt::format("{} users, {} items, {} entries{}, digest {}", train.lengths(Side::kUsers).rows,
+                     train.lengths(Side::kItems).rows, train.entries(),
+                     validation_entries > 0 ? fmt::format(", {} for validation", validation_entries) : "",
+                     checksum_text(digest));
+}
+
+void require_fit(const Snapshot& snapshot, const std::string& data, const Config& config) {
+  std::vector<std::string> found = differing_settings(snapshot, config);
+  if (snapshot.head.data != data) {
+    found.insert(found.begin(), fmt::format("the data was ({}) and is ({})", snapshot.head.data, data));
+  }
+  if (!found.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("is of another training: {}; give what it was, or remove {} to begin anew",
+                            fmt::join(found, "; "), config.output.snapshots),
+                snapshot.path.string());
+  }
+  if (snapshot.head.epoch <= config.solver.epochs) return;
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("has {} epochs, and solver.epochs is {}; raise it, or go back with `concerto snapshot rollback`",
+                  snapshot.head.epoch, config.solver.epochs),
+      snapshot.path.string());
+}
+
+}  // namespace concerto

@@ -1,0 +1,209 @@
+// An operator's certificate for the secret of the control file; then reads, and one key for each request.
+#include "cluster/client/job_client.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <chrono>
+#include <map>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/machine_name.hpp"
+#include "concerto/comm/join.hpp"
+#include "concerto/comm/networks.hpp"
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/roles.hpp"
+#include "concerto/comm/run_keys.hpp"
+#include "concerto/node/peer_monitor.hpp"
+
+#include "cluster/rendezvous/audit_trail.hpp"
+#include "cluster/rendezvous/rendezvous.hpp"
+
+namespace concerto {
+namespace {
+
+/// Outlasts an election of etcd, and a launcher 0 that is busy.
+constexpr std::chrono::milliseconds kOperatorPatience{10'000};
+/// After so long without news the job is asked whether it lives.
+constexpr std::chrono::milliseconds kOperatorStep{1'000};
+
+template <class Call>
+auto answer_of_job(const std::string& job, const Call& call) {
+  auto result = repeat_until(std::chrono::steady_clock::now() + kOperatorPatience, call);
+  if (!result && result.failure().kind == FailureKind::kRefused) {
+    throw Error(ErrorCode::kBadInput, "refuses: " + result.failure().message, "job " + job);
+  }
+  if (!result) throw Error(ErrorCode::kIo, "has ended, or does not answer: " + result.failure().message, "job " + job);
+  return std::move(result).value();
+}
+
+/// A file without its lock is tried too: it may be a copy.
+JoinedCredentials credentials_for_owner(const FoundJob& found, const JoinApplicant& applicant) {
+  const JobContact& contact = found.contact;
+  const JoinToken token{contact.job, contact.address_from(machine_name()), contact.fingerprint, contact.secret};
+  Result<JoinedCredentials> granted = applicant.ask(token, kOperatorPatience);
+  if (granted) return std::move(granted).value();
+  const Failure& failure = granted.failure();
+  const std::string file = found.file.string();
+  if (failure.kind == FailureKind::kRefused) throw Error(ErrorCode::kBadInput, failure.message, file);
+  if (failure.kind == FailureKind::kMismatch || (found.is_stale && contact.host == machine_name())) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("is stale: job {} is no longer running ({}); the file can be removed", contact.job,
+                            failure.message),
+                file);
+  }
+  throw Error(ErrorCode::kIo,
+              fmt::format("launcher 0 of job {} (process {} on {}) does not answer: {}", contact.job, contact.process,
+                          contact.host, failure.message),
+              file);
+}
+
+}  // namespace
+
+JobAccess grant_access(const FoundJob& found, Role role, std::chrono::seconds life) {
+  const JobContact& contact = found.contact;
+  return {contact.address, contact.local_address, contact.host,
+          credentials_for_owner(found, JoinApplicant(role, life)).launcher};
+}
+
+JobClient::JobClient(const FoundJob& found) {
+  const JoinedCredentials granted = credentials_for_owner(found, JoinApplicant(JoinPurpose::kOperator));
+  connect(granted.launcher, granted.address);
+}
+
+JobClient::JobClient(const JobAccess& access) {
+  connect(access.credentials, access.host == machine_name() ? access.local_address : access.address);
+}
+
+void JobClient::connect(const Credentials& credentials, const std::string& address) {
+  job_ = holder_of(credentials).job;
+  credentials_ = credentials;
+  network_ = make_tls_network(credentials, {.linger = kOperatorStep});
+  store_ = make_embedded_store(*network_, address, {job_, Role::kLauncher, 0, 0});
+}
+
+JobClient::JobClient(const EtcdConfig& config)
+    : job_(config.job), store_(open_etcd_store(config, {"--rendezvous", "--store-credentials"})) {
+  if (!answer_of_job(job_, [this] { return is_running(); })) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("no such job runs in {}; give the name of its launchers' --job", store_->description()),
+                "job " + job_);
+  }
+}
+
+Result<bool> JobClient::is_running() const {
+  for (const char* prefix : {"job/", "launchers/"}) {
+    const Result<Store::Listing> listing = store_->list(prefix);
+    if (!listing) return listing.failure();
+    if (network_) return true;  // a launcher has answered
+    if (std::ranges::any_of(listing.value().entries, [](const StoreEntry& one) { return one.lease != 0; })) return true;
+  }
+  return false;
+}
+
+bool JobClient::may_read_any_key() const {
+  if (credentials_) return may(holder_of(*credentials_).role, Privilege::kReadAnyKey);
+  const auto answer = store_->get(run_keys::kAuditHead);
+  return answer || answer.failure().kind != FailureKind::kRefused;
+}
+
+void JobClient::audit(const std::string& kind, const std::string& what) const {
+  if (credentials_ || !audit_head_in(*store_)) return;
+  const StoreEntry entry = reported_entry({job_, Role::kOperator, 0, 0}, draw_join_secret().substr(0, 12),
+                                          {kind, "", fmt::format("{}, from {}", what, machine_name())});
+  (void)store_->put(entry.key, entry.value);
+}
+
+std::vector<AccessStatus> JobClient::access() const {
+  std::map<std::string, AccessStatus> all;
+  for (const std::string_view prefix : {run_keys::kGranted, run_keys::kReaders, run_keys::kRevoked}) {
+    for (const StoreEntry& entry : answer_of_job(job_, [&] { return store_->list(prefix); }).entries) {
+      const auto identity = parse_name_in_keys(job_, std::string_view(entry.key).substr(prefix.size()));
+      if (!identity || identity->role == Role::kRank) continue;
+      AccessStatus& status = all.try_emplace(name_in_keys(*identity), AccessStatus{*identity}).first->second;
+      if (prefix == run_keys::kRevoked) status.revoked = entry.value;
+      if (prefix != run_keys::kGranted) continue;
+      const char* const end = entry.value.data() + entry.value.size();
+      const char* const rest = std::from_chars(entry.value.data(), end, status.expires_s).ptr;
+      if (rest != end) status.place.assign(rest + 1, end);
+    }
+  }
+  std::vector<AccessStatus> listed;
+  listed.reserve(all.size());
+  for (auto& [name, status] : all) listed.push_back(std::move(status));
+  return listed;
+}
+
+void JobClient::revoke(const Identity& identity) const {
+  const std::string by = credentials_ ? to_string(holder_of(*credentials_)) : "an operator";
+  (void)answer_of_job(job_, [&] { return store_->compare_and_swap(revocation_key(identity), 0, "by " + by); });
+}
+
+std::vector<Roster> JobClient::rosters() const {
+  const Store::Listing listing = answer_of_job(job_, [this] { return store_->list(run_keys::kRosters); });
+  std::vector<Roster> all;
+  for (const StoreEntry& entry : listing.entries) {
+    std::optional<Roster> roster = parse_roster(entry.value);
+    if (!roster)
+      throw Error(ErrorCode::kCorrupt, "is no roster; use the version of concerto that the job runs", entry.key);
+    all.push_back(*std::move(roster));
+  }
+  return all;
+}
+
+std::vector<MemberStatus> JobClient::members(const Roster& roster) const {
+  const bool may_look = may_read_any_key();  // a reader is told who they are, and no more
+  std::vector<MemberStatus> all;
+  for (const RosterMember& member : roster.members) {
+    MemberStatus& status = all.emplace_back(MemberStatus{member});
+    if (!may_look) continue;
+    if (const auto facts = read_facts(*store_, member.rank, member.incarnation)) {
+      status.host = facts->place.host;
+      status.process = facts->process;
+    }
+    const auto entry = answer_of_job(job_, [&] { return store_->get(run_keys::heartbeat(member.rank)); });
+    const std::optional<Beat> beat = entry ? parse_beat(entry->value) : std::nullopt;
+    if (beat && beat->node.incarnation == member.incarnation) status.epoch = beat->node.epoch;
+  }
+  return all;
+}
+
+RequestOutcome JobClient::request(const std::string& what, const std::stop_token& stop) const {
+  const std::string name = fmt::format("request-{:.12}", draw_join_secret());
+  const std::string key = run_keys::request(name);
+  audit("request", what);
+  const Revision before = answer_of_job(job_, [&] { return store_->list(key); }).revision;
+  (void)answer_of_job(job_, [&] { return store_->compare_and_swap(key, 0, what); });
+  std::optional<RequestOutcome> outcome = await_outcome(name, before, stop);
+  store_->limit_calls(2 * kOperatorStep);  // the job may just have ended
+  const bool is_withdrawn = store_->erase(key).ok();
+  if (outcome) return *std::move(outcome);
+  throw Error(ErrorCode::kCancelled,
+              is_withdrawn ? "the request is withdrawn, unless the job has begun with it; see concerto job status"
+                           : "the job does not answer, and may still do what was asked",
+              "signal");
+}
+
+std::optional<RequestOutcome> JobClient::await_outcome(const std::string& name, Revision after,
+                                                       const std::stop_token& stop) const {
+  const auto watch = answer_of_job(job_, [&] { return store_->watch(run_keys::kAll, after); });
+  const std::stop_callback interrupt(stop, [&watch] { watch->interrupt(); });
+  RequestTracker tracker(name);
+  while (!stop.stop_requested()) {
+    std::vector<StoreEvent> events = answer_of_job(job_, [&] { return watch->next(kOperatorStep); }).events;
+    std::ranges::sort(events, {}, [](const StoreEvent& event) { return event.entry.modified; });  // after a reset
+    for (const StoreEvent& event : events) {
+      if (event.is_deletion) continue;
+      if (auto outcome = tracker.take(event.entry)) return outcome;
+    }
+    if (events.empty() &&
+        !answer_of_job(job_, [&] { return stop.stop_requested() ? Result<bool>(true) : is_running(); })) {
+      return RequestOutcome{RequestOutcome::Kind::kOvertaken, "the job has ended first"};
+    }
+  }
+  return std::nullopt;
+}
+
+}  // namespace concerto

@@ -1,0 +1,320 @@
+// The rules of the automatic choice (see auto_dial.hpp).
+#include "concerto/node/auto_dial.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "cluster/control/auto/auto_dial_bugs.hpp"
+#include "planted_node.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr double kGainMargin = 0.1;        ///< of the time: the model is no better than that
+constexpr double kPriceOfLoosening = 0.2;  ///< sweeps, beside the messages of a change
+constexpr double kPriceOfTightening = 0.5;
+constexpr double kShortestRest = 2.0;  ///< sweeps
+constexpr double kFreeChanges = 3.0;   ///< before rests double
+constexpr double kSecondsToForgetAChange = 1200.0;
+constexpr double kSecondsThatFiguresHold = 5.0;
+constexpr double kSweepsUntilAChangeHolds = 2.0;
+constexpr double kBudgetOfTheEnd = 0.25;  ///< of the time so far, that strong may add
+constexpr double kNotableDrift = 0.02;
+constexpr double kNotableRise = 0.05;  ///< of the loss
+constexpr double kNotableFall = 1e-4;
+constexpr double kEpochsWorthATrial = 10.0;
+constexpr double kEpochsOfLargeDeltas = 4.0;
+constexpr double kSweepsOfATrial = 8.0;
+constexpr double kGainOfATrial = 0.03;
+constexpr double kShortStepSeconds = 0.0005;  ///< its messages and the change of threads count
+constexpr std::uint32_t kFewestSteps = 4;
+
+constexpr TableLevel kStrongLevel{Level::kStrong, 0};
+constexpr TableLevel kEventualLevel{Level::kEventual, 0};
+
+const char* table_in_words(std::size_t table) {
+  return static_cast<Side>(table) == Side::kItems ? "items" : "users";
+}
+
+std::string time_in_words(double seconds) {
+  return seconds < 0.9995 ? fmt::format("{:.3g} ms", seconds * 1000.0) : fmt::format("{:.1f} s", seconds);
+}
+
+void add_reason(DialWish& wish, const std::string& reason) {
+  wish.reason += (wish.reason.empty() ? "" : "; ") + reason;
+}
+
+double delay_in_sweeps(const RunConditions& run) {
+  return run.mean.delay / run.mean.sweep_seconds();
+}
+
+/// Sweeps that a table's copies may be on their way. Old copies do less harm where they hardly differ.
+std::uint32_t tolerated_lag(const RunConditions& run, std::size_t table) {
+  return run.mean.drift[table] > kNotableDrift ? 4 : 8;
+}
+
+/// Of sgd. Longer steps cross more often, and where the first, large deltas do, they overshoot and the final error is
+/// higher. And a change would make a rank that is far behind skip to a lower learning rate.
+bool bears_longer_steps(const RunConditions& run, const AutoMoment& now) {
+  return now.progress >= kEpochsOfLargeDeltas && run.mean.lag < 1.0;
+}
+
+/// Why ranks wait.
+std::string obstacle_in_words(const RunConditions& run) {
+  const double sweep = run.mean.sweep_seconds();
+  const double others = (sweep * run.ranks - run.slowest) / (run.ranks - 1);
+  if (run.slowest - sweep > std::max(run.mean.delay, kGainMargin * sweep)) {
+    return fmt::format("rank {} takes {} for a sweep and the others {}", run.slowest_rank, time_in_words(run.slowest),
+                       time_in_words(others));
+  }
+  return fmt::format("in a sweep a rank computes for {}, waits for {} and sends {:.2f} MB with a delay of {}",
+                     time_in_words(sweep), time_in_words(run.mean.waiting[0] + run.mean.waiting[1]),
+                     run.mean.bytes / 1e6, time_in_words(run.mean.delay));
+}
+
+std::string gain_in_words(double expected, double now) {
+  return fmt::format("an epoch's progress should take {} instead of {}", time_in_words(expected), time_in_words(now));
+}
+
+}  // namespace
+
+// ---- events ----
+
+void AutoDial::set_members(const std::vector<Rank>& ranks) {
+  figures_.clear();
+  if (!planted(AutoDialBug::kAwaitsTheLost)) heard_at_.clear();
+  for (const Rank rank : ranks) heard_at_[rank] = std::numeric_limits<double>::lowest();
+  trial_.reset();  // half-sweeps are of other blocks now
+  loss_.reset();   // and a loss of blocks may raise it
+  rises_ = 0;
+}
+
+void AutoDial::heard(Rank rank, const RankFigures& figures, double seconds) {
+  if (!heard_at_.contains(rank)) return;
+  heard_at_[rank] = seconds;
+  figures_[rank] = figures;
+}
+
+void AutoDial::follow(const DialChange& change) {
+  has_tried_steps_ |= change.wish.setting.steps != setting_.steps;
+  setting_ = change.wish.setting;
+  first_sweep_ = change.sweep;
+  recent_changes_ = recent_changes(change.seconds) + (change.wish.request.empty() ? 1.0 : 0.0);
+  changed_at_ = change.seconds;
+  saved_by_eventual_ = saved_by_strong_ = stale_for_ = 0.0;
+  weighed_at_.reset();
+}
+
+std::optional<DialWish> AutoDial::decide(const AutoMoment& now) {
+  const double elapsed = now.seconds - std::exchange(weighed_at_, now.seconds).value_or(now.seconds);
+  watch_loss(now);
+  // A change would hold all up for a rank that is silent.
+  const auto is_silent = [&](const auto& member) { return member.second < now.seconds - kSecondsThatFiguresHold; };
+  RunConditions run = conditions_of(figures_, first_sweep_);
+  if (run.ranks < 2 || options_.always_takes_turns || std::ranges::any_of(heard_at_, is_silent)) return std::nullopt;
+  if (level().level != Level::kStrong) damped_ = run.mean.damped;
+  run.mean.damped = damped_;
+  weigh(run, std::min(elapsed, run.slowest));
+
+  const double left = options_.epochs - now.progress;
+  if (left <= last_sweeps() + kSweepsUntilAChangeHolds) return finish_strong(run, now);
+  DialWish wish = choose_level(run, now).value_or(DialWish{setting_, DialCause::kAuto, ""});
+  // Steps go with a change of the level for nothing.
+  if (options_.may_change_steps && (wish.setting != setting_ || has_rested(run, now.seconds))) {
+    if (has_tried_steps_) {
+      judge_trial(run, wish);
+    } else if (left >= kEpochsWorthATrial && (!options_.is_adding || bears_longer_steps(run, now))) {
+      try_fewer_steps(run, wish);
+    }
+  }
+  if (wish.setting == setting_) return std::nullopt;
+  return wish;
+}
+
+// ---- evidence and hysteresis ----
+
+void AutoDial::watch_loss(const AutoMoment& now) {
+  if (!now.loss || now.loss == loss_) return;
+  const double loss = *now.loss;
+  has_converged_ = loss_ && std::abs(*loss_ - loss) < kNotableFall * std::abs(loss);
+  rises_ = loss_ && loss > *loss_ ? rises_ + 1 : 0;
+  if (rises_ == 0) least_loss_ = loss;
+  loss_ = loss;
+  const bool diverges = rises_ >= 2 && loss - least_loss_ > kNotableRise * std::abs(least_loss_);
+  // As long again as the run has lasted, so that this happens a few times at most.
+  if (diverges) strong_until_ = 2.0 * now.progress + kSweepsUntilAChangeHolds;
+}
+
+void AutoDial::weigh(const RunConditions& run, double elapsed) {
+  const double cost = observed_cost(run, level(), options_.is_adding);
+  const double margin = planted(AutoDialBug::kNoMargin) ? 0.0 : kGainMargin;
+  // Sums are capped, so that what was long ago does not decide when a rest ends.
+  const double most = 2.0 * (run.slowest + run.mean.delay);
+  const auto add = [&](double& sum, double rate) { sum = std::clamp(sum + rate * elapsed, 0.0, most); };
+  add(saved_by_eventual_, 1.0 - predicted_cost(run, kEventualLevel, options_.is_adding) / cost - margin);
+  add(saved_by_strong_, 1.0 - predicted_cost(run, kStrongLevel, options_.is_adding) / cost - margin);
+  add(stale_for_, bound_stale_tables(run) ? 1.0 : -1.0);
+}
+
+double AutoDial::recent_changes(double seconds) const {
+  return std::max(0.0, recent_changes_ - std::max(0.0, seconds - changed_at_) / kSecondsToForgetAChange);
+}
+
+bool AutoDial::has_rested(const RunConditions& run, double seconds) const {
+  const double doublings = std::max(0.0, recent_changes(seconds) - kFreeChanges);
+  return run.mean.sweeps >= kShortestRest * std::exp2(doublings) || planted(AutoDialBug::kNoRest);
+}
+
+// ---- settings ----
+
+bool AutoDial::is_read(std::size_t table) const {
+  return !options_.is_adding || static_cast<Side>(table) == Side::kItems;
+}
+
+TableLevel AutoDial::level() const {
+  TableLevel strictest = kEventualLevel;
+  for (std::size_t t = 0; t < 2; ++t) {
+    const TableLevel& its = setting_.levels[t];
+    const bool is_stricter = std::pair(its.level, its.max_lag) < std::pair(strictest.level, strictest.max_lag);
+    if (is_stricter && (is_read(t) || its.level == Level::kStrong)) strictest = its;
+  }
+  return strictest;
+}
+
+std::uint32_t AutoDial::last_sweeps() const {
+  return std::clamp(options_.epochs / 20, 1U, 5U);
+}
+
+DialWish AutoDial::wish_for(Level level, std::string reason) const {
+  DialWish wish{setting_, DialCause::kAuto, std::move(reason)};
+  for (std::size_t t = 0; t < 2; ++t) wish.setting.levels[t] = {level, options_.start.levels[t].max_lag};
+  return wish;
+}
+
+/// A table that no step reads goes with the other, so that the setting has one name.
+void AutoDial::set_level(DialSetting& setting, std::size_t table, const TableLevel& level) const {
+  setting.levels[table] = level;
+  if (!is_read(1 - table)) setting.levels[1 - table] = level;
+}
+
+// ---- levels ----
+
+std::optional<DialWish> AutoDial::finish_strong(const RunConditions& run, const AutoMoment& now) const {
+  const double left = options_.epochs - now.progress;
+  const double cost = (last_sweeps() + kSweepsUntilAChangeHolds) *
+                      (predicted_cost(run, kStrongLevel, options_.is_adding) - run.mean.sweep_seconds());
+  const bool buys_quality = run.mean.lag > 1.0 && !has_converged_;
+  if (level().level == Level::kStrong || !buys_quality || left < 1.0 || cost > kBudgetOfTheEnd * now.seconds)
+    return std::nullopt;
+  return wish_for(Level::kStrong,
+                  fmt::format("{:.1f} epochs are left and steps read copies that are {:.1f} sweeps old, so the last "
+                              "sweeps fit the tables to each other",
+                              left, run.mean.lag));
+}
+
+std::optional<DialWish> AutoDial::choose_level(const RunConditions& run, const AutoMoment& now) const {
+  const bool is_strong = level().level == Level::kStrong;
+  if (now.progress < strong_until_ && (is_strong || rises_ > 0)) {
+    if (is_strong) return std::nullopt;
+    return wish_for(Level::kStrong, fmt::format("the loss has risen from {:.5g} to {:.5g}", least_loss_, *loss_));
+  }
+  const double sweep = run.mean.sweep_seconds();
+  const double cost = observed_cost(run, level(), options_.is_adding);
+  const double strong = predicted_cost(run, kStrongLevel, options_.is_adding);
+  if (has_rested(run, now.seconds)) {
+    if (stale_for_ >= sweep) {
+      if (auto wish = bound_stale_tables(run)) return wish;
+    }
+    const bool is_cheapest = strong < predicted_cost(run, kEventualLevel, options_.is_adding);
+    if (!is_strong && is_cheapest && saved_by_strong_ >= kPriceOfTightening * sweep + run.mean.delay) {
+      return wish_for(Level::kStrong,
+                      fmt::format("{:.0f} % of the changes to items are lost because ranks make them at once, so {}",
+                                  100.0 * run.mean.damped, gain_in_words(strong, cost)));
+    }
+  }
+  if (saved_by_eventual_ >= kPriceOfLoosening * sweep + run.mean.delay) return loosen(run);
+  return has_rested(run, now.seconds) ? widen_lag(run) : std::nullopt;
+}
+
+std::optional<DialWish> AutoDial::bound_stale_tables(const RunConditions& run) const {
+  DialWish wish{setting_, DialCause::kAuto, ""};
+  for (std::size_t t = 0; t < 2; ++t) {
+    const std::uint32_t tolerated = tolerated_lag(run, t);
+    if (!is_read(t) || setting_.levels[t].level != Level::kEventual || delay_in_sweeps(run) <= tolerated) continue;
+    set_level(wish.setting, t, {Level::kBounded, tolerated / 2});
+    add_reason(wish, fmt::format("copies of {} are {:.1f} % off", table_in_words(t), 100.0 * run.mean.drift[t]));
+  }
+  if (wish.setting == setting_) return std::nullopt;
+  add_reason(wish, fmt::format("the delay is {} or {:.1f} sweeps, so epochs would be used up on old copies",
+                               time_in_words(run.mean.delay), delay_in_sweeps(run)));
+  return wish;
+}
+
+/// To eventual; but a table that would soon have to be bounded again is not let go.
+std::optional<DialWish> AutoDial::loosen(const RunConditions& run) const {
+  const double cost = observed_cost(run, level(), options_.is_adding);
+  const bool is_timely = delay_in_sweeps(run) <= 0.75 * std::min(tolerated_lag(run, 0), tolerated_lag(run, 1));
+  if (!is_timely && level().level != Level::kStrong) return std::nullopt;
+  DialWish wish = wish_for(is_timely ? Level::kEventual : Level::kBounded, obstacle_in_words(run));
+  const double expected = predicted_cost(run, wish.setting.levels.back(), options_.is_adding);
+  if (expected >= cost) return std::nullopt;
+  wish.reason += ", so " + gain_in_words(expected, cost);
+  return wish;
+}
+
+std::optional<DialWish> AutoDial::widen_lag(const RunConditions& run) const {
+  DialWish wish{setting_, DialCause::kAuto, ""};
+  for (std::size_t t = 0; t < 2; ++t) {
+    const TableLevel& its = setting_.levels[t];
+    // A change goes to its owner and comes back, and may just miss a step.
+    const double needed = std::ceil(2.0 * delay_in_sweeps(run)) + 1.0;
+    const bool waits = run.mean.waiting[t] > 2.0 * kGainMargin * run.mean.sweep_seconds();
+    const bool helps = needed > its.max_lag && needed <= tolerated_lag(run, t);
+    if (its.level != Level::kBounded || !waits || !helps) continue;
+    set_level(wish.setting, t, {Level::kBounded, static_cast<std::uint32_t>(needed)});
+    add_reason(wish, fmt::format("a sweep waits {} for {}, whose delay is {:.1f} sweeps",
+                                 time_in_words(run.mean.waiting[t]), table_in_words(t), delay_in_sweeps(run)));
+  }
+  if (wish.setting == setting_) return std::nullopt;
+  return wish;
+}
+
+// ---- steps ----
+
+void AutoDial::try_fewer_steps(const RunConditions& run, DialWish& wish) {
+  // What a step sends should fit the window, to travel during the next one; sgd's ranks each need items to themselves.
+  const double windows = std::ceil(run.mean.bytes / (run.ranks - 1) / options_.window_bytes);
+  const double fewest = std::max<double>(windows, std::max(kFewestSteps, options_.is_adding ? 2 * run.ranks : 0));
+  for (std::size_t t = 0; t < 2; ++t) {
+    const std::uint32_t steps = setting_.steps[t];
+    if (run.fastest[t] == 0.0 || steps < 2.0 * fewest) continue;
+    if (!options_.has_step_overhead && run.fastest[t] / steps > kShortStepSeconds) continue;
+    // Where the network is what takes time, short steps hide it.
+    if (!options_.is_adding && run.mean.delay > run.fastest[t] / fewest) continue;
+    wish.setting.steps[t] = static_cast<std::uint32_t>(fewest);
+    trial_ = Trial{setting_.steps, run.fastest};
+    add_reason(wish, fmt::format("{} steps on {} instead of {} of {} each should save overhead", wish.setting.steps[t],
+                                 table_in_words(t), steps, time_in_words(run.fastest[t] / steps)));
+  }
+}
+
+void AutoDial::judge_trial(const RunConditions& run, DialWish& wish) {
+  if (!trial_ || run.mean.sweeps < kShortestRest) return;
+  for (std::size_t t = 0; t < 2; ++t) {
+    const bool has_paid = run.fastest[t] < (1.0 - kGainOfATrial) * trial_->seconds_before[t];
+    if (has_paid) trial_->steps_before[t] = setting_.steps[t];
+    // Other load only ever lengthens steps, so one slow sweep proves nothing.
+    if (run.mean.sweeps < kSweepsOfATrial || setting_.steps[t] == trial_->steps_before[t]) continue;
+    wish.setting.steps[t] = trial_->steps_before[t];
+    add_reason(wish, fmt::format("{} steps on {} did not pay: they take {}, and {} took {}", setting_.steps[t],
+                                 table_in_words(t), time_in_words(run.fastest[t]), trial_->steps_before[t],
+                                 time_in_words(trial_->seconds_before[t])));
+  }
+  if (trial_->steps_before == setting_.steps) trial_.reset();
+}
+
+}  // namespace concerto

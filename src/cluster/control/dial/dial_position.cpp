@@ -1,0 +1,88 @@
+// Words to settings (see dial_position.hpp).
+#include "cluster/control/dial/dial_position.hpp"
+
+#include <charconv>
+#include <cstddef>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/comm/run_keys.hpp"
+
+#include "cluster/metrics/level_words.hpp"
+
+namespace concerto {
+namespace {
+
+TableLevel configured_level(const ReplicationConfig& run, const TableReplicationConfig& table) {
+  const bool is_same = table.level == "same";
+  return {level_of_word(is_same ? run.level : table.level).value_or(Level::kStrong),
+          is_same ? run.max_lag : table.max_lag};
+}
+
+/// Why a table's own level has no effect yet; empty where it has.
+std::string half_strong_remark(const DialSetting& setting) {
+  const auto [users, items] = setting.levels;
+  if ((users.level == Level::kStrong) == (items.level == Level::kStrong)) return {};
+  return fmt::format("; items are {} and users {}, and while one table is strong both are read so",
+                     word_of_level(items.level), word_of_level(users.level));
+}
+
+}  // namespace
+
+DialSetting first_setting(const ReplicationConfig& config) {
+  static_assert(static_cast<int>(Side::kUsers) == 0, "levels are by Side");
+  DialSetting setting;
+  setting.levels = {configured_level(config, config.users), configured_level(config, config.items)};
+  const bool is_plainly_relaxed = config.level != "strong" && config.control == "fixed" && config.placement == "ring";
+  if (config.rounds > 0 && !is_plainly_relaxed) setting.steps.fill(config.rounds);
+  return setting;
+}
+
+std::optional<DialChange> DialPosition::follow(const Roster& roster) {
+  if (roster.change != RosterChange::kDialed) return std::nullopt;
+  std::optional<DialChange> change = parse_dial_change(roster.order);
+  if (change) *this = {change->wish.setting, change->wish.cause == DialCause::kOperator};
+  return change;
+}
+
+std::string encode_level_request(const LevelRequest& request) {
+  const char* const table = request.table == Side::kUsers ? "users" : "items";
+  return fmt::format("{} {} {}", request.level ? word_of_level(*request.level) : "auto", request.table ? table : "both",
+                     request.max_lag ? std::to_string(*request.max_lag) : "-");
+}
+
+std::optional<LevelRequest> parse_level_request(std::string_view words) {
+  LevelRequest request{level_of_word(words.substr(0, words.find(' ')))};
+  if (words.find(" users ") != std::string_view::npos) request.table = Side::kUsers;
+  if (words.find(" items ") != std::string_view::npos) request.table = Side::kItems;
+  const std::string_view last = words.substr(words.rfind(' ') + 1);
+  std::uint32_t lag = 0;
+  if (std::from_chars(last.begin(), last.end(), lag).ec == std::errc{} && lag <= kHighestMaxLag) request.max_lag = lag;
+  if (encode_level_request(request) != words) return std::nullopt;  // each request has one spelling
+  return request;
+}
+
+std::variant<DialWish, std::string> judge_level_request(std::string_view words, const DialPosition& position,
+                                                        bool is_automatic) {
+  const std::optional<LevelRequest> request = parse_level_request(words);
+  if (!request) return "the request is not understood; use the job's own version of concerto";
+  DialSetting setting = position.setting;
+  if (!request->level) {
+    if (!is_automatic) return R"(it does not choose its level itself; start it with replication.control = "auto")";
+    if (position.is_held) return DialWish{setting, DialCause::kAuto, "an operator lets the run choose again"};
+    return fmt::format("{}the run chooses its level already; it is {}", run_keys::kIsSoAlready, describe(setting));
+  }
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TableLevel& level = setting.levels[static_cast<std::size_t>(side)];
+    if (request->table.value_or(side) == side) level = {*request->level, request->max_lag.value_or(level.max_lag)};
+  }
+  // To take the dial from the automatic choice is a change, wherever it stands.
+  if (setting == position.setting && (position.is_held || !is_automatic)) {
+    return fmt::format("{}level is {} already{}", run_keys::kIsSoAlready, describe(setting),
+                       half_strong_remark(setting));
+  }
+  return DialWish{setting, DialCause::kOperator, "an operator asked for it" + half_strong_remark(setting)};
+}
+
+}  // namespace concerto

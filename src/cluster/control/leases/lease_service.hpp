@@ -1,0 +1,12 @@
+// The balancer of leases beside a node (placement = "leased").
+#pragma once
+
+#include <memory>
+
+#include "cluster/async/driver/run_service.hpp"
+
+namespace concerto {
+
+[[nodiscard]] std::unique_ptr<RunService> make_lease_service(const ServiceSetup& setup);
+
+}  // namespace concerto

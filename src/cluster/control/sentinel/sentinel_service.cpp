@@ -1,0 +1,272 @@
+// Gives a sentinel its clock, its messages and the trainer's moves, and says what it does.
+#include "cluster/control/sentinel/sentinel_service.hpp"
+
+#include <algorithm>
+#include <bit>
+#include <chrono>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/node/sentinel.hpp"
+
+#include "cluster/async/driver/asynchronous_messages.hpp"
+#include "cluster/control/sentinel/sentinel_sampler.hpp"
+#include "cluster/exchange/gather_joined.hpp"
+#include "cluster/metrics/replication_facts.hpp"
+
+namespace concerto {
+namespace {
+
+std::string reason_of_alarm(const DriftAlarm& alarm, const SentinelConfig& limits) {
+  switch (alarm.cause) {
+    case AlarmCause::kIndex:
+      return fmt::format("the consistency index is {:.3f} (max_drift {:g}), lowest at rank {}", alarm.value,
+                         limits.max_drift, alarm.rank);
+    case AlarmCause::kLoss:
+      return fmt::format("the sample's loss is {:.3g} % higher at rank {} than at the owners (max_loss_gap {:g})",
+                         100.0 * alarm.value, alarm.rank, limits.max_loss_gap);
+    case AlarmCause::kRoundTrip:
+      return fmt::format("round trips of {:.0f} ms are too long for rank {} to know its copies within {} ms",
+                         1000.0 * alarm.value, alarm.rank, limits.within_ms);
+    default:
+      return fmt::format("copies at rank {} have drifted by up to {:.3g}, beyond max_drift {:g} for {} ms", alarm.rank,
+                         alarm.value, limits.max_drift, limits.within_ms / 2);
+  }
+}
+
+/// What happens again and again is said ever more rarely.
+bool is_worth_a_line(std::uint64_t count) {
+  return count <= 100 || std::has_single_bit(count);
+}
+
+/// Of one rank, as it travels at the end.
+struct SentinelTotals {
+  DriftMeasures measures;
+  double stopped_seconds = 0.0;
+  std::uint64_t bytes = 0;
+  std::uint64_t synchronizations = 0;
+};
+
+void add_sentinel_totals(const std::vector<SentinelTotals>& of_ranks, SentinelFacts& facts) {
+  double unvouched_ms = 0.0;
+  double lasting_permitted = 0.0;
+  for (const SentinelTotals& rank : of_ranks) {
+    facts.peak_drift = std::max(facts.peak_drift, rank.measures.peak);
+    facts.lasting_drift = std::max(facts.lasting_drift, rank.measures.lasting);
+    facts.longest_held_ms = std::max(facts.longest_held_ms, 1000.0 * rank.measures.far_seconds);
+    unvouched_ms = std::max(unvouched_ms, 1000.0 * rank.measures.unvouched_seconds);
+    lasting_permitted = std::max(lasting_permitted, rank.measures.lasting_permitted);
+    facts.stopped_seconds = std::max(facts.stopped_seconds, rank.stopped_seconds);
+    facts.synchronization_count = std::max(facts.synchronization_count, rank.synchronizations);
+    facts.bytes += rank.bytes;
+  }
+  // Owners know how long copies were far, and readers how old the owners' word was when they stepped: two bounds.
+  facts.longest_ms = facts.is_enforced ? std::min(facts.longest_held_ms, unvouched_ms) : facts.longest_held_ms;
+  if (facts.longest_ms <= facts.within_ms) facts.lasting_drift = lasting_permitted;
+}
+
+/// Each once, with the most that any rank has heard of it.
+std::vector<SentinelFacts::Forced> merge_synchronizations(const std::vector<Synchronization>& heard,
+                                                          const SentinelConfig& limits) {
+  std::map<double, Synchronization> by_time;
+  for (const Synchronization& one : heard) {
+    Synchronization& known = by_time[one.seconds];
+    if (known.mended_seconds < 0.0) known = one;
+  }
+  std::vector<SentinelFacts::Forced> merged;
+  for (const auto& [seconds, one] : by_time) {
+    merged.push_back({seconds, reason_of_alarm(one.alarm, limits), std::nullopt});
+    if (one.mended_seconds >= 0.0) merged.back().mended_ms = 1000.0 * one.mended_seconds;
+  }
+  return merged;
+}
+
+class RunningSentinel final : public SentinelService {
+ public:
+  explicit RunningSentinel(const ServiceSetup& setup)
+      : setup_(setup),
+        limits_(setup.config.replication.sentinel),
+        self_(setup.node.replicator.self),
+        is_enforced_(setup.config.replication.control == "sentinel") {
+    if (is_enforced_ && setup.config.replication.sample_seconds > 0.0) sampler_.emplace(setup);
+  }
+
+  [[nodiscard]] std::array<double, 2> drift() const override {
+    return sentinel_ ? sentinel_->drift() : std::array<double, 2>{};
+  }
+  [[nodiscard]] std::uint16_t message_type() const override { return mesh_type::kSentinel; }
+  [[nodiscard]] bool received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) override;
+  void reachable(ServiceHost& host, Rank peer) override { current(host).reachable(peer, effects_); }
+  void follow(ServiceHost& host, const Roster& roster) override;
+  [[nodiscard]] bool allows_steps(const ServiceHost& /*host*/) const override {
+    return !is_enforced_ || (sentinel_ && sentinel_->allows_steps(now()));
+  }
+  void step_begins(ServiceHost& host, const BlockStep& step) override {
+    has_stepped_ = true;
+    current(host).step_begins(step, now());
+  }
+  void performed(ServiceHost& host, const ReplicaEffect& effect) override;
+  void poll(ServiceHost& host) override;
+  void gather(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const override;
+
+ private:
+  /// The host's seconds, but safe from whatever it learns later of when the run began.
+  [[nodiscard]] double now() const {
+    return made_at_ + std::chrono::duration<double>(std::chrono::steady_clock::now() - made_).count();
+  }
+  /// Under the host's record.
+  Sentinel& current(const ServiceHost& host);
+  void announce(const Synchronization& forced);
+  void count_stop(const AsynchronousNode& node, double time);
+
+  ServiceSetup setup_;
+  const SentinelConfig& limits_;
+  Rank self_;
+  bool is_enforced_;
+  std::chrono::steady_clock::time_point made_ = std::chrono::steady_clock::now();
+  double made_at_ = 0.0;
+  std::optional<Sentinel> sentinel_;
+  std::optional<SentinelSampler> sampler_;
+  SentinelEffects effects_;  ///< until the next poll
+  std::vector<Rank> watchers_;
+  std::uint64_t bytes_ = 0;
+  double stopped_seconds_ = 0.0;
+  std::optional<double> stopped_at_;  ///< the last poll, if it found this rank stopped
+  double going_at_ = 0.0;             ///< the last that did not find it waiting for a permit
+  std::uint64_t long_stops_ = 0;
+  bool is_in_long_stop_ = false;
+  bool has_stepped_ = false;
+  bool has_warned_of_turns_ = false;
+};
+
+Sentinel& RunningSentinel::current(const ServiceHost& host) {
+  if (!sentinel_) {
+    made_at_ = host.seconds() - now();
+    const ReplicatorOptions& own = setup_.node.replicator;
+    SentinelOptions options{self_, {limits_.max_drift, limits_.within_ms / 1000.0}, is_enforced_};
+    // No founder steps before it is connected with all, so the first permit needs no round trip.
+    if (self_ < own.founders.size() && own.founders[self_] == own.incarnation) options.exact_at = made_at_;
+    sentinel_.emplace(options, setup_.plan.blocks, own.ranks);
+  }
+  sentinel_->membership(host.record());
+  return *sentinel_;
+}
+
+bool RunningSentinel::received(ServiceHost& host, Rank peer, std::span<const std::byte> payload) {
+  const auto message = parse_sentinel_message(payload);
+  if (!message) return false;
+  Sentinel& sentinel = current(host);
+  sentinel.received(peer, *message, now());
+  const auto* const copies = std::get_if<SampledCopies>(&message->body);
+  if (copies == nullptr || !sampler_ || message->record != host.record().epoch) return true;
+  return sampler_->received(host, peer, *copies, sentinel, effects_);
+}
+
+void RunningSentinel::follow(ServiceHost& host, const Roster& roster) {
+  current(host);
+  const Rank watcher = roster.members.front().rank;
+  if (!is_enforced_ || (!watchers_.empty() && watchers_.back() == watcher)) return;
+  watchers_.push_back(watcher);
+  if (watcher != self_ || !roster.has(self_, setup_.node.replicator.incarnation)) return;
+  setup_.log.info(fmt::format("sentinel: rank {} watches that no step reads a copy further than {:g} for over {} ms",
+                              self_, limits_.max_drift, limits_.within_ms));
+}
+
+void RunningSentinel::performed(ServiceHost& host, const ReplicaEffect& effect) {
+  if (!setup_.plan.blocks[effect.block].is_read_by_all) return;
+  switch (effect.kind) {
+    case ReplicaEffectKind::kTookOver:
+      current(host).took_over(effect.block, effect.message.version);
+      break;
+    case ReplicaEffectKind::kReplace:
+    case ReplicaEffectKind::kMergeReceived:
+    case ReplicaEffectKind::kMergeWritten:
+    case ReplicaEffectKind::kMergeSealed:
+    case ReplicaEffectKind::kMergeOpen: {
+      const BlockMove move = setup_.trainer.last_move(effect.block);
+      current(host).moved(effect.block, effect.message.version, move.distance, move.norm, now());
+      break;
+    }
+    default:
+      break;
+  }
+}
+
+void RunningSentinel::poll(ServiceHost& host) {
+  Sentinel& sentinel = current(host);
+  const double time = now();
+  sentinel.poll(host.node(), time, effects_);
+  if (!is_enforced_) return;
+  if (sampler_) sampler_->poll(host, sentinel, time, effects_);
+  const SentinelEffects effects = std::exchange(effects_, {});
+  for (const auto& [peer, message] : effects.sends) {
+    std::vector<std::byte> payload = encode_sentinel_message(message);
+    const std::size_t bytes = payload.size();
+    if (host.send(peer, message_type(), std::move(payload))) bytes_ += bytes;
+  }
+  for (const Synchronization& forced : effects.news) announce(forced);
+  count_stop(host.node(), time);
+}
+
+void RunningSentinel::announce(const Synchronization& forced) {
+  const std::string reason = reason_of_alarm(forced.alarm, limits_);
+  if (forced.alarm.cause == AlarmCause::kRoundTrip) {
+    if (std::exchange(has_warned_of_turns_, true)) return;
+    setup_.log.warn(
+        fmt::format("sentinel: {}; while that lasts ranks take turns, which is slow. Set "
+                    "replication.sentinel.within_ms to 4 round trips or more",
+                    reason));
+  } else if (is_worth_a_line(forced.number)) {
+    setup_.log.info(forced.mended_seconds < 0.0
+                        ? fmt::format("sentinel: synchronization {} is forced: {}", forced.number, reason)
+                        : fmt::format("sentinel: synchronization {} has made all copies equal in {:.0f} ms",
+                                      forced.number, 1000.0 * forced.mended_seconds));
+  }
+}
+
+void RunningSentinel::count_stop(const AsynchronousNode& node, double time) {
+  constexpr double kLongSeconds = 0.5;
+  const bool is_allowed = sentinel_->allows_steps(time);
+  const bool is_stopped = !is_allowed && has_stepped_ && !node.is_working() && node.phase() == RunPhase::kTraining;
+  if (stopped_at_) stopped_seconds_ += time - *stopped_at_;
+  stopped_at_ = is_stopped ? std::optional(time) : std::nullopt;
+  if (is_allowed) is_in_long_stop_ = false;
+  // Of a synchronization the watcher speaks.
+  if (!is_stopped || sentinel_->is_synchronizing()) going_at_ = time;
+  if (time - going_at_ < kLongSeconds) return;
+  if (std::exchange(is_in_long_stop_, true) || !is_worth_a_line(++long_stops_)) return;
+  setup_.log.warn(fmt::format("sentinel: rank {} begins no step until rank {} confirms that its copies are within {:g}",
+                              self_, sentinel_->awaited(), limits_.max_drift));
+}
+
+void RunningSentinel::gather(RankSteps& steps, const Roster& /*roster*/, ReplicationFacts& facts) const {
+  SentinelTotals mine;
+  std::vector<Synchronization> heard;
+  if (sentinel_) {
+    mine = {sentinel_->measures(), stopped_seconds_, bytes_, sentinel_->synchronization_count()};
+    heard = sentinel_->synchronizations();
+  }
+  SentinelFacts all{.is_enforced = is_enforced_, .max_drift = limits_.max_drift, .within_ms = limits_.within_ms};
+  add_sentinel_totals(gather_joined(steps, std::vector{mine}), all);
+  if (all.synchronization_count > 0)
+    all.synchronizations = merge_synchronizations(gather_joined(steps, heard), limits_);
+  all.synchronization_count = std::max<std::uint64_t>(all.synchronization_count, all.synchronizations.size());
+  // The rank that writes the report is the last watcher.
+  if (sampler_) all.samples = sampler_->samples();
+  all.watchers = watchers_;
+  facts.sentinel = std::move(all);
+}
+
+}  // namespace
+
+std::unique_ptr<SentinelService> make_sentinel_service(const ServiceSetup& setup) {
+  return std::make_unique<RunningSentinel>(setup);
+}
+
+}  // namespace concerto

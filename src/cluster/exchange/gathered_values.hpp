@@ -1,0 +1,59 @@
+// One small value of every rank, brought to all. The errors of RankSteps.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <numeric>
+#include <span>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "cluster/exchange/rank_steps.hpp"
+
+namespace concerto {
+
+/// By place.
+template <class Value>
+[[nodiscard]] std::vector<Value> values_of_ranks(RankSteps& steps, const Value& mine) {
+  static_assert(std::is_trivially_copyable_v<Value>);
+  std::vector<Value> values(steps.ranks(), mine);
+  std::vector<GatherBlock> blocks(steps.ranks());
+  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, r * sizeof mine, sizeof mine};
+  steps.all_gather(std::as_writable_bytes(std::span(values)), blocks);
+  return values;
+}
+
+/// What each rank gives, of any length, by place.
+[[nodiscard]] inline std::vector<std::string> gather_messages(RankSteps& steps, std::span<const std::byte> mine) {
+  std::vector<std::uint64_t> lengths(steps.ranks(), mine.size());
+  std::vector<GatherBlock> blocks(steps.ranks());
+  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, r * sizeof(std::uint64_t), sizeof(std::uint64_t)};
+  steps.all_gather(std::as_writable_bytes(std::span(lengths)), blocks);
+  std::size_t end = 0;
+  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, std::exchange(end, end + lengths[r]), lengths[r]};
+  std::string all(end, '\0');
+  const std::span<std::byte> bytes = std::as_writable_bytes(std::span(all));
+  std::ranges::copy(mine, bytes.subspan(blocks[steps.rank()].offset).begin());
+  steps.all_gather(bytes, blocks);
+  std::vector<std::string> messages(steps.ranks());
+  for (Rank r = 0; r < steps.ranks(); ++r) messages[r] = all.substr(blocks[r].offset, blocks[r].bytes);
+  return messages;
+}
+
+/// All get the vector or string that the member at `root` has.
+void broadcast_list(RankSteps& steps, Rank root, auto& list) {
+  std::uint64_t size = list.size();
+  steps.broadcast(root, std::as_writable_bytes(std::span(&size, 1)));
+  list.resize(size);
+  if (size > 0) steps.broadcast(root, std::as_writable_bytes(std::span(list)));
+}
+
+[[nodiscard]] inline std::uint64_t sum_over_ranks(RankSteps& steps, std::uint64_t mine) {
+  const std::vector<std::uint64_t> numbers = values_of_ranks(steps, mine);
+  return std::accumulate(numbers.begin(), numbers.end(), std::uint64_t{0});
+}
+
+}  // namespace concerto

@@ -1,0 +1,115 @@
+// Steps that all ranks take together (see rank_steps.hpp).
+#include "cluster/exchange/rank_steps.hpp"
+
+#include <algorithm>
+#include <array>
+#include <chrono>
+#include <cstring>
+#include <exception>
+#include <future>
+#include <optional>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::chrono::milliseconds kBetweenRounds{500};
+
+enum class Progress : std::uint8_t { kWorking, kDone, kFailed };
+
+/// How far a rank's work is, as it is exchanged.
+struct State {
+  Progress progress = Progress::kWorking;
+  std::array<char, 1023> message{};
+};
+static_assert(sizeof(State) == 1024 && std::is_trivially_copyable_v<State>);
+
+}  // namespace
+
+OperationTag RankSteps::next_tag() {
+  return {membership_, purpose_, operations_++, 0};
+}
+
+void RankSteps::wait(const OperationHandle& operation) {
+  const Result<void> done = communicator_.wait(operation);
+  if (done) return;
+  const std::optional<CommFailure> failure = communicator_.failure();
+  std::string who;
+  if (failure) {
+    for (const Rank suspect : failure->suspects) {
+      who += fmt::format("{}rank {}", who.empty() ? "" : " or ", rank_at(suspect));
+    }
+  }
+  throw Error(ErrorCode::kIo, fmt::format("{} was lost: {}", who.empty() ? "a rank" : who, done.failure().message),
+              std::string(to_string(purpose_)));
+}
+
+void RankSteps::all_gather(std::span<std::byte> buffer, std::span<const GatherBlock> blocks) {
+  if (ranks() > 1) wait(communicator_.all_gather(next_tag(), buffer, blocks));
+}
+
+void RankSteps::broadcast(Rank root, std::span<std::byte> buffer) {
+  if (ranks() > 1) wait(communicator_.broadcast(next_tag(), root, buffer));
+}
+
+std::string RankSteps::text_of_first(std::string mine) {
+  std::uint64_t length = mine.size();
+  broadcast(0, std::as_writable_bytes(std::span(&length, 1)));
+  mine.resize(length);
+  if (length > 0) broadcast(0, std::as_writable_bytes(std::span(mine)));
+  return mine;
+}
+
+void RankSteps::meet_for_the_last_time() {
+  if (ranks() > 1) (void)communicator_.wait(communicator_.barrier(next_tag()));
+}
+
+void RankSteps::fail_together(const Error& error) {
+  meet_for_the_last_time();
+  throw SharedError(error.code(), error.message(), error.where(), error.cause());
+}
+
+void RankSteps::work_together(const std::function<void()>& work) {
+  std::exception_ptr error;
+  // Ends before this returns, also by an exception: whoever unwinds may take away what the work uses.
+  std::future<void> running = std::async(std::launch::async, work);
+  std::vector<State> states(ranks());
+  std::vector<GatherBlock> blocks;
+  for (Rank r = 0; r < ranks(); ++r) blocks.push_back({r, r * sizeof(State), sizeof(State)});
+  const auto any = [&](Progress progress) {
+    return std::ranges::any_of(states, [&](const State& state) { return state.progress == progress; });
+  };
+  do {
+    State& mine = states[rank()];
+    if (running.valid() && running.wait_for(kBetweenRounds) == std::future_status::ready) {
+      try {
+        running.get();
+        mine.progress = Progress::kDone;
+      } catch (const std::exception& failure) {
+        error = std::current_exception();
+        mine.progress = Progress::kFailed;
+        std::strncpy(mine.message.data(), failure.what(), mine.message.size() - 1);
+      }
+    }
+    all_gather(std::as_writable_bytes(std::span(states)), blocks);
+  } while (any(Progress::kWorking));
+  try {
+    if (error) std::rethrow_exception(error);
+  } catch (const Error& own) {
+    fail_together(own);
+  } catch (const std::exception&) {
+    meet_for_the_last_time();
+    throw;
+  }
+  for (Rank r = 0; r < ranks(); ++r) {
+    if (states[r].progress != Progress::kFailed) continue;
+    states[r].message.back() = '\0';
+    fail_together(Error(ErrorCode::kIo, fmt::format("rank {} gave up: {}", rank_at(r), states[r].message.data()),
+                        std::string(to_string(purpose_))));
+  }
+}
+
+}  // namespace concerto

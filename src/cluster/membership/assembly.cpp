@@ -1,0 +1,217 @@
+// A thread follows the group, and ends connecting or exchanges that a later roster has overtaken: an abort may block,
+// which the group's own threads must not.
+#include "cluster/membership/assembly.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <condition_variable>
+#include <cstdint>
+#include <mutex>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
+
+#include "cluster/membership/connections.hpp"
+
+namespace concerto {
+namespace {
+
+bool ends_exchanges(const Roster& roster) {
+  return roster.change == RosterChange::kLost || roster.change == RosterChange::kReconnected ||
+         roster.change == RosterChange::kRolledBack;
+}
+
+/// What all lives of `rank` have announced for earlier formations. What stays now goes the next time.
+void erase_formations_before(Store& store, Rank rank, std::uint32_t formed) {
+  const std::string prefix = fmt::format("ranks/{}/{}", rank, kFormations);
+  const auto listing = store.list(prefix);
+  if (!listing) return;
+  for (const StoreEntry& entry : listing.value().entries) {
+    std::uint32_t epoch = formed;
+    (void)std::from_chars(entry.key.data() + prefix.size(), entry.key.data() + entry.key.size(), epoch);
+    if (epoch < formed && !store.erase(entry.key)) return;
+  }
+}
+
+}  // namespace
+
+class Assembly::Impl {
+ public:
+  explicit Impl(Group& group)
+      : group_(&group),
+        subscription_(group.on_change([this] { ring(); })),
+        follower_([this](const std::stop_token& stop) { follow(stop); }) {}
+  ~Impl() { disconnect(); }
+  Impl(const Impl&) = delete;
+  Impl& operator=(const Impl&) = delete;
+
+  Communicator& of(const Roster& roster) {
+    if (!connections_ || roster.formed != roster_.formed) connect(roster);
+    const std::lock_guard lock(mutex_);
+    roster_ = roster;
+    is_judged_ = false;
+    // Whoever goes on with exchanges that this rank has ended needs a new formation, as the others do.
+    if (connections_->communicator().failure()) was_handed_out_failed_ = true;
+    return connections_->communicator();
+  }
+
+  [[nodiscard]] bool has_failed() const {
+    if (!connections_ || is_judged_) return false;
+    const Communicator& communicator = connections_->communicator();
+    const std::optional<CommFailure> failure = communicator.failure();
+    // One that was idle, as while levels but strong train, is not the cause of anything.
+    if (!failure || communicator.counters().interrupted_operations == 0) return false;
+    return failure->failure.kind != FailureKind::kAborted || was_handed_out_failed_ || why_overtaken().has_value();
+  }
+
+  void await_verdict() {
+    CONCERTO_CHECK(connections_ != nullptr, "a verdict on exchanges that have never been");
+    dissolve();
+    const Communicator& communicator = connections_->communicator();
+    CommFailure met = communicator.failure().value_or(CommFailure{});
+    for (Rank& suspect : met.suspects) suspect = communicator.rank_at(suspect);
+    is_judged_ = true;
+    group_->await_verdict(roster_, met.failure, met.suspects);
+  }
+
+  void dissolve() {
+    if (connections_) connections_->communicator().abort("this rank has ended its exchanges");
+  }
+
+ private:
+  void ring() {
+    const std::lock_guard lock(bell_mutex_);
+    is_rung_ = true;
+    bell_.notify_one();
+  }
+
+  void follow(const std::stop_token& stop) {
+    for (;;) {
+      {
+        std::unique_lock lock(bell_mutex_);
+        if (!bell_.wait(lock, stop, [&] { return std::exchange(is_rung_, false); })) return;
+      }
+      const std::lock_guard lock(mutex_);
+      end_what_is_overtaken();
+    }
+  }
+
+  /// Why exchanges of the present formation must end.
+  [[nodiscard]] std::optional<std::string> why_overtaken() const {
+    if (const auto end = group_->end()) return error_of(end->why, group_->setup().job.rank).message();
+    const std::vector<Roster> later = group_->rosters_after(roster_.formed);
+    const auto ending = std::ranges::find_if(later, ends_exchanges);
+    return ending == later.end() ? std::nullopt : std::optional(describe(*ending));
+  }
+
+  /// Some member may never come to it.
+  [[nodiscard]] bool is_outdated(const Roster& roster) const {
+    const Roster newest = group_->roster();
+    return group_->end() || newest.formed > roster.formed || newest.stage == RunStage::kDone;
+  }
+
+  /// With the mutex held.
+  void end_what_is_overtaken() {
+    if (!connections_) {
+      if (is_outdated(roster_)) stop_.request_stop();
+      return;
+    }
+    const std::optional<std::string> why = why_overtaken();
+    if (!why) return;
+    // What a rank that leaves has handed over may still be on its way.
+    if (const auto end = group_->end(); !end || end->kind != GroupEnd::Kind::kLeft) stop_.request_stop();
+    connections_->communicator().abort(*why);
+  }
+
+  void disconnect() {
+    const std::lock_guard lock(mutex_);
+    end_what_is_overtaken();
+    connections_.reset();
+  }
+
+  void require_current(const Roster& roster) const {
+    if (!is_outdated(roster)) return;
+    if (const auto end = group_->end()) throw error_of(end->why, group_->setup().job.rank);
+    throw Regroup();
+  }
+
+  void connect(const Roster& roster) {
+    const GroupSetup& setup = group_->setup();
+    if (roster.formed < roster_.formed) throw Regroup();
+    disconnect();
+    {
+      const std::lock_guard lock(mutex_);
+      roster_ = roster;
+      stop_ = {};
+    }
+    was_handed_out_failed_ = false;
+    require_current(roster);
+    if (!roster.has(setup.job.rank, setup.job.incarnation)) {
+      (void)group_->await_next(roster);  // its end is on the way
+      throw Regroup();
+    }
+    std::unique_ptr<RankConnections> made = meet_members(roster);
+    if (roster.formed > 1) erase_formations_before(setup.meeting_place.store(), setup.job.rank, roster.formed);
+    const std::lock_guard lock(mutex_);
+    if (stop_.stop_requested()) require_current(roster);
+    connections_ = std::move(made);
+  }
+
+  [[nodiscard]] std::unique_ptr<RankConnections> meet_members(const Roster& roster) {
+    try {
+      return std::make_unique<RankConnections>(*group_, roster, stop_.get_token());
+    } catch (const NotConnected& error) {
+      require_current(roster);
+      if (roster.epoch == 1) throw;
+      group_->await_verdict(roster, {error.kind(), error.message()}, {});
+      throw Regroup();
+    } catch (const Error&) {
+      require_current(roster);
+      throw;
+    }
+  }
+
+  Group* group_;
+  bool is_judged_ = false;              ///< the communicator's failure has had its verdict
+  bool was_handed_out_failed_ = false;  ///< the communicator had failed when it was last asked for
+
+  std::mutex mutex_;  // of what follows, which only the caller's thread replaces
+  Roster roster_;
+  std::stop_source stop_;
+  std::unique_ptr<RankConnections> connections_;
+
+  std::mutex bell_mutex_;
+  std::condition_variable_any bell_;
+  bool is_rung_ = false;
+  std::shared_ptr<void> subscription_;
+  std::jthread follower_;
+};
+
+Assembly::Assembly(Group& group) : impl_(std::make_unique<Impl>(group)) {}
+Assembly::~Assembly() = default;
+
+Communicator& Assembly::of(const Roster& roster) {
+  return impl_->of(roster);
+}
+
+bool Assembly::has_failed() const {
+  return impl_->has_failed();
+}
+
+void Assembly::await_verdict() {
+  impl_->await_verdict();
+}
+
+void Assembly::dissolve() {
+  impl_->dissolve();
+}
+
+}  // namespace concerto

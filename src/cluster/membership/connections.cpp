@@ -1,0 +1,175 @@
+// Gloo, channels, or NCCL.
+#include "cluster/membership/connections.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/abandonable_network.hpp"
+#include "concerto/comm/communicators.hpp"
+#include "concerto/comm/networks.hpp"
+#include "concerto/comm/stores.hpp"
+
+#include "cluster/membership/group.hpp"
+
+namespace concerto {
+namespace {
+
+/// The address `by` ports further; the configuration has been checked.
+std::string further(const std::string& address, Rank by) {
+  const std::size_t colon = address.rfind(':');
+  return address.substr(0, colon + 1) + std::to_string(std::stoul(address.substr(colon + 1)) + by);
+}
+
+Rank founders_of(const Group& group) {
+  return static_cast<Rank>(group.rosters_after(0).front().members.size());
+}
+
+/// Where a rank listens, counted from cluster.channel_port.
+struct PortOffsets {
+  Rank collectives = 0;
+  Rank mesh = 0;
+};
+
+/// First the founders' collectives, then their mesh, then both of each later rank.
+PortOffsets port_offsets(Rank rank, Rank founders) {
+  return rank < founders ? PortOffsets{rank, founders + rank} : PortOffsets{2 * rank, 2 * rank + 1};
+}
+
+/// Of ChannelOptions or MeshOptions.
+template <class Options>
+void set_addresses(Options& options, const ClusterConfig& cluster, const std::string& host, const ReservedPort& port,
+                   Rank offset) {
+  options.listen_address =
+      host_and_port(host, cluster.channel_port == 0 ? port.number() : cluster.channel_port + offset);
+  if (!cluster.channel_reached_at.empty()) options.reached_at = further(cluster.channel_reached_at, offset);
+}
+
+CommLimits comm_limits(const ClusterConfig& cluster, bool is_first) {
+  using std::chrono::milliseconds;
+  CommLimits limits{milliseconds(cluster.operation_limit_ms), milliseconds(cluster.meet_limit_ms)};
+  if (is_first) return limits;
+  // Members come when their step or epoch is over, and the group tells of those that never will.
+  limits.arrival = std::chrono::hours(24 * 365);
+  constexpr milliseconds kTwoAttempts{1'500};  // of the system, to connect
+  limits.reach = std::clamp(milliseconds(cluster.dead_after_ms), kTwoAttempts, limits.reach);
+  return limits;
+}
+
+}  // namespace
+
+std::uint32_t ports_of_rank(const Config& config) {
+  return (config.cluster.collectives == "channel" ? 1U : 2U) + (config.replication.is_asynchronous() ? 1U : 0U);
+}
+
+std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links) {
+  if (links.hosts.empty()) return "";
+  if (cluster.ports.empty()) return "; behind a firewall, open a range of ports and name it in cluster.ports";
+  return fmt::format("; all of cluster.ports ({}) must be open between the machines, both ways", cluster.ports);
+}
+
+std::vector<RankLife> lives_of(const Roster& roster) {
+  std::vector<RankLife> lives;
+  lives.reserve(roster.members.size());
+  for (const RosterMember& member : roster.members) lives.push_back({member.rank, member.incarnation});
+  return lives;
+}
+
+MeshOptions mesh_options(const Group& group, const Roster& roster, const ReservedPort& port) {
+  const JobEnvironment& job = group.setup().job;
+  const ClusterConfig& cluster = group.setup().config.cluster;
+  MeshOptions options;
+  options.self = {job.job, Role::kRank, job.rank, job.incarnation};
+  options.size = group.capacity();
+  options.peers = lives_of(roster);
+  options.seed = job.rank;
+  set_addresses(options, cluster, group.links(roster).addresses.at(job.rank), port,
+                port_offsets(job.rank, founders_of(group)).mesh);
+  if (!job.store.starts_with("embedded://")) options.store_limit = std::chrono::milliseconds(cluster.store_silence_ms);
+  // An attempt that meets nothing ends early enough to be told of.
+  options.connect_limit =
+      std::min(store_patience(job.world_size), std::chrono::milliseconds(cluster.meet_limit_ms / 3 + 1));
+  return options;
+}
+
+std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
+                                           const Config& config, const RankLinks& links) {
+  if (config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
+  meeting_place.trust(links.authorities);
+  return meeting_place.make_network({.handshake = store_patience(job.world_size)});
+}
+
+struct RankConnections::Plan {
+  RankLinks links;
+  std::string prefix;
+  Rank place = 0;
+  Rank size = 1;
+  Rank founders = 1;
+  CommLimits limits;
+  Formation formation;
+};
+
+RankConnections::RankConnections(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
+                                 const RankLinks& links, const std::string& prefix) {
+  if (links.collectives == "channel") network_ = make_rank_network(job, meeting_place, config, links);
+  connect(job, meeting_place.store(), config.cluster,
+          {links, prefix, job.rank, job.world_size, job.world_size, comm_limits(config.cluster, true), {}});
+}
+
+RankConnections::RankConnections(const Group& group, const Roster& roster, const std::stop_token& stop) {
+  const GroupSetup& setup = group.setup();
+  const Plan plan{.links = group.links(roster),
+                  .prefix = fmt::format("{}{}", kFormations, roster.formed),
+                  .place = roster.index_of(setup.job.rank).value(),
+                  .size = static_cast<Rank>(roster.members.size()),
+                  .founders = founders_of(group),
+                  .limits = comm_limits(setup.config.cluster, roster.epoch == 1),
+                  .formation = {lives_of(roster), stop}};
+  if (plan.links.collectives == "channel") network_ = std::make_unique<AbandonableNetwork>(group.make_network(), stop);
+  connect(setup.job, setup.meeting_place.store(), setup.config.cluster, plan);
+}
+
+void RankConnections::connect(const JobEnvironment& job, Store& store, const ClusterConfig& cluster, const Plan& plan) {
+  const RankLinks& links = plan.links;
+  const std::string& address = links.addresses.at(job.rank);
+  const std::optional<PortRange> ports = parse_port_range(cluster.ports);
+  const auto of_plan = [&](auto options) {
+    options.prefix = plan.prefix;
+    options.hosts = links.hosts;
+    options.formation = plan.formation;
+    return options;
+  };
+  const auto made = [&] {
+    if (links.collectives == "channel") {
+      ChannelOptions options = of_plan(ChannelOptions());
+      options.self = {job.job, Role::kRank, job.rank, job.incarnation};
+      options.size = plan.size;
+      set_addresses(options, cluster, address, port_.emplace(address, ports),
+                    port_offsets(job.rank, plan.founders).collectives);
+      return make_channel_communicator(*network_, store, options, plan.limits);
+    }
+    if (links.collectives == "nccl") {
+      NcclOptions options = of_plan(NcclOptions{});
+      options.address = address;
+      options.ring_purpose = Purpose::kItemParts;
+      options.ports = ports;
+      return make_staged_nccl_communicator(store, plan.place, plan.size, options, plan.limits);
+    }
+    GlooOptions options = of_plan(GlooOptions{});
+    options.address = address;
+    options.ports = ports;
+    return make_gloo_communicator(store, plan.place, plan.size, options, plan.limits);
+  };
+  auto communicator = made();
+  if (!communicator) {
+    const Failure& failure = communicator.failure();
+    const bool is_barred = failure.kind == FailureKind::kUnreachable;
+    throw NotConnected(failure.kind, failure.message + (is_barred ? firewall_remedy(cluster, links) : ""));
+  }
+  communicator_ = std::move(communicator).value();
+}
+
+}  // namespace concerto

@@ -1,0 +1,81 @@
+// The communicator of a rank, and the network under it where it has one of its own.
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/channel.hpp"
+#include "concerto/comm/communicator.hpp"
+#include "concerto/comm/job_environment.hpp"
+#include "concerto/comm/mesh.hpp"
+#include "concerto/comm/ports.hpp"
+#include "concerto/config/config.hpp"
+#include "concerto/node/roster.hpp"
+
+#include "cluster/rendezvous/fabric.hpp"
+#include "cluster/rendezvous/job_store.hpp"
+
+namespace concerto {
+
+class Group;
+
+/// The network of this rank's channels: TLS, or plain where the configuration says so and choose_links has let it
+/// pass. A thread of its own, so that signs of life to the store do not wait behind factors.
+[[nodiscard]] std::unique_ptr<Network> make_rank_network(const JobEnvironment& job, const JobStore& meeting_place,
+                                                         const Config& config, const RankLinks& links);
+
+/// How many ports of cluster.ports a rank takes at most, however many ranks there are.
+[[nodiscard]] std::uint32_t ports_of_rank(const Config& config);
+
+/// What follows the message that a port was not reached.
+[[nodiscard]] std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links);
+
+/// The members of a roster, for meshes and communicators.
+[[nodiscard]] std::vector<RankLife> lives_of(const Roster& roster);
+
+/// The mesh of levels but strong among the members of `roster`, at `port` unless cluster.channel_port says where.
+[[nodiscard]] MeshOptions mesh_options(const Group& group, const Roster& roster, const ReservedPort& port);
+
+/// Members meet in the store below this and the epoch at which their roster was formed.
+inline constexpr std::string_view kFormations = "collectives/";
+
+/// Ranks did not come or were not reached, as opposed to what is wrong with this one.
+class NotConnected : public Error {
+ public:
+  NotConnected(FailureKind kind, std::string message)
+      : Error(ErrorCode::kIo, std::move(message), "connecting ranks"), kind_(kind) {}
+  [[nodiscard]] FailureKind kind() const noexcept { return kind_; }
+
+ private:
+  FailureKind kind_;
+};
+
+class RankConnections {
+ public:
+  /// Connects this rank with all others, which are called with the same `links` and `prefix` (as in GlooOptions);
+  /// blocks for at most cluster.meet_limit_ms. NotConnected naming the ranks that did not come. What is given outlives
+  /// this.
+  RankConnections(const JobEnvironment& job, const JobStore& meeting_place, const Config& config,
+                  const RankLinks& links, const std::string& prefix);
+  /// The same with the members of `roster`; those of any but the first may come as late as they like. `stop` ends
+  /// connecting; afterwards it spares the destructor all waiting for peers.
+  RankConnections(const Group& group, const Roster& roster, const std::stop_token& stop);
+  [[nodiscard]] Communicator& communicator() const noexcept { return *communicator_; }
+
+ private:
+  struct Plan;
+  void connect(const JobEnvironment& job, Store& store, const ClusterConfig& cluster, const Plan& plan);
+
+  std::optional<ReservedPort> port_;
+  std::unique_ptr<Network> network_;
+  std::unique_ptr<Communicator> communicator_;
+};
+
+}  // namespace concerto

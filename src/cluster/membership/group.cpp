@@ -1,0 +1,427 @@
+// Founding or joining a run, and what its Member is given of this rank's settings.
+#include "cluster/membership/group.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <list>
+#include <mutex>
+#include <span>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/comm/networks.hpp"
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/ports.hpp"
+#include "concerto/comm/run_keys.hpp"
+#include "concerto/comm/stores.hpp"
+
+#include "cluster/membership/connections.hpp"
+#include "cluster/membership/member_driver.hpp"
+#include "cluster/membership/member_places.hpp"
+
+namespace concerto {
+namespace {
+
+/// What a rank knows of a run when it begins to take part.
+struct GroupOrigin {
+  std::vector<RankFacts> founders;
+  RunRecords records;
+};
+
+struct GroupListeners {
+  std::mutex mutex;
+  std::list<std::function<void()>> wakes;
+};
+
+class RollListener {
+ public:
+  void listen(std::function<void(const ReaderRoll&)> follow) {
+    const std::scoped_lock lock(mutex_);
+    follow_ = std::move(follow);
+    if (follow_) follow_(roll_);
+  }
+  void take(const RunRecords& records) {
+    ReaderRoll roll{records.values_under(run_keys::kReaders), records.values_under(run_keys::kRevoked)};
+    std::erase_if(roll.readers, [&](const auto& reader) { return roll.revoked.contains(reader.first); });
+    const std::scoped_lock lock(mutex_);
+    if (std::exchange(roll_, roll) != roll && follow_) follow_(roll_);
+  }
+
+ private:
+  std::mutex mutex_;
+  ReaderRoll roll_;
+  std::function<void(const ReaderRoll&)> follow_;
+};
+
+std::chrono::steady_clock::time_point meeting_deadline(const GroupSetup& setup) {
+  return std::chrono::steady_clock::now() + Tick(setup.config.cluster.meet_limit_ms);
+}
+
+template <class Value>
+void require_stored(const Result<Value>& result, const std::string& doing) {
+  if (!result) throw Error(ErrorCode::kIo, result.failure().message, "the store, " + doing);
+}
+
+GroupOrigin found_run(const GroupSetup& setup) {
+  Store& store = setup.meeting_place.store();
+  std::vector<RankFacts> founders = meet(store, setup.job, setup.facts, Tick(setup.config.cluster.meet_limit_ms));
+  Roster first;
+  for (Rank rank = 0; rank < founders.size(); ++rank) first.members.push_back({rank, founders[rank].incarnation});
+  // No second roster can be proposed before rank 0 has done its part under this one.
+  if (setup.job.rank == 0) {
+    require_stored(write_once(store, run_keys::roster(1), encode_roster(first), meeting_deadline(setup)),
+                   "founding the run");
+  }
+  return {std::move(founders), RunRecords(std::move(first))};
+}
+
+GroupOrigin find_run(const GroupSetup& setup) {
+  Store& store = setup.meeting_place.store();
+  const JobEnvironment& job = setup.job;
+  const auto deadline = meeting_deadline(setup);
+  const auto has_begun = [](const StoreEntry& entry) {
+    return entry.key == run_keys::roster(1) || entry.key == run_keys::kFailure;
+  };
+  require_stored(follow_until(store, std::string(run_keys::kAll), deadline, has_begun), "looking for the run");
+  const auto listing = repeat_until(deadline, [&] { return store.list(run_keys::kAll); });
+  require_stored(listing, "looking for the run");
+  RunRecords records;
+  records.take(listing.value());
+  if (const auto& failure = records.failure()) throw error_of(failure->why, job.rank);
+  if (records.rosters().empty()) {
+    throw Error(ErrorCode::kIo, "there is no run to join: its ranks have not met within cluster.meet_limit_ms",
+                fmt::format("job {}", job.job));
+  }
+  if (const Incarnation latest = records.latest_life(job.rank); latest >= job.incarnation) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("rank {} has been in the run as incarnation {}; one that joins needs a higher number",
+                            job.rank, latest),
+                "CONCERTO_INCARNATION");
+  }
+  const auto count = static_cast<Rank>(records.rosters().front().members.size());
+  return {meet_founders(store, count, job.rank, setup.facts, Tick(setup.config.cluster.meet_limit_ms)),
+          std::move(records)};
+}
+
+std::string mark_of_run(const std::vector<RankFacts>& founders) {
+  std::string mark;
+  for (const RankFacts& founder : founders) {
+    const std::string marked = mark + facts_to_json(founder);
+    mark = checksum_text(checksum(std::as_bytes(std::span(marked))));
+  }
+  return mark;
+}
+
+DetectorLimits detector_limits(const ClusterConfig& cluster) {
+  return {Tick(cluster.heartbeat_ms), Tick(cluster.dead_after_ms), Tick(cluster.stalled_after_ms)};
+}
+
+std::string level_refusal(const Config& config, std::size_t founders) {
+  if (founders == 1)
+    return "its level cannot change: a run that begins with one rank is strong; begin with two or more";
+  if (config.replication.placement == "leased" && config.solver.kind == "sgd")
+    return "its level cannot change: with leases the ranks of sgd write items in turn, whatever the level";
+  if (config.replication.is_asynchronous()) return {};
+  return "its level cannot change: it is strong by collectives; start it with replication.control = \"manual\"";
+}
+
+MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places, const RankLinks& links,
+                             std::size_t founders) {
+  const ClusterConfig& cluster = setup.config.cluster;
+  MemberOptions options;
+  options.self = {setup.job.rank, setup.job.incarnation};
+  options.min_ranks = setup.job.min_ranks;
+  options.limits = detector_limits(cluster);
+  options.level_refusal = level_refusal(setup.config, founders);
+  options.connect_remedy = firewall_remedy(cluster, links);
+  options.host = [&places](Rank rank) { return places.host(rank); };
+  options.store = setup.meeting_place.store().description();
+  if (setup.job.store.starts_with("embedded://")) {
+    // It ends with its launcher, and does not come back.
+    options.store = fmt::format("the first launcher (store {})", options.store);
+    options.store_silence = std::max(options.limits.dead_after, store_patience(setup.job.world_size));
+    options.has_own_store = setup.job.world_size == 1 && !setup.job.joins;
+  } else {
+    options.store_silence = Tick(cluster.store_silence_ms);
+    options.store_remedy = "; cluster.store_silence_ms says how long it is waited for";
+  }
+  return options;
+}
+
+}  // namespace
+
+class Group::Impl {
+ public:
+  Impl(GroupSetup given, GroupOrigin origin);
+
+  [[nodiscard]] std::unique_ptr<Network> make_network() const;
+  [[nodiscard]] Roster roster() const {
+    return driver().ask([](const Member& member) { return member.roster(); });
+  }
+  [[nodiscard]] std::optional<GroupEnd> end() const {
+    return driver().ask([](const Member& member) { return member.end(); });
+  }
+  /// Throws the end.
+  void await(const std::function<bool(const Member&)>& is_so) const {
+    driver().await(is_so);
+    if (const auto ended = end()) throw error_of(ended->why, setup.job.rank);
+  }
+  [[nodiscard]] MemberDriver& driver() const noexcept { return *driver_; }
+
+  GroupSetup setup;
+  Rank capacity;
+  std::string mark;
+  MemberPlaces places;
+  std::shared_ptr<GroupListeners> listeners = std::make_shared<GroupListeners>();
+  std::shared_ptr<RollListener> roll = std::make_shared<RollListener>();
+
+ private:
+  [[nodiscard]] MemberHooks hooks(const RankLinks& first, const RankLinks& now);
+  [[nodiscard]] bool can_have_channels(const RankLinks& first, const RankLinks& now) const;
+  [[nodiscard]] std::unique_ptr<Mesh> make_beat_mesh(const std::string& address, MeshEvents events);
+  void join() const;
+
+  std::vector<std::string> trusted_;
+  std::optional<ReservedPort> port_;
+  std::unique_ptr<Network> network_;  ///< of its own, so that no beat waits behind factors
+  std::unique_ptr<MemberDriver> driver_;
+};
+
+Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
+    : setup(std::move(given)),
+      capacity(origin.founders.front().capacity),
+      mark(mark_of_run(origin.founders)),
+      places(setup.config, origin.founders, capacity) {
+  const JobEnvironment& job = setup.job;
+  Store& store = setup.meeting_place.store();
+  if (job.rank >= capacity) {
+    throw Error(ErrorCode::kBadInput, fmt::format("rank {} cannot join a run of at most {} ranks", job.rank, capacity),
+                "--max-ranks");
+  }
+  places.follow(origin.records);
+  const std::vector<Roster>& rosters = origin.records.rosters();
+  const RankLinks first = places.links(rosters.front());
+  const RankLinks now = job.joins ? places.links_with(rosters.back(), job.rank, setup.facts.place) : first;
+  if (job.joins) apply_to_join(store, job, setup.facts, Tick(setup.config.cluster.meet_limit_ms));
+  driver_ = std::make_unique<MemberDriver>(store, setup.log, member_options(setup, places, now, origin.founders.size()),
+                                           std::move(origin.records), setup.stop);
+  driver_->start(hooks(first, now));
+  if (job.joins) join();
+}
+
+MemberHooks Group::Impl::hooks(const RankLinks& first, const RankLinks& now) {
+  MemberHooks hooks;
+  if (can_have_channels(first, now)) {
+    hooks.make_mesh = [this, address = now.addresses.at(setup.job.rank)](MeshEvents events) {
+      return make_beat_mesh(address, std::move(events));
+    };
+  }
+  hooks.on_records = [this](const RunRecords& records) {
+    const std::vector<std::string> authorities = places.follow(records);
+    if (std::exchange(trusted_, authorities) != authorities) setup.meeting_place.trust(authorities);
+    roll->take(records);
+  };
+  hooks.on_change = [this] {
+    const std::scoped_lock lock(listeners->mutex);
+    for (const auto& wake : listeners->wakes) wake();
+  };
+  hooks.refuse_rollback = setup.refuse_rollback;
+  return hooks;
+}
+
+bool Group::Impl::can_have_channels(const RankLinks& first, const RankLinks& now) const {
+  const ClusterConfig& cluster = setup.config.cluster;
+  const bool spans_machines = !now.hosts.empty();
+  if (capacity == 1 || !cluster.channel_reached_at.empty()) return false;
+  if (spans_machines && (cluster.channel_port != 0 || is_loopback(first.addresses.front()))) return false;
+  // A port is spare only in a range that has room for joiners, and for other jobs that share it.
+  constexpr std::uint32_t kRoomForJobs = 4;
+  const std::optional<PortRange> range = parse_port_range(cluster.ports);
+  const Rank here = std::max(places.count_in(setup.facts.place.network), setup.job.local_size);
+  return !range || range->size() >= kRoomForJobs * here * (ports_of_rank(setup.config) + 1);
+}
+
+std::unique_ptr<Mesh> Group::Impl::make_beat_mesh(const std::string& address, MeshEvents events) {
+  const JobEnvironment& job = setup.job;
+  std::optional<PortRange> range = parse_port_range(setup.config.cluster.ports);
+  if (range) range->last = static_cast<std::uint16_t>(range->first + range->size() / 2);  // factors take the top
+  MeshOptions options;
+  options.self = {job.job, Role::kRank, job.rank, job.incarnation};
+  options.size = capacity;
+  options.listen_address = host_and_port(address, port_.emplace(address, range).number());
+  options.prefix = "heartbeats";
+  options.seed = job.rank;
+  options.connect_limit = store_patience(job.world_size);
+  // A connection that was only reset is back before its end counts.
+  options.first_pause = Tick{20};
+  options.longest_pause = DetectorTimes(detector_limits(setup.config.cluster)).closed_for / 2;
+  options.peers.emplace();
+  network_ = make_network();
+  return make_mesh(*network_, setup.meeting_place.store(), options, std::move(events));
+}
+
+std::unique_ptr<Network> Group::Impl::make_network() const {
+  const JobEnvironment& job = setup.job;
+  if (setup.config.security.plain_channel) return make_plain_network({job.job, Role::kRank, job.rank, job.incarnation});
+  return setup.meeting_place.make_network({.handshake = store_patience(job.world_size)});
+}
+
+/// Others may join meanwhile: this rank must suit the very roster that it adds itself to.
+void Group::Impl::join() const {
+  while (!driver().ask([](const Member& member) { return member.has_joined() || member.is_over(); })) {
+    const Roster newest = roster();
+    (void)places.links_with(newest, setup.job.rank, setup.facts.place);
+    driver().tell([&](Member& member) { member.suits(newest.epoch); });
+    driver().await([&](const Member& member) { return member.has_joined() || member.roster().epoch > newest.epoch; });
+  }
+  const std::optional<GroupEnd> ended = end();
+  if (ended && ended->kind != GroupEnd::Kind::kTooLate) throw error_of(ended->why, setup.job.rank);
+}
+
+Roster last_start(const Group& group, const Roster& roster) {
+  Roster start;
+  for (Roster& each : group.rosters_after(0)) {
+    if (each.epoch <= roster.epoch && each.stage == RunStage::kStarting) start = std::move(each);
+  }
+  return start;
+}
+
+Error error_of(const FailRun& failure, Rank rank) {
+  // Of others, and of itself among them, the judge speaks by name.
+  return {failure.is_stopped ? ErrorCode::kCancelled : ErrorCode::kIo, failure.failure.message,
+          failure.blamed == rank ? fmt::format("rank {}", rank) : ""};
+}
+
+Group::Group(GroupSetup setup) {
+  setup.facts.capacity = std::max(setup.job.max_ranks, setup.job.world_size);
+  GroupOrigin origin = setup.job.joins ? find_run(setup) : found_run(setup);
+  impl_ = std::make_unique<Impl>(std::move(setup), std::move(origin));
+}
+
+Group::~Group() = default;
+
+const GroupSetup& Group::setup() const noexcept {
+  return impl_->setup;
+}
+
+Roster Group::roster() const {
+  return impl_->roster();
+}
+
+std::vector<Roster> Group::rosters_after(std::uint32_t epoch) const {
+  return impl_->driver().ask([&](const Member& member) {
+    const std::vector<Roster>& recorded = member.records().rosters();
+    std::vector<Roster> later;
+    for (std::size_t at = epoch; at < member.roster().epoch; ++at) {
+      later.push_back(at < recorded.size() ? recorded[at] : member.roster());
+    }
+    return later;
+  });
+}
+
+Rank Group::capacity() const noexcept {
+  return impl_->capacity;
+}
+
+RankLinks Group::links(const Roster& roster) const {
+  return impl_->places.links(roster);
+}
+
+std::unique_ptr<Network> Group::make_network() const {
+  return impl_->make_network();
+}
+
+const std::string& Group::mark() const noexcept {
+  return impl_->mark;
+}
+
+JudgeOptions Group::judge_options() const {
+  JudgeOptions options;
+  options.limits = detector_limits(setup().config.cluster);
+  options.limits.heartbeat_every = DetectorTimes(options.limits).beat_every;
+  options.judges_others = false;
+  return options;
+}
+
+bool Group::is_paused() const noexcept {
+  return impl_->driver().is_paused();
+}
+
+std::optional<GroupEnd> Group::end() const {
+  return impl_->end();
+}
+
+std::optional<OperatorRequest> Group::level_request(std::uint32_t followed) const {
+  return impl_->driver().ask(
+      [&](const Member& member) { return member.roster().epoch == followed ? member.level_to_set() : std::nullopt; });
+}
+
+std::shared_ptr<void> Group::on_change(std::function<void()> wake) {
+  const std::shared_ptr<GroupListeners> listeners = impl_->listeners;
+  const std::scoped_lock lock(listeners->mutex);
+  const auto place = listeners->wakes.insert(listeners->wakes.end(), std::move(wake));
+  return {listeners.get(), [listeners, place](void*) {
+            const std::scoped_lock erasing(listeners->mutex);
+            listeners->wakes.erase(place);
+          }};
+}
+
+std::shared_ptr<void> Group::on_readers(std::function<void(const ReaderRoll&)> follow) {
+  impl_->roll->listen(std::move(follow));
+  return {impl_->roll.get(), [roll = impl_->roll](void*) { roll->listen({}); }};
+}
+
+void Group::report(const Heartbeat& heartbeat, std::string place) {
+  impl_->driver().tell([&](Member& member) { member.report(heartbeat, std::move(place)); });
+}
+
+void Group::lost_touch(Rank rank) {
+  impl_->driver().tell([&](Member& member) { member.monitor().lost_touch(rank); });
+}
+
+void Group::miss_link(RankLife peer, Tick silence) {
+  impl_->driver().tell([&](Member& member) { member.miss_link(peer, silence); });
+}
+
+void Group::depart() {
+  impl_->driver().tell([](Member& member) { member.depart(); });
+}
+
+void Group::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
+  impl_->driver().tell([&](Member& member) { member.offer(after, change, std::move(evidence), std::move(order)); });
+}
+
+void Group::answer(std::string name, std::string words) {
+  impl_->driver().tell([&](Member& member) { member.answer(std::move(name), std::move(words)); });
+}
+
+void Group::give_up(const FailRun& why) {
+  impl_->driver().tell([&](Member& member) { member.give_up(why); });
+  impl_->driver().await([](const Member&) { return false; });
+}
+
+Roster Group::advance(const Roster& from, RunStage stage, const std::string& note) {
+  impl_->driver().tell([&](Member& member) { member.advance(from.epoch, stage, note); });
+  return await_next(from);
+}
+
+Roster Group::await_next(const Roster& from) {
+  impl_->await([&](const Member& member) { return member.roster().epoch > from.epoch; });
+  const std::vector<Roster> later = rosters_after(from.epoch);
+  return later.empty() ? from : later.front();  // nothing follows kDone
+}
+
+void Group::await_verdict(const Roster& from, const Failure& failure, const std::vector<Rank>& suspects) {
+  impl_->driver().tell([&](Member& member) { member.collective_failed(from.formed, failure, suspects); });
+  impl_->await([&](const Member& member) { return member.roster().formed > from.formed; });
+}
+
+void Group::confirm() {
+  std::uint64_t ticket = 0;
+  impl_->driver().tell([&](Member& member) { ticket = member.confirm(); });
+  impl_->await([&](const Member& member) { return member.is_confirmed(ticket); });
+}
+
+}  // namespace concerto

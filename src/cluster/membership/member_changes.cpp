@@ -1,0 +1,178 @@
+// Changes of the roster that somebody asks for: the next stage, joining, leaving, going back to a snapshot, orders.
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/comm/run_keys.hpp"
+#include "concerto/node/member.hpp"
+
+#include "cluster/membership/field_reader.hpp"
+#include "planted_node.hpp"
+
+namespace concerto {
+namespace {
+
+/// In units of `dead_after`: a member that is not heard because it is dead has been expelled by then.
+constexpr int kJoinPatience = 2;
+constexpr Tick kHandshakesWithin{5'000};
+
+std::size_t count_staying(const Roster& roster) {
+  return static_cast<std::size_t>(std::ranges::count(roster.members, false, &RosterMember::is_leaving));
+}
+
+}  // namespace
+
+Roster Member::successor(RosterChange change, RankLife subject, std::string evidence) const {
+  Roster next = roster();
+  ++next.epoch;
+  if (change != RosterChange::kAdvanced && !is_order(change)) next.formed = next.epoch;
+  next.change = change;
+  next.subject = {subject.rank, subject.incarnation, change == RosterChange::kLeaving};
+  next.evidence = std::move(evidence);
+  next.took = Tick{0};
+  next.order.clear();
+  const auto place = std::ranges::lower_bound(next.members, subject.rank, {}, &RosterMember::rank);
+  if (change == RosterChange::kJoined) {
+    next.members.insert(place, next.subject);
+  } else if (change == RosterChange::kLeaving) {
+    place->is_leaving = true;
+  } else if (change == RosterChange::kLost || change == RosterChange::kLeft) {
+    next.members.erase(place);
+  }
+  if (change == RosterChange::kLost && count_staying(next) < options_.min_ranks && !planted(NodeBug::kLeaveAfterLoss)) {
+    for (RosterMember& member : next.members) member.is_leaving = false;  // they are needed after all
+  }
+  return next;
+}
+
+StoreCall Member::propose(const Roster& next) {
+  return {planted(NodeBug::kPutRoster) ? StoreCall::Kind::kPut : StoreCall::Kind::kCreate, run_keys::roster(next.epoch),
+          encode_roster(next)};
+}
+
+std::optional<Roster> Member::own_change() const {
+  const bool is_due = advance_ && (advance_->from == roster().epoch ||
+                                   (planted(NodeBug::kAdvanceAnyRoster) && advance_->stage > roster().stage));
+  if (advance_ && is_due) {
+    Roster next = successor(RosterChange::kAdvanced);
+    next.stage = advance_->stage;
+    if (!advance_->note.empty()) next.note = advance_->note;
+    return next;
+  }
+  if (has_handed_over_) return successor(RosterChange::kLeft, options_.self, "it was asked to");
+  return std::nullopt;
+}
+
+/// A joiner adds itself, once it has heard the members: one that they cannot reach never disturbs them.
+std::optional<StoreCall> Member::try_to_join() {
+  const auto [rank, life] = options_.self;
+  if (hurried_at_) {
+    finish(GroupEnd::Kind::kTooLate, {{FailureKind::kAborted, "stopped before this rank had joined"}, kNoRank, true});
+  } else if (records_.latest_life(rank) >= life || records_.value(run_keys::death(rank, life)) != nullptr) {
+    finish(GroupEnd::Kind::kExpelled,
+           {{FailureKind::kConflict, fmt::format("incarnation {} of rank {} is over, and cannot join", life, rank)}});
+  }
+  if (is_paused_) return std::nullopt;
+  const auto unheard = std::ranges::find_if(monitor_.peers(), [&](const Peer& peer) {
+    if (!peer.last || peer.sign != Sign::kNone) return true;
+    return has_channels_ && (peer.closed || (peer.last->has_channels && !peer.has_channel));
+  });
+  const bool hears_all = unheard == monitor_.peers().end() || planted(NodeBug::kJoinUnheard);
+  if (hears_all && !roster().index_of(rank)) {
+    entered_at_ = monitor_.awake();  // however long the run keeps it waiting
+    if (std::optional<StoreCall> call = update_suspicions()) return call;
+    const bool is_open = roster().stage == RunStage::kTraining || planted(NodeBug::kJoinAtAnyStage);
+    const bool is_suited = suited_epoch_ >= (is_order(roster().change) ? roster().formed : roster().epoch);
+    if (!is_open || !is_suited || is_anybody_missed()) return std::nullopt;
+    return propose(successor(RosterChange::kJoined, options_.self));
+  }
+  const Tick waited = since(entered_at_);
+  if (waited < kJoinPatience * times().dead_after + kHandshakesWithin) return std::nullopt;
+  const std::string why = hears_all
+                              ? "an earlier incarnation of it is still a member"
+                              : fmt::format("it could not connect with {} within {:.0f} s{}", name(unheard->life.rank),
+                                            std::chrono::duration<double>(waited).count(), options_.connect_remedy);
+  give_up({{FailureKind::kUnreachable, fmt::format("rank {} cannot join: {}", rank, why)}});
+  return std::nullopt;
+}
+
+std::optional<OperatorRequest> Member::rollback_to_check() const {
+  const std::optional<OperatorRequest>& request = records_.request();
+  if (!request || request->snapshot.empty() || request->name == checked_request_) return std::nullopt;
+  return is_first() && !is_over() && roster().stage == RunStage::kTraining ? request : std::nullopt;
+}
+
+void Member::rollback_checked(std::string name, std::string refusal) {
+  checked_request_ = std::move(name);
+  rollback_refusal_ = std::move(refusal);
+}
+
+std::optional<StoreCall> Member::serve(const OperatorRequest& request) const {
+  const auto refuse = [&](std::string why) {
+    return StoreCall{StoreCall::Kind::kCreate, run_keys::answer(request.name), std::move(why)};
+  };
+  if (roster().stage == RunStage::kStarting) return std::nullopt;
+  if (roster().stage != RunStage::kTraining) return refuse("training is over");
+  if (request.leaver) {
+    if (std::string why = refuse_leave(*request.leaver); !why.empty()) return refuse(std::move(why));
+    return propose(successor(RosterChange::kLeaving, *request.leaver, request.name));
+  }
+  if (request.snapshot.empty()) return refuse("the request is not understood; use the job's own version of concerto");
+  if (request.name != checked_request_) return std::nullopt;
+  if (!rollback_refusal_.empty()) return refuse(rollback_refusal_);
+  if (count_staying(roster()) < roster().members.size()) return std::nullopt;  // a hand-over ends first
+  Roster next = successor(RosterChange::kRolledBack, {}, request.name);
+  next.stage = RunStage::kStarting;
+  next.snapshot = request.snapshot;
+  return propose(next);
+}
+
+void Member::offer(std::uint32_t after, RosterChange change, std::string evidence, std::string order) {
+  if (offer_ || after != roster().epoch || roster().stage != RunStage::kTraining) return;
+  offer_ = successor(change, {}, std::move(evidence));
+  offer_->order = std::move(order);
+}
+
+std::optional<OperatorRequest> Member::level_to_set() const {
+  const std::optional<OperatorRequest>& request = records_.level_request();
+  if (!request || request->name == answered_request_ || !options_.level_refusal.empty()) return std::nullopt;
+  return roster().stage == RunStage::kTraining ? request : std::nullopt;
+}
+
+void Member::answer(std::string name, std::string words) {
+  answered_request_ = std::move(name);
+  answer_ = std::move(words);
+}
+
+std::optional<StoreCall> Member::answer_level_request() const {
+  const std::optional<OperatorRequest>& request = records_.level_request();
+  if (!request) return std::nullopt;
+  std::string words;
+  if (request->name == answered_request_) {
+    words = answer_;
+  } else if (is_first()) {
+    words = roster().stage > RunStage::kTraining ? "training is over" : options_.level_refusal;
+  }
+  if (words.empty()) return std::nullopt;
+  return StoreCall{StoreCall::Kind::kCreate, run_keys::answer(request->name), std::move(words)};
+}
+
+std::string Member::refuse_leave(RankLife leaver) const {
+  const std::optional<Rank> index = roster().index_of(leaver.rank);
+  if (!index || !roster().has(leaver.rank, leaver.incarnation)) {
+    return fmt::format("rank {} is not a member of the run", leaver.rank);
+  }
+  if (roster().members[*index].is_leaving) return fmt::format("rank {} is leaving already", leaver.rank);
+  const std::size_t left = (planted(NodeBug::kCountLeavers) ? roster().members.size() : count_staying(roster())) - 1;
+  if (left == 0)
+    return fmt::format("rank {} is the last of the run; SIGTERM ends a job and keeps its model", leaver.rank);
+  const std::string* asked = records_.value(run_keys::kMinRanks);
+  const Rank least = std::max(options_.min_ranks, asked != nullptr ? FieldReader(*asked).number<Rank>() : 0);
+  if (left >= least) return {};
+  return fmt::format("without rank {} the run has {} of the {} ranks that --min-ranks asks for", leaver.rank, left,
+                     least);
+}
+
+}  // namespace concerto

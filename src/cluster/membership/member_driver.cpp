@@ -1,0 +1,292 @@
+// No thread holds the mutex while it calls the store, the mesh, the log or a listener.
+#include "cluster/membership/member_driver.hpp"
+
+#include <exception>
+#include <map>
+#include <optional>
+#include <span>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/run_keys.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::uint16_t kBeatMessage = 1;
+constexpr Tick kStoreRetryAfter{100};
+constexpr Tick kCallsEndWithin{1'000};
+
+void send_beat(Mesh& mesh, const std::vector<RankLife>& peers, const Beat& beat) {
+  const std::string text = to_text(beat);
+  const auto bytes = std::as_bytes(std::span(text));
+  for (const RankLife& peer : peers) {
+    // One that is lost is followed by another.
+    if (const auto connection = mesh.connection(peer.rank)) {
+      (void)mesh.send(peer.rank, *connection, {kBeatMessage, beat.roster, {bytes.begin(), bytes.end()}});
+    }
+  }
+}
+
+template <class Value>
+Result<void> success_of(const Result<Value>& result) {
+  return result ? Result<void>{} : result.failure();
+}
+
+}  // namespace
+
+MemberDriver::MemberDriver(Store& store, const Log& log, const MemberOptions& options, RunRecords records,
+                           std::stop_token stop)
+    : store_(store),
+      log_(log),
+      self_(options.self),
+      times_(options.limits),
+      stop_(std::move(stop)),
+      works_until_(times_.pause_after),
+      member_(options, std::move(records), Tick{0}) {}
+
+void MemberDriver::start(MemberHooks hooks) {
+  hooks_ = std::move(hooks);
+  member_.has_channels(static_cast<bool>(hooks_.make_mesh));
+  hooks_.on_records(member_.records());
+  for (const auto loop : {&MemberDriver::keep_time, &MemberDriver::make_calls, &MemberDriver::keep_lease,
+                          &MemberDriver::keep_watch, &MemberDriver::hear_peers, &MemberDriver::check_rollbacks}) {
+    threads_.emplace_back([this, loop] { (this->*loop)(); });
+  }
+}
+
+MemberDriver::~MemberDriver() {
+  {
+    const std::scoped_lock lock(mutex_);
+    is_closing_ = true;
+  }
+  changed_.notify_all();
+  closing_.request_stop();
+  store_.limit_calls(kCallsEndWithin);
+  threads_.clear();
+  if (mesh_) mesh_->set_peers({});  // nothing that is queued is worth waiting for
+  mesh_.reset();
+  say_lines();
+}
+
+void MemberDriver::tell(const std::function<void(Member&)>& event) {
+  const std::scoped_lock lock(mutex_);
+  member_.pass_time(now());
+  event(member_);
+  member_.decide();
+  const Outline outline{member_.roster().epoch, member_.is_paused(), member_.is_over(),
+                        member_.level_to_set().value_or(OperatorRequest{}).name};
+  // Somebody may have seen a pause by the clock that the member has not.
+  const Tick before = works_until_.exchange(member_.works_until());
+  const bool has_resumed = before != member_.works_until() && now() >= before;
+  if (std::exchange(outline_, outline) != outline || has_resumed) has_changed_ = has_news_ = true;
+  if (has_news_ || member_.has_call()) changed_.notify_all();
+}
+
+void MemberDriver::tell_records(const std::function<void(Member&)>& event) {
+  tell([&](Member& member) {
+    event(member);
+    hooks_.on_records(member.records());
+    has_news_ = true;
+  });
+}
+
+void MemberDriver::tell_failure(const Failure& failure) {
+  if (may_pass(failure)) return;
+  // A rank that was expelled is refused everything but to read that.
+  if (const auto listing = failure.kind == FailureKind::kRefused ? store_.list(run_keys::kAll) : failure) {
+    tell_records([&](Member& member) { member.watched(listing.value()); });
+  }
+  tell([&](Member& member) { member.store_lost(failure.message); });
+}
+
+void MemberDriver::await(const std::function<bool(const Member&)>& is_so) {
+  std::unique_lock lock(mutex_);
+  changed_.wait(lock, [&] { return member_.is_over() || is_so(member_); });
+}
+
+bool MemberDriver::rest_until(Tick time) {
+  std::unique_lock lock(mutex_);
+  return !changed_.wait_until(lock, origin_ + time, [this] { return is_ending(); });
+}
+
+void MemberDriver::keep_time() {
+  std::vector<RankLife> linked;
+  for (bool is_last = false; !is_last;) {
+    tell([this](Member& member) {
+      if (stop_.stop_requested()) member.hurry();
+    });
+    std::unique_lock lock(mutex_);
+    is_last = is_ending();
+    has_news_ = false;
+    const bool has_changed = std::exchange(has_changed_, false);
+    const std::optional<Beat> beat = std::exchange(has_new_link_, false) ? member_.beat() : member_.take_beat();
+    // The process may live long after its end, to keep an epoch: the others must not wait for that.
+    const std::vector<RankLife> peers = member_.end() ? std::vector<RankLife>{} : member_.channel_peers();
+    Mesh* const mesh = mesh_.get();
+    lock.unlock();
+
+    if (mesh != nullptr && std::exchange(linked, peers) != peers) mesh->set_peers(peers);
+    if (mesh != nullptr && beat) send_beat(*mesh, peers, *beat);
+    say_lines();
+    if (has_changed) hooks_.on_change();
+
+    lock.lock();
+    changed_.wait_for(lock, times_.tick_every, [this] { return has_news_ || is_ending(); });
+  }
+}
+
+void MemberDriver::say_lines() {
+  std::unique_lock lock(mutex_);
+  const std::vector<MemberLine> lines = member_.take_lines();
+  lock.unlock();
+  for (const auto& [level, text] : lines) level == LogLevel::kWarning ? log_.warn(text) : log_.info(text);
+}
+
+void MemberDriver::make_calls() {
+  for (;;) {
+    std::unique_lock lock(mutex_);
+    changed_.wait(lock, [this] { return is_ending() || member_.has_call(); });
+    const std::optional<StoreCall> call = member_.take_call();
+    if (is_ending() || !call) return;
+    lock.unlock();
+
+    Result<void> outcome;
+    if (call->kind != StoreCall::Kind::kRead) {
+      outcome = write(*call);
+    } else if (auto listing = store_.list(run_keys::kAll)) {
+      tell_records([&](Member& member) { member.listed(std::move(listing).value()); });
+      continue;
+    } else {
+      outcome = listing.failure();
+    }
+    if (!outcome) tell_failure(outcome.failure());
+    tell([&](Member& member) { member.call_ended(outcome.ok()); });
+  }
+}
+
+Result<void> MemberDriver::write(const StoreCall& call) {
+  if (call.kind == StoreCall::Kind::kCreate) return success_of(store_.compare_and_swap(call.key, 0, call.value));
+  if (call.kind == StoreCall::Kind::kPut) return success_of(store_.put(call.key, call.value, lease_));
+  return success_of(store_.erase(call.key));
+}
+
+void MemberDriver::keep_lease() {
+  for (Tick next{0}; rest_until(next);) {
+    next = now() + times_.renew_every;
+    if (const Result<void> renewed = renew(); !renewed) {
+      tell_failure(renewed.failure());
+      next = now() + kStoreRetryAfter;
+    }
+  }
+}
+
+Result<void> MemberDriver::renew() {
+  const Tick began = now();
+  Result<void> kept = lease_ == 0 ? Failure{FailureKind::kLost, {}} : success_of(store_.keep_alive(lease_));
+  if (!kept) {
+    if (kept.failure().kind != FailureKind::kLost) return kept;
+    // The end of a lease expels nobody: the rosters say whether this rank is still a member.
+    const auto granted = store_.grant_lease(times_.lease);
+    if (!granted) return granted.failure();
+    lease_ = granted.value();
+  }
+  const Beat beat = ask([](const Member& member) { return member.beat(); });
+  const auto next_roster = store_.get(run_keys::roster(beat.roster + 1));
+  if (!next_roster) return next_roster.failure();
+  if (const auto put = store_.put(run_keys::heartbeat(self_.rank), to_text(beat), lease_); !put) return put.failure();
+  tell([&](Member& member) { member.renewed(began, next_roster.value().has_value()); });
+  return {};
+}
+
+void MemberDriver::keep_watch() {
+  for (Tick next{0}; rest_until(next); next = now() + kStoreRetryAfter) {
+    if (const Result<void> ended = watch(); !ended) tell_failure(ended.failure());
+  }
+}
+
+Result<void> MemberDriver::watch() {
+  const auto listing = store_.list(run_keys::kAll);
+  if (!listing) return listing.failure();
+  tell_records([&](Member& member) { member.watched(listing.value()); });
+  const auto stream = store_.watch(run_keys::kAll, listing.value().revision);
+  if (!stream) return stream.failure();
+  const std::stop_callback wake(closing_.get_token(), [&] { stream.value()->interrupt(); });
+  while (rest_until(Tick{0})) {
+    const auto batch = stream.value()->next(std::chrono::minutes(1));
+    if (!batch) return batch.failure();
+    if (batch.value().is_reset) break;  // only a listing says of which revision it is
+    tell_records([&](Member& member) {
+      for (const StoreEvent& event : batch.value().events) member.watched(event);
+    });
+  }
+  return {};
+}
+
+void MemberDriver::hear_peers() {
+  try {
+    std::unique_ptr<Mesh> mesh = hooks_.make_mesh ? hooks_.make_mesh(mesh_events()) : nullptr;
+    tell([&](Member&) {
+      mesh_ = std::move(mesh);
+      has_news_ = true;
+    });
+  } catch (const Error& error) {
+    log_.info(fmt::format("the heartbeats of rank {} go through the store: {}", self_.rank, error.what()));
+    tell([](Member& member) { member.has_channels(false); });
+  }
+  // Founders mostly have their channels before they would ask.
+  Tick next = ask([](const Member& member) { return member.has_joined(); }) ? times_.poll_every : Tick{0};
+  while (rest_until(next)) {
+    next = now() + times_.poll_every;
+    for (const auto& peer : ask([](const Member& member) { return member.monitor().peers(); })) {
+      if (peer.has_channel) continue;
+      const auto found = store_.get(run_keys::heartbeat(peer.life.rank));
+      if (!found) break;
+      const StoreEntry entry = found.value().value_or(StoreEntry{});
+      tell([&](Member& member) { member.monitor().polled(peer.life.rank, parse_beat(entry.value), entry.modified); });
+    }
+  }
+}
+
+MeshEvents MemberDriver::mesh_events() {
+  const auto lives = std::make_shared<std::map<Rank, Incarnation>>();
+  MeshEvents events;
+  events.on_connected = [this, lives](Rank peer, Incarnation life, ConnectionNumber) {
+    tell([&](Member&) {
+      (*lives)[peer] = life;
+      has_new_link_ = has_news_ = true;
+    });
+  };
+  events.on_message = [this](Rank peer, ConnectionNumber, const Message& message) {
+    const auto beat = parse_beat({reinterpret_cast<const char*>(message.payload.data()), message.payload.size()});
+    if (beat) tell([&, heard = *beat](Member& member) { member.monitor().heard(peer, heard); });
+  };
+  events.on_disconnected = [this, lives](Rank peer, ConnectionNumber, const Failure&) {
+    tell([&](Member& member) { member.monitor().closed({peer, (*lives)[peer]}); });
+  };
+  return events;
+}
+
+void MemberDriver::check_rollbacks() {
+  for (;;) {
+    std::unique_lock lock(mutex_);
+    changed_.wait(lock, [this] { return is_ending() || member_.rollback_to_check(); });
+    const std::optional<OperatorRequest> asked = member_.rollback_to_check();
+    if (is_ending() || !asked) return;
+    lock.unlock();
+
+    const OperatorRequest& request = *asked;
+    std::string refusal = "this run takes no snapshots; output.snapshots names a folder for them";
+    try {
+      if (hooks_.refuse_rollback) refusal = hooks_.refuse_rollback(request.snapshot);
+    } catch (const std::exception& error) {
+      refusal = error.what();
+    }
+    tell([&](Member& member) { member.rollback_checked(request.name, refusal); });
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,130 @@
+// Changes of members, for log and report (see membership_log.hpp). Of each, the word of the rank counts that was the
+// first to go on.
+#include "cluster/membership/membership_log.hpp"
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "cluster/exchange/record_bytes.hpp"
+
+namespace concerto {
+namespace {
+
+// A rank may write only below its own number: details/RANK/resumptions/EPOCH.
+constexpr std::string_view kDetailsOfRanks = "details/";
+constexpr std::string_view kResumptions = "/resumptions/";
+
+void resumption_fields(auto& fields, auto& epoch, auto& one) {
+  fields(epoch, one.seconds, one.blocks, one.moved, one.recomputed, one.restored);
+}
+
+MembershipChange reported_change(const Roster& roster) {
+  MembershipChange change;
+  change.epoch = roster.epoch;
+  change.change = to_string(roster.change);
+  change.rank = roster.subject.rank;
+  change.incarnation = roster.subject.incarnation;
+  change.ranks = static_cast<Rank>(roster.members.size());
+  change.evidence = roster.evidence;
+  if (roster.change == RosterChange::kRolledBack) change.snapshot = roster.snapshot;
+  if (roster.change == RosterChange::kLost)
+    change.detected_seconds = std::chrono::duration<double>(roster.took).count();
+  return change;
+}
+
+}  // namespace
+
+MembershipLog::MembershipLog(Group& group) : group_(group), subscription_(group.on_change([this] { note_time(); })) {
+  note_time();
+}
+
+void MembershipLog::note_time() {
+  const std::uint32_t epoch = group_.roster().epoch;
+  const std::scoped_lock lock(mutex_);
+  heard_.try_emplace(epoch, Clock::now());
+}
+
+void MembershipLog::resumed(const Roster& roster, Resumption resumption) {
+  note_time();
+  const GroupSetup& setup = group_.setup();
+  const std::vector<Roster> history = group_.rosters_after(1);
+  const std::scoped_lock lock(mutex_);
+  if (roster.formed <= told_) return;
+  const std::uint32_t before = std::exchange(told_, roster.formed);
+  for (const Roster& one : history) {
+    const bool is_news = before < one.epoch && one.epoch <= told_ && one.epoch == one.formed;
+    if (!is_news || !one.has(setup.job.rank, setup.job.incarnation)) continue;
+    // Of changes that were overtaken by the next, the blocks are counted with the last.
+    Resumption& own = own_[one.epoch] = one.epoch == told_ ? resumption : Resumption{.blocks = resumption.blocks};
+    own.seconds = std::chrono::duration<double>(Clock::now() - heard_.lower_bound(one.epoch)->second).count();
+    resumption.seconds = own.seconds;
+    RecordEncoder record;
+    resumption_fields(record, one.epoch, own);
+    std::string key = fmt::format("{}{}{}{}", kDetailsOfRanks, setup.job.rank, kResumptions, one.epoch);
+    writing_.push(
+        [&store = setup.meeting_place.store(), key = std::move(key), record] { (void)store.put(key, record.bytes()); });
+  }
+  const std::size_t ranks = roster.members.size();
+  setup.log.info(fmt::format("training goes on with {} rank{} after {:.2f} s; {} of {} blocks have moved", ranks,
+                             ranks == 1 ? "" : "s", resumption.seconds, resumption.moved, resumption.blocks));
+  if (roster.index_of(setup.job.rank) == 0 && resumption.recomputed + resumption.restored > 0) {
+    // Only sgd keeps replicas of users.
+    const std::string remedy =
+        setup.config.solver.kind == "sgd"
+            ? fmt::format(
+                  "; replication.replicas is {}, and must exceed the number of ranks lost at once to prevent this",
+                  setup.config.replication.replicas)
+            : "";
+    setup.log.warn(
+        fmt::format("no rank had the newest state of some blocks: {} are computed anew, {} go on from the "
+                    "last snapshot{}",
+                    resumption.recomputed, resumption.restored, remedy));
+  }
+}
+
+std::map<std::uint32_t, Resumption> MembershipLog::resumptions() const {
+  std::map<std::uint32_t, Resumption> all;
+  if (group_.roster().formed == 1) return all;
+  if (auto listing = group_.setup().meeting_place.store().list(kDetailsOfRanks)) {
+    std::ranges::sort(listing.value().entries, {}, &StoreEntry::created);
+    for (const StoreEntry& entry : listing.value().entries) {
+      if (entry.key.find(kResumptions) == std::string::npos) continue;
+      RecordDecoder record(entry.value);
+      std::uint32_t epoch = 0;
+      Resumption one;
+      resumption_fields(record, epoch, one);
+      if (record.is_whole()) all.try_emplace(epoch, one);
+    }
+  }
+  const std::scoped_lock lock(mutex_);
+  all.insert(own_.begin(), own_.end());
+  return all;
+}
+
+MembershipFacts MembershipLog::facts() const {
+  const std::map<std::uint32_t, Resumption> known = resumptions();
+  MembershipFacts facts;
+  for (const Roster& roster : group_.rosters_after(0)) {
+    facts.members = roster.ranks();
+    if (roster.change == RosterChange::kFounded || roster.change == RosterChange::kAdvanced || is_order(roster.change))
+      continue;
+    if (roster.change == RosterChange::kLost) ++facts.ranks_lost;
+    if (roster.change == RosterChange::kJoined) ++facts.ranks_joined;
+    if (roster.change == RosterChange::kLeft) ++facts.ranks_left;
+    if (roster.change == RosterChange::kRolledBack) ++facts.rollbacks;
+    MembershipChange& change = facts.changes.emplace_back(reported_change(roster));
+    const auto found = known.find(roster.epoch);
+    if (found == known.end()) continue;
+    change.resumption = found->second;
+    facts.blocks_recomputed += found->second.recomputed;
+    facts.blocks_restored += found->second.restored;
+  }
+  return facts;
+}
+
+}  // namespace concerto

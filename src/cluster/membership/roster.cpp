@@ -1,0 +1,143 @@
+// Rosters in words and in bytes. The bytes are numbers, each followed by a space, and texts after their lengths:
+// legible in a dump of the store, and with one spelling for each roster.
+#include "concerto/node/roster.hpp"
+
+#include <algorithm>
+#include <array>
+#include <functional>
+
+#include <fmt/format.h>
+
+#include "concerto/node/dial.hpp"
+
+#include "cluster/membership/field_reader.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::string_view kRosterFormat = "roster1 ";
+
+std::string member_fields(const RosterMember& member) {
+  return fmt::format("{} {} {:d} ", member.rank, member.incarnation, member.is_leaving);
+}
+
+RosterMember read_member(FieldReader& fields) {
+  return {fields.number<Rank>(), fields.number<Incarnation>(), fields.flag()};
+}
+
+bool is_well_formed(const Roster& roster) {
+  const auto& members = roster.members;
+  return roster.formed >= 1 && roster.formed <= roster.epoch && roster.stage <= RunStage::kDone &&
+         roster.change <= RosterChange::kLeased && roster.took.count() >= 0 && !members.empty() &&
+         members.back().rank != kNoRank &&
+         std::ranges::adjacent_find(members, std::greater_equal{}, &RosterMember::rank) == members.end();
+}
+
+/// A bare number would be read as an epoch.
+std::string snapshot_in_words(const std::string& name) {
+  return name.find_first_not_of("0123456789") == std::string::npos ? "snapshot " + name : name;
+}
+
+}  // namespace
+
+std::optional<Rank> Roster::index_of(Rank rank) const noexcept {
+  const auto found = std::ranges::lower_bound(members, rank, {}, &RosterMember::rank);
+  if (found == members.end() || found->rank != rank) return std::nullopt;
+  return static_cast<Rank>(found - members.begin());
+}
+
+bool Roster::has(Rank rank, Incarnation incarnation) const noexcept {
+  const std::optional<Rank> index = index_of(rank);
+  return index && members[*index].incarnation == incarnation;
+}
+
+std::vector<Rank> Roster::ranks() const {
+  std::vector<Rank> all(members.size());
+  std::ranges::transform(members, all.begin(), &RosterMember::rank);
+  return all;
+}
+
+std::string_view to_string(RunStage stage) noexcept {
+  constexpr std::array kNames{"starting", "training", "concluding", "publishing", "done"};
+  return kNames[static_cast<std::size_t>(stage)];
+}
+
+std::string_view to_string(RosterChange change) noexcept {
+  constexpr std::array kNames{"founded", "advanced",    "lost",        "joined", "leaving",
+                              "left",    "reconnected", "rolled_back", "dialed", "leased"};
+  return kNames[static_cast<std::size_t>(change)];
+}
+
+std::string describe(const Roster& roster) {
+  const Rank rank = roster.subject.rank;
+  const std::size_t count = roster.members.size();
+  const std::string size = fmt::format("the run has {} rank{}", count, count == 1 ? "" : "s");
+  switch (roster.change) {
+    case RosterChange::kFounded:
+      return "founded; " + size;
+    case RosterChange::kAdvanced:
+      return fmt::format("the run is {}", to_string(roster.stage));
+    case RosterChange::kLost:
+      return fmt::format("rank {} is lost: {}; expelled after {:.2f} s, {}", rank, roster.evidence,
+                         std::chrono::duration<double>(roster.took).count(), size);
+    case RosterChange::kJoined:
+      return fmt::format("rank {} has joined (incarnation {}); {}", rank, roster.subject.incarnation, size);
+    case RosterChange::kLeaving:
+      return fmt::format("rank {} is asked to leave, and hands over its blocks", rank);
+    case RosterChange::kLeft:
+      return fmt::format("rank {} has left; {}", rank, size);
+    case RosterChange::kReconnected:
+      return fmt::format("all ranks live, and connect anew: {}", roster.evidence);
+    case RosterChange::kRolledBack:
+      return fmt::format("rolled back to {}", snapshot_in_words(roster.snapshot));
+    case RosterChange::kDialed: {
+      const DialChange change = parse_dial_change(roster.order).value_or(DialChange{});
+      return fmt::format("level is {} from sweep {}: {}", describe(change.wish.setting), change.counted_sweep(),
+                         roster.evidence);
+    }
+    case RosterChange::kLeased:
+      return "leases: " + roster.evidence;
+  }
+  return {};
+}
+
+std::string granted_request(const Roster& roster) {
+  if (roster.change == RosterChange::kDialed)
+    return parse_dial_change(roster.order).value_or(DialChange{}).wish.request;
+  const bool is_asked_for = roster.change == RosterChange::kLeaving || roster.change == RosterChange::kRolledBack;
+  return is_asked_for ? roster.evidence : "";
+}
+
+std::string encode_roster(const Roster& roster) {
+  std::string bytes =
+      fmt::format("{}{} {} {} {} {} {} ", kRosterFormat, roster.epoch, roster.formed, static_cast<int>(roster.stage),
+                  static_cast<int>(roster.change), roster.took.count(), roster.members.size());
+  for (const RosterMember& member : roster.members) bytes += member_fields(member);
+  bytes += member_fields(roster.subject);
+  for (const std::string* text : {&roster.evidence, &roster.snapshot, &roster.note}) {
+    bytes += fmt::format("{} {}", text->size(), *text);
+  }
+  if (is_order(roster.change)) bytes += fmt::format("{} {}", roster.order.size(), roster.order);
+  return bytes;
+}
+
+std::optional<Roster> parse_roster(std::string_view bytes) {
+  if (!bytes.starts_with(kRosterFormat)) return std::nullopt;
+  FieldReader fields(bytes.substr(kRosterFormat.size()));
+  Roster roster;
+  roster.epoch = fields.number<std::uint32_t>();
+  roster.formed = fields.number<std::uint32_t>();
+  roster.stage = static_cast<RunStage>(fields.number<std::uint8_t>());
+  roster.change = static_cast<RosterChange>(fields.number<std::uint8_t>());
+  roster.took = std::chrono::milliseconds(fields.number<std::int64_t>());
+  for (auto left = fields.number<Rank>(); left > 0 && fields.ok(); --left)
+    roster.members.push_back(read_member(fields));
+  roster.subject = read_member(fields);
+  for (std::string* text : {&roster.evidence, &roster.snapshot, &roster.note}) *text = fields.text();
+  if (is_order(roster.change)) roster.order = fields.text();
+  if (roster.change == RosterChange::kDialed && !parse_dial_change(roster.order)) return std::nullopt;
+  if (!is_well_formed(roster) || encode_roster(roster) != bytes) return std::nullopt;
+  return roster;
+}
+
+}  // namespace concerto

@@ -1,0 +1,67 @@
+// Assigns the blocks of both factor matrices to the workers of a job (see shards.hpp).
+#include <algorithm>
+#include <iterator>
+#include <numeric>
+#include <utility>
+
+#include "concerto/base/check.hpp"
+#include "concerto/replication/placement.hpp"
+#include "concerto/train/shards.hpp"
+
+#include "train/table_cut.hpp"
+
+namespace concerto {
+namespace {
+
+/// Adds to `moved` what each lineup moves.
+std::vector<Rank> place_along(std::span<const PlacedBlock> blocks, std::span<const Lineup> lineups,
+                              std::span<std::uint32_t> moved) {
+  std::vector<Rank> owners = place_blocks(blocks, lineups.front());
+  for (std::size_t k = 1; k < lineups.size(); ++k) {
+    if (lineups[k] == lineups[k - 1]) continue;
+    Lineup newcomers;
+    std::ranges::set_difference(lineups[k], lineups[k - 1], std::back_inserter(newcomers));
+    const std::vector<Rank> before = std::exchange(owners, place_after_change(blocks, lineups[k], owners, newcomers));
+    for (std::size_t b = 0; b < owners.size(); ++b) moved[k] += owners[b] != before[b] ? 1 : 0;
+  }
+  const Lineup& last = lineups.back();
+  for (Rank& owner : owners) owner = static_cast<Rank>(std::ranges::lower_bound(last, owner) - last.begin());
+  return owners;
+}
+
+TableShards cut_and_place(const RowLengths& lengths, Side side, const WorkModel& work, std::span<const Lineup> lineups,
+                          ShardPlan& plan) {
+  TableShards shards = cut_table(lengths, work);
+  if (lengths.rows == 0) return shards;
+  std::vector<PlacedBlock> placed;
+  for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
+    const std::uint64_t chunk = shards.blocks[b].begin / chunk_rows(lengths.rows);
+    placed.push_back({static_cast<std::uint64_t>(side) << 32 | chunk, shards.work[b]});
+  }
+  shards.owners = place_along(placed, lineups, plan.moved);
+  deal_rounds(shards, plan.ranks, plan.rounds);
+  return shards;
+}
+
+}  // namespace
+
+ShardPlan plan_shards(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work, Rank ranks,
+                      std::uint32_t rounds) {
+  Lineup all(ranks);
+  std::iota(all.begin(), all.end(), Rank{0});
+  return plan_shards_after(by_user, by_item, work, std::span(&all, 1), rounds);
+}
+
+ShardPlan plan_shards_after(const RowLengths& by_user, const RowLengths& by_item, const WorkModel& work,
+                            std::span<const Lineup> lineups, std::uint32_t rounds) {
+  CONCERTO_CHECK(!lineups.empty() && !lineups.back().empty() && rounds > 0, "a run of no ranks or no rounds");
+  ShardPlan plan;
+  plan.ranks = static_cast<Rank>(lineups.back().size());
+  plan.rounds = rounds;
+  plan.moved.resize(lineups.size());
+  plan.users = cut_and_place(by_user, Side::kUsers, work, lineups, plan);
+  plan.items = cut_and_place(by_item, Side::kItems, work, lineups, plan);
+  return plan;
+}
+
+}  // namespace concerto

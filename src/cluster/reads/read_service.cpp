@@ -1,0 +1,144 @@
+// Questions cross from the network's thread to the node's by an inbox.
+#include "cluster/reads/read_service.hpp"
+
+#include <atomic>
+#include <mutex>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/little_endian.hpp"
+
+namespace concerto {
+namespace {
+
+/// That wait for the node, and that wait to be stable: readers cannot take more of a rank's memory.
+constexpr std::size_t kMostReadsWaiting = 128;
+constexpr double kLongestWaitToBeStable = 5.0;
+
+struct AskedRead {
+  ReadQuestion question;
+  ReplicaSource::Reply reply;
+};
+
+class ReadInbox final : public ReplicaSource {
+ public:
+  explicit ReadInbox(std::function<void()> wake) : wake_(std::move(wake)) {}
+
+  void ask(ReadQuestion question, Reply reply) override {
+    std::unique_lock lock(mutex_);
+    if (asked_.size() >= kMostReadsWaiting) {
+      lock.unlock();
+      return reply({});
+    }
+    asked_.push_back({std::move(question), std::move(reply)});
+    if (!has_any_.exchange(true)) wake_();
+  }
+
+  [[nodiscard]] std::vector<AskedRead> take() {
+    if (!has_any_) return {};
+    const std::scoped_lock lock(mutex_);
+    has_any_ = false;
+    return std::exchange(asked_, {});
+  }
+
+ private:
+  std::function<void()> wake_;
+  std::atomic<bool> has_any_{false};
+  std::mutex mutex_;
+  std::vector<AskedRead> asked_;
+};
+
+class ReadService final : public RunService {
+ public:
+  ReadService(const ServiceSetup& setup, ReplicaServer& server, std::uint32_t start)
+      : setup_(setup), server_(server), start_(start) {}
+
+  [[nodiscard]] std::uint16_t message_type() const override { return 0; }
+  [[nodiscard]] bool received(ServiceHost&, Rank, std::span<const std::byte>) override { return false; }
+
+  void poll(ServiceHost& host) override {
+    if (!inbox_) make_offer(host);
+    for (AskedRead& asked : inbox_->take()) {
+      if (asked.question.kind == ReadQuestion::Kind::kSurvey) {
+        asked.reply(survey(host.node()));
+      } else {
+        copy_rows(host, std::move(asked));
+      }
+    }
+    std::erase_if(unstable_, [&](Unstable& one) {
+      const Replicator& replicator = host.node().replicator();
+      const auto [block, stamp] = one.answer.blocks.front();
+      const bool is_own = replicator.owns(block) && replicator.version(block).term == stamp.term;
+      const bool is_stable = is_own && replicator.is_stable(block, {stamp.term, stamp.serial});
+      if (is_own && !is_stable && host.seconds() < one.until) return false;
+      one.reply(is_stable ? std::move(one.answer) : ReadAnswer{});
+      return true;
+    });
+  }
+
+  void finish(ServiceHost& /*host*/) override {
+    offer_.reset();
+    for (const AskedRead& asked : inbox_ ? inbox_->take() : std::vector<AskedRead>()) asked.reply({});
+    for (const Unstable& one : std::exchange(unstable_, {})) one.reply({});
+  }
+
+ private:
+  struct Unstable {
+    ReadAnswer answer;
+    ReplicaSource::Reply reply;
+    double until = 0.0;
+  };
+
+  void make_offer(ServiceHost& host) {
+    std::vector<BlockRows> layout;
+    for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
+      const std::span<const RowRange> pieces = setup_.plan.pieces(b);
+      layout.push_back({setup_.plan.blocks[b].table, {pieces.begin(), pieces.end()}});
+    }
+    inbox_ = std::make_shared<ReadInbox>(host.waker());
+    offer_ = server_.offer(std::move(layout), inbox_);
+  }
+
+  [[nodiscard]] OwnedBlock stamped(const AsynchronousNode& node, BlockId block) const {
+    const Version version = node.replicator().version(block);
+    return {
+        block,
+        {start_, version.term, version.serial, setup_.epochs_before + node.epoch_of(node.replicator().clock(block))}};
+  }
+
+  [[nodiscard]] ReadAnswer survey(const AsynchronousNode& node) const {
+    ReadAnswer answer{.is_served = true};
+    for (BlockId b = 0; b < setup_.plan.blocks.size(); ++b) {
+      if (node.replicator().owns(b)) answer.blocks.push_back(stamped(node, b));
+    }
+    return answer;
+  }
+
+  void copy_rows(ServiceHost& host, AskedRead asked) {
+    const BlockId block = asked.question.block;
+    if (!host.node().replicator().owns(block) || unstable_.size() >= kMostReadsWaiting) return asked.reply({});
+    ReadAnswer answer{.is_served = true, .blocks = {stamped(host.node(), block)}};
+    std::vector<float> values(setup_.trainer.row_values());
+    answer.bytes.reserve(asked.question.rows.size() * values.size() * sizeof(float));
+    for (const RowIndex row : asked.question.rows) {
+      setup_.trainer.copy_row(block, row, values);
+      append_array(answer.bytes, values);
+    }
+    unstable_.push_back({std::move(answer), std::move(asked.reply), host.seconds() + kLongestWaitToBeStable});
+  }
+
+  const ServiceSetup& setup_;
+  ReplicaServer& server_;
+  std::uint32_t start_;
+  std::shared_ptr<ReadInbox> inbox_;
+  std::vector<Unstable> unstable_;
+  std::shared_ptr<void> offer_;
+};
+
+}  // namespace
+
+std::unique_ptr<RunService> make_read_service(const ServiceSetup& setup, ReplicaServer& server, std::uint32_t start) {
+  return std::make_unique<ReadService>(setup, server, start);
+}
+
+}  // namespace concerto

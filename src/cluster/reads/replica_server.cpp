@@ -1,0 +1,198 @@
+// See replica_server.hpp.
+#include "cluster/reads/replica_server.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <exception>
+#include <limits>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/comm/networks.hpp"
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/roles.hpp"
+#include "concerto/comm/run_keys.hpp"
+#include "concerto/comm/trust.hpp"
+
+#include "setup/data/reading_rules.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+
+ReplicaServer::ReplicaServer(Group& group, const RankedInputs& inputs) : group_(group), inputs_(inputs) {
+  subscription_ = group.on_readers([this](const ReaderRoll& roll) { follow(roll); });
+}
+
+ReplicaServer::~ReplicaServer() {
+  subscription_.reset();
+  opening_.reset();
+  listener_.reset();
+  {
+    const std::scoped_lock lock(mutex_);
+    for (const auto& [address, reader] : readers_) reader->cut({FailureKind::kAborted, "the rank ends"});
+  }
+  network_.reset();
+}
+
+void ReplicaServer::set_origin(const RunOrigin& origin) {
+  const std::scoped_lock lock(mutex_);
+  origin_ = origin;
+}
+
+std::shared_ptr<void> ReplicaServer::offer(std::vector<BlockRows> blocks, std::shared_ptr<ReplicaSource> source) {
+  const std::uint64_t layout = layout_of(blocks, group_.mark());
+  const std::scoped_lock lock(mutex_);
+  offer_ = std::make_shared<Offer>(
+      Offer{std::move(blocks), layout, std::move(source), origin_.mean, origin_.snapshots.data});
+  return {offer_.get(), [this](const Offer* made) {
+            const std::scoped_lock withdrawing(mutex_);
+            if (offer_.get() == made) offer_.reset();
+          }};
+}
+
+void ReplicaServer::follow(const ReaderRoll& roll) {
+  const std::scoped_lock lock(mutex_);
+  // One that is its own authority may have taken any name, so all go with it; the others come back.
+  const bool has_lost_trust = own_keyring_ && !std::ranges::includes(roll.readers, roll_.readers);
+  roll_ = roll;
+  update_trust();
+  for (const auto& [address, reader] : readers_) {
+    if (!has_lost_trust && !roll_.revoked.contains(name_in_keys(reader->peer()))) continue;
+    reader->cut({FailureKind::kRefused, "revoked"});
+  }
+  if (!roll_.readers.empty() && !opening_) opening_.emplace().push([this] { open(); });
+}
+
+void ReplicaServer::update_trust() {
+  if (!own_keyring_) return;
+  std::vector<std::string> authorities{"none"};  // without any, the keyring's own would be trusted
+  for (const auto& [name, authority] : roll_.readers) authorities.push_back(authority);
+  own_keyring_->trust(std::move(authorities));
+}
+
+void ReplicaServer::open() {
+  try {
+    listen();
+  } catch (const std::exception& error) {
+    group_.setup().log.warn(fmt::format("rank {} cannot be read from: {}", group_.setup().job.rank, error.what()));
+  }
+}
+
+void ReplicaServer::listen() {
+  const GroupSetup& setup = group_.setup();
+  const JobStore& meeting_place = setup.meeting_place;
+  const NetworkLimits limits{.linger = std::chrono::milliseconds(100)};
+  std::string authority;
+  if (meeting_place.own_authority().empty()) {
+    network_ = meeting_place.make_network(limits, Privilege::kReadReplicas);
+  } else {
+    const JobAuthority own(setup.job.job);
+    authority = " " + own.fingerprint();
+    const std::scoped_lock lock(mutex_);
+    own_keyring_ =
+        std::make_shared<Keyring>(own.issue({setup.job.job, Role::kRank, setup.job.rank, setup.job.incarnation}));
+    update_trust();
+    network_ = make_keyring_network(own_keyring_, limits, {}, meeting_place.guard(Privilege::kReadReplicas));
+  }
+  const std::string host = group_.links(group_.roster()).addresses.at(setup.job.rank);
+  const std::uint16_t port = port_.emplace(host, parse_port_range(setup.config.cluster.ports)).number();
+  listener_ = network_->listen(host_and_port(host, port), std::bind_front(&ReplicaServer::accept, this));
+  const std::string key = run_keys::of_life(run_keys::kReplicas, setup.job.rank, setup.job.incarnation);
+  const auto told = repeat_until(std::chrono::steady_clock::now() + std::chrono::seconds(10),
+                                 [&] { return meeting_place.store().put(key, listener_->address() + authority); });
+  if (!told) throw Error(ErrorCode::kIo, told.failure().message, "the store");
+}
+
+ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {
+  const JobStore& meeting_place = group_.setup().meeting_place;
+  const std::string who = fmt::format("{} at {}", to_string(channel->peer()), channel->peer_address());
+  const std::scoped_lock lock(mutex_);
+  if (roll_.revoked.contains(name_in_keys(channel->peer()))) {
+    meeting_place.audit({"refused", "", who + " is revoked"});
+    channel->cut({FailureKind::kRefused, "revoked"});
+    return {};
+  }
+  meeting_place.audit({"read", "", who + " reads replicas"});
+  const std::weak_ptr<Channel> weak = channel;
+  const Channel* const address = channel.get();
+  readers_[address] = std::move(channel);
+  has_readers_ = true;
+  return {[this, weak](Channel& from, const Message& message) {
+            if (auto question = parse_read_question(message)) return answer(weak, *std::move(question));
+            from.cut({FailureKind::kCorrupt, "it has sent no question"});
+          },
+          [this](Channel& ended, const Failure&) {
+            const std::scoped_lock erasing(mutex_);
+            readers_.erase(&ended);
+            has_readers_ = !readers_.empty();
+          }};
+}
+
+void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadQuestion question) {
+  std::unique_lock lock(mutex_);
+  const std::shared_ptr<Offer> offer = offer_;
+  lock.unlock();
+  const auto reply = [&group = group_, channel, id = question.id, layout = offer ? offer->layout : 0](ReadAnswer made) {
+    // Asked last: what was read within the lease was this rank's to give.
+    if (group.is_paused() || group.end()) made = {};
+    made.id = id;
+    made.layout = layout;
+    const std::shared_ptr<Channel> reader = channel.lock();
+    if (reader && !reader->send(encode_read(made))) reader->cut({FailureKind::kLost, "it does not take its answers"});
+  };
+  if (!offer || (question.kind != ReadQuestion::Kind::kSurvey && question.layout != offer->layout)) return reply({});
+  try {
+    if (question.kind == ReadQuestion::Kind::kDescription) return reply(part_of_description(*offer, question.offset));
+    if (question.kind == ReadQuestion::Kind::kRows && !are_rows_of_block(*offer, question)) return reply({});
+    offer->source->ask(std::move(question), reply);
+  } catch (const std::exception&) {  // ids that cannot be read, or no memory: training matters more
+    reply({});
+  }
+}
+
+bool ReplicaServer::are_rows_of_block(const Offer& offer, const ReadQuestion& question) const {
+  const std::size_t row_bytes = (inputs_.options.rank + 1) * sizeof(float);
+  if (question.block >= offer.blocks.size() || question.rows.size() > kMostReadBytes / row_bytes + 1) return false;
+  const std::vector<RowRange>& pieces = offer.blocks[question.block].pieces;
+  return std::ranges::all_of(question.rows, [&](RowIndex row) {
+    const auto piece = std::ranges::upper_bound(pieces, row, {}, &RowRange::end);
+    return piece != pieces.end() && piece->begin <= row;
+  });
+}
+
+ReadAnswer ReplicaServer::part_of_description(Offer& offer, std::uint64_t offset) const {
+  if (offer.description.empty()) {
+    const Dataset& train = inputs_.data.train;
+    const std::string& snapshots = inputs_.config.output.snapshots;
+    JobDescription made{{},
+                        inputs_.options.rank,
+                        offer.blocks,
+                        snapshots.empty() ? "" : absolute_place(snapshots).string(),
+                        offer.data};
+    made.model.objective = inputs_.options.objective;
+    made.model.objective.mean = offer.mean;
+    made.model.values_ignored = !train.has_values() || !reading_rules(inputs_.config.model).use_values;
+    // Of the configuration, readers get what says how entries count.
+    Config shown;
+    shown.data = inputs_.config.data;
+    shown.model = inputs_.config.model;
+    made.model.config_json = config_to_json(shown);
+    made.model.user_ids = train.users();
+    made.model.item_ids = train.items();
+    const RowLengths items = train.lengths(Side::kItems);
+    for (RowIndex item = 0; item < items.rows; ++item) {
+      const EntryIndex count = std::min<EntryIndex>(items.count(item), std::numeric_limits<std::uint32_t>::max());
+      made.model.item_counts.push_back(static_cast<std::uint32_t>(count));
+    }
+    offer.description = encode_description(made);
+  }
+  const std::span<const std::byte> all = offer.description;
+  const auto rest = all.subspan(std::min<std::uint64_t>(offset, all.size()));
+  const auto part = rest.first(std::min(rest.size(), kMostReadBytes));
+  ReadAnswer made{.is_served = true, .total = all.size(), .bytes = {part.begin(), part.end()}};
+  if (!part.empty() && part.size() == rest.size()) offer.description = std::vector<std::byte>();
+  return made;
+}
+
+}  // namespace concerto

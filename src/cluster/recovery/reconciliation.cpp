@@ -1,0 +1,170 @@
+// The exchanges of a recovery (see reconciliation.hpp).
+#include "cluster/recovery/reconciliation.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
+
+#include "cluster/exchange/gathered_values.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+
+namespace concerto {
+namespace {
+
+using TransferWave = std::vector<RecoveryPlan::Transfer>;
+
+/// A wave has a piece of each transfer. That bounds the memory on its way, and the time of an operation.
+std::vector<TransferWave> cut_into_waves(const RecoveryPlan& plan, const Holdings& holdings) {
+  constexpr std::size_t kPieceBytes = std::size_t{8} << 20U;
+  std::vector<TransferWave> waves;
+  for (const RecoveryPlan::Transfer& transfer : plan.transfers) {
+    std::size_t pieces = 0;
+    std::size_t bytes = kPieceBytes;
+    for (const EpochBlock& block : transfer.blocks) {
+      if (bytes >= kPieceBytes) {
+        if (waves.size() == pieces) waves.emplace_back();
+        waves[pieces++].push_back({transfer.from, transfer.to, {}});
+        bytes = 0;
+      }
+      waves[pieces - 1].back().blocks.push_back(block);
+      bytes += holdings.bytes_of(block);
+    }
+  }
+  return waves;
+}
+
+class Reconciler {
+ public:
+  Reconciler(ShardedTrainer& trainer, Communicator& communicator, const ReconcileOptions& options)
+      : trainer_(&trainer),
+        communicator_(&communicator),
+        options_(&options),
+        steps_(communicator, options.membership, Purpose::kRecovery) {}
+
+  void run(bool& has_standing, RecoveryFacts& facts) {
+    steps_.work_together([&] {
+      trainer_->suspend();
+      if (has_standing) standing_ = trainer_->standing();
+    });
+    plan_and_transfer();
+    const std::string mine = place() == plan_.leader ? trainer_->encode_progress() : "";
+    const std::string progress = gather_messages(steps_, std::as_bytes(std::span(mine)))[plan_.leader];
+    trainer_->take_facts(progress);
+
+    // Als approaches the users' solution for the present items, so that solution is nearer than older rows are.
+    if (options_->layout.schedule == ScheduleKind::kRotating) {
+      facts.blocks_restored += make_missing([&] { take_from_snapshot(); });
+    }
+    facts.blocks_recomputed += make_missing([&] { solve_from_items(); });
+    CONCERTO_CHECK(plan_.missing.empty(), "users are missing that their owners have solved");
+
+    // All have what they need, since a wave ends with a barrier; and nobody returns before all have dropped the rest.
+    steps_.work_together([&] {
+      if (!std::ranges::binary_search(options_->layout.staying, place())) return;
+      trainer_->restore(options_->sharding, plan_, place(), progress);
+      has_standing = true;
+    });
+  }
+
+ private:
+  [[nodiscard]] Rank place() const { return steps_.rank(); }
+
+  void plan_and_transfer() {
+    std::vector<Inventory> members;
+    for (const std::string& message :
+         gather_messages(steps_, encode_inventory({standing_, trainer_->holdings().blocks()}))) {
+      std::optional<Inventory> inventory = parse_inventory(std::as_bytes(std::span(message)));
+      if (!inventory) {
+        const Rank rank = steps_.rank_at(static_cast<Rank>(members.size()));
+        throw Error(ErrorCode::kCorrupt, fmt::format("the list of blocks that rank {} holds cannot be read", rank));
+      }
+      members.push_back(*std::move(inventory));
+    }
+    std::optional<RecoveryPlan> plan = plan_recovery(options_->layout, members);
+    if (!plan) {
+      steps_.fail_together(Error(ErrorCode::kIo,
+                                 "all ranks that held the factors were lost before those that joined had them; where "
+                                 "output.snapshots is set, --resume goes on from the last snapshot"));
+    }
+    plan_ = *std::move(plan);
+    for (const TransferWave& wave : cut_into_waves(plan_, trainer_->holdings())) transfer(wave);
+  }
+
+  void transfer(const TransferWave& wave) {
+    Holdings& holdings = trainer_->holdings();
+    std::vector<std::pair<Rank, BlockParcel>> sent;
+    std::vector<std::pair<Rank, BlockParcel>> received;
+    for (const auto& [from, to, blocks] : wave) {
+      if (from == place()) sent.emplace_back(to, holdings.pack(blocks));
+      if (to == place()) received.emplace_back(from, holdings.room_for(blocks));
+    }
+    const OperationTag tag{options_->membership, Purpose::kRecovery, waves_++, 1};
+    std::vector<OperationHandle> operations;
+    operations.reserve(received.size() + sent.size());
+    for (const auto& [from, parcel] : received) operations.push_back(communicator_->receive(tag, from, parcel.bytes()));
+    for (const auto& [to, parcel] : sent) operations.push_back(communicator_->send(tag, to, parcel.bytes()));
+    for (const OperationHandle& operation : operations) wait(operation);
+    for (const auto& [from, parcel] : received) holdings.put(parcel);
+    wait(communicator_->barrier(tag));
+  }
+
+  void wait(const OperationHandle& operation) {
+    const Result<void> done = communicator_->wait(operation);
+    if (done) return;
+    communicator_->abort(done.failure().message);  // before the parcels are freed
+    throw Error(ErrorCode::kIo, done.failure().message, std::string(to_string(Purpose::kRecovery)));
+  }
+
+  /// Returns how many fewer are missing, once all members have done `make`.
+  std::uint32_t make_missing(const std::function<void()>& make) {
+    const std::size_t before = plan_.missing.size();
+    if (before == 0) return 0;
+    steps_.work_together(make);
+    plan_and_transfer();
+    return static_cast<std::uint32_t>(before - plan_.missing.size());
+  }
+
+  /// Only rows that will be trained further: in a result, old users would not fit the items.
+  void take_from_snapshot() {
+    if (place() != 0 || !options_->read_snapshot || plan_.standing.phase != Standing::Phase::kTraining) return;
+    const std::optional<TrainingState> state = options_->read_snapshot();
+    if (!state) return;
+    for (const RecoveryPlan::Missing& missing : plan_.missing) {
+      if (missing.block.epoch != plan_.standing.epoch) continue;
+      trainer_->holdings().save({missing.block}, state->users.factors, state->users.rates);
+    }
+  }
+
+  void solve_from_items() {
+    std::vector<EpochBlock> own;
+    for (const RecoveryPlan::Missing& missing : plan_.missing) {
+      if (missing.owner == place()) own.push_back(missing.block);
+    }
+    trainer_->recompute(own);
+  }
+
+  ShardedTrainer* trainer_;
+  Communicator* communicator_;
+  const ReconcileOptions* options_;
+  RankSteps steps_;
+  std::optional<Standing> standing_;
+  RecoveryPlan plan_;
+  std::uint64_t waves_ = 0;
+};
+
+}  // namespace
+
+void reconcile(ShardedTrainer& trainer, bool& has_standing, Communicator& communicator, const ReconcileOptions& options,
+               RecoveryFacts& facts) {
+  Reconciler(trainer, communicator, options).run(has_standing, facts);
+}
+
+}  // namespace concerto

@@ -1,0 +1,95 @@
+// An event is a key, which the launcher erases when it has logged it.
+#include "cluster/rendezvous/audit_trail.hpp"
+
+#include <filesystem>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/roles.hpp"
+#include "concerto/comm/run_keys.hpp"
+
+namespace concerto {
+namespace {
+
+/// Strangers can cause refusals, and must not keep the store busy by that.
+constexpr std::size_t kMostUnsentRefusals = 256;
+constexpr std::chrono::milliseconds kBetweenReports{10};
+constexpr std::chrono::seconds kScribePatience{5};
+
+}  // namespace
+
+void begin_audit_log(Store& store, const std::string& path, const std::string& job, std::chrono::milliseconds limit) {
+  const auto fail = [](const std::string& why) { return Error(ErrorCode::kIo, why, "security.audit_log"); };
+  const std::string place = std::filesystem::absolute(path).string();
+  (void)AuditLog(place, "rank 0", fmt::format("job {} is to be logged here", job), {});
+  const auto deadline = std::chrono::steady_clock::now() + limit;
+  const Result<std::string> named = write_once(store, std::string(run_keys::kAuditLog), place, deadline);
+  if (!named) throw fail(named.failure().message);
+  if (named.value() != place) throw fail("the job has been told of another log: " + named.value());
+  std::string problem = "no launcher has begun to write it; it is kept by concerto-launch on the machine of rank 0";
+  (void)follow_until(store, "audit/", deadline, [&](const StoreEntry& entry) {
+    if (entry.key == run_keys::kAuditHead) problem.clear();
+    if (entry.key == run_keys::kAuditFailure) problem = "the launcher cannot write it: " + entry.value;
+    return entry.key == run_keys::kAuditHead || entry.key == run_keys::kAuditFailure;
+  });
+  if (!problem.empty()) throw fail(problem);
+}
+
+StoreEntry reported_entry(const Identity& who, const std::string& name, const AuditEvent& event) {
+  return {fmt::format("{}{}/{}", run_keys::kAuditEvents, name_in_keys(who), name), event.kind + ' ' + event.what};
+}
+
+std::optional<AuditHead> audit_head_in(Store& store) {
+  if (const auto failure = store.get(run_keys::kAuditFailure); failure && failure.value()) return std::nullopt;
+  const auto found = store.get(run_keys::kAuditHead);
+  return found && found.value() ? parse_audit_head(found.value()->value) : std::nullopt;
+}
+
+AuditTrail::AuditTrail(Store& store, Identity self)
+    : store_(store), self_(std::move(self)), thread_([this](const std::stop_token& stop) { send(stop); }) {}
+
+void AuditTrail::add(const AuditEvent& event) {
+  const std::scoped_lock lock(mutex_);
+  if (event.kind == "refused" && unsent_.size() >= kMostUnsentRefusals) {
+    ++surplus_;
+    return;
+  }
+  last_key_ = unsent_.emplace_back(reported_entry(self_, std::to_string(++added_), event)).key;
+  changed_.notify_all();
+}
+
+void AuditTrail::send(const std::stop_token& stop) {
+  std::unique_lock lock(mutex_);
+  while (changed_.wait(lock, stop, [this] { return !unsent_.empty(); })) {
+    const StoreEntry next = unsent_.front();
+    lock.unlock();
+    const auto put = store_.put(next.key, next.value);
+    lock.lock();
+    if (!put && stop.stop_requested()) return;
+    if (put || !may_pass(put.failure())) unsent_.pop_front();
+    if (unsent_.empty() && surplus_ > 0) {
+      const AuditEvent rest{"refused", "", fmt::format("{} more, too fast to be told", std::exchange(surplus_, 0))};
+      unsent_.push_back(reported_entry(self_, std::to_string(++added_), rest));
+    }
+    changed_.notify_all();
+    changed_.wait_for(lock, stop, kBetweenReports, [] { return false; });
+  }
+}
+
+std::optional<AuditHead> AuditTrail::settled_head() {
+  const auto deadline = std::chrono::steady_clock::now() + kScribePatience;
+  std::unique_lock lock(mutex_);
+  changed_.wait_until(lock, deadline, [this] { return unsent_.empty(); });
+  const std::string key = last_key_;
+  lock.unlock();
+  while (!key.empty() && std::chrono::steady_clock::now() < deadline) {
+    if (const auto found = store_.get(key); !found || !found.value()) break;
+    std::this_thread::sleep_for(2 * kBetweenReports);
+  }
+  return audit_head_in(store_);
+}
+
+}  // namespace concerto

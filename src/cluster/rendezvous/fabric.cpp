@@ -1,0 +1,207 @@
+// Places by the kernel's own identifiers; decisions by addresses.
+#include "cluster/rendezvous/fabric.hpp"
+
+#include <algorithm>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <numeric>
+#include <set>
+#include <utility>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/communicators.hpp"
+#include "concerto/comm/ports.hpp"
+
+#include "setup/machine.hpp"
+
+namespace concerto {
+namespace {
+
+/// Names repeat, in containers above all; these do not.
+std::string network_of_this_process() {
+  std::string boot;
+  std::ifstream("/proc/sys/kernel/random/boot_id") >> boot;
+  std::error_code error;
+  const auto space = std::filesystem::read_symlink("/proc/self/ns/net", error);
+  return boot.empty() || error ? machine_name() : boot + " " + space.string();
+}
+
+bool is_vacant(const RankPlace& place) {
+  return place == RankPlace{};
+}
+
+}  // namespace
+
+bool is_one_network(const std::vector<RankPlace>& places) {
+  return std::ranges::all_of(
+      places, [&](const RankPlace& place) { return place.network == places.front().network || is_vacant(place); });
+}
+
+bool is_loopback(const std::string& address) {
+  return address.starts_with("127.") || address == "::1";
+}
+
+RankPlace place_of_this_process(const ClusterConfig& cluster) {
+  RankPlace place{machine_name(), network_of_this_process(), "", "", "", ""};
+  try {
+    place.address = gloo_address({cluster.network_interface, "", ""});
+  } catch (const Error& error) {
+    place.why = error.what();
+  }
+  return place;
+}
+
+void find_way_to_store(RankPlace& place, const ClusterConfig& cluster, const std::string& store) {
+  const std::size_t scheme = store.find("://");
+  if (!cluster.network_interface.empty() || scheme == std::string::npos) return;
+  const std::string hosts = store.substr(scheme + 3);
+  const std::optional<Route> route = route_to(hosts.substr(0, hosts.find(',')));
+  if (!route || is_loopback(route->from)) return;
+  if (store.starts_with("embedded")) place.store_at = route->to;
+  if (!place.address.empty() && !is_loopback(place.address)) return;
+  place.address = route->from;
+  place.why.clear();
+}
+
+void find_device(RankPlace& place, const ClusterConfig& cluster, bool computes_on_gpu) {
+  if (cluster.collectives == "gloo" || cluster.collectives == "channel") {
+    place.no_device = "NCCL is not asked for";
+  } else if (cluster.collectives == "auto" && !computes_on_gpu) {
+    place.no_device = "it does not compute on a GPU";
+  } else {
+    try {
+      place.device = nccl_device_place({});
+    } catch (const Error& error) {
+      place.no_device = error.message();
+    }
+  }
+}
+
+CollectivesChoice choose_collectives(const ClusterConfig& cluster, const std::vector<RankPlace>& places) {
+  if (cluster.collectives == "gloo") return {"gloo", ""};
+  const bool is_asked_for = cluster.collectives == "nccl";
+  const std::string where = R"(cluster.collectives = "nccl")";
+  std::map<std::pair<std::string, std::string>, std::size_t> users;
+  for (std::size_t rank = 0; rank < places.size(); ++rank) {
+    const RankPlace& place = places[rank];
+    if (is_vacant(place)) continue;
+    if (place.device.empty()) {
+      const std::string why = fmt::format("rank {} on {}: {}", rank, place.host, place.no_device);
+      if (is_asked_for) throw Error(ErrorCode::kUnsupported, why, where);
+      return {"gloo", why};
+    }
+    const auto [other, is_first] = users.try_emplace({place.network, place.device}, rank);
+    if (is_first) continue;
+    const std::string why =
+        fmt::format("ranks {} and {} on {} share the GPU at {}, and NCCL connects only ranks with one each",
+                    other->second, rank, place.host, place.device);
+    if (is_asked_for) throw Error(ErrorCode::kBadInput, why, where);
+    return {"gloo", why};
+  }
+  return {"nccl", ""};
+}
+
+std::vector<std::string> addresses_used(const std::vector<RankPlace>& places, const ClusterConfig& cluster) {
+  const bool is_local = is_one_network(places);
+  const auto guest = std::ranges::find_if(places, [](const RankPlace& place) { return !place.store_at.empty(); });
+  std::vector<std::string> addresses;
+  for (std::size_t rank = 0; rank < places.size(); ++rank) {
+    const RankPlace& place = places[rank];
+    if (is_vacant(place)) {
+      addresses.emplace_back();
+      continue;
+    }
+    if (is_local && cluster.network_interface.empty()) {
+      addresses.emplace_back("127.0.0.1");
+      continue;
+    }
+    const bool is_beside_store = guest != places.end() && place.network == places.front().network;
+    if (is_beside_store && (place.address.empty() || is_loopback(place.address))) {
+      addresses.push_back(guest->store_at);
+      continue;
+    }
+    if (place.address.empty()) {
+      throw Error(ErrorCode::kBadInput, fmt::format("rank {} on {}: {}", rank, place.host, place.why),
+                  "cluster.network_interface");
+    }
+    if (!is_local && is_loopback(place.address)) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("rank {} would be reached at {}, to which the name {} leads, but that leads nowhere from "
+                              "other machines; name the interface of a network that all have",
+                              rank, place.address, place.host),
+                  "cluster.network_interface");
+    }
+    addresses.push_back(place.address);
+  }
+  return addresses;
+}
+
+std::vector<std::string> links_between_machines(const std::vector<RankPlace>& places,
+                                                const std::vector<std::string>& addresses) {
+  std::set<std::string> links;
+  for (std::size_t a = 0; a < places.size(); ++a) {
+    if (is_vacant(places[a])) continue;
+    for (std::size_t b = a + 1; b < places.size(); ++b) {
+      // Within a network namespace the kernel delivers to own addresses without any interface.
+      if (places[a].network == places[b].network || is_vacant(places[b])) continue;
+      links.insert(fmt::format("{} - {}", std::min(addresses[a], addresses[b]), std::max(addresses[a], addresses[b])));
+    }
+  }
+  return {links.begin(), links.end()};
+}
+
+void require_allowed(const SecurityConfig& security, const std::string& collectives,
+                     const std::vector<std::string>& links_in_the_clear) {
+  if (!security.require_encryption || security.trusted_fabric || links_in_the_clear.empty()) return;
+  const std::size_t more = links_in_the_clear.size() - 1;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} would send factors in the clear over {}{}; set security.trusted_fabric = true if nobody "
+                          "listens on that network",
+                          collectives, links_in_the_clear.front(), more > 0 ? fmt::format(" and {} more", more) : ""),
+              "security.require_encryption");
+}
+
+Config without_nccl(Config config) {
+  if (config.cluster.collectives == "nccl") config.cluster.collectives = "gloo";
+  return config;
+}
+
+RankLinks choose_links(const std::vector<RankPlace>& places, const Config& config) {
+  std::vector<Rank> all(places.size());
+  std::iota(all.begin(), all.end(), Rank{0});
+  return choose_links(places, all, config);
+}
+
+RankLinks choose_links(const std::vector<RankPlace>& places, const std::vector<Rank>& members, const Config& config) {
+  std::vector<RankPlace> present(places.size());
+  for (const Rank rank : members) present.at(rank) = places.at(rank);
+  const SecurityConfig& security = config.security;
+  RankLinks links{config.cluster.collectives, addresses_used(places, config.cluster), {}, ""};
+  const std::vector<std::string> between = links_between_machines(present, links.addresses);
+  if (!is_one_network(places)) {
+    for (const RankPlace& place : places) links.hosts.push_back(place.host);
+  }
+  for (const RankPlace& place : present) {
+    if (!place.authority.empty()) links.authorities.push_back(place.authority);
+  }
+  const bool can_encrypt = !security.plain_channel;
+  const bool must_encrypt = security.require_encryption && !security.trusted_fabric && !between.empty();
+  if (links.collectives == "auto" && must_encrypt && can_encrypt) {
+    links.collectives = "channel";
+  } else if (links.collectives != "channel") {
+    CollectivesChoice choice = choose_collectives(config.cluster, present);
+    links.collectives = std::move(choice.name);
+    links.why_not_nccl = std::move(choice.why);
+  }
+  if (links.collectives == "channel" && can_encrypt) return links;
+  links.in_the_clear = between;
+  const bool is_plain = links.collectives == "channel";
+  require_allowed(security, is_plain ? "channel, with security.plain_channel," : links.collectives, between);
+  return links;
+}
+
+}  // namespace concerto

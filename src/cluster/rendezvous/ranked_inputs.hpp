@@ -1,0 +1,25 @@
+// What a rank of a job trains on, at every level.
+#pragma once
+
+#include <optional>
+
+#include "concerto/config/config.hpp"
+#include "concerto/train/trainer.hpp"
+
+#include "setup/data/training_data.hpp"
+
+namespace concerto {
+
+class RunSnapshots;
+
+/// The arguments of train() on this rank.
+struct RankedInputs {
+  const Config& config;
+  const SharedData& data;
+  const TrainOptions& options;
+  const std::optional<WarmStart>& warm_start;
+  RunSnapshots* snapshots = nullptr;  ///< nullptr: none are taken
+  double load_seconds = 0.0;          ///< that `data` took
+};
+
+}  // namespace concerto

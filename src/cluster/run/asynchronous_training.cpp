@@ -1,0 +1,331 @@
+// The asynchronous node and its services over real components.
+#include "cluster/run/asynchronous_training.hpp"
+
+#include <algorithm>
+#include <numeric>
+#include <optional>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "cluster/checkpoint/block_snapshots.hpp"
+#include "cluster/control/auto/auto_service.hpp"
+#include "cluster/control/dial/dial_service.hpp"
+#include "cluster/control/hot_rows/hot_rows_service.hpp"
+#include "cluster/control/leases/lease_service.hpp"
+#include "cluster/control/sentinel/sentinel_service.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+#include "cluster/membership/connections.hpp"
+#include "cluster/metrics/replication_facts.hpp"
+#include "cluster/reads/read_service.hpp"
+#include "cluster/run/gathered_metrics.hpp"
+#include "cluster/run/group_members.hpp"
+
+namespace concerto {
+namespace {
+
+/// A rollback takes back factors, not the level.
+DialPosition dial_at(const AsynchronousSetup& setup, const Roster& start) {
+  DialPosition position{setup.first_setting};
+  for (const Roster& each : setup.group.rosters_after(0)) {
+    if (each.epoch < start.epoch) position.follow(each);
+  }
+  return position;
+}
+
+/// Factors may be rounded on their way unless what travels is added up, or must be what one process computes.
+Precision precision_of(const ReplicationConfig& config, SolverKind solver, const DialSetting& setting) {
+  if (config.precision == "fp32" || solver == SolverKind::kSgd) return Precision::kFp32;
+  return level_of_reads(setting, Side::kItems).level == Level::kStrong ? Precision::kInt16AfterStart
+                                                                       : Precision::kInt16;
+}
+
+/// What a put has room for beside its head.
+std::size_t most_block_bytes(Rank ranks) {
+  ReplicaMessage put;
+  put.kind = ReplicaMessageKind::kPut;
+  return kMaxPayload - encode(put, std::vector<FrontierEntry>(ranks), 0).size();
+}
+
+/// Every block has bookkeeping for every rank that may come, so room "for any number" would take all memory.
+void require_modest_capacity(Rank capacity, std::size_t founders) {
+  const std::size_t most = std::max<std::size_t>(4096, 2 * founders);
+  if (capacity <= most) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("must be at most {} under the levels bounded and eventual, not {}: each rank that may come "
+                          "takes memory on all others",
+                          most, capacity),
+              "--max-ranks");
+}
+
+BlockPlan plan_of(const AsynchronousSetup& setup, const Roster& start, const DialSetting& setting) {
+  if (start.epoch == 1) require_modest_capacity(setup.group.capacity(), start.members.size());
+  const ReplicationConfig& config = setup.group.setup().config.replication;
+  // Fewer steps take several blocks each; blocks stay small enough to be moved.
+  const std::uint32_t steps = std::max(config.rounds, DialSetting{}.steps.front());
+  BlockPlan plan = plan_blocks(setup.data.lengths(Side::kUsers), setup.data.lengths(Side::kItems), setup.options,
+                               static_cast<Rank>(start.members.size()),
+                               precision_of(config, setup.options.solver, setting), steps, hot_rows_of(config));
+  plan.most_payload_bytes = most_block_bytes(setup.group.capacity());
+  require_messages_that_pass(plan, setup.group.capacity());
+  return plan;
+}
+
+/// The node judges its first connections; all else is the group's.
+JudgeOptions judge_of_connections(const Group& group, const RankLinks& links, bool is_founder) {
+  const ClusterConfig& cluster = group.setup().config.cluster;
+  JudgeOptions judge = group.judge_options();
+  judge.hosts = links.hosts;
+  if (!judge.hosts.empty()) judge.hosts.resize(group.capacity());
+  if (is_founder) judge.connect_within = Tick(cluster.meet_limit_ms);
+  judge.retry_for = Tick{3'000};
+  // Who is not reached may have died, and the run may go on after the verdict.
+  if (group.setup().job.min_ranks > 0) judge.retry_for += Tick(cluster.dead_after_ms);
+  judge.connect_remedy = firewall_remedy(cluster, links);
+  return judge;
+}
+
+AsynchronousOptions node_options(const AsynchronousSetup& setup, const BlockPlan& blocks, const DialSetting& setting) {
+  const ReplicationConfig& config = setup.group.setup().config.replication;
+  AsynchronousOptions node;
+  node.replicator.self = setup.group.setup().job.rank;
+  node.replicator.ranks = setup.group.capacity();
+  node.replicator.incarnation = setup.group.setup().job.incarnation;
+  node.replicator.window_bytes = std::uint64_t{config.window_kib} << 10;
+  node.replicator.has_turns = node.replicator.has_ordered_links = true;
+  node.replicator.defers_puts = config.control != "sentinel";
+  node.is_adding = setup.options.solver == SolverKind::kSgd;
+  node.epochs = setup.options.epochs - setup.epochs_before;  // clocks count from there
+  node.blocks_per_step = blocks.blocks_per_step;
+  node.levels = setting.levels;
+  node.steps = setting.steps;
+  node.is_leased = config.placement == "leased";
+  node.weights = blocks.weights;
+  return node;
+}
+
+std::vector<BlockId> blocks_owned_by(const Membership& record, Rank rank) {
+  std::vector<BlockId> own;
+  for (BlockId b = 0; b < record.places.size(); ++b) {
+    if (record.places[b].owner == rank) own.push_back(b);
+  }
+  return own;
+}
+
+}  // namespace
+
+void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
+  const std::size_t most = most_block_bytes(ranks);
+  for (BlockId b = 0; b < plan.blocks.size(); ++b) {
+    if (plan.blocks[b].bytes <= most) continue;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} rows that travel together have {} bytes, and a message carries at most {}; choose a "
+                            "lower model.rank, or replication.level = \"strong\"",
+                            plan.row_count(b), plan.blocks[b].bytes, most),
+                "replication.level");
+  }
+}
+
+class AsynchronousTraining::Impl {
+ public:
+  Impl(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from);
+
+  Roster train(const TrainObserver& observer, const std::stop_token& stop);
+  [[nodiscard]] TrainedBlocks blocks();
+  BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
+  [[nodiscard]] std::vector<BlockMoves> moves() const { return members_.moves(); }
+  [[nodiscard]] EpochService& epochs() { return *epoch_service_; }
+  [[nodiscard]] const std::vector<EpochRecord>& records() const { return epochs_.records(); }
+
+ private:
+  [[nodiscard]] const JobEnvironment& job() const { return setup_.group.setup().job; }
+  [[nodiscard]] const Config& config() const { return setup_.group.setup().config; }
+  [[nodiscard]] bool is_founder() const { return start_.has(job().rank, job().incarnation); }
+  [[nodiscard]] bool is_adding() const { return setup_.options.solver == SolverKind::kSgd; }
+  [[nodiscard]] std::uint32_t complete_epochs() const;
+  void make_services();
+  template <class Service>
+  Service* add(std::unique_ptr<Service> service) {
+    Service* const added = service.get();
+    services_.push_back(std::move(service));
+    return added;
+  }
+  void drive_over_mesh(AsynchronousRun run);
+
+  AsynchronousSetup setup_;
+  Roster start_;
+  DialPosition dial_;  ///< then
+  BlockPlan plan_;
+  AsynchronousOptions node_;
+  GroupMembers members_;
+  AsynchronousTrainer trainer_;
+  EpochHistory epochs_;
+  std::optional<BlockSnapshots> snapshots_;
+  std::vector<SampledRow> sampled_;
+  AsynchronousOutcome outcome_;
+  std::function<void(const EpochRecord&)> on_epoch_;
+  ServiceSetup for_services_{config(), setup_.group.setup().log, setup_.options, setup_.data, plan_, trainer_,
+                             node_,    setup_.epochs_before};
+  std::vector<std::unique_ptr<RunService>> services_;
+  EpochService* epoch_service_ = nullptr;  ///< one of them
+};
+
+AsynchronousTraining::Impl::Impl(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from)
+    : setup_(std::move(setup)),
+      start_(last_start(setup_.group, roster)),
+      dial_(dial_at(setup_, start_)),
+      plan_(plan_of(setup_, start_, dial_.setting)),
+      node_(node_options(setup_, plan_, dial_.setting)),
+      members_(setup_, plan_, start_),
+      trainer_(setup_.backend, setup_.data, setup_.options, setup_.warm_start, plan_) {
+  trainer_.resume_after(setup_.epochs_before);
+  if (from) {
+    epochs_ = EpochHistory(std::move(from->course.epochs));
+    trainer_.resume(*std::move(from));
+  }
+  if (is_founder()) trainer_.own(blocks_owned_by(members_.owners().record(), job().rank));
+  if (config().replication.sample_seconds > 0.0) sampled_ = sampled_rows(plan_, setup_.options.seed);
+  node_.replicator.founders = members_.owners().founders();
+  make_services();
+}
+
+/// The dial comes first: the others find the node under the setting of the roster that they are told of.
+void AsynchronousTraining::Impl::make_services() {
+  LevelRequests requests{std::bind_front(&GroupMembers::level_request, &members_),
+                         std::bind_front(&Group::answer, &setup_.group)};
+  DialService* const dial = add(make_dial_service(for_services_, dial_, std::move(requests), setup_.dial_meter));
+  epoch_service_ = add(make_epoch_service(for_services_, setup_.epochs, epochs_, [this](const EpochRecord& record) {
+    if (on_epoch_) on_epoch_(record);
+  }));
+  const SentinelService* const sentinel = add(make_sentinel_service(for_services_));
+  add(make_hot_rows_service(for_services_));
+  if (setup_.readers != nullptr) add(make_read_service(for_services_, *setup_.readers, start_.epoch));
+  if (node_.is_leased) add(make_lease_service(for_services_));
+  if (config().replication.control != "auto") return;
+  AutoLinks links;
+  links.ask = std::bind_front(&DialService::wish, dial);
+  links.is_held = [dial] { return dial->position().is_held; };
+  links.drift = [sentinel](Side side) { return sentinel->drift()[static_cast<std::size_t>(side)]; };
+  links.loss = [this] { return epoch_service_->last_loss(); };
+  add(make_auto_service(for_services_, std::move(links)));
+}
+
+Roster AsynchronousTraining::Impl::train(const TrainObserver& observer, const std::stop_token& stop) {
+  AsynchronousRun run;
+  run.node = node_;
+  run.members = &members_;
+  run.epochs = &epochs_;
+  run.watch = setup_.watch;
+  run.stop = stop;
+  run.sampling = {config().replication.sample_seconds, sampled_};
+  run.last_snapshot = setup_.last_snapshot;
+  run.on_loss = [this](const std::string& line) { setup_.group.setup().log.warn(line); };
+  run.on_sweep = [this](SweepClock sweep, double seconds) { epoch_service_->swept(sweep, seconds); };
+  for (const auto& service : services_) run.services.push_back(service.get());
+  on_epoch_ = observer.on_epoch;
+  if (setup_.snapshots != nullptr) {
+    run.snapshots = &snapshots_.emplace(BlockSnapshots::Setup{*setup_.snapshots, trainer_, plan_, setup_.options,
+                                                              epochs_, setup_.epochs_before, job().rank});
+    members_.lead(*run.snapshots);
+  }
+  if (members_.follow() != nullptr) drive_over_mesh(std::move(run));
+  const Roster& last = members_.roster();
+  if (last.stage == RunStage::kConcluding && complete_epochs() == 0 && last.has(job().rank, job().incarnation)) {
+    throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete");
+  }
+  if (const auto end = setup_.group.end()) throw error_of(end->why, job().rank);
+  return last;
+}
+
+void AsynchronousTraining::Impl::drive_over_mesh(AsynchronousRun run) {
+  const Group& group = setup_.group;
+  const ClusterConfig& cluster = config().cluster;
+  const RankLinks links = group.links(members_.roster());
+  const ReservedPort port(links.addresses.at(job().rank), parse_port_range(cluster.ports));
+  const auto network = group.make_network();
+  MeshOptions mesh = mesh_options(group, members_.roster(), port);
+  mesh.prefix = fmt::format("mesh-{}", start_.epoch);  // what was sent before a rollback must not arrive after it
+  run.node.judge = judge_of_connections(group, links, is_founder());
+  // Long enough for a verdict to come first, and for several attempts to connect anew.
+  run.link_silence = std::max(Tick(cluster.stalled_after_ms), 2 * (Tick(cluster.dead_after_ms) + mesh.longest_pause));
+  run.first_message_within = run.link_silence + Tick(cluster.meet_limit_ms);
+  run.reached_at = mesh.reached_at;
+  run.make_mesh = [&](MeshEvents events) {
+    return make_mesh(*network, group.setup().meeting_place.store(), mesh, std::move(events));
+  };
+  run.seconds_before = setup_.seconds();
+  run.epochs_before = setup_.epochs_before;
+  outcome_ = drive_asynchronous(trainer_, plan_, run);
+}
+
+std::uint32_t AsynchronousTraining::Impl::complete_epochs() const {
+  if (!is_founder() && !outcome_.holds_all) return 0;
+  return std::min(setup_.epochs_before + outcome_.sweeps, setup_.options.epochs);
+}
+
+TrainedBlocks AsynchronousTraining::Impl::blocks() {
+  TrainedBlocks blocks;
+  const auto end = setup_.group.end();
+  blocks.epoch = end && end->why.is_stopped ? 0 : complete_epochs();
+  blocks.was_stopped = outcome_.was_stopped;
+  trainer_.own({});
+  blocks.users = trainer_.release(Side::kUsers);
+  blocks.items = trainer_.release(Side::kItems);
+  blocks.are_users_apart = is_adding();
+  for (const BlockId b : outcome_.current) {
+    if (plan_.blocks[b].table == Side::kUsers && plan_.rows[b].size() > 0)
+      blocks.current_users.push_back(plan_.rows[b]);
+  }
+  return blocks;
+}
+
+BlocksWithoutCopy AsynchronousTraining::Impl::gather_metrics(RankSteps& steps, const Roster& roster,
+                                                             ReplicationFacts& facts) const {
+  facts.schedule = "asynchronous";
+  facts.collective = "messages: puts of blocks, and with sgd deltas to their owners";
+  facts.seconds = outcome_.seconds;
+  facts.compute_seconds = outcome_.compute_seconds;
+  facts.bytes_sent = {std::accumulate(outcome_.bytes_sent.begin(), outcome_.bytes_sent.end(), std::uint64_t{0})};
+  const Membership& record = members_.owners().record();
+  const std::vector<double> by_rank = shares_of_entries(setup_.data.lengths(Side::kUsers),
+                                                        setup_.data.lengths(Side::kItems), plan_, record, is_adding());
+  std::vector<double> shares;
+  for (const Rank rank : roster.ranks()) shares.push_back(by_rank[rank]);
+  SampledOwners owners;
+  // Of a rank that was lost since, the samples are gone with which the others' are to be compared.
+  if (roster.ranks() == members_.roster().ranks()) {
+    for (const SampledRow& row : sampled_)
+      owners.push_back(roster.index_of(record.places[row.block].owner).value_or(0));
+  }
+  facts.consistency = gather_consistency_metrics(steps, outcome_, owners, shares);
+  for (const auto& service : services_) service->gather(steps, roster, facts);
+  return outcome_.recovered.sum();
+}
+
+AsynchronousTraining::AsynchronousTraining(AsynchronousSetup setup, const Roster& roster,
+                                           std::optional<TrainingState> from)
+    : impl_(std::make_unique<Impl>(std::move(setup), roster, std::move(from))) {}
+AsynchronousTraining::~AsynchronousTraining() = default;
+Roster AsynchronousTraining::train(const TrainObserver& observer, const std::stop_token& stop) {
+  return impl_->train(observer, stop);
+}
+TrainedBlocks AsynchronousTraining::blocks() {
+  return impl_->blocks();
+}
+EpochService& AsynchronousTraining::epochs() {
+  return impl_->epochs();
+}
+const std::vector<EpochRecord>& AsynchronousTraining::records() const {
+  return impl_->records();
+}
+BlocksWithoutCopy AsynchronousTraining::gather_metrics(RankSteps& steps, const Roster& roster,
+                                                       ReplicationFacts& facts) const {
+  return impl_->gather_metrics(steps, roster, facts);
+}
+std::vector<BlockMoves> AsynchronousTraining::moves() const {
+  return impl_->moves();
+}
+
+}  // namespace concerto

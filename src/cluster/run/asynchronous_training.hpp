@@ -1,0 +1,108 @@
+// A rank's training by the asynchronous node, put together. It uses no collectives, and follows the rosters in place:
+// while blocks change hands, work on all others goes on.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <vector>
+
+#include "concerto/node/roster.hpp"
+#include "concerto/train/asynchronous.hpp"
+
+#include "cluster/async/driver/asynchronous_messages.hpp"
+#include "cluster/async/epochs/epoch_service.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+#include "cluster/membership/group.hpp"
+#include "cluster/metrics/replication_facts.hpp"
+#include "cluster/metrics/step_watch.hpp"
+
+namespace concerto {
+
+class DialMeter;
+class ReplicaServer;
+class RunSnapshots;
+
+/// What a roster has done to the blocks of both tables; the same on all ranks.
+struct BlockMoves {
+  std::uint32_t roster = 0;  ///< its epoch
+  std::size_t blocks = 0;
+  std::size_t moved = 0;  ///< have another owner
+};
+
+/// What is referred to outlives the training.
+struct AsynchronousSetup {
+  Group& group;
+  Backend& backend;
+  const Dataset& data;
+  TrainOptions options;  ///< with the mean in its objective
+  const std::optional<WarmStart>& warm_start;
+  DialMeter& dial_meter;
+  DialSetting first_setting;        ///< before any change
+  std::uint32_t epochs_before = 0;  ///< of the state that the last kStarting gave out; fewer than the options'
+  StepWatch watch{};
+  RunSnapshots* snapshots = nullptr;  ///< nullptr: none are taken
+  /// The newest snapshot of this run that can be read here, if any. From the thread that computes. May be empty.
+  std::function<std::optional<TrainingState>()> last_snapshot{};
+  /// Once for each roster that changes the members, from the one by which this rank joined on: when its first step
+  /// under that roster or a later one begins, or it has none to do. May be empty.
+  std::function<void(const Roster&, const BlockMoves&)> on_resumed{};
+  EpochInputs epochs{};
+  /// Since the run first began to train.
+  std::function<double()> seconds{};
+  ReplicaServer* readers = nullptr;  ///< nullptr: nobody reads
+};
+
+/// What a rank holds when training is over.
+struct TrainedBlocks {
+  std::uint32_t epoch = 0;   ///< that every block is in, at most the options'; 0: there is nothing to keep
+  bool was_stopped = false;  ///< some rank was asked to stop
+  TableState users;
+  TableState items;
+  bool are_users_apart = false;         ///< sgd
+  std::vector<RowRange> current_users;  ///< that are here as their owners have them, in order; all unless apart
+};
+
+/// Error{kBadInput} where a block is longer than a message may be.
+void require_messages_that_pass(const BlockPlan& plan, Rank ranks);
+
+/// From one kStarting to the next, or to the end. From one thread.
+class AsynchronousTraining {
+ public:
+  /// In kStarting, of which `roster` is one, this reads the rank's entries; `from` is the state to begin with, nothing:
+  /// initial values. In kTraining, for a rank that has joined, the blocks come from the others and `from` is not
+  /// needed. Waits for nobody. The errors of require_messages_that_pass(); Error{kCorrupt} for damaged entries.
+  AsynchronousTraining(AsynchronousSetup setup, const Roster& roster, std::optional<TrainingState> from);
+  ~AsynchronousTraining();
+  AsynchronousTraining(const AsynchronousTraining&) = delete;
+  AsynchronousTraining& operator=(const AsynchronousTraining&) = delete;
+
+  /// Once, in kTraining. Returns the first roster of another stage: kConcluding, or kStarting after a rollback. Every
+  /// rank tells `observer` of the epochs. Throws the group's end, of which it has told the group where it began
+  /// here; Error{kCancelled}, on all ranks, where they were stopped before every block was in one sweep.
+  Roster train(const TrainObserver& observer, const std::stop_token& stop);
+
+  /// After train(), also where that has thrown. In kConcluding `epoch`, `was_stopped` and the items are the same on all
+  /// ranks, and every user is current on some. Once: it moves both tables out.
+  [[nodiscard]] TrainedBlocks blocks();
+  [[nodiscard]] EpochService& epochs();
+  /// From epoch 1 without a gap, as far as they are known here.
+  [[nodiscard]] const std::vector<EpochRecord>& records() const;
+
+  /// Fills in what was measured: schedule, seconds, bytes, `consistency` and the services' parts. All members of
+  /// `roster` call it, whose places are the ranks of `steps`; again after a loss. Returns the count since the start.
+  /// Error{kIo} as of RankSteps.
+  BlocksWithoutCopy gather_metrics(RankSteps& steps, const Roster& roster, ReplicationFacts& facts) const;
+
+  /// Of every roster since the start, also those before this rank joined.
+  [[nodiscard]] std::vector<BlockMoves> moves() const;
+
+ private:
+  class Impl;
+  std::unique_ptr<Impl> impl_;
+};
+
+}  // namespace concerto

@@ -1,0 +1,67 @@
+// Following rosters (see group_members.hpp).
+#include "cluster/run/group_members.hpp"
+
+#include <utility>
+
+#include "concerto/base/error.hpp"
+
+#include "cluster/checkpoint/block_snapshots.hpp"
+
+namespace concerto {
+
+GroupMembers::GroupMembers(const AsynchronousSetup& setup, const BlockPlan& plan, const Roster& start)
+    : setup_(setup),
+      owners_(placed_tables(plan.placed, plan.blocks, setup.group.setup().config.replication.replicas),
+              setup.group.capacity(), start),
+      roster_(start) {}
+
+bool GroupMembers::is_in(const Roster& roster) const {
+  const JobEnvironment& job = setup_.group.setup().job;
+  return roster.has(job.rank, job.incarnation);
+}
+
+std::shared_ptr<void> GroupMembers::on_change(std::function<void()> wake) {
+  return setup_.group.on_change(std::move(wake));
+}
+
+const Membership* GroupMembers::follow() {
+  if (is_over_) return nullptr;
+  for (Roster& next : setup_.group.rosters_after(roster_.epoch)) {
+    roster_ = std::move(next);
+    is_over_ = roster_.stage != RunStage::kTraining;
+    if (is_over_) return nullptr;
+    followed_.push_back(roster_);
+    if (const auto moved = owners_.follow(roster_); moved && !is_order(roster_.change)) {
+      changes_.push_back({roster_, owners_.record().epoch, {roster_.epoch, owners_.record().places.size(), *moved}});
+    }
+    if (snapshots_ != nullptr && is_in(roster_)) snapshots_->follow(roster_);
+  }
+  level_request_ = setup_.group.level_request(roster_.epoch);
+  return setup_.group.end() ? nullptr : &owners_.record();
+}
+
+void GroupMembers::conclude() {
+  try {
+    setup_.group.advance(roster_, RunStage::kConcluding);
+  } catch (const Error&) {
+    // The driver hears of the group's end from follow(), and keeps what there is.
+    if (!setup_.group.end()) throw;
+  }
+}
+
+void GroupMembers::resumed(std::uint64_t record) {
+  if (!setup_.on_resumed || owners_.record().is_leaving(setup_.group.setup().job.rank)) return;
+  for (; resumed_ < changes_.size() && changes_[resumed_].record <= record; ++resumed_) {
+    const Change& change = changes_[resumed_];
+    if (is_in(change.roster)) setup_.on_resumed(change.roster, change.moves);
+  }
+}
+
+std::vector<BlockMoves> GroupMembers::moves() const {
+  std::vector<BlockMoves> all;
+  all.reserve(changes_.size());
+  for (const Change& change : changes_) all.push_back(change.moves);
+  return all;
+}
+
+}  // namespace concerto

@@ -1,0 +1,69 @@
+// Between a Group and the driver of an asynchronous node: rosters become records of owners, until one ends the
+// training.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "concerto/node/block_owners.hpp"
+
+#include "cluster/async/driver/asynchronous_driver.hpp"
+#include "cluster/run/asynchronous_training.hpp"
+
+namespace concerto {
+
+class GroupMembers final : public RunMembers {
+ public:
+  /// From the roster `start`, in kStarting. `setup` and `plan` outlive this.
+  GroupMembers(const AsynchronousSetup& setup, const BlockPlan& plan, const Roster& start);
+
+  /// Before follow(): they are told of every roster that has this rank.
+  void lead(BlockSnapshots& snapshots) noexcept { snapshots_ = &snapshots; }
+  [[nodiscard]] const BlockOwners& owners() const noexcept { return owners_; }
+  /// The last that was followed.
+  [[nodiscard]] const Roster& roster() const noexcept { return roster_; }
+  [[nodiscard]] std::vector<BlockMoves> moves() const;
+  /// As Group's, at the last follow().
+  [[nodiscard]] const std::optional<OperatorRequest>& level_request() const noexcept { return level_request_; }
+
+  [[nodiscard]] std::shared_ptr<void> on_change(std::function<void()> wake) override;
+  [[nodiscard]] const Membership* follow() override;
+  [[nodiscard]] std::vector<Roster> take_rosters() override { return std::exchange(followed_, {}); }
+  void conclude() override;
+  void resumed(std::uint64_t record) override;
+  [[nodiscard]] bool is_paused() const override { return setup_.group.is_paused(); }
+  void report(const Heartbeat& heartbeat, const std::string& place) override { setup_.group.report(heartbeat, place); }
+  void lost_touch(Rank rank) override { setup_.group.lost_touch(rank); }
+  void miss_link(RankLife peer, Tick silence) override { setup_.group.miss_link(peer, silence); }
+  void offer(std::uint32_t after, RosterChange change, const std::string& evidence, const std::string& order) override {
+    setup_.group.offer(after, change, evidence, order);
+  }
+  void depart() override { setup_.group.depart(); }
+  void give_up(const FailRun& why) override { setup_.group.give_up(why); }
+
+ private:
+  struct Change {
+    Roster roster;
+    std::uint64_t record = 0;
+    BlockMoves moves;
+  };
+  [[nodiscard]] bool is_in(const Roster& roster) const;
+
+  const AsynchronousSetup& setup_;
+  BlockOwners owners_;
+  Roster roster_;
+  std::vector<Roster> followed_;  ///< and not taken
+  std::optional<OperatorRequest> level_request_;
+  BlockSnapshots* snapshots_ = nullptr;
+  std::vector<Change> changes_;
+  std::size_t resumed_ = 0;  ///< so many of them have been trained under
+  bool is_over_ = false;
+};
+
+}  // namespace concerto

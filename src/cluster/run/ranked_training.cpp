@@ -1,0 +1,520 @@
+// A rank's run, put together.
+#include "cluster/run/ranked_training.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <span>
+#include <utility>
+
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include "concerto/base/at_rest_key.hpp"
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/run_keys.hpp"
+#include "concerto/train/sharded.hpp"
+
+#include "cluster/async/epochs/epoch_service.hpp"
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/control/dial/dial_service.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+#include "cluster/reads/epoch_shelf.hpp"
+#include "cluster/rendezvous/fabric.hpp"
+#include "cluster/rendezvous/rendezvous.hpp"
+#include "setup/machine.hpp"
+
+namespace concerto {
+namespace {
+
+Collective collective_of(Rank founders, const RankedInputs& inputs) {
+  using Kind = CollectiveWish::Kind;
+  const std::string& word = inputs.config.replication.collective;
+  const CollectiveWish wish{word == "grams"     ? Kind::kGrams
+                            : word == "factors" ? Kind::kFactors
+                                                : Kind::kAuto,
+                            inputs.config.compute.deterministic};
+  const Dataset& train = inputs.data.train;
+  return choose_collective(train.lengths(Side::kUsers).rows, train.lengths(Side::kItems).rows, inputs.options, founders,
+                           wish);
+}
+
+DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs) {
+  const ReplicationConfig& config = inputs.config.replication;
+  DialSetting setting = first_setting(founders > 1 ? config : ReplicationConfig{});
+  // Short steps cost more than they hide, so strong takes as many as it does by collectives.
+  // Leases that alternate need short ones, to tell speeds early.
+  const bool is_sgd = inputs.options.solver == SolverKind::kSgd;
+  if (config.rounds == 0 && (config.placement == "ring" ? config.level == "strong" : is_sgd)) {
+    const Dataset& train = inputs.data.train;
+    setting.steps.fill(
+        is_sgd ? kPartsPerRank * founders
+               : best_rounds(inputs.options, train.lengths(Side::kUsers), train.lengths(Side::kItems), founders));
+  }
+  return {config.control, config.placement, setting};
+}
+
+/// Settings that are allowed, but do not do in this run what they seem to.
+void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) {
+  const ReplicationConfig& run = config.replication;
+  if (founders == 1 && (run.control != "fixed" || run.placement != "ring")) {
+    log.warn("replication.control and replication.placement have no effect in a run that begins with one rank");
+  }
+  const auto is_of_sentinel = [](const std::string& key) { return key.starts_with("replication.sentinel."); };
+  if (run.control != "sentinel" && std::ranges::any_of(config.named, is_of_sentinel)) {
+    log.warn(
+        R"(drift is measured against replication.sentinel, but bounded only with replication.control = "sentinel")");
+  }
+  std::uint32_t named = config.emulation.slow_ranks;
+  for (const auto& phase : config.emulation.phases)
+    named = std::max(named, phase.first_slow_rank.value_or(0) + phase.slow_ranks);
+  if (named > founders)
+    log.warn(fmt::format("emulation slows down ranks up to {}, but the last one is {}", named - 1, founders - 1));
+}
+
+RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
+                   const Backend& backend) {
+  RankFacts facts;
+  facts.version = CONCERTO_VERSION;
+  facts.world_size = job.world_size;
+  Config compared = inputs.config;  // machines may have one key in different places
+  const SharedKey key = AtRestKey::held_or_read(compared.security.at_rest_key);
+  compared.security.at_rest_key = key ? "the key " + checksum_text(key->id()) : "";
+  facts.config_json = comparable_config(config_to_json(compared));
+  facts.data = inputs.data.parts;
+  facts.place = place_of_this_process(inputs.config.cluster);
+  find_way_to_store(facts.place, inputs.config.cluster, job.store.empty() ? inputs.config.cluster.store : job.store);
+  facts.place.authority = meeting_place.own_authority();
+  find_device(facts.place, inputs.config.cluster, backend.name() == "cuda");
+  facts.process = static_cast<std::uint64_t>(getpid());
+  facts.incarnation = job.incarnation;
+  return facts;
+}
+
+PacingFacts pacing_of_all(RankSteps& steps, const Pace& pace) {
+  return {values_of_ranks(steps, pace.error()), values_of_ranks(steps, pace.held_seconds())};
+}
+
+void take_costs_of(Rank place, RankSteps& steps, ReplicationFacts& facts) {
+  facts.seconds = values_of_ranks(steps, facts.seconds)[place];
+  facts.compute_seconds = values_of_ranks(steps, facts.compute_seconds)[place];
+  facts.bytes_sent_at_end = values_of_ranks(steps, facts.bytes_sent_at_end)[place];
+  std::vector<std::uint64_t> sent = facts.bytes_sent;  // an exchange that fails leaves half a list
+  broadcast_list(steps, place, sent);
+  facts.bytes_sent = std::move(sent);
+}
+
+bool has_stopped_early(const TrainingCourse& course, const TrainOptions& options) {
+  return options.stop_after > 0 && course.epoch - course.best_epoch >= options.stop_after;
+}
+
+/// The records of a rank's own sweeps, the last of them with what was measured at the end.
+std::vector<EpochRecord> sweeps_with(EpochHistory sweeps, EpochRecord last) {
+  sweeps.extend_to(last.epoch);
+  std::vector<EpochRecord> epochs = sweeps.records();
+  last.epoch = epochs.back().epoch;
+  last.seconds = epochs.back().seconds;
+  epochs.back() = std::move(last);
+  return epochs;
+}
+
+double wall_clock_seconds() {
+  return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
+}
+
+}  // namespace
+
+// -- becoming a member --
+
+std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cluster) {
+  std::optional<Roster> second;
+  const auto deadline = std::chrono::steady_clock::now() + std::chrono::milliseconds(cluster.meet_limit_ms);
+  (void)follow_until(store, std::string(run_keys::kAll), deadline, [&](const StoreEntry& entry) {
+    if (entry.key == run_keys::roster(2)) second = parse_roster(entry.value);
+    return second || entry.key == run_keys::kFailure;
+  });
+  if (!second || second->stage != RunStage::kTraining) return std::nullopt;
+  return parse_origin(second->note).founder;
+}
+
+RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
+                               Backend& backend, const Log& log, std::stop_token stop)
+    : job_(job), inputs_(inputs), backend_(backend), log_(log), stop_(std::move(stop)), founders_(job.world_size) {
+  if (!job.joins) load_as_founder(meeting_place.store());
+  group_ = std::make_unique<Group>(
+      GroupSetup{job, meeting_place, inputs.config, log, facts_of(job, meeting_place, inputs, backend), stop_,
+                 [this](const std::string& snapshot) { return refuse_rollback(snapshot); }});
+  if (has_ended(GroupEnd::Kind::kTooLate)) return;
+  changes_ = std::make_unique<MembershipLog>(*group_);
+  readers_ = std::make_unique<ReplicaServer>(*group_, inputs_);
+  assembly_ = std::make_unique<Assembly>(*group_);
+  if (group_->links(roster()).collectives == "channel" && inputs.config.security.plain_channel) {
+    log.warn(
+        "security.plain_channel: what ranks send each other is NOT encrypted, and they believe who they say they are");
+  }
+  attempt([&] {
+    if (job.joins) take_origin();
+    watch_steps();
+    if (!job.joins) start(roster());
+  });
+  origin_promise_.set_value();
+}
+
+/// All that shapes the factors follows from the number of founders, whoever trains later.
+void RankedTraining::make_strong_training() {
+  const ReplicationConfig& config = inputs_.config.replication;
+  const SharedData& data = inputs_.data;
+  ShardedOptions sharding;
+  sharding.rank = job_.rank;
+  sharding.ranks = founders_;
+  sharding.rounds = config.rounds > 0 ? config.rounds
+                                      : best_rounds(inputs_.options, data.train.lengths(Side::kUsers),
+                                                    data.train.lengths(Side::kItems), founders_);
+  sharding.digest_every = config.digest_every;
+  sharding.collective = collective_of(founders_, inputs_);
+  sharding.only_concludes = config.is_asynchronous() && founders_ > 1;
+  strong_ = std::make_unique<StrongTraining>(StrongSetup{backend_, data.train, data.test, data.validation,
+                                                         inputs_.options, inputs_.warm_start, sharding,
+                                                         job_.min_ranks > 0 ? std::max(1U, config.replicas) : 0});
+}
+
+void RankedTraining::load_as_founder(Store& store) {
+  make_strong_training();
+  const auto begin = std::chrono::steady_clock::now();
+  try {
+    strong_->load_as_founder();
+  } catch (const std::exception& error) {
+    decline_meeting(store, job_.rank, error.what());
+    throw;
+  }
+  const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
+  origin_.founder = {wall_clock_seconds() - seconds_since_process_start(), inputs_.load_seconds + took.count(),
+                     model_address(inputs_.config.output.model), inputs_.warm_start ? inputs_.options.rank : 0,
+                     inputs_.options.objective.biases};
+}
+
+void RankedTraining::take_origin() {
+  const std::vector<Roster> history = group_->rosters_after(0);
+  founders_ = static_cast<Rank>(history.front().members.size());
+  const auto is_training = [](const Roster& one) { return one.stage == RunStage::kTraining; };
+  origin_ = parse_origin(std::find_if(history.rbegin(), history.rend(), is_training)->note);
+  if (inputs_.snapshots != nullptr) inputs_.snapshots->begin_late(origin_.snapshots);
+  make_strong_training();
+}
+
+void RankedTraining::watch_steps() {
+  const Config& config = inputs_.config;
+  if (config.emulation.pace > 0.0) pace_ = std::make_unique<Pace>(config.emulation, job_.rank, founders_);
+  if (job_.rank == 0 && !job_.joins) warn_of_idle_settings(config, founders_, log_);
+  if (pace_ && job_.joins) pace_->set_elapsed(seconds_of_training());
+  if (config.output.versions.empty()) return;
+  const auto shape = [&](Side side) {
+    return TableShape{inputs_.data.train.lengths(side).rows, inputs_.options.rank, inputs_.options.objective.biases};
+  };
+  versions_ = std::make_unique<VersionLog>(config.output.versions, job_.rank, founders_, shape(Side::kUsers),
+                                           shape(Side::kItems), job_.joins ? job_.incarnation : 0);
+}
+
+std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
+  if (inputs_.snapshots == nullptr) return "the run takes no snapshots: its configuration has no output.snapshots";
+  // The group may ask a moment before the constructor is through.
+  if (has_origin_.wait_for(std::chrono::seconds(10)) != std::future_status::ready) {
+    return fmt::format("rank {} is still starting; ask again", job_.rank);
+  }
+  return inputs_.snapshots->refuse_rollback(snapshot);
+}
+
+// -- the loop --
+
+void RankedTraining::run(const TrainObserver& observer, const Publish& publish) {
+  if (!job_.joins) {
+    const std::string why = group_->links(roster()).why_not_nccl;
+    log_.info(fmt::format("rank {} of {} has met the others; {} connects them{}", job_.rank, founders_,
+                          facts_.collectives, why.empty() ? "" : fmt::format(" (not NCCL: {})", why)));
+  }
+  for (bool is_done = false; !is_done;) {
+    attempt([&] {
+      const Roster now = roster();
+      is_done = now.stage == RunStage::kDone && now.has(job_.rank, job_.incarnation);
+      if (is_done) return;
+      if (const std::optional<GroupEnd> end = group_->end()) throw error_of(end->why, job_.rank);
+      if (!now.has(job_.rank, job_.incarnation)) {
+        group_->await_next(now);  // throws the end, which is on its way
+      } else if (now.stage == RunStage::kStarting) {
+        start(now);
+      } else if (now.stage == RunStage::kPublishing) {
+        if (!has_result_) take_result(observer);
+        Communicator& communicator = assembly_->of(now);
+        gather_facts(now, communicator);
+        const int status = publish(now, communicator);
+        is_done = group_->advance(now, RunStage::kDone, std::to_string(status)).stage == RunStage::kDone;
+      } else if (now.stage == RunStage::kTraining && is_asynchronous()) {
+        train_asynchronously(now, observer);
+      } else {
+        train_by_collectives(now, observer);
+      }
+    });
+  }
+}
+
+/// Returns where there is a roster to go on under.
+void RankedTraining::attempt(const std::function<void()>& stage) {
+  try {
+    stage();
+  } catch (const Regroup&) {
+    return;
+  } catch (const SharedError& failure) {
+    has_lost_touch_ = false;
+    give_up(failure);
+    throw;
+  } catch (const std::exception& failure) {
+    const bool is_of_exchange = assembly_ && assembly_->has_failed();
+    has_lost_touch_ = is_of_exchange || group_->end();
+    if (!is_of_exchange) {
+      give_up(failure);
+      throw;
+    }
+    assembly_->await_verdict();
+  }
+}
+
+void RankedTraining::give_up(const std::exception& failure) {
+  const auto* const error = dynamic_cast<const Error*>(&failure);
+  const bool is_stopped = error != nullptr && error->code() == ErrorCode::kCancelled;
+  group_->give_up({{FailureKind::kAborted, failure.what()}, is_stopped ? kNoRank : job_.rank, is_stopped});
+  if (assembly_) assembly_->dissolve();
+  // What fails on a rank that was fenced off has no other cause than that.
+  const std::optional<GroupEnd> end = group_->end();
+  if (end && end->kind == GroupEnd::Kind::kExpelled) throw error_of(end->why, job_.rank);
+}
+
+bool RankedTraining::has_ended(GroupEnd::Kind kind) const {
+  const std::optional<GroupEnd> end = group_->end();
+  return end && end->kind == kind;
+}
+
+void RankedTraining::confirm() {
+  if (job_.min_ranks > 0) group_->confirm();
+}
+
+// -- the stages --
+
+void RankedTraining::start(const Roster& roster) {
+  Communicator& communicator = assembly_->of(roster);
+  facts_.collectives = communicator.name();
+  RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
+  origin_.measures_epochs |= roster.snapshot.empty() && measures_from_start(inputs_.config);
+  const RunOrigin first = parse_origin(steps.text_of_first(encode_origin(origin_)));
+  origin_.founder = first.founder;
+  origin_.measures_epochs = first.measures_epochs;
+  if (roster.snapshot.empty() && roster.epoch > 1) strong_->follow(*group_, roster);  // entries may have been released
+  RunSnapshots* const snapshots = inputs_.snapshots;
+  std::optional<TrainingState> state;
+  if (snapshots != nullptr) {  // before anything is dropped, which is kept should this fail
+    state = roster.snapshot.empty() ? snapshots->begin_together(inputs_.data, trainer().share(), steps)
+                                    : snapshots->roll_back_together(roster, steps);
+    origin_.snapshots = snapshots->origin();
+  }
+  asynchronous_.reset();
+  strong_->start(*group_, roster, communicator);
+  follow_with_snapshots(roster, communicator);
+  origin_.mean = trainer().objective().mean;
+  origin_.data_facts = trainer().encode_progress();
+  origin_.epochs_before = state ? state->course.epoch : 0;
+  if (state && has_stopped_early(state->course, inputs_.options)) origin_.epochs_before = inputs_.options.epochs;
+  origin_.dial = dial_origin_of(founders_, inputs_);
+  // Whoever is through this knows that all have the state.
+  steps.work_together([&] {
+    if (is_asynchronous()) {
+      strong_->trainer().release_entries();
+      make_asynchronous_training(roster, std::move(state));
+    } else {
+      strong_->begin(std::move(state));
+    }
+  });
+  if (roster.snapshot.empty()) origin_.training_began = wall_clock_seconds();
+  if (group_->advance(roster, RunStage::kTraining, encode_origin(origin_)).stage != RunStage::kTraining) return;
+  const ShardPlan& plan = trainer().plan();
+  changes_->resumed(roster, {.blocks = plan.users.blocks.size() + plan.items.blocks.size()});
+}
+
+bool RankedTraining::is_asynchronous() const {
+  return inputs_.config.replication.is_asynchronous() && founders_ > 1 &&
+         origin_.epochs_before < inputs_.options.epochs;
+}
+
+bool RankedTraining::are_epochs_measured() const {
+  const auto is_dialed = [](const Roster& one) { return one.change == RosterChange::kDialed; };
+  return origin_.measures_epochs || std::ranges::any_of(group_->rosters_after(0), is_dialed);
+}
+
+void RankedTraining::make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from) {
+  AsynchronousSetup setup{
+      *group_, backend_, inputs_.data.train, inputs_.options, inputs_.warm_start, dial_meter_, origin_.dial.setting};
+  setup.seconds = [this] { return seconds_of_training(); };
+  setup.options.objective.mean = origin_.mean;
+  setup.epochs_before = origin_.epochs_before;
+  setup.watch = {pace_.get(), versions_.get()};
+  setup.snapshots = inputs_.snapshots;
+  setup.readers = readers_.get();
+  setup.last_snapshot = [this] { return last_snapshot(); };
+  setup.on_resumed = [this](const Roster& changed, const BlockMoves& moves) {
+    changes_->resumed(changed, {.blocks = moves.blocks, .moved = moves.moved});
+  };
+  setup.epochs = {inputs_.data.test, inputs_.data.validation, origin_.data_facts,
+                  nullptr,           are_epochs_measured(),   roster.stage != RunStage::kStarting};
+  if (from && inputs_.options.stop_after > 0) setup.epochs.best = std::make_shared<EpochFactors>(take_best(*from));
+  asynchronous_ = std::make_unique<AsynchronousTraining>(std::move(setup), roster, std::move(from));
+}
+
+void RankedTraining::train_asynchronously(const Roster& roster, const TrainObserver& observer) {
+  if (!asynchronous_) make_asynchronous_training(roster, std::nullopt);
+  readers_->set_origin(origin_);
+  Roster next;
+  try {
+    next = asynchronous_->train(observer, stop_);
+  } catch (const std::exception&) {
+    if (has_ended(GroupEnd::Kind::kFailed) || has_ended(GroupEnd::Kind::kCutOff)) adopt_blocks(roster);
+    throw;
+  }
+  adopt_blocks(next.stage == RunStage::kConcluding ? next : roster);
+}
+
+/// For the result, or to be kept should the run fail.
+void RankedTraining::adopt_blocks(const Roster& roster) {
+  TrainedBlocks blocks = asynchronous_->blocks();
+  if (blocks.epoch == 0) return;
+  strong_->follow(*group_, roster);
+  if (job_.joins) strong_->trainer().take_facts(origin_.data_facts);
+  const bool concludes = roster.stage == RunStage::kConcluding;
+  // Epochs are then the run's mean progress, which has come to its end.
+  if (concludes && !blocks.was_stopped && are_epochs_measured()) blocks.epoch = inputs_.options.epochs;
+  EpochHistory history(asynchronous_->records());
+  history.extend_to(blocks.epoch);
+  strong_->adopt({std::move(blocks.users.factors), std::move(blocks.items.factors), blocks.users.rates,
+                  blocks.items.rates,
+                  blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
+                  history.course_at(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped});
+  // What is salvaged until members have agreed.
+  if (inputs_.options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().salvage());
+}
+
+void RankedTraining::train_by_collectives(const Roster& roster, const TrainObserver& observer) {
+  readers_->set_origin(origin_);
+  EpochShelf shelf(*readers_, last_start(*group_, roster).epoch, roster.formed);
+  StrongHooks hooks;
+  hooks.stop = stop_;
+  hooks.snapshots = inputs_.snapshots;
+  hooks.read_snapshot = [this] { return last_snapshot(); };
+  hooks.on_resumed = [&](Communicator& communicator, const RecoveryFacts& facts) {
+    follow_with_snapshots(roster, communicator);
+    changes_->resumed(roster, {.blocks = facts.blocks,
+                               .moved = facts.blocks_moved,
+                               .recomputed = facts.blocks_recomputed,
+                               .restored = facts.blocks_restored});
+  };
+  if (roster.stage == RunStage::kTraining) {
+    hooks.on_epoch = observer.on_epoch;
+    hooks.watch = {pace_.get(), versions_.get(), &shelf};
+  }
+  if (asynchronous_ && are_epochs_measured()) {
+    hooks.agree_on_course = [&](Communicator& communicator, std::uint32_t epoch) {
+      RankSteps steps(communicator, roster.formed, Purpose::kDataFacts);
+      return asynchronous_->epochs().conclude(steps, epoch);
+    };
+  }
+  strong_->train(*group_, *assembly_, roster, hooks);
+}
+
+void RankedTraining::follow_with_snapshots(const Roster& roster, Communicator& communicator) const {
+  RankSteps steps(communicator, roster.formed, Purpose::kSnapshots);
+  if (inputs_.snapshots != nullptr) inputs_.snapshots->follow_together(roster, trainer().plan(), steps);
+}
+
+std::optional<TrainingState> RankedTraining::last_snapshot() const {
+  return inputs_.snapshots != nullptr ? inputs_.snapshots->last_state() : std::nullopt;
+}
+
+void RankedTraining::take_result(const TrainObserver& observer) {
+  if (!asynchronous_) strong_->describe(facts_);
+  const LoadFacts load = trainer().moves().load;
+  facts_.largest_load = load.mean > 0.0 ? load.largest / load.mean : 1.0;
+  result_ = strong_->finish();
+  has_result_ = true;
+  if (!asynchronous_) return;
+  const std::vector<EpochRecord>& shown = asynchronous_->records();
+  if (!are_epochs_measured()) {
+    result_.epochs = sweeps_with(EpochHistory(shown), result_.epochs.back());
+  } else if (observer.on_epoch && result_.epochs.size() > shown.size()) {
+    observer.on_epoch(result_.epochs.back());
+  }
+}
+
+void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
+  facts_.level = inputs_.config.replication.level;
+  facts_.ranks = communicator.size();
+  facts_.collectives = communicator.name();
+  facts_.links_in_the_clear = group_->links(roster).in_the_clear;
+  RankSteps steps(communicator, roster.formed, Purpose::kConsistencyMetrics);
+  steps.work_together([&] {
+    strong_->follow(*group_, roster);
+    if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
+  });
+  const ReplicationConfig& config = inputs_.config.replication;
+  facts_.dial = gather_dial_facts(steps, config, group_->rosters_after(0), dial_meter_);
+  facts_.sentinel.max_drift = config.sentinel.max_drift;
+  facts_.sentinel.within_ms = config.sentinel.within_ms;
+  if (asynchronous_) without_copy_ = asynchronous_->gather_metrics(steps, roster, facts_);
+  if (const Rank place = eldest(roster); place != 0) take_costs_of(place, steps, facts_);
+  RankSteps pacing(communicator, roster.formed, Purpose::kPacing);
+  if (pace_) facts_.pacing = pacing_of_all(pacing, *pace_);
+}
+
+// -- what came of it --
+
+Roster RankedTraining::first_of_publishing() const {
+  const std::vector<Roster> history = group_->rosters_after(0);
+  return *std::ranges::find(history, RunStage::kPublishing, &Roster::stage);
+}
+
+Rank RankedTraining::eldest(const Roster& roster) const {
+  for (const Roster& earlier : group_->rosters_after(0)) {
+    for (Rank place = 0; place < roster.members.size(); ++place) {
+      if (earlier.has(roster.members[place].rank, roster.members[place].incarnation)) return place;
+    }
+  }
+  return 0;
+}
+
+double RankedTraining::seconds() const {
+  return wall_clock_seconds() - origin_.founder.began;
+}
+
+double RankedTraining::seconds_of_training() const {
+  return std::max(0.0, wall_clock_seconds() - origin_.training_began);  // a joiner's clock may be behind
+}
+
+MembershipFacts RankedTraining::membership() const {
+  MembershipFacts facts = changes_->facts();
+  facts.blocks_recomputed += without_copy_.recomputed;
+  facts.blocks_restored += without_copy_.restored;
+  if (asynchronous_ || facts.changes.empty()) return facts;
+  // Under strong, ranks go on once for several changes that come together.
+  const std::vector<std::uint32_t> moved = strong_->blocks_moved(group_->rosters_after(0));
+  for (MembershipChange& change : facts.changes) {
+    if (change.resumption) change.resumption->moved = moved.at(change.epoch - 1);
+  }
+  return facts;
+}
+
+std::uint32_t RankedTraining::kept_epoch() const noexcept {
+  return has_result_ ? result_.kept_epoch : strong_->kept_epoch();
+}
+
+Salvage RankedTraining::salvage() {
+  return has_result_ ? Salvage{std::move(result_)} : strong_->salvage();
+}
+
+}  // namespace concerto

@@ -1,0 +1,129 @@
+// Training as one rank of a job: the loop that does what the newest roster's stage asks for, and does it anew under
+// the next roster where members have changed meanwhile.
+#pragma once
+
+#include <cstdint>
+#include <exception>
+#include <functional>
+#include <future>
+#include <memory>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "concerto/base/log.hpp"
+#include "concerto/comm/communicator.hpp"
+#include "concerto/comm/job_environment.hpp"
+#include "concerto/node/roster.hpp"
+
+#include "cluster/control/dial/dial_meter.hpp"
+#include "cluster/membership/assembly.hpp"
+#include "cluster/membership/group.hpp"
+#include "cluster/membership/membership_log.hpp"
+#include "cluster/reads/replica_server.hpp"
+#include "cluster/rendezvous/ranked_inputs.hpp"
+#include "cluster/rendezvous/run_origin.hpp"
+#include "cluster/run/asynchronous_training.hpp"
+#include "cluster/sync/strong_training.hpp"
+
+namespace concerto {
+
+/// For a rank that is to join. Nothing where training does not begin within cluster.meet_limit_ms: joining says why.
+[[nodiscard]] std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cluster);
+
+/// A rank's part of a run. From one thread.
+class RankedTraining {
+ public:
+  /// A founder loads its rows, meets the others and gets the state to begin with; another rank joins. The errors of
+  /// ShardedTrainer, which the others are told of, of Group and of RunSnapshots. What is given outlives this.
+  RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs, Backend& backend,
+                 const Log& log, std::stop_token stop);
+
+  /// What all members of a roster do with the result; called again after a loss. Returns the run's exit status, and on
+  /// no member before all is written.
+  using Publish = std::function<int(const Roster&, Communicator&)>;
+  /// Until the run is done. Else throws why it is over for this rank, which the others know by then.
+  void run(const TrainObserver& observer, const Publish& publish);
+
+  [[nodiscard]] const RankedInputs& inputs() const noexcept { return inputs_; }
+  [[nodiscard]] const FounderOrigin& founder() const noexcept { return origin_.founder; }
+  /// Since the founder's process began, by the clocks of its machine and of this one.
+  [[nodiscard]] double seconds() const;
+  /// As of Group; from any thread.
+  [[nodiscard]] Roster roster() const { return group_->roster(); }
+  [[nodiscard]] const std::string& mark() const noexcept { return group_->mark(); }
+  [[nodiscard]] const JobStore& meeting_place() const noexcept { return group_->setup().meeting_place; }
+  [[nodiscard]] bool has_ended(GroupEnd::Kind kind) const;
+
+  // From the first call of `publish` on.
+  /// The same on all members.
+  [[nodiscard]] TrainResult& result() noexcept { return result_; }
+  /// With the plan and the share of the roster.
+  [[nodiscard]] const ShardedTrainer& trainer() const { return strong_->trainer(); }
+  /// The roster under which publishing began.
+  [[nodiscard]] Roster first_of_publishing() const;
+  /// The place in `roster` of the member that has seen most of the run: the report has its bytes and seconds.
+  [[nodiscard]] Rank eldest(const Roster& roster) const;
+  [[nodiscard]] const ReplicationFacts& replication() const noexcept { return facts_; }
+  [[nodiscard]] MembershipFacts membership() const;
+  /// Before what cannot be taken back: throws if the run may have gone on without this rank.
+  void confirm();
+
+  // After run() has thrown; each rank by itself.
+  /// Was a rank or the store lost, rather than some rank's own work in vain?
+  [[nodiscard]] bool has_lost_touch() const noexcept { return has_lost_touch_; }
+  /// As of ShardedTrainer.
+  [[nodiscard]] std::uint32_t kept_epoch() const noexcept;
+  [[nodiscard]] Salvage salvage();
+
+ private:
+  void make_strong_training();
+  void load_as_founder(Store& store);
+  void take_origin();
+  void watch_steps();
+  [[nodiscard]] std::string refuse_rollback(const std::string& snapshot) const;
+
+  void attempt(const std::function<void()>& stage);
+  void give_up(const std::exception& failure);
+
+  void start(const Roster& roster);
+  [[nodiscard]] bool is_asynchronous() const;
+  [[nodiscard]] double seconds_of_training() const;
+  [[nodiscard]] bool are_epochs_measured() const;
+  void make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from);
+  void train_asynchronously(const Roster& roster, const TrainObserver& observer);
+  void adopt_blocks(const Roster& roster);
+  void train_by_collectives(const Roster& roster, const TrainObserver& observer);
+  void follow_with_snapshots(const Roster& roster, Communicator& communicator) const;
+  [[nodiscard]] std::optional<TrainingState> last_snapshot() const;
+  void take_result(const TrainObserver& observer);
+  void gather_facts(const Roster& roster, Communicator& communicator);
+
+  const JobEnvironment& job_;
+  RankedInputs inputs_;
+  Backend& backend_;
+  const Log& log_;
+  std::stop_token stop_;
+  Rank founders_;
+  RunOrigin origin_;
+  std::promise<void> origin_promise_;
+  std::shared_future<void> has_origin_ = origin_promise_.get_future();
+  std::unique_ptr<Pace> pace_;
+  std::unique_ptr<VersionLog> versions_;
+  TrainResult result_;
+  bool has_result_ = false;
+  bool has_lost_touch_ = false;
+  ReplicationFacts facts_;
+  BlocksWithoutCopy without_copy_;
+
+  std::unique_ptr<StrongTraining> strong_;  // outlives the exchanges, which use its buffers
+  std::unique_ptr<Group> group_;
+  std::unique_ptr<MembershipLog> changes_;
+  std::unique_ptr<ReplicaServer> readers_;
+  DialMeter dial_meter_;
+  std::unique_ptr<AsynchronousTraining> asynchronous_;
+  std::unique_ptr<Assembly> assembly_;
+};
+
+}  // namespace concerto

@@ -1,0 +1,49 @@
+// Sample and baseline over the shares of all ranks (see share_measures.hpp).
+#include "cluster/run/share_measures.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <span>
+#include <vector>
+
+#include "concerto/train/sharded_popularity.hpp"
+
+namespace concerto {
+
+PairSample sample_pairs_together(RankSteps& steps, const Dataset& train, const RankShare& share, ThreadPool& pool) {
+  constexpr std::size_t kNumbers = PairSample::kMost + 1;  // how many there are, and they
+  std::vector<std::uint64_t> numbers(kNumbers * steps.ranks());
+  PairSample mine;
+  steps.work_together([&] { mine = sample_pairs(share.by_user, train.users(), train.items(), pool); });
+  const std::span<std::uint64_t> own = std::span(numbers).subspan(kNumbers * steps.rank(), kNumbers);
+  own.front() = mine.lowest.size();
+  std::ranges::copy(mine.lowest, own.begin() + 1);
+  std::vector<GatherBlock> blocks(steps.ranks());
+  constexpr std::size_t kBytes = kNumbers * sizeof(std::uint64_t);
+  for (Rank r = 0; r < steps.ranks(); ++r) blocks[r] = {r, r * kBytes, kBytes};
+  steps.all_gather(std::as_writable_bytes(std::span(numbers)), blocks);
+  std::vector<PairSample> all(steps.ranks());
+  for (Rank r = 0; r < steps.ranks(); ++r) {
+    const std::span<const std::uint64_t> theirs = std::span(numbers).subspan(kNumbers * r, kNumbers);
+    const auto begin = theirs.begin() + 1;
+    all[r].lowest.assign(begin, begin + static_cast<std::ptrdiff_t>(theirs.front()));
+  }
+  return sample_of_all(all);
+}
+
+std::optional<MetricValues> popularity_together(RankSteps& steps, const Dataset& train, const ShardedTrainer& trainer,
+                                                const TrainOptions& options) {
+  const RankShare share = trainer.share();
+  if (share.test == nullptr) return std::nullopt;
+  ShardedPopularity measured(train, trainer.plan(), steps.rank(), share, options.metrics);
+  Exchange items;
+  steps.work_together([&] { items = measured.item_sums(); });
+  steps.all_gather(items.buffer, items.blocks);
+  Exchange users;
+  steps.work_together([&] { users = measured.user_sums(); });
+  steps.all_gather(users.buffer, users.blocks);
+  return measured.values();
+}
+
+}  // namespace concerto

@@ -1,0 +1,390 @@
+// The loop around a node: events from threads into one queue, effects out of the node to whoever performs them.
+#include "cluster/sync/collective_driver.hpp"
+
+#include <atomic>
+#include <chrono>
+#include <deque>
+#include <exception>
+#include <memory>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/exchange/work_queue.hpp"
+#include "cluster/reads/epoch_shelf.hpp"
+
+namespace concerto {
+namespace {
+
+using Clock = std::chrono::steady_clock;
+
+/// Between two reports to the group, and two looks at it where nothing else wakes the driver.
+constexpr Tick kLookEvery{20};
+
+/// What others wait for of this rank.
+enum class Debt : std::uint8_t { kNone, kOfNode, kOfStep };
+
+class Driver {
+ public:
+  Driver(ShardedTrainer& trainer, Communicator& communicator, const RankRun& run)
+      : trainer_(trainer), communicator_(communicator), run_(run), node_(run.node, run.group.incarnation, now()) {}
+  RankOutcome run();
+
+ private:
+  struct PendingExchange {
+    OperationHandle handle;
+    std::function<void()> done;
+  };
+
+  [[nodiscard]] Tick now() const { return std::chrono::duration_cast<Tick>(Clock::now() - origin_); }
+  void loop();
+  void look_at_exchanges();
+  void perform_effects();
+  void report(Debt debt);
+  void fail(Failure failure);
+  void keep_what_came();
+  void gather_snapshot(std::uint32_t epoch);
+  void exchange_replicas(std::uint32_t epoch);
+  void hold_replicas();
+  /// On the compute lane, before a step. False: the run has failed meanwhile.
+  [[nodiscard]] bool sit_out_pause() const;
+
+  void perform(const ExchangeFacts& e) {
+    if (trainer_.has_facts()) return node_.facts_exchanged();
+    exchange(trainer_.facts(), e.operation, Purpose::kDataFacts, [this] {
+      trainer_.take_facts();
+      node_.facts_exchanged();
+    });
+  }
+  void perform(const BeginSweep& e) {
+    compute([this, e] { trainer_.begin_sweep(e.epoch, e.side); }, [this] { node_.sweep_begun(); });
+  }
+  void perform(const RunStep& e) {
+    compute(
+        [this, e] {
+          if (!sit_out_pause()) return;
+          run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.run_step(e.step); });
+          if (!has_systems(e.step)) log(trainer_.changed_rows(e.step));
+        },
+        [this, e] { node_.step_finished(e.step); });
+  }
+  void perform(const InstallRows& e) {
+    compute([this, e] { trainer_.install(e.step); },
+            [this, e] {
+              std::erase(uninstalled_, e.step);
+              node_.rows_installed(e.step);
+            });
+  }
+  /// Done when the last of the gathers is: they end in their order.
+  void perform(const ExchangePartials& e) {
+    const std::vector<PartialGather> gathers = trainer_.partials(e.step);
+    OperationHandle last;
+    for (Rank root = 0; root < gathers.size(); ++root) {
+      const OperationTag tag{run_.membership, Purpose::kPartialSystems, e.operation, root};
+      last = communicator_.gather(tag, root, gathers[root].mine, gathers[root].received, gathers[root].sizes);
+    }
+    await(last, [this, step = e.step] { node_.partials_exchanged(step); });
+  }
+  void perform(const SolveSystems& e) {
+    compute(
+        [this, e] {
+          run_.watch.paced(e.step.epoch, e.step.side, [&] { trainer_.solve_systems(e.step); });
+          log(trainer_.changed_rows(e.step));
+        },
+        [this, e] { node_.systems_solved(e.step); });
+  }
+  void perform(const SendBlock& e) {
+    const auto handle = communicator_.send(pass_tag(e.pass), e.pass.to, trainer_.block(e.pass));
+    await(handle, [this, pass = e.pass] { node_.block_sent(pass); });
+  }
+  void perform(const ReceiveBlock& e) {
+    const auto handle = communicator_.receive(pass_tag(e.pass), e.pass.from, trainer_.block(e.pass));
+    await(handle, [this, pass = e.pass] { node_.block_received(pass); });
+  }
+  void perform(const InstallBlock& e) {
+    compute([this, e] { trainer_.install_block(e.pass); }, [] {});
+  }
+  void perform(const MeasureEpoch& e);
+  void perform(const DecideEpoch& e);
+  void perform(const ExchangeRows& e) {
+    exchange(trainer_.rows(e.step), e.operation, e.step.side == Side::kUsers ? Purpose::kUserRows : Purpose::kItemRows,
+             [this, step = e.step] {
+               uninstalled_.push_back(step);
+               node_.rows_exchanged(step);
+             });
+  }
+  void perform(const ExchangeSums& e) {
+    exchange(trainer_.sums(), e.operation, Purpose::kEpochSums, [this] { node_.sums_exchanged(); });
+  }
+  void perform(const PrepareResult&) {
+    compute([this] { trainer_.prepare_result(); }, [this] { node_.result_prepared(); });
+  }
+  void perform(const ExchangeResult& e) {
+    exchange(trainer_.result(), e.operation, Purpose::kResultRows, [this] { node_.result_exchanged(); });
+  }
+  void perform(const MeasureResult&) {
+    compute([this] { trainer_.measure_result(); }, [this] { node_.result_measured(); });
+  }
+  void perform(const TakeResult&) {
+    compute([this] { trainer_.take_result(); }, [this] { node_.result_taken(); });
+  }
+  void perform(const MeetAtEnd& e) {
+    const OperationTag tag{run_.membership, Purpose::kEndOfTraining, e.operation, 0};
+    await(communicator_.barrier(tag), [this] { node_.met_at_end(); });
+  }
+  // Of the node's own judge, which is given no evidence here.
+  static void perform(const PublishHeartbeat&) {}
+  static void perform(const AbortCollectives&) {}
+  static void perform(const FailRun&) {}
+  static void perform(const FinishRun&) {}
+
+  /// Does `work` on the compute lane, then `finished` on this thread.
+  void compute(std::function<void()> work, std::function<void()> finished);
+  /// The step's rows are there only when its systems are solved.
+  [[nodiscard]] bool has_systems(const StepId& step) const {
+    return run_.node.schedule == ScheduleKind::kSumming && step.side == Side::kItems;
+  }
+  void log(const std::vector<TableRows>& changed) {
+    if (run_.watch.versions == nullptr) return;
+    for (const auto& [side, rows] : changed) run_.watch.versions->add(side, rows, trainer_.host_table(side));
+  }
+  void exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done);
+  /// Does `done` on this thread when the operation is done.
+  void await(OperationHandle operation, std::function<void()> done);
+  /// Of a block's way: the same on both ranks, whatever else they do.
+  [[nodiscard]] OperationTag pass_tag(const BlockPass& pass) const {
+    return {run_.membership, Purpose::kItemParts, std::uint64_t{pass.epoch} << 32 | pass.stratum, pass.part};
+  }
+
+  ShardedTrainer& trainer_;
+  Communicator& communicator_;
+  const RankRun& run_;
+  Clock::time_point origin_ = Clock::now();
+  WorkQueue events_;
+  Doorbell bell_{events_};
+  Node node_;
+  std::deque<PendingExchange> exchanges_;
+  std::vector<StepId> uninstalled_;  ///< whose rows have come
+  ReplicaExchange replicas_;
+  std::vector<OperationHandle> replica_receipts_;  ///< of replicas_.others
+  std::size_t replicas_under_way_ = 0;
+  bool awaits_replicas_ = false;         ///< the epoch is measured
+  std::atomic<bool> has_failed_{false};  ///< the compute lane begins nothing more
+  std::optional<Failure> failed_work_;   ///< written by the compute lane before it sets that
+  Tick next_report_{0};
+  std::uint64_t bytes_before_ = 0;
+  RankOutcome outcome_;
+  std::optional<ComputeLane> lane_;
+};
+
+void Driver::compute(std::function<void()> work, std::function<void()> finished) {
+  lane_->push([this, work = std::move(work), finished = std::move(finished)] {
+    if (has_failed_) return;
+    try {
+      work();
+      events_.push(finished);
+    } catch (const std::exception& error) {
+      failed_work_ = {FailureKind::kAborted, error.what()};
+      has_failed_ = true;
+      events_.push([this] { fail(*failed_work_); });
+    }
+  });
+}
+
+bool Driver::sit_out_pause() const {
+  while (run_.group.is_paused() && !has_failed_) std::this_thread::sleep_for(kLookEvery);
+  return !has_failed_;
+}
+
+/// Replicas travel while the epoch is measured. A rank gives its sums only when it has them, so that an epoch which
+/// anyone has decided outlives any rank.
+void Driver::perform(const MeasureEpoch& e) {
+  if (run_.successors) {
+    compute(
+        [this, e] {
+          hold_replicas();
+          replicas_ = trainer_.save_epoch(e.epoch, *run_.successors);
+        },
+        [this, e] { exchange_replicas(e.epoch); });
+  }
+  compute(
+      [this, e] {
+        const bool stop = run_.trained ? run_.trained->was_stopped : run_.stop.stop_requested();
+        trainer_.measure(e.epoch, stop, run_.group.is_superseded());
+        log(trainer_.changed_rows_of_epoch());
+      },
+      [this] {
+        awaits_replicas_ = replicas_under_way_ > 0;
+        if (!awaits_replicas_) node_.epoch_measured();
+      });
+}
+
+void Driver::exchange_replicas(std::uint32_t epoch) {
+  const OperationTag tag{run_.membership, Purpose::kRecovery, epoch, 2};
+  const auto done = [this] {
+    if (--replicas_under_way_ == 0 && std::exchange(awaits_replicas_, false)) node_.epoch_measured();
+  };
+  const Rank place = run_.node.rank;
+  const Rank ranks = run_.node.ranks;
+  for (std::size_t k = 0; k < replicas_.others.size(); ++k) {
+    const Rank distance = (*run_.successors)[k];
+    replicas_under_way_ += 2;
+    replica_receipts_.push_back(
+        communicator_.receive(tag, (place + ranks - distance) % ranks, replicas_.others[k].bytes()));
+    await(replica_receipts_.back(), done);
+    await(communicator_.send(tag, (place + distance) % ranks, replicas_.own.bytes()), done);
+  }
+}
+
+void Driver::hold_replicas() {
+  for (std::size_t k = 0; k < replica_receipts_.size(); ++k) {
+    if (replica_receipts_[k]->state() == OperationState::kDone) trainer_.holdings().put(replicas_.others[k]);
+  }
+  replica_receipts_.clear();
+  replicas_ = {};
+}
+
+void Driver::perform(const DecideEpoch& e) {
+  const auto goes_on = std::make_shared<bool>(false);
+  compute(
+      [this, e, goes_on] {
+        EpochShelf* const shelf = run_.watch.shelf;
+        *goes_on = shelf != nullptr ? shelf->decide(trainer_, run_.node.rank, e.epoch) : trainer_.decide(e.epoch);
+      },
+      [this, goes_on] {
+        const CommCounters counters = communicator_.counters();
+        outcome_.epochs.push_back(trainer_.last_epoch());
+        outcome_.bytes_sent.push_back(counters.bytes_sent - bytes_before_);
+        bytes_before_ = counters.bytes_sent;
+        if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
+        gather_snapshot(outcome_.epochs.back().epoch);
+        outcome_.is_adjourned = trainer_.is_adjourned();
+        outcome_.is_adjourned ? node_.adjourn() : node_.epoch_decided(*goes_on);
+      });
+}
+
+/// Beside the next epoch, before whose exchanges it ends.
+void Driver::gather_snapshot(std::uint32_t epoch) {
+  const auto gather = run_.snapshots != nullptr ? run_.snapshots->gathering() : std::nullopt;
+  if (!gather) return;
+  const OperationTag tag{run_.membership, Purpose::kUserRows, epoch, 1};
+  await(communicator_.gather(tag, 0, gather->mine, gather->received, gather->sizes),
+        [this] { compute([this] { run_.snapshots->gathered(); }, [] {}); });
+}
+
+void Driver::exchange(const Exchange& what, std::uint64_t operation, Purpose purpose, std::function<void()> done) {
+  const OperationTag tag{run_.membership, purpose, operation, 0};
+  await(communicator_.all_gather(tag, what.buffer, what.blocks), std::move(done));
+}
+
+void Driver::await(OperationHandle operation, std::function<void()> done) {
+  exchanges_.push_back({std::move(operation), std::move(done)});
+  events_.push([] {});  // it may be done already
+}
+
+/// Collectives complete in order, and so do the passes between two ranks; the first that failed ends them all.
+void Driver::look_at_exchanges() {
+  // Read from the last to the first: where two end meanwhile, the later is not seen without the earlier.
+  std::vector<OperationState> states(exchanges_.size());
+  for (std::size_t at = states.size(); at-- > 0;) states[at] = exchanges_[at].handle->state();
+  std::size_t next = 0;
+  for (const OperationState state : states) {
+    if (state == OperationState::kPending) {
+      ++next;
+      continue;
+    }
+    if (state == OperationState::kFailed) {
+      exchanges_.clear();
+      const auto failure = communicator_.failure();
+      return fail(failure ? failure->failure : Failure{FailureKind::kLost, "a collective failed"});
+    }
+    const auto done = std::move(exchanges_[next].done);
+    exchanges_.erase(exchanges_.begin() + static_cast<std::ptrdiff_t>(next));
+    done();
+  }
+}
+
+void Driver::perform_effects() {
+  for (auto effects = node_.take_effects(); !effects.empty(); effects = node_.take_effects()) {
+    for (const Effect& effect : effects) std::visit([this](const auto& e) { perform(e); }, effect);
+  }
+}
+
+void Driver::fail(Failure failure) {
+  has_failed_ = true;
+  if (!outcome_.failure) outcome_.failure = std::move(failure);
+}
+
+void Driver::report(Debt debt) {
+  next_report_ = now() + kLookEvery;
+  const CommCounters counters = communicator_.counters();
+  outcome_.progress = run_.progress + trainer_.progress() + counters.bytes_sent + counters.bytes_received;
+  node_.progress(outcome_.progress);
+  Heartbeat heartbeat = node_.heartbeat();
+  if (debt != Debt::kOfNode || awaits_replicas_) heartbeat.owes = debt == Debt::kOfStep;
+  if (run_.group.is_paused()) heartbeat.owes = false;
+  run_.group.report(heartbeat, "in " + node_.place());
+}
+
+void Driver::loop() {
+  run_.trained ? node_.start_at_end(run_.trained->epochs, now()) : node_.start(now());
+  while (!node_.is_over() && !outcome_.failure) {
+    if (run_.group.is_void()) return fail({FailureKind::kAborted, "the members of the run have changed"});
+    perform_effects();
+    if (now() >= next_report_) report(Debt::kOfNode);
+    if (const auto event = events_.pop(kLookEvery)) (*event)();
+    look_at_exchanges();
+  }
+}
+
+/// Rows that have come may be all that is left of a lost rank's work.
+void Driver::keep_what_came() {
+  hold_replicas();
+  if (failed_work_) return;
+  for (const StepId& step : uninstalled_) trainer_.install(step);
+}
+
+RankOutcome Driver::run() {
+  communicator_.on_change(bell_.ringer());
+  if (run_.node.ranks == 1 && !trainer_.has_facts()) {
+    (void)trainer_.facts();
+    trainer_.take_facts();
+  }
+  const Clock::time_point begin = Clock::now();
+  if (!run_.trained) log(trainer_.own_rows());
+  const double computed_before = trainer_.compute_seconds() + run_.watch.held_seconds();
+  lane_.emplace();
+  try {
+    loop();
+  } catch (const std::exception& error) {
+    has_failed_ = true;
+    communicator_.abort(error.what());  // before the replicas are freed
+    throw;
+  }
+  report(Debt::kNone);
+  if (outcome_.failure) {
+    lane_->drop_waiting();
+    lane_->await_idle(kLookEvery, [this] { report(Debt::kOfStep); });  // a step that hangs must be found
+    lane_.reset();
+    report(Debt::kNone);
+    if (failed_work_) run_.group.give_up(*failed_work_);
+    communicator_.abort(outcome_.failure->message);
+  } else {
+    lane_->await_idle(kLookEvery, [] {});  // a gathered snapshot may still wait for its turn
+    lane_.reset();
+  }
+  keep_what_came();
+  outcome_.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
+  outcome_.compute_seconds = trainer_.compute_seconds() + run_.watch.held_seconds() - computed_before;
+  outcome_.bytes_sent_at_end = communicator_.counters().bytes_sent - bytes_before_;
+  return std::move(outcome_);
+}
+
+}  // namespace
+
+RankOutcome drive_rank(ShardedTrainer& trainer, Communicator& communicator, const RankRun& run) {
+  return Driver(trainer, communicator, run).run();
+}
+
+}  // namespace concerto

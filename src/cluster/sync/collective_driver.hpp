@@ -1,0 +1,70 @@
+// Drives a node with real components: a thread for the compute lane, the communicator and the clock. The node decides,
+// the driver performs. Snapshots and replicas travel beside the node's exchanges. Who is lost, the group judges.
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "concerto/base/result.hpp"
+#include "concerto/comm/communicator.hpp"
+#include "concerto/node/node.hpp"
+#include "concerto/train/sharded.hpp"
+
+#include "cluster/metrics/step_watch.hpp"
+
+namespace concerto {
+
+/// How a rank's run ended and what it took.
+struct RankOutcome {
+  std::optional<Failure> failure;  ///< of a step or an exchange, or that the roster is void
+  bool is_adjourned = false;       ///< at an epoch's end, on all ranks; else, without a failure, the result is made
+  std::vector<EpochRecord> epochs;
+  std::vector<std::uint64_t> bytes_sent;  ///< of each epoch's rows and sums
+  std::uint64_t bytes_sent_at_end = 0;    ///< of the result
+  double seconds = 0.0;                   ///< from the first step to the end
+  double compute_seconds = 0.0;           ///< of them in compute effects, paced where steps are
+  std::uint64_t progress = 0;             ///< the counter that was last reported
+};
+
+/// Training that no node of collectives has done, and that the trainer has adopted.
+struct TrainedElsewhere {
+  std::uint32_t epochs = 1;  ///< the same on all ranks
+  bool was_stopped = false;  ///< this rank was asked to
+};
+
+/// What a driver has to do with its rank's group. As it is made, that of a group in which nothing happens.
+struct GroupLink {
+  Incarnation incarnation = 1;
+  std::function<bool()> is_paused = [] { return false; };      ///< no step begins; from the compute lane too
+  std::function<bool()> is_superseded = [] { return false; };  ///< all adjourn after the epoch; from the compute lane
+  std::function<bool()> is_void = [] { return false; };        ///< it ends at once
+  std::function<void(const Heartbeat&, std::string place)> report = [](const Heartbeat&, const std::string&) {};
+  /// This rank's own work has failed. Called before the others can notice.
+  std::function<void(const Failure&)> give_up = [](const Failure&) {};
+};
+
+class RunSnapshots;
+
+struct RankRun {
+  NodeOptions node;
+  GroupLink group;
+  std::uint64_t progress = 0;    ///< that reports count from
+  std::uint32_t membership = 1;  ///< in the tags of collectives
+  std::function<void(const EpochRecord&)> on_epoch;
+  std::stop_token stop;
+  StepWatch watch;
+  std::optional<TrainedElsewhere> trained;  ///< then only the end of the run is left
+  /// Where each epoch is saved (ShardedTrainer::save_epoch): the distances that replicas go.
+  std::optional<std::vector<Rank>> successors;
+  RunSnapshots* snapshots = nullptr;  ///< that the trainer is tied to, if any
+};
+
+/// Runs the trainer to its end: exchanges its facts unless it has them, then does what the node says. After a failure
+/// the communicator is aborted, the step that was under way has ended, and the trainer has all that came whole. Blocks.
+[[nodiscard]] RankOutcome drive_rank(ShardedTrainer& trainer, Communicator& communicator, const RankRun& run);
+
+}  // namespace concerto

@@ -1,0 +1,226 @@
+// A rank's life between schedules.
+#include "concerto/node/node.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+
+#include "cluster/sync/epoch_schedule.hpp"
+
+namespace concerto {
+Node::Node(const NodeOptions& options, Incarnation incarnation, Tick now)
+    : options_(options), incarnation_(incarnation), judge_(options.rank, options.ranks, options.judge, now) {
+  CONCERTO_CHECK(options.epochs > 0 && options.rounds > 0, "a run of no epochs or no rounds");
+  epoch_ = std::min(options.first_epoch, options.epochs);
+  schedule_ = make_schedule(options);
+}
+Node::~Node() = default;
+Node::Node(Node&&) noexcept = default;
+Node& Node::operator=(Node&&) noexcept = default;
+
+std::vector<Effect> Node::take_effects() {
+  return std::exchange(out_.effects, {});
+}
+
+template <class Exchange>
+void Node::exchange(Phase phase, Exchange effect, void (Node::*done)()) {
+  phase_ = phase;
+  if (options_.ranks == 1) return (this->*done)();
+  effect.operation = out_.next_operation();
+  out_.push(effect);
+}
+
+void Node::start(Tick now) {
+  CONCERTO_CHECK(phase_ == Phase::kIdle, "a node is started once");
+  exchange(Phase::kExchangingFacts, ExchangeFacts{}, &Node::facts_exchanged);
+  tick(now);
+}
+
+void Node::start_at_end(std::uint32_t epochs, Tick now) {
+  CONCERTO_CHECK(phase_ == Phase::kIdle && epochs > 0, "a node is started once, after some training");
+  epoch_ = options_.epochs = epochs;
+  phase_ = Phase::kMeasuring;
+  out_.push(MeasureEpoch{epoch_});
+  tick(now);
+}
+
+// Every event may have been overtaken by a failure: then it says nothing any more.
+
+void Node::facts_exchanged() {
+  if (phase_ != Phase::kExchangingFacts) return;
+  if (options_.first_epoch <= options_.epochs) return begin_epoch();
+  phase_ = Phase::kPreparingResult;
+  out_.push(PrepareResult{});
+}
+
+void Node::begin_epoch() {
+  phase_ = Phase::kTraining;
+  schedule_->begin(epoch_, out_);
+}
+
+void Node::sweep_begun() {
+  if (phase_ == Phase::kTraining) schedule_->sweep_begun(out_);
+}
+
+void Node::step_finished(const StepId& step) {
+  if (phase_ != Phase::kTraining) return;
+  schedule_->step_finished(step, out_);
+  end_epoch_if_complete();
+}
+
+void Node::partials_exchanged(const StepId& step) {
+  if (phase_ == Phase::kTraining) schedule_->partials_exchanged(step, out_);
+}
+
+void Node::systems_solved(const StepId& step) {
+  if (phase_ == Phase::kTraining) schedule_->systems_solved(step, out_);
+}
+
+void Node::rows_exchanged(const StepId& step) {
+  if (phase_ != Phase::kTraining) return;
+  judge_.exchanged(kNoRank);
+  schedule_->rows_exchanged(step, out_);
+}
+
+void Node::rows_installed(const StepId& step) {
+  if (phase_ != Phase::kTraining) return;
+  schedule_->rows_installed(step, out_);
+  end_epoch_if_complete();
+}
+
+void Node::block_sent(const BlockPass& pass) {
+  if (phase_ == Phase::kTraining) schedule_->block_sent(pass, out_);
+}
+
+void Node::block_received(const BlockPass& pass) {
+  if (phase_ != Phase::kTraining) return;
+  judge_.exchanged(pass.from);
+  schedule_->block_received(pass, out_);
+}
+
+void Node::end_epoch_if_complete() {
+  if (!schedule_->is_complete()) return;
+  phase_ = Phase::kMeasuring;
+  out_.push(MeasureEpoch{epoch_});
+}
+
+void Node::epoch_measured() {
+  if (phase_ == Phase::kMeasuring) exchange(Phase::kExchangingSums, ExchangeSums{}, &Node::sums_exchanged);
+}
+
+void Node::sums_exchanged() {
+  if (phase_ == Phase::kExchangingSums) {
+    judge_.exchanged(kNoRank);
+    phase_ = Phase::kDeciding;
+    out_.push(DecideEpoch{epoch_});
+  } else if (phase_ == Phase::kExchangingResultSums) {
+    phase_ = Phase::kTakingResult;
+    out_.push(TakeResult{});
+  }
+}
+
+void Node::epoch_decided(bool goes_on) {
+  if (phase_ != Phase::kDeciding) return;
+  if (goes_on && epoch_ < options_.epochs) {
+    ++epoch_;
+    begin_epoch();
+  } else {
+    phase_ = Phase::kPreparingResult;
+    out_.push(PrepareResult{});
+  }
+}
+
+void Node::adjourn() {
+  if (phase_ == Phase::kDeciding) exchange(Phase::kMeeting, MeetAtEnd{}, &Node::met_at_end);
+}
+
+void Node::result_prepared() {
+  if (phase_ == Phase::kPreparingResult) {
+    exchange(Phase::kExchangingResult, ExchangeResult{}, &Node::result_exchanged);
+  }
+}
+
+void Node::result_exchanged() {
+  if (phase_ != Phase::kExchangingResult) return;
+  phase_ = Phase::kMeasuringResult;
+  out_.push(MeasureResult{});
+}
+
+void Node::result_measured() {
+  if (phase_ == Phase::kMeasuringResult) {
+    exchange(Phase::kExchangingResultSums, ExchangeSums{}, &Node::sums_exchanged);
+  }
+}
+
+void Node::result_taken() {
+  if (phase_ == Phase::kTakingResult) exchange(Phase::kMeeting, MeetAtEnd{}, &Node::met_at_end);
+}
+
+void Node::met_at_end() {
+  if (phase_ != Phase::kMeeting) return;
+  phase_ = Phase::kOver;
+  out_.push(FinishRun{epoch_});
+}
+
+void Node::work_failed(const std::string& message) {
+  judge_.failed(message, options_.rank);
+}
+
+void Node::collective_failed(const Failure& failure, const std::vector<Rank>& suspects, Tick now) {
+  if (phase_ == Phase::kOver || phase_ == Phase::kBlaming) return;
+  judge_.collective_failed(failure, suspects, "in " + place(), now, out_.effects);
+  phase_ = Phase::kBlaming;
+}
+
+void Node::tick(Tick now) {
+  if (phase_ == Phase::kOver) return;
+  if (judge_.watch(
+          now, heartbeat(), [this] { return "in " + place(); }, out_.effects))
+    phase_ = Phase::kOver;
+}
+
+Heartbeat Node::heartbeat() const {
+  return {incarnation_, epoch_, out_.operations, progress_, owes()};
+}
+
+/// Whether others may be waiting for this rank: it has work of its own, rather than waiting in exchanges for theirs.
+bool Node::owes() const {
+  switch (phase_) {
+    case Phase::kTraining:
+      return schedule_->owes();
+    case Phase::kMeasuring:
+    case Phase::kDeciding:
+    case Phase::kPreparingResult:
+    case Phase::kMeasuringResult:
+    case Phase::kTakingResult:
+      return true;
+    default:
+      return false;
+  }
+}
+
+std::string Node::place() const {
+  switch (phase_) {
+    case Phase::kIdle:
+    case Phase::kExchangingFacts:
+      return "its preparation";
+    case Phase::kMeasuring:
+    case Phase::kExchangingSums:
+    case Phase::kDeciding:
+      return fmt::format("epoch {}, measuring", epoch_);
+    case Phase::kPreparingResult:
+    case Phase::kExchangingResult:
+    case Phase::kMeasuringResult:
+    case Phase::kExchangingResultSums:
+    case Phase::kTakingResult:
+      return "the result";
+    case Phase::kMeeting:
+      return "the final meeting";
+    default:
+      return fmt::format("epoch {}, {}", epoch_, schedule_->place());
+  }
+}
+
+}  // namespace concerto

@@ -1,0 +1,501 @@
+// A rank's part of a training by many (see sharded.hpp): which entries it takes, and what it gives to the others and
+// takes from them. What is decided and kept is in training.hpp, how factors move in sharded_way.hpp.
+#include "concerto/train/sharded.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "cluster/sync/sharded_way.hpp"
+#include "train/solver_steps.hpp"
+#include "train/start.hpp"
+#include "train/stopwatch.hpp"
+#include "train/training.hpp"
+
+namespace concerto {
+namespace {
+
+/// The rows of all users by their owners.
+Exchange users_by_owner(TrainingRun& run) {
+  Exchange exchange{run.users.packed.bytes(), {}};
+  for (std::size_t b = 0; b < run.plan.users.blocks.size(); ++b) {
+    const RowRange rows = run.plan.users.blocks[b];
+    exchange.blocks.push_back(
+        {run.plan.users.owners[b], run.users.packed.offset(rows.begin), run.users.packed.bytes_of(rows.size())});
+  }
+  return exchange;
+}
+
+/// kNoRank: of all owners.
+std::vector<EpochBlock> blocks_of_owner(const ShardPlan& plan, Side side, Rank owner, std::uint32_t epoch) {
+  const std::vector<Rank>& owners = plan.of(side).owners;
+  std::vector<EpochBlock> blocks;
+  for (std::uint32_t b = 0; b < owners.size(); ++b) {
+    if (owner == kNoRank || owners[b] == owner) blocks.push_back({side, b, epoch});
+  }
+  return blocks;
+}
+
+/// Those of the rank that is `distance` places before this one.
+std::vector<EpochBlock> users_before(const TrainingRun& run, Rank distance, std::uint32_t epoch) {
+  const Rank ranks = run.sharding.ranks;
+  return blocks_of_owner(run.plan, Side::kUsers, (run.sharding.rank + ranks - distance) % ranks, epoch);
+}
+
+}  // namespace
+
+ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const ShardedOptions& sharding) {
+  const RowLengths users = data.lengths(Side::kUsers);
+  const RowLengths items = data.lengths(Side::kItems);
+  return sharding.lineups.empty()
+             ? plan_shards(users, items, work_of(options), sharding.ranks, sharding.rounds)
+             : plan_shards_after(users, items, work_of(options), sharding.lineups, sharding.rounds);
+}
+
+std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items, Rank ranks) {
+  constexpr double kLeastWork = 2.5e8;  // multiply-adds of a step: some milliseconds of a core
+  constexpr double kLeastBytes = 2e6;   // of a step's rows: some milliseconds of a link of 1 to 10 Gbit/s
+  constexpr double kFewest = 4;
+  constexpr double kMost = 16;
+  const WorkModel work = work_of(options);
+  const double rows = (static_cast<double>(users.rows) + items.rows) / 2;
+  const double sweep = work.per_entry * static_cast<double>(users.entries()) + work.per_row * rows;
+  const double bytes = rows * options.rank * sizeof(float);
+  const double steps = std::max(sweep / kLeastWork, bytes / kLeastBytes) / ranks;
+  return static_cast<std::uint32_t>(std::clamp(steps, kFewest, kMost));
+}
+
+Rotation rotation_of(const TrainOptions& options, const ShardedOptions& sharding) {
+  return {sharding.ranks, kPartsPerRank, options.seed};
+}
+
+NodeOptions node_options(const TrainOptions& options, const ShardedOptions& sharding) {
+  NodeOptions node;
+  node.rank = sharding.rank;
+  node.ranks = sharding.ranks;
+  node.epochs = options.epochs;
+  node.rounds = sharding.rounds;
+  node.rotation = rotation_of(options, sharding);
+  node.schedule = options.solver == SolverKind::kSgd          ? ScheduleKind::kRotating
+                  : sharding.collective == Collective::kGrams ? ScheduleKind::kSumming
+                                                              : ScheduleKind::kAlternating;
+  return node;
+}
+
+class ShardedTrainer::Impl {
+ public:
+  Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test, const SharedHeldOut& validation,
+       const TrainOptions& options, const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding);
+
+  void adopt(FactorTable users, FactorTable items, bool are_users_apart);
+  /// Those that are missing, of zeros.
+  void make_tables();
+  void release_entries();
+  void prepare_result();
+  Exchange result() { return gathers_users_ ? users_by_owner(run_) : Exchange{}; }
+  void measure_result();
+  void save_start(std::span<const Rank> successors);
+  ReplicaExchange save_epoch(std::uint32_t epoch, std::span<const Rank> successors);
+  void take_share(const ShardedOptions& sharding);
+  void recompute(std::span<const EpochBlock> users);
+  void restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place, std::string_view progress);
+  void measure(std::uint32_t epoch, bool stop, bool adjourn);
+
+  /// Runs a compute effect and adds its time.
+  template <class Work>
+  auto timed(Work work) {
+    const Stopwatch watch(compute_seconds_);
+    return work();
+  }
+
+  TrainingRun run_;
+  std::unique_ptr<ShardedWay> way_;
+  std::optional<Training> training_;
+  double compute_seconds_ = 0.0;
+  MoveFacts last_moves_;  ///< for a share that has no way
+
+ private:
+  void take_entries(const ShardPlan& plan, Rank place);
+  void make_room_to_travel();
+  [[nodiscard]] std::unique_ptr<ShardedWay> make_way();
+
+  SharedHeldOut test_;
+  SharedHeldOut validation_;
+  const FactorTable* warm_users_;  ///< only recompute() reads them: where members change they outlive the trainer
+  bool gathers_users_ = false;
+  bool is_amid_epoch_ = false;  ///< rounds leave out what was solved before a recovery
+};
+
+ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test,
+                           const SharedHeldOut& validation, const TrainOptions& options,
+                           const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding)
+    : run_(backend, data, test, validation, options, sharding, shard_plan),
+      test_(test),
+      validation_(validation),
+      warm_users_(warm_start ? warm_start->users : nullptr) {
+  run_.holdings = std::make_shared<Holdings>(run_.plan, run_.options);
+  take_entries(run_.plan, sharding.rank);
+  if (!sharding.only_concludes) run_.create_tables(warm_start);
+  // With sgd items pass from rank to rank with all their state; users never do.
+  if (options.solver == SolverKind::kSgd) run_.items.host.state.assign(run_.plan.items.rows, 1.0F);
+  make_room_to_travel();
+  way_ = make_way();
+  training_.emplace(run_, *way_);
+}
+
+void ShardedTrainer::Impl::make_tables() {
+  for (TrainedTable* table : {&run_.users, &run_.items}) {
+    if (table->table != nullptr) continue;
+    const TableShape shape{table->shards->rows, run_.options.rank, run_.objective.biases};
+    table->table = run_.backend.create_table(shape);
+    if (table->host.factors.shape() != shape) table->host.factors = FactorTable(shape);
+    table->stamp(table->all_rows(), kNoClock);
+  }
+}
+
+void ShardedTrainer::Impl::release_entries() {
+  for (TrainedTable* table : {&run_.users, &run_.items}) {
+    table->ratings.reset();
+    table->entries = {};
+    table->taken = {};
+  }
+  run_.test.taken = {};
+  run_.validation.taken = {};
+}
+
+void ShardedTrainer::Impl::make_room_to_travel() {
+  if (run_.sharding.only_concludes) return;
+  for (TrainedTable* table : {&run_.users, &run_.items}) {
+    table->packed = PackedRows(table->host.factors.shape(), table->has_state());
+  }
+}
+
+/// Where reading fails, own users stay as they were, for salvage(). Unknown users' entries go to the first rank.
+void ShardedTrainer::Impl::take_entries(const ShardPlan& plan, Rank place) {
+  run_.items.ratings.reset();
+  run_.items.entries = {};
+  run_.items.taken = {};
+  const std::vector<RowRange> users = owned_rows(plan.users, place);
+  CompressedMatrix of_users = run_.data.rows(Side::kUsers, users);
+  run_.items.taken = run_.data.rows(Side::kItems, owned_rows(plan.items, place));
+  for (const auto& [whole, part] : {std::pair(&test_, &run_.test), std::pair(&validation_, &run_.validation)}) {
+    if (!whole->is_there()) continue;
+    part->taken = whole->of_users(users, place == 0);
+    part->own = &part->taken;
+  }
+  run_.users.ratings.reset();
+  run_.users.taken = std::move(of_users);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    TrainedTable& mine = run_.table(side);
+    mine.own = owned_rows(plan.of(side), place);
+    mine.entries = mine.taken.view();
+    mine.ratings = run_.backend.load_ratings(mine.entries);
+  }
+}
+
+void ShardedTrainer::Impl::take_share(const ShardedOptions& sharding) {
+  ShardPlan plan = shard_plan(run_.data, run_.options, sharding);
+  const bool is_same = sharding.rank == run_.sharding.rank && sharding.ranks == run_.sharding.ranks &&
+                       plan.users.owners == run_.plan.users.owners && plan.items.owners == run_.plan.items.owners;
+  if (!is_same || run_.items.ratings == nullptr) {
+    if (way_ != nullptr) last_moves_ = way_->facts();
+    if (!sharding.only_concludes) way_.reset();  // a device need not have room for both shares
+    take_entries(plan, sharding.rank);
+  }
+  run_.plan = std::move(plan);
+  run_.sharding = sharding;
+}
+
+/// Initial values are the solution for no items: they are drawn again.
+void ShardedTrainer::Impl::recompute(std::span<const EpochBlock> users) {
+  std::vector<EpochBlock> initial;
+  std::vector<EpochBlock> solved;
+  for (const EpochBlock& block : users) (block.epoch == 0 ? initial : solved).push_back(block);
+  if (!initial.empty()) {
+    const FactorTable values = start_values(run_.options, Side::kUsers, run_.data.lengths(Side::kUsers), warm_users_);
+    run_.holdings->save(std::move(initial), values, {});
+  }
+  training_->recompute(solved);
+}
+
+void ShardedTrainer::Impl::restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place,
+                                   std::string_view progress) {
+  Training::Progress parsed = Training::parse_progress(progress);
+  take_share(sharding);
+  if (way_ == nullptr) way_ = make_way();
+  training_->go_by(*way_);
+  training_->take_facts(parsed.mean, parsed.values);
+  training_->restore(plan, place, std::move(parsed));
+  make_room_to_travel();
+  const auto leave_out_solved = [&](TableShards& shards, std::span<const std::uint32_t> clocks) {
+    std::vector<bool> is_solved(clocks.size());
+    for (std::size_t b = 0; b < clocks.size(); ++b) is_solved[b] = clocks[b] > plan.standing.epoch;
+    deal_rounds(shards, sharding.ranks, sharding.rounds, is_solved);
+  };
+  leave_out_solved(run_.plan.users, plan.user_clocks);
+  leave_out_solved(run_.plan.items, plan.item_clocks);
+  is_amid_epoch_ = true;
+}
+
+void ShardedTrainer::Impl::measure(std::uint32_t epoch, bool stop, bool adjourn) {
+  if (std::exchange(is_amid_epoch_, false)) {
+    for (TableShards* shards : {&run_.plan.users, &run_.plan.items})
+      deal_rounds(*shards, run_.plan.ranks, run_.plan.rounds);
+  }
+  training_->measure(epoch, stop, adjourn);
+}
+
+/// Every rank has all rows yet. After a resumption they are in the backend, and the host's tables are free.
+void ShardedTrainer::Impl::save_start(std::span<const Rank> successors) {
+  const std::uint32_t epoch = training_->standing().epoch;
+  const auto save = [&](Side side, std::vector<EpochBlock> blocks) {
+    TrainedTable& mine = run_.table(side);
+    for (const EpochBlock& block : blocks) mine.read(run_.backend, mine.shards->blocks[block.block]);
+    run_.holdings->save(std::move(blocks), mine.host.factors, run_.rates(side));
+  };
+  save(Side::kItems, blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch));
+  if (run_.options.solver != SolverKind::kSgd) return;
+  save(Side::kUsers, users_before(run_, 0, epoch));
+  for (const Rank distance : successors) save(Side::kUsers, users_before(run_, distance, epoch));
+}
+
+ReplicaExchange ShardedTrainer::Impl::save_epoch(std::uint32_t epoch, std::span<const Rank> successors) {
+  training_->end_steps();
+  Holdings& holdings = *run_.holdings;
+  const std::uint32_t best = training_->kept_epoch();
+  holdings.recycle([&](const EpochBlock& block) { return block.epoch + 1 < epoch && block.epoch != best; });
+  holdings.save(blocks_of_owner(run_.plan, Side::kItems, kNoRank, epoch), run_.items.host.factors,
+                run_.items.host.state);
+  ReplicaExchange exchange;
+  if (run_.options.solver != SolverKind::kSgd) return exchange;
+  exchange.own = holdings.save(users_before(run_, 0, epoch), run_.users.host.factors, run_.rates(Side::kUsers));
+  for (const Rank distance : successors)
+    exchange.others.push_back(holdings.room_for(users_before(run_, distance, epoch)));
+  return exchange;
+}
+
+std::unique_ptr<ShardedWay> ShardedTrainer::Impl::make_way() {
+  if (run_.sharding.only_concludes) return make_alternating_way(run_);  // which holds nothing, and can settle users
+  switch (node_options(run_.options, run_.sharding).schedule) {
+    case ScheduleKind::kRotating:
+      return make_rotating_way(run_);
+    case ScheduleKind::kSumming:
+      return make_summing_way(run_);
+    case ScheduleKind::kAlternating:
+      break;
+  }
+  return make_alternating_way(run_);
+}
+
+void ShardedTrainer::Impl::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
+  if (way_ == nullptr) way_ = make_way();
+  training_->go_by(*way_);
+  run_.are_users_apart = are_users_apart;
+  run_.users.host.factors = std::move(users);
+  run_.items.host.factors = std::move(items);
+  run_.items.is_finite = all_finite(run_.items.host.factors, run_.items.all_rows());
+  make_tables();
+  run_.users.write(run_.backend, run_.users.all_rows());
+  run_.items.write(run_.backend, run_.items.all_rows());
+}
+
+void ShardedTrainer::Impl::prepare_result() {
+  const bool is_solved_anew = training_->restore_kept([this] {
+    if (run_.sharding.is_elastic) training_->save_kept(Side::kUsers);  // solving them twice would give other bytes
+  });
+  gathers_users_ = run_.are_users_apart || is_solved_anew;
+  if (!gathers_users_) return;
+  if (run_.sharding.only_concludes) run_.users.packed = PackedRows(run_.users.host.factors.shape(), false);
+  for (const RowRange rows : run_.users.own) run_.users.packed.pack(run_.users.host, rows);
+}
+
+void ShardedTrainer::Impl::measure_result() {
+  if (gathers_users_) {
+    run_.users.packed.unpack(run_.users.all_rows(), run_.users.host);
+    run_.users.write(run_.backend, run_.users.all_rows());
+    std::ranges::fill(run_.users.kept_clocks, training_->kept_epoch());
+  }
+  training_->measure_result();
+}
+
+ShardedTrainer::ShardedTrainer(Backend& backend, const Dataset& data, const SharedHeldOut& test,
+                               const SharedHeldOut& validation, const TrainOptions& options,
+                               const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding)
+    : impl_(std::make_unique<Impl>(backend, data, test, validation, options, warm_start, sharding)) {}
+ShardedTrainer::~ShardedTrainer() = default;
+
+const ShardPlan& ShardedTrainer::plan() const noexcept {
+  return impl_->run_.plan;
+}
+RankShare ShardedTrainer::share() const noexcept {
+  const TrainingRun& run = impl_->run_;
+  return {run.users.entries, run.items.entries, run.test.own, run.test.whole, run.validation.own};
+}
+const Objective& ShardedTrainer::objective() const noexcept {
+  return impl_->run_.objective;
+}
+void ShardedTrainer::adopt(FactorTable users, FactorTable items, bool are_users_apart) {
+  impl_->adopt(std::move(users), std::move(items), are_users_apart);
+}
+void ShardedTrainer::adopt_measured(AdoptedCourse course) {
+  impl_->training_->adopt_measured(std::move(course));
+}
+void ShardedTrainer::release_entries() {
+  impl_->release_entries();
+}
+void ShardedTrainer::adopt_course(std::vector<EpochRecord> epochs, std::span<const float> user_rates,
+                                  std::span<const float> item_rates) {
+  TrainingRun& run = impl_->run_;
+  run.users.write_rates(run.backend, user_rates);
+  run.items.write_rates(run.backend, item_rates);
+  impl_->training_->adopt_records(std::move(epochs));
+}
+std::uint32_t ShardedTrainer::tie(Continuity continuity) {
+  impl_->make_tables();
+  impl_->training_->tie(std::move(continuity));
+  return impl_->training_->next_epoch();
+}
+Exchange ShardedTrainer::facts() {
+  return impl_->training_->facts();
+}
+void ShardedTrainer::take_facts() {
+  impl_->training_->take_facts();
+}
+void ShardedTrainer::begin_sweep(std::uint32_t epoch, Side side) {
+  impl_->timed([&] { impl_->training_->begin_sweep(epoch, side); });
+}
+void ShardedTrainer::run_step(const StepId& step) {
+  impl_->timed([&] { impl_->way_->run_step(step); });
+}
+void ShardedTrainer::solve_systems(const StepId& step) {
+  impl_->timed([&] { impl_->way_->solve_systems(step); });
+}
+void ShardedTrainer::install(const StepId& step) {
+  impl_->timed([&] { impl_->way_->install(step); });
+}
+void ShardedTrainer::install_block(const BlockPass& pass) {
+  impl_->timed([&] { impl_->way_->install_block(pass); });
+}
+void ShardedTrainer::measure(std::uint32_t epoch, bool stop, bool adjourn) {
+  impl_->timed([&] { impl_->measure(epoch, stop, adjourn); });
+}
+bool ShardedTrainer::decide(std::uint32_t epoch) {
+  return impl_->timed([&] { return impl_->training_->decide(epoch); });
+}
+void ShardedTrainer::prepare_result() {
+  impl_->timed([&] { impl_->prepare_result(); });
+}
+void ShardedTrainer::measure_result() {
+  impl_->timed([&] { impl_->measure_result(); });
+}
+void ShardedTrainer::take_result() {
+  impl_->timed([&] { impl_->training_->take_result(); });
+}
+std::vector<TableRows> ShardedTrainer::own_rows() const {
+  std::vector<TableRows> own;
+  for (const RowRange rows : impl_->run_.items.own) own.push_back({Side::kItems, rows});
+  for (const RowRange rows : impl_->run_.users.own) own.push_back({Side::kUsers, rows});
+  return own;
+}
+std::vector<TableRows> ShardedTrainer::changed_rows(const StepId& step) const {
+  return impl_->way_->changed_rows(step);
+}
+std::vector<TableRows> ShardedTrainer::changed_rows_of_epoch() const {
+  return impl_->way_->changed_rows_of_epoch();
+}
+const FactorTable& ShardedTrainer::host_table(Side side) const noexcept {
+  return impl_->run_.table(side).host.factors;
+}
+std::vector<PartialGather> ShardedTrainer::partials(const StepId& step) {
+  return impl_->way_->partials(step);
+}
+Exchange ShardedTrainer::rows(const StepId& step) {
+  return impl_->way_->rows(step);
+}
+std::span<std::byte> ShardedTrainer::block(const BlockPass& pass) {
+  return impl_->way_->block(pass);
+}
+Exchange ShardedTrainer::sums() {
+  return impl_->training_->sums();
+}
+Exchange ShardedTrainer::result() {
+  return impl_->result();
+}
+const EpochRecord& ShardedTrainer::last_epoch() const {
+  return impl_->training_->last_epoch();
+}
+TrainResult ShardedTrainer::finish() {
+  return impl_->training_->finish();
+}
+bool ShardedTrainer::has_facts() const noexcept {
+  return impl_->training_->has_facts();
+}
+bool ShardedTrainer::is_adjourned() const {
+  return impl_->training_->is_adjourned();
+}
+std::span<const EpochRecord> ShardedTrainer::epochs() const noexcept {
+  return impl_->training_->epochs();
+}
+Holdings& ShardedTrainer::holdings() noexcept {
+  return *impl_->run_.holdings;
+}
+void ShardedTrainer::save_start(std::span<const Rank> successors) {
+  impl_->save_start(successors);
+}
+ReplicaExchange ShardedTrainer::save_epoch(std::uint32_t epoch, std::span<const Rank> successors) {
+  return impl_->timed([&] { return impl_->save_epoch(epoch, successors); });
+}
+void ShardedTrainer::suspend() {
+  impl_->make_tables();
+  impl_->training_->suspend();
+}
+Standing ShardedTrainer::standing() const {
+  return impl_->training_->standing();
+}
+std::string ShardedTrainer::encode_progress() const {
+  return impl_->training_->encode_progress();
+}
+void ShardedTrainer::take_facts(std::string_view progress) {
+  const Training::Progress parsed = Training::parse_progress(progress);
+  impl_->training_->take_facts(parsed.mean, parsed.values);
+}
+void ShardedTrainer::recompute(std::span<const EpochBlock> users) {
+  impl_->recompute(users);
+}
+void ShardedTrainer::restore(const ShardedOptions& sharding, const RecoveryPlan& plan, Rank place,
+                             std::string_view progress) {
+  impl_->restore(sharding, plan, place, progress);
+}
+void ShardedTrainer::take_share(const ShardedOptions& sharding) {
+  impl_->take_share(sharding);
+}
+void ShardedTrainer::limit_adopted_users(std::span<const RowRange> held) {
+  TrainedTable& users = impl_->run_.users;
+  users.stamp(users.all_rows(), kNoClock);
+  for (const RowRange rows : held) users.stamp(rows, standing().epoch);
+  users.kept_clocks = users.clocks;
+}
+void ShardedTrainer::keep_adopted(std::uint32_t epoch) {
+  impl_->training_->keep_unmeasured(epoch);
+}
+std::uint32_t ShardedTrainer::kept_epoch() const noexcept {
+  return impl_->training_->kept_epoch();
+}
+Salvage ShardedTrainer::salvage() {
+  return impl_->training_->salvage();
+}
+double ShardedTrainer::compute_seconds() const noexcept {
+  return impl_->compute_seconds_;
+}
+std::uint64_t ShardedTrainer::progress() const noexcept {
+  return impl_->run_.progress.load(std::memory_order_relaxed);
+}
+MoveFacts ShardedTrainer::moves() const {
+  const TrainingRun& run = impl_->run_;
+  MoveFacts facts = impl_->way_ != nullptr ? impl_->way_->facts() : impl_->last_moves_;
+  if (run.sharding.only_concludes && run.options.solver == SolverKind::kSgd) {
+    facts.load = load_of({&run.plan.users}, run.sharding.ranks);
+  }
+  return facts;
+}
+
+}  // namespace concerto

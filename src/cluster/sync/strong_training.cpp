@@ -1,0 +1,289 @@
+// Training under strong from roster to roster (see strong_training.hpp).
+#include "cluster/sync/strong_training.hpp"
+
+#include <algorithm>
+#include <atomic>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+
+#include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+#include "cluster/membership/assembly.hpp"
+#include "cluster/membership/group.hpp"
+
+namespace concerto {
+namespace {
+
+std::vector<Roster> history_up_to(const Group& group, const Roster& roster) {
+  std::vector<Roster> history = group.rosters_after(0);
+  std::erase_if(history, [&](const Roster& other) { return other.epoch > roster.epoch; });
+  return history;
+}
+
+/// Ranks leave only while training goes on, and never all.
+Lineup lineup_of(const Roster& roster) {
+  Lineup lineup;
+  for (const RosterMember& member : roster.members) {
+    if (!member.is_leaving) lineup.push_back(member.rank);
+  }
+  return roster.stage == RunStage::kTraining && !lineup.empty() ? lineup : roster.ranks();
+}
+
+bool has_hand_over(const Roster& roster) {
+  return lineup_of(roster).size() < roster.members.size();
+}
+
+/// Every member is known to hold what its place calls for.
+bool is_as_started(std::span<const Roster> history) {
+  const Roster& roster = history.back();
+  if (roster.stage == RunStage::kConcluding) return roster.formed == history.front().formed;
+  return !has_hand_over(roster) && std::ranges::any_of(history, [&](const Roster& earlier) {
+    return earlier.stage == RunStage::kStarting && earlier.formed == roster.formed;
+  });
+}
+
+/// What the group has come to since a roster, cheap to ask from any thread.
+class RosterNews {
+ public:
+  RosterNews(Group& group, const Roster& roster)
+      : group_(&group), roster_(&roster), subscription_(group.on_change([this] { look(); })) {
+    look();
+  }
+  [[nodiscard]] bool is_superseded() const { return is_superseded_; }
+  [[nodiscard]] bool is_void() const { return is_void_; }
+
+ private:
+  void look() {
+    if (group_->end()) is_void_ = true;
+    for (const Roster& later : group_->rosters_after(roster_->epoch)) {
+      if (later.formed != roster_->formed) is_superseded_ = true;
+      // A rank that trains alone has no exchanges that a loss could break, and saves no epoch to go back to.
+      const bool breaks = later.change == RosterChange::kLost || later.change == RosterChange::kReconnected;
+      if (later.change == RosterChange::kRolledBack || (breaks && roster_->members.size() > 1)) is_void_ = true;
+    }
+  }
+
+  Group* group_;
+  const Roster* roster_;
+  std::atomic<bool> is_superseded_{false};
+  std::atomic<bool> is_void_{false};
+  std::shared_ptr<void> subscription_;
+};
+
+}  // namespace
+
+StrongTraining::StrongTraining(StrongSetup setup) : setup_(std::move(setup)) {
+  setup_.sharding.is_elastic = setup_.replicas > 0;
+}
+
+ShardedOptions StrongTraining::sharding_of(std::span<const Roster> history) const {
+  ShardedOptions sharding = setup_.sharding;
+  for (const Roster& roster : history) sharding.lineups.push_back(lineup_of(roster));
+  const Lineup& lineup = sharding.lineups.back();
+  const auto own = std::ranges::find(lineup, setup_.sharding.rank);
+  sharding.ranks = static_cast<Rank>(lineup.size());
+  sharding.rank = own != lineup.end() ? static_cast<Rank>(own - lineup.begin()) : 0;  // who leaves takes no step
+  return sharding;
+}
+
+std::vector<Rank> StrongTraining::successors_in(const ConnectedRoster& formation) const {
+  if (setup_.options.solver != SolverKind::kSgd) return {};
+  std::vector<std::string> hosts;
+  for (const Rank rank : lineup_of(formation.history.back())) {
+    hosts.push_back(rank < formation.hosts.size() ? formation.hosts[rank] : "");
+  }
+  return successor_distances(hosts, setup_.replicas);
+}
+
+void StrongTraining::load(const ShardedOptions& sharding) {
+  holds_ = false;
+  trainer_.reset();  // a device need not have room for both
+  trainer_ = std::make_unique<ShardedTrainer>(setup_.backend, setup_.data, setup_.test, setup_.validation,
+                                              setup_.options, setup_.warm_start, sharding);
+}
+
+void StrongTraining::load_as_founder() {
+  load(setup_.sharding);
+}
+
+void StrongTraining::start(const Group& group, const Roster& roster, Communicator& communicator) {
+  start(history_up_to(group, roster), communicator);
+}
+
+void StrongTraining::start(std::span<const Roster> history, Communicator& communicator) {
+  RankSteps steps(communicator, history.back().formed, Purpose::kRecovery);
+  if (history.size() > 1) steps.work_together([&] { load(sharding_of(history)); });
+  total_.bytes_sent.clear();
+  const Exchange facts = trainer().facts();
+  steps.all_gather(facts.buffer, facts.blocks);
+  trainer_->take_facts();
+}
+
+void StrongTraining::begin(std::optional<TrainingState> from) {
+  told_epoch_ = from ? from->course.epoch : 0;
+  trainer().tie({std::move(from), nullptr});
+  holds_ = true;
+}
+
+void StrongTraining::adopt(AdoptedBlocks blocks) {
+  trainer().adopt(std::move(blocks.users), std::move(blocks.items), blocks.held_users.has_value());
+  trainer_->adopt_course(std::move(blocks.records), blocks.user_rates, blocks.item_rates);
+  trainer_->keep_adopted(blocks.epochs);
+  if (blocks.held_users) trainer_->limit_adopted_users(*blocks.held_users);
+  was_stopped_ = blocks.was_stopped;
+  told_epoch_ = blocks.epochs;
+  holds_ = blocks.epochs > 0;
+}
+
+void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roster, const StrongHooks& hooks) {
+  const Rank rank = setup_.sharding.rank;
+  const std::vector<Roster> history = history_up_to(group, roster);
+  if (trainer_ == nullptr) load(sharding_of(history));  // while the others end their epoch
+  const RosterNews news(group, roster);
+  GroupLink link;
+  link.incarnation = group.setup().job.incarnation;
+  link.is_paused = [&] { return group.is_paused(); };
+  link.is_superseded = [&] { return news.is_superseded(); };
+  link.is_void = [&] { return news.is_void(); };
+  link.report = [&](const Heartbeat& heartbeat, std::string place) { group.report(heartbeat, std::move(place)); };
+  link.give_up = [&](const Failure& failure) { group.give_up({failure, rank}); };
+  Communicator& communicator = assembly.of(roster);
+  const RankLinks links = group.links(roster);
+  const Ending ending = train({history, communicator, links.hosts, link}, hooks);
+  if (ending == Ending::kFinished) {
+    group.advance(roster, RunStage::kPublishing);
+    return;
+  }
+  if (const auto end = group.end()) throw error_of(end->why, rank);
+  if (ending == Ending::kHandedOver && !std::ranges::binary_search(lineup_of(roster), rank)) group.depart();
+  if (assembly.has_failed()) assembly.await_verdict();
+  group.await_next(roster);
+}
+
+StrongTraining::Ending StrongTraining::train(const ConnectedRoster& formation, const StrongHooks& hooks) {
+  // The users of sgd are with the holders of their leases, not where the plan has them.
+  const bool have_users_moved = setup_.options.solver == SolverKind::kSgd &&
+                                std::ranges::count(formation.history, RosterChange::kLeased, &Roster::change) > 0;
+  if (have_users_moved || !is_as_started(formation.history)) {
+    const RecoveryFacts facts = recover(formation, hooks);
+    if (has_hand_over(formation.history.back())) return Ending::kHandedOver;
+    if (hooks.on_resumed) hooks.on_resumed(formation.communicator, facts);
+    untold_ = {};
+  } else if (saves_epochs(formation)) {
+    trainer_->save_start(successors_in(formation));
+  }
+  const Standing standing = trainer().standing();
+  if (standing.phase == Standing::Phase::kUnmeasured && hooks.agree_on_course) {
+    trainer_->adopt_measured(hooks.agree_on_course(formation.communicator, standing.epoch));
+  }
+  return drive(formation, hooks);
+}
+
+bool StrongTraining::saves_epochs(const ConnectedRoster& formation) const {
+  const Standing standing = trainer().standing();
+  return setup_.replicas > 0 && formation.communicator.size() > 1 && standing.are_users_apart &&
+         standing.phase == Standing::Phase::kTraining;
+}
+
+RecoveryFacts StrongTraining::recover(const ConnectedRoster& formation, const StrongHooks& hooks) {
+  const Roster& roster = formation.history.back();
+  const ShardedOptions sharding = sharding_of(formation.history);
+  if (trainer_ == nullptr) load(sharding);
+  const ShardPlan plan = shard_plan(setup_.data, setup_.options, sharding);
+  RecoveryLayout layout;
+  layout.schedule = node_options(setup_.options, sharding).schedule;
+  for (const Rank rank : sharding.lineups.back()) layout.staying.push_back(roster.index_of(rank).value_or(kNoRank));
+  layout.item_blocks = static_cast<std::uint32_t>(plan.items.blocks.size());
+  layout.user_owners = plan.users.owners;
+  layout.successors = successors_in(formation);
+  reconcile(*trainer_, holds_, formation.communicator, {roster.formed, layout, sharding, hooks.read_snapshot}, untold_);
+
+  RecoveryFacts facts = untold_;
+  facts.epoch = trainer_->standing().epoch;
+  facts.blocks = static_cast<std::uint32_t>(plan.users.blocks.size() + plan.items.blocks.size());
+  for (const std::uint32_t moved : plan.moved) facts.blocks_moved = moved > 0 ? moved : facts.blocks_moved;
+  // Others may have decided an epoch whose sums never came here.
+  for (const EpochRecord& record : trainer_->epochs()) {
+    if (record.epoch <= told_epoch_.value_or(facts.epoch)) continue;
+    total_.bytes_sent.push_back(std::exchange(total_.bytes_sent_at_end, 0));
+    if (hooks.on_epoch) hooks.on_epoch(record);
+  }
+  if (holds_) told_epoch_ = facts.epoch;
+  return facts;
+}
+
+StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, const StrongHooks& hooks) {
+  const Roster& roster = formation.history.back();
+  const Standing standing = trainer().standing();
+  RankRun run;
+  run.node = node_options(setup_.options, sharding_of(formation.history));
+  run.node.first_epoch = trainer_->tie({std::nullopt, hooks.snapshots});
+  run.membership = roster.formed;
+  run.stop = hooks.stop;
+  run.snapshots = hooks.snapshots;
+  run.group = formation.group;
+  run.progress = total_.progress;
+  if (standing.phase == Standing::Phase::kUnmeasured) run.trained = TrainedElsewhere{standing.epoch, was_stopped_};
+  if (saves_epochs(formation)) run.successors = successors_in(formation);
+  if (roster.stage == RunStage::kTraining) {
+    run.on_epoch = hooks.on_epoch;
+    run.watch = hooks.watch;
+  }
+  const RankOutcome outcome = drive_rank(*trainer_, formation.communicator, run);
+  if (!outcome.epochs.empty()) told_epoch_ = outcome.epochs.back().epoch;
+  total_.bytes_sent.insert(total_.bytes_sent.end(), outcome.bytes_sent.begin(), outcome.bytes_sent.end());
+  total_.bytes_sent_at_end = outcome.bytes_sent_at_end;
+  total_.seconds += outcome.seconds;
+  total_.compute_seconds += outcome.compute_seconds;
+  total_.progress = outcome.progress;
+  moves_ = trainer_->moves();
+  if (run.successors && !run.successors->empty()) {
+    moves_.words +=
+        fmt::format("; replicas of users go to {} of the other ranks after each epoch", run.successors->size());
+  }
+  if (outcome.failure) return Ending::kInterrupted;
+  return outcome.is_adjourned ? Ending::kAdjourned : Ending::kFinished;
+}
+
+TrainResult StrongTraining::finish() {
+  holds_ = false;
+  return trainer().finish();
+}
+
+void StrongTraining::follow(const Group& group, const Roster& roster) {
+  const ShardedOptions sharding = sharding_of(history_up_to(group, roster));
+  if (trainer_ == nullptr) {
+    load(sharding);
+  } else if (roster.formed > 1 || sharding.only_concludes) {
+    trainer_->take_share(sharding);
+  }
+}
+
+void StrongTraining::describe(ReplicationFacts& facts) const {
+  facts.schedule = moves_.schedule;
+  facts.collective = moves_.words;
+  facts.rounds = moves_.rounds;
+  facts.least_bytes_per_epoch = moves_.least_bytes_per_epoch;
+  facts.bytes_sent = total_.bytes_sent;
+  facts.bytes_sent_at_end = total_.bytes_sent_at_end;
+  facts.seconds = total_.seconds;
+  facts.compute_seconds = total_.compute_seconds;
+}
+
+std::vector<std::uint32_t> StrongTraining::blocks_moved(std::span<const Roster> history) const {
+  return shard_plan(setup_.data, setup_.options, sharding_of(history)).moved;
+}
+
+ShardedTrainer& StrongTraining::trainer() const {
+  CONCERTO_CHECK(trainer_ != nullptr, "this rank has no share yet");
+  return *trainer_;
+}
+
+std::uint32_t StrongTraining::kept_epoch() const noexcept {
+  return holds_ ? trainer_->kept_epoch() : 0;
+}
+
+}  // namespace concerto

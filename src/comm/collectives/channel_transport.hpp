@@ -1,0 +1,28 @@
+// Messages of schedules over the connections of a mesh.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "concerto/comm/channel.hpp"
+#include "concerto/comm/mesh.hpp"
+#include "concerto/comm/store.hpp"
+
+#include "comm/collectives/transport.hpp"
+#include "comm/rendezvous.hpp"
+
+namespace concerto {
+
+/// The first connection of each pair is the only one: when it ends the peer is lost.
+class ChannelTransport : public Transport {
+ public:
+  /// `network` and `store` outlive it. As make_mesh; `options.peers` are all members, by place.
+  [[nodiscard]] static std::unique_ptr<ChannelTransport> open(Network& network, Store& store,
+                                                              const MeshOptions& options);
+  /// Until there is a connection with every other rank. kTimeout names those that have not come; kUnreachable, within
+  /// seconds, the port that cannot be reached and its machine among `hosts`; kAborted at the options' stop.
+  [[nodiscard]] virtual Result<void> await_all(Deadline deadline, const std::vector<std::string>& hosts) = 0;
+};
+
+}  // namespace concerto

@@ -1,0 +1,59 @@
+// xz through liblzma.
+#include <cstdint>
+#include <new>
+
+#include <lzma.h>
+
+#include "data/compression/decoder.hpp"
+
+namespace concerto::data {
+namespace {
+
+class XzDecoder final : public Decoder {
+ public:
+  XzDecoder() = default;
+  ~XzDecoder() override { lzma_end(&stream_); }
+
+  void begin_member() override {
+    constexpr std::uint64_t kMostMemory = std::uint64_t{1} << 28U;  // xz -9 needs a quarter of it
+    if (lzma_stream_decoder(&stream_, kMostMemory, 0) != LZMA_OK) throw std::bad_alloc();
+  }
+
+  Decoded decode(std::string_view input, char* output, std::size_t room) override {
+    stream_.next_in = reinterpret_cast<const std::uint8_t*>(input.data());
+    stream_.avail_in = input.size();
+    stream_.next_out = reinterpret_cast<std::uint8_t*>(output);
+    stream_.avail_out = room;
+    const lzma_ret status = lzma_code(&stream_, LZMA_RUN);
+    if (status == LZMA_MEM_ERROR) throw std::bad_alloc();
+    return {input.size() - stream_.avail_in, room - stream_.avail_out, status == LZMA_STREAM_END, problem_of(status)};
+  }
+
+ private:
+  static const char* problem_of(lzma_ret status) noexcept {
+    switch (status) {
+      case LZMA_OK:
+      case LZMA_STREAM_END:
+      case LZMA_BUF_ERROR:
+        return nullptr;
+      case LZMA_MEMLIMIT_ERROR:
+        return "their dictionary is larger than 256 MiB";
+      case LZMA_OPTIONS_ERROR:
+        return "they use a filter that liblzma does not know";
+      case LZMA_FORMAT_ERROR:
+        return "another xz stream should begin here";
+      default:
+        return "a checksum or code is wrong";
+    }
+  }
+
+  lzma_stream stream_ = LZMA_STREAM_INIT;
+};
+
+}  // namespace
+
+std::unique_ptr<Decoder> xz_decoder() {
+  return std::make_unique<XzDecoder>();
+}
+
+}  // namespace concerto::data

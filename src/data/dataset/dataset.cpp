@@ -1,0 +1,160 @@
+// Building training data from what was read: filter, split, rows, both orientations. The steps are functions of their
+// own, each freeing what the next does not need, because peak memory is the point.
+#include "concerto/data/dataset.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
+
+#include "data/dataset/age_weights.hpp"
+#include "data/dataset/grouping.hpp"
+#include "data/dataset/held_out.hpp"
+#include "data/dataset/repeats.hpp"
+#include "data/dataset/row_assignment.hpp"
+#include "data/dataset/split.hpp"
+
+namespace concerto {
+namespace {
+
+/// Moves the entries of `part` to the front of `values` and drops the others.
+template <class T>
+void keep_part(std::vector<T>& values, const std::vector<Part>& parts, Part part) {
+  if (values.empty()) return;
+  std::size_t kept = 0;
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == part) values[kept++] = values[i];
+  }
+  values.resize(kept);
+  values.shrink_to_fit();
+}
+
+[[nodiscard]] HeldOutSource take_part(const RawRatings& raw, const std::vector<Part>& parts, Part part,
+                                      bool use_values) {
+  HeldOutSource source;
+  source.users = copy_part(raw.users.values, parts, part);
+  source.items = copy_part(raw.items.values, parts, part);
+  if (use_values) source.values = copy_part(raw.values, parts, part);
+  return source;
+}
+
+/// The entries of each part, still in the ids of the file; what is left of `raw` is the training part.
+struct SplitRatings {
+  std::optional<HeldOutSource> test;
+  std::optional<HeldOutSource> validation;
+  BuildCounts counts;
+};
+
+[[nodiscard]] SplitRatings filter_and_split(RawRatings& raw, const DatasetOptions& options,
+                                            const std::optional<SplitOptions>& test,
+                                            const std::optional<SplitOptions>& validation, ThreadPool& pool) {
+  SplitRatings result;
+  const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
+  result.counts.read = raw.size();
+  if (raw.size() == 0) throw Error(ErrorCode::kBadInput, "there are no entries");
+  result.counts.not_positive = count_not_positive(raw.values, options);
+  if (!options.use_values && !options.min_value) std::vector<float>().swap(raw.values);
+  if (is_newest_kept(raw, options)) result.counts.merged_duplicates = keep_newest(raw, pool);
+  if (options.min_value || options.min_item_entries > 1 || test || validation) {
+    const std::vector<Part> parts = assign_parts(raw, options, result.counts, test, validation, pool);
+    if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
+    if (test) result.test = take_part(raw, parts, Part::kTest, options.use_values);
+    if (validation) result.validation = take_part(raw, parts, Part::kValidation, options.use_values);
+    if (!options.use_values) std::vector<float>().swap(raw.values);
+    keep_part(raw.users.values, parts, Part::kTrain);
+    keep_part(raw.items.values, parts, Part::kTrain);
+    keep_part(raw.values, parts, Part::kTrain);
+    keep_part(raw.times, parts, Part::kTrain);
+  }
+  if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
+  if (options.half_life_seconds > 0.0) data::weigh_by_age(raw.times, options.half_life_seconds, raw.values);
+  if (result.test) result.counts.held_out += result.test->users.size();
+  if (result.validation) result.counts.held_out += result.validation->users.size();
+
+  require_training_part(raw.size(), result.counts, options);
+  if (result.test) require_held_out_part(result.test->users.size(), Part::kTest);
+  if (result.validation) require_held_out_part(result.validation->users.size(), Part::kValidation);
+  return result;
+}
+
+}  // namespace
+
+Dataset::Dataset(IdMap users, IdMap items, CompressedMatrix by_user, CompressedMatrix by_item, EntryTimes times)
+    : users_(std::move(users)),
+      items_(std::move(items)),
+      by_user_(std::move(by_user)),
+      by_item_(std::move(by_item)),
+      times_(std::move(times)),
+      by_user_view_(by_user_.view()),
+      by_item_view_(by_item_.view()),
+      has_values_(!by_user_.values.empty()) {
+  CONCERTO_CHECK(by_user_.rows == users_.size() && by_user_.column_count == items_.size(), "a row for each user");
+  CONCERTO_CHECK(by_item_.rows == items_.size() && by_item_.column_count == users_.size(), "a row for each item");
+  CONCERTO_CHECK(by_user_.columns.size() == by_item_.columns.size(), "both orientations hold the same entries");
+  CONCERTO_CHECK(times_.times.size() == times_.places.size(), "a time has a place");
+  CONCERTO_CHECK(times_.empty() || times_.times.size() == by_user_.columns.size(), "all or no times");
+  users_.set_used(by_user_view_);
+  items_.set_used(by_item_view_);
+}
+
+CompressedMatrix Dataset::take_by_user() && {
+  CONCERTO_CHECK(source_ == nullptr && mappings_.empty(), "the entries lie in files");
+  if (!has_values_) by_user_.values = {};
+  return std::move(by_user_);
+}
+
+BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const std::optional<SplitOptions>& test,
+                           const std::optional<SplitOptions>& validation, ThreadPool& pool) {
+  SplitRatings split = filter_and_split(raw, options, test, validation, pool);
+  const bool is_split = split.test || split.validation;  // messages about held-out entries name their ids
+  AssignedRows users = assign_rows(raw.users, raw.size(), !is_split, role_of(Side::kUsers, raw, options), pool);
+  replace_by_rows(raw.users.values, users.lookup, pool);
+  AssignedRows items = assign_rows(raw.items, raw.size(), !is_split, role_of(Side::kItems, raw, options), pool);
+  replace_by_rows(raw.items.values, items.lookup, pool);
+
+  const MergeRule rule{options.duplicates, options.use_values, [&](RowIndex user, RowIndex item) {
+                         return "user " + users.map.text(user) + ", item " + items.map.text(item);
+                       }};
+  MergeRule training_rule = rule;
+  if (options.half_life_seconds > 0.0) {
+    training_rule.use_values = true;
+    if (!options.use_values && rule.duplicates == Duplicates::kSum) training_rule.duplicates = Duplicates::kLast;
+  }
+  RowEntries entries{std::move(raw.users.values), std::move(raw.items.values), std::move(raw.values),
+                     std::move(raw.times)};
+  GroupedEntries grouped = group_by_row(std::move(entries), users.map.size(), items.map.size(), pool);
+  if (options.keep_times) grouped.times.places.resize(grouped.times.times.size());
+  split.counts.merged_duplicates += sort_and_merge(grouped, training_rule, pool);
+  CompressedMatrix by_user = std::move(grouped.matrix);
+  if (!options.keep_times) grouped.times = {};
+  // Held-out parts are built in their room; where entries were taken out, they are larger than they seem.
+  if (is_split || split.counts.merged_duplicates > 0) grouped.spare = {};
+
+  const auto finish_held_out = [&](std::optional<HeldOutSource>& source, const char* key) -> std::optional<HeldOut> {
+    if (!source) return std::nullopt;
+    source->user_rows = &users.lookup;
+    source->item_rows = &items.lookup;
+    source->user_count = users.map.size();
+    source->item_count = items.map.size();
+    source->pair_text = [&](std::uint32_t user, std::uint32_t item) {
+      return raw_pair_text(raw.users, raw.items, user, item);
+    };
+    HeldOut part = make_held_out(std::move(*source), rule, pool);
+    split.counts.held_out_merged += part.merged;
+    if (options.duplicates != Duplicates::kKeep) {
+      const EntryIndex dropped = drop_known_pairs(part, by_user.view());
+      split.counts.held_out_known += dropped;
+      check_dropped_pairs(dropped, part.entries(), options.duplicates, key);
+    }
+    return part;
+  };
+  std::optional<HeldOut> test_part = finish_held_out(split.test, "data.split");
+  std::optional<HeldOut> validation_part = finish_held_out(split.validation, "data.validation");
+  CompressedMatrix by_item = transpose(by_user.view(), std::move(grouped.spare), pool);
+  return {Dataset(std::move(users.map), std::move(items.map), std::move(by_user), std::move(by_item),
+                  std::move(grouped.times)),
+          std::move(test_part), std::move(validation_part), split.counts};
+}
+
+}  // namespace concerto

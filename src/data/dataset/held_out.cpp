@@ -1,0 +1,204 @@
+// Held-out entries: those whose user and item training knows become a matrix, the others a list.
+#include "data/dataset/held_out.hpp"
+
+#include <algorithm>
+#include <map>
+#include <numeric>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/bytes/encoding.hpp"
+#include "data/dataset/age_weights.hpp"
+#include "data/dataset/repeats.hpp"
+#include "data/text/ids.hpp"
+
+namespace concerto {
+namespace {
+
+/// Merges unknown entries of equal (user, item) in the file's ids, so that a repeated one counts like a known one.
+/// Returns them in ascending order of those ids.
+[[nodiscard]] std::vector<UnknownEntry> merge_unknown(const HeldOutSource& source, std::vector<EntryIndex> positions,
+                                                      const MergeRule& rule) {
+  const auto key = [&](EntryIndex i) { return std::pair(source.users[i], source.items[i]); };
+  std::ranges::sort(positions, [&](EntryIndex a, EntryIndex b) { return key(a) != key(b) ? key(a) < key(b) : a < b; });
+  std::vector<UnknownEntry> merged;
+  for (std::size_t k = 0; k < positions.size(); ++k) {
+    const EntryIndex i = positions[k];
+    const float value = source.values.empty() ? 1.0F : source.values[i];
+    const bool repeats = k > 0 && key(i) == key(positions[k - 1]);
+    if (repeats && rule.duplicates == Duplicates::kError) {
+      throw Error(ErrorCode::kBadInput, source.pair_text(source.users[i], source.items[i]) + " occurs more than once",
+                  "data.duplicates");
+    }
+    if (!repeats || rule.duplicates == Duplicates::kKeep) {
+      merged.push_back({source.user_rows->row(source.users[i]), source.item_rows->row(source.items[i]), value});
+    } else if (rule.use_values) {
+      merged.back().value = rule.duplicates == Duplicates::kSum ? merged.back().value + value : value;
+    }
+  }
+  return merged;
+}
+
+[[nodiscard]] std::uint64_t count_unknown_users(const HeldOutSource& source, const std::vector<EntryIndex>& positions) {
+  std::vector<std::uint32_t> users;
+  for (const EntryIndex i : positions) {
+    if (source.user_rows->row(source.users[i]) == kNoRow) users.push_back(source.users[i]);
+  }
+  std::ranges::sort(users);
+  return static_cast<std::uint64_t>(std::unique(users.begin(), users.end()) - users.begin());
+}
+
+/// Rows of ids that a map has in another form than files are read in today, by that form: models of release 0.1.0 have
+/// no-break spaces, uncomposed letters and Windows-1252 as their files had them.
+[[nodiscard]] std::map<std::string, RowIndex> rows_of_old_forms(const IdMap& map) {
+  std::map<std::string, RowIndex> rows;
+  std::string scratch;
+  for (RowIndex row = 0; row < map.size(); ++row) {
+    const std::string id = map.text(row);
+    const std::string text = data::as_utf8(id);
+    const std::string_view form = data::tidy_id(text, scratch);
+    if (form != id) rows.emplace(form, row);
+  }
+  return rows;
+}
+
+[[nodiscard]] std::vector<RowIndex> rows_of_labels(const std::vector<std::string>& labels, const IdMap& map) {
+  std::vector<RowIndex> rows;
+  rows.reserve(labels.size());
+  for (const std::string& label : labels) rows.push_back(map.find(label).value_or(kNoRow));
+  if (map.kind() != IdKind::kLabel || std::ranges::find(rows, kNoRow) == rows.end()) return rows;
+  const std::map<std::string, RowIndex> old_forms = rows_of_old_forms(map);
+  for (std::size_t place = 0; place < labels.size() && !old_forms.empty(); ++place) {
+    const auto old = rows[place] == kNoRow ? old_forms.find(labels[place]) : old_forms.end();
+    if (old != old_forms.end()) rows[place] = old->second;
+  }
+  return rows;
+}
+
+}  // namespace
+
+RowLookup look_up(const IdColumn& column, const IdMap& map, ThreadPool& pool) {
+  RowLookup lookup;
+  if (column.is_label) {
+    lookup.ranks = IdRanks::all_below(static_cast<RowIndex>(column.labels.size()));
+    lookup.rows = rows_of_labels(column.labels, map);
+    return lookup;
+  }
+  const std::uint64_t first = column.first_index_in(map).value_or(0);
+  lookup.ranks = IdRanks::of(column.values, pool);
+  for (const std::uint32_t id : lookup.ranks.ids()) lookup.rows.push_back(map.find(id + first).value_or(kNoRow));
+  return lookup;
+}
+
+IdMatch match_of(const RowLookup& lookup, const IdMap& map) {
+  const auto is_unknown = [&map](RowIndex row) { return row == kNoRow || !map.is_used(row); };
+  return {lookup.rows.size(), static_cast<std::uint64_t>(std::ranges::count_if(lookup.rows, is_unknown))};
+}
+
+std::string raw_pair_text(const IdColumn& users, const IdColumn& items, std::uint32_t user, std::uint32_t item) {
+  return "user " + users.text(user) + ", item " + items.text(item);
+}
+
+HeldOut make_held_out(HeldOutSource source, const MergeRule& rule, ThreadPool& pool) {
+  HeldOut result;
+  RowEntries known;
+  std::vector<EntryIndex> unknown;
+  for (std::size_t i = 0; i < source.users.size(); ++i) {
+    const RowIndex user = source.user_rows->row(source.users[i]);
+    const RowIndex item = source.item_rows->row(source.items[i]);
+    if (user == kNoRow || item == kNoRow) {
+      unknown.push_back(i);
+      continue;
+    }
+    known.rows.push_back(user);
+    known.columns.push_back(item);
+    if (!source.values.empty()) known.values.push_back(source.values[i]);
+  }
+  result.unknown_users = count_unknown_users(source, unknown);
+  result.unknown = merge_unknown(source, std::move(unknown), rule);
+  GroupedEntries grouped = group_by_row(std::move(known), source.user_count, source.item_count, pool);
+  (void)sort_and_merge(grouped, rule, pool);
+  result.known = std::move(grouped.matrix);
+  result.merged = source.users.size() - result.entries();
+  return result;
+}
+
+EntryIndex drop_known_pairs(HeldOut& part, const CompressedRows& train) {
+  CompressedMatrix& known = part.known;
+  EntryIndex kept = 0;
+  EntryIndex begin = 0;
+  for (RowIndex row = 0; row < known.rows; ++row) {
+    const EntryIndex end = known.offsets[row + 1];
+    const std::span<const RowIndex> trained = train.row_columns(row);
+    for (EntryIndex e = begin; e < end; ++e) {
+      if (std::ranges::binary_search(trained, known.columns[e])) continue;
+      known.columns[kept] = known.columns[e];
+      if (!known.values.empty()) known.values[kept] = known.values[e];
+      ++kept;
+    }
+    begin = end;
+    known.offsets[row + 1] = kept;
+  }
+  const EntryIndex dropped = known.columns.size() - kept;
+  known.columns.resize(kept);
+  if (!known.values.empty()) known.values.resize(kept);
+  return dropped;
+}
+
+HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& items, const DatasetOptions& options,
+                       ThreadPool& pool) {
+  const RowLookup user_rows = look_up(raw.users, users, pool);
+  const RowLookup item_rows = look_up(raw.items, items, pool);
+  HeldOutSource source;
+  source.user_rows = &user_rows;
+  source.item_rows = &item_rows;
+  source.user_count = users.size();
+  source.item_count = items.size();
+  source.pair_text = [&](std::uint32_t user, std::uint32_t item) {
+    return raw_pair_text(raw.users, raw.items, user, item);
+  };
+  const bool is_weighed = options.half_life_seconds > 0.0 && !raw.times.empty();
+  const bool may_be_older = is_newest_kept(raw, options) || (is_weighed && !options.use_values);
+  const std::vector<std::uint8_t> is_older =
+      may_be_older ? older_entries(raw, pool) : std::vector<std::uint8_t>(raw.size());
+  std::vector<float> values = options.use_values ? raw.values : std::vector<float>();
+  if (is_weighed) data::weigh_by_age(raw.times, options.half_life_seconds, values);
+  EntryIndex not_positive = 0;
+  for (std::size_t i = 0; i < raw.size(); ++i) {
+    if (is_older[i] != 0) continue;
+    const double value = raw.values.empty() ? 1.0 : static_cast<double>(raw.values[i]);
+    if (options.min_value && value < *options.min_value) continue;
+    if (!options.use_values && value <= 0.0) ++not_positive;
+    source.users.push_back(raw.users.values[i]);
+    source.items.push_back(raw.items.values[i]);
+    if (!values.empty()) source.values.push_back(values[i]);
+  }
+  if (source.users.empty()) {
+    throw Error(ErrorCode::kBadInput, "no entry of the held-out file is left", "data.min_value");
+  }
+  const MergeRule rule{options.duplicates, options.use_values || is_weighed, [&](RowIndex user, RowIndex item) {
+                         return "user " + users.text(user) + ", item " + items.text(item);
+                       }};
+  HeldOut result = make_held_out(std::move(source), rule, pool);
+  result.user_ids = match_of(user_rows, users);
+  result.item_ids = match_of(item_rows, items);
+  result.merged += static_cast<EntryIndex>(std::ranges::count(is_older, 1));
+  result.not_positive = not_positive;
+  return result;
+}
+
+void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplicates, const char* key) {
+  if (dropped > 0 && duplicates == Duplicates::kError) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} pairs occur more than once: in the training part and held out", dropped),
+                "data.duplicates");
+  }
+  if (dropped > 0 && left == 0) {
+    throw Error(ErrorCode::kBadInput, "every held-out pair is in the training part too", key);
+  }
+}
+
+}  // namespace concerto

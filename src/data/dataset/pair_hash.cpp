@@ -1,0 +1,38 @@
+// Hashes of ids, by number where they are numbers (see pair_hash.hpp).
+#include "data/dataset/pair_hash.hpp"
+
+#include <charconv>
+#include <span>
+#include <system_error>
+
+#include "concerto/base/checksum.hpp"
+
+namespace concerto::data {
+
+std::uint64_t hash_of_id(std::string_view text) noexcept {
+  std::uint64_t number = 0;
+  const char* const end = text.data() + text.size();
+  const auto [stop, status] = std::from_chars(text.data(), end, number);
+  const bool is_plain = text == "0" || !text.starts_with('0');
+  if (status == std::errc{} && stop == end && is_plain) return hash_of_id(number);
+  return mix_bits(checksum(std::as_bytes(std::span(text.data(), text.size()))));
+}
+
+ColumnHashes::ColumnHashes(const IdColumn& column) : first_(column.first_index.value_or(0)) {
+  labels_.reserve(column.labels.size());
+  for (const std::string& label : column.labels) labels_.push_back(hash_of_id(label));
+}
+
+std::vector<std::uint64_t> hashes_of_rows(const IdMap& ids, ThreadPool& pool) {
+  constexpr std::size_t kGrain = std::size_t{1} << 14;
+  std::vector<std::uint64_t> hashes(ids.size());
+  pool.parallel_for(hashes.size(), kGrain, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
+    for (std::size_t row = begin; row < end; ++row) {
+      const auto number = ids.number(static_cast<RowIndex>(row));
+      hashes[row] = number ? hash_of_id(*number) : hash_of_id(ids.text(static_cast<RowIndex>(row)));
+    }
+  });
+  return hashes;
+}
+
+}  // namespace concerto::data

@@ -1,0 +1,75 @@
+// Samples by lowest hashes (see pair_sample.hpp).
+#include "concerto/data/pair_sample.hpp"
+
+#include <algorithm>
+#include <limits>
+
+#include "data/dataset/pair_hash.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::uint64_t kNoLimit = std::numeric_limits<std::uint64_t>::max();
+constexpr std::size_t kRowsOfATask = 1024;
+
+void sort_distinct(std::vector<std::uint64_t>& hashes) {
+  std::ranges::sort(hashes);
+  hashes.erase(std::unique(hashes.begin(), hashes.end()), hashes.end());
+}
+
+/// The hashes of pairs up to `limit`, ascending and distinct.
+std::vector<std::uint64_t> hashes_up_to(std::uint64_t limit, const CompressedRows& entries, const IdMap& users,
+                                        const IdMap& items, ThreadPool& pool) {
+  const std::vector<std::uint64_t> of_users = data::hashes_of_rows(users, pool);
+  const std::vector<std::uint64_t> of_items = data::hashes_of_rows(items, pool);
+  std::vector<std::vector<std::uint64_t>> found(pool.size());
+  pool.parallel_for(entries.rows, kRowsOfATask, [&](std::size_t begin, std::size_t end, unsigned worker) {
+    for (std::size_t user = begin; user < end; ++user) {
+      for (const RowIndex item : entries.row_columns(static_cast<RowIndex>(user))) {
+        const std::uint64_t hash = data::hash_of_pair(of_users[user], of_items[item]);
+        if (hash <= limit) found[worker].push_back(hash);
+      }
+    }
+  });
+  std::vector<std::uint64_t> all;
+  for (const std::vector<std::uint64_t>& some : found) all.insert(all.end(), some.begin(), some.end());
+  sort_distinct(all);
+  return all;
+}
+
+/// Below it lie some twice as many of `entries` hashes as a sample has.
+std::uint64_t likely_limit(EntryIndex entries) {
+  const EntryIndex wanted = 2 * PairSample::kMost;
+  return entries <= wanted ? kNoLimit : kNoLimit / entries * wanted;
+}
+
+}  // namespace
+
+PairSample sample_pairs(const CompressedRows& by_user, const IdMap& users, const IdMap& items, ThreadPool& pool) {
+  const std::uint64_t limit = likely_limit(by_user.entries());
+  PairSample sample{hashes_up_to(limit, by_user, users, items, pool)};
+  if (sample.lowest.size() < PairSample::kMost && limit != kNoLimit) {  // where most entries repeat few pairs
+    sample.lowest = hashes_up_to(kNoLimit, by_user, users, items, pool);
+  }
+  sample.lowest.resize(std::min(sample.lowest.size(), PairSample::kMost));
+  return sample;
+}
+
+PairSample sample_of_all(std::span<const PairSample> parts) {
+  PairSample all;
+  for (const PairSample& part : parts) all.lowest.insert(all.lowest.end(), part.lowest.begin(), part.lowest.end());
+  sort_distinct(all.lowest);
+  all.lowest.resize(std::min(all.lowest.size(), PairSample::kMost));
+  return all;
+}
+
+Overlap overlap(const PairSample& sample, const CompressedRows& entries, const IdMap& users, const IdMap& items,
+                ThreadPool& pool) {
+  if (sample.empty()) return {};
+  const std::uint64_t limit = sample.lowest.size() < PairSample::kMost ? kNoLimit : sample.lowest.back();
+  const std::vector<std::uint64_t> hashes = hashes_up_to(limit, entries, users, items, pool);
+  const auto is_common = [&](std::uint64_t hash) { return std::ranges::binary_search(sample.lowest, hash); };
+  return {hashes.size(), static_cast<std::uint64_t>(std::ranges::count_if(hashes, is_common)), sample.lowest.size()};
+}
+
+}  // namespace concerto

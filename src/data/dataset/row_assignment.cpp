@@ -1,0 +1,122 @@
+// Indices, other integers, or labels (see concerto/data/id_map.hpp).
+#include "data/dataset/row_assignment.hpp"
+
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/large_array.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::uint64_t kRowsPerEntry = 64;
+
+void refuse_runaway_count(std::uint64_t count, EntryIndex entries, const ColumnRole& role) {
+  if (!is_runaway_count(count, entries)) return;
+  const std::string reason = role.shape != 0 ? fmt::format("the file declares {} {}s", count, role.name)
+                                             : fmt::format("{} ids count from 0 up to {}", role.name, count - 1);
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{}, so that the table needs {} rows for {} entries, above the limit of {} rows an entry; "
+                          "number them densely, or declare the count in {} if this is meant",
+                          reason, count, entries, kRowsPerEntry, role.key));
+}
+
+[[nodiscard]] AssignedRows assign_indices(std::uint64_t count, std::uint32_t first, const ColumnRole& role) {
+  if (count > kMaxRows) {
+    throw Error(ErrorCode::kBadInput, fmt::format("{} {}s are more than {}", count, role.name, kMaxRows), role.key);
+  }
+  AssignedRows result;
+  result.map = IdMap::indices(static_cast<RowIndex>(count), kRowOrderSeed, role.stream, first);
+  result.lookup.ranks = IdRanks::all_below(static_cast<RowIndex>(count));
+  return result;
+}
+
+/// Takes the labels of the column away where `may_take_labels` and all of them are used.
+[[nodiscard]] AssignedRows assign_labels(IdColumn& column, bool may_take_labels, const ColumnRole& role,
+                                         ThreadPool& pool) {
+  if (role.declared != 0) {
+    throw Error(ErrorCode::kBadInput, fmt::format("declares a count, but {} ids are not all numbers", role.name),
+                role.key);
+  }
+  AssignedRows result;
+  result.lookup.ranks = IdRanks::of(column.values, pool);
+  if (result.lookup.ranks.size() == column.labels.size()) {
+    result.lookup.ranks = IdRanks::all_below(result.lookup.ranks.size());
+    result.map = IdMap::labels(may_take_labels ? std::move(column.labels) : column.labels, kRowOrderSeed, role.stream);
+    return result;
+  }
+  std::vector<std::string> labels;
+  labels.reserve(result.lookup.ranks.size());
+  for (const std::uint32_t place : result.lookup.ranks.ids()) labels.push_back(column.labels[place]);
+  result.map = IdMap::labels(std::move(labels), kRowOrderSeed, role.stream);
+  return result;
+}
+
+/// The same rows from a table with a place for every id up to `largest`, which saves counting bits for each entry.
+[[nodiscard]] RowLookup as_table(const RowLookup& lookup, std::uint32_t largest) {
+  RowLookup table{IdRanks::all_below(largest + 1), std::vector<RowIndex>(std::size_t{largest} + 1)};
+  for (std::uint32_t id = 0; id <= largest; ++id) table.rows[id] = lookup.row(id);
+  return table;
+}
+
+}  // namespace
+
+ColumnRole role_of(Side side, const RawRatings& raw, const DatasetOptions& options) {
+  if (side == Side::kUsers) return {"user", "data.users", options.declared_users, raw.shape_users, 0};
+  return {"item", "data.items", options.declared_items, raw.shape_items, 1};
+}
+
+bool is_runaway_count(std::uint64_t count, EntryIndex entries) noexcept {
+  constexpr std::uint64_t kAlwaysAllowed = std::uint64_t{1} << 24;
+  return count > kAlwaysAllowed && count / kRowsPerEntry > entries;
+}
+
+AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels, const ColumnRole& role,
+                         ThreadPool& pool) {
+  AssignedRows result;
+  const std::uint64_t declared = role.declared != 0 ? role.declared : role.shape;
+  const std::uint32_t first = column.first_index.value_or(0);
+  if (column.is_label) {
+    result = assign_labels(column, may_take_labels, role, pool);
+  } else {
+    const IdRange range = id_range(column.values, pool);
+    if (declared != 0 && range.largest >= declared) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("{} id {} is not below the declared count {}", role.name, range.largest, declared),
+                  role.key);
+    }
+    if (declared != 0 || range.smallest == 0) {
+      const std::uint64_t count = declared != 0 ? declared : std::uint64_t{range.largest} + 1;
+      if (role.declared == 0) refuse_runaway_count(count, entries, role);
+      result = assign_indices(count, first, role);
+    } else {
+      result.lookup.ranks = IdRanks::of(column.values, pool);
+      const std::vector<std::uint32_t> ids = result.lookup.ranks.ids();
+      result.map = IdMap::integers({ids.begin(), ids.end()}, kRowOrderSeed, role.stream);
+    }
+  }
+  const std::span<const RowIndex> order = result.map.row_order();
+  reserve_large(result.lookup.rows, order.size());
+  result.lookup.rows.assign(order.begin(), order.end());
+  if (result.map.kind() == IdKind::kInteger) {
+    const std::uint64_t largest = result.map.number(order.back()).value_or(0);
+    if (largest < 2 * order.size()) result.lookup = as_table(result.lookup, static_cast<std::uint32_t>(largest));
+  }
+  return result;
+}
+
+void replace_by_rows(std::vector<std::uint32_t>& ids, const RowLookup& lookup, ThreadPool& pool) {
+  constexpr std::size_t kIdsOfATask = std::size_t{1} << 16;
+  pool.parallel_for(ids.size(), kIdsOfATask, [&](std::size_t begin, std::size_t end, unsigned) {
+    const std::span<std::uint32_t> own = std::span(ids).subspan(begin, end - begin);
+    if (!lookup.ranks.are_ids_ranks()) {
+      for (std::uint32_t& id : own) id = lookup.ranks.rank(id);
+    }
+    const std::span<const RowIndex> rows = lookup.rows;
+    for (std::uint32_t& rank : own) rank = rank < rows.size() ? rows[rank] : kNoRow;
+  });
+}
+
+}  // namespace concerto

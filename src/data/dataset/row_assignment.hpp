@@ -1,0 +1,43 @@
+// Which row each id of the training entries gets.
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/data/dataset.hpp"
+
+#include "data/dataset/id_ranks.hpp"
+
+namespace concerto {
+
+/// What differs between the two columns of ids.
+struct ColumnRole {
+  const char* name;        // in messages
+  const char* key;         // the configuration key that declares the count
+  std::uint64_t declared;  // by the configuration; 0: not declared
+  RowIndex shape;          // by the file's header; 0: not declared
+  std::uint64_t stream;    // of the row order
+};
+
+struct AssignedRows {
+  IdMap map;
+  RowLookup lookup;
+};
+
+[[nodiscard]] ColumnRole role_of(Side side, const RawRatings& raw, const DatasetOptions& options);
+
+/// An index or a size far above the number of entries is more likely a hash, a database key or a mistake than a count,
+/// and its table would not fit any memory.
+[[nodiscard]] bool is_runaway_count(std::uint64_t count, EntryIndex entries) noexcept;
+
+/// Decides the kind of ids and gives each its row. `column` has every id of the `entries` training entries, once or
+/// more; it may lose its labels where `may_take_labels`. Error{kBadInput} where ids do not fit a declared count, and
+/// for a runaway count.
+[[nodiscard]] AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_labels,
+                                       const ColumnRole& role, ThreadPool& pool);
+
+/// Ids without a row become kNoRow.
+void replace_by_rows(std::vector<std::uint32_t>& ids, const RowLookup& lookup, ThreadPool& pool);
+
+}  // namespace concerto

@@ -1,0 +1,230 @@
+// Splits: an entry is drawn by the ids of its pair and the seed, so that a split depends neither on threads nor on
+// rows, nor on where in the file an entry stands.
+#include "data/dataset/split.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+#include <span>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::size_t kGrain = std::size_t{1} << 16;
+constexpr std::size_t kUsersOfATask = 256;
+
+/// A drawn number for each entry, the same for all entries of a pair. Parts draw different numbers from one seed.
+class Draws {
+ public:
+  Draws(const RawRatings& raw, const IdHashes& hashes, std::uint64_t seed, Part part)
+      : raw_(raw), hashes_(hashes), key_(data::mix_bits(data::mix_bits(seed) + static_cast<std::uint64_t>(part))) {}
+  [[nodiscard]] std::uint64_t bits(EntryIndex entry) const noexcept {
+    return data::mix_bits(
+        key_ ^ data::hash_of_pair(hashes_.users(raw_.users.values[entry]), hashes_.items(raw_.items.values[entry])));
+  }
+  /// Uniform on [0, 1).
+  [[nodiscard]] double uniform(EntryIndex entry) const noexcept {
+    return static_cast<double>(bits(entry) >> 11U) * 0x1p-53;
+  }
+
+ private:
+  const RawRatings& raw_;
+  const IdHashes& hashes_;
+  std::uint64_t key_;
+};
+
+// Shares are decimal fractions: 0.29 * 100 must count as 29, not as 28.999999999999996.
+constexpr double kShareSlack = 1e-9;
+
+[[nodiscard]] EntryIndex floor_share(double share, EntryIndex count) {
+  return static_cast<EntryIndex>(std::floor(share * static_cast<double>(count) + kShareSlack));
+}
+[[nodiscard]] EntryIndex ceil_share(double share, EntryIndex count) {
+  return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
+}
+
+void split_at_random(std::vector<Part>& parts, Part target, const Draws& draws, double share, ThreadPool& pool) {
+  pool.parallel_for(parts.size(), kGrain, [&](std::size_t begin, std::size_t end, unsigned) {
+    for (std::size_t i = begin; i < end; ++i) {
+      if (parts[i] == Part::kTrain && draws.uniform(i) < share) parts[i] = target;
+    }
+  });
+}
+
+/// Calls `split` with the training entries of each user, in the order of the file. From several threads.
+template <class Split>
+void for_each_user(const std::vector<Part>& parts, const RawRatings& raw, ThreadPool& pool, const Split& split) {
+  const IdRanks users = IdRanks::of(raw.users.values, pool);
+  std::vector<EntryIndex> ends(users.size());
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) ++ends[users.rank(raw.users.values[i])];
+  }
+  const EntryIndex total = std::accumulate(ends.begin(), ends.end(), EntryIndex{0});
+  std::exclusive_scan(ends.begin(), ends.end(), ends.begin(), EntryIndex{0});
+  std::vector<EntryIndex> positions(total);
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) positions[ends[users.rank(raw.users.values[i])]++] = i;
+  }
+  pool.parallel_for(ends.size(), kUsersOfATask, [&](std::size_t begin, std::size_t end, unsigned) {
+    for (std::size_t user = begin; user < end; ++user) {
+      const EntryIndex first = user == 0 ? 0 : ends[user - 1];
+      split(std::span(positions).subspan(first, ends[user] - first));
+    }
+  });
+}
+
+/// Takes floor(share * count) of each user's pairs, those with the lowest draws: each subset is equally likely, and a
+/// few entries more or less change few of them.
+void split_each_user(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws, double share,
+                     ThreadPool& pool) {
+  struct Drawn {
+    std::uint64_t bits;
+    std::uint32_t item;
+    EntryIndex entry;
+    auto operator<=>(const Drawn&) const = default;
+  };
+  for_each_user(parts, raw, pool, [&](std::span<const EntryIndex> own) {
+    std::vector<Drawn> drawn;
+    drawn.reserve(own.size());
+    for (const EntryIndex i : own) drawn.push_back({draws.bits(i), raw.items.values[i], i});
+    std::ranges::sort(drawn);
+    const auto is_new = [&](std::size_t k) { return k == 0 || drawn[k].item != drawn[k - 1].item; };
+    EntryIndex pairs = 0;
+    for (std::size_t k = 0; k < drawn.size(); ++k) pairs += is_new(k) ? 1 : 0;
+    EntryIndex wanted = floor_share(share, pairs);
+    for (std::size_t k = 0; k < drawn.size(); ++k) {
+      if (is_new(k) && wanted-- == 0) break;
+      parts[drawn[k].entry] = target;
+    }
+  });
+}
+
+/// Takes the last ceil(share * count) of each user's entries, leaving at least one. Equal times are put in order by
+/// drawing; without times the order is the file's.
+void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws, double share,
+                ThreadPool& pool) {
+  const auto is_earlier = [&](EntryIndex a, EntryIndex b) {
+    if (raw.times[a] != raw.times[b]) return raw.times[a] < raw.times[b];
+    const std::uint64_t drawn_a = draws.bits(a);
+    const std::uint64_t drawn_b = draws.bits(b);
+    return drawn_a != drawn_b ? drawn_a < drawn_b : a < b;
+  };
+  for_each_user(parts, raw, pool, [&](std::span<EntryIndex> own) {
+    if (own.size() < 2) return;
+    const EntryIndex taken = std::min(ceil_share(share, own.size()), own.size() - 1);
+    const auto first_taken = own.end() - static_cast<std::ptrdiff_t>(taken);
+    if (!raw.times.empty() && taken > 0) std::nth_element(own.begin(), first_taken, own.end(), is_earlier);
+    for (auto position = first_taken; position != own.end(); ++position) parts[*position] = target;
+  });
+}
+
+}  // namespace
+
+void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
+               const SplitOptions& options, ThreadPool& pool) {
+  const char* const key = target == Part::kTest ? "data.split" : "data.validation";
+  if (!(options.share > 0.0)) {
+    throw Error(ErrorCode::kBadInput, "the share must be above 0, not " + std::to_string(options.share), key);
+  }
+  if (options.share >= 1.0) throw Error(ErrorCode::kBadInput, "a share of 1 or more leaves nothing to train on", key);
+  const Draws draws(raw, hashes, options.seed, target);
+  switch (options.by) {
+    case SplitBy::kRandom:
+      split_at_random(parts, target, draws, options.share, pool);
+      break;
+    case SplitBy::kUser:
+      split_each_user(parts, target, raw, draws, options.share, pool);
+      break;
+    case SplitBy::kLast:
+      split_last(parts, target, raw, draws, options.share, pool);
+      break;
+  }
+}
+
+EntryIndex drop_below(std::vector<Part>& parts, const RawRatings& raw, double least) {
+  EntryIndex dropped = 0;
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    const double value = raw.values.empty() ? 1.0 : static_cast<double>(raw.values[i]);
+    if (value >= least) continue;
+    parts[i] = Part::kDropped;
+    ++dropped;
+  }
+  return dropped;
+}
+
+void ItemAudiences::add(const std::vector<Part>& parts, const RawRatings& raw) {
+  std::vector<std::uint64_t> pairs;  // whoever comes again counts once
+  pairs.reserve(parts.size());
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == Part::kTrain) {
+      pairs.push_back(std::uint64_t{items_.rank(raw.items.values[i])} << 32U | raw.users.values[i]);
+    }
+  }
+  std::ranges::sort(pairs);
+  pairs.erase(std::unique(pairs.begin(), pairs.end()), pairs.end());
+  for (const std::uint64_t pair : pairs) ++users_[pair >> 32U];
+}
+
+EntryIndex ItemAudiences::drop_rare(std::vector<Part>& parts, const RawRatings& raw, std::uint32_t least) const {
+  EntryIndex dropped = 0;
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] != Part::kTrain || users_[items_.rank(raw.items.values[i])] >= least) continue;
+    parts[i] = Part::kDropped;
+    ++dropped;
+  }
+  return dropped;
+}
+
+std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts,
+                               const std::optional<SplitOptions>& test, const std::optional<SplitOptions>& validation,
+                               ThreadPool& pool) {
+  std::vector<Part> parts(raw.size(), Part::kTrain);
+  if (options.min_value) counts.below_min_value = drop_below(parts, raw, *options.min_value);
+  if (options.min_item_entries > 1) {
+    ItemAudiences audiences(IdRanks::of(raw.items.values, pool));
+    audiences.add(parts, raw);
+    counts.of_rare_items = audiences.drop_rare(parts, raw, options.min_item_entries);
+  }
+  if (!test && !validation) return parts;
+  const IdHashes hashes(raw);
+  const auto first = parts.begin() + static_cast<std::ptrdiff_t>(std::min(raw.first_never_held_out, raw.size()));
+  std::replace(first, parts.end(), Part::kTrain, Part::kNeverHeldOut);
+  if (test) split_off(parts, Part::kTest, raw, hashes, *test, pool);
+  if (validation) split_off(parts, Part::kValidation, raw, hashes, *validation, pool);
+  std::replace(first, parts.end(), Part::kNeverHeldOut, Part::kTrain);
+  return parts;
+}
+
+EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options) {
+  if (options.use_values) return 0;
+  const auto is_meant = [&](float value) {
+    return value <= 0.0F && !(options.min_value && static_cast<double>(value) < *options.min_value);
+  };
+  return static_cast<EntryIndex>(std::ranges::count_if(values, is_meant));
+}
+
+void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options) {
+  if (counts.below_min_value + counts.merged_duplicates == counts.read) {
+    throw Error(ErrorCode::kBadInput, fmt::format("all {} entries are below the minimum", counts.below_min_value),
+                "data.min_value");
+  }
+  if (counts.of_rare_items > 0 && entries + counts.held_out == 0) {
+    throw Error(ErrorCode::kBadInput, fmt::format("no item has {} entries", options.min_item_entries),
+                "data.min_count");
+  }
+  if (entries == 0) throw Error(ErrorCode::kBadInput, "nothing is left to train on", "data.split");
+}
+
+void require_held_out_part(EntryIndex entries, Part part) {
+  if (entries > 0) return;
+  const bool is_test = part == Part::kTest;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("the share is so small that the {} part is empty", is_test ? "test" : "validation"),
+              is_test ? "data.split" : "data.validation");
+}
+
+}  // namespace concerto

@@ -1,0 +1,82 @@
+// Which part of a data set each entry that was read belongs to. Decided before rows exist, on the ids of the file.
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <optional>
+#include <utility>
+#include <vector>
+
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/data/dataset.hpp"
+
+#include "data/dataset/id_ranks.hpp"
+#include "data/dataset/pair_hash.hpp"
+
+namespace concerto {
+
+enum class Part : std::uint8_t {
+  kTrain,
+  kTest,
+  kValidation,
+  kDropped,
+  kNeverHeldOut,  ///< while parts are drawn; then kTrain
+};
+
+/// Decides every entry's part: dropped below the minimum or of an item with too few entries, then `test` out of the
+/// rest, then `validation` out of what is left. Error{kBadInput} on a share outside (0, 1). Memory: one byte an entry,
+/// for kUser and kLast 8 more while it works.
+[[nodiscard]] std::vector<Part> assign_parts(const RawRatings& raw, const DatasetOptions& options, BuildCounts& counts,
+                                             const std::optional<SplitOptions>& test,
+                                             const std::optional<SplitOptions>& validation, ThreadPool& pool);
+
+// Its steps. Each gives the same for the entries of some users as it gives them among all.
+
+/// Returns how many entries it dropped.
+EntryIndex drop_below(std::vector<Part>& parts, const RawRatings& raw, double least);
+
+/// How many users each item has.
+class ItemAudiences {
+ public:
+  explicit ItemAudiences(IdRanks items) : items_(std::move(items)), users_(items_.size()) {}
+  /// Counts the training entries of users that were not added before.
+  void add(const std::vector<Part>& parts, const RawRatings& raw);
+  /// Drops the entries of items that fewer than `least` users have; returns how many.
+  EntryIndex drop_rare(std::vector<Part>& parts, const RawRatings& raw, std::uint32_t least) const;
+
+ private:
+  IdRanks items_;
+  std::vector<std::uint32_t> users_;
+};
+
+/// What the entries of a file are drawn by.
+struct IdHashes {
+  explicit IdHashes(const RawRatings& raw) : users(raw.users), items(raw.items) {}
+  data::ColumnHashes users;
+  data::ColumnHashes items;
+};
+
+/// Moves training entries to `target`.
+void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
+               const SplitOptions& options, ThreadPool& pool);
+
+/// What a column has of the entries of `part`; nothing of one that is not there.
+template <class T>
+[[nodiscard]] std::vector<T> copy_part(const std::vector<T>& values, const std::vector<Part>& parts, Part part) {
+  std::vector<T> copy;
+  if (values.empty()) return copy;
+  copy.reserve(static_cast<std::size_t>(std::ranges::count(parts, part)));
+  for (std::size_t i = 0; i < parts.size(); ++i) {
+    if (parts[i] == part) copy.push_back(values[i]);
+  }
+  return copy;
+}
+
+/// Entries that are kept and count as 1, although their values say that there was nothing.
+[[nodiscard]] EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOptions& options);
+
+/// Error{kBadInput} naming the setting that has left a part without `entries`.
+void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options);
+void require_held_out_part(EntryIndex entries, Part part);
+
+}  // namespace concerto

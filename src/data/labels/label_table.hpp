@@ -1,0 +1,69 @@
+// The distinct texts among the ids of a whole column. Threads put chunks into it at the same time; what comes out is in
+// byte order, so that it depends on the texts alone.
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <mutex>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "concerto/base/thread_pool.hpp"
+
+#include "data/labels/label_order.hpp"
+#include "data/labels/text_arena.hpp"
+
+namespace concerto::data {
+
+class LabelTable {
+ public:
+  /// numbers[k] becomes the number of texts[k]: equal texts have equal numbers. Which ones depends on the order of
+  /// calls, and some are left out. Safe from several threads. Error{kBadInput} beyond about kMaxRows distinct texts.
+  void insert(std::span<const std::string_view> texts, std::uint32_t* numbers);
+
+  /// The texts in ascending byte order; `ranks[number]` is the place of each. Empties the table.
+  [[nodiscard]] std::vector<std::string> take_sorted(std::vector<std::uint32_t>& ranks, ThreadPool& pool);
+
+ private:
+  // A text belongs to the shard that the upper half of its hash names, and there to the slot that the lower half names,
+  // or else to one behind it.
+  static constexpr unsigned kShardBits = 5;
+  static constexpr std::uint32_t kShards = std::uint32_t{1} << kShardBits;
+
+  class Shard {
+   public:
+    /// For each k of `positions`.
+    void insert(std::span<const std::string_view> texts, std::span<const std::uint64_t> hashes,
+                std::span<const std::uint32_t> positions, std::uint32_t* numbers);
+    [[nodiscard]] std::uint32_t size() const noexcept { return size_; }
+    /// The texts in no order. Leaves them to the caller until `clear`.
+    [[nodiscard]] std::vector<NumberedLabel> take_labels(std::uint32_t shard);
+    void clear() noexcept { texts_ = TextArena(); }
+
+   private:
+    struct Slot {
+      const char* label = nullptr;  // as at NumberedLabel; none: the slot is free
+      std::uint32_t hash = 0;
+      std::uint32_t number = 0;  // within the shard
+    };
+    [[nodiscard]] static std::uint32_t slot_hash(std::uint64_t hash) noexcept {
+      return static_cast<std::uint32_t>(hash);
+    }
+    [[nodiscard]] std::size_t home(std::uint32_t hash) const noexcept { return std::uint64_t{hash} >> shift_; }
+    [[nodiscard]] std::uint32_t find_or_add(std::string_view text, std::uint32_t hash);
+    void make_room(std::size_t more);
+
+    std::mutex mutex_;
+    std::vector<Slot> slots_;
+    unsigned shift_ = 32;  // 2^(32 - shift_) slots
+    std::uint32_t size_ = 0;
+    TextArena texts_;
+  };
+
+  std::array<Shard, kShards> shards_;
+};
+
+}  // namespace concerto::data

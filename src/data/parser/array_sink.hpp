@@ -1,0 +1,43 @@
+// Entries of text, straight into their final arrays. Capacity is reserved from the share of the file read so far;
+// memory that is reserved but never written costs nothing, and so the peak is the arrays themselves.
+#pragma once
+
+#include <mutex>
+
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/data/reader.hpp"
+
+#include "data/parser/entry_sink.hpp"
+
+namespace concerto::data {
+
+class ArraySink final : public EntrySink {
+ public:
+  explicit ArraySink(ThreadPool& pool) : pool_(&pool) {}
+
+  void begin(const ParseRules& rules) override;
+  void append(const TextParser& chunk, double progress) override;
+  void look_ahead() override;
+  void renumber(std::size_t side, std::span<const std::uint32_t> numbers) override;
+  [[nodiscard]] std::vector<EntryIndex> count(std::size_t side, std::size_t ids) override;
+  void mirror(int sign, const std::string& file) override;
+
+  /// Gives the entries to what the reader has said of their file.
+  void move_into(RawRatings& ratings);
+
+ private:
+  template <class T>
+  void append_array(std::vector<T>& all, const T* more, std::size_t count, double progress);
+  [[nodiscard]] std::vector<std::uint32_t>& column(std::size_t side) noexcept {
+    return side == 0 ? entries_.users.values : entries_.items.values;
+  }
+
+  ThreadPool* pool_;
+  RawRatings entries_;
+  bool has_values_ = false;
+  bool has_times_ = false;
+  std::mutex mutex_;  // guards the next
+  std::vector<std::span<std::byte>> soon_written_;
+};
+
+}  // namespace concerto::data

@@ -1,0 +1,430 @@
+// The first lines of a file in steps: remarks, delimiter, header, adjacency lines or columns.
+#include "data/parser/text_layout.hpp"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/bytes/file_source.hpp"
+#include "data/text/adjacency.hpp"
+#include "data/text/dialect.hpp"
+#include "data/text/foreign.hpp"
+#include "data/text/header.hpp"
+#include "data/text/missing.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/sample.hpp"
+#include "data/text/times.hpp"
+
+namespace concerto::data {
+namespace {
+
+constexpr std::size_t kMostTableColumns = 10'000;
+
+bool is_movielens_name(const std::filesystem::path& file) {
+  const std::filesystem::path name = without_compression(file.filename());
+  return name == "u.data" || name == "ratings.dat" || name == "ratings.csv";
+}
+
+// R writes row names that the header does not name: 1, 2, 3 ...
+bool has_row_numbers(const std::vector<Fields>& lines) {
+  for (std::size_t line = 0; line < lines.size(); ++line) {
+    if (lines[line].empty() || lines[line].front() != std::to_string(line + 1)) return false;
+  }
+  return true;
+}
+
+// Names of rows differ; a first field that comes again is an id.
+bool has_first_twice(const std::vector<Fields>& lines) {
+  std::set<std::string_view> seen;
+  return !std::all_of(lines.begin(), lines.end(),
+                      [&](const Fields& fields) { return seen.insert(fields.front()).second; });
+}
+
+// One name for each of `columns`. Commas at the ends of lines make columns without names and fields.
+std::vector<std::string> names_of(Fields header, const std::vector<Fields>& lines, std::size_t columns,
+                                  Delimiter delimiter, bool has_settings, const std::string& where) {
+  const bool is_spaced = delimiter == Delimiter::kSpace;
+  const bool is_from_r = delimiter == Delimiter::kQuotedSpace || delimiter == Delimiter::kQuotedTab;
+  while (header.size() > columns && header.back().empty()) header.pop_back();
+  if (header.size() + 1 == columns) {
+    const bool is_last_empty = std::all_of(lines.begin(), lines.end(), [&](const Fields& fields) {
+      return fields.size() < columns || fields.back().empty();
+    });
+    if (has_row_numbers(lines) || (is_from_r && !has_first_twice(lines))) {
+      header.insert(header.begin(), std::string_view());
+    } else if (is_last_empty || (header.size() == 2 && has_first_twice(lines))) {  // nobody names the value
+      header.push_back({});
+    }
+  }
+  if (is_spaced && header.size() > columns) return {};  // names of several words
+  if (has_settings) header.resize(columns);
+  if (header.size() != columns) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the header has {}, but the lines behind it have {}; say which column is which, as with "
+                            "--columns user=1,item=2",
+                            counted(header.size(), "name"), counted(columns, "field")),
+                where);
+  }
+  return {header.begin(), header.end()};
+}
+
+void refuse_single_column(const Fields& first, std::size_t columns, const std::string& file, std::uint64_t line) {
+  if (columns >= 2) return;
+  throw Error(ErrorCode::kBadInput,
+              counted(first.size(), "field") +
+                  ", but a line needs a user and an item (separated by tab, comma, semicolon, space, | or ::)",
+              place(file, line, first.size() + 1));
+}
+
+// Files of the Netflix Prize have a line "1:" before the ratings of film 1.
+void refuse_sections(const std::vector<Fields>& lines, const std::string& where) {
+  const Fields& first = lines.front();
+  const bool is_section =
+      first.size() == 1 && first[0].ends_with(':') && is_digits(first[0].substr(0, first[0].size() - 1));
+  if (!is_section || lines.size() < 2) return;
+  throw Error(ErrorCode::kBadInput,
+              "a line names the item of the lines below it, as in the Netflix Prize; put the item into each line, as "
+              "with awk -F, '/:$/ {item = $1 + 0; next} {print $1 \",\" item \",\" $2 \",\" $3}'",
+              where);
+}
+
+void refuse_matrix(const std::vector<Fields>& lines, std::size_t columns, Delimiter delimiter,
+                   const std::string& where) {
+  const std::size_t most_columns = delimiter == Delimiter::kSpace ? 4 : 5;  // of tables that could be something else
+  if (columns <= most_columns) return;
+  const bool are_numbers = std::all_of(lines.begin(), lines.end(), [](const Fields& fields) {
+    return std::all_of(fields.begin(), fields.end(), is_number);
+  });
+  if (!are_numbers) return;
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format(
+          "{} numbers in every line look like a dense matrix; save its entries as lines `user item "
+          "value`, or say what they are: --columns user=1,item=2, or --format adjacency for lines `user item item "
+          "...`",
+          columns),
+      where);
+}
+
+TextLayout libmf_layout() {
+  TextLayout layout;
+  layout.format = FileFormat::kLibmf;
+  layout.columns = 3;
+  layout.places.value = 2;
+  layout.is_index = true;
+  return layout;
+}
+
+// What the layout says, and what it finds in the first entry.
+ReadAs explain(const TextLayout& layout, const std::vector<std::string>& names, const Fields& first) {
+  ReadAs read_as;
+  read_as.separator = delimiter_text(layout.delimiter);
+  read_as.encoding = "UTF-8";
+  read_as.has_header = !names.empty();
+  const auto set = [&](std::string ColumnNames::*member, unsigned column) {
+    if (column == kNoColumn) return;
+    read_as.columns.*member = column_name(names, column);
+    if (column < first.size()) read_as.first.*member = std::string(first[column]);
+  };
+  set(&ColumnNames::user, layout.places.user);
+  set(&ColumnNames::item, layout.places.item);
+  if (layout.format == FileFormat::kAdjacency) read_as.columns.item = "2 and on";
+  set(&ColumnNames::value, layout.places.value);
+  set(&ColumnNames::time, layout.places.time);
+  for (unsigned column = 0; column < layout.filled_columns; ++column) {
+    if (!layout.places.has(column)) read_as.ignored.push_back(column_name(names, column));
+  }
+  return read_as;
+}
+
+ReadAs explain(const TextLayout& layout, const SampleLines& lines) {
+  Fields first;
+  if (!lines.text.empty()) split_fields(lines.text.front(), layout.delimiter, first);
+  return explain(layout, {}, first);
+}
+
+bool has_dates(const std::vector<Fields>& lines, unsigned column) {
+  return std::any_of(lines.begin(), lines.end(), [&](const Fields& fields) {
+    return column < fields.size() && !fields[column].empty() && !is_digits(fields[column]);
+  });
+}
+
+// One value that can have nothing but a decimal comma decides for the file. So does one in another column, as in
+// "3.374;1.299,50", unless values have decimal points.
+DecimalMark decimal_mark(const std::vector<Fields>& lines, const TextLayout& layout) {
+  const Delimiter delimiter = layout.delimiter;
+  const bool may_have_commas = delimiter != Delimiter::kSpace && delimiter != Delimiter::kQuotedSpace;
+  if (!layout.has_values()) return DecimalMark::kPoint;
+  bool has_comma = false;
+  bool has_point = false;
+  bool has_other_comma = false;
+  for (const Fields& fields : lines) {
+    for (unsigned column = 0; column < fields.size(); ++column) {
+      if (column == layout.places.value) {
+        has_comma = has_comma || has_decimal_comma(fields[column]);
+        has_point = has_point || has_decimal_point(fields[column]);
+      } else if (column != layout.places.user && column != layout.places.item) {
+        has_other_comma = has_other_comma || has_decimal_comma(fields[column]);
+      }
+    }
+  }
+  if (!may_have_commas) {  // but in all values
+    const auto has_one = [&](const Fields& fields) {
+      return layout.places.value < fields.size() && has_decimal_comma(fields[layout.places.value]);
+    };
+    return std::all_of(lines.begin(), lines.end(), has_one) ? DecimalMark::kComma : DecimalMark::kPoint;
+  }
+  return has_comma || (has_other_comma && !has_point) ? DecimalMark::kComma : DecimalMark::kEither;
+}
+
+// Columns at the end without names and values, as spreadsheets write them.
+unsigned filled_columns(const std::vector<std::string>& names, const std::vector<Fields>& lines, std::size_t columns) {
+  const auto is_empty = [&](std::size_t column) {
+    return (column >= names.size() || names[column].empty()) &&
+           std::all_of(lines.begin(), lines.end(),
+                       [&](const Fields& fields) { return column >= fields.size() || fields[column].empty(); });
+  };
+  while (columns > 2 && is_empty(columns - 1)) --columns;
+  return static_cast<unsigned>(columns);
+}
+
+// Dashes below the header, as in a terminal.
+bool is_rule(const Fields& line) {
+  return std::all_of(line.begin(), line.end(), [](std::string_view field) {
+    return field.size() > 1 && field.find_first_not_of('-') == std::string_view::npos;
+  });
+}
+
+// Among whole numbers, "1.200" is more likely 1200 than 1.2.
+void refuse_grouped_values(const std::vector<Fields>& lines, const TextLayout& layout, const std::string& where) {
+  if (layout.delimiter != Delimiter::kSemicolon || layout.decimal_mark != DecimalMark::kEither) return;
+  std::string_view grouped;
+  bool has_whole = false;
+  for (const Fields& fields : lines) {
+    if (layout.places.value >= fields.size()) continue;
+    const std::string_view value = fields[layout.places.value];
+    if (has_decimal_point(value)) return;
+    if (has_grouping_point(value)) grouped = value;
+    has_whole = has_whole || (is_digits(value) && value.size() > 1);
+  }
+  if (grouped.empty() || !has_whole) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} among whole numbers may have a point between thousands or before decimals; write values "
+                          "without separators between thousands, and decimals not three at a time",
+                          quote(grouped)),
+              where);
+}
+
+// Words above columns of numbers, below the header: "(id),(id),(1 to 5)".
+bool is_row_of_units(const std::vector<Fields>& lines, const ColumnPlaces& places) {
+  if (lines.size() < 2 || places.value == kNoColumn) return false;
+  const auto cell = [&](std::size_t line, unsigned column) {
+    return column < lines[line].size() ? lines[line][column] : std::string_view();
+  };
+  const bool is_value = cell(0, places.value).empty() || is_number(cell(0, places.value));
+  return !is_value && is_number(cell(1, places.value)) && !is_digits(cell(0, places.user)) &&
+         is_digits(cell(1, places.user));
+}
+
+// Most lines have another length than the others: no table, and no lists that can be told by themselves.
+void refuse_uneven_lines(const std::vector<Fields>& lines, const FieldCounts& counts, const std::string& where) {
+  constexpr std::size_t kManyLengths = 4;
+  if (counts.distinct < kManyLengths || 2 * counts.modal_lines >= lines.size()) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("lines differ in length, and most have not {}; if they are `user item item ...`, say so with "
+                          "data.format = \"adjacency\" or --format adjacency; if fields hold the separator, quote them",
+                          counted(counts.modal, "field")),
+              where);
+}
+
+void refuse_many_columns(std::size_t columns, const std::string& where) {
+  if (columns <= kMostTableColumns) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("has {} columns, and a table may have {}; save a matrix as lines `user item value`", columns,
+                          kMostTableColumns),
+              where);
+}
+
+// Columns are chosen in tables alone.
+void refuse_columns_of(const ReadOptions& options, const char* kind, const std::string& file) {
+  if (options.columns == ColumnNames{}) return;
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("columns cannot be chosen in {}, whose first one is the user and whose second is the item", kind),
+      file);
+}
+
+// A table or adjacency lines, whose first lines are taken away one after the other.
+class TableFinder {
+ public:
+  TableFinder(std::string_view sample, SampleLines lines, const std::filesystem::path& file, const ReadOptions& options)
+      : sample_(sample), lines_(std::move(lines)), file_(file), name_(file.string()), options_(options) {}
+
+  TextLayout find(bool may_have_size);
+
+ private:
+  void split();
+  void drop_first(std::size_t count);
+  void drop_above(std::size_t count);
+  void take_header();
+  void take_size(bool may_have_size);
+  bool find_adjacency(const FieldCounts& counts);
+  void find_table(const FieldCounts& counts);
+  void take_units();
+  [[nodiscard]] std::string where() const { return place(name_, lines_.numbers[0] + 1, 0); }
+
+  std::string_view sample_;
+  SampleLines lines_;
+  const std::filesystem::path& file_;
+  const std::string name_;
+  const ReadOptions& options_;
+  TextLayout layout_;
+  std::vector<Fields> fields_;  // of `lines_`
+  Fields header_;
+  std::uint64_t header_line_ = 0;  // from 1
+  std::uint64_t lines_above_ = 0;
+};
+
+void TableFinder::split() {
+  const std::string hint = options_.separator.empty() ? std::string(lines_.separator) : options_.separator;
+  layout_.delimiter = hint.empty() ? detect_delimiter(lines_.text) : parse_separator(hint, lines_.text);
+  layout_.has_line_breaks = join_quoted(lines_, layout_.delimiter);
+  fields_ = split_lines(lines_.text, layout_.delimiter);
+}
+
+void TableFinder::drop_first(std::size_t count) {
+  lines_.drop_first(count);
+  fields_.erase(fields_.begin(), fields_.begin() + static_cast<std::ptrdiff_t>(count));
+}
+
+void TableFinder::drop_above(std::size_t count) {
+  drop_first(count);
+  lines_above_ += count;
+}
+
+void TableFinder::take_header() {
+  if (options_.format == FileFormat::kAdjacency || options_.header == HeaderLine::kNo) return;
+  if (options_.header == HeaderLine::kAuto) drop_above(lines_above(fields_));
+  if (options_.header == HeaderLine::kYes || is_named_by(fields_.front(), options_.columns) || is_header(fields_)) {
+    header_ = std::move(fields_.front());
+    header_line_ = lines_.numbers[0] + 1;
+    layout_.header = lines_.text[0];
+    if (layout_.header.ends_with('\r')) layout_.header.pop_back();
+    refuse_many_columns(header_.size(), where());
+    drop_first(1);
+    if (!fields_.empty() && is_rule(fields_.front())) drop_first(1);
+    if (fields_.empty()) throw Error(ErrorCode::kBadInput, "has a header but no entries", name_);
+    return;
+  }
+  Fields remark;  // "# user item rating", as numpy writes it
+  split_fields(lines_.remark, layout_.delimiter, remark);
+  if (remark.size() == fields_.front().size() && names_ids(remark)) {
+    header_ = std::move(remark);
+    header_line_ = lines_.numbers[0];
+  }
+}
+
+void TableFinder::take_size(bool may_have_size) {
+  if (options_.format == FileFormat::kAdjacency || options_.header == HeaderLine::kNo || !header_.empty()) return;
+  const auto size = find_size_line(fields_, lines_.is_whole);
+  if (!size || (size->entries && !may_have_size)) return;
+  layout_.presumed_entries = size->entries;
+  drop_above(1);
+}
+
+bool TableFinder::find_adjacency(const FieldCounts& counts) {
+  const bool may_be = options_.format == FileFormat::kAuto && header_.empty() && options_.columns == ColumnNames{} &&
+                      !is_movielens_name(file_);
+  const bool is_set = options_.format == FileFormat::kAdjacency;
+  if (is_set) refuse_columns_of(options_, "adjacency lines", name_);
+  if (!is_set && !(may_be && are_adjacency_lines(fields_, counts, layout_.delimiter, options_.expects_adjacency))) {
+    return false;
+  }
+  if (may_be) refuse_counts_as_users(fields_, where());
+  layout_.format = FileFormat::kAdjacency;
+  layout_.read_as = explain(layout_, {}, fields_.front());
+  return true;
+}
+
+void TableFinder::find_table(const FieldCounts& counts) {
+  refuse_many_columns(counts.modal, where());
+  refuse_single_column(fields_.front(), counts.modal, name_, lines_.numbers[0] + 1);
+  const bool has_settings = !(options_.columns == ColumnNames{});
+  if (header_.empty() && !has_settings) refuse_uneven_lines(fields_, counts, where());
+  if (header_.empty() && !has_settings) refuse_matrix(fields_, counts.modal, layout_.delimiter, where());
+  layout_.columns = static_cast<unsigned>(counts.modal);
+  std::vector<std::string> names;
+  if (!header_.empty()) {
+    names = names_of(header_, fields_, counts.modal, layout_.delimiter, has_settings, place(name_, header_line_, 0));
+  }
+  layout_.filled_columns = filled_columns(names, fields_, counts.modal);
+  if (!names.empty()) names.resize(layout_.filled_columns);
+  const bool may_be_lists = names.empty() && layout_.delimiter == Delimiter::kSpace && layout_.columns > 4;
+  layout_.places =
+      find_columns({layout_.filled_columns, names, fields_, where(), may_be_lists, false}, options_.columns);
+  if (!header_.empty()) take_units();
+  layout_.has_dates = layout_.places.time != kNoColumn && has_dates(fields_, layout_.places.time);
+  layout_.decimal_mark = decimal_mark(fields_, layout_);
+  refuse_grouped_values(fields_, layout_, where());
+  std::string scratch;
+  unescape_quotes(lines_.text[0], fields_.front(), scratch);
+  layout_.read_as = explain(layout_, names, fields_.front());
+  layout_.read_as.has_header = !header_.empty();
+}
+
+void TableFinder::take_units() {
+  if (!is_row_of_units(fields_, layout_.places)) return;
+  if (options_.missing != MissingEntries::kSkip) {
+    throw Error(ErrorCode::kBadInput, std::string("is a row of units, not an entry") + kSkipRemedy, where());
+  }
+  drop_first(1);
+  layout_.skipped_lines = 1;
+}
+
+TextLayout TableFinder::find(bool may_have_size) {
+  split();
+  take_header();
+  if (options_.format != FileFormat::kAdjacency) refuse_sections(fields_, where());
+  take_size(may_have_size);
+  const FieldCounts counts = count_fields(fields_);
+  if (!find_adjacency(counts)) find_table(counts);
+  layout_.skip_bytes = static_cast<std::uint64_t>(lines_.text[0].data() - sample_.data());
+  layout_.skip_lines = lines_.numbers[0];
+  layout_.read_as.lines_above = lines_above_;
+  return std::move(layout_);
+}
+
+}  // namespace
+
+TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,
+                         const ReadOptions& options, bool may_have_size) {
+  const std::string name = file.string();
+  refuse_foreign(sample, name);
+  if (options.format == FileFormat::kMatrixMarket ||
+      (options.format == FileFormat::kAuto && is_matrix_market(sample))) {
+    refuse_columns_of(options, "a MatrixMarket file", name);
+    TextLayout layout = matrix_market_layout(sample, name);
+    const auto begin = std::min<std::size_t>(layout.skip_bytes, sample.size());
+    layout.read_as = explain(layout, sample_lines(sample, is_whole, begin));
+    return layout;
+  }
+  const std::size_t mark = sample.starts_with("\xef\xbb\xbf") ? 3 : 0;  // a byte order mark
+  SampleLines lines = sample_lines(sample, is_whole, mark);
+  if (lines.text.empty()) throw Error(ErrorCode::kBadInput, "has no entries", name);
+  if (options.format != FileFormat::kLibmf) {
+    return TableFinder(sample, std::move(lines), file, options).find(may_have_size);
+  }
+  refuse_columns_of(options, "a LIBMF file", name);
+  TextLayout layout = libmf_layout();
+  layout.skip_bytes = static_cast<std::uint64_t>(lines.text[0].data() - sample.data());
+  layout.skip_lines = lines.numbers[0];
+  layout.read_as = explain(layout, lines);
+  return layout;
+}
+
+}  // namespace concerto::data

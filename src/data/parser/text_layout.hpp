@@ -1,0 +1,66 @@
+// What kind of text a file holds, told from its beginning: format, delimiter, columns, and the lines before the
+// entries. Columns are told apart in text/columns.hpp, headers in text/header.hpp.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "concerto/data/reader.hpp"
+
+#include "data/text/columns.hpp"
+#include "data/text/text_fields.hpp"
+#include "data/text/values.hpp"
+
+namespace concerto::data {
+
+/// How much of a file is looked at.
+inline constexpr std::size_t kSampleBytes = std::size_t{1} << 18U;
+
+struct TextLayout {
+  FileFormat format = FileFormat::kText;
+  Delimiter delimiter = Delimiter::kSpace;
+  unsigned columns = 0;         ///< fields of every line; 0 in adjacency lines
+  unsigned filled_columns = 0;  ///< without those at the end that hold nothing and may be missing
+  ColumnPlaces places;          ///< in adjacency lines the item is every field behind the user
+  bool has_dates = false;       ///< times are written as dates
+  DecimalMark decimal_mark = DecimalMark::kPoint;
+  bool has_line_breaks = false;  ///< in quoted fields
+  std::string header;            ///< the line that names the columns; it may come again where files were joined
+  bool is_index = false;         ///< ids are indices, never labels
+  std::uint32_t index_base = 0;  ///< the id of the first row
+  std::uint64_t skip_bytes = 0;  ///< before the first line of entries
+  std::uint64_t skip_lines = 0;
+  std::uint64_t skipped_lines = 0;  ///< no entries, below the header
+  RowIndex shape_users = 0;         ///< MatrixMarket
+  RowIndex shape_items = 0;
+  std::optional<std::uint64_t> declared_entries;
+  /// The first line was taken for the size of the rest; without so many entries it is one itself.
+  std::optional<std::uint64_t> presumed_entries;
+  int mirror_sign = 0;  ///< MatrixMarket: 1 in symmetric files, -1 in skew-symmetric ones, which have one triangle
+  ReadAs read_as;       ///< the same for people
+
+  [[nodiscard]] bool has_values() const noexcept { return places.value != kNoColumn; }
+};
+
+/// `sample` is the beginning of the text of `file`, all of it if `is_whole`. `may_have_size`: a first line may hold the
+/// number of entries where it could be one. Throws Error{kBadInput} for a file without
+/// entries, for binary data, for columns that cannot be told apart, and for settings that do not fit; and
+/// Error{kUnsupported} for MatrixMarket files that hold no sparse matrix of real numbers.
+[[nodiscard]] TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,
+                                       const ReadOptions& options, bool may_have_size = true);
+
+/// The MatrixMarket banner, comments and size line.
+[[nodiscard]] TextLayout matrix_market_layout(std::string_view sample, const std::string& file);
+[[nodiscard]] bool is_matrix_market(std::string_view sample) noexcept;
+/// Where the entries of a matrix that comes in pieces have been so far.
+struct SeenTriangles {
+  bool lower = false;
+  bool upper = false;
+};
+/// Adds the other triangle to one: (i, j, v) becomes (j, i, sign * v) too. Error{kBadInput} where both are there.
+void add_mirror_images(RawRatings& triangle, int sign, SeenTriangles& seen, const std::string& file);
+
+}  // namespace concerto::data

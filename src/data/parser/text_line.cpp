@@ -1,0 +1,230 @@
+// One line in full, whatever it holds: what is right, what is left out, and what an error says.
+#include <algorithm>
+#include <utility>
+
+#include "data/parser/text_parser.hpp"
+#include "data/text/ids.hpp"
+#include "data/text/missing.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/sample.hpp"
+#include "data/text/times.hpp"
+
+namespace concerto::data {
+namespace {
+
+constexpr std::array<const char*, 2> kSides = {"user", "item"};
+
+/// Files that were joined have a header in their midst.
+bool is_header_again(const TextLayout& layout, std::string_view line) noexcept {
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
+  return !layout.header.empty() && line == layout.header;
+}
+
+}  // namespace
+
+bool TextParser::take_line(const char*& at, const char* end) {
+  const TextLayout& layout = rules_.layout;
+  const std::string_view text(at, static_cast<std::size_t>(end - at));
+  std::size_t length = layout.has_line_breaks ? quoted_line_end(text, layout.delimiter, true) : text.find('\n');
+  length = std::min(length, text.size() - 1);
+  const std::string_view line = text.substr(0, length);
+  const QuoteFacts quotes = split_fields(line, layout.delimiter, fields_);
+  if (quotes.is_open && !layout.has_line_breaks) {
+    saw_line_break_ = true;
+    return false;
+  }
+  if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
+  const auto is_empty = [](std::string_view field) { return field.empty(); };
+  const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_header_again(layout, line) &&
+                        !(is_remark(line) && fields_.size() != layout.columns);
+  if (is_entry) {
+    if (!(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row())) return false;
+  }
+  lines_ += 1 + (layout.has_line_breaks ? static_cast<std::uint64_t>(std::count(line.begin(), line.end(), '\n')) : 0);
+  at += length + 1;
+  return true;
+}
+
+bool TextParser::is_missing(std::size_t side, std::string_view cell) const {
+  if (cell.empty()) return true;
+  if (rules_.missing == MissingEntries::kKeep) return false;
+  const CellKind kind = cell_kind(cell);
+  return kind == CellKind::kMissing || (kind == CellKind::kMissingOfNumbers && rules_.are_numbers[side]);
+}
+
+std::optional<unsigned> TextParser::missing_field() const {
+  const TextLayout& layout = rules_.layout;
+  if (layout.is_index) return std::nullopt;
+  const ColumnPlaces& places = layout.places;
+  if (is_missing(0, fields_[places.user])) return places.user;
+  if (is_missing(1, fields_[places.item])) return places.item;
+  if (layout.has_values() && cell_kind(fields_[places.value]) != CellKind::kData) return places.value;
+  if (rules_.keep_times && !rules_.may_lack_times && cell_kind(fields_[places.time]) != CellKind::kData) {
+    return places.time;
+  }
+  return std::nullopt;
+}
+
+bool TextParser::skip_missing(unsigned field) {
+  if (rules_.missing == MissingEntries::kSkip) {
+    ++skipped_;
+    return true;
+  }
+  const ColumnPlaces& places = rules_.layout.places;
+  const std::string_view user = fields_[places.user];
+  const std::string_view text = fields_[field];
+  std::string what = field == places.user    ? "the user is missing"
+                     : field == places.value ? "the value is missing"
+                     : field == places.time  ? "the time is missing"
+                                             : "the item is missing";
+  if (is_total(user)) {
+    what = quote(user) + " is a row of totals, not an entry";
+  } else if (field == places.value && parse_float(text).kind == NumberKind::kNotFinite) {
+    what = quote(text) + " is not a finite number";
+  } else if (!text.empty()) {
+    what += ": " + quote(text);
+  }
+  return fail(field + 1, what + kSkipRemedy);
+}
+
+bool TextParser::take_row() {
+  const TextLayout& layout = rules_.layout;
+  const std::size_t found = fields_.size();
+  const std::size_t least = layout.filled_columns == 0 ? layout.columns : layout.filled_columns;
+  const auto is_empty = [](std::string_view field) { return field.empty(); };
+  const std::size_t known = std::min<std::size_t>(found, layout.columns);
+  if (found < least || !std::all_of(fields_.begin() + static_cast<std::ptrdiff_t>(known), fields_.end(), is_empty)) {
+    return fail(static_cast<unsigned>(known + 1),
+                counted(found, "field") + ", expected " + std::to_string(layout.columns));
+  }
+  if (const auto field = missing_field()) return skip_missing(*field);
+  std::uint32_t user = 0;
+  std::uint32_t item = 0;
+  float value = 1.0F;
+  std::int64_t time = 0;
+  const bool user_fits = take_id(0, layout.places.user, user);
+  if (!user_fits && problem_) return false;
+  if (!take_id(1, layout.places.item, item) || !user_fits) return false;
+  if (layout.has_values() && !take_value(layout.places.value, value)) return false;
+  if (rules_.keep_times && !take_time(layout.places.time, time)) return false;
+  ids_[0][count_] = user;
+  ids_[1][count_] = item;
+  if (layout.has_values()) values_[count_] = value;
+  if (rules_.keep_times) times_[count_] = time;
+  ++count_;
+  return true;
+}
+
+bool TextParser::take_adjacency() {
+  while (fields_.back().empty()) fields_.pop_back();  // of a spreadsheet; some field holds something
+  if (is_missing(0, fields_[0])) return skip_missing(0);
+  std::uint32_t user = 0;
+  const bool user_fits = take_id(0, 0, user);
+  if (problem_) return false;
+  bool fits = user_fits;
+  for (unsigned field = 1; field < fields_.size(); ++field) {
+    if (is_missing(1, fields_[field])) {
+      if (!skip_missing(field)) return false;
+      continue;
+    }
+    std::uint32_t item = 0;
+    fits = take_id(1, field, item) && fits;
+    if (problem_) return false;
+    ids_[0][count_] = user;
+    ids_[1][count_] = item;
+    ++count_;
+  }
+  return fits;
+}
+
+bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
+  const std::string_view text = fields_[field];
+  if (rules_.is_label[side]) return take_label(side, field, id);
+  if (rules_.layout.is_index) return take_index(side, field, id);
+  const std::string_view whole = whole_number(text);
+  const bool is_padded = whole.size() > 1 && whole[0] == '0' && !rules_.is_declared[side];  // "007" is text
+  const auto number = is_digits(whole) && !is_padded ? digits_value(whole) : std::nullopt;
+  if (number && *number < rules_.limit[side]) {
+    id = static_cast<std::uint32_t>(*number);
+    return true;
+  }
+  if (number && rules_.is_declared[side]) return fail(field + 1, beyond_limit(side, text));
+  needs_labels_[side] = true;
+  return false;
+}
+
+bool TextParser::take_index(std::size_t side, unsigned field, std::uint32_t& id) {
+  const std::string_view text = fields_[field];
+  const std::uint32_t base = rules_.layout.index_base;
+  if (!is_digits(text)) {
+    const bool is_negative = text[0] == '-' && is_digits(text.substr(1));
+    return fail(field + 1, quote(text) + (is_negative ? " is negative; indices count from " + std::to_string(base)
+                                                      : std::string(" is not an index")));
+  }
+  const auto number = digits_value(text);
+  if (number && *number < base) return fail(field + 1, quote(text) + " is not an index; they count from 1");
+  if (!number || *number - base >= rules_.limit[side]) return fail(field + 1, beyond_limit(side, text));
+  id = static_cast<std::uint32_t>(*number - base);
+  return true;
+}
+
+bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id) {
+  const std::string_view text = tidy_id(fields_[field], scratch_);
+  if (has_control_character(text)) return fail(field + 1, quote(text) + " is not an id");
+  if (rules_.missing != MissingEntries::kKeep && cell_kind(text) == CellKind::kMissingOfNumbers) {
+    if (!no_number_[side]) {
+      const std::string what = is_total(text) ? quote(text) + " is a row of totals, not an entry"
+                                              : std::string("the ") + kSides[side] + " is missing: " + quote(text);
+      no_number_[side] = LineProblem{lines_, field + 1, what + kSkipRemedy};
+    }
+  } else {
+    saw_text_[side] = saw_text_[side] || whole_number(text).empty();
+  }
+  if (text.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || text.find('.') != std::string_view::npos;
+  id = labels_[side].insert(text);
+  return true;
+}
+
+bool TextParser::take_value(unsigned field, float& value) {
+  const std::string_view text = fields_[field];
+  const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
+  value = parsed.value;
+  switch (parsed.kind) {
+    case NumberKind::kFinite:
+      return true;
+    case NumberKind::kNotANumber:
+      return fail(field + 1, text.empty() ? std::string("the value is missing") : why_no_number(text));
+    case NumberKind::kNotFinite:
+      return fail(field + 1, quote(text) + " is not a finite number");
+    case NumberKind::kTooLarge:
+      return fail(field + 1, quote(text) + " is too large: values end at 3.4e38");
+  }
+  return false;
+}
+
+bool TextParser::take_time(unsigned field, std::int64_t& time) {
+  if (rules_.may_lack_times && cell_kind(fields_[field]) != CellKind::kData) {
+    time = kMissingTime;
+    return true;
+  }
+  const auto parsed = read_time(fields_[field]);
+  if (!parsed)
+    return fail(field + 1, quote(fields_[field]) + " is not a time (a whole number, or a date such as 2021-01-31)");
+  time = *parsed;
+  return true;
+}
+
+bool TextParser::fail(unsigned field, std::string message) {
+  problem_ = LineProblem{lines_, field, std::move(message)};
+  return false;
+}
+
+std::string TextParser::beyond_limit(std::size_t side, std::string_view text) const {
+  const std::uint64_t last = std::uint64_t{rules_.limit[side]} - 1 + rules_.layout.index_base;
+  if (!rules_.is_declared[side]) return quote(text) + " is too large: indices end at " + std::to_string(last);
+  return quote(text) + " is beyond the declared " + counted(rules_.limit[side], kSides[side]) + " (the last index is " +
+         std::to_string(last) + ")";
+}
+
+}  // namespace concerto::data

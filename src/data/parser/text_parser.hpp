@@ -1,0 +1,124 @@
+// Parsing one chunk of lines into entries. One parser belongs to one thread; what it says about a chunk depends on the
+// chunk and the rules alone. It knows neither files nor other chunks: line numbers count from the chunk's first line.
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "concerto/base/ids.hpp"
+
+#include "data/labels/label_list.hpp"
+#include "data/labels/label_table.hpp"
+#include "data/parser/line_chunks.hpp"
+#include "data/parser/text_layout.hpp"
+
+namespace concerto::data {
+
+/// How lines are to be read, the same for all chunks of one pass over a file.
+struct ParseRules {
+  TextLayout layout;
+  bool keep_times = false;
+  bool may_lack_times = false;                            ///< see ReadOptions
+  std::array<bool, 2> is_label = {false, false};          ///< users, items
+  std::array<std::uint32_t, 2> limit = {kNoRow, kNoRow};  ///< numeric ids, less the base, stay below it
+  std::array<bool, 2> is_declared = {false, false};       ///< the limit is a count that was declared
+  std::array<bool, 2> are_numbers = {false, false};       ///< no id is a word, so "None" is a missing one
+  MissingEntries missing = MissingEntries::kError;
+};
+
+/// What is wrong with a line; the reader adds the file and the lines before the chunk.
+struct LineProblem {
+  std::uint64_t line = 0;
+  unsigned field = 0;
+  std::string message;
+};
+
+class TextParser {
+ public:
+  explicit TextParser(const ParseRules& rules) : rules_(rules) {}
+
+  /// Parses all lines of `chunk`, up to the first problem. The chunk must stay until labels have their numbers.
+  void parse(const TextChunk& chunk);
+  /// Puts the ids of a column of labels into `table`; `ids(side)` are then their numbers in it.
+  void number_labels(std::size_t side, LabelTable& table);
+
+  [[nodiscard]] std::size_t size() const noexcept { return count_; }
+  [[nodiscard]] std::uint64_t lines() const noexcept { return lines_; }
+  /// Numbers; in a column of labels they mean something after `number_labels`.
+  [[nodiscard]] const std::uint32_t* ids(std::size_t side) const noexcept { return ids_[side].get(); }
+  /// The ids of a column of labels.
+  [[nodiscard]] std::span<const std::string_view> labels(std::size_t side) const noexcept {
+    return labels_[side].texts();
+  }
+  [[nodiscard]] const float* values() const noexcept { return values_.get(); }
+  [[nodiscard]] const std::int64_t* times() const noexcept { return times_.get(); }
+
+  [[nodiscard]] const std::optional<LineProblem>& problem() const noexcept { return problem_; }
+  /// The line where parsing stopped has an id that only a column of labels can hold.
+  [[nodiscard]] bool needs_labels(std::size_t side) const noexcept { return needs_labels_[side]; }
+  /// In a column of labels: an id that only text can be, and the first one that is wrong if there is none such: a word
+  /// for nothing such as "NULL".
+  [[nodiscard]] bool saw_text(std::size_t side) const noexcept { return saw_text_[side]; }
+  [[nodiscard]] const std::optional<LineProblem>& no_number(std::size_t side) const noexcept {
+    return no_number_[side];
+  }
+  /// In a column of labels: an id such as "15.0", which may be the same as "15".
+  [[nodiscard]] bool saw_decimal(std::size_t side) const noexcept { return saw_decimal_[side]; }
+  /// Parsing stopped where a quoted field may go on in the next line.
+  [[nodiscard]] bool saw_line_break() const noexcept { return saw_line_break_; }
+  /// Lines left out because something is missing.
+  [[nodiscard]] std::uint64_t skipped() const noexcept { return skipped_; }
+
+ private:
+  void reset(const TextChunk& chunk);
+  template <bool kTwoCharacters, bool kHasValue>
+  void parse_rows(const char* at, const char* end);
+  template <bool kTwoCharacters>
+  void parse_columns(const char* at, const char* end);
+  void parse_adjacency(const char* at, const char* end);
+  void parse_slowly(const char* at, const char* end);
+
+  // One line in full; moves `at` to the next line. False where parsing stops.
+  bool take_line(const char*& at, const char* end);
+  bool take_row();
+  bool take_adjacency();
+  [[nodiscard]] bool is_missing(std::size_t side, std::string_view cell) const;
+  [[nodiscard]] std::optional<unsigned> missing_field() const;
+  /// False where it is an error, which it then describes.
+  bool skip_missing(unsigned field);
+  bool take_id(std::size_t side, unsigned field, std::uint32_t& id);
+  bool take_index(std::size_t side, unsigned field, std::uint32_t& id);
+  bool take_label(std::size_t side, unsigned field, std::uint32_t& id);
+  bool take_plain_label(std::size_t side, const char*& text, char delimiter);
+  bool take_value(unsigned field, float& value);
+  bool take_time(unsigned field, std::int64_t& time);
+  bool fail(unsigned field, std::string message);
+  [[nodiscard]] std::string beyond_limit(std::size_t side, std::string_view text) const;
+
+  const ParseRules& rules_;
+  std::size_t capacity_ = 0;
+  std::size_t count_ = 0;
+  std::uint64_t lines_ = 0;
+  std::array<std::unique_ptr<std::uint32_t[]>, 2> ids_;
+  std::unique_ptr<float[]> values_;
+  std::unique_ptr<std::int64_t[]> times_;
+  std::array<LabelList, 2> labels_;
+  std::vector<std::uint32_t> numbers_;  // of one of `labels_` in the table
+  std::vector<std::string_view> fields_;
+  std::optional<LineProblem> problem_;
+  std::array<bool, 2> needs_labels_ = {false, false};
+  std::array<bool, 2> saw_text_ = {false, false};
+  std::array<bool, 2> saw_decimal_ = {false, false};
+  std::string scratch_;
+  std::string unescaped_;
+  std::array<std::optional<LineProblem>, 2> no_number_;
+  bool saw_line_break_ = false;
+  std::uint64_t skipped_ = 0;
+};
+
+}  // namespace concerto::data

@@ -1,0 +1,324 @@
+// The pipeline: threads take chunks in turn, parse them at the same time, and append their entries in file order.
+//
+// Order makes everything deterministic: whatever a chunk has to say (entries, a bad line, an id that turns a column
+// into labels) counts only when all chunks before it are in. An id that no number column can hold makes the file be
+// read again with that column as labels, because what was read before may be text too ("007").
+#include "data/parser/text_reader.hpp"
+
+#include <algorithm>
+#include <atomic>
+#include <condition_variable>
+#include <exception>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/bytes/encoding.hpp"
+#include "data/bytes/text_input.hpp"
+#include "data/parser/input_layout.hpp"
+#include "data/parser/line_chunks.hpp"
+#include "data/parser/text_layout.hpp"
+#include "data/parser/text_parser.hpp"
+#include "data/text/ids.hpp"
+#include "data/text/missing.hpp"
+
+namespace concerto::data {
+namespace {
+
+void check_columns(const TextLayout& layout, const ReadOptions& options, const std::string& file) {
+  const bool may_be_set = layout.format == FileFormat::kText;
+  const auto refuse = [&](const char* role, unsigned field) {
+    const std::string remedy = fmt::format("; if one has them, name it in data.columns.{0} or --columns {0}=", role);
+    throw Error(ErrorCode::kBadInput, fmt::format("has no column of {}s{}", role, may_be_set ? remedy : ""),
+                place(file, layout.skip_lines + 1, field));
+  };
+  if (options.need_values && !layout.has_values()) refuse("value", 3);
+  if (options.keep_times && layout.places.time == kNoColumn) refuse("time", 4);
+}
+
+ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
+  ParseRules rules;
+  rules.layout = layout;
+  rules.keep_times = options.keep_times;
+  rules.missing = options.missing;
+  rules.may_lack_times = options.may_lack_times;
+  const bool has_shape = layout.format == FileFormat::kMatrixMarket;
+  const std::array<std::uint64_t, 2> declared = {options.declared_users, options.declared_items};
+  const std::array<RowIndex, 2> shape = {layout.shape_users, layout.shape_items};
+  for (std::size_t side = 0; side < 2; ++side) {
+    rules.is_declared[side] = has_shape || declared[side] != 0;
+    if (has_shape) rules.limit[side] = shape[side];
+    if (declared[side] != 0) {
+      rules.limit[side] = static_cast<std::uint32_t>(std::min<std::uint64_t>(rules.limit[side], declared[side]));
+    }
+  }
+  return rules;
+}
+
+// One reading of the file under fixed rules.
+class TextPass {
+ public:
+  TextPass(TextInput& input, const ParseRules& rules, std::size_t chunk_bytes, EntrySink& sink)
+      : input_(input),
+        sink_(sink),
+        file_(input.file().string()),
+        rules_(rules),
+        chunks_(input.open(), file_, chunk_bytes, rules.layout.skip_bytes,
+                rules.layout.has_line_breaks ? std::optional(rules.layout.delimiter) : std::nullopt),
+        lines_(rules.layout.skip_lines),
+        skipped_(rules.layout.skipped_lines) {
+    chunks_.look_ahead_with([&input] { return input.open_ahead(); });
+    sink_.begin(rules);
+  }
+
+  /// True when the file was read; false when it must be read again under the rules that `widen` gives.
+  bool run(ThreadPool& pool) {
+    pool.run_on_all([this](unsigned) { work(); });
+    if (failure_) std::rethrow_exception(failure_);
+    if (needs_line_breaks_ || needs_labels_[0] || needs_labels_[1]) return false;
+    for (std::size_t side = 0; side < 2; ++side) {
+      are_numbers_[side] = rules_.missing == MissingEntries::kSkip && no_number_[side] && !saw_text_[side];
+    }
+    return !are_numbers_[0] && !are_numbers_[1];
+  }
+
+  void widen(ParseRules& rules) const {
+    rules.layout.has_line_breaks = rules.layout.has_line_breaks || needs_line_breaks_;
+    for (std::size_t side = 0; side < 2; ++side) {
+      rules.are_numbers[side] = rules.are_numbers[side] || are_numbers_[side];
+      rules.is_label[side] = (rules.is_label[side] || needs_labels_[side]) && !are_numbers_[side];
+    }
+  }
+
+  /// Entries, with those that were left out.
+  [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + skipped_; }
+
+  RawRatings finish(ThreadPool& pool);
+
+ private:
+  void work();
+  void parse(TextParser& parser, const TextChunk& chunk);
+  bool take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure);
+  void append(const TextParser& parser, double progress);
+  void note_labels(const TextParser& parser, std::size_t side);
+  void refuse_busiest_word(const IdColumn& column, std::size_t side) const;
+  void refuse_cut_numbers(const IdColumn& column) const;
+  [[nodiscard]] Error problem_error(const LineProblem& problem) const {
+    return {ErrorCode::kBadInput, problem.message, input_.place_of(lines_ + problem.line, problem.field)};
+  }
+
+  const TextInput& input_;
+  EntrySink& sink_;
+  const std::string file_;
+  const ParseRules& rules_;
+
+  std::array<LabelTable, 2> labels_;  // filled in no order
+
+  std::mutex source_mutex_;  // guards the next three
+  LineChunks chunks_;
+  std::uint64_t taken_ = 0;
+  bool is_exhausted_ = false;
+
+  std::mutex order_mutex_;  // guards the rest
+  std::condition_variable turn_;
+  std::uint64_t appended_ = 0;
+  std::atomic<bool> is_stopped_ = false;  // also read outside the lock, as a hint
+  std::exception_ptr failure_;
+  std::array<bool, 2> needs_labels_ = {false, false};
+  std::array<bool, 2> are_numbers_ = {false, false};  // once all is read: "None" was a missing id
+  bool needs_line_breaks_ = false;
+  std::uint64_t lines_;
+  std::uint64_t skipped_;
+  EntryIndex entries_ = 0;
+  std::array<bool, 2> saw_text_ = {false, false};
+  std::array<bool, 2> saw_decimal_ = {false, false};
+  std::array<std::optional<LineProblem>, 2> no_number_;
+};
+
+bool TextPass::take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure) {
+  const std::lock_guard lock(source_mutex_);
+  if (is_exhausted_ || is_stopped_) return false;
+  try {
+    if (!chunks_.next(chunk)) {
+      is_exhausted_ = true;
+      return false;
+    }
+  } catch (...) {
+    failure = std::current_exception();
+    is_exhausted_ = true;
+  }
+  sequence = taken_++;
+  return true;
+}
+
+void TextPass::parse(TextParser& parser, const TextChunk& chunk) {
+  parser.parse(chunk);
+  if (parser.problem() || !sink_.admits(parser)) return;
+  for (std::size_t side = 0; side < 2; ++side) {
+    if (rules_.is_label[side]) parser.number_labels(side, labels_[side]);
+  }
+}
+
+void TextPass::work() {
+  TextParser parser(rules_);
+  TextChunk chunk;
+  std::uint64_t sequence = 0;
+  std::exception_ptr failure;
+  while (take_chunk(chunk, sequence, failure)) {
+    try {
+      if (!failure) parse(parser, chunk);
+    } catch (...) {
+      failure = std::current_exception();
+    }
+    std::unique_lock lock(order_mutex_);
+    turn_.wait(lock, [&] { return is_stopped_ || appended_ == sequence; });
+    if (is_stopped_) return;
+    try {
+      if (failure) std::rethrow_exception(failure);
+      append(parser, chunk.progress);
+    } catch (...) {
+      failure_ = std::current_exception();
+      is_stopped_ = true;
+    }
+    ++appended_;
+    lock.unlock();
+    turn_.notify_all();
+    sink_.look_ahead();
+  }
+}
+
+void TextPass::note_labels(const TextParser& parser, std::size_t side) {
+  if (!rules_.is_label[side]) return;
+  saw_text_[side] = saw_text_[side] || parser.saw_text(side);
+  saw_decimal_[side] = saw_decimal_[side] || parser.saw_decimal(side);
+  if (!no_number_[side] && parser.no_number(side)) {
+    no_number_[side] = parser.no_number(side);
+    no_number_[side]->line += lines_;
+  }
+}
+
+void TextPass::append(const TextParser& parser, double progress) {
+  if (parser.problem()) throw problem_error(*parser.problem());
+  for (std::size_t side = 0; side < 2; ++side) needs_labels_[side] = parser.needs_labels(side);
+  needs_line_breaks_ = parser.saw_line_break();
+  if (needs_labels_[0] || needs_labels_[1] || needs_line_breaks_) {
+    is_stopped_ = true;
+    return;
+  }
+  sink_.append(parser, progress);
+  for (std::size_t side = 0; side < 2; ++side) note_labels(parser, side);
+  entries_ += parser.size();
+  lines_ += parser.lines();
+  skipped_ += parser.skipped();
+}
+
+void TextPass::refuse_busiest_word(const IdColumn& column, std::size_t side) const {
+  const std::string_view word = busiest_missing_word(column, [&] { return sink_.count(side, column.labels.size()); });
+  if (word.empty()) return;
+  const char* name = side == 0 ? "user" : "item";
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("no {0} has more entries than {1}, as if {1} stood for a missing one; data.missing = \"skip\" or "
+                  "--missing skip leaves such lines out, and \"keep\" takes it for an id",
+                  name, quote(word)),
+      input_.place_of(no_number_[side]->line, no_number_[side]->field));
+}
+
+void TextPass::refuse_cut_numbers(const IdColumn& column) const {
+  const std::string_view cut = find_cut_number(column.labels);
+  if (cut.empty()) return;
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("{} is what a spreadsheet or a program with decimals leaves of a long id, and others may have "
+                  "become the same; save that column anew as text",
+                  quote(cut)),
+      file_);
+}
+
+RawRatings TextPass::finish(ThreadPool& pool) {
+  const TextLayout& layout = rules_.layout;
+  for (std::size_t side = 0; side < 2; ++side) {
+    if (saw_text_[side] || !no_number_[side]) continue;
+    const LineProblem& problem = *no_number_[side];
+    throw Error(ErrorCode::kBadInput, problem.message, input_.place_of(problem.line, problem.field));
+  }
+  if (layout.declared_entries && *layout.declared_entries != entries_) {
+    const bool is_short = entries_ < *layout.declared_entries;
+    throw Error(is_short ? ErrorCode::kCorrupt : ErrorCode::kBadInput,
+                "the size line declares " + std::to_string(*layout.declared_entries) + " entries, but there are " +
+                    std::to_string(entries_),
+                file_);
+  }
+  if (entries_ == 0) throw Error(ErrorCode::kBadInput, "has no entries", file_);
+  sink_.end();
+  RawRatings ratings;
+  const std::array<IdColumn*, 2> columns = {&ratings.users, &ratings.items};
+  for (std::size_t side = 0; side < 2; ++side) {
+    if (!rules_.is_label[side]) continue;
+    IdColumn& column = *columns[side];
+    column.is_label = true;
+    column.labels = labels_[side].take_sorted(column.values, pool);  // for now a value for each number of the table
+    refuse_cut_numbers(column);
+    if (saw_decimal_[side]) fold_whole_numbers(column);
+    sink_.renumber(side, std::exchange(column.values, {}));
+    if (no_number_[side] && rules_.missing == MissingEntries::kError) refuse_busiest_word(column, side);
+  }
+  if (layout.is_index) ratings.users.first_index = ratings.items.first_index = layout.index_base;
+  if (layout.mirror_sign != 0) sink_.mirror(layout.mirror_sign, file_);
+  ratings.shape_users = layout.shape_users;
+  ratings.shape_items = layout.shape_items;
+  ratings.lines = lines_;
+  ratings.bytes = chunks_.bytes();
+  ratings.format = input_.is_json() ? FileFormat::kJsonLines : layout.format;
+  ratings.read_as = layout.read_as;
+  ratings.read_as.skipped_lines = skipped_;
+  return ratings;
+}
+
+RawRatings read_input(TextInput& input, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
+  const TextLayout layout = layout_of(input, options);
+  check_columns(layout, options, input.file().string());
+  ParseRules rules = rules_of(layout, options);
+  for (;;) {
+    ParseRules wider = rules;
+    {
+      TextPass pass(input, rules, options.chunk_bytes, sink);
+      const bool is_read = pass.run(pool);
+      const auto presumed = rules.layout.presumed_entries;
+      if (is_read && (!presumed || *presumed == pass.size())) return pass.finish(pool);
+      pass.widen(wider);
+      if (is_read) wider = rules_of(layout_of(input, options, false), options);  // the first line is an entry
+    }
+    rules = wider;
+  }
+}
+
+/// `read(input)`, once more from the beginning where the text turns out not to be UTF-8.
+template <class Read>
+auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
+  TextInput input(path, options.encoding, options.prefers_utf8);
+  try {
+    return read(input);
+  } catch (const NotUtf8&) {
+    input.is_not_utf8();
+  }
+  return read(input);
+}
+
+}  // namespace
+
+ReadAs recognize_text(const std::filesystem::path& path, const ReadOptions& options) {
+  return in_one_encoding(path, options, [&](TextInput& input) { return layout_of(input, options); }).read_as;
+}
+
+RawRatings read_text(const std::filesystem::path& path, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
+  return in_one_encoding(path, options, [&](TextInput& input) { return read_input(input, options, sink, pool); });
+}
+
+}  // namespace concerto::data

@@ -1,0 +1,151 @@
+// Data sets to and from prepared directories: writing one, mapping it whole, opening it for shares of it. What is in
+// the files is said in prepared_header.hpp.
+#include <mutex>
+#include <optional>
+
+#include "concerto/base/error.hpp"
+#include "concerto/data/dataset.hpp"
+#include "concerto/data/partition.hpp"
+
+#include "data/prepared/prepared_directory.hpp"
+#include "data/prepared/prepared_header.hpp"
+#include "data/prepared/prepared_writer.hpp"
+
+namespace concerto {
+
+/// What an opened data set reads from: row lengths at once, id maps when they are asked for, entries each time.
+class OpenedData {
+ public:
+  explicit OpenedData(std::shared_ptr<const PreparedDirectory> files)
+      : files_(std::move(files)), by_user_(files_->by_user()), by_item_(files_->by_item()) {}
+
+  [[nodiscard]] const PreparedDirectory::Matrix& matrix(Side side) const noexcept {
+    return side == Side::kUsers ? by_user_ : by_item_;
+  }
+  [[nodiscard]] CompressedMatrix rows(Side side, std::span<const RowRange> rows, bool with_values) const {
+    return files_->rows(matrix(side), rows, with_values);
+  }
+  [[nodiscard]] const IdMap& ids(Side side) const {
+    const std::scoped_lock lock(reading_ids_);
+    std::optional<IdMap>& map = side == Side::kUsers ? users_ : items_;
+    if (!map) {
+      map = files_->ids(side);
+      map->set_used(matrix(side).lengths);
+    }
+    return *map;
+  }
+
+ private:
+  std::shared_ptr<const PreparedDirectory> files_;
+  PreparedDirectory::Matrix by_user_;
+  PreparedDirectory::Matrix by_item_;
+  mutable std::mutex reading_ids_;
+  mutable std::optional<IdMap> users_;
+  mutable std::optional<IdMap> items_;
+};
+
+namespace {
+
+namespace fs = std::filesystem;
+
+using prepared::Header;
+
+/// The held-out part of an opened directory.
+class PreparedHeldOut : public SharedHeldOut::Source {
+ public:
+  explicit PreparedHeldOut(std::shared_ptr<const PreparedDirectory> directory)
+      : directory_(std::move(directory)), known_(directory_->test()), unknown_(directory_->test_unknown()) {}
+
+  [[nodiscard]] HeldOutFacts facts() const override {
+    HeldOut without_known;
+    without_known.unknown = unknown_;
+    HeldOutFacts facts = without_known.facts();
+    facts.users = known_.lengths.rows;
+    facts.items = known_.column_count;
+    facts.known_entries = known_.lengths.entries();
+    facts.unknown_users = directory_->header().test_unknown_users;
+    facts.has_known_user = facts.has_known_user || facts.known_entries > 0;
+    facts.known_users = known_.lengths.rows_with_entries();
+    return facts;
+  }
+  [[nodiscard]] HeldOut of_users(std::span<const RowRange> users, bool takes_unknown, bool with_values) const override {
+    return {directory_->rows(known_, users, with_values), unknown_of_users(unknown_, users, takes_unknown), 0};
+  }
+
+ private:
+  std::shared_ptr<const PreparedDirectory> directory_;
+  PreparedDirectory::Matrix known_;
+  std::vector<UnknownEntry> unknown_;
+};
+
+}  // namespace
+
+void Dataset::write(const fs::path& directory, const HeldOut* held_out, const MergeFacts& merging,
+                    const SharedKey& key) const {
+  prepared::Writer writer(directory, users(), items(), key);
+  writer.by_user().append(0, by_user(), times_);
+  writer.by_item().append(0, by_item());
+  if (held_out != nullptr) {
+    writer.test().append(0, held_out->known.view());
+    writer.append_unknown(held_out->unknown, held_out->unknown_users);
+  }
+  writer.commit(merging);
+}
+
+void Dataset::check_target(const fs::path& directory, const SharedKey& key) {
+  require_no_fall_back(directory / prepared::kHeaderName, directory, key);
+  require_replaceable(directory, prepared::kFileNames);
+}
+
+bool Dataset::is_prepared(const fs::path& path) {
+  std::error_code ignored;
+  return fs::is_regular_file(path / prepared::kHeaderName, ignored);
+}
+
+Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool) {
+  const PreparedDirectory files(directory, pool);
+  const Header& header = files.header();
+  Dataset dataset;
+  dataset.users_ = files.ids(Side::kUsers);
+  dataset.items_ = files.ids(Side::kItems);
+  dataset.by_user_view_ = files.map(files.by_user(), dataset.mappings_);
+  dataset.by_item_view_ = files.map(files.by_item(), dataset.mappings_);
+  dataset.users_.set_used(dataset.by_user_view_);
+  dataset.items_.set_used(dataset.by_item_view_);
+  dataset.has_values_ = !dataset.by_user_view_.values.empty();
+  std::optional<HeldOut> held_out;
+  if (header.has_test) {
+    const std::vector<RowRange> all =
+        header.users > 0 ? std::vector{RowRange{0, header.users}} : std::vector<RowRange>{};
+    held_out = HeldOut{files.rows(files.test(), all, true), files.test_unknown(), header.test_unknown_users};
+  }
+  return {std::move(dataset), std::move(held_out), header.merging};
+}
+
+Dataset::Opened Dataset::open(const fs::path& directory, ThreadPool& pool) {
+  const auto files = std::make_shared<const PreparedDirectory>(directory, pool);
+  const Header& header = files->header();
+  Dataset dataset;
+  const auto source = std::make_shared<const OpenedData>(files);
+  const auto lengths_alone = [](const PreparedDirectory::Matrix& matrix) {
+    return CompressedRows{matrix.lengths.rows, matrix.column_count, matrix.lengths.offsets, {}, {}};
+  };
+  dataset.by_user_view_ = lengths_alone(source->matrix(Side::kUsers));
+  dataset.by_item_view_ = lengths_alone(source->matrix(Side::kItems));
+  dataset.has_values_ = header.has_values && header.entries > 0;
+  dataset.source_ = source;
+  SharedHeldOut held_out;
+  if (header.has_test) held_out = SharedHeldOut(std::make_shared<const PreparedHeldOut>(files));
+  return {std::move(dataset), std::move(held_out), header.merging, files->digest(), header.has_times};
+}
+
+const IdMap& Dataset::ids(Side side) const {
+  return source_->ids(side);
+}
+
+CompressedMatrix Dataset::rows(Side side, std::span<const RowRange> rows) const {
+  if (source_ != nullptr) return source_->rows(side, rows, has_values_);
+  return keep_rows(side == Side::kUsers ? by_user_view_ : by_item_view_, rows);
+}
+
+}  // namespace concerto

@@ -1,0 +1,83 @@
+// The header's image: fixed fields, a record a file, all checksums of pieces, and a checksum of all before it.
+#include "data/prepared/prepared_header.hpp"
+
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/little_endian.hpp"
+
+namespace concerto::prepared {
+namespace {
+
+constexpr std::uint64_t kMagic = 0x3150455250434e43;  // "CNCPREP1"
+constexpr std::uint32_t kVersion = 3;                 // 2: how duplicates were merged; 3: checksums of pieces
+constexpr std::uint32_t kVersionWithTimes = 4;
+constexpr std::size_t kNameBytes = 24;
+
+}  // namespace
+
+std::vector<std::byte> header_image(const Header& header) {
+  std::vector<std::byte> image;
+  append_numbers(image, kMagic, header.has_times ? kVersionWithTimes : kVersion, header.users, header.items,
+                 header.entries, std::uint32_t{header.has_values}, std::uint32_t{header.has_test}, header.test_entries,
+                 std::uint32_t{header.test_has_values}, header.test_unknown, header.test_unknown_users,
+                 static_cast<std::uint32_t>(header.merging.duplicates), header.merging.merged,
+                 static_cast<std::uint32_t>(header.files.size()));
+  for (const FileRecord& file : header.files) {
+    std::array<char, kNameBytes> name{};
+    file.name.copy(name.data(), name.size() - 1);
+    append_array(image, name);
+    append_numbers(image, file.bytes, std::uint64_t{file.checksums.size()});
+  }
+  for (const FileRecord& file : header.files) append_array(image, file.checksums);
+  append_numbers(image, checksum(image));
+  return image;
+}
+
+Header parse_header(std::span<const std::byte> bytes, const std::string& where) {
+  const auto corrupt = [&where](std::string what) { return Error(ErrorCode::kCorrupt, std::move(what), where); };
+  if (LittleEndianReader(bytes).number<std::uint64_t>() != kMagic)
+    throw corrupt("is not the header of a prepared data set");
+  if (bytes.size() < 2 * sizeof(std::uint64_t)) throw corrupt("is truncated");
+  const std::span<const std::byte> content = bytes.first(bytes.size() - sizeof(std::uint64_t));
+  if (LittleEndianReader(bytes.subspan(content.size())).number<std::uint64_t>() != checksum(content)) {
+    throw corrupt("is truncated or altered: its checksum differs");
+  }
+
+  LittleEndianReader in(content.subspan(sizeof(kMagic)));
+  const auto version = in.number<std::uint32_t>();
+  if (version != kVersion && version != kVersionWithTimes) {
+    throw Error(ErrorCode::kUnsupported,
+                fmt::format("has format version {}, this program reads {} and {}; prepare the data again", version,
+                            kVersion, kVersionWithTimes),
+                where);
+  }
+  Header header;
+  header.has_times = version == kVersionWithTimes;
+  std::uint32_t has_values = 0;
+  std::uint32_t has_test = 0;
+  std::uint32_t test_has_values = 0;
+  std::uint32_t duplicates = 0;
+  std::uint32_t files = 0;
+  in.read(header.users, header.items, header.entries, has_values, has_test, header.test_entries, test_has_values,
+          header.test_unknown, header.test_unknown_users, duplicates, header.merging.merged, files);
+  header.has_values = has_values != 0;
+  header.has_test = has_test != 0;
+  header.test_has_values = test_has_values != 0;
+  if (duplicates > static_cast<std::uint32_t>(Duplicates::kError)) throw corrupt("has an unknown rule of duplicates");
+  header.merging.duplicates = static_cast<Duplicates>(duplicates);
+  std::vector<std::uint64_t> pieces;
+  for (std::uint32_t f = 0; f < files && in.ok(); ++f) {
+    const std::string_view name = in.text(kNameBytes);
+    header.files.push_back({std::string(name.substr(0, name.find('\0'))), in.number<std::uint64_t>(), {}});
+    pieces.push_back(in.number<std::uint64_t>());
+  }
+  for (std::size_t f = 0; f < pieces.size(); ++f) header.files[f].checksums = in.array<std::uint64_t>(pieces[f]);
+  if (!in.ok() || !in.rest().empty()) throw corrupt("does not have the length that its fields say");
+  return header;
+}
+
+}  // namespace concerto::prepared

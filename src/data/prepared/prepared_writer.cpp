@@ -1,0 +1,143 @@
+// Files that grow at their ends, and the header last (see prepared_writer.hpp).
+#include "data/prepared/prepared_writer.hpp"
+
+#include <algorithm>
+#include <chrono>
+#include <type_traits>
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/data/partition.hpp"
+
+namespace concerto::prepared {
+
+static_assert(sizeof(UnknownEntry) == 12 && std::is_trivially_copyable_v<UnknownEntry>, "stored as it is");
+
+PieceWriter::PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key)
+    : path_(folder / name), key_(std::move(key)), record_{name, 0, {}} {}
+
+void PieceWriter::end_pieces_before(std::size_t piece) {
+  while (record_.checksums.size() < piece) {
+    record_.checksums.push_back(checksum_.digest());
+    checksum_.restart();
+  }
+}
+
+void PieceWriter::append(std::size_t piece, std::span<const std::byte> bytes) {
+  if (!file_) file_.emplace(path_, key_);
+  file_->write(bytes);
+  end_pieces_before(piece);
+  checksum_.update(bytes);
+  record_.bytes += bytes.size();
+}
+
+void PieceWriter::begin_storing() {
+  constexpr std::uint64_t kStep = std::uint64_t{1} << 21U;  // a page that still grows would be stored twice
+  const std::uint64_t length = record_.bytes / kStep * kStep;
+  if (length == stored_bytes_) return;
+  if (storing_.valid() && storing_.wait_for(std::chrono::seconds(0)) == std::future_status::timeout) return;
+  stored_bytes_ = length;
+  // A wish, which waits where the disk is busy. What it leaves undone, also for want of a thread, `finish` does.
+  storing_ = std::async(std::launch::async | std::launch::deferred, [this, length] {
+    const int descriptor = ::open(path_.c_str(), O_RDONLY | O_CLOEXEC);
+    if (descriptor < 0) return;
+    (void)::sync_file_range(descriptor, 0, static_cast<off_t>(length), SYNC_FILE_RANGE_WRITE);
+    ::close(descriptor);
+  });
+}
+
+FileRecord PieceWriter::finish(std::size_t pieces) {
+  if (!file_) file_.emplace(path_, key_);
+  file_->finish();
+  end_pieces_before(pieces);
+  return record_;
+}
+
+MatrixWriter::MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows,
+                           const SharedKey& key)
+    : rows_(rows),
+      offsets_file_(folder, name + ".offsets", key),
+      columns_(folder, name + ".columns", key),
+      values_(folder, name + ".values", key),
+      times_(folder, name + ".times", key),
+      places_(folder, name + ".places", key) {}
+
+void MatrixWriter::append(RowIndex first, const CompressedRows& rows, const EntryTimes& times) {
+  CONCERTO_CHECK(first <= rows_ && rows.rows <= rows_ - first, "rows of the matrix");
+  offsets_.resize(std::size_t{rows_} + 1);
+  const EntryIndex before = columns_.bytes() / sizeof(RowIndex);
+  for (RowIndex row = 0; row < rows.rows; ++row) offsets_[first + row + 1] = before + rows.offsets[row + 1];
+  const auto append_to = [&](PieceWriter& file, auto numbers) {
+    if (numbers.empty()) return;
+    for (RowIndex row = 0; row < rows.rows;) {
+      const RowIndex chunk = (first + row) / chunk_rows(rows_);
+      const RowIndex end = std::min(rows.rows, chunk_range(rows_, chunk).end - first);
+      file.append(chunk, std::as_bytes(numbers.subspan(rows.offsets[row], rows.offsets[end] - rows.offsets[row])));
+      row = end;
+    }
+    file.begin_storing();
+  };
+  append_to(columns_, rows.columns);
+  append_to(values_, rows.values);
+  append_to(times_, std::span(times.times));
+  append_to(places_, std::span(times.places));
+}
+
+void MatrixWriter::finish(std::vector<FileRecord>& files) {
+  offsets_file_.append(0, std::as_bytes(std::span(offsets_)));
+  files.push_back(offsets_file_.finish(1));
+  files.push_back(columns_.finish(chunk_count(rows_)));
+  for (PieceWriter* file : {&values_, &times_, &places_}) {
+    if (file->bytes() > 0) files.push_back(file->finish(chunk_count(rows_)));
+  }
+}
+
+Writer::Writer(const std::filesystem::path& directory, const IdMap& users, const IdMap& items, const SharedKey& key)
+    : staged_(directory, kFileNames),
+      key_(key),
+      user_ids_(staged_.path(), "users.ids", key),
+      item_ids_(staged_.path(), "items.ids", key),
+      by_user_(staged_.path(), "by_user", users.size(), key),
+      by_item_(staged_.path(), "by_item", items.size(), key),
+      test_(staged_.path(), "test", users.size(), key),
+      unknown_(staged_.path(), "test.unknown", key) {
+  header_.users = users.size();
+  header_.items = items.size();
+  user_ids_.append(0, users.serialize(false));  // lengths of rows say which are used
+  user_ids_.begin_storing();
+  item_ids_.append(0, items.serialize(false));
+  item_ids_.begin_storing();
+}
+
+void Writer::append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users) {
+  unknown_.append(0, std::as_bytes(entries));
+  header_.test_unknown += entries.size();
+  header_.test_unknown_users += users;
+}
+
+void Writer::commit(const MergeFacts& merging, const std::function<void()>& last_look) {
+  header_.entries = by_user_.lengths().entries();
+  header_.has_values = by_user_.has_values();
+  header_.has_times = by_user_.has_times();
+  header_.merging = merging;
+  header_.files.push_back(user_ids_.finish(1));
+  header_.files.push_back(item_ids_.finish(1));
+  by_user_.finish(header_.files);
+  by_item_.finish(header_.files);
+  if (test_.is_begun()) {
+    header_.has_test = true;
+    header_.test_entries = test_.lengths().entries();
+    header_.test_has_values = test_.has_values();
+    test_.finish(header_.files);
+    header_.files.push_back(unknown_.finish(1));
+  }
+  StoredOutput file(staged_.path() / kHeaderName, key_);
+  file.write(header_image(header_));
+  file.finish();
+  if (last_look) last_look();
+  staged_.commit();
+}
+
+}  // namespace concerto::prepared

@@ -1,0 +1,96 @@
+// Writing a prepared directory (prepared_header.hpp), all at once or some rows at a time: the bytes are the same. While
+// more is made, what was written reaches the disk.
+#pragma once
+
+#include <filesystem>
+#include <functional>
+#include <future>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/file.hpp"
+#include "concerto/base/stored_file.hpp"
+#include "concerto/data/dataset.hpp"
+
+#include "data/prepared/prepared_header.hpp"
+
+namespace concerto::prepared {
+
+/// One file, with the checksums of its pieces.
+class PieceWriter {
+ public:
+  PieceWriter(const std::filesystem::path& folder, const std::string& name, SharedKey key);
+  /// Adds to a piece: the one that was added to last, or a later one.
+  void append(std::size_t piece, std::span<const std::byte> bytes);
+  /// Has the disk begin with what is there, and does not wait for it.
+  void begin_storing();
+  [[nodiscard]] std::uint64_t bytes() const noexcept { return record_.bytes; }
+  /// Returns when the file, of so many pieces, is stored.
+  [[nodiscard]] FileRecord finish(std::size_t pieces);
+
+ private:
+  void end_pieces_before(std::size_t piece);
+
+  std::filesystem::path path_;
+  SharedKey key_;
+  std::optional<StoredOutput> file_;  ///< made when it is first needed
+  FileRecord record_;
+  ChecksumStream checksum_;
+  std::uint64_t stored_bytes_ = 0;  ///< or on their way
+  std::future<void> storing_;
+};
+
+/// The files of one matrix. Keeps 8 bytes a row.
+class MatrixWriter {
+ public:
+  MatrixWriter(const std::filesystem::path& folder, const std::string& name, RowIndex rows, const SharedKey& key);
+  /// Adds rows from `first` on, which is the next one, or the last one again if that has more entries.
+  void append(RowIndex first, const CompressedRows& rows, const EntryTimes& times = {});
+
+  [[nodiscard]] bool is_begun() const noexcept { return !offsets_.empty(); }
+  [[nodiscard]] bool has_values() const noexcept { return values_.bytes() > 0; }
+  [[nodiscard]] bool has_times() const noexcept { return times_.bytes() > 0; }
+  /// Once all rows are there.
+  [[nodiscard]] RowLengths lengths() const noexcept { return {rows_, offsets_}; }
+  void finish(std::vector<FileRecord>& files);
+
+ private:
+  RowIndex rows_;
+  std::vector<EntryIndex> offsets_;
+  PieceWriter offsets_file_;
+  PieceWriter columns_;
+  PieceWriter values_;
+  PieceWriter times_;
+  PieceWriter places_;
+};
+
+/// The directory appears with `commit`; without it nothing is left. Error{kIo} naming the file.
+class Writer {
+ public:
+  Writer(const std::filesystem::path& directory, const IdMap& users, const IdMap& items, const SharedKey& key);
+
+  [[nodiscard]] MatrixWriter& by_user() noexcept { return by_user_; }
+  [[nodiscard]] MatrixWriter& by_item() noexcept { return by_item_; }
+  /// There is a test part if rows are added to this.
+  [[nodiscard]] MatrixWriter& test() noexcept { return test_; }
+  /// More entries of it, among which are so many more unknown `users`.
+  void append_unknown(std::span<const UnknownEntry> entries, std::uint64_t users);
+  /// `last_look` is called when all is stored, and may throw to keep the directory from appearing.
+  void commit(const MergeFacts& merging, const std::function<void()>& last_look = {});
+
+ private:
+  StagedDirectory staged_;
+  SharedKey key_;
+  Header header_;
+  PieceWriter user_ids_;
+  PieceWriter item_ids_;
+  MatrixWriter by_user_;
+  MatrixWriter by_item_;
+  MatrixWriter test_;
+  PieceWriter unknown_;
+};
+
+}  // namespace concerto::prepared

@@ -1,0 +1,412 @@
+// The folder of snapshots, and all that changes it.
+//
+// Whatever is on its way in or out lies in the run's own directory, `.run-ID`, and crosses by one rename: under a
+// snapshot's name there is never half of one. The next run removes that directory, which also fences off writers of
+// this run that are still alive, even where locks do not reach from one machine to another. So does the next
+// term of the same run.
+#include <algorithm>
+#include <chrono>
+#include <functional>
+#include <random>
+#include <system_error>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
+#include "concerto/base/folder.hpp"
+#include "concerto/base/stored_file.hpp"
+#include "concerto/base/uncached_file.hpp"
+#include "concerto/model/snapshot.hpp"
+#include "concerto/model/snapshot_writer.hpp"
+
+#include "model/model_files.hpp"
+#include "model/snapshot/snapshot_format.hpp"
+
+namespace concerto {
+namespace snapshots {
+namespace {
+
+using Path = std::filesystem::path;
+
+constexpr std::string_view kRunPrefix = ".run-";
+constexpr std::string_view kReceiptPrefix = "receipt-";
+constexpr std::string_view kFailedPrefix = "failed-";
+constexpr const char* kInUse = "another run takes its snapshots here; end it, or choose another output.snapshots";
+constexpr std::uint32_t kPieceFloats = 1U << 16U;  // 256 KiB stay in the cache between checksum and copy
+
+void require_done(const std::error_code& error, std::string_view action, const Path& path) {
+  if (error) throw Error(ErrorCode::kIo, fmt::format("cannot {}: {}", action, error.message()), path.string());
+}
+
+void move_to(const Path& from, const Path& to) {
+  std::error_code error;
+  std::filesystem::rename(from, to, error);
+  require_done(error, "rename", from);
+}
+
+/// What stays is tried again by the next run.
+void remove_quietly(const Path& path) {
+  std::error_code ignored;
+  std::filesystem::remove_all(path, ignored);
+}
+
+/// None where there is no directory.
+std::vector<std::string> names_in(const Path& directory) {
+  std::vector<std::string> names;
+  std::error_code error;
+  for (std::filesystem::directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
+    names.push_back(at->path().filename().string());
+  }
+  if (error != std::errc::no_such_file_or_directory) require_done(error, "list", directory);
+  return names;
+}
+
+std::uint64_t drawn_number() {
+  std::random_device draw;
+  return std::uniform_int_distribution<std::uint64_t>(1)(draw);
+}
+
+Path run_directory(const Path& folder, std::uint64_t run) {
+  return folder / (std::string(kRunPrefix) + checksum_text(run));
+}
+
+bool is_run_name(std::string_view name) {
+  return name.starts_with(kRunPrefix) && name.size() == kRunPrefix.size() + checksum_text(0).size() &&
+         name.find_first_not_of("0123456789abcdef", kRunPrefix.size()) == std::string_view::npos;
+}
+
+/// Made by whoever comes first, but never its parent.
+Path turn_directory(const Path& folder, std::uint64_t run, std::uint64_t turn) {
+  Path directory = run_directory(folder, run) / std::to_string(turn);
+  std::error_code error;
+  std::filesystem::create_directory(directory, error);
+  if (error == std::errc::no_such_file_or_directory) {
+    throw Error(ErrorCode::kIo, "is no longer this run's: another run has taken it, or it was removed",
+                folder.string());
+  }
+  require_done(error, "create", directory);
+  return directory;
+}
+
+Path file_of(const Path& directory, std::string_view prefix, Rank writer) {
+  return directory / fmt::format("{}{}", prefix, writer);
+}
+
+FolderLock lock_or_refuse(const Path& folder, const std::string& refusal) {
+  std::optional<FolderLock> lock = FolderLock::take(folder);
+  if (!lock) throw Error(ErrorCode::kBadInput, refusal, folder.string());
+  return std::move(*lock);
+}
+
+void make_folder(const Path& folder) {
+  std::error_code error;
+  if (std::filesystem::exists(folder, error) && !std::filesystem::is_directory(folder, error)) {
+    throw Error(ErrorCode::kBadInput, "is not a folder; choose another output.snapshots", folder.string());
+  }
+  if (std::filesystem::create_directories(folder, error)) sync_directory(folder / "..");
+  require_done(error, "create", folder);
+}
+
+FolderLock make_and_lock(const Path& folder) {
+  make_folder(folder);
+  return lock_or_refuse(folder, kInUse);
+}
+
+/// That have a directory there.
+std::vector<std::uint64_t> runs_in(const Path& folder) {
+  std::vector<std::uint64_t> runs;
+  for (const std::string& name : names_in(folder)) {
+    if (is_run_name(name)) runs.push_back(std::stoull(name.substr(kRunPrefix.size()), nullptr, 16));
+  }
+  return runs;
+}
+
+void require_no_later_term(const Path& folder, std::uint64_t run) {
+  const auto is_later = [run](std::uint64_t other) { return is_same_run(run, other) && other > run; };
+  if (std::ranges::none_of(runs_in(folder), is_later)) return;
+  remove_quietly(run_directory(folder, run));
+  throw Error(ErrorCode::kIo, "has passed to another rank of this run", folder.string());
+}
+
+/// The holder before may be frozen: it is left with a lock on a file that has no name.
+FolderLock take_lock_over(const Path& folder, std::uint64_t run) {
+  make_folder(folder);
+  require_no_later_term(folder, run);
+  if (std::optional<FolderLock> lock = FolderLock::take(folder)) return std::move(*lock);
+  if (std::ranges::all_of(runs_in(folder), [run](std::uint64_t other) { return is_same_run(run, other); })) {
+    remove_quietly(folder / ".lock");
+  }
+  return lock_or_refuse(folder, kInUse);
+}
+
+/// Removes the directories of other runs and of earlier terms, and makes that of `run`.
+void begin_term(const Path& folder, std::uint64_t run) {
+  const Path fenced = run_directory(folder, run_in_term(run, 0));
+  std::error_code error;
+  for (const std::uint64_t other : runs_in(folder)) {
+    if (is_same_run(run, other) && other >= run) continue;
+    // Renamed first: a run that is still alive must not put in place what is half removed.
+    std::filesystem::rename(run_directory(folder, other), fenced, error);
+    if (error == std::errc::directory_not_empty) {  // NFS keeps files that somebody has open
+      std::filesystem::rename(run_directory(folder, other), fenced / checksum_text(other), error);
+    }
+    if (error != std::errc::no_such_file_or_directory) require_done(error, "rename", run_directory(folder, other));
+    remove_quietly(fenced);
+  }
+  std::filesystem::create_directory(run_directory(folder, run), error);
+  require_done(error, "write", folder);
+  require_no_later_term(folder, run);
+}
+
+StoredBlock write_block(StoredStream& file, const SnapshotPart::Rows& rows) {
+  StoredBlock stored{rows.block, rows.width, std::max(1U, kPieceFloats / rows.width)};
+  for (std::span<const float> rest = rows.values; !rest.empty();) {
+    const auto piece = rest.first(std::min(rest.size(), std::size_t{stored.piece_rows} * rows.width));
+    if (!model::all_finite(piece)) {
+      throw Error(ErrorCode::kBadInput, fmt::format("values of {} are not finite", rows.block.table));
+    }
+    stored.checksums.push_back(checksum(std::as_bytes(piece)));
+    file.write(std::as_bytes(piece));
+    rest = rest.subspan(piece.size());
+  }
+  return stored;
+}
+
+/// By their writers; nothing while some are missing. Removes the receipts.
+std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, Rank writers) {
+  std::vector<Path> receipts;
+  for (const std::string& name : names_in(directory)) {
+    if (const auto writer = number_between(name, kFailedPrefix, "")) {
+      throw Error(ErrorCode::kIo, fmt::format("rank {} could not write its part", *writer));
+    }
+    if (number_between(name, kReceiptPrefix, "")) receipts.push_back(directory / name);
+  }
+  if (receipts.size() < writers) return std::nullopt;
+  std::vector<StoredPart> parts;
+  for (const Path& receipt : receipts) {
+    parts.push_back(decode_receipt(read_file(receipt), receipt.string()));
+    std::error_code error;
+    std::filesystem::remove(receipt, error);
+    require_done(error, "remove", receipt);
+  }
+  std::ranges::sort(parts, {}, &StoredPart::writer);
+  return parts;
+}
+
+/// Gives the parts in `snapshot.path` their manifest, and the next name of the folder.
+void put_in_place(Snapshot& snapshot, const Path& folder, const SharedKey& key) {
+  StoredOutput manifest(snapshot.path / kManifestFile, key);
+  manifest.write(encode_manifest(snapshot));
+  manifest.finish();
+  (void)read_snapshot(snapshot.path);  // what no reader would take must not push out an older one
+  sync_directory(snapshot.path);
+  const std::vector<SnapshotEntry> before = list_snapshots(folder);
+  const Path place = folder / directory_name(before.empty() ? 1 : before.front().number + 1, snapshot.head.epoch);
+  move_to(std::exchange(snapshot.path, place), place);
+  sync_directory(folder);
+}
+
+bool holds_only_a_snapshot(const Path& directory) {
+  std::error_code ignored;
+  const std::vector<std::string> names = names_in(directory);
+  const auto is_own = [&](const std::string& name) {
+    return (name == kManifestFile || number_between(name, "part-", ".bin")) &&
+           std::filesystem::is_regular_file(directory / name, ignored);
+  };
+  return !std::filesystem::is_symlink(directory, ignored) && !names.empty() && std::ranges::all_of(names, is_own);
+}
+
+std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry& chosen) {
+  // The newest goes last: until then it is the one that is resumed from.
+  std::vector<SnapshotEntry> entries = list_snapshots(folder);
+  std::ranges::reverse(entries);
+  std::vector<std::string> set_aside;
+  for (auto at = std::ranges::find(entries, chosen.path, &SnapshotEntry::path); at != entries.end(); ++at) {
+    const bool is_newer = at->path != chosen.path;
+    if (at->is_set_aside == is_newer) continue;
+    move_to(at->path, folder / (is_newer ? at->name + std::string(kSetAside) : at->name));
+    sync_directory(folder);
+    if (is_newer) set_aside.push_back(at->name);
+  }
+  return set_aside;
+}
+
+}  // namespace
+}  // namespace snapshots
+
+std::vector<SnapshotEntry> list_snapshots(const std::filesystem::path& folder) {
+  std::vector<SnapshotEntry> entries;
+  for (const std::string& name : snapshots::names_in(folder)) {
+    if (auto entry = snapshots::entry_named(folder / name)) entries.push_back(std::move(*entry));
+  }
+  std::ranges::sort(entries, std::greater(), [](const SnapshotEntry& one) { return std::pair(one.number, one.name); });
+  return entries;
+}
+
+SnapshotEntry find_snapshot(const std::filesystem::path& folder, std::string_view name) {
+  constexpr std::size_t kMostNamed = 8;
+  const std::optional<std::uint64_t> number = snapshots::number_between(name, "", "");
+  std::vector<std::string> names;
+  for (const SnapshotEntry& entry : list_snapshots(folder)) {
+    if (entry.name == name || entry.path.filename() == name || number == entry.number) return entry;
+    if (names.size() <= kMostNamed) names.push_back(names.size() < kMostNamed ? entry.name : "...");
+  }
+  if (names.empty()) names.emplace_back("none");
+  throw Error(ErrorCode::kBadInput, fmt::format("has no snapshot {}; it has {}", name, fmt::join(names, ", ")),
+              folder.string());
+}
+
+std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder, std::string_view name,
+                                             ThreadPool& pool) {
+  (void)find_snapshot(folder, name);  // a mistaken folder gets no lock file
+  const FolderLock lock = snapshots::lock_or_refuse(
+      folder, "a running job takes its snapshots here; `concerto job rollback JOB SNAPSHOT` takes it back as it runs");
+  const SnapshotEntry chosen = find_snapshot(folder, name);
+  load_snapshot(read_snapshot(chosen.path), {}, pool);
+  return snapshots::set_aside_after(folder, chosen);
+}
+
+bool sees_snapshot_folder(const std::filesystem::path& folder, std::uint64_t run) {
+  const auto probe = snapshots::run_directory(folder, run) / fmt::format("probe-{}", snapshots::drawn_number());
+  std::error_code error;
+  return std::filesystem::create_directory(probe, error) && std::filesystem::remove(probe, error);
+}
+
+void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run, std::uint64_t turn, Rank writer,
+                         const SnapshotPart& part) {
+  const std::filesystem::path directory = snapshots::turn_directory(folder, run, turn);
+  try {
+    StoredPart stored{writer};
+    UncachedFile file(directory / snapshots::part_file(writer), UncachedFile::Open::kMake);
+    StoredStream stream(part.key, std::bind_front(&UncachedFile::write, &file));
+    for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(stream, rows));
+    stream.finish();
+    file.finish();
+    // A receipt appears whole, but need not be durable: it is of no use after its run.
+    const std::filesystem::path draft = snapshots::file_of(directory, "draft-", writer);
+    OutputFile(draft).write(snapshots::encode_receipt(stored));
+    snapshots::move_to(draft, snapshots::file_of(directory, snapshots::kReceiptPrefix, writer));
+  } catch (const Error&) {
+    snapshots::remove_quietly(directory / snapshots::part_file(writer));
+    std::error_code ignored;  // without this mark the turn waits until a later one is finished
+    std::filesystem::create_directory(snapshots::file_of(directory, snapshots::kFailedPrefix, writer), ignored);
+    throw;
+  }
+}
+
+SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log,
+                               SnapshotFinishing finishing)
+    : path_(path),
+      keep_(keep),
+      log_(std::move(log)),
+      finishing_(std::move(finishing)),
+      lock_(snapshots::make_and_lock(path)),
+      run_(run_in_term(snapshots::drawn_number(), 1)) {
+  CONCERTO_CHECK(keep > 0, "at least one snapshot is kept");
+  snapshots::begin_term(path_, run_);
+}
+
+SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t keep, Log log, std::uint64_t run,
+                               SnapshotFinishing finishing)
+    : path_(path),
+      keep_(keep),
+      log_(std::move(log)),
+      finishing_(std::move(finishing)),
+      lock_(snapshots::take_lock_over(path, run)),
+      run_(run) {
+  CONCERTO_CHECK(keep > 0, "at least one snapshot is kept");
+  snapshots::begin_term(path_, run_);
+}
+
+SnapshotFolder::~SnapshotFolder() {
+  // A writer that was being fenced off may have made one more file there.
+  const std::filesystem::path fenced = snapshots::run_directory(path_, run_in_term(run_, 0));
+  if (std::error_code ignored; std::filesystem::exists(fenced, ignored)) snapshots::remove_quietly(fenced);
+  snapshots::remove_quietly(snapshots::run_directory(path_, run_));
+}
+
+std::optional<Snapshot> SnapshotFolder::finish(std::uint64_t turn, const SnapshotHead& head, Rank writers) {
+  Snapshot snapshot;
+  try {
+    const std::filesystem::path directory = snapshots::turn_directory(path_, run_, turn);
+    std::optional<std::vector<StoredPart>> parts = snapshots::collect_receipts(directory, writers);
+    if (!parts) return std::nullopt;
+    const std::int64_t now = std::chrono::system_clock::to_time_t(std::chrono::system_clock::now());
+    snapshot = {directory, run_, now, head, std::move(*parts)};
+    snapshots::put_in_place(snapshot, path_, finishing_.key);
+  } catch (const Error&) {
+    discard(0, turn);
+    throw;
+  }
+  discard(0, turn);
+  if (finishing_.on_finished) finishing_.on_finished(snapshot);
+  try {
+    remove_oldest();
+  } catch (const Error& error) {
+    log_.warn(fmt::format("an old snapshot stays for now: {}", error.what()));
+  }
+  return snapshot;
+}
+
+void SnapshotFolder::discard(std::uint64_t first, std::uint64_t last) const {
+  const std::filesystem::path own = snapshots::run_directory(path_, run_);
+  try {
+    for (const std::string& name : snapshots::names_in(own)) {
+      const std::optional<std::uint64_t> turn = snapshots::number_between(name, "", "");
+      if (turn && first <= *turn && *turn <= last) snapshots::remove_quietly(own / name);
+    }
+  } catch (const Error& error) {
+    log_.warn(fmt::format("unfinished snapshots stay for now: {}", error.what()));
+  }
+}
+
+void SnapshotFolder::spare(std::string name) {
+  const std::scoped_lock lock(sparing_);
+  spared_ = std::move(name);
+}
+
+void SnapshotFolder::roll_back(const SnapshotEntry& chosen) const {
+  snapshots::require_no_later_term(path_, run_);
+  snapshots::set_aside_after(path_, chosen);
+}
+
+/// An earlier run's snapshot is read in full before it counts: a damaged one must not push out a good one.
+bool SnapshotFolder::is_whole(const SnapshotEntry& entry) {
+  try {
+    const Snapshot snapshot = read_snapshot(entry.path);
+    if (is_same_run(snapshot.run, run_) || verified_.contains(entry.name)) return true;
+    ThreadPool alone(1);
+    load_snapshot(snapshot, {}, alone);
+    verified_.insert(entry.name);
+    return true;
+  } catch (const Error&) {
+    return false;
+  }
+}
+
+void SnapshotFolder::remove_oldest() {
+  const std::filesystem::path leaving = snapshots::run_directory(path_, run_) / "leaving";
+  const std::vector<SnapshotEntry> entries = list_snapshots(path_);
+  if (entries.size() <= keep_) return;
+  std::uint32_t kept = 0;
+  for (const SnapshotEntry& entry : entries) {
+    std::error_code ignored;
+    if (entry.is_set_aside || !std::filesystem::is_directory(entry.path, ignored)) continue;
+    if (kept < keep_) {
+      if (is_whole(entry)) ++kept;
+    } else if (snapshots::holds_only_a_snapshot(entry.path)) {
+      const std::scoped_lock lock(sparing_);
+      if (entry.name == spared_) continue;
+      snapshots::remove_quietly(leaving);  // of an attempt that failed
+      snapshots::move_to(entry.path, leaving);
+      sync_directory(path_);
+      snapshots::remove_quietly(leaving);
+    }
+  }
+}
+
+}  // namespace concerto

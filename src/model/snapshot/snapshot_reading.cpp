@@ -1,0 +1,213 @@
+// Reading a snapshot: its manifest, then its pieces on all threads, each checked while it is in the processor's cache.
+#include <algorithm>
+#include <chrono>
+#include <cstring>
+#include <exception>
+#include <functional>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/check.hpp"
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/stored_file.hpp"
+#include "concerto/base/uncached_file.hpp"
+#include "concerto/model/snapshot.hpp"
+
+#include "model/snapshot/snapshot_format.hpp"
+
+namespace concerto {
+namespace snapshots {
+namespace {
+
+/// What one checksum is of.
+struct Piece {
+  Rank writer = 0;
+  std::uint64_t offset = 0;
+  const StoredBlock* stored = nullptr;
+  RowRange rows;
+  std::uint64_t sum = 0;
+  const SnapshotTarget* target = nullptr;  ///< null: it is only verified
+  [[nodiscard]] std::uint64_t end() const { return offset + sizeof(float) * rows.size() * stored->width; }
+};
+
+/// In the order in which they lie on the disk.
+std::vector<Piece> pieces_of(const Snapshot& snapshot, std::span<const SnapshotTarget> targets) {
+  std::vector<Piece> pieces;
+  for (const StoredPart& part : snapshot.parts) {
+    std::uint64_t offset = 0;
+    for (const StoredBlock& stored : part.blocks) {
+      const auto target = std::ranges::find_if(
+          targets, [&](const SnapshotTarget& one) { return one.table.name == stored.block.table; });
+      RowIndex row = stored.block.rows.begin;
+      for (const std::uint64_t sum : stored.checksums) {
+        const RowRange rows{row, row + std::min(stored.piece_rows, stored.block.rows.end - row)};
+        pieces.push_back({part.writer, offset, &stored, rows, sum, target == targets.end() ? nullptr : &*target});
+        offset = pieces.back().end();
+        row = rows.end;
+      }
+    }
+  }
+  return pieces;
+}
+
+/// Neighbours in a file, as many together as are read at once.
+std::vector<std::span<const Piece>> transfers_of(std::span<const Piece> pieces) {
+  static_assert(kMostPieceFloats * sizeof(float) <= UncachedFile::kTransferBytes);
+  std::vector<std::span<const Piece>> transfers;
+  while (!pieces.empty()) {
+    const auto end = std::ranges::find_if(pieces, [&first = pieces.front()](const Piece& piece) {
+      return piece.writer != first.writer || piece.end() - first.offset > UncachedFile::kTransferBytes;
+    });
+    pieces = pieces.subspan(transfers.emplace_back(pieces.begin(), end).size());
+  }
+  return transfers;
+}
+
+void verify_and_place(const Piece& piece, std::span<const std::byte> bytes, const std::filesystem::path& file) {
+  if (checksum(bytes) != piece.sum) {
+    throw Error(ErrorCode::kCorrupt,
+                fmt::format("rows {} to {} of {} do not match their checksum", piece.rows.begin, piece.rows.end - 1,
+                            piece.stored->block.table),
+                file.string());
+  }
+  if (piece.target == nullptr) return;
+  const std::size_t stride = piece.target->stride;
+  const std::size_t row_bytes = piece.stored->width * sizeof(float);
+  const std::size_t together = stride == piece.stored->width ? piece.rows.size() : 1;
+  for (std::size_t row = 0; row < piece.rows.size(); row += together) {
+    std::memcpy(piece.target->data + (piece.rows.begin + row) * stride, &bytes[row * row_bytes], together * row_bytes);
+  }
+}
+
+/// One thread's. It has one file open at a time: there may be more parts than a process has descriptors.
+class PieceReader {
+ public:
+  void read(const std::filesystem::path& directory, std::span<const Piece> transfer) {
+    const Piece& first = transfer.front();
+    const std::filesystem::path path = directory / part_file(first.writer);
+    if (!file_ || writer_ != first.writer) {
+      stored_.emplace(path);
+      file_.emplace(path, UncachedFile::Open::kRead);
+    }
+    writer_ = first.writer;
+    const std::span<const std::byte> bytes = content_at(first.offset, transfer.back().end() - first.offset);
+    for (const Piece& piece : transfer) {
+      verify_and_place(piece, bytes.subspan(piece.offset - first.offset, piece.end() - piece.offset), path);
+    }
+  }
+
+ private:
+  [[nodiscard]] std::span<const std::byte> content_at(std::uint64_t offset, std::size_t count) {
+    if (!stored_->key()) return file_->read_at(offset, count);
+    decrypted_.resize(count);
+    stored_->read_at(offset, decrypted_, std::bind_front(&UncachedFile::read_at, &*file_),
+                     UncachedFile::kTransferBytes);
+    return decrypted_;
+  }
+
+  std::optional<StoredInput> stored_;
+  std::optional<UncachedFile> file_;
+  std::vector<std::byte> decrypted_;
+  Rank writer_ = 0;
+};
+
+/// False, and a warning, where `read` finds the snapshot damaged or unreadable. Keeps the first error of the system.
+template <class Read>
+bool can_be_read(const SnapshotEntry& entry, const Log& log, std::exception_ptr& refusal, const Read& read) {
+  try {
+    read();
+    return true;
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kCorrupt && error.code() != ErrorCode::kIo) throw;
+    const bool is_damaged = error.code() == ErrorCode::kCorrupt;
+    if (!is_damaged && !refusal) refusal = std::current_exception();
+    log.warn(fmt::format("snapshot {} {}, looking for the one before: {}", entry.name,
+                         is_damaged ? "is damaged" : "cannot be read", error.what()));
+    return false;
+  }
+}
+
+}  // namespace
+}  // namespace snapshots
+
+std::uint64_t StoredPart::bytes() const noexcept {
+  std::uint64_t floats = 0;
+  for (const StoredBlock& stored : blocks) floats += std::uint64_t{stored.block.rows.size()} * stored.width;
+  return floats * sizeof(float);
+}
+
+std::uint64_t Snapshot::bytes() const noexcept {
+  std::uint64_t sum = 0;
+  for (const StoredPart& part : parts) sum += part.bytes();
+  return sum;
+}
+
+Snapshot read_snapshot(const std::filesystem::path& path) {
+  const std::filesystem::path manifest = path / snapshots::kManifestFile;
+  const StoredInput listing(manifest);
+  Snapshot snapshot = snapshots::decode_manifest(listing.text(), manifest.string());
+  snapshot.path = path;
+  for (const StoredPart& part : snapshot.parts) {
+    const std::filesystem::path file = path / snapshots::part_file(part.writer);
+    const StoredInput stored(file);
+    stored.require_like(listing.key());
+    if (const std::uint64_t size = stored.size(); size != part.bytes()) {
+      throw Error(ErrorCode::kCorrupt, fmt::format("has {} bytes instead of {}", size, part.bytes()), file.string());
+    }
+  }
+  return snapshot;
+}
+
+void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> targets, ThreadPool& pool) {
+  constexpr unsigned kFewestReaders = 6;  // while some compute, others keep the disk busy
+  for (const SnapshotTarget& target : targets) {
+    const SnapshotTable& table = target.table;
+    CONCERTO_CHECK(target.stride >= table.width, "the rows of a snapshot's target overlap");
+    if (std::ranges::find(snapshot.head.tables, table) == snapshot.head.tables.end()) {
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("has no table {} of {} rows of {} values: it is of other data or settings", table.name,
+                              table.rows, table.width),
+                  snapshot.path.string());
+    }
+  }
+  const std::vector<snapshots::Piece> pieces = snapshots::pieces_of(snapshot, targets);
+  const auto transfers = snapshots::transfers_of(pieces);
+  std::optional<ThreadPool> more;
+  ThreadPool& threads =
+      pool.size() < kFewestReaders && transfers.size() >= kFewestReaders ? more.emplace(kFewestReaders) : pool;
+  std::vector<snapshots::PieceReader> readers(threads.size());
+  threads.parallel_for(transfers.size(), 1, [&](std::size_t begin, std::size_t end, unsigned worker) {
+    for (std::size_t k = begin; k < end; ++k) readers[worker].read(snapshot.path, transfers[k]);
+  });
+}
+
+std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder, const SnapshotTargets& targets_of,
+                                         ThreadPool& pool, const Log& log) {
+  const std::vector<SnapshotEntry> entries = list_snapshots(folder);
+  if (entries.empty()) return std::nullopt;
+  std::exception_ptr refusal;
+  for (const SnapshotEntry& entry : entries) {
+    if (entry.is_set_aside) continue;
+    Snapshot snapshot;
+    if (!snapshots::can_be_read(entry, log, refusal, [&] { snapshot = read_snapshot(entry.path); })) continue;
+    const std::vector<SnapshotTarget> targets = targets_of(snapshot);
+    const auto begin = std::chrono::steady_clock::now();
+    if (!snapshots::can_be_read(entry, log, refusal, [&] { load_snapshot(snapshot, targets, pool); })) continue;
+    const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
+    log.info(fmt::format("read snapshot {}: {:.1f} MB in {:.3f} s", entry.name,
+                         static_cast<double>(snapshot.bytes()) / 1e6, took.count()));
+    return snapshot;
+  }
+  if (refusal) std::rethrow_exception(refusal);  // that snapshot may well be whole
+  throw Error(ErrorCode::kCorrupt,
+              std::ranges::any_of(entries, &SnapshotEntry::is_set_aside)
+                  ? "every snapshot is damaged or set aside; `concerto snapshot rollback` takes one back"
+                  : "every snapshot is damaged; remove the folder to begin anew",
+              folder.string());
+}
+
+}  // namespace concerto

@@ -1,0 +1,198 @@
+// Doubts, conditions and the partial model.
+#include "pipeline/publication.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/config/condition.hpp"
+#include "concerto/model/model.hpp"
+
+#include "setup/json_text.hpp"
+
+namespace concerto {
+namespace {
+
+namespace fs = std::filesystem;
+
+std::optional<double> loss_of(const std::vector<EpochRecord>& epochs, std::uint32_t epoch) {
+  const auto found = std::ranges::find(epochs, epoch, &EpochRecord::epoch);
+  return found == epochs.end() ? std::nullopt : found->loss;
+}
+
+std::string setting_for_loss(const TrainOptions& options) {
+  if (options.solver == SolverKind::kSgd)
+    return fmt::format("lower solver.learning_rate ({:g})", options.learning_rate);
+  if (options.momentum > 0.0) return fmt::format("lower solver.momentum ({:g})", options.momentum);
+  return fmt::format("raise model.regularization ({:g})", options.objective.regularization);
+}
+
+/// The model that stands where the new one is to be.
+struct PreviousModel {
+  bool is_there = false;
+  std::string manifest;  ///< empty where no condition asks for its size
+  Comparison comparison;
+  std::string caveats;  ///< "; " and a sentence, for each thing that speaks against the comparison
+};
+
+PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition>& conditions, const Compare& compare,
+                               const Log& log) {
+  const auto asks_for = [&](bool size) {
+    return std::ranges::any_of(conditions, [size](const Condition& one) {
+      return one.reference == Condition::Reference::kPrevious && one.is_of_size() == size;
+    });
+  };
+  PreviousModel previous;
+  previous.is_there = is_model(path);
+  if (!previous.is_there) return previous;
+  const Log noting([&](LogLevel level, const std::string& line) {
+    if (level == LogLevel::kWarning) previous.caveats += "; " + line;
+    level == LogLevel::kWarning ? log.warn(line) : log.info(line);
+  });
+  try {
+    if (asks_for(true)) previous.manifest = read_manifest(path);
+    if (asks_for(false)) previous.comparison = compare(noting);
+  } catch (const Error& error) {
+    noting.warn(std::string("the model that stands there cannot be read: ") + error.what());
+    previous.is_there = error.code() != ErrorCode::kCorrupt;
+  }
+  return previous;
+}
+
+JudgedCondition judge_size(const Condition& condition, const TrainedFacts& facts, const PreviousModel& previous) {
+  JudgedCondition judged{condition.text, json_number(facts.trained_json, "/" + condition.metric).value_or(0.0),
+                         std::nullopt, true};
+  if (condition.reference == Condition::Reference::kPrevious) {
+    const std::optional<double> size = json_number(previous.manifest, "/trained/" + condition.metric);
+    if (!size) return judged;  // models of earlier versions do not say
+    judged.limit = condition.limit(*size);
+  } else {
+    judged.limit = condition.limit(0.0);
+  }
+  judged.holds = condition.holds(judged.value, *judged.limit);
+  return judged;
+}
+
+JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, const PreviousModel& previous) {
+  if (condition.is_of_size()) return judge_size(condition, facts, previous);
+  const auto value_of = [&](const std::optional<MetricValues>& values) {
+    return values ? values->find(condition.metric) : std::nullopt;
+  };
+  JudgedCondition judged{condition.text, value_of(facts.test).value_or(std::nan("")), std::nullopt, true};
+  const bool is_of_previous = condition.reference == Condition::Reference::kPrevious;
+  const std::optional<double> reference = value_of(is_of_previous ? previous.comparison.previous : facts.popularity);
+  if (is_of_previous && !reference) {
+    judged.holds = !previous.is_there;
+    return judged;
+  }
+  if (is_of_previous) judged.value = value_of(previous.comparison.now).value_or(judged.value);
+  judged.limit = condition.limit(reference.value_or(std::nan("")));
+  judged.holds = condition.holds(judged.value, *judged.limit);
+  return judged;
+}
+
+/// Why a condition refuses the model.
+std::string reason_of(const JudgedCondition& judged, const Condition& condition, const PreviousModel& previous) {
+  const std::string caveats = condition.reference == Condition::Reference::kPrevious ? previous.caveats : "";
+  if (!judged.limit) {
+    return fmt::format("{} cannot be told of the model that stands there{}", judged.text, caveats);
+  }
+  const auto number = [&](double value) { return fmt::format("{:.{}f}", value, condition.is_of_size() ? 0 : 4); };
+  return fmt::format("{} does not hold: {} is {}, to be held against {}{}", judged.text, condition.metric,
+                     number(judged.value), number(*judged.limit), condition.is_of_size() ? "" : caveats);
+}
+
+}  // namespace
+
+std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOptions& options) {
+  constexpr double kMoreThanNoise = 0.01;
+  std::vector<std::string> doubts;
+  const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
+  const std::optional<double> kept = loss_of(facts.epochs, facts.kept_epoch);
+  if (kept && first != facts.epochs.end() && *kept > *first->loss + kMoreThanNoise * std::fabs(*first->loss)) {
+    doubts.push_back(fmt::format("the loss rose from {:.6g} in epoch {} to {:.6g} in epoch {}; {}", *first->loss,
+                                 first->epoch, *kept, facts.kept_epoch, setting_for_loss(options)));
+  }
+  if (!facts.test || facts.test->values.empty()) return doubts;
+  const auto& [name, value] = facts.test->values.front();
+  const std::optional<double> simple = facts.popularity ? facts.popularity->find(name) : std::nullopt;
+  const bool is_worse = simple && (parse_metric(name).higher_is_better() ? *simple > value : *simple < value);
+  if (is_worse) {
+    doubts.push_back(fmt::format(
+        "popularity alone does better by {} ({:.4f} against {:.4f}); change model.regularization ({:g}), or "
+        "let `concerto tune` look",
+        name, *simple, value, options.objective.regularization));
+  }
+  return doubts;
+}
+
+bool is_written(Fate fate, const OutputConfig& output) {
+  return fate != Fate::kRefused || !output.tag.empty();
+}
+
+ModelTarget unfinished_target(const OutputConfig& output) {
+  if (is_model(output.model)) return partial_path(output.model);
+  return {output.model, output.tag.empty() ? "" : free_version_name(output.model, output.tag + ".partial"), true};
+}
+
+Publication decide_publication(const OutputConfig& output, const TrainedFacts& facts, const TrainOptions& options,
+                               bool was_terminated, const Compare& compare, const Log& log) {
+  Publication publication;
+  publication.target = was_terminated ? unfinished_target(output) : ModelTarget(output.model, output.tag, true);
+  publication.model = publication.target.reference();
+  const std::vector<std::string> doubts = doubts_about(facts, options);
+  if (output.publish_if.empty() || was_terminated)
+    std::ranges::for_each(doubts, [&](const auto& one) { log.warn(one); });
+  if (publication.target.directory != output.model) {
+    publication.fate = Fate::kPartial;
+    return publication;
+  }
+  if (output.publish_if.empty()) return publication;
+  std::vector<Condition> conditions;
+  for (const std::string& text : output.publish_if) conditions.push_back(parse_condition(text));
+  PreviousModel previous = look_at_previous(output.model, conditions, compare, log);
+  publication.reasons = doubts;
+  for (const Condition& condition : conditions) {
+    const JudgedCondition& judged = publication.conditions.emplace_back(judge(condition, facts, previous));
+    if (!judged.holds) publication.reasons.push_back(reason_of(judged, condition, previous));
+  }
+  publication.previous = std::move(previous.comparison.previous);
+  if (publication.reasons.empty()) return publication;
+  publication.fate = Fate::kRefused;
+  publication.target.becomes_current = false;
+  if (!is_written(publication.fate, output)) publication.model.clear();
+  return publication;
+}
+
+std::string refusal_text(const std::string& model, const Publication& publication) {
+  if (!publication.target.tag.empty()) {
+    return fmt::format("{} is kept, but not made current: {}", publication.model.string(),
+                       fmt::join(publication.reasons, "; "));
+  }
+  return fmt::format("{} is not {}: {}", model, is_model(model) ? "replaced" : "written",
+                     fmt::join(publication.reasons, "; "));
+}
+
+fs::path partial_path(const fs::path& model) {
+  fs::path normal = model.lexically_normal();
+  if (normal.filename().empty()) normal = normal.parent_path();
+  return normal += ".partial";
+}
+
+void remove_partial(const fs::path& model, const Log& log) {
+  const fs::path partial = partial_path(model);
+  if (!is_model(partial)) return;
+  try {
+    check_model_target(partial);
+  } catch (const Error&) {
+    return;  // somebody has put something there
+  }
+  std::error_code error;
+  fs::remove_all(partial, error);
+  if (!error) log.info(fmt::format("removed {}, which an earlier run had left", partial.string()));
+}
+
+}  // namespace concerto

@@ -1,0 +1,42 @@
+// Choosing by lists of ids and by counts.
+#include "recommend/item_choice.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/data/id_list.hpp"
+
+#include "recommend/popular_items.hpp"
+#include "setup/data/entry_files.hpp"
+
+namespace concerto {
+
+std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, const Log& log) {
+  const auto read = [&](const std::string& file) {
+    IdList list = read_item_list(file, model.item_ids);
+    log.info(fmt::format("{}: {} items, {}", file, list.rows.size(), list.read_as));
+    log_unknown_ids(file, {}, list.match, log);
+    return std::move(list.rows);
+  };
+  std::vector<RowIndex> items = choice.items_file.empty() ? model.item_ids.used_rows() : read(choice.items_file);
+  if (items.empty()) {
+    throw Error(ErrorCode::kBadInput, "names no item that the model knows; ids are written as in the training data",
+                "--items-file " + choice.items_file);
+  }
+  if (!choice.exclude_items_file.empty()) {
+    const std::vector<RowIndex> excluded = read(choice.exclude_items_file);
+    std::erase_if(items, [&](RowIndex item) { return std::ranges::binary_search(excluded, item); });
+    if (items.empty()) throw Error(ErrorCode::kBadInput, "leaves no item to recommend", "--exclude-items-file");
+  }
+  if (choice.min_count > 1) {
+    const std::string option = fmt::format("--min-count {}", choice.min_count);
+    require_item_counts(model, option);
+    std::erase_if(items, [&](RowIndex item) { return model.item_counts[item] < choice.min_count; });
+    if (items.empty()) throw Error(ErrorCode::kBadInput, "leaves no item to recommend", option);
+  }
+  return items;
+}
+
+}  // namespace concerto

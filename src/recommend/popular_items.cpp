@@ -1,0 +1,39 @@
+// Ranking by counts that the model keeps.
+#include "recommend/popular_items.hpp"
+
+#include <algorithm>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto {
+
+void require_item_counts(const Model& model, const std::string& option) {
+  if (!model.item_counts.empty()) return;
+  throw Error(ErrorCode::kBadInput,
+              "needs to know how many entries items have, which models of earlier versions do not say; train it again",
+              option);
+}
+
+PopularItems::PopularItems(const Model& model, std::span<const RowIndex> items, const std::string& option)
+    : model_(model), ranking_(items.begin(), items.end()) {
+  require_item_counts(model, option);
+  const std::span<const RowIndex> order = model.item_ids.rank_order();
+  std::ranges::sort(ranking_, [&](RowIndex a, RowIndex b) {
+    if (model.item_counts[a] != model.item_counts[b]) return model.item_counts[a] > model.item_counts[b];
+    return order[a] < order[b];
+  });
+}
+
+PopularItems::List PopularItems::best(std::span<const RowIndex> seen, std::uint32_t k) const {
+  List list;
+  const auto users = static_cast<float>(std::max<RowIndex>(model_.user_ids.used(), 1));
+  for (const RowIndex item : ranking_) {
+    if (list.items.size() == k) break;
+    if (std::ranges::binary_search(seen, item)) continue;
+    list.items.push_back(item);
+    list.scores.push_back(static_cast<float>(model_.item_counts[item]) / users);
+  }
+  return list;
+}
+
+}  // namespace concerto

@@ -1,0 +1,48 @@
+// The scores of a list as thresholds, between which all other scores are counted.
+#include "recommend/score_shares.hpp"
+
+#include <algorithm>
+#include <cstddef>
+#include <vector>
+
+namespace concerto {
+namespace {
+
+float score_of(std::span<const float> user, const Model& model, RowIndex item) {
+  const std::span<const float> factors = model.items.row(item);
+  float sum = 0.0F;
+  for (std::size_t c = 0; c < factors.size(); ++c) sum += user[c] * factors[c];
+  return sum + model.items.bias(item);
+}
+
+}  // namespace
+
+void put_shares(const Model& model, const FactorTable& queries, std::span<const RowIndex> rows, std::uint32_t k,
+                TopKResult& lists, ThreadPool& pool) {
+  const std::vector<RowIndex> all = model.item_ids.used_rows();
+  pool.parallel_for(rows.size(), 1, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
+    std::vector<float> listed;               // scores of the list, ascending
+    std::vector<std::uint64_t> first_above;  // items by the first of these that is above them
+    for (std::size_t i = begin; i < end; ++i) {
+      const std::span<const float> user = queries.row(rows[i]);
+      const std::span<const RowIndex> list = std::span(lists.candidates).subspan(i * k, k);
+      const std::size_t count = static_cast<std::size_t>(std::ranges::find(list, kNoRow) - list.begin());
+      listed.resize(count);
+      std::ranges::transform(list.first(count), listed.begin(),
+                             [&](RowIndex item) { return score_of(user, model, item); });
+      std::ranges::sort(listed);
+      first_above.assign(count + 1, 0);
+      for (const RowIndex item : all) {
+        ++first_above[static_cast<std::size_t>(std::ranges::upper_bound(listed, score_of(user, model, item)) -
+                                               listed.begin())];
+      }
+      std::uint64_t lower = 0;
+      for (std::size_t place = count; place-- > 0;) {
+        lower += first_above[count - 1 - place];
+        lists.scores[i * k + place] = static_cast<float>(lower) / static_cast<float>(all.size());
+      }
+    }
+  });
+}
+
+}  // namespace concerto

@@ -1,0 +1,51 @@
+// Files of entries beside training data or a model, in the rows that these have: held-out entries, what users have
+// seen, histories of new users.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+
+#include "concerto/base/log.hpp"
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/data/dataset.hpp"
+
+#include "setup/data/file_layout.hpp"
+
+namespace concerto {
+
+/// How such a file is read and built.
+struct FileRules {
+  ReadOptions reading;
+  DatasetOptions building;
+  /// What a model calls the first user of a matrix, whatever number the file gives it.
+  std::optional<std::uint32_t> first_user = {};
+  FileLayouts layouts = {};         ///< what `reading` says of text holds for files that have it
+  Log log = {};                     ///< is told how the file was read, and of times that cannot be read
+  std::filesystem::path also = {};  ///< a second file whose entries are added; empty: none
+};
+
+/// One line on how such a file was read, if it is text.
+void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const Log& log);
+
+/// Reads a file that is no prepared directory.
+[[nodiscard]] RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool);
+
+/// Which part of a prepared directory stands for it.
+enum class PreparedPart { kTraining, kTest };
+
+/// Reads a file, or a part of a prepared directory and nothing else of it, into the rows of two id maps.
+/// Error{kBadInput} for a directory that was prepared from other users or items, or without a test part.
+[[nodiscard]] HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, const IdMap& items,
+                                     const FileRules& rules, PreparedPart part, ThreadPool& pool);
+
+/// One line on how many ids of a file have no training entries, if there are such: a file of other ids than the model's
+/// would else do nothing without a word.
+void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, const IdMatch& items, const Log& log);
+
+/// What load_into_rows refuses of a prepared directory.
+void require_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items,
+                      const std::filesystem::path& path);
+void require_test_part(const Dataset::Opened& prepared, const std::filesystem::path& path);
+
+}  // namespace concerto

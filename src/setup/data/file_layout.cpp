@@ -1,0 +1,141 @@
+// Which settings fit a file is decided by reading its beginning with them.
+#include "setup/data/file_layout.hpp"
+
+#include <algorithm>
+#include <optional>
+
+#include "concerto/base/error.hpp"
+#include "concerto/data/dataset.hpp"
+
+#include "setup/data/reading_rules.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto {
+namespace {
+
+/// What is said of text alone; the rest of `reading` stays.
+ReadOptions with_layout(ReadOptions reading, const ReadOptions& layout) {
+  reading.columns = layout.columns;
+  reading.separator = layout.separator;
+  reading.header = layout.header;
+  reading.encoding = layout.encoding;
+  reading.prefers_utf8 = layout.prefers_utf8;
+  return reading;
+}
+
+bool is_number(const std::string& column) {
+  return !column.empty() && column.find_first_not_of("0123456789") == std::string::npos;
+}
+
+bool has_numbers(const ColumnNames& columns) {
+  return is_number(columns.user) || is_number(columns.item) || is_number(columns.value) || is_number(columns.time);
+}
+
+bool says_nothing(const ReadOptions& layout) {
+  return layout.columns == ColumnNames{} && layout.separator.empty() && layout.header == HeaderLine::kAuto &&
+         layout.encoding.empty();
+}
+
+ReadOptions remembered_layout(const Model& model) {
+  const auto text = [&model](const char* key) { return json_text(model.config_json, key).value_or(""); };
+  DataConfig data;
+  data.columns = {text("/data/columns/user"), text("/data/columns/item"), text("/data/columns/value"),
+                  text("/data/columns/time")};
+  data.separator = text("/data/separator");
+  data.encoding = text("/data/encoding");
+  if (const std::string header = text("/data/header"); !header.empty()) data.header = header;
+  ReadOptions layout = layout_options(data);
+  layout.prefers_utf8 = true;
+  return layout;
+}
+
+/// What is given stands; columns are given or remembered together, because they were said of one file.
+ReadOptions completed(ReadOptions given, const ReadOptions& remembered) {
+  if (given.columns == ColumnNames{}) given.columns = remembered.columns;
+  if (given.separator.empty()) given.separator = remembered.separator;
+  if (given.encoding.empty()) {
+    given.encoding = remembered.encoding;
+    given.prefers_utf8 = true;
+  }
+  if (given.header == HeaderLine::kAuto) given.header = remembered.header;
+  return given;
+}
+
+std::optional<ReadAs> read_as(const std::filesystem::path& file, const ReadOptions& layout) {
+  try {
+    return recognize(file, layout);
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kBadInput) throw;
+    return std::nullopt;
+  }
+}
+
+/// A model's numbers of columns are those of files without a header. Where a header tells the columns apart, it counts.
+bool fits(const std::filesystem::path& file, const ReadOptions& layout, bool is_remembered) {
+  const std::optional<ReadAs> found = read_as(file, layout);
+  if (!found || !is_remembered || !found->has_header || !has_numbers(layout.columns)) return found.has_value();
+  ReadOptions unnamed = layout;
+  unnamed.columns = {};
+  return !read_as(file, unnamed);
+}
+
+/// The same without columns that files of pairs alone may lack.
+std::vector<ReadOptions> with_fewer_columns(ReadOptions layout) {
+  std::vector<ReadOptions> layouts{layout};
+  for (std::string* column : {&layout.columns.time, &layout.columns.value}) {
+    if (column->empty()) continue;
+    column->clear();
+    layouts.push_back(layout);
+  }
+  return layouts;
+}
+
+}  // namespace
+
+DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& read_as) {
+  if (format == FileFormat::kAdjacency) data.format = "adjacency";
+  const bool has_names = read_as.has_header && !has_numbers(read_as.columns);
+  if (!has_names) return data;
+  const bool is_told = data.header == "yes";  // by its names it is found again
+  const auto name = [is_told](std::string& wanted, const std::string& found) {
+    if (is_told || !wanted.empty()) wanted = found;
+  };
+  name(data.columns.user, read_as.columns.user);
+  name(data.columns.item, read_as.columns.item);
+  name(data.columns.value, read_as.columns.value);
+  name(data.columns.time, read_as.columns.time);
+  if (is_told) data.header = "auto";
+  return data;
+}
+
+FileLayouts::FileLayouts(const DataConfig& data) {
+  const ReadOptions layout = layout_options(data);
+  if (!says_nothing(layout)) layouts_.push_back({layout});
+}
+
+FileLayouts::FileLayouts(const DataConfig& given, const Model& model, const std::vector<std::string>& files)
+    : FileLayouts(given) {
+  std::vector<std::string> texts = files;
+  std::erase_if(texts, [](const std::string& file) { return file.empty() || Dataset::is_prepared(file); });
+  const auto has_given = [this](const std::string& file) { return fits(file, layouts_.front().options, false); };
+  if (!layouts_.empty() && !texts.empty() && std::ranges::none_of(texts, has_given)) {
+    (void)recognize(texts.front(), layouts_.front().options);
+  }
+  const ReadOptions remembered = remembered_layout(model);
+  if (says_nothing(remembered)) return;
+  const ReadOptions both = completed(layout_options(given), remembered);
+  layouts_.insert(layouts_.begin(), {both, both.columns == remembered.columns});
+  layouts_.push_back({remembered, true});  // of files that have not what was given for another one
+}
+
+ReadOptions FileLayouts::fit(const ReadOptions& reading, const std::filesystem::path& path) const {
+  for (const auto& [options, is_remembered] : layouts_) {
+    for (const ReadOptions& layout : with_fewer_columns(options)) {
+      ReadOptions wanted = with_layout(reading, layout);
+      if (fits(path, wanted, is_remembered)) return wanted;
+    }
+  }
+  return with_layout(reading, {});
+}
+
+}  // namespace concerto

@@ -1,0 +1,97 @@
+// Counting what files share, and warnings that say what it does to results.
+#include "setup/data/overlaps.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "setup/data/entry_files.hpp"
+
+namespace concerto {
+namespace {
+
+/// Below this share next to nothing fits: a file of other ids, or with its columns swapped.
+constexpr double kNextToNothing = 0.05;
+constexpr double kHalf = 0.5;
+/// Other data with ids of the same kind, such as small numbers, shares some pairs by chance.
+constexpr double kByChance = 0.25;
+/// Of fewer entries a sample says nothing of the whole.
+constexpr std::uint64_t kEnoughToTell = 20;
+
+std::string percent(double share) {
+  return share > 0.0 && share < 0.01 ? "less than 1 %" : fmt::format("about {:.0f} %", 100.0 * share);
+}
+
+}  // namespace
+
+void FitLog::misfit(const std::string& line, bool is_most) const {
+  if (is_most && is_strict_) throw Error(ErrorCode::kBadInput, line, "--strict");
+  log_.warn(line);
+}
+
+EntryIndex count_common(const CompressedRows& entries, const CompressedRows& others) {
+  EntryIndex common = 0;
+  for (RowIndex row = 0; row < entries.rows; ++row) {
+    const auto known = others.row_columns(row);
+    if (known.empty()) continue;
+    const auto is_known = [&](RowIndex column) { return std::ranges::binary_search(known, column); };
+    common += static_cast<EntryIndex>(std::ranges::count_if(entries.row_columns(row), is_known));
+  }
+  return common;
+}
+
+void log_match(const std::filesystem::path& path, const HeldOut& entries, const std::string& whose, const FitLog& log) {
+  log_unknown_ids(path, entries.user_ids, entries.item_ids, log.log());
+  log_match(path, entries.known.columns.size(), entries.entries(), whose, log);
+}
+
+void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex entries, const std::string& whose,
+               const FitLog& log) {
+  const auto share = static_cast<double>(known) / static_cast<double>(std::max<EntryIndex>(entries, 1));
+  const std::string line =
+      fmt::format("{}: {} of {} entries are of users and items that {} has", path.string(), known, entries, whose);
+  if (share < kNextToNothing) {
+    log.misfit(line + "; are these the same ids, in the right columns?", true);
+  } else {
+    log.info(line);
+  }
+}
+
+void warn_of_known_answers(const std::string& part, EntryIndex common, EntryIndex entries, const Log& log) {
+  if (common == 0) return;
+  log.warn(
+      fmt::format("{} of {} entries of {} are in the training data too: errors look smaller than they are, and "
+                  "rankings leave these entries out; take them out of one of the files",
+                  common, entries, part));
+}
+
+void warn_of_trained_entries(const std::string& part, const CompressedRows& held_out, const IdMap& users,
+                             const IdMap& items, const PairSample& trained, const std::string& who, ThreadPool& pool,
+                             const FitLog& log) {
+  const Overlap shared = overlap(trained, held_out, users, items, pool);
+  if (shared.common == 0) return;
+  const bool can_tell = shared.compared >= kEnoughToTell;
+  log.misfit(fmt::format("{} was trained on {} of the entries of {}, so that it looks better there than it is", who,
+                         can_tell ? percent(shared.of_entries()) : "some", part),
+             can_tell && shared.of_entries() > kHalf);
+}
+
+void warn_of_foreign_entries(const std::filesystem::path& path, const CompressedRows& seen, const Model& model,
+                             bool needs_all, ThreadPool& pool, const FitLog& log) {
+  constexpr double kNearlyAll = 0.95;
+  if (model.trained_pairs.empty()) return;
+  const Overlap shared = overlap(model.trained_pairs, seen, model.user_ids, model.item_ids, pool);
+  if (shared.of_sample() >= kNearlyAll) return;
+  const bool is_foreign =
+      shared.compared >= kEnoughToTell && shared.of_entries() < kByChance && shared.of_sample() < kByChance;
+  const std::string line = fmt::format(
+      "{} has {} of the entries that the model was trained on; the others are not left out, and lists may "
+      "hold what users have already",
+      path.string(), percent(shared.of_sample()));
+  is_foreign || needs_all ? log.misfit(line, is_foreign) : log.info(line);
+}
+
+}  // namespace concerto

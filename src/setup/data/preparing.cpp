@@ -1,0 +1,100 @@
+// Which way is taken, and what is said of spilled data: the lines of load_data, from what was seen on the way.
+#include "setup/data/preparing.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "setup/data/overlaps.hpp"
+#include "setup/data/value_checks.hpp"
+
+namespace concerto {
+namespace {
+
+bool is_text_file(const std::string& file, const Preparation& task) {
+  return !file.empty() && !Dataset::is_prepared(file) && can_be_spilled(file, parse_format(task.data.format));
+}
+
+/// Ids are not known yet, nor how well a file is packed, and so this errs on the high side. It does by far where a
+/// limit is to be kept: as if each line had an id of text of its own.
+bool surely_fits(const Preparation& task, std::uint64_t left) {
+  const std::uint64_t times = task.budget.configured_bytes > 0 ? 16 : 3;
+  std::uint64_t least = predict_loading_bytes(task.data.train, true, task.data.users + task.data.items);
+  if (!task.data.test.empty()) least += predict_part_bytes(task.data.test, true);
+  return least <= left / times;
+}
+
+PreparedSizes prepare_in_memory(const Preparation& task, ThreadPool& pool, const Log& log) {
+  const LoadedData loaded = load_data(task.data, task.rules, task.budget, pool, log, task.stop);
+  if (task.on_last_step) task.on_last_step();
+  loaded.train.write(task.directory, loaded.test ? &*loaded.test : nullptr, loaded.merging, task.key);
+  return {loaded.train.users().used(), loaded.train.items().used(), loaded.train.entries(),
+          loaded.test ? loaded.test->entries() : 0};
+}
+
+void log_prepared(const PreparedFacts& facts, const Preparation& task, const Log& log) {
+  const PreparedTestFacts test = facts.test.value_or(PreparedTestFacts{});
+  if (const std::string& file = task.data.test; !file.empty()) {
+    log_unknown_ids(file, test.user_ids, test.item_ids, log);
+    if (!Dataset::is_prepared(file)) log_match(file, test.known, test.entries, "the training data", FitLog(log));
+    warn_of_known_answers(file, test.trained, test.known, log);
+    log_not_positive(test.not_positive, file, log);
+  }
+  log.info(fmt::format("{} users, {} items, {} training entries{}", facts.users, facts.items, facts.entries,
+                       facts.test ? fmt::format(", {} test entries", test.entries) : ""));
+  log_counts(facts.counts, log);
+  log_not_positive(facts.counts.not_positive, task.data.train, log);
+  log_equal_values(facts.extremes, task.rules, log);
+  log_large_values(facts.extremes, task.rules, log);
+  if (task.rules.is_implicit) log_dislikes(test.dislikes, "test", log);
+}
+
+PreparedSizes prepare_spilled(const Preparation& task, std::uint64_t memory_bytes, ThreadPool& pool, const Log& log) {
+  const DataConfig& data = task.data;
+  log.info(fmt::format("reading {}; its entries may not fit into memory, and go through the disk", data.train));
+  SpilledPreparation work(task.directory, {memory_bytes, 0, task.stop, task.key}, pool);
+  const FileRules how{read_options(data, task.rules), dataset_options(data, task.rules), {}, {}, log};
+  FileRules beside;
+  const auto after_reading = [&](const RawRatings& about) {
+    log_reading(about.read_as, log);
+    beside = held_out_rules(data, task.rules, about.format, log);
+  };
+  const auto add_test = [&] {
+    if (is_text_file(data.test, task)) {
+      spill_test_file(work, data.test, beside);
+      beside.log = {};  // it has said how the file is read
+    } else if (!data.test.empty()) {
+      work.take_test_from([&](const IdMap& users, const IdMap& items) {
+        return load_into_rows(data.test, users, items, beside, PreparedPart::kTest, pool);
+      });
+    }
+  };
+  const PreparedFacts facts = spill_file(work, data.train, how, held_out_splits(data).test, after_reading, add_test);
+  log_prepared(facts, task, log);
+  return {facts.users, facts.items, facts.entries, facts.test ? facts.test->entries : 0};
+}
+
+}  // namespace
+
+PreparedSizes prepare(const Preparation& task, ThreadPool& pool, const Log& log) {
+  const DataConfig& data = task.data;
+  if (surely_fits(task, memory_left(task.budget)) || !is_text_file(data.train, task))
+    return prepare_in_memory(task, pool, log);
+  const bool spills_test = is_text_file(data.test, task);
+  const std::uint64_t of_test = spills_test || data.test.empty() ? 0 : 3 * predict_part_bytes(data.test, true);
+  const std::uint64_t left = memory_left(task.budget);
+  try {
+    return prepare_spilled(task, left - std::min(left, of_test), pool, log);
+  } catch (const MemoryShortage& shortage) {
+    // That figure errs on the high side: what may well fit is not refused.
+    const std::uint64_t least =
+        predict_loading_bytes(data.train, task.rules.use_values, 0) + shortage.needed_bytes() / 2;
+    if (least <= left) return prepare_in_memory(task, pool, log);
+    // A test file that is still to be read may have as many ids again.
+    const std::uint64_t needed = shortage.needed_bytes() * (spills_test ? 2 : 1) + of_test;
+    throw memory_error(needed, left, task.budget, fmt::format("preparing {}, with {},", data.train, shortage.message()),
+                       "");
+  }
+}
+
+}  // namespace concerto

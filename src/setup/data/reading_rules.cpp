@@ -1,0 +1,105 @@
+// Words of the configuration as the data layer's options.
+#include "setup/data/reading_rules.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::array<std::string_view, 4> kDuplicatesNames = {"sum", "last", "keep", "error"};  // as enumerated
+
+constexpr std::string_view kLastLine = "last_line";
+
+}  // namespace
+
+ReadingRules reading_rules(const std::string& objective, const std::string& values, bool has_alpha) {
+  const bool is_implicit = objective == "implicit";
+  const bool use_values = !is_implicit || values == "weight";
+  return {is_implicit, use_values, use_values && !has_alpha, false};
+}
+
+ReadingRules reading_rules(const ModelConfig& model) {
+  ReadingRules rules = reading_rules(model.objective, model.values, model.alpha.has_value());
+  if (!model.half_life.empty()) rules.half_life_seconds = parse_duration(model.half_life, "model.half_life");
+  return rules;
+}
+
+std::string_view duplicates_name(Duplicates duplicates) {
+  return kDuplicatesNames[static_cast<std::size_t>(duplicates)];
+}
+
+Duplicates parse_duplicates(const std::string& name, bool is_implicit) {
+  if (name.empty()) return is_implicit ? Duplicates::kSum : Duplicates::kLast;
+  const auto* const known = std::ranges::find(kDuplicatesNames, name);
+  if (name == kLastLine) return Duplicates::kLast;
+  if (known != kDuplicatesNames.end()) return static_cast<Duplicates>(known - kDuplicatesNames.begin());
+  throw Error(ErrorCode::kBadInput, "known ways are sum, last, last_line, keep and error",
+              fmt::format("data.duplicates = \"{}\"", name));
+}
+
+void set_duplicates(DatasetOptions& options, const std::string& name, bool is_implicit) {
+  options.duplicates = parse_duplicates(name, is_implicit);
+  options.by_time = name != kLastLine;
+}
+
+FileFormat parse_format(const std::string& name) {
+  const auto& names = file_format_names();
+  const auto found = std::find(names.begin(), names.end(), name);
+  if (found == names.end()) {
+    throw Error(ErrorCode::kBadInput, fmt::format("known formats are {}", fmt::join(names, ", ")),
+                fmt::format("format \"{}\"", name));
+  }
+  return static_cast<FileFormat>(found - names.begin());
+}
+
+MissingEntries parse_missing(const std::string& name) {
+  if (name.empty() || name == "error") return MissingEntries::kError;
+  if (name == "skip") return MissingEntries::kSkip;
+  if (name == "keep") return MissingEntries::kKeep;
+  throw Error(ErrorCode::kBadInput, "is error, skip or keep", fmt::format("missing \"{}\"", name));
+}
+
+ReadOptions layout_options(const DataConfig& data) {
+  ReadOptions options;
+  options.format = parse_format(data.format);
+  options.columns = {data.columns.user, data.columns.item, data.columns.value, data.columns.time};
+  options.separator = data.separator;
+  options.encoding = data.encoding;
+  if (data.header == "yes") {
+    options.header = HeaderLine::kYes;
+  } else if (data.header == "no") {
+    options.header = HeaderLine::kNo;
+  } else if (data.header != "auto") {
+    throw Error(ErrorCode::kBadInput, "is yes, no or auto", fmt::format("header \"{}\"", data.header));
+  }
+  options.missing = parse_missing(data.missing);
+  return options;
+}
+
+ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
+  ReadOptions options = layout_options(data);
+  options.need_values = rules.need_values || data.min_value.has_value();
+  options.declared_users = data.users;
+  options.declared_items = data.items;
+  return options;
+}
+
+DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules) {
+  DatasetOptions options;
+  set_duplicates(options, data.duplicates, rules.is_implicit);
+  options.use_values = rules.use_values;
+  options.keep_times = rules.keep_times;
+  options.half_life_seconds = rules.half_life_seconds;
+  options.min_value = data.min_value;
+  options.min_item_entries = data.min_count;
+  options.declared_users = data.users;
+  options.declared_items = data.items;
+  return options;
+}
+
+}  // namespace concerto

@@ -1,0 +1,418 @@
+// Which calls of the data layer make a run's data, and what a prepared directory has decided already.
+#include "setup/data/training_data.hpp"
+
+#include <array>
+#include <filesystem>
+#include <span>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
+
+#include "setup/data/built_file.hpp"
+#include "setup/data/entry_files.hpp"
+#include "setup/data/overlaps.hpp"
+#include "setup/data/value_checks.hpp"
+
+namespace concerto {
+namespace {
+
+namespace fs = std::filesystem;
+
+void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, const std::string& file) {
+  const std::uint64_t have = memory_left(budget);
+  if (bytes <= have) return;
+  const auto percent = static_cast<unsigned>(100.0 * static_cast<double>(have) / static_cast<double>(bytes));
+  const std::string share = percent == 0 ? "" : fmt::format(" (at most {} % of it would fit)", percent);
+  throw memory_error(bytes, have, budget, "loading " + file,
+                     "training takes more again; for loading alone, use less data" + share);
+}
+
+SplitBy parse_split_by(const std::string& name) {
+  if (name == "random") return SplitBy::kRandom;
+  if (name == "user") return SplitBy::kUser;
+  if (name == "last") return SplitBy::kLast;
+  throw Error(ErrorCode::kBadInput, "known ways are random, user and last",
+              fmt::format("data.split.by = \"{}\"", name));
+}
+
+bool splits_off(const DataConfig& data) {
+  return data.split || data.validation_share > 0.0;
+}
+
+/// Prepared data has its entries as they count; only times say how they counted before.
+bool is_built_again(const DataConfig& data, const ReadingRules& rules) {
+  return splits_off(data) || rules.half_life_seconds > 0.0;
+}
+
+/// What was decided when the directory was made cannot be asked for again.
+void refuse_reading_options(const DataConfig& data) {
+  const auto refuse = [&](const char* key) {
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("{} is a prepared directory, which has this decided; give it to `concerto prepare`", data.train),
+        key);
+  };
+  if (data.min_value) refuse("data.min_value");
+  if (data.min_count > 1) refuse("data.min_count");
+  if (data.users != 0) refuse("data.users");
+  if (data.items != 0) refuse("data.items");
+  const auto is_text = [](const std::string& file) { return !file.empty() && !Dataset::is_prepared(file); };
+  if (is_text(data.test) || is_text(data.validation_file)) return;  // the rest may be said of these
+  if (data.format != "auto") refuse("data.format");
+  if (!data.separator.empty()) refuse("data.separator");
+  if (data.header != "auto") refuse("data.header");
+  if (!data.encoding.empty()) refuse("data.encoding");
+  if (data.missing != "error") refuse("data.missing");
+  const ColumnsConfig& columns = data.columns;
+  if (!(columns.user + columns.item + columns.value + columns.time).empty()) refuse("data.columns");
+}
+
+/// Says which setting wants times of a file that has none.
+void require_times(const DataConfig& data, const ReadingRules& rules) {
+  if (rules.half_life_seconds == 0.0 || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("needs times, and {} has no column that is known to have them; name it in data.columns.time",
+                          data.train),
+              "model.half_life");
+}
+
+/// A part that was drawn when the directory was made is not drawn again; times may say later what was last.
+void refuse_other_splits(const Dataset::Opened& prepared, const DataConfig& data) {
+  const char* key = data.split ? "data.split" : "data.validation";
+  const auto refuse = [&](const char* why) {
+    throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory, {}", data.train, why), key);
+  };
+  if (!splits_off(data)) {
+    key = "model.half_life";
+    if (!prepared.has_times) refuse("without times; prepare it again with --keep-times");
+    if (prepared.held_out.is_there()) refuse("with a test part of its own; prepare one without, and name a test file");
+    return;
+  }
+  if (!data.split) refuse("of which no validation part is taken alone; name a validation file");
+  if (!prepared.has_times) {
+    refuse(
+        "which has this decided; give it to `concerto prepare`, or prepare with --keep-times to split by time later");
+  }
+  if (prepared.held_out.is_there()) refuse("which has a test part already; name a validation file");
+  if (data.split->by != "last") refuse("of which parts are taken by time alone: data.split.by = \"last\"");
+}
+
+/// Entries merged by another rule than this run's are other data. The rule matters only where it took entries away and
+/// their values, or their number, are looked at.
+void refuse_other_merging(const MergeFacts& merging, const DataConfig& data, const ReadingRules& rules) {
+  const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
+  const bool counts_alone = !rules.use_values && wanted != Duplicates::kKeep;
+  if (merging.merged == 0 || merging.duplicates == wanted || counts_alone) return;
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} was prepared with duplicates = \"{}\", which merged {} entries; prepare it again with "
+                          "--duplicates {}",
+                          data.train, duplicates_name(merging.duplicates), merging.merged, duplicates_name(wanted)),
+              "data.duplicates");
+}
+
+void refuse_other_preparation(const Dataset& dataset, const MergeFacts& merging, const DataConfig& data,
+                              const ReadingRules& rules) {
+  refuse_other_merging(merging, data, rules);
+  if (rules.need_values && !dataset.has_values()) {
+    throw Error(ErrorCode::kBadInput, "was prepared without values, but this run needs them", data.train);
+  }
+}
+
+void ignore_values(HeldOut& part) {
+  part.known.values = {};
+  for (UnknownEntry& entry : part.unknown) entry.value = 1.0F;
+}
+
+LoadedData build_prepared_again(const DataConfig& data, const ReadingRules& rules, ThreadPool& pool) {
+  const Dataset::Opened prepared = Dataset::open(data.train, pool);
+  refuse_other_splits(prepared, data);
+  refuse_other_preparation(prepared.dataset, prepared.merging, data, rules);
+  DatasetOptions options = dataset_options(data, rules);
+  options.duplicates = prepared.merging.duplicates;  // of which there are none any more
+  options.by_time = false;
+  const Splits splits = held_out_splits(data);
+  BuiltDataset built = build_dataset(read_prepared(data.train, pool), options, splits.test, splits.validation, pool);
+  return {std::move(built.train), std::move(built.test), std::move(built.validation),
+          built.counts,           prepared.merging,      true};
+}
+
+LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, ThreadPool& pool) {
+  refuse_reading_options(data);
+  if (is_built_again(data, rules)) return build_prepared_again(data, rules, pool);
+  Dataset::Prepared prepared = Dataset::map(data.train, pool);
+  refuse_other_preparation(prepared.dataset, prepared.merging, data, rules);
+  BuildCounts counts;
+  if (!rules.use_values) {
+    counts.not_positive = count_not_positive(prepared.dataset.by_user());
+    prepared.dataset.ignore_values();
+    if (prepared.held_out) ignore_values(*prepared.held_out);
+  }
+  LoadedData loaded{
+      std::move(prepared.dataset), std::move(prepared.held_out), std::nullopt, counts, prepared.merging, true};
+  loaded.counts.read = loaded.train.entries();
+  return loaded;
+}
+
+void end_if_stopped(const std::stop_token& stop) {
+  if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while data was loaded; nothing is kept");
+}
+
+/// `also`: a second file of training entries, or none.
+LoadedData read_and_build(const DataConfig& data, const std::string& also, const ReadingRules& rules, ThreadPool& pool,
+                          const Log& log, const std::stop_token& stop) {
+  require_times(data, rules);
+  FileRules how{read_options(data, rules), dataset_options(data, rules)};
+  how.layouts = FileLayouts(data);
+  how.also = also;
+  how.log = log;
+  const auto after_reading = [&](const ReadAs& read_as) {
+    log_reading(read_as, log);
+    end_if_stopped(stop);
+  };
+  BuiltFile file = build_file(data.train, how, held_out_splits(data), pool, after_reading);
+  BuiltDataset& built = file.data;
+  const MergeFacts merging{how.building.duplicates, built.counts.merged_duplicates};
+  return {std::move(built.train),
+          std::move(built.test),
+          std::move(built.validation),
+          built.counts,
+          merging,
+          false,
+          file.format,
+          std::move(file.read_as)};
+}
+
+std::uint64_t digest_of(const CompressedRows& rows) {
+  ChecksumStream stream;
+  stream.update(std::as_bytes(rows.offsets));
+  stream.update(std::as_bytes(rows.columns));
+  stream.update(std::as_bytes(rows.values));
+  return stream.digest();
+}
+
+std::uint64_t combined(std::uint64_t first, std::uint64_t second) {
+  const std::array<std::uint64_t, 2> both = {first, second};
+  return checksum(std::as_bytes(std::span(both)));
+}
+
+DataPart training_part(const Dataset& train, std::uint64_t digest) {
+  return {"data.train", digest,
+          fmt::format("{} users, {} items, {} entries", train.lengths(Side::kUsers).rows,
+                      train.lengths(Side::kItems).rows, train.entries())};
+}
+
+/// `entries` counts those of unknown users and items too, which `digest` has not seen.
+DataPart held_out_part(const char* key, std::uint64_t digest, EntryIndex entries) {
+  return {key, combined(digest, entries), fmt::format("{} entries", entries)};
+}
+
+std::vector<DataPart> data_parts(const LoadedData& loaded, const DataConfig& data) {
+  std::vector<DataPart> parts = {training_part(loaded.train, digest_of(loaded.train.by_user()))};
+  const auto add = [&](const char* key, const std::string& file, const HeldOut& part) {
+    const std::uint64_t digest = digest_of(part.known.view());
+    if (file.empty()) {
+      parts.front().digest = combined(parts.front().digest, digest);
+    } else {
+      parts.push_back(held_out_part(key, digest, part.entries()));
+    }
+  };
+  if (loaded.test) add("data.test", data.test, *loaded.test);
+  if (loaded.validation) add("data.validation", data.validation_file, *loaded.validation);
+  return parts;
+}
+
+bool is_same_directory(const fs::path& one, const fs::path& other) {
+  std::error_code ignored;
+  return Dataset::is_prepared(one) && fs::equivalent(one, other, ignored);
+}
+
+struct SharedPart {
+  SharedHeldOut held_out;
+  std::uint64_t digest = 0;
+};
+
+/// A file beside opened training data, whose header has the digest `train_digest`: opened too where it is prepared.
+SharedPart open_part(const fs::path& file, std::uint64_t train_digest, const Dataset& train, const DataConfig& data,
+                     const ReadingRules& rules, ThreadPool& pool, const Log& log) {
+  if (!Dataset::is_prepared(file)) {
+    HeldOut part = load_into_rows(file, train.users(), train.items(),
+                                  held_out_rules(data, rules, FileFormat::kAuto, log), PreparedPart::kTest, pool);
+    log_match(file, part, "the training data", FitLog(log));
+    const std::uint64_t digest = digest_of(part.known.view());
+    return {SharedHeldOut(std::move(part)), digest};
+  }
+  Dataset::Opened opened = Dataset::open(file, pool);
+  if (opened.digest != train_digest) require_same_ids(opened.dataset, train.users(), train.items(), file);
+  require_test_part(opened, file);
+  if (!rules.use_values) opened.held_out.ignore_values();
+  return {std::move(opened.held_out), opened.digest};
+}
+
+void log_loaded(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
+                const BuildCounts& counts, const Log& log) {
+  const auto entries_of = [](const SharedHeldOut& part, const char* name) {
+    return part.is_there() ? fmt::format(", {} {} entries", part.facts().entries(), name) : std::string();
+  };
+  log.info(fmt::format("{} users, {} items, {} training entries{}{}", train.lengths(Side::kUsers).rows_with_entries(),
+                       train.lengths(Side::kItems).rows_with_entries(), train.entries(), entries_of(test, "test"),
+                       entries_of(validation, "validation")));
+  log_counts(counts, log);
+}
+
+LoadedData load(const DataConfig& data, const std::string& also, const ReadingRules& rules, const MemoryBudget& budget,
+                ThreadPool& pool, const Log& log, const std::stop_token& stop) {
+  constexpr std::uint64_t kBytesOfAge = 12;  // of an entry's time and weight
+  const bool has_ages = rules.half_life_seconds > 0.0 && !Dataset::is_prepared(data.train);
+  const std::uint64_t ages = has_ages ? kBytesOfAge * estimate_entries(data.train) : 0;
+  const std::uint64_t added = also.empty() ? 0 : predict_loading_bytes(also, rules.use_values, 0);
+  require_loading_memory(predict_loading_bytes(data.train, rules.use_values, data.users + data.items) + added + ages,
+                         budget, data.train);
+
+  log.info("reading " + data.train);
+  LoadedData loaded = Dataset::is_prepared(data.train) ? map_prepared(data, rules, pool)
+                                                       : read_and_build(data, also, rules, pool, log, stop);
+  end_if_stopped(stop);
+  const auto read_part = [&](const std::string& file) {
+    require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
+    HeldOut part = load_into_rows(file, loaded.train.users(), loaded.train.items(),
+                                  held_out_rules(data, rules, loaded.format, log), PreparedPart::kTest, pool);
+    if (!Dataset::is_prepared(file)) log_match(file, part, "the training data", FitLog(log));
+    warn_of_known_answers(file, count_common(part.known.view(), loaded.train.by_user()), part.known.columns.size(),
+                          log);
+    log_not_positive(part.not_positive, file, log);
+    return part;
+  };
+  const bool has_it = loaded.test && is_same_directory(data.test, data.train);  // it came with the training data
+  if (!data.test.empty() && !has_it) loaded.test = read_part(data.test);
+  if (!data.validation_file.empty()) loaded.validation = read_part(data.validation_file);
+  end_if_stopped(stop);
+  release_freed_memory();
+  log_loaded(loaded.train, loaded.test ? &*loaded.test : nullptr, loaded.validation ? &*loaded.validation : nullptr,
+             loaded.counts, log);
+  log_not_positive(loaded.counts.not_positive, data.train, log);
+  log_equal_values(loaded.train.by_user().values, rules, log);
+  log_large_values(loaded.train.by_user().values, rules, log);
+  if (rules.is_implicit) {
+    if (loaded.test) log_dislikes(count_not_positive(loaded.test->known.view()), "test", log);
+    if (loaded.validation) log_dislikes(count_not_positive(loaded.validation->known.view()), "validation", log);
+  }
+  return loaded;
+}
+
+}  // namespace
+
+Splits held_out_splits(const DataConfig& data) {
+  Splits splits;
+  if (data.split) splits.test = SplitOptions{data.split->test, parse_split_by(data.split->by), data.split->seed};
+  if (data.validation_share > 0.0) {
+    const SplitConfig manner = data.split.value_or(SplitConfig{});
+    splits.validation = SplitOptions{data.validation_share, parse_split_by(manner.by), manner.seed};
+  }
+  return splits;
+}
+
+FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format, const Log& log) {
+  FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, FileLayouts(data), log};
+  beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
+  return beside;
+}
+
+void log_counts(const BuildCounts& counts, const Log& log) {
+  if (counts.merged_duplicates > 0) {
+    log.info(fmt::format("{} entries were duplicates and were merged", counts.merged_duplicates));
+  }
+  if (counts.held_out_known > 0) {
+    log.info(fmt::format("{} held-out pairs are in the training part too and were left out", counts.held_out_known));
+  }
+  if (counts.of_rare_items > 0) {
+    log.info(
+        fmt::format("{} entries were of items with fewer than data.min_count and were left out", counts.of_rare_items));
+  }
+  if (counts.below_min_value > 0) {
+    log.info(fmt::format("{} entries were below data.min_value and were left out", counts.below_min_value));
+  }
+}
+
+void log_reading(const ReadAs& read_as, const Log& log) {
+  const std::string text = describe(read_as);
+  if (!text.empty()) log.info("read as: " + text);
+}
+
+LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget, ThreadPool& pool,
+                     const Log& log, const std::stop_token& stop) {
+  return load(data, "", rules, budget, pool, log, stop);
+}
+
+void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key) {
+  if (data.validation_file.empty()) return;
+  for (const std::string& file : {data.train, data.validation_file}) {
+    if (!Dataset::is_prepared(file)) continue;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("adds the entries of data.validation to those of data.train, but {} is prepared; give both "
+                            "as files, or data.validation as a share",
+                            file),
+                key);
+  }
+  const ReadOptions reading = read_options(data, rules);
+  const ColumnNames first = recognize(data.train, reading).columns;
+  const ColumnNames second =
+      recognize(data.validation_file, FileLayouts(data).fit(reading, data.validation_file)).columns;
+  const auto require = [&](bool is_needed, const std::string& there, const std::string& here, const char* noun) {
+    if (!is_needed || there.empty() || !here.empty()) return;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("adds the entries of {} to those of {}, but they have no {}", data.validation_file,
+                            data.train, noun),
+                key);
+  };
+  require(rules.use_values, first.value, second.value, "values");
+  require(rules.half_life_seconds > 0.0 || (data.split && data.split->by == "last"), first.time, second.time, "times");
+}
+
+LoadedData load_with_validation(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
+                                ThreadPool& pool, const Log& log, const std::stop_token& stop) {
+  require_joinable_validation(data, rules, "data.validation");
+  DataConfig joined = data;
+  joined.validation_share = 0.0;
+  joined.validation_file.clear();
+  return load(joined, data.validation_file, rules, budget, pool, log, stop);
+}
+
+SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
+                            ThreadPool& pool, const Log& log, const std::stop_token& stop) {
+  if (!Dataset::is_prepared(data.train) || is_built_again(data, rules)) {
+    LoadedData whole = load_data(data, rules, budget, pool, log, stop);
+    std::vector<DataPart> parts = data_parts(whole, data);
+    SharedData shared{std::move(whole.train),  {}, {}, whole.counts, std::move(parts), whole.format,
+                      std::move(whole.read_as)};
+    if (whole.test) shared.test = SharedHeldOut(std::move(*whole.test));
+    if (whole.validation) shared.validation = SharedHeldOut(std::move(*whole.validation));
+    return shared;
+  }
+  log.info("opening " + data.train);
+  refuse_reading_options(data);
+  Dataset::Opened opened = Dataset::open(data.train, pool);
+  refuse_other_preparation(opened.dataset, opened.merging, data, rules);
+  SharedData shared{std::move(opened.dataset), std::move(opened.held_out), {}, {}, {}};
+  if (!rules.use_values) {
+    shared.train.ignore_values();
+    shared.test.ignore_values();
+  }
+  shared.counts.read = shared.train.entries();
+  shared.parts = {training_part(shared.train, opened.digest)};
+  const auto share_part = [&](const char* key, const std::string& file) {
+    const SharedPart part = open_part(file, opened.digest, shared.train, data, rules, pool, log);
+    shared.parts.push_back(held_out_part(key, part.digest, part.held_out.facts().entries()));
+    return part.held_out;
+  };
+  if (!data.test.empty()) shared.test = share_part("data.test", data.test);
+  if (!data.validation_file.empty()) shared.validation = share_part("data.validation", data.validation_file);
+  end_if_stopped(stop);
+  log_loaded(shared.train, shared.test, shared.validation, shared.counts, log);
+  return shared;
+}
+
+}  // namespace concerto

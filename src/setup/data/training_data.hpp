@@ -1,0 +1,83 @@
+// The data of a run, from the files or prepared directories that a configuration names.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <stop_token>
+#include <string>
+#include <vector>
+
+#include "concerto/base/log.hpp"
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/config/config.hpp"
+#include "concerto/data/dataset.hpp"
+
+#include "setup/data/built_file.hpp"
+#include "setup/data/reading_rules.hpp"
+#include "setup/memory.hpp"
+
+namespace concerto {
+
+/// What `data` holds out of its training entries. The validation part is split off in the manner of the test part, so
+/// that it predicts it.
+[[nodiscard]] Splits held_out_splits(const DataConfig& data);
+
+struct LoadedData {
+  Dataset train;
+  std::optional<HeldOut> test;
+  std::optional<HeldOut> validation;
+  BuildCounts counts;
+  MergeFacts merging;
+  bool was_prepared = false;
+  FileFormat format = FileFormat::kAuto;  ///< of the training file; kAuto: it was prepared
+  ReadAs read_as = {};                    ///< how that file was read
+};
+
+/// How a file beside the training data is read, whose format is `format`.
+[[nodiscard]] FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format,
+                                       const Log& log);
+
+/// A line for each reason that entries were merged or left out.
+void log_counts(const BuildCounts& counts, const Log& log);
+
+/// One line on how a file of text was read, so that columns taken for others are seen before anything is trained.
+void log_reading(const ReadAs& read_as, const Log& log);
+
+/// Reads data.train and the held-out parts that `data` names, which `require_data` passed. Predicts memory first.
+/// Error{kCancelled} where a stop was requested by the time something is read or built.
+[[nodiscard]] LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
+                                   ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
+
+/// The same with what `data` holds out for validation among the training entries. Error{kBadInput} where the one is a
+/// file and the other is prepared, or both are.
+[[nodiscard]] LoadedData load_with_validation(const DataConfig& data, const ReadingRules& rules,
+                                              const MemoryBudget& budget, ThreadPool& pool, const Log& log,
+                                              const std::stop_token& stop = {});
+/// That error, before anything is read.
+void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
+
+/// What one file of the configuration gave a rank.
+struct DataPart {
+  std::string key;           ///< that names the file: "data.train", "data.test", "data.validation"
+  std::uint64_t digest = 0;  ///< the same on ranks whose files are alike, if their training data is
+  std::string words;         ///< "1000 entries"
+  friend bool operator==(const DataPart&, const DataPart&) = default;
+};
+
+/// The data of a run as one of its ranks has it. Prepared data is opened, and only the rank's own rows are ever read of
+/// it; other files are read whole.
+struct SharedData {
+  Dataset train;
+  SharedHeldOut test;
+  SharedHeldOut validation;
+  BuildCounts counts;
+  std::vector<DataPart> parts;            ///< data.train first, with what is split off it
+  FileFormat format = FileFormat::kAuto;  ///< this and the next as at LoadedData
+  ReadAs read_as = {};
+};
+
+/// The same for a rank of several. `pool` outlives what is returned.
+[[nodiscard]] SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
+                                          ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
+
+}  // namespace concerto

@@ -1,0 +1,66 @@
+// The shape of training data, and the settings that follow from it.
+#include "setup/model/fitted_settings.hpp"
+
+#include <cmath>
+#include <vector>
+
+#include "concerto/data/partition.hpp"
+
+#include "setup/model/model_files.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr EntryIndex kEnoughValues = EntryIndex{1} << 20;
+
+/// Whole chunks from the first on, until they have enough entries.
+RowRange sample_of(const RowLengths& users) {
+  RowIndex chunk = 0;
+  RowIndex end = 0;
+  while (end < users.rows && users.offsets[end] < kEnoughValues) end = chunk_range(users.rows, chunk++).end;
+  return {0, end};
+}
+
+}  // namespace
+
+DataShape shape_of(const Dataset& train, std::span<const float> values) {
+  DataShape shape;
+  const RowLengths users = train.lengths(Side::kUsers);
+  shape.users = users.rows_with_entries();
+  shape.items = train.lengths(Side::kItems).rows_with_entries();
+  shape.entries = train.entries();
+  if (!train.has_values() || shape.entries == 0) return shape;
+  const std::vector<RowRange> sample = {sample_of(users)};
+  const CompressedMatrix read = values.empty() ? train.rows(Side::kUsers, sample) : CompressedMatrix{};
+  values = values.empty() ? std::span(read.values) : values.first(users.offsets[sample.front().end]);
+  const auto count = static_cast<double>(values.size());
+  double sum = 0.0;
+  double sizes = 0.0;
+  for (const float value : values) {
+    sum += value;
+    sizes += std::fabs(value);
+  }
+  const double mean = sum / count;
+  double squares = 0.0;
+  for (const float value : values) squares += (value - mean) * (value - mean);
+  shape.value_size = sizes / count;
+  shape.value_stddev = std::sqrt(squares / count);
+  return shape;
+}
+
+Config with_warm_shape(Config config) {
+  if (config.model.warm_start.empty()) return config;
+  const TableShape warm = shape_of_model(config.model.warm_start);
+  const auto take = [&config](std::string_view key, auto& place, auto value) {
+    if (std::erase(config.unnamed, key) > 0) place = value;
+  };
+  take("model.rank", config.model.rank, warm.rank);
+  if (config.model.objective == "explicit") take("model.biases", config.model.biases, warm.biases);
+  return config;
+}
+
+Config fit_settings(Config config, const Dataset& train, std::span<const float> values) {
+  return fit_to_data(with_warm_shape(std::move(config)), shape_of(train, values));
+}
+
+}  // namespace concerto

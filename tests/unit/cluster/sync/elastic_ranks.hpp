@@ -1,0 +1,246 @@
+// Ranks as threads with real trainers, whose rosters a test writes, and of which it cuts one off at a chosen operation.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <thread>
+#include <utility>
+#include <vector>
+
+#include <gtest/gtest.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/comm/communicators.hpp"
+#include "concerto/compute/backends.hpp"
+
+#include "cluster/sync/strong_training.hpp"
+
+namespace concerto::test {
+
+/// Shows each operation's tag before it begins. Expects that sums are given only when replicas have come.
+class TappedCommunicator final : public Communicator {
+ public:
+  TappedCommunicator(Communicator& inner, std::function<void(const OperationTag&)> tap)
+      : inner_(&inner), tap_(std::move(tap)) {}
+  [[nodiscard]] std::string_view name() const noexcept override { return inner_->name(); }
+  [[nodiscard]] Rank rank() const noexcept override { return inner_->rank(); }
+  [[nodiscard]] Rank size() const noexcept override { return inner_->size(); }
+  OperationHandle all_gather(const OperationTag& tag, std::span<std::byte> buffer,
+                             std::span<const GatherBlock> blocks) override {
+    if (tag.purpose == Purpose::kEpochSums) {
+      for (const OperationHandle& receipt : receipts_) EXPECT_NE(receipt->state(), OperationState::kPending);
+      receipts_.clear();
+    }
+    return tapped(tag).all_gather(tag, buffer, blocks);
+  }
+  OperationHandle gather(const OperationTag& tag, Rank root, std::span<const std::byte> mine,
+                         std::span<std::byte> received, std::span<const std::size_t> sizes) override {
+    return tapped(tag).gather(tag, root, mine, received, sizes);
+  }
+  OperationHandle broadcast(const OperationTag& tag, Rank root, std::span<std::byte> buffer) override {
+    return tapped(tag).broadcast(tag, root, buffer);
+  }
+  OperationHandle barrier(const OperationTag& tag) override { return tapped(tag).barrier(tag); }
+  OperationHandle send(const OperationTag& tag, Rank to, std::span<const std::byte> buffer) override {
+    return tapped(tag).send(tag, to, buffer);
+  }
+  OperationHandle receive(const OperationTag& tag, Rank from, std::span<std::byte> buffer) override {
+    return receipts_.emplace_back(tapped(tag).receive(tag, from, buffer));
+  }
+  Result<void> wait(const OperationHandle& operation) override { return inner_->wait(operation); }
+  void on_change(std::function<void()> notify) override { inner_->on_change(std::move(notify)); }
+  void abort(std::string_view reason) noexcept override { inner_->abort(reason); }
+  [[nodiscard]] std::optional<CommFailure> failure() const override { return inner_->failure(); }
+  [[nodiscard]] CommCounters counters() const noexcept override { return inner_->counters(); }
+
+ private:
+  Communicator& tapped(const OperationTag& tag) {
+    tap_(tag);
+    return *inner_;
+  }
+  Communicator* inner_;
+  std::function<void(const OperationTag&)> tap_;
+  std::vector<OperationHandle> receipts_;
+};
+
+struct ElasticCase {
+  const Dataset* data = nullptr;
+  SharedHeldOut held_out;  ///< as test part and as validation part
+  TrainOptions options;
+  Collective collective = Collective::kFactors;
+  std::uint32_t replicas = 2;
+};
+
+/// Asks for the state of every epoch.
+class EveryStateTaker final : public StateTaker {
+ public:
+  explicit EveryStateTaker(std::function<void(const StateView&)> take) : take_(std::move(take)) {}
+  [[nodiscard]] StateWish wish(std::uint32_t /*epoch*/) override { return {.is_due = true}; }
+  void take(const StateView& state) override { take_(state); }
+
+ private:
+  std::function<void(const StateView&)> take_;
+};
+
+/// What befalls the members of a roster.
+struct RosterFate {
+  Rank victim = kNoRank;
+  std::function<bool(const OperationTag&)> is_cut_at = nullptr;
+  bool adjourns = false;  ///< the last member knows of a newer roster
+};
+
+class ElasticRanks {
+ public:
+  using Ending = StrongTraining::Ending;
+  struct Life {
+    ThreadPool pool{1};
+    std::unique_ptr<Backend> backend = make_cpu_backend(pool);
+    std::unique_ptr<StrongTraining> training;
+    StrongHooks hooks;
+    GroupLink group;
+    std::vector<std::uint32_t> told;  ///< epochs
+    RecoveryFacts recovery;           ///< the last
+    Ending ending = Ending::kInterrupted;
+    std::string error;
+  };
+
+  ElasticRanks(ElasticCase its_case, Rank founders) : case_(std::move(its_case)), founders_(founders), history_(1) {
+    for (Rank rank = 0; rank < founders; ++rank) add(history_.back(), rank).training->load_as_founder();
+    start(std::nullopt);
+  }
+
+  [[nodiscard]] std::vector<Rank> ranks() const { return history_.back().ranks(); }
+  [[nodiscard]] bool has(Rank rank) const { return lives_.contains(rank); }
+  Life& operator[](Rank rank) { return lives_.at(rank); }
+
+  void reconnect() { form(); }
+  void join(Rank rank) { add(form(), rank); }
+  void remove(Rank rank) {
+    std::erase_if(form().members, [&](const RosterMember& member) { return member.rank == rank; });
+    lives_.erase(rank);
+  }
+  void ask_to_leave(Rank rank) { std::ranges::find(form().members, rank, &RosterMember::rank)->is_leaving = true; }
+  void roll_back(const std::optional<TrainingState>& to) {
+    form().stage = RunStage::kStarting;
+    start(to);
+  }
+  void advance(RunStage stage) {
+    Roster& next = history_.emplace_back(Roster(history_.back()));
+    ++next.epoch;
+    next.stage = stage;
+  }
+
+  /// All train under the last roster. Then a victim that was cut off is removed, and so is who has handed over.
+  Ending train(const RosterFate& fate = {}) {
+    bool was_cut = false;
+    on_all([&](Rank rank, Life& life, Communicator& communicator, InprocFaults& faults) {
+      TappedCommunicator tapped(communicator, [&](const OperationTag& tag) {
+        if (rank != fate.victim || was_cut || !fate.is_cut_at(tag)) return;
+        was_cut = true;
+        faults.cut(communicator.rank());
+      });
+      GroupLink group = life.group;
+      group.is_superseded = [&] { return fate.adjourns && rank == ranks().back(); };
+      life.ending = Ending::kInterrupted;
+      life.ending = life.training->train({history_, tapped, {}, group}, life.hooks);
+    });
+    const Ending ending = was_cut ? Ending::kInterrupted : lives_.begin()->second.ending;
+    if (was_cut) remove(fate.victim);
+    for (const RosterMember& member : std::vector(history_.back().members)) {
+      if (member.is_leaving && ending == Ending::kHandedOver) remove(member.rank);
+    }
+    return ending;
+  }
+
+  /// Instead of all else: the founders train undisturbed. What a snapshot of each epoch would have, by epoch.
+  std::map<std::uint32_t, TrainingState> train_for_states() {
+    std::map<std::uint32_t, TrainingState> states;
+    std::mutex mutex;
+    on_all([&](Rank rank, Life& life, Communicator& communicator, InprocFaults&) {
+      ShardedTrainer& trainer = life.training->trainer();
+      EveryStateTaker taker([&](const StateView& view) {
+        const std::scoped_lock lock(mutex);
+        const auto state = states.try_emplace(view.course.epoch, view.course, *case_.data, case_.options).first;
+        for (const TableRows& own : trainer.own_rows()) copy_rows(own, view.arrays, state->second.arrays());
+      });
+      RankRun run;
+      run.node = node_options(case_.options, sharding_of(rank));
+      trainer.tie({std::nullopt, &taker});
+      EXPECT_FALSE(drive_rank(trainer, communicator, run).failure);
+    });
+    return states;
+  }
+
+ private:
+  static void copy_rows(const TableRows& own, std::span<const StateArray> from, std::span<const StateArray> to) {
+    for (std::size_t k = 0; k < from.size(); ++k) {
+      if (from[k].side != own.side) continue;
+      for (RowIndex r = own.rows.begin; r < own.rows.end; ++r) {
+        std::copy_n(from[k].data + r * from[k].stride, from[k].width, to[k].data + r * to[k].stride);
+      }
+    }
+  }
+
+  [[nodiscard]] ShardedOptions sharding_of(Rank rank) const { return {rank, founders_, 3, 1, case_.collective}; }
+
+  Roster& form() {
+    advance(history_.back().stage);
+    history_.back().formed = history_.back().epoch;
+    return history_.back();
+  }
+
+  Life& add(Roster& roster, Rank rank) {
+    roster.members.insert(std::ranges::lower_bound(roster.members, rank, {}, &RosterMember::rank),
+                          {rank, roster.epoch});
+    Life& life = lives_[rank];
+    life.training =
+        std::make_unique<StrongTraining>(StrongSetup{*life.backend, *case_.data, case_.held_out, case_.held_out,
+                                                     case_.options, no_warm_start_, sharding_of(rank), case_.replicas});
+    life.hooks.on_epoch = [&life](const EpochRecord& record) { life.told.push_back(record.epoch); };
+    life.hooks.on_resumed = [&life](Communicator&, const RecoveryFacts& facts) { life.recovery = facts; };
+    life.group.give_up = [&life](const Failure& failure) { life.error = failure.message; };
+    return life;
+  }
+
+  void start(const std::optional<TrainingState>& from) {
+    on_all([&](Rank, Life& life, Communicator& communicator, InprocFaults&) {
+      life.training->start(history_, communicator);
+      life.training->begin(from);
+    });
+    advance(RunStage::kTraining);
+  }
+
+  void on_all(const std::function<void(Rank, Life&, Communicator&, InprocFaults&)>& work) {
+    const std::vector<Rank> members = ranks();
+    const InprocGroup group = make_inproc_group(static_cast<Rank>(members.size()), {});
+    std::vector<std::jthread> threads(members.size());
+    for (Rank place = 0; place < members.size(); ++place) {
+      threads[place] = std::jthread([&, place] {
+        Life& life = lives_.at(members[place]);
+        try {
+          work(members[place], life, *group.ranks[place], *group.faults);
+        } catch (const Error& error) {
+          life.error = error.what();
+          group.ranks[place]->abort(life.error);
+        }
+      });
+    }
+  }
+
+  ElasticCase case_;
+  Rank founders_;
+  std::optional<WarmStart> no_warm_start_;
+  std::vector<Roster> history_;
+  std::map<Rank, Life> lives_;
+};
+
+}  // namespace concerto::test

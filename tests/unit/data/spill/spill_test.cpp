@@ -1,0 +1,167 @@
+// Text that goes through the disk in small batches gives the directory that it gives in memory.
+#include "concerto/data/spill.hpp"
+
+#include <map>
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/rng.hpp"
+
+#include "unit/data/reader_support.hpp"
+
+namespace concerto::test {
+namespace {
+
+class SpillTest : public ReaderTest {
+ protected:
+  using Input = SpilledPreparation::Input;
+  enum class Ids { kIndices, kSparse, kLabels, kDecimals };
+
+  /// Pairs and times repeat; user 0 and item 0 have more than a batch, and many others one entry.
+  static std::string drawn(Ids ids, std::uint64_t seed) {
+    Random random(seed, 0);
+    const auto id = [&](double count) {
+      const auto number = static_cast<unsigned>(count * std::pow(random.uniform(), 3.0));
+      if (ids == Ids::kLabels) return fmt::format("n{}", number);
+      if (ids == Ids::kDecimals)
+        return number == 9 ? "nine" : fmt::format("{}{}", number, random.below(2) == 0 ? ".0" : "");
+      return std::to_string(ids == Ids::kSparse ? number * 1'000'003 + 5 : number);
+    };
+    std::string text = "user,item,rating,timestamp\n";
+    for (int line = 0; line < 2000; ++line) {
+      text += id(400) + ',';
+      text += id(300) + ',';
+      text += fmt::format("{:.1f},", 5.0 * random.uniform());
+      text += fmt::format("{:02}/03/2021\n", line == 1999 ? 13 : 1 + random.below(9));  // the last says what a day is
+    }
+    return text;
+  }
+
+  [[nodiscard]] std::map<std::string, std::uint64_t> files_of(const char* name) const {
+    std::map<std::string, std::uint64_t> files;
+    for (const auto& entry : std::filesystem::directory_iterator(directory_ / name)) {
+      files[entry.path().filename()] = checksum(MappedFile(entry.path()).bytes());
+    }
+    return files;
+  }
+
+  std::optional<PreparedFacts> spill(const std::string& text, const std::string& test = "", bool stops = false) {
+    SpilledPreparation work(directory_ / "spilled", room_, pool_);
+    work.read(Input::kTraining, write("train.txt", text), reading_);
+    if (!test.empty()) work.read(Input::kTest, write("test.txt", test), reading_);
+    return work.write(options_, split_, stops);
+  }
+
+  void expect_same(const std::string& text, const std::string& test = "") {
+    const PreparedFacts facts = spill(text, test).value();
+    BuiltDataset built = build_dataset(read_text(text, reading_), options_, split_, std::nullopt, pool_);
+    if (!test.empty())
+      built.test = build_held_out(read_text(test, reading_), built.train.users(), built.train.items(), options_, pool_);
+    built.train.write(directory_ / "whole", built.test ? &*built.test : nullptr,
+                      {options_.duplicates, built.counts.merged_duplicates});
+    EXPECT_EQ(files_of("spilled"), files_of("whole"));
+    using Counts = std::array<EntryIndex, sizeof(BuildCounts) / sizeof(EntryIndex)>;
+    EXPECT_EQ(std::bit_cast<Counts>(facts.counts), std::bit_cast<Counts>(built.counts));
+    EXPECT_EQ(facts.users, built.train.users().used());
+    EXPECT_EQ(facts.test.value_or(PreparedTestFacts{}).entries, built.test ? built.test->entries() : 0);
+  }
+
+  void expect_nothing_left() const {
+    EXPECT_EQ(std::distance(std::filesystem::directory_iterator(directory_), {}), 1) << "the input alone";
+  }
+
+  void expect_refused(const std::string& text, const char* words) {
+    EXPECT_THAT([&] { spill(text); }, testing::ThrowsMessage<Error>(testing::HasSubstr(words)));
+    expect_nothing_left();
+  }
+
+  ThreadPool pool_{2};
+  SpillOptions room_{std::uint64_t{1} << 30U, 150, {}};
+  ReadOptions reading_;
+  DatasetOptions options_;
+  std::optional<SplitOptions> split_;
+};
+
+TEST_F(SpillTest, GivesTheSameBytesUnderAllSettings) {
+  Random random(1, 0);
+  reading_.chunk_bytes = 4096;
+  for (unsigned round = 0; round < 30; ++round) {
+    SCOPED_TRACE(round);
+    const auto ids = static_cast<Ids>(round % 4);
+    options_.duplicates = static_cast<Duplicates>(round % 3);
+    options_.use_values = random.below(4) != 0;
+    options_.by_time = random.below(4) != 0;
+    options_.keep_times = random.below(3) == 0;
+    options_.min_value = random.below(3) == 0 ? std::optional(1.5) : std::nullopt;
+    options_.min_item_entries = random.below(3) == 0 ? 3 : 1;
+    reading_.keep_times = options_.keep_times || random.below(3) != 0;
+    split_.reset();
+    if (round % 5 < 3) split_ = SplitOptions{0.3, static_cast<SplitBy>(round % 5), round};
+    expect_same(drawn(ids, round), round % 5 == 3 ? drawn(ids, round + 100) : "");
+  }
+}
+
+TEST_F(SpillTest, MirrorsTrianglesAndKeepsEmptyRows) {
+  room_.batch_entries = 2;
+  const std::string head = "%%MatrixMarket matrix coordinate real symmetric\n70 70 4\n2 1 1\n3 3 2\n";
+  expect_refused(head + "1 5 3\n2 5 4\n", "both sides of the diagonal");
+  expect_same(head + "5 1 3\n2 1 4\n");
+}
+
+TEST_F(SpillTest, ForgetsWhatWasReadBeforeIdsTurnedOutToBeText) {
+  reading_.chunk_bytes = 512;
+  expect_same(drawn(Ids::kIndices, 1) + "late,7,1.0,01/03/2021\n");
+}
+
+TEST_F(SpillTest, ATestFileMayBeAllUnknown) {
+  expect_same(drawn(Ids::kIndices, 1), drawn(Ids::kLabels, 2));
+}
+
+TEST_F(SpillTest, RefusesWhatIsRefusedInMemory) {
+  expect_refused("1 2 3\n1 3 3\n1 4 x\n", "train.txt:3");
+  expect_refused("user,item,rating\nNone,a,1\nNone,b,1\nann,a,1\n", "no user has more entries than");
+  expect_refused("0 1 1\n4000000000 1 1\n", "number them densely");
+  options_.duplicates = Duplicates::kError;
+  room_.batch_entries = 2;
+  expect_refused("1 2 3\n7 8 1\n4 5 3\n7 8 2\n", "user 7, item 8 occurs more than once");
+  options_.min_value = 9.0;
+  expect_refused("1 2 3\n4 5 3\n", "all 2 entries are below the minimum");
+}
+
+TEST_F(SpillTest, StopsAtARepeatedPairAndWhenAsked) {
+  EXPECT_FALSE(spill(drawn(Ids::kIndices, 1), "", true));
+  expect_nothing_left();
+  std::stop_source stop;
+  room_.stop = stop.get_token();
+  SpilledPreparation work(directory_ / "spilled", room_, pool_);
+  work.read(Input::kTraining, directory_ / "train.txt", reading_);
+  work.take_test_from([&](const IdMap&, const IdMap&) {  // the directory is begun by now
+    stop.request_stop();
+    return HeldOut{};
+  });
+  EXPECT_THAT([&] { (void)work.write(options_, split_, false); },
+              testing::Throws<Error>(testing::Property(&Error::code, ErrorCode::kCancelled)));
+  expect_nothing_left();
+}
+
+TEST_F(SpillTest, NamesTheMemoryThatWouldDo) {
+  std::string text = drawn(Ids::kLabels, 1);
+  for (int line = 0; line < 40000; ++line) text += "robot,n1,1.0,01/03/2021\n";
+  room_ = {};
+  for (const char* words : {"users and items", "40000 entries of one user"}) {
+    try {
+      spill(text);
+      FAIL() << "no error";
+    } catch (const MemoryShortage& shortage) {
+      EXPECT_THAT(shortage.message(), testing::HasSubstr(words));
+      room_.memory_bytes = shortage.needed_bytes();
+    }
+    expect_nothing_left();
+  }
+  expect_same(text);
+}
+
+}  // namespace
+}  // namespace concerto::test

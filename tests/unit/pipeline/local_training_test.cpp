@@ -1,0 +1,86 @@
+// Training by one process as the program and the library share it.
+#include "pipeline/local_training.hpp"
+
+#include <gmock/gmock.h>
+
+#include "concerto/data/reader.hpp"
+
+#include "setup/train_options.hpp"
+#include "unit/model/model_support.hpp"
+
+namespace concerto::test {
+namespace {
+
+using testing::HasSubstr;
+
+/// Users 0 to 39 have met most of the ten items whose numbers have their remainder by 4.
+RawRatings clicks() {
+  RawRatings entries;
+  for (std::uint32_t user = 0; user < 40; ++user) {
+    for (std::uint32_t k = 0; k < 10; ++k) {
+      if ((user / 4 + k) % 5 == 0) continue;
+      entries.users.values.push_back(user);
+      entries.items.values.push_back(4 * k + user % 4);
+    }
+  }
+  entries.lines = entries.users.values.size();
+  return entries;
+}
+
+class LocalTrainingTest : public testing::Test {
+ protected:
+  LocalTrainingTest() {
+    config_.model.objective = "implicit";
+    config_.model.rank = 4;
+    config_.solver.epochs = 3;
+    config_.compute.threads = 2;
+    config_.compute.backend = "cpu";
+  }
+
+  Trained train() {
+    const TrainOptions options = train_options(config_);
+    Engine engine(config_.compute, log_);
+    const LocalTraining training({config_, options, data_.train}, engine, log_);
+    return training.train({}, {}, look_at_source("clicks.csv"), config_);
+  }
+
+  ThreadPool pool_{2};
+  BuiltDataset data_ = build_dataset(clicks(), {}, std::nullopt, std::nullopt, pool_);
+  Config config_;
+  std::string lines_;
+  Log log_{[this](LogLevel, const std::string& line) { lines_ += line + "\n"; }};
+  TemporaryFolder folder_;
+};
+
+TEST_F(LocalTrainingTest, TheModelKnowsWhatItWasTrainedOn) {
+  const Trained trained = train();
+  EXPECT_EQ(trained.result.kept_epoch, 3U);
+  EXPECT_EQ(trained.model.users.rank(), 4U);
+  EXPECT_TRUE(trained.model.values_ignored);
+  EXPECT_EQ(trained.model.item_counts.size(), 40U);
+  EXPECT_FALSE(trained.model.trained_pairs.empty());
+  EXPECT_THAT(trained.model.trained_json, HasSubstr("clicks.csv"));
+}
+
+TEST_F(LocalTrainingTest, GoesOnFromAnEarlierModel) {
+  const double first = *train().result.epochs.front().loss;
+  const Trained earlier = train();
+  config_.model.warm_start = (folder_ / "earlier.model").string();
+  save_model(earlier.model, config_.model.warm_start);
+  EXPECT_LT(*train().result.epochs.front().loss, first);
+  EXPECT_THAT(lines_, HasSubstr("40 of 40 users, 40 of 40 items"));
+}
+
+TEST_F(LocalTrainingTest, WhatDoesNotFitIsRefusedBeforeItBegins) {
+  config_.compute.memory_limit_bytes = 1;
+  try {
+    (void)train();
+    FAIL() << "no error";
+  } catch (const Error& error) {
+    EXPECT_EQ(error.code(), ErrorCode::kOutOfMemory);
+    EXPECT_THAT(error.what(), HasSubstr("training 40 users and 40 items at rank 4"));
+  }
+}
+
+}  // namespace
+}  // namespace concerto::test
