@@ -5,10 +5,12 @@ It reads include lines, not the linker's graph: what a layer names is what it de
 bench/, which may use everything public.
 """
 import collections
+import functools
 import posixpath
 import re
 import unittest
 
+from includes import INCLUDE, SOURCES, include_graph, resolve
 from repository import PlantedTree, repository
 
 # Contracts from the lowest to the highest: a contract includes base and those before it.
@@ -44,111 +46,75 @@ VENDORS = [
 # The standard library: no slash, no extension.
 STANDARD = re.compile(r"[a-z_0-9]+")
 
-# What each folder may use: contracts (besides its own) and vendors. "fmt" goes with base everywhere.
+# The contracts of distributed training, and all others.
+CLUSTER_CONTRACTS = ["comm", "replication", "node"]
+ONE_MACHINE = [contract for contract in ORDER if contract not in CLUSTER_CONTRACTS]
+KERNELS = ["base", "data", "model", "compute"]
+
+# What the files below each folder may use: contracts, vendors, and the private headers below other folders. The longest
+# folder that fits a file counts. A file may always use the headers below that folder.
 EVERYTHING = "everything"
 FOLDERS = {
-    "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator"]),
-    "src/data": (["base", "data"], ["fmt", "zlib", "zstd", "xxhash", "posix", "loader"]),
-    "src/data/bytes": (["base", "data"], ["fmt", "zlib", "zstd", "bzip2", "lzma", "iconv", "simdjson"]),
-    "src/data/spill": (["base", "data"], ["fmt", "posix"]),
-    "src/data/text": (["base", "data"], ["fmt", "utf8proc"]),
-    "src/model": (["base", "data", "model"], ["fmt", "nlohmann"]),
-    "src/train": (["base", "data", "model", "compute", "comm", "replication", "node", "train"], ["fmt"]),
-    "src/comm/embedded": (["base", "comm"], ["fmt"]),
-    "src/comm/audit": (["base", "comm"], ["fmt", "nlohmann", "openssl", "posix"]),
-    "src/comm/etcd": (["base", "comm"], ["fmt", "nlohmann", "curl", "openssl", "posix", "loader"]),
-    "src/replication": (["base", "comm", "replication"], []),
-    "src/replication/sound": (["base"], []),
-    "src/node": (["base", "comm", "replication", "node"], ["fmt"]),
-    "src/node/sound": (["base"], []),
-    "src/comm": (["base", "comm"], ["fmt", "posix"]),
-    "src/comm/inproc": (["base", "comm"], ["fmt"]),
-    "src/comm/tls": (["base", "comm"], ["fmt", "boost", "openssl", "posix"]),
-    "src/comm/gloo": (["base", "comm"], ["fmt", "gloo", "posix"]),
-    "src/comm/nccl": (["base", "comm"], ["fmt", "loader"]),
-    "src/config": (ORDER, ["fmt"]),
-    "src/config/toml": (ORDER, ["fmt", "toml++"]),
-    "src/setup": (ORDER, ["fmt", "nlohmann", "posix"]),
-    "src/results": (ORDER, ["fmt"]),
-    "src/library": (ORDER, ["fmt"]),
-    "include": (ORDER, []),
-    "src/runtime": (ORDER, ["fmt", "nlohmann", "posix"]),
-    "src/runtime/cluster": (ORDER, ["fmt", "nlohmann", "posix"]),
-    "src/runtime/reading": (ORDER, ["fmt"]),
-    "src/serve": (ORDER, ["fmt", "nlohmann", "openssl"]),
-    "src/serve/http": (["base"], ["fmt", "boost", "posix"]),
-    "src/serve/sources": (ORDER, ["fmt"]),
-    "src/serve/views": (ORDER, ["fmt"]),
-    "src/runtime/services": (ORDER, ["fmt"]),
-    "src/runtime/metrics": (["base", "replication", "node", "config"], []),
-    "src/doctor": (ORDER, ["fmt", "nlohmann", "posix", "loader"]),
-    "src/sweep": (ORDER, ["fmt", "nlohmann", "boost", "posix"]),
-    "src/sweep/relay": (["base"], ["fmt", "boost"]),
-    "src/tune": (["base", "config"], ["fmt", "nlohmann"]),
-    "src/app": (ORDER, ["fmt", "CLI11", "spdlog", "posix"]),
-    "src/app/commands": (ORDER, ["fmt", "posix"]),
-    "src/app/output": (ORDER, ["fmt", "nlohmann"]),
-    "launcher": (ORDER, EVERYTHING),
-    "python/engine": (["base", "data", "model", "compute", "train", "config", "library"], ["fmt", "nanobind"]),
-    "kernels/reference": (["base", "data", "model", "compute"], ["fmt"]),
-    "kernels/cpu": (["base", "data", "model", "compute"], ["fmt", "highway"]),
-    "kernels/cuda": (["base", "data", "model", "compute"], ["fmt"]),
-    "kernels/cuda/nvidia": (["base", "data", "model", "compute"], ["fmt", "cuda", "loader"]),
-    "kernels/cuda/nvidia/device": ([], ["cuda"]),
+    "include": (ORDER, [], []),
+    "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator"], []),
+    "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"], ["src/data/bytes", "src/data/text"]),
+    "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
+                       ["src/data/compression", "src/data/text"]),
+    "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
+    "src/data/text": (["base", "data"], ["fmt", "utf8proc"], []),
+    "src/model": (["base", "data", "model"], ["fmt", "nlohmann"], []),
+    "kernels/reference": (KERNELS, ["fmt"], []),
+    "kernels/cpu": (KERNELS, ["fmt", "highway"], []),
+    "kernels/cuda": (KERNELS, ["fmt"], ["kernels/cuda/nvidia/device"]),
+    "kernels/cuda/nvidia": (KERNELS, ["fmt", "cuda", "loader"], ["kernels/cuda/runtime"]),
+    "kernels/cuda/nvidia/device": ([], ["cuda"], ["kernels/cuda/nvidia", "kernels/cuda/runtime"]),
+    "src/train": ([*KERNELS, "train"], ["fmt"], []),
+    "src/config": (ONE_MACHINE, ["fmt"], ["src/base"]),
+    "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
+    "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"], []),
+    "src/recommend": (ONE_MACHINE, ["fmt"], ["src/setup"]),
+    "src/pipeline": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup"]),
+    "src/tune": (["base", "config"], ["fmt", "nlohmann"], []),
+    "src/library": (ONE_MACHINE, ["fmt"], ["src/pipeline", "src/recommend", "src/setup", "src/tune"]),
+    "python/engine": (ONE_MACHINE, ["fmt", "nanobind"], []),
+    "src/comm": (["base", "comm"], ["fmt", "posix"], ["src/base", "src/comm/collectives"]),
+    "src/comm/collectives": (["base", "comm"], ["fmt"], ["src/comm"]),
+    "src/comm/mesh": (["base", "comm"], ["fmt"], ["src/comm"]),
+    "src/comm/audit": (["base", "comm"], ["fmt", "nlohmann", "openssl", "posix"], []),
+    "src/comm/embedded": (["base", "comm"], ["fmt"], []),
+    "src/comm/etcd": (["base", "comm"], ["fmt", "nlohmann", "curl", "openssl", "posix", "loader"], []),
+    "src/comm/gloo": (["base", "comm"], ["fmt", "gloo", "posix"], ["src/comm", "src/comm/collectives"]),
+    "src/comm/nccl": (["base", "comm"], ["fmt", "loader"], ["src/comm", "src/comm/collectives"]),
+    "src/comm/tls": (["base", "comm"], ["fmt", "boost", "openssl", "posix"], ["src/comm"]),
+    "src/cluster": (ORDER, ["fmt", "nlohmann", "posix"], ["src/setup", "src/train"]),
+    "src/legacy": (ORDER, ["fmt"], ["src/cluster", "src/comm/collectives"]),
+    "src/serve": (ORDER, ["fmt", "nlohmann", "openssl"],
+                  ["src/recommend", "src/serve/http", "src/serve/sources", "src/serve/views", "src/setup"]),
+    "src/serve/http": (["base"], ["fmt", "boost", "posix"], []),
+    "src/serve/sources": (ORDER, ["fmt"], ["src/cluster", "src/serve/views", "src/setup"]),
+    "src/serve/views": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup"]),
+    "src/doctor": (ORDER, ["fmt", "nlohmann", "posix", "loader"], ["src/cluster", "src/setup"]),
+    "src/sweep": (ORDER, ["fmt", "nlohmann", "boost", "posix"], ["src/setup", "src/sweep/relay"]),
+    "src/sweep/relay": (["base"], ["fmt", "boost"], []),
+    "src/app": (ORDER, ["fmt", "CLI11", "spdlog", "posix"], ["src/app/commands"]),
+    "src/app/output": (ORDER, ["fmt", "nlohmann"], ["src/app", "src/cluster/metrics", "src/pipeline", "src/setup"]),
+    "src/app/commands": (ORDER, ["fmt", "posix"],
+                         ["src/app", "src/app/output", "src/cluster", "src/doctor", "src/library", "src/pipeline",
+                          "src/recommend", "src/serve", "src/serve/sources", "src/setup", "src/sweep", "src/tune"]),
+    "launcher": (ORDER, EVERYTHING, []),
 }
 
-# Where a header in quotes may lie besides the folder of the file that includes it. A header of device/ is the device's
-# own in the library, the host machine's in tests: each has the same names.
-HEADER_FOLDERS = {
-    "src/data/bytes": ["src/data"],
-    "src/data/spill": ["src/data"],
-    "src/data/text": ["src/data"],
-    "src/config/toml": ["src/config"],
-    "src/replication": ["src/replication/sound"],
-    "src/replication/sound": ["src/replication"],
-    "src/node": ["src/node/sound"],
-    "src/node/sound": ["src/node"],
-    "src/comm/inproc": ["src/comm"],
-    "src/comm/tls": ["src/comm"],
-    "src/comm/gloo": ["src/comm"],
-    "src/comm/nccl": ["src/comm"],
-    "kernels/cuda": ["kernels/cuda", "kernels/cuda/nvidia"],
-    "kernels/cuda/nvidia": ["kernels/cuda", "kernels/cuda/nvidia"],
-    "kernels/cuda/nvidia/device": ["kernels/cuda", "kernels/cuda/nvidia"],
-}
-# Rooms of the program, whose headers are named by their path from src/, and the rooms that each may use besides itself.
-ROOMS = {
-    "src/setup": [],
-    "src/results": ["src/setup"],
-    "src/library": ["src/results", "src/setup", "src/tune"],
-    "src/runtime/metrics": [],
-    "src/runtime/cluster": ["src/setup"],
-    "src/runtime/reading": ["src/runtime", "src/runtime/cluster", "src/setup"],
-    "src/runtime/services": ["src/runtime", "src/runtime/metrics", "src/runtime/reading"],
-    "src/runtime": ["src/runtime/cluster", "src/runtime/metrics", "src/runtime/reading", "src/runtime/services", "src/setup"],
-    "src/serve/http": [],
-    "src/serve/views": ["src/results", "src/setup"],
-    "src/serve/sources": ["src/runtime/cluster", "src/runtime/reading", "src/serve/views", "src/setup"],
-    "src/serve": ["src/results", "src/serve/http", "src/serve/sources", "src/serve/views", "src/setup"],
-    "src/doctor": ["src/runtime", "src/runtime/cluster", "src/setup"],
-    "src/sweep/relay": [],
-    "src/sweep": ["src/sweep/relay", "src/setup"],
-    "src/tune": [],
-    "src/app/output": ["src/app", "src/results", "src/runtime/metrics", "src/setup"],
-    "src/app/commands": ["src/app", "src/app/output", "src/doctor", "src/library", "src/results", "src/runtime",
-                         "src/runtime/cluster", "src/runtime/metrics", "src/serve", "src/serve/http", "src/serve/sources",
-                         "src/serve/views", "src/setup", "src/sweep", "src/tune"],
-    "src/app": ["src/app/commands"],
-}
+# Training on one machine includes none of this, not even through another header.
+CLUSTER = ("src/cluster/", "src/comm/", "src/legacy/", *(f"include/concerto/{name}/" for name in CLUSTER_CONTRACTS))
+WITHOUT_CLUSTER = tuple(f"{folder}/" for folder, (contracts, _, _) in FOLDERS.items() if "comm" not in contracts)
 
-# State machines: no threads, no waiting, no files, and time is an argument.
-PURE = ("include/concerto/node/", "include/concerto/replication/", "src/node/", "src/replication/")
+# State machines have no threads, no waiting and no files, and time is an argument. They are the headers below these
+# folders and the files that the list names.
+PURE_CONTRACTS = ("include/concerto/node/", "include/concerto/replication/")
+STATE_MACHINES = "src/cluster/state_machines.txt"
 IMPURE_HEADERS = {"barrier", "condition_variable", "filesystem", "fstream", "future", "iostream", "latch", "mutex", "semaphore",
                   "shared_mutex", "stop_token", "thread"}
 CLOCK = re.compile(r"\b(steady|system|high_resolution)_clock\b")
-
-# What kernels/cuda may include of kernels/cuda/nvidia: what the host machine has too.
-DEVICE_HEADERS = ("device/",)
 
 # Programs that measure or test a vendor's own library; everything else outside the folders above leaves CUDA's headers
 # alone, or tests could not run without them.
@@ -156,9 +122,6 @@ CUDA_PROGRAMS = ("bench/kernels/cuda/",)
 
 # A vendor whose headers stay within this many files of a folder, so that it can be replaced.
 FEW_FILES = {"curl": 2, "gloo": 2, "zlib": 2, "zstd": 2, "nlohmann": 2, "toml++": 2, "xxhash": 2}
-
-INCLUDE = re.compile(r'^\s*#\s*include\s*([<"])([^>"]+)[>"]')
-SOURCES = (".cpp", ".hpp", ".cu", ".cuh")
 
 
 def vendor_of(header):
@@ -170,46 +133,39 @@ def vendor_of(header):
 
 
 def rule_of(path):
-    """(name of the layer, contracts it may use, vendors it may use), or None where no row of the table fits."""
+    """(name of the layer, then its row of FOLDERS), or None where no row of the table fits."""
     parts = path.split("/")
-    if parts[:2] == ["include", "concerto"] and len(parts) == 4 and parts[2] in ORDER:
-        return f"contract {parts[2]}", ORDER[: ORDER.index(parts[2]) + 1], ["fmt"] if parts[2] == "base" else []
-    folder = posixpath.dirname(path)
-    return (folder, *FOLDERS[folder]) if folder in FOLDERS else None
+    if parts[:2] == ["include", "concerto"]:
+        if len(parts) != 4 or parts[2] not in ORDER:
+            return None
+        return f"contract {parts[2]}", ORDER[: ORDER.index(parts[2]) + 1], ["fmt"] if parts[2] == "base" else [], []
+    folder = max((folder for folder in FOLDERS if path.startswith(f"{folder}/")), key=len, default=None)
+    return (folder, *FOLDERS[folder]) if folder else None
 
 
-def is_header_in_reach(tree, path, layer, header):
-    """A header of the file's own folder, or of those its layer shares."""
-    if ".." in header.split("/"):
-        return False
-    if header == "base/addresses.hpp":
-        return True
-    if layer in ROOMS:
-        return f"src/{header}" in tree.paths and posixpath.dirname(f"src/{header}") in [layer, *ROOMS[layer]]
-    if posixpath.join(posixpath.dirname(path), header) in tree.paths:
-        return layer != "kernels/cuda" or "/" not in header
-    for folder in HEADER_FOLDERS.get(layer, []):
-        if posixpath.join(folder, header) in tree.paths:
-            return layer != "kernels/cuda" or header.startswith(DEVICE_HEADERS)
-    return False
+def may_use(rule, header):
+    """Whether a private header is in the layer itself or in one that it lists. Listing a folder does not reach into
+    subfolders that have a row of their own."""
+    layer, _, _, others = rule
+    owner = (rule_of(header) or [None])[0]
+    return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)
 
 
-def check_include(tree, path, rule, bracket, header):
+def check_include(paths, path, rule, bracket, header):
     """What is wrong with one include, or None."""
-    layer, contracts, vendors = rule
+    layer, contracts, vendors, _ = rule
     if bracket == '"':
         if header.startswith("concerto/"):
             contract = header.split("/")[1]
             if contract not in contracts:
                 return f"{layer} may not use contract {contract}"
-            return None if f"include/{header}" in tree.paths else f"no such contract header: {header}"
-        if is_header_in_reach(tree, path, layer, header):
-            return None
-        return f"'{header}' is not a header " + (f"that {layer} may use" if layer in ROOMS else "of the same folder")
+            return None if f"include/{header}" in paths else f"no such contract header: {header}"
+        found = None if ".." in header.split("/") else resolve(paths, path, header)
+        return None if found and may_use(rule, found) else f"'{header}' is not a header that {layer} may use"
     if header.startswith("concerto/"):
         return "contracts are included with quotes"
     vendor = vendor_of(header)
-    if vendor == "standard" or (vendor is not None and (vendor in vendors or (vendors == EVERYTHING and vendor != "cuda"))):
+    if vendor == "standard" or (vendor not in (None, "cuda") if vendors == EVERYTHING else vendor in vendors):
         return None
     return f"{layer} may not use <{header}>" + ("" if vendor else " (no rule knows this header)")
 
@@ -223,23 +179,47 @@ def cuda_violations(tree):
             if (match := INCLUDE.match(line)) and vendor_of(match.group(2)) == "cuda"]
 
 
-def impurities(tree):
-    """Threads, files and clocks in state machines."""
-    found = []
-    for path in tree.with_suffix(*SOURCES):
-        if not path.startswith(PURE):
+def impurities(tree, graph):
+    """Threads, files, clocks and other impure code in state machines, and state machines that are not listed."""
+    listed = {f"src/{line}" for _, line in tree.lines(STATE_MACHINES) if line and not line.startswith("#")}
+    found = [f"{STATE_MACHINES}:1: there is no {path}" for path in sorted(listed - set(graph))]
+    pure = listed | {path for path in graph if path.startswith(PURE_CONTRACTS)}
+    for path in graph:
+        if path not in pure:
+            own_header = posixpath.basename(path).replace(".cpp", ".hpp")
+            is_state_machine = any(header.startswith("src/cluster/planted/") or
+                                   (header in pure and posixpath.basename(header) == own_header)
+                                   for header in graph[path])
+            if is_state_machine and path.startswith("src/"):
+                found.append(f"{path}:1: a state machine must be listed in {STATE_MACHINES}")
             continue
+        found += [f"{path}:1: a state machine may not use {header}" for header in sorted(graph[path] - pure)
+                  if not header.startswith(("include/concerto/base/", "include/concerto/comm/"))]
         for number, line in tree.lines(path):
             match = INCLUDE.match(line)
-            if match and match.group(2) in IMPURE_HEADERS:
+            if match and match.group(1) == "<" and (match.group(2) in IMPURE_HEADERS or
+                                                    vendor_of(match.group(2)) not in ("standard", "fmt")):
                 found.append(f"{path}:{number}: a state machine may not use <{match.group(2)}>")
             elif CLOCK.search(line):
                 found.append(f"{path}:{number}: a state machine has no clock")
     return found
 
 
+def cluster_uses(graph):
+    """Installed headers through which the code for one machine reaches the cluster code."""
+    @functools.cache
+    def reached(header):
+        return header if header.startswith(CLUSTER) else next(filter(None, map(reached, sorted(graph[header]))), None)
+
+    return [f"{path}:1: reaches {reached(header)} through {header}, but must build without the cluster code"
+            for path in graph if path.startswith(WITHOUT_CLUSTER) for header in sorted(graph[path])
+            if header.startswith("include/") and not header.startswith(CLUSTER) and reached(header)]
+
+
 def layer_violations(tree):
-    found = cuda_violations(tree) + impurities(tree)
+    graph = include_graph(tree)
+    paths = set(tree.paths)
+    found = cuda_violations(tree) + impurities(tree, graph) + cluster_uses(graph)
     users = collections.defaultdict(set)
     for path in tree.with_suffix(*SOURCES):
         if path.split("/")[0] not in ("include", "src", "kernels", "launcher", "python"):
@@ -253,14 +233,15 @@ def layer_violations(tree):
             if not match:
                 continue
             bracket, header = match.groups()
-            problem = check_include(tree, path, rule, bracket, header)
+            problem = check_include(paths, path, rule, bracket, header)
             if problem:
                 found.append(f"{path}:{number}: {problem}")
             if bracket == "<" and vendor_of(header) in FEW_FILES:
-                users[(vendor_of(header), rule[0])].add(path)
-    for (vendor, layer), paths in sorted(users.items()):
-        if len(paths) > FEW_FILES[vendor]:
-            found.append(f"{layer}:1: {vendor} headers in {len(paths)} files, at most {FEW_FILES[vendor]}: {sorted(paths)}")
+                users[(vendor_of(header), posixpath.dirname(path))].add(path)
+    for (vendor, folder), files in sorted(users.items()):
+        if len(files) > FEW_FILES[vendor]:
+            found.append(f"{folder}:1: {vendor} headers in {len(files)} files, at most {FEW_FILES[vendor]}: "
+                         f"{sorted(files)}")
     return found
 
 
@@ -271,20 +252,23 @@ CLEAN = {
     "src/data/reader.cpp": '#include <zlib.h>\n#include "concerto/data/ratings.hpp"\n#include "lines.hpp"\n',
     "src/data/lines.hpp": "#include <string>\n",
     "kernels/cpu/gram.cpp": "#include <hwy/highway.h>\n",
-    "kernels/cuda/runtime.hpp": "#include <fmt/format.h>\n",
-    "kernels/cuda/gram.cu": '#include "runtime.hpp"\n#include "device/simt.cuh"\n',
+    "kernels/cuda/runtime/runtime.hpp": "#include <fmt/format.h>\n",
+    "kernels/cuda/gram.cu": '#include "runtime/runtime.hpp"\n#include "device/simt.cuh"\n',
     "kernels/cuda/nvidia/checked.hpp": "#include <string_view>\n",
-    "kernels/cuda/nvidia/runtime.cpp": '#include "runtime.hpp"\n#include <cuda_runtime.h>\n#include <dlfcn.h>\n',
+    "kernels/cuda/nvidia/runtime.cpp": '#include "runtime/runtime.hpp"\n#include <cuda_runtime.h>\n',
     "kernels/cuda/nvidia/sort.cu": '#include <cub/device/device_scan.cuh>\n#include "nvidia/checked.hpp"\n',
     "kernels/cuda/nvidia/device/simt.cuh": '#include <cuda_runtime.h>\n#include "nvidia/checked.hpp"\n',
     "bench/kernels/cuda/bench.cpp": "#include <cuda_runtime.h>\n",
     "launcher/main.cpp": '#include <CLI/CLI.hpp>\n#include <sys/wait.h>\n#include "concerto/base/ids.hpp"\n',
     "src/comm/lane.hpp": "#include <thread>\n",
-    "src/comm/gloo/mesh.cpp": '#include <gloo/transport/tcp/device.h>\n#include "lane.hpp"\n',
-    "src/replication/owner.cpp": "#include <chrono>\n#include <vector>\n",
+    "src/comm/gloo/mesh.cpp": '#include <gloo/transport/tcp/device.h>\n#include "comm/lane.hpp"\n',
+    STATE_MACHINES: "# A comment.\ncluster/sync/node.cpp\n",
+    "include/concerto/node/node.hpp": "#include <chrono>\n",
+    "include/concerto/train/sharded.hpp": '#include "concerto/node/node.hpp"\n',
+    "src/cluster/sync/node.cpp": '#include <vector>\n#include "concerto/node/node.hpp"\n',
     "src/setup/engine.hpp": '#include "concerto/train/trainer.hpp"\n',
-    "src/runtime/driver.cpp": '#include <thread>\n#include "runtime/driver.hpp"\n#include "setup/engine.hpp"\n',
-    "src/runtime/driver.hpp": "#include <string>\n",
+    "src/cluster/sync/driver.cpp": '#include <thread>\n#include "concerto/node/node.hpp"\n#include "setup/engine.hpp"\n',
+    "src/cluster/sync/driver.hpp": "#include <string>\n",
     "src/app/cli.hpp": "#include <string>\n",
     "src/app/cli.cpp": '#include <CLI/CLI.hpp>\n#include "app/cli.hpp"\n',
 }
@@ -295,38 +279,38 @@ PLANTED = {
     "include/concerto/data/bad.hpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
     "include/concerto/model/bad.hpp": ("#include <nlohmann/json.hpp>", "may not use <nlohmann/json.hpp>"),
     "include/concerto/extra/bad.hpp": ("", "no row of the layer table"),
-    "src/train/bad.cpp": ('#include "../../kernels/cpu/gram.hpp"', "not a header of the same folder"),
+    "src/train/bad.cpp": ('#include "../../kernels/cpu/gram.hpp"', "is not a header that"),
     "src/train/worse.cpp": ("#include <spdlog/spdlog.h>", "may not use <spdlog/spdlog.h>"),
     "src/data/bad.cpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
     "src/model/bad.cpp": ("#include <toml++/toml.h>", "may not use <toml++/toml.h>"),
     "src/comm/embedded/bad.cpp": ("#include <curl/curl.h>", "may not use <curl/curl.h>"),
     "src/comm/etcd/bad.cpp": ('#include "concerto/compute/backend.hpp"', "may not use contract compute"),
-    "src/comm/etcd/worse.cpp": ('#include "../embedded/wire.hpp"', "not a header of the same folder"),
+    "src/comm/etcd/worse.cpp": ('#include "../embedded/wire.hpp"', "is not a header that"),
     "src/app/bad.cpp": ("  #  include <mystery/of.h>", "no rule knows"),
     "src/app/commands/bad.cpp": ("#include <CLI/CLI.hpp>", "may not use <CLI/CLI.hpp>"),
-    "src/setup/bad.cpp": ('#include "runtime/driver.hpp"', "not a header that src/setup may use"),
-    "src/runtime/bad.cpp": ('#include "app/cli.hpp"', "not a header that src/runtime may use"),
-    "src/runtime/worse.cpp": ("#include <spdlog/spdlog.h>", "may not use <spdlog/spdlog.h>"),
-    "src/runtime/cluster/bad.cpp": ('#include "runtime/driver.hpp"', "not a header that src/runtime/cluster may use"),
-    "src/node/bad.cpp": ("#include <thread>", "a state machine may not use <thread>"),
-    "src/replication/bad.cpp": ("#include <mutex>", "a state machine may not use <mutex>"),
+    "src/setup/bad.cpp": ('#include "cluster/sync/driver.hpp"', "not a header that src/setup may use"),
+    "src/cluster/bad.cpp": ('#include "app/cli.hpp"', "not a header that src/cluster may use"),
+    "src/cluster/worse.cpp": ("#include <spdlog/spdlog.h>", "may not use <spdlog/spdlog.h>"),
+    "src/cluster/async/node.cpp": ('#include "concerto/node/node.hpp"', "must be listed"),
+    "src/train/local.cpp": ('#include "concerto/train/sharded.hpp"', "must build without the cluster code"),
+    "src/config/bad.cpp": ('#include "concerto/node/node.hpp"', "may not use contract node"),
     "include/concerto/node/bad.hpp": ("const auto now = std::chrono::steady_clock::now();", "a state machine has no clock"),
     "launcher/bad.cpp": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
     "src/comm/bad.cpp": ("#include <gloo/context.h>", "may not use <gloo/context.h>"),
     "src/comm/worse.cpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
-    "src/comm/inproc/bad.cpp": ('#include "mesh.hpp"', "not a header of the same folder"),
+    "src/comm/audit/bad.cpp": ('#include "comm/lane.hpp"', "is not a header that"),
     "src/novelty/bad.cpp": ("", "no row of the layer table"),
     "kernels/cpu/bad.cpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
     "kernels/reference/bad.cpp": ("#include <hwy/highway.h>", "may not use <hwy/highway.h>"),
     "kernels/cuda/bad.cu": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
     "kernels/cuda/worse.cuh": ("#include <cub/cub.cuh>", "may not use <cub/cub.cuh>"),
-    "kernels/cuda/bad.cpp": ('#include "nvidia/checked.hpp"', "not a header of the same folder"),
+    "kernels/cuda/bad.cpp": ('#include "nvidia/checked.hpp"', "is not a header that"),
     "kernels/cuda/bad.hpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),
     "kernels/cuda/loads.cpp": ("#include <dlfcn.h>", "may not use <dlfcn.h>"),
     "kernels/cuda/nvidia/bad.cpp": ("#include <hwy/highway.h>", "may not use <hwy/highway.h>"),
     "kernels/cuda/nvidia/bad.cu": ('#include "concerto/config/config.hpp"', "may not use contract config"),
     "kernels/cuda/nvidia/device/bad.cuh": ('#include "concerto/base/ids.hpp"', "may not use contract base"),
-    "kernels/cuda/extra/bad.cu": ("", "no row of the layer table"),
+    "kernels/extra/bad.cu": ("", "no row of the layer table"),
     "kernels/cpu/worse.cpp": ("#include <cublas_v2.h>", "may not use <cublas_v2.h>"),
     "src/app/worse.cpp": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
     "include/concerto/compute/bad.hpp": ("#include <cuda_bf16.h>", "may not use <cuda_bf16.h>"),
@@ -353,6 +337,17 @@ class LayersTest(unittest.TestCase):
                 self.assertEqual(len(found), 1, found)
                 self.assertIn(f"{path}:1: ", found[0])
                 self.assertIn(words, found[0])
+
+    def test_an_impure_state_machine_is_caught(self):
+        for line in ("#include <thread>", "#include <mutex>", "#include <sys/socket.h>", "steady_clock::now();",
+                     '#include "cluster/sync/driver.hpp"', '#include "concerto/train/trainer.hpp"'):
+            with self.subTest(line), PlantedTree({**CLEAN, "src/cluster/sync/node.cpp": f"{line}\n"}) as tree:
+                found, = layer_violations(tree)
+                self.assertIn("src/cluster/sync/node.cpp:1: a state machine ", found)
+
+    def test_a_listed_state_machine_must_exist(self):
+        with PlantedTree({**CLEAN, STATE_MACHINES: "cluster/sync/node.cpp\ncluster/gone.cpp\n"}) as tree:
+            self.assertEqual(layer_violations(tree), [f"{STATE_MACHINES}:1: there is no src/cluster/gone.cpp"])
 
     def test_a_vendor_in_three_files_is_caught(self):
         files = {f"src/config/toml/{name}.cpp": "#include <toml++/toml.h>\n" for name in ("a", "b", "c")}
