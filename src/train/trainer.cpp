@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options, const ShardedOptions& /*sharding*/) {
+ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options) {
   ShardPlan plan;
   plan.users = cut_table(data.lengths(Side::kUsers), work_of(options));
   plan.items = cut_table(data.lengths(Side::kItems), work_of(options));
@@ -49,7 +49,8 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
 TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, const HeldOut* validation,
                   const TrainOptions& options, const std::optional<WarmStart>& warm_start,
                   const TrainObserver& observer, const std::stop_token& stop, Continuity continuity) {
-  TrainingRun run(backend, data, test, validation, options, {}, plan_of_one_process);
+  TrainingRun run(backend, data, test, validation, options, {});
+  run.take_plan(plan_of_one_process(data, options));
   run.users.entries = data.by_user();
   run.items.entries = data.by_item();
   run.test.own = test;

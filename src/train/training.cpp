@@ -294,12 +294,16 @@ bool Training::is_kept_unsettled() const {
          accelerating_momentum(run_.options, kept_.epoch) > 0.0;
 }
 
+bool Training::restore_kept() {
+  return restore_kept([] {});
+}
+
 bool Training::restore_kept(const std::function<void()>& before_solving) {
   take_kept_back();
   const bool is_unsettled = is_kept_unsettled();
   for (TrainedTable* table : {&run_.users, &run_.items}) table->stamp(table->all_rows(), kNoClock);
   if (is_unsettled) {
-    if (before_solving) before_solving();
+    before_solving();
     kept_.test.reset();
     kept_.validation.reset();
   }

@@ -72,8 +72,9 @@ class Training {
   void stop_within_epoch();
 
   /// What is kept goes into the host's tables. True where users were solved once more, each rank its own.
-  /// `before_solving` is called first in that case.
-  [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving = {});
+  [[nodiscard]] bool restore_kept();
+  /// Does the same, and calls `before_solving` if users are about to be solved once more.
+  [[nodiscard]] bool restore_kept(const std::function<void()>& before_solving);
   /// Measures what is kept, where that has not been done; then come sums() and take_result().
   void measure_result();
   void take_result();

@@ -9,7 +9,7 @@ namespace concerto {
 
 TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
                          const SharedHeldOut& validation_part, const TrainOptions& its_options,
-                         ShardedOptions its_sharding, ShardPlanner planner)
+                         ShardedOptions its_sharding)
     : backend(its_backend),
       data(its_data),
       options(its_options),
@@ -24,7 +24,10 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
     require_measurable(validation.whole, options.metrics, "data.validation");
     if (options.stop_after > 0) require_measurable(validation.whole, stop_metrics(options), "data.validation");
   }
-  plan = planner(data, options, sharding);
+}
+
+void TrainingRun::take_plan(ShardPlan its_plan) {
+  plan = std::move(its_plan);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     table(side).shards = &plan.of(side);
     table(side).own = owned_rows(plan.of(side), sharding.rank);

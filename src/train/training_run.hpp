@@ -72,21 +72,23 @@ struct MeasuredPart {
   HeldOut taken;                 ///< what `own` shows, where ranks share the part
 };
 
-/// Decides which worker owns which block.
-using ShardPlanner = ShardPlan (*)(const Dataset&, const TrainOptions&, const ShardedOptions&);
-
 struct TrainingRun {
-  /// Plans who owns what; tables and entries are still to come. `data` outlives the run. Error for options that
+  /// The plan, the tables and the entries are still to come. `data` outlives the run. Error for options that
   /// contradict each other, and where a part has nothing to measure on.
   TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
-              const SharedHeldOut& validation_part, const TrainOptions& its_options, ShardedOptions its_sharding,
-              ShardPlanner planner);
+              const SharedHeldOut& validation_part, const TrainOptions& its_options, ShardedOptions its_sharding);
+
+  /// Must be called first. `its_plan` says which worker owns which block.
+  void take_plan(ShardPlan its_plan);
 
   /// Makes both tables, with their start values.
   void create_tables(const std::optional<WarmStart>& warm_start);
 
   /// Of all rows, from the backend; none unless the solver is sgd.
   [[nodiscard]] std::vector<float> rates(Side side);
+  /// Puts these versions, by block, into the host's table and the backend's, as far as they are held. Only the workers
+  /// of a job call it, and it is defined with the cluster code.
+  void load_held(Side side, std::span<const std::uint32_t> clocks);
 
   TrainedTable& table(Side side) noexcept { return side == Side::kUsers ? users : items; }
   TrainedTable& other(Side side) noexcept { return table(side == Side::kUsers ? Side::kItems : Side::kUsers); }

@@ -16,23 +16,17 @@
 
 namespace concerto {
 
-namespace {
-
-/// Puts these versions, by block, into the host's table and the backend's, as far as they are held.
-void load_held(TrainingRun& run, Side side, std::span<const std::uint32_t> clocks) {
-  TrainedTable& mine = run.table(side);
-  const Holdings& holdings = *run.holdings;
-  std::vector<float> held_rates(run.options.solver == SolverKind::kSgd ? mine.shards->rows : 0, 1.0F);
+void TrainingRun::load_held(Side side, std::span<const std::uint32_t> clocks) {
+  TrainedTable& mine = table(side);
+  std::vector<float> held_rates(options.solver == SolverKind::kSgd ? mine.shards->rows : 0, 1.0F);
   for (std::uint32_t b = 0; b < clocks.size(); ++b) {
     const EpochBlock block{side, b, clocks[b]};
-    mine.clocks[b] = holdings.has(block) ? block.epoch : kNoClock;
-    if (holdings.has(block)) holdings.load(block, mine.host.factors, held_rates);
+    mine.clocks[b] = holdings->has(block) ? block.epoch : kNoClock;
+    if (holdings->has(block)) holdings->load(block, mine.host.factors, held_rates);
   }
-  mine.write(run.backend, mine.all_rows());
-  mine.write_rates(run.backend, held_rates);
+  mine.write(backend, mine.all_rows());
+  mine.write_rates(backend, held_rates);
 }
-
-}  // namespace
 
 Standing Training::standing() const {
   using Public = Standing::Phase;
@@ -114,7 +108,7 @@ void Training::recompute(std::span<const EpochBlock> users) {
         std::stable_partition(left.begin(), left.end(), [&](const EpochBlock& b) { return b.epoch != epoch; });
     std::vector<EpochBlock> blocks(of_epoch, left.end());
     left.resize(left.size() - blocks.size());
-    load_held(run_, Side::kItems, std::vector(run_.items.clocks.size(), epoch));
+    run_.load_held(Side::kItems, std::vector(run_.items.clocks.size(), epoch));
     std::vector<RowRange> rows;
     rows.reserve(blocks.size());
     for (const EpochBlock& block : blocks) rows.push_back(run_.plan.users.blocks[block.block]);
@@ -139,8 +133,8 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
 
   Holdings& holdings = *run_.holdings;
   holdings.drop([&](const EpochBlock& block) { return !std::ranges::binary_search(plan.needs[place], block); });
-  load_held(run_, Side::kUsers, plan.user_clocks);
-  load_held(run_, Side::kItems, plan.item_clocks);
+  run_.load_held(Side::kUsers, plan.user_clocks);
+  run_.load_held(Side::kItems, plan.item_clocks);
   holdings.drop([&](const EpochBlock& block) { return block.epoch > standing.epoch; });
   const bool is_training = phase_ == Phase::kTraining;
   for (const Side side : {Side::kUsers, Side::kItems}) {

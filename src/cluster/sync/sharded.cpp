@@ -128,10 +128,11 @@ class ShardedTrainer::Impl {
 ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHeldOut& test,
                            const SharedHeldOut& validation, const TrainOptions& options,
                            const std::optional<WarmStart>& warm_start, const ShardedOptions& sharding)
-    : run_(backend, data, test, validation, options, sharding, shard_plan),
+    : run_(backend, data, test, validation, options, sharding),
       test_(test),
       validation_(validation),
       warm_users_(warm_start ? warm_start->users : nullptr) {
+  run_.take_plan(shard_plan(data, run_.options, sharding));
   run_.holdings = std::make_shared<Holdings>(run_.plan, run_.options);
   take_entries(run_.plan, sharding.rank);
   if (!sharding.only_concludes) run_.create_tables(warm_start);
