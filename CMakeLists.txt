@@ -11,6 +11,7 @@ option(CONCERTO_BUILD_TESTS "Build the test suite" ON)
 option(CONCERTO_LONG_TESTS "Let the tests that can take long do so" OFF)
 option(CONCERTO_BUILD_BENCH "Build the benchmarks" ON)
 option(CONCERTO_BUILD_FUZZERS "Build the libFuzzer harnesses (clang only)" OFF)
+option(CONCERTO_QUICK_BUILD "Optimize only the code that computes, for a shorter build" OFF)
 option(CONCERTO_WARNINGS_AS_ERRORS "Treat compiler warnings as errors" OFF)
 
 set(CONCERTO_CUDA AUTO CACHE STRING "Build the cuda backend: ON, OFF, or AUTO (where there is nvcc)")

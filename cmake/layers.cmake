@@ -15,7 +15,7 @@ target_compile_options(concerto_flags INTERFACE
   # Programs are compiled like archives, whose precompiled headers they use.
   $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<STREQUAL:$<TARGET_PROPERTY:TYPE>,EXECUTABLE>>:-fPIC>
   # g++ 12 sees overlaps and lengths in "literal" + std::string that are not there (GCC bugs 105651, 105329)
-  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-restrict;-Wno-stringop-overflow;-Wno-array-bounds>
+  $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-restrict;-Wno-stringop-overflow;-Wno-stringop-overread;-Wno-array-bounds>
   # g++ warns of Asio's fences under ThreadSanitizer, which does not see them.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-tsan>
   $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<BOOL:${CONCERTO_WARNINGS_AS_ERRORS}>>:-Werror>)
@@ -23,18 +23,15 @@ target_link_libraries(concerto_flags INTERFACE fmt::fmt)
 
 # The presets compile several sources as one (CMAKE_UNITY_BUILD), which takes a third of the time.
 if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
-  set(CMAKE_UNITY_BUILD_BATCH_SIZE 12)
+  set(CMAKE_UNITY_BUILD_BATCH_SIZE 24)
 endif()
 if(CMAKE_UNITY_BUILD AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   add_compile_options($<$<COMPILE_LANGUAGE:CXX>:-Wno-subobject-linkage>)  # takes every source for a header then
 endif()
 # These sources are compiled alone, because another source of their library has the same private names.
 set(sources_compiled_alone
-  launcher/options/options.cpp launcher/plan.cpp launcher/process/guard.cpp launcher/rendezvous/job_claim.cpp
-  src/cluster/async/trainer/quantized_rows.cpp src/cluster/membership/failure_judge.cpp
-  src/cluster/rendezvous/rendezvous.cpp src/cluster/sync/collective_driver.cpp src/cluster/sync/rotating_way.cpp
-  src/comm/collectives/no_transport.cpp src/comm/etcd/etcd_watch.cpp src/comm/nccl/nccl_lane.cpp
-  src/comm/nccl/staging.cpp src/comm/tls/keys.cpp src/data/synth/synth.cpp)
+  launcher/options/devices.cpp launcher/launch.cpp launcher/process/guard.cpp src/cluster/sync/rotating_way.cpp
+  src/comm/etcd/etcd_watch.cpp src/comm/framing.cpp src/comm/nccl/staging.cpp src/legacy/failure_detector.cpp)
 list(TRANSFORM sources_compiled_alone PREPEND ${PROJECT_SOURCE_DIR}/)
 set_source_files_properties(${sources_compiled_alone} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
@@ -79,13 +76,18 @@ function(concerto_layer name)
   endif()
 endfunction()
 
-# Marks libraries that parse options, decide and wait, but do not loop over interactions or factors. A release build
-# optimizes them only lightly, which halves their compile time.
-#   concerto_control_layers(NAME...)
-function(concerto_control_layers)
-  if(CMAKE_BUILD_TYPE STREQUAL "Release")
-    foreach(name ${ARGN})
-      target_compile_options(concerto_${name} PRIVATE -O1 -g0)
+# Lowers the optimization of libraries in a release build, to RELEASE, or to QUICK if CONCERTO_QUICK_BUILD is on. It is for
+# code that parses options, decides and waits. With g++ 12, -O1 compiles in about 65 % of the time of -O3, and -Og in 55 %.
+#   concerto_optimize(NAME... [RELEASE option] QUICK option)
+function(concerto_optimize)
+  cmake_parse_arguments(PARSE_ARGV 0 arg "" "RELEASE;QUICK" "")
+  set(level ${arg_RELEASE})
+  if(CONCERTO_QUICK_BUILD)
+    set(level ${arg_QUICK})
+  endif()
+  if(level AND CMAKE_BUILD_TYPE STREQUAL "Release")
+    foreach(name ${arg_UNPARSED_ARGUMENTS})
+      target_compile_options(concerto_${name} PRIVATE ${level} -g0)
     endforeach()
   endif()
 endfunction()

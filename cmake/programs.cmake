@@ -31,4 +31,5 @@ target_include_directories(concerto_launcher PUBLIC ${PROJECT_SOURCE_DIR}/launch
 add_executable(concerto-launch launcher/main.cpp)
 target_link_libraries(concerto-launch PRIVATE concerto_launcher)
 
-concerto_control_layers(app doctor launcher relay runtime sweep)
+concerto_optimize(serve QUICK -O1)
+concerto_optimize(app doctor launcher relay runtime sweep RELEASE -O1 QUICK -Og)

@@ -6,9 +6,16 @@ find_package(Python3 REQUIRED COMPONENTS Interpreter)
 # Compiling tests takes longer than running most of them: with a sanitizer twice as long with -O1 as with -O0.
 set(test_options -Wno-conversion ${uncounted_branches})
 if(CMAKE_BUILD_TYPE STREQUAL "Release")
-  list(APPEND test_options -O1)
+  list(APPEND test_options -Og -g0 $<$<CXX_COMPILER_ID:GNU>:-Wno-maybe-uninitialized>)
 elseif(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=")
   list(APPEND test_options -O0)
+endif()
+
+# There are many test programs, and mold links them several times as fast as the default linker.
+include(CheckLinkerFlag)
+check_linker_flag(CXX -fuse-ld=mold CONCERTO_HAS_MOLD)
+if(CONCERTO_HAS_MOLD)
+  add_link_options(-fuse-ld=mold)
 endif()
 
 # With stacks on the heap the fibers of support/simt take six times as long. Reports, and suppressions, need names.
@@ -18,8 +25,8 @@ set(sanitizer_settings ASAN_OPTIONS=detect_stack_use_after_return=0:external_sym
 
 # These sources are compiled alone, as in cmake/layers.cmake.
 set_source_files_properties(${sources_compiled_alone} conformance/store/store_test.cpp support/allocations.cpp
-  unit/cluster/async/replication/replicator_test.cpp unit/cluster/sync/collective_driver_test.cpp
-  unit/cluster/sync/sharded_test.cpp unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
+  unit/cluster/async/replication/replicator_test.cpp
+  unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
   unit/kernels/cpu/sgd/sgd_epoch_test.cpp unit/launcher/options/schedulers_test.cpp unit/launcher/plan_test.cpp
   PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 

@@ -41,7 +41,7 @@ class OwnPodman:
     def __init__(self):
         missing = [name for name in ("podman", "runc", "catatonit", "iptables", "ip") if shutil.which(name) is None]
         if missing:
-            raise NoPodmanError(f"not installed: {', '.join(missing)} (scripts/install-dependencies test)")
+            raise NoPodmanError(f"not installed: {', '.join(missing)} (scripts/install-dependencies cluster)")
         if os.geteuid() != 0:
             raise NoPodmanError("a podman in namespaces of its own needs root")
         # Not under TMPDIR: podman refuses long paths for its sockets.

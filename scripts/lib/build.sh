@@ -1,0 +1,37 @@
+# Runs a CMake build and shows its progress. Source it after common.sh.
+# shellcheck shell=bash
+
+minutes_and_seconds() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
+
+# Copies the output of Ninja to the file LOG, and prints how many steps are done. A terminal gets one line that is
+# rewritten, anything else a line every 20 seconds.
+show_build_progress() {
+  local log=$1 begin=$SECONDS shown=$SECONDS line status steps='' progress
+  while true; do
+    status=0
+    IFS= read -r -t 1 line || status=$?
+    printf '%s' "$line" >>"$log"
+    [ "$status" -ne 0 ] || echo >>"$log"
+    [ "$status" -eq 0 ] || [ "$status" -gt 128 ] || break  # A status above 128 is a second without a line.
+    [[ ! $line =~ ^\[([0-9]+)/([0-9]+)\] ]] || steps="${BASH_REMATCH[1]} of ${BASH_REMATCH[2]} steps, "
+    progress="   $steps$(minutes_and_seconds $((SECONDS - begin))) elapsed"
+    if [ -t 1 ]; then
+      printf '\r%s\033[K' "$progress"
+    elif [ $((SECONDS - shown)) -ge 20 ]; then
+      echo "$progress"
+      shown=$SECONDS
+    fi
+  done
+  [ ! -t 1 ] || echo
+}
+
+# Builds in FOLDER and appends the output to LOG. If the build fails, it prints the errors and exits.
+#   build_with_progress FOLDER LOG [option of cmake --build ...]
+build_with_progress() {
+  local folder=$1 log=$2
+  shift 2
+  NINJA_STATUS='[%f/%t] ' cmake --build "$folder" --parallel "$(processors)" "$@" 2>&1 | show_build_progress "$log" &&
+    return 0
+  grep -vE '^\[[0-9]+/[0-9]+\] ' "$log" | tail -n 60 >&2
+  die "the build failed; its whole output is in $log"
+}
