@@ -51,6 +51,8 @@ struct GroupPlot {
   const char* name = "";
   Rank ranks = 2;
   Rank min_ranks = 1;
+  DetectorLimits limits = kGroupLimits;
+  Tick store_silence = kGroupStoreSilence;
   RankMask with_channels = kEveryRank;
   bool launchers_tell = true;  ///< of deaths
   bool launchers_witness = true;
