@@ -9,8 +9,6 @@
 
 #include "concerto/base/check.hpp"
 
-#include "planted_node.hpp"
-
 namespace concerto {
 namespace {
 
@@ -66,14 +64,14 @@ void FailureDetector::hear(Rank rank, const Heartbeat& heartbeat, Tick now) {
   // What it did not owe before it did not owe until now.
   if (has_moved || !heartbeat.owes || !peer.last.owes) peer.moved = now;
   peer.last = heartbeat;
-  if (has_moved || !planted(NodeBug::kSilenceOfTheIdle)) peer.heard = now;
+  peer.heard = now;
   peer.is_known = true;
   peer.lost.clear();  // it has another lease
 }
 
 void FailureDetector::vouch(Rank rank, Tick now) {
   CONCERTO_CHECK(rank < peers_.size(), "a rank outside the run");
-  if (!planted(NodeBug::kBelieveStoreAlone)) peers_[rank].vouched = now;
+  peers_[rank].vouched = now;
 }
 
 void FailureDetector::excuse_all(Tick since, Tick now) {

@@ -27,6 +27,7 @@ namespace concerto::sim {
 namespace {
 
 constexpr const char* kMembers = "members";
+constexpr const char* kWholeRun = "whole-run";
 
 struct Totals {
   std::uint64_t seeds = 0;
@@ -150,10 +151,14 @@ bool is_of_members(NodeBug bug) {
   return bug >= NodeBug::kTrustStarvedClock && bug <= NodeBug::kGrantAgain;
 }
 
+bool is_of_whole_run(NodeBug bug) {
+  return bug <= NodeBug::kAwaitStoreForever;
+}
+
 /// By the simulation that runs the code in which `bug` is planted.
 std::optional<std::string> look_for(NodeBug bug, std::uint64_t seed) {
   if (is_of_members(bug)) return simulate_group(seed);
-  if (bug <= NodeBug::kAwaitStoreForever) return simulate_whole_run(seed);
+  if (is_of_whole_run(bug)) return simulate_whole_run(seed);
   const auto violation = simulate_recovery(seed);
   return violation ? violation : simulate(draw_scenario(seed)).violation;
 }
@@ -171,7 +176,7 @@ int run_only(const ProtocolTrial& trial, std::uint64_t first, std::uint64_t coun
   return failed == 0 ? 0 : 1;
 }
 
-/// `only`: the name of a trial, or kMembers; empty: all.
+/// `only` is the name of a trial, kMembers or kWholeRun. If it is empty, all bugs are planted.
 int find_planted(std::uint64_t first, std::uint64_t count, const std::string& only) {
   std::uint32_t found = 0;
   std::uint32_t bugs = 0;
@@ -193,7 +198,8 @@ int find_planted(std::uint64_t first, std::uint64_t count, const std::string& on
   }
   for (auto i = static_cast<std::uint8_t>(NodeBug::kNone) + 1; i < static_cast<std::uint8_t>(NodeBug::kCount); ++i) {
     const auto bug = static_cast<NodeBug>(i);
-    if (!only.empty() && (only != kMembers || !is_of_members(bug))) continue;
+    const bool is_chosen = (only == kMembers && is_of_members(bug)) || (only == kWholeRun && is_of_whole_run(bug));
+    if (!only.empty() && !is_chosen) continue;
     find(
         name_of(bug), [bug] { planted_node_bug = bug; }, [bug](std::uint64_t seed) { return look_for(bug, seed); });
   }
@@ -218,6 +224,7 @@ int run(int argc, char** argv) {
   std::string only;
   std::vector<ProtocolTrial> trials = protocol_trials();
   trials.push_back({kMembers, [](std::uint64_t drawn) { return simulate_group(drawn); }, {}});
+  trials.push_back({kWholeRun, [&trace](std::uint64_t drawn) { return simulate_whole_run(drawn, trace); }, {}});
   std::vector<std::string> names(trials.size());
   std::ranges::transform(trials, names.begin(), &ProtocolTrial::name);
   auto* one = app.add_option("--seed", seed, "simulate this one and print the hash of its events");

@@ -53,7 +53,7 @@ void FailureJudge::decide(FailRun verdict) {
 
 void FailureJudge::heard(Rank rank, const Heartbeat& heartbeat, Tick now) {
   if (rank != self_) return detector_.hear(rank, heartbeat, now);
-  if (is_store_silent(now) && !planted(NodeBug::kNoTimeToReturn)) detector_.excuse_all(echoed_, now);
+  if (is_store_silent(now)) detector_.excuse_all(echoed_, now);
   echoed_ = now;
 }
 
@@ -71,7 +71,6 @@ void FailureJudge::gave_up(Rank rank, const FailRun& why) {
   if (rank == self_) return;
   FailRun verdict = why;
   // A rank that blames itself speaks of itself; whoever blames another names it.
-  if (planted(NodeBug::kBlameTheTeller)) verdict.blamed = rank;
   if (why.blamed == rank) verdict.failure.message = fmt::format("{} gave up: {}", name(rank), why.failure.message);
   decide(std::move(verdict));
 }
@@ -149,7 +148,7 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
     return fmt::format("while rank {} was {}", self_, collective_ ? collective_->place : place());
   };
   if (lost_store_) return FailRun{{FailureKind::kLost, fmt::format("the store is gone, {}: {}", here(), *lost_store_)}};
-  const bool awaits_echo = options_.store_silence > Tick{0} && !planted(NodeBug::kBlameRanksForStore);
+  const bool awaits_echo = options_.store_silence > Tick{0};
   if (awaits_echo && is_store_silent(now)) {
     if (auto missed = miss_store(now, here())) return missed;
   } else if (const auto found = detector_.judge(now, awaits_echo ? echoed_ : now)) {
@@ -161,7 +160,7 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
   if (collective_) {
     // Whoever stops a rank whose exchanges have failed mostly knows why.
     const Tick patience = is_hurried_ ? std::min(options_.blame_after, Tick{1'000}) : options_.blame_after;
-    if (now - collective_->at >= patience || planted(NodeBug::kBlameFirstSuspect)) return blame_for_collective();
+    if (now - collective_->at >= patience) return blame_for_collective();
     return std::nullopt;
   }
   return miss_connections(now);
@@ -174,7 +173,7 @@ bool FailureJudge::is_store_silent(Tick now) const {
 }
 
 std::optional<FailRun> FailureJudge::miss_store(Tick now, const std::string& here) const {
-  const bool is_over = now - echoed_ > options_.store_silence && !planted(NodeBug::kAwaitStoreForever);
+  const bool is_over = now - echoed_ > options_.store_silence;
   const bool is_left_alone = is_hurried_ && now - waiting_since_ > options_.limits.dead_after;
   if (!is_over && !is_left_alone) return std::nullopt;
   return FailRun{{FailureKind::kLost,

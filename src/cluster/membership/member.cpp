@@ -81,6 +81,7 @@ void Member::absorb() {
   while (entered_ < records_.rosters().size() && !end_) enter(records_.rosters()[entered_++]);
   if (const auto& failure = records_.failure()) {
     FailRun why = failure->why;
+    if (planted(NodeBug::kBlameTheTeller)) why.blamed = failure->author;
     // A rank that blames itself speaks of itself; whoever blames another names it.
     if (why.blamed != kNoRank && why.blamed == failure->author && why.blamed != options_.self.rank) {
       why.failure.message = fmt::format("{} gave up: {}", name(why.blamed), why.failure.message);
@@ -218,7 +219,8 @@ void Member::miss_store() {
     return;
   }
   const Tick silence = since(renewed_at_);
-  const bool has_limit = !options_.has_own_store || roster().members.size() > 1;
+  const bool has_limit =
+      (!options_.has_own_store || roster().members.size() > 1) && !planted(NodeBug::kAwaitStoreForever);
   const bool is_too_long = has_limit && silence > std::max(options_.store_silence, 2 * times().renew_every);
   if (!is_too_long && !(hurried_at_ && std::min(silence, since(*hurried_at_)) > times().lease)) return;
   if (planted(NodeBug::kPauseForever)) return;

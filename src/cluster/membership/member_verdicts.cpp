@@ -182,6 +182,7 @@ std::optional<Roster> Member::judge_collective(const FailedCollective& failed) {
   }
   const Tick waited = since(failed.at);
   if (!survives_losses()) {
+    if (planted(NodeBug::kBlameFirstSuspect)) fail(blame_for(failed));
     // Whoever stops a rank whose exchanges have failed mostly knows why.
     if (waited >= kExplainedWithin + (hurried_at_ ? Tick{0} : times().dead_after)) fail(blame_for(failed));
     return std::nullopt;

@@ -61,8 +61,8 @@ const PeerMonitor::Peer* PeerMonitor::peer(Rank rank) const {
 
 void PeerMonitor::take(Peer& peer, const Beat& beat) const {
   if (!peer.last || peer.last->node != beat.node || !beat.node.owes || beat.is_paused) peer.moved = awake_;
+  if (!planted(NodeBug::kSilenceOfTheIdle) || !peer.last || peer.last->node != beat.node) peer.silence = Tick{0};
   peer.last = beat;
-  peer.silence = Tick{0};
   peer.heard = awake_;
   peer.real_heard = now_;
   if (!planted(NodeBug::kCloseIsDeath)) peer.closed.reset();
@@ -78,8 +78,10 @@ void PeerMonitor::heard(Rank rank, const Beat& beat) {
 void PeerMonitor::polled(Rank rank, const std::optional<Beat>& beat, Revision revision) {
   Peer* peer = find(rank);
   if (peer == nullptr || peer->has_channel) return;
+  if (planted(NodeBug::kBlameRanksForStore)) peer->silence += awake_ - std::exchange(peer->polled, awake_);
   // While the store was slow to answer this rank, it may have been as slow to take the other's beat.
   peer->silence += std::min(awake_ - std::exchange(peer->polled, awake_), times_.poll_every * 3 / 2);
+  if (planted(NodeBug::kBelieveStoreAlone) && !beat && peer->last) peer->silence = times_.dead_after;
   if (!beat || revision <= peer->revision) return;
   if (beat->node.incarnation != peer->life.incarnation && !planted(NodeBug::kBeatOfAnyLife)) return;
   peer->revision = revision;
@@ -103,7 +105,7 @@ void PeerMonitor::miss_link(RankLife life, Tick silence) {
 
 void PeerMonitor::excuse_all() {
   for (Peer& peer : peers_) {
-    peer.silence = std::min(peer.silence, Tick{0});
+    if (!planted(NodeBug::kNoTimeToReturn)) peer.silence = std::min(peer.silence, Tick{0});
     if (peer.closed) peer.closed = awake_;
   }
   excuse_stalls();

@@ -15,7 +15,7 @@ enum class NodeBug : std::uint8_t {
   kForgetRefused,        ///< what a full connection has not taken is not sent again
   kSayOldVersion,        ///< what is sent again says what was so when it was refused
   kEndUnconnected,       ///< a run ends though some ranks were never connected
-  kBelieveStoreAlone,    ///< a rank that the store has lost is dead, whatever comes from it
+  kBelieveStoreAlone,    ///< A worker whose lease has ended counts as dead, although it takes a new one.
   kBlameRanksForStore,   ///< silence counts while no heartbeat can come
   kNoTimeToReturn,       ///< the first rank that the store answers again judges the others
   kAwaitStoreForever,    ///< a silent store is waited for without end

@@ -1,8 +1,9 @@
-// A whole run as the program does it, where a lost rank ends it for all: ranks connect, train by messages, meet, and
-// make the result together by collectives. Production nodes in virtual time; one thing at most goes wrong.
+// Simulates a whole asynchronous run in which the loss of a worker ends the run for all. The workers connect, train by
+// messages, compute the result by collectives and publish it. Each has the program's own nodes and `Member`, in virtual
+// time. At most one thing goes wrong.
 //
-// The oracle: all that live end, in time and in the same way; who is blamed is who has failed, and nobody where none
-// has.
+// All surviving workers must end in time and in the same way. They must blame the worker that has failed, and nobody
+// if none has.
 #pragma once
 
 #include <cstdint>
@@ -11,7 +12,8 @@
 
 namespace concerto::sim {
 
-/// What is wrong; nothing: all promises were kept. A pure function of the seed. `trace`: every event to standard error.
+/// Returns the first broken promise, if any. The result depends only on the seed. With `trace`, events are printed to
+/// standard error.
 [[nodiscard]] std::optional<std::string> simulate_whole_run(std::uint64_t seed, bool trace = false);
 
 }  // namespace concerto::sim

@@ -1,0 +1,76 @@
+// What goes wrong in a simulated whole run (whole_run.hpp), and how the run must end because of it.
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "concerto/base/rng.hpp"
+#include "concerto/node/asynchronous.hpp"
+#include "concerto/node/group_end.hpp"
+#include "concerto/replication/membership.hpp"
+
+#include "sim/membership/group_plot.hpp"
+
+namespace concerto::sim {
+
+/// The address at which every simulated worker listens.
+inline constexpr const char* kWorkerAddress = "10.0.0.1:4711";
+
+enum class Mishap : std::uint8_t {
+  kNone,
+  kKilled,     ///< The victim's connections end at once.
+  kFrozen,     ///< The victim sends nothing any more, but its connections stay open.
+  kUnreached,  ///< The victim and the other worker never connect for training.
+  kStepFails,
+  kStoreLost,         ///< The store refuses all workers for good.
+  kCut,               ///< A connection ends, and a new one is made.
+  kStoreRestarts,     ///< The store is silent for a while, and then answers some workers sooner than others.
+  kStoreFallsSilent,  ///< The store never answers again, and the victim freezes with it.
+  kLeaseEnds,         ///< The victim's lease ends although it goes on sending.
+  kCount
+};
+
+struct WholeRunPlot {
+  GroupPlot group;
+  AsynchronousOptions node;  ///< The options of every node, except for its own rank.
+  std::vector<ReplicatedBlock> blocks;
+  Membership record;
+
+  Mishap mishap = Mishap::kNone;
+  Rank victim = 0;
+  Rank other = 1;
+  /// The mishap comes `mishap_after` after the first worker has entered `mishap_stage`.
+  RunStage mishap_stage = RunStage::kTraining;
+  Tick mishap_after{0};
+  /// When a stop is requested, counted from the start of training. The request reaches `other` or all workers.
+  std::optional<Tick> stop_after;
+  bool stops_all = false;
+
+  std::uint32_t queue_length = 0;  ///< How many messages a connection queues.
+  Tick step{0};                    ///< The mean duration of a training step.
+  bool is_slow_end = false;        ///< Each step of `other` after training takes longer than the heartbeat timeout.
+};
+
+[[nodiscard]] WholeRunPlot draw_whole_run_plot(Random random);
+
+/// How a worker has ended.
+struct WorkerExit {
+  Rank rank = 0;
+  Tick at{0};
+  std::optional<GroupEnd> end;  ///< Empty if the worker has finished the run.
+};
+
+/// When the events of the plot took place. A time is empty if the run was over first.
+struct WholeRunTimes {
+  std::optional<Tick> mishap;
+  std::optional<Tick> stop;
+};
+
+/// Returns the first promise that is broken by the exits of the workers that were neither killed nor frozen.
+[[nodiscard]] std::optional<std::string> check_exits(const WholeRunPlot& plot, const WholeRunTimes& times,
+                                                     std::span<const WorkerExit> exits);
+
+}  // namespace concerto::sim
