@@ -3,7 +3,7 @@
 //
 // In the program a Member (member.hpp) judges other ranks and the store. Of this class it uses a part, under bounded
 // and eventual: a rank's own failure, first connections that never come, and a stop before them. The rest, with
-// FailureDetector, serves those who drive nodes without a Member, as the simulation of whole runs does.
+// FailureDetector, remains for programs outside Concerto that drive nodes without a Member.
 //
 // The first verdict is final, and a rank that hears of another's gives up with the same words: so all ranks name the
 // same one. A collective that has failed does not say who is to blame; heartbeats, leases and what others publish do,

@@ -51,34 +51,6 @@ void FailureJudge::decide(FailRun verdict) {
   if (!verdict_) verdict_ = std::move(verdict);
 }
 
-void FailureJudge::heard(Rank rank, const Heartbeat& heartbeat, Tick now) {
-  if (rank != self_) return detector_.hear(rank, heartbeat, now);
-  if (is_store_silent(now)) detector_.excuse_all(echoed_, now);
-  echoed_ = now;
-}
-
-void FailureJudge::exchanged(Rank rank) {
-  waiting_since_ = watched_;
-  if (rank != kNoRank) return detector_.vouch(rank, watched_);
-  for (Rank each = 0; each < detector_.ranks(); ++each) detector_.vouch(each, watched_);
-}
-
-void FailureJudge::lost(Rank rank, const std::string& evidence) {
-  if (rank != self_) detector_.lose(rank, evidence);
-}
-
-void FailureJudge::gave_up(Rank rank, const FailRun& why) {
-  if (rank == self_) return;
-  FailRun verdict = why;
-  // A rank that blames itself speaks of itself; whoever blames another names it.
-  if (why.blamed == rank) verdict.failure.message = fmt::format("{} gave up: {}", name(rank), why.failure.message);
-  decide(std::move(verdict));
-}
-
-void FailureJudge::store_lost(const std::string& message) {
-  if (!lost_store_) lost_store_ = message;
-}
-
 void FailureJudge::failed(const std::string& message, Rank blamed) {
   decide({{FailureKind::kAborted, message}, blamed});
 }
@@ -164,34 +136,6 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
     return std::nullopt;
   }
   return miss_connections(now);
-}
-
-bool FailureJudge::is_store_silent(Tick now) const {
-  const DetectorLimits& limits = options_.limits;
-  return options_.store_silence > Tick{0} &&
-         now - echoed_ > std::max(2 * limits.heartbeat_every, limits.dead_after / 3);
-}
-
-std::optional<FailRun> FailureJudge::miss_store(Tick now, const std::string& here) const {
-  const bool is_over = now - echoed_ > options_.store_silence;
-  const bool is_left_alone = is_hurried_ && now - waiting_since_ > options_.limits.dead_after;
-  if (!is_over && !is_left_alone) return std::nullopt;
-  return FailRun{{FailureKind::kLost,
-                  fmt::format("the store is gone, {}: {} has not answered for {:.1f} s{}", here, options_.store,
-                              seconds(now - echoed_), is_over ? options_.store_remedy : ", nor do the other ranks")}};
-}
-
-FailRun FailureJudge::blame_for_collective() const {
-  const auto& [failure, suspects, place, at] = *collective_;
-  const bool has_suspect = suspects.size() == 1;
-  const Rank likely = has_suspect ? suspects.front() : detector_.furthest_behind().value_or(kNoRank);
-  const char* const behind = is_hurried_ ? "the furthest behind" : "the furthest behind, though alive";
-  const std::string who = likely == kNoRank
-                              ? "some rank"
-                              : fmt::format("{} ({})", name(likely), has_suspect ? "its connection ended" : behind);
-  return {{failure.kind,
-           fmt::format("{} did not do its part, while rank {} was {}: {}", who, self_, place, failure.message)},
-          likely};
 }
 
 /// Of a pair the higher rank connects. It knows what it met, so it speaks first.
