@@ -69,6 +69,30 @@ TEST_F(FailureJudgeTest, AFailedCollectiveWaitsForEvidence) {
   EXPECT_EQ(says(Tick{1'200}), "rank 1 is dead: its lease in the store has ended, while rank 0 was in epoch 3, users");
 }
 
+TEST_F(FailureJudgeTest, WithoutEvidenceAFailedCollectiveIsBlamedOnItsSuspect) {
+  std::vector<Effect> effects;
+  judge_.collective_failed({FailureKind::kLost, "connection reset"}, {2}, "in the result", Tick{1'000}, effects);
+  for (const Rank rank : {1U, 2U}) beat(rank, Tick{4'000});
+  EXPECT_THAT(says(Tick{6'900}), IsEmpty());
+  EXPECT_EQ(says(Tick{7'000}),
+            "rank 2 (its connection ended) did not do its part, while rank 0 was in the result: connection reset");
+  EXPECT_EQ(verdict_.blamed, 2U);
+}
+
+TEST_F(FailureJudgeTest, AnUnchangedHeartbeatKeepsAWorkerAliveAndAFinishedWorkerNeedsNone) {
+  judge_.finished(2);
+  for (Tick now{0}; now <= Tick{60'000}; now += Tick{1'000}) {
+    beat(1, now);
+    ASSERT_THAT(says(now), IsEmpty());
+  }
+}
+
+TEST_F(FailureJudgeTest, ALostStoreIsNamedAndNobodyIsBlamed) {
+  judge_.store_lost("connection refused");
+  EXPECT_EQ(says(Tick{10}), "the store is gone, while rank 0 was in epoch 3, users: connection refused");
+  EXPECT_EQ(verdict_.blamed, kNoRank);
+}
+
 TEST_F(OnTwoMachines, WhoIsNotConnectedInTimeIsNamedWithWhatWasTried) {
   judge_.reached_at("10.0.0.1:4711");
   judge_.connected(2);

@@ -62,6 +62,27 @@ void acknowledge(AsynchronousNode& node, BlockId block, std::uint64_t serial, As
   EXPECT_TRUE(node.received(1, message, {}, out));
 }
 
+TEST(AsynchronousNode, TheFinalMeetingFinishesTheRunOnce) {
+  AsynchronousNode node(options(2, {Level::kEventual, 0}), blocks(false));
+  AsynchronousEffects out;
+  node.met_at_end(out);
+  node.met_at_end(out);
+  EXPECT_TRUE(node.is_over());
+  ASSERT_EQ(out.run.size(), 1U);
+  EXPECT_TRUE(std::holds_alternative<FinishRun>(out.run.front()));
+}
+
+TEST(AsynchronousNode, AFailedFinalMeetingIsBlamedOnTheWorkerThatIsLost) {
+  AsynchronousNode node(options(3, {Level::kEventual, 0}), blocks(false));
+  AsynchronousEffects out;
+  node.meeting_failed({FailureKind::kLost, "connection reset"}, {2}, Tick{10}, out);
+  EXPECT_TRUE(std::holds_alternative<AbortCollectives>(out.run.at(0)));
+  node.judge().lost(1, "its lease in the store has ended");
+  node.watch(Tick{20}, out);
+  ASSERT_TRUE(node.is_over());
+  EXPECT_EQ(std::get<FailRun>(out.run.back()).blamed, 1U);
+}
+
 TEST(AsynchronousNode, AloneItDoesSweepAfterSweepItemsFirstAndEnds) {
   AsynchronousNode node(options(1, {Level::kStrong, 0}), blocks(false));
   AsynchronousEffects out;
