@@ -105,7 +105,7 @@ void PeerMonitor::miss_link(RankLife life, Tick silence) {
 
 void PeerMonitor::excuse_all() {
   for (Peer& peer : peers_) {
-    if (!planted(NodeBug::kNoTimeToReturn)) peer.silence = std::min(peer.silence, Tick{0});
+    peer.silence = planted(NodeBug::kNoTimeToReturn) ? awake_ - peer.heard : std::min(peer.silence, Tick{0});
     if (peer.closed) peer.closed = awake_;
   }
   excuse_stalls();

@@ -90,12 +90,11 @@ class WholeRun final : public GroupDrivers {
   void perform(Rank r, const Effect& effect);
   void resume(Rank r, const std::function<void(Node&)>& event);
   void join_collective(Rank r, bool ends_stage, Action done);
-  void abort_collectives(Rank from);
+  void abort_collectives(Rank from, int most_delay);
   void fail_collective(Rank r);
 
   WholeRunPlot script_;
   std::vector<Worker> workers_;
-  RunStage furthest_stage_ = RunStage::kStarting;
   std::map<std::pair<Rank, Rank>, Direction> directions_;
   bool has_final_meeting_begun_ = false;
   WholeRunTimes happened_;
@@ -140,7 +139,7 @@ void WholeRun::enter_stage(Rank r, const Roster& roster) {
   worker.stage = roster.stage;
   worker.roster = roster.epoch;
   worker.activity = roster.stage == RunStage::kTraining ? Activity::kTraining : Activity::kCollaborating;
-  if (roster.stage > furthest_stage_) schedule_script(furthest_stage_ = roster.stage);
+  if (std::ranges::count(workers_, roster.stage, &Worker::stage) == plot_.ranks) schedule_script(roster.stage);
   if (roster.stage == RunStage::kTraining) {
     begin_training(r);
   } else if (roster.stage == RunStage::kConcluding) {
@@ -166,12 +165,12 @@ void WholeRun::give_up(Rank r, const FailRun& why) {
 void WholeRun::close_connections(Rank r) {
   workers_[r].activity = Activity::kHalted;
   for (Rank peer = 0; peer < plot_.ranks; ++peer) disconnect(r, peer);
-  abort_collectives(r);
+  abort_collectives(r, 200);
 }
 
 // ---- mishaps ----
 
-/// Schedules the events that are timed from the moment when the first worker enters `stage`.
+/// Schedules the events that are timed from the moment when the last worker enters `stage`.
 void WholeRun::schedule_script(RunStage stage) {
   if (script_.mishap != Mishap::kNone && stage == script_.mishap_stage) {
     later(script_.mishap_after, [this] { begin_mishap(); });
@@ -181,7 +180,7 @@ void WholeRun::schedule_script(RunStage stage) {
     for (Rank higher = r + 1; higher < plot_.ranks; ++higher) {
       later(draw(51, random_.below(3) == 0 ? 4'000 : 300), [this, r, higher] { connect(r, higher); });
     }
-    if (!script_.stop_after || (!script_.stops_all && r != script_.other)) continue;
+    if (!script_.stop_after || (script_.stopped & mask_of(r)) == 0) continue;
     later(*script_.stop_after + draw(0, 20), [this, r] {
       workers_[r].is_asked_to_stop = true;
       happened_.stop = happened_.stop.value_or(now_);
@@ -317,10 +316,6 @@ void WholeRun::connect(Rank lower, Rank higher) {
     });
     return;
   }
-  if (workers_[lower].stage == RunStage::kStarting || workers_[higher].stage == RunStage::kStarting) {
-    later(Tick{100}, [this, lower, higher] { connect(lower, higher); });
-    return;
-  }
   if (!is_at(lower, Activity::kTraining) || !is_at(higher, Activity::kTraining)) return;
   for (const auto& [mine, peer] : {std::pair(lower, higher), std::pair(higher, lower)}) {
     Direction& direction = directions_[{mine, peer}];
@@ -449,10 +444,10 @@ void WholeRun::join_collective(Rank r, bool ends_stage, Action done) {
 
 /// Closes the connections of a worker's communicator. Each of the others suspects the worker whose connection it sees
 /// end first, which may be one that has only reacted to the failure.
-void WholeRun::abort_collectives(Rank from) {
+void WholeRun::abort_collectives(Rank from, int most_delay) {
   for (Rank r = 0; r < plot_.ranks; ++r) {
     if (r == from) continue;
-    later(draw(1, 30), [this, r, from] {
+    later(draw(1, most_delay), [this, r, from] {
       if (workers_[r].cut_off_by != kNoRank) return;
       workers_[r].cut_off_by = from;
       if (workers_[r].after_collective) fail_collective(r);
@@ -465,7 +460,7 @@ void WholeRun::fail_collective(Rank r) {
   worker.after_collective = {};
   if (!is_at(r, Activity::kCollaborating)) return;
   worker.activity = Activity::kHalted;
-  abort_collectives(r);
+  abort_collectives(r, 10);
   // The driver asks for a verdict once its compute thread is idle.
   after(draw(1, 60), &processes_[r], [&member = processes_[r].member, suspect = worker.cut_off_by] {
     member.collective_failed(1, {FailureKind::kLost, "the connection has ended"}, {suspect});
@@ -479,7 +474,8 @@ std::optional<std::string> WholeRun::run() {
     later(draw(0, 50), [this, r] { enter_stage(r, history_.roster()); });
   }
   run_events();
-  const auto violation = history_.violation() ? history_.violation() : check_exits(script_, happened_, exits_);
+  if (const auto& breach = history_.violation()) return fmt::format("a whole run with its {}", *breach);
+  const auto violation = check_exits(script_, happened_, exits_);
   if (!violation) return std::nullopt;
   return fmt::format("a whole run ({} at {} ms): {}", plot_.name, happened_.mishap.value_or(Tick{0}).count(),
                      *violation);

@@ -140,7 +140,7 @@ WholeRunPlot draw_whole_run_plot(Random random) {
   const bool may_stop =
       plot.mishap == Mishap::kNone || plot.mishap == Mishap::kUnreached || plot.mishap == Mishap::kCut;
   if (may_stop && random.below(3) == 0) plot.stop_after = Tick(random.below(5'000));
-  plot.stops_all = random.below(2) == 0;
+  if (random.below(2) == 0) plot.stopped = mask_of(static_cast<Rank>(random.below(group.ranks)));
   plot.queue_length = random.below(2) == 0 ? 1'000'000 : static_cast<std::uint32_t>(1 + random.below(4));
   plot.step = Tick(20 + random.below(381));
   plot.is_slow_end = random.below(4) == 0;

@@ -42,12 +42,12 @@ struct WholeRunPlot {
   Mishap mishap = Mishap::kNone;
   Rank victim = 0;
   Rank other = 1;
-  /// The mishap comes `mishap_after` after the first worker has entered `mishap_stage`.
+  /// The mishap comes `mishap_after` after the last worker has entered `mishap_stage`.
   RunStage mishap_stage = RunStage::kTraining;
   Tick mishap_after{0};
-  /// When a stop is requested, counted from the start of training. The request reaches `other` or all workers.
+  /// When a stop is requested, counted from the start of training.
   std::optional<Tick> stop_after;
-  bool stops_all = false;
+  RankMask stopped = kEveryRank;  ///< The workers that get the request.
 
   std::uint32_t queue_length = 0;  ///< How many messages a connection queues.
   Tick step{0};                    ///< The mean duration of a training step.
