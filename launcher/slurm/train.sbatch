@@ -12,7 +12,7 @@
 # Launchers of several nodes join by a file in the folder that the job was submitted from, which the nodes must share;
 # the first of them is met at the name that Slurm has for its node, or at CONCERTO_RENDEZVOUS (HOST:PORT) if it is set.
 #
-# What has been run: this very file, by tests/e2e/slurm_test.py, on Slurm 22.05 with one and with two nodes, both of them
+# What has been run: this very file, by tests/e2e/deployment/slurm_test.py, on Slurm 22.05 with one and with two nodes, both of them
 # on one machine. Not run: GPUs, several machines, other versions of Slurm.
 #SBATCH --job-name=concerto
 #SBATCH --nodes=1

@@ -2,7 +2,7 @@
 // against it: is this what the model was trained on? Were these held-out entries?
 //
 // The sample is the pairs whose hashes are lowest, so whether a pair would be in it is known of any pair. Hashes depend
-// on ids alone (src/data/pair_hash.hpp).
+// on ids alone (src/data/dataset/pair_hash.hpp).
 // Source: the bottom-k sketches of Cohen and Kaplan 2007.
 #pragma once
 

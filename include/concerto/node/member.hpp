@@ -81,7 +81,7 @@ class Member {
   [[nodiscard]] PeerMonitor& monitor() noexcept { return monitor_; }
   [[nodiscard]] const PeerMonitor& monitor() const noexcept { return monitor_; }
 
-  // -- from this rank; runtime/cluster/group.hpp says more --
+  // -- from this rank; cluster/membership/group.hpp says more --
   void has_channels(bool has) noexcept { has_channels_ = has; }
   void report(const Heartbeat& heartbeat, std::string place);
   /// A joiner suits the members of that roster.

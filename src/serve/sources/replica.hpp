@@ -7,7 +7,7 @@
 //   bounded=N   no row is more than N epochs behind that
 //   eventual    items as they are here; a user too, unless a newer one is known and can be had at once
 //
-// Ranks give stable states only (runtime/reading), so no loss of one rank takes back what was answered.
+// Ranks give stable states only (cluster/reads), so no loss of one rank takes back what was answered.
 #pragma once
 
 #include <atomic>

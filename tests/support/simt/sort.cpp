@@ -1,4 +1,4 @@
-// Sorting and scanning of kernels/cuda/sort.hpp by the standard library. Only the low `bits` of a key are looked at, as
+// Sorting and scanning of kernels/cuda/runtime/sort.hpp by the standard library. Only the low `bits` of a key are looked at, as
 // on the device.
 #include "runtime/sort.hpp"
 
