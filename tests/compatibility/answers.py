@@ -19,10 +19,19 @@ SCORE = 1e-4  # that scores may differ by, and lists where scores are no further
 FOREIGN = ("SLURM_", "CONCERTO_", "JOB_COMPLETION_INDEX", "CUDA_VISIBLE_DEVICES")
 
 
-def run(programs: Programs, call: list[str], folder: pathlib.Path) -> subprocess.CompletedProcess[str]:
-    """Runs a call whose words "concerto" and "concerto-launch" are programs."""
-    environment = {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)}
-    return subprocess.run([programs.get(word, word) for word in call], cwd=folder, env=environment,
+def with_paths(programs: Programs, call: list[str]) -> list[str]:
+    """Replaces the words "concerto" and "concerto-launch" by the paths of these programs."""
+    return [programs.get(word, word) for word in call]
+
+
+def environment(variables: dict[str, str]) -> dict[str, str]:
+    return {name: value for name, value in os.environ.items() if not name.startswith(FOREIGN)} | variables
+
+
+def run(programs: Programs, call: list[str], folder: pathlib.Path,
+        variables: dict[str, str] | None = None) -> subprocess.CompletedProcess[str]:
+    """Runs a call in `folder`, with `variables` added to its environment."""
+    return subprocess.run(with_paths(programs, call), cwd=folder, env=environment(variables or {}),
                           stdin=subprocess.DEVNULL, capture_output=True, encoding="utf-8", timeout=SECONDS, check=False)
 
 
@@ -51,9 +60,9 @@ def read_rows(text: str) -> Json:
     for line in text.splitlines():
         name, _, value = re.sub(r"  +", "\t", line.strip()).partition("\t")
         number = re.search(r"(?<![\w.])\d[\w.+-]*", value)
-        if "." in name:
+        if "." in name and value:  # Release 0.2.0 prints no space between its longest key and the value.
             rows[name] = value
-        elif number and name not in ("model", "prepared data", "factor bytes"):
+        elif number and name not in ("model", "prepared data", "factor bytes", "trained"):
             rows[name] = number[0]
     return rows
 

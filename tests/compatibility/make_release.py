@@ -5,12 +5,14 @@ import json
 import pathlib
 import re
 import shutil
-import tempfile
 
 import answers
-import ratings
+import command_plans
+import matching
+import scenarios
+import server_plans
+import stored
 
-HERE = pathlib.Path(__file__).resolve().parent
 BACKEND = ["--backend", "cpu", "--threads", "2"]
 
 
@@ -44,6 +46,14 @@ REPORTS = {
     "strong": TWO_RANKS,
     "eventual": [*TWO_RANKS, *settings("compute.deterministic=false", "compute.threads=1", "replication.level=eventual",
                                         "replication.sample_seconds=0.002", "emulation.pace=20")],
+    "adaptive": [*TWO_RANKS, *settings("compute.deterministic=false", "compute.threads=1", "replication.control=auto",
+                                        "replication.placement=leased", "replication.items.hot.rows=0.25",
+                                        "emulation.pace=20")],
+    "nightly": ["concerto", "train", "runs/sgd.toml", "--refit", "--report", "report.json",
+                *settings("output.model=nightly", "output.tag=monday", 'output.publish_if=["rmse < 100"]',
+                          "evaluate.metrics=rmse,recall@5", "evaluate.item_to_item=true", "solver.epochs=6",
+                          "data.validation=0.1", "output.snapshots=nightly-snapshots", "output.snapshot_every=2",
+                          "security.audit_log=nightly.audit")],
 }
 
 
@@ -113,45 +123,98 @@ def check_accepted(accepted: list[list[str]], flags: set[tuple[str, str]], sourc
     assert keys and not missing, f"in no call: {missing}"
 
 
-def make(programs: answers.Programs, source: pathlib.Path, release: pathlib.Path) -> None:
-    with tempfile.TemporaryDirectory(prefix="concerto_release_") as name:
-        folder = pathlib.Path(name)
-        ratings.write(folder / "data")
-        shutil.copytree(HERE / "runs", folder / "runs")
-        (folder / "models").mkdir()
-        (folder / "prepared").mkdir()
+def selected(output: answers.Json, paths: list[str]) -> answers.Json:
+    """Returns the fields of an object that the dotted paths name."""
+    found: answers.Json = {}
+    for path in paths:
+        *parents, name = path.split(".")
+        source, target = output, found
+        for parent in parents:
+            source, target = source[parent], target.setdefault(parent, {})
+        target[name] = source[name]
+    return found
+
+
+def record(programs: answers.Programs, steps: list[scenarios.Step], folder: pathlib.Path) -> list[answers.Json]:
+    """Plays the steps of a plan, and returns a pair [step, answer] for each."""
+    recorded = []
+    with scenarios.Player(programs, folder) as player:
+        for planned in steps:
+            step = {name: value for name, value in planned.items() if name not in ("status", "only", "variable")}
+            answer = player.play(step)
+            is_as_planned = answer.get("status") == planned.get("status") and "unreadable" not in answer
+            assert is_as_planned, f"{planned}: {answer} {player.errors}"
+            if "only" in planned:
+                answer["output"] = selected(answer["output"], planned["only"])
+            if "output" in answer:
+                answer["output"] = matching.generalized(answer["output"], planned.get("variable", []))
+            recorded.append([step, answer])
+    return recorded
+
+
+def store_files(programs: answers.Programs, release: pathlib.Path) -> None:
+    with stored.workspace() as folder:
+        for kind in stored.KINDS:
+            (folder / kind).mkdir()
         for model in MODELS:
             answers.answer(programs, ["train", f"runs/{model}.toml", "--report", "report.json"], folder)
         for prepared, (arguments, _) in PREPARED.items():
             answers.run_well(programs, ["concerto", "prepare", *arguments, "--out", f"prepared/{prepared}"], folder)
-        calls = [call for model in MODELS for call in calls_of_model(model, model)]
-        calls += [call for prepared, (_, run) in PREPARED.items() for call in calls_of_prepared(prepared, run)]
-        calls.append(["evaluate", "models/sgd", "--data", "prepared/held-out", "--exclude", "prepared/held-out",
-                      "--metrics", "rmse,recall@10", "--clip", "range", "--report", "report.json", *BACKEND])
-        for other in sorted((release / "models").glob("format-*")):  # made by hand, from "explicit"
-            shutil.copytree(other, folder / "models" / other.name)
-            calls += calls_of_model(other.name, "explicit")
+        record(programs, command_plans.storing(), folder)
+        stored.copy_files(folder, release)
+
+
+def record_answers(programs: answers.Programs, release: pathlib.Path) -> None:
+    calls = [call for model in MODELS for call in calls_of_model(model, model)]
+    calls += [call for prepared, (_, run) in PREPARED.items() for call in calls_of_prepared(prepared, run)]
+    calls.append(["evaluate", "models/sgd", "--data", "prepared/held-out", "--exclude", "prepared/held-out",
+                  "--metrics", "rmse,recall@10", "--clip", "range", "--report", "report.json", *BACKEND])
+    with stored.workspace(release) as folder:
         write_json(release / "answers.json", [[call, answers.answer(programs, call, folder)] for call in calls])
-        (release / "reports").mkdir(exist_ok=True)
+
+
+def record_reports(programs: answers.Programs, release: pathlib.Path) -> None:
+    (release / "reports").mkdir()
+    with stored.workspace(release) as folder:
         for kind, call in REPORTS.items():
             kept = {"call": call, "report": first_elements(answers.report(programs, call, folder))}
-            text = json.dumps(kept, indent=1) + "\n"
-            (release / "reports" / f"{kind}.json").write_text(text, encoding="ascii")
+            (release / "reports" / f"{kind}.json").write_text(json.dumps(kept, indent=1) + "\n", encoding="ascii")
         sweep = ["concerto", "bench", "runs/sweep.toml", "--case", "plain", "--out", "sweep"]
         answers.run_well(programs, sweep, folder)
         shutil.copy(folder / "sweep/results.json", release / "results.json")
-        accepted = json.loads((release / "accepted.json").read_text(encoding="ascii"))
-        check_accepted(accepted, help_flags(programs, folder), source)
+
+
+def record_scenarios(programs: answers.Programs, release: pathlib.Path) -> list[list[str]]:
+    """Returns the calls that the scenarios make."""
+    (release / "scenarios").mkdir()
+    plans = command_plans.scenarios() | server_plans.scenarios()
+    for name, steps in plans.items():
+        with stored.workspace(release) as folder:
+            write_json(release / "scenarios" / f"{name.replace(' ', '-')}.json", record(programs, steps, folder))
+    return [step["run"] for steps in plans.values() for step in steps if "run" in step]
+
+
+def make(programs: answers.Programs, source: pathlib.Path, release: pathlib.Path) -> None:
+    for kind in (*stored.KINDS, "reports", "scenarios"):
+        shutil.rmtree(release / kind, ignore_errors=True)
+    headers = sorted(path.relative_to(source / "include").as_posix()
+                     for path in (source / "include").rglob("*") if path.is_file())
+    (release / "headers.txt").write_text("".join(f"{header}\n" for header in headers), encoding="ascii")
+    store_files(programs, release)
+    record_answers(programs, release)
+    record_reports(programs, release)
+    calls = record_scenarios(programs, release)
+    accepted = json.loads((release / "accepted.json").read_text(encoding="ascii"))
+    with stored.workspace(release) as folder:
+        check_accepted(accepted + calls, help_flags(programs, folder), source)
         problems = [problem for call in accepted if (problem := answers.refusal(programs, call, folder))]
         assert not problems, "\n".join(problems)
-        for kind in ("models", "prepared"):
-            shutil.copytree(folder / kind, release / kind, dirs_exist_ok=True)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("programs", type=pathlib.Path, help="folder with the release's concerto and concerto-launch")
-    parser.add_argument("source", type=pathlib.Path, help="its sources, for the list of keys")
+    parser.add_argument("source", type=pathlib.Path, help="its sources, for the lists of keys and headers")
     parser.add_argument("release", type=pathlib.Path, help="the folder to write, named as the version")
     arguments = parser.parse_args()
     programs = {name: str((arguments.programs / name).resolve()) for name in ("concerto", "concerto-launch")}

@@ -51,8 +51,9 @@ def lines(form: str, part: str) -> str:
 
 
 def write(folder: pathlib.Path) -> None:
-    """FORM-PART.txt of every form and part."""
+    """Writes FORM-PART.txt of every form and part, and a list of numbers that are ids of both users and items."""
     folder.mkdir()
+    (folder / "some-ids.txt").write_text("".join(f"{number}\n" for number in range(1, ITEMS, 4)), encoding="ascii")
     for form in ("named", "numbers", "clicks", "repeated", "plain"):
         for part in ("train", "test", "few"):
             (folder / f"{form}-{part}.txt").write_text(lines(form, part), encoding="utf-8")

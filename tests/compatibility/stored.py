@@ -1,0 +1,35 @@
+"""Sets up a folder in which the recorded calls of a release can run."""
+import contextlib
+import pathlib
+import shutil
+import tempfile
+from collections.abc import Iterator
+
+import ratings
+
+HERE = pathlib.Path(__file__).resolve().parent
+KINDS = ("models", "prepared", "snapshots", "access")  # The folders of a release that its programs wrote.
+
+
+def copy_files(source: pathlib.Path, target: pathlib.Path) -> None:
+    """Copies only what Git keeps: the names and contents of files, but no times, modes or empty folders."""
+    for kind in KINDS:
+        for file in source.glob(f"{kind}/**/*"):
+            if file.is_file():
+                copy = target / file.relative_to(source)
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copyfile(file, copy)
+
+
+@contextlib.contextmanager
+def workspace(release: pathlib.Path | None = None) -> Iterator[pathlib.Path]:
+    """Yields a temporary folder with the data, the configurations and a copy of what `release` stored."""
+    with tempfile.TemporaryDirectory(prefix="concerto_compatibility_") as name:
+        folder = pathlib.Path(name)
+        ratings.write(folder / "data")
+        shutil.copytree(HERE / "runs", folder / "runs")
+        if release is not None:
+            copy_files(release, folder)
+        for secret in folder.glob("access/*"):
+            secret.chmod(0o600)  # The program refuses a key that other users can read.
+        yield folder
