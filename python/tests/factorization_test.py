@@ -288,7 +288,8 @@ def test_a_folder_holds_versions(tmp_path):
 
 def test_opens_models_of_earlier_releases():
     folder = pathlib.Path(os.environ["CONCERTO_RELEASED_MODELS"])
-    models = [manifest.parent for manifest in folder.rglob("manifest.json")]
+    models = [manifest.parent for manifest in folder.rglob("manifest.json")
+              if "encrypted" not in str(manifest.relative_to(folder))]  # releases_test.py opens these with their key.
     assert models
     for path in models:
         model = Factorization.open(path)

@@ -6,12 +6,12 @@ import pathlib
 import shutil
 import signal
 import subprocess
-import tempfile
 import typing
 import unittest
 
 import answers
-import ratings
+import scenarios
+import stored
 
 HERE = pathlib.Path(__file__).resolve().parent
 RELEASES = sorted(path.parent for path in HERE.glob("releases/*/answers.json"))
@@ -25,12 +25,7 @@ class CompatibilityTest(unittest.TestCase):
         """(what is kept of a release, a folder in which its calls can be made)."""
         self.assertTrue(RELEASES)
         for release in RELEASES:
-            with tempfile.TemporaryDirectory(prefix="concerto_compatibility_") as name:
-                folder = pathlib.Path(name)
-                ratings.write(folder / "data")
-                shutil.copytree(HERE / "runs", folder / "runs")
-                for kind in ("models", "prepared"):
-                    shutil.copytree(release / kind, folder / kind)
+            with stored.workspace(release) as folder:
                 yield release, folder
 
     def test_stored_models_and_data_give_the_same_answers(self) -> None:
@@ -40,6 +35,15 @@ class CompatibilityTest(unittest.TestCase):
                     now = answers.answer(PROGRAMS, command, folder)
                     self.assertEqual(answers.difference(command[0], kept, now), "")
 
+    def test_scenarios_give_the_same_answers(self) -> None:
+        paths = sorted(HERE.glob("releases/*/scenarios/*.json"))
+        self.assertTrue(paths)
+        for path in paths:
+            release = path.parents[1]
+            with self.subTest(f"{release.name}: {path.stem}"), stored.workspace(release) as folder:
+                if mismatch := scenarios.first_mismatch(PROGRAMS, json.loads(path.read_bytes()), folder):
+                    self.fail(mismatch)
+
     def test_results_of_a_sweep_give_a_page(self) -> None:
         for release, folder in self.releases():
             shutil.copy(release / "results.json", folder)
@@ -47,13 +51,17 @@ class CompatibilityTest(unittest.TestCase):
             self.assertIn("As fast as it goes", (folder / "page.html").read_text(encoding="utf-8"))
 
     def test_every_flag_and_key_is_taken(self) -> None:
+        made = []  # A release repeats the calls of the one before.
         for release, folder in self.releases():
             for call in json.loads((release / "accepted.json").read_text(encoding="ascii")):
+                if call in made:
+                    continue
+                made.append(call)
                 with self.subTest(f"{release.name}: {' '.join(call)}"):
                     self.assertEqual(answers.refusal(PROGRAMS, call, folder), "")
 
     def test_a_flag_or_key_that_never_was_is_noticed(self) -> None:
-        for _, folder in self.releases():
+        with stored.workspace() as folder:
             for words in (["--no-such-flag", "1"], ["--set", "model.no_such_key=1"]):
                 call = ["concerto", "train", "runs/explicit.toml", "--set", "data.train=absent", *words]
                 self.assertNotEqual(answers.refusal(PROGRAMS, call, folder), "")
@@ -67,7 +75,7 @@ class CompatibilityTest(unittest.TestCase):
                     self.assertEqual(answers.lacking(kept["report"], now), [])
 
     def test_exit_status(self) -> None:
-        for _, folder in self.releases():
+        with stored.workspace(RELEASES[0]) as folder:
             for program in PROGRAMS:
                 self.assertTrue(answers.run_well(PROGRAMS, [program, "--version"], folder).startswith(program))
                 self.assertTrue(answers.run_well(PROGRAMS, [program, "--help"], folder))
@@ -91,6 +99,35 @@ class CompatibilityTest(unittest.TestCase):
             process.send_signal(signal.SIGINT)
             process.communicate(timeout=answers.SECONDS)
             return process.returncode
+
+
+class TamperingTest(unittest.TestCase):
+    """The scenarios of release 0.2.0 fail when a copy of a stored file or of a recorded answer is changed."""
+
+    RELEASE = HERE / "releases/0.2.0"
+
+    def recording(self, name: str) -> str:
+        return (self.RELEASE / f"scenarios/{name}.json").read_text(encoding="ascii")
+
+    def test_a_changed_file_is_noticed(self) -> None:
+        for name, pattern in (("versions", "models/versioned/versions/tuesday/item_factors.bin"),
+                              ("encryption", "models/encrypted/item_factors.bin"),
+                              ("resuming-in-one-process", "snapshots/sgd/*-epoch-4/part-0.bin"),
+                              ("tokens-and-audit-logs", "access/train.audit")):
+            with self.subTest(pattern), stored.workspace(self.RELEASE) as folder:
+                (file,) = folder.glob(pattern)
+                content = bytearray(file.read_bytes())
+                content[-20] ^= 1
+                file.write_bytes(content)
+                self.assertTrue(scenarios.first_mismatch(PROGRAMS, json.loads(self.recording(name)), folder))
+
+    def test_a_changed_answer_is_noticed(self) -> None:
+        for old, new, place in (('"status": 200', '"status": 201', ".status"), ('"lag"', '"lags"', ".output.lags"),
+                                ('"score": 0.', '"score": 1.', ".output.items"),
+                                ('"<number>"', '"<text>"', ".output.age_seconds")):
+            with self.subTest(new), stored.workspace(self.RELEASE) as folder:
+                changed = json.loads(self.recording("serving").replace(old, new, 1))
+                self.assertIn(f"\n{place}", scenarios.first_mismatch(PROGRAMS, changed, folder))
 
 
 if __name__ == "__main__":
