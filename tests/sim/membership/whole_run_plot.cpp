@@ -2,8 +2,11 @@
 #include "sim/membership/whole_run_plot.hpp"
 
 #include <array>
+#include <utility>
 
 #include <fmt/format.h>
+
+#include "concerto/node/peer_monitor.hpp"
 
 namespace concerto::sim {
 namespace {

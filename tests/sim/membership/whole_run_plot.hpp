@@ -10,6 +10,7 @@
 #include "concerto/base/rng.hpp"
 #include "concerto/node/asynchronous.hpp"
 #include "concerto/node/group_end.hpp"
+#include "concerto/node/roster.hpp"
 #include "concerto/replication/membership.hpp"
 
 #include "sim/membership/group_plot.hpp"
