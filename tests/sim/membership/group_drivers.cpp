@@ -124,7 +124,7 @@ void GroupDrivers::tick(GroupProcess& process) {
 void GroupDrivers::ask_store(GroupProcess& process, std::function<Action()> serve, Action failed) {
   const bool is_away = suffers(Kind::kStoreAway, process.life.rank);
   const bool is_flaky = suffers(Kind::kStoreFlaky, process.life.rank);
-  const bool is_answered = !is_away && !(is_flaky && random_.below(3) == 0);
+  const bool is_answered = !is_away && (!is_flaky || random_.below(3) != 0);
   if (!is_answered) after(up_to(200), &process, std::move(failed));
   if (is_away || (!is_answered && random_.below(2) == 0)) return;
   const auto delay = [&] { return up_to(is_flaky && random_.below(3) == 0 ? 1'500 : 5); };
