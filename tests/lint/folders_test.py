@@ -10,7 +10,7 @@ from repository import PlantedTree, repository
 
 MAX_FILES = 30
 CODE = ("src/", "kernels/", "launcher/", "python/", "tests/", "bench/", "scripts/", "cmake/")
-STORED_DATA = ("tests/fuzz/corpus/", "tests/compatibility/releases/", "bench/results/")
+STORED_DATA = ("tests/fuzz/corpus/", "tests/compatibility/releases/")
 # These run the whole program on the simulated GPU, so no source folder has their name.
 TESTS_WITHOUT_SOURCES = {"app/cuda"}
 
