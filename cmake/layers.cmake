@@ -19,6 +19,7 @@ target_compile_options(concerto_flags INTERFACE
   # g++ warns of Asio's fences under ThreadSanitizer, which does not see them.
   $<$<COMPILE_LANG_AND_ID:CXX,GNU>:-Wno-tsan>
   $<$<AND:$<COMPILE_LANGUAGE:CXX>,$<BOOL:${CONCERTO_WARNINGS_AS_ERRORS}>>:-Werror>)
+target_compile_definitions(concerto_flags INTERFACE $<$<COMPILE_LANGUAGE:CXX>:CONCERTO_VERSION="${PROJECT_VERSION}">)
 target_link_libraries(concerto_flags INTERFACE fmt::fmt)
 
 # The presets compile several sources as one (CMAKE_UNITY_BUILD), which takes a third of the time.
@@ -31,7 +32,8 @@ endif()
 # These sources are compiled alone, because another source of their library has the same private names.
 set(sources_compiled_alone
   launcher/options/devices.cpp launcher/launch.cpp launcher/process/guard.cpp src/cluster/sync/rotating_way.cpp
-  src/comm/etcd/etcd_watch.cpp src/comm/framing.cpp src/comm/nccl/staging.cpp src/legacy/failure_detector.cpp)
+  src/comm/etcd/etcd_watch.cpp src/comm/framing.cpp src/comm/nccl/nccl_lane.cpp src/comm/nccl/staging.cpp
+  src/comm/tls/keys.cpp src/legacy/failure_detector.cpp)
 list(TRANSFORM sources_compiled_alone PREPEND ${PROJECT_SOURCE_DIR}/)
 set_source_files_properties(${sources_compiled_alone} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
@@ -67,7 +69,6 @@ function(concerto_layer name)
   concerto_sources(sources ${arg_UNPARSED_ARGUMENTS})
   add_library(concerto_${name} STATIC ${sources})
   target_link_libraries(concerto_${name} PUBLIC concerto_flags PRIVATE ${arg_USES})
-  target_compile_definitions(concerto_${name} PRIVATE CONCERTO_VERSION="${PROJECT_VERSION}")
   if(name STREQUAL "base")
     target_precompile_headers(concerto_base PRIVATE ${precompiled_headers})
   else()

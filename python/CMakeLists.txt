@@ -5,7 +5,6 @@ find_package(nanobind CONFIG REQUIRED)
 file(GLOB engine_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/engine/*.cpp)
 # One binary for all versions of Python: what depends on them is in the package nanobind-backend.
 nanobind_add_module(_engine BACKEND_MODULE nanobind_backend NOMINSIZE NB_SUPPRESS_WARNINGS ${engine_sources})
-target_compile_definitions(_engine PRIVATE CONCERTO_VERSION="${PROJECT_VERSION}")
 target_link_libraries(_engine PRIVATE concerto_flags concerto_library concerto_settings concerto_train
   concerto_kernels_cpu concerto_model concerto_data concerto_base)
 install(TARGETS _engine LIBRARY DESTINATION concerto_mf)
