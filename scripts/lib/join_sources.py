@@ -1,57 +1,104 @@
-"""Joins C++ sources for clang-tidy, so that it reads the headers of many only once.
+"""Joins C++ sources for clang-tidy, which spends most of its time on the library headers that they share.
 
-    python3 join_sources.py BUILD SOURCE ...
-
-BUILD has the compile commands of the sources. The joined ones, of sources with the same folders of headers, are written
-to BUILD/joined with commands of their own, and their paths printed. They are the texts one after another, not includes:
-some warnings are given, and paths followed, in the main file alone. Highway's kernels, which include themselves, and
-sources without a command are left out: their paths are printed as they are.
+A joined file holds the texts of its sources one after another. It does not include them, because some checks look only
+at the main file.
 """
-import json
+import bisect
 import re
-import shlex
-import sys
+from collections.abc import Iterable, Sequence
+from dataclasses import dataclass
+from functools import cached_property, reduce
+from operator import or_
 from pathlib import Path
 
-MOST = 17  # sources a joined one: more take more memory (1 GB now), and leave processors without work
+from compile_commands import Flags, files_read, find_header, text_of
+
+MAX_SOURCES = 32  # A joined file of this size takes clang-tidy about 1.5 GB.
+
+# The name that a line declares at namespace scope. The formatter indents everything else.
+DECLARATION = re.compile(r"^(?:TEST\w*\((\w+, \w+)\)|(?:struct|class|enum class|enum) (\w+) *[{:f]"
+                         r"|(?!namespace|template|static_assert)[a-zA-Z\[][^(={\n]*[ *&](\w+)(?:[({\[;]| =))",
+                         re.MULTILINE)
 
 
-def text_of(source: Path) -> str:
-    """Its text after a line that says where it is from, and that lets it include what another did."""
+@dataclass(frozen=True)
+class Source:
+    """A file for clang-tidy to parse: a source, or a header that no suitable source includes."""
 
-    def with_folder(include: re.Match[str]) -> str:
-        beside = source.parent / include[2]
-        return f'{include[1]}"{beside}"' if beside.exists() else include[0]
+    path: Path
+    flags: Flags
+    config: Path  # The nearest .clang-tidy.
+    has_guessed_flags: bool = False
 
-    text = re.sub(r'^(#include )"([^"]+)"', with_folder, source.read_text(), flags=re.MULTILINE)
-    return f"#undef JOINED  // {source}\n{text}"
+    @property
+    def is_header(self) -> bool:
+        return self.path.suffix not in (".cpp", ".cu")
+
+    @property
+    def files(self) -> frozenset[Path]:
+        return files_read(self.path, self.flags.folders)
+
+    @property
+    def must_be_alone(self) -> bool:
+        """Highway's kernels include themselves, and guessed flags may not compile."""
+        return self.has_guessed_flags or "HWY_TARGET_INCLUDE" in text_of(self.path)
+
+    @cached_property
+    def names(self) -> frozenset[str]:
+        """The names that would probably collide with the same names in another source."""
+        return frozenset("".join(groups) for groups in DECLARATION.findall(text_of(self.path)))
+
+    def text(self) -> str:
+        """Returns a text that can be compiled in any folder."""
+        def with_folder(include: re.Match[str]) -> str:
+            beside = find_header(include[1], (str(self.path.parent),))
+            return f'#include "{beside}"' if beside else include[0]
+
+        if self.is_header:
+            return f'#include "{self.path}"\n'
+        return re.sub(r'^#include "([^"]+)"', with_folder, text_of(self.path), flags=re.MULTILINE) + "\n"
 
 
-def main() -> None:
-    build, sources = Path(sys.argv[1]).resolve(), [Path(name).resolve() for name in sys.argv[2:]]
-    commands = {Path(entry["file"]): shlex.split(entry["command"])
-                for entry in reversed(json.loads((build / "compile_commands.json").read_text()))}
-    rooms: dict[tuple[str, ...], list[Path]] = {}
-    for source in sources:
-        if source not in commands or "HWY_TARGET_INCLUDE" in source.read_text():
-            print(source)
+def joined_flags(sources: Iterable[Source]) -> Flags:
+    return reduce(or_, (source.flags for source in sources))
+
+
+def can_join(group: Sequence[Source], source: Source) -> bool:
+    if len(group) >= MAX_SOURCES or source.config != group[0].config or source.must_be_alone or group[0].must_be_alone:
+        return False
+    if any(source.names & other.names for other in group):
+        return False
+    flags = joined_flags([*group, source])
+    macros = [flag.partition("=")[0] for flag in flags.others if flag.startswith("-D")]
+    return (len(macros) == len(set(macros))
+            and all(files_read(other.path, flags.folders) == other.files for other in [*group, source]))
+
+
+def group_sources(sources: Iterable[Source]) -> list[list[Source]]:
+    """Divides sources into few groups in which each keeps its configuration, its macros and its headers."""
+    groups: list[list[Source]] = []
+    for source in sorted(sources, key=lambda source: source.path):
+        if group := next((group for group in groups if can_join(group, source)), None):
+            group.append(source)
         else:
-            rooms.setdefault(tuple(word for word in commands[source] if word.startswith("-I")), []).append(source)
-
-    folder = build / "joined"
-    folder.mkdir(exist_ok=True)
-    entries: list[dict[str, object]] = []
-    for room in rooms.values():
-        parts = -(-len(room) // MOST)
-        for part in (room[i * len(room) // parts:(i + 1) * len(room) // parts] for i in range(parts)):
-            joined = folder / f"joined_{len(entries)}.cpp"
-            joined.write_text("".join(text_of(source) for source in part))
-            macros = {word for source in part for word in commands[source] if word.startswith("-D")}
-            arguments = [str(joined) if word == str(part[0]) else word for word in commands[part[0]]]
-            entries.append({"directory": str(build), "file": str(joined), "arguments": arguments + sorted(macros)})
-            print(joined)
-    (folder / "compile_commands.json").write_text(json.dumps(entries, indent=1))
+            groups.append([source])
+    return groups
 
 
-if __name__ == "__main__":
-    main()
+class JoinedFile:
+    """Writes the texts of sources to `path`, and maps its lines back to theirs."""
+
+    def __init__(self, path: Path, sources: Sequence[Source]) -> None:
+        self.path = path
+        self.sources = sources
+        self.starts: list[int] = []
+        text = ""
+        for source in sources:
+            self.starts.append(text.count("\n") + 1)
+            # After any #undef, readability-duplicate-include forgets which headers it has seen.
+            text += f"#undef JOINED\n{source.text()}"
+        path.write_text(text)
+
+    def origin(self, line: int) -> tuple[Path, int]:
+        index = bisect.bisect_right(self.starts, line) - 1
+        return self.sources[index].path, line - self.starts[index]

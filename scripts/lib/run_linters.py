@@ -1,0 +1,179 @@
+"""Runs the linters on the files that lint_selection.py selects. scripts/lint describes the options."""
+import argparse
+import json
+import os
+import shutil
+import subprocess
+import sys
+import sysconfig
+import tomllib
+from collections import defaultdict
+from collections.abc import Iterable, Sequence
+from pathlib import Path
+
+from clang_tidy import PROGRAM, Tidy
+from lint_selection import Language, Selected, has_commit, is_test, select, working_tree
+
+EXEMPT_COMMIT = "4abaca2"  # Release 0.1.0. In its files only new and changed lines are checked.
+BASE_COMMIT = "4b5ab4a"  # Release 0.2.0.
+RECORDED_RELEASES = "tests/compatibility/releases/"
+
+ROOT = Path(__file__).resolve().parents[2]
+TOOLS = ROOT / "build/lint"
+
+Report = tuple[str, int | None, str]  # A path, a line (None if the finding counts on any line) and a message.
+
+
+def say(text: str) -> None:
+    print(f"== {text}", flush=True)
+
+
+def require(program: str) -> None:
+    if not shutil.which(program):
+        raise RuntimeError(f"{program} is missing: run scripts/install-dependencies develop")
+
+
+def output_of(command: Sequence[str | Path], statuses: Sequence[int] = (0,), **environment: str) -> str:
+    """Runs a command, and returns its output if it ends with one of these exit statuses."""
+    result = subprocess.run(command, cwd=ROOT, env=os.environ | environment, capture_output=True, text=True)
+    if result.returncode not in statuses or (result.returncode and not result.stdout.strip()):
+        raise RuntimeError(f"{command[0]} failed with status {result.returncode}:\n{result.stdout}{result.stderr}")
+    return result.stdout
+
+
+def install_tools() -> None:
+    """Installs the packages of lint-tools.txt, and nanobind in the version that builds the Python package."""
+    build_packages = tomllib.loads((ROOT / "pyproject.toml").read_text())["build-system"]["requires"]
+    wanted = (ROOT / "scripts/lib/lint-tools.txt").read_text()
+    wanted += "".join(f"{package}\n" for package in build_packages if package.startswith("nanobind"))
+    installed, pending = TOOLS / "installed.txt", TOOLS / "pending.txt"
+    if installed.exists() and installed.read_text() == wanted:
+        return
+    if not (TOOLS / "bin/pip").exists():
+        output_of([sys.executable, "-m", "venv", TOOLS])
+    pending.write_text(wanted)
+    output_of([TOOLS / "bin/pip", "install", "--quiet", "--disable-pip-version-check", "-r", pending])
+    pending.replace(installed)
+
+
+def is_clean(files: Sequence[Selected], reports: Iterable[Report]) -> bool:
+    """Prints the reports on selected lines, and returns True if there are none."""
+    selection = {file.path: file for file in files}
+    counted = [f"{path}:{line or 1}: {message}" for path, line, message in reports
+               if path in selection and (line is None or selection[path].covers(line))]
+    for text in counted:
+        print(text, flush=True)
+    return not counted
+
+
+def run_ruff(files: Sequence[Selected]) -> bool:
+    say(f"ruff: {len(files)} files")
+    install_tools()
+    command = [str(TOOLS / "bin/ruff"), "check", "--no-cache", "--output-format=json", *(file.path for file in files)]
+    return is_clean(files, ((os.path.relpath(found["filename"], ROOT),
+                             None if found["code"] in (None, "invalid-syntax") else found["location"]["row"],
+                             f"{found['message']} [ruff {found['code']}]")
+                            for found in json.loads(output_of(command, (0, 1)))))
+
+
+def import_folder(path: str) -> Path:
+    """Returns the folder from which a module is imported: the nearest one that is not a package."""
+    return next(folder for folder in (ROOT / path).parents if not (folder / "__init__.py").exists())
+
+
+def run_mypy(files: Sequence[Selected]) -> bool:
+    """Runs mypy once for each folder, because modules in different folders may have the same name."""
+    say(f"mypy: {len(files)} files")
+    install_tools()
+    # Scripts import modules of other folders through sys.path, which mypy does not evaluate.
+    modules = [path for path in working_tree(ROOT) if path.endswith(".py") and not path.endswith("_test.py")]
+    folders = sorted({import_folder(path) for path in modules}, key=lambda folder: ("tests" in folder.parts, folder))
+    # Some benchmarks call helpers of the tests, which need no annotations.
+    helpers = [f"--untyped-calls-exclude={Path(path).stem}" for path in modules if is_test(path)]
+    groups = defaultdict(list)
+    for file in files:
+        groups[import_folder(file.path), file.path.endswith((".py", ".pyi"))].append(file)
+    results = []
+    for (folder, _), group in groups.items():
+        command = [str(TOOLS / "bin/mypy"), "--strict", "--scripts-are-modules", "--output=json",
+                   f"--cache-dir={TOOLS / 'mypy-cache'}", *helpers, *(file.path for file in group)]
+        output = output_of(command, (0, 1), MYPYPATH=os.pathsep.join(map(str, [folder, *folders])))
+        findings = [json.loads(line) for line in output.splitlines() if line.strip()]
+        results.append(is_clean(group, ((os.path.relpath(ROOT / found["file"], ROOT), found["line"],
+                                         f"{found['message']} [mypy {found['code']}]")
+                                        for found in findings if found["severity"] == "error")))
+    return all(results)
+
+
+def run_shellcheck(files: Sequence[Selected]) -> bool:
+    say(f"shellcheck: {len(files)} files")
+    require("shellcheck")
+    command = ["shellcheck", "--external-sources", "--format=json1", *(file.path for file in files)]
+    parse_errors = (1072, 1073)  # After these, nothing else in the file is checked.
+    return is_clean(files, ((found["file"], None if found["code"] in parse_errors else found["line"],
+                             f"{found['message']} [shellcheck SC{found['code']}]")
+                            for found in json.loads(output_of(command, (0, 1)))["comments"]))
+
+
+def run_clang_tidy(files: Sequence[Selected]) -> bool:
+    """Configures the preset tidy with the fuzzing harnesses and, if it is needed, the Python module."""
+    require(PROGRAM)
+    options = ["-DCONCERTO_PYTHON=OFF"]
+    if engine := [file for file in files if file.path.startswith("python/")]:
+        if Path(sysconfig.get_path("include"), "Python.h").exists():
+            install_tools()
+            python = TOOLS / "bin/python"
+            nanobind = output_of([python, "-m", "nanobind", "--cmake_dir"]).strip()
+            options = ["-DCONCERTO_PYTHON=ON", f"-DPython_EXECUTABLE={python}", f"-Dnanobind_DIR={nanobind}"]
+        else:
+            say(f"SKIPPED: Python.h is missing (package python3-dev): {' '.join(file.path for file in engine)}")
+            files = [file for file in files if file not in engine]
+    output_of(["cmake", "--preset", "tidy", "-DCONCERTO_BUILD_FUZZERS=ON", *options])
+    return Tidy(ROOT, ROOT / "build/tidy", files).run()
+
+
+def lint(selection: Sequence[Selected]) -> bool:
+    """Runs every linter, also after one has failed."""
+    def written_in(language: Language) -> list[Selected]:
+        return [file for file in selection if file.language is language]
+
+    python = written_in(Language.PYTHON)
+    runs = [(run_ruff, python), (run_mypy, [file for file in python if not is_test(file.path)]),
+            (run_shellcheck, written_in(Language.SHELL)), (run_clang_tidy, written_in(Language.CPP))]
+    passed = True
+    for run, files in runs:
+        try:
+            if files and not run(files):
+                passed = False
+        except RuntimeError as error:
+            print(f"lint: {error}", file=sys.stderr, flush=True)
+            passed = False
+    return passed
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--since", default=BASE_COMMIT)
+    parser.add_argument("--long", action="store_true")
+    parser.add_argument("--list", action="store_true")
+    arguments = parser.parse_args()
+    for commit in (EXEMPT_COMMIT, BASE_COMMIT, arguments.since):
+        if not has_commit(ROOT, commit):
+            say(f"SKIPPED: this clone has no commit {commit}, which is needed to tell what is new; "
+                "fetch the whole history")
+            return 0
+    selection = select(ROOT, arguments.since, [EXEMPT_COMMIT, BASE_COMMIT], arguments.long)
+    recorded = [file for file in selection if file.path.startswith(RECORDED_RELEASES)]
+    selection = [file for file in selection if file not in recorded]
+    if arguments.list:
+        sys.stdout.writelines(f"{file}\n" for file in selection)
+        return 0
+    if recorded:
+        say(f"SKIPPED: {len(recorded)} files in {RECORDED_RELEASES}, which must stay as they were recorded")
+    passed = lint(selection)
+    say(f"lint {'passed' if passed else 'FAILED'}: {len(selection)} files selected")
+    return 0 if passed else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())
