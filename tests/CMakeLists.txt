@@ -1,5 +1,5 @@
-# One test program a folder of tests/unit (named as the layer it tests), one for the conformance suite; scripts in
-# tests/lint, tests/e2e and tests/cuda are run as they are. Every *_test.cpp in a folder belongs to its program.
+# The test programs and scripts. Unit tests have the path of their source below tests/unit, and each program takes all
+# sources below its folders. schedule.cmake says which tests run when.
 find_package(GTest REQUIRED)
 find_package(Python3 REQUIRED COMPONENTS Interpreter)
 
@@ -11,11 +11,11 @@ elseif(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=")
   list(APPEND test_options -O0)
 endif()
 
-# There are many test programs, and mold links them several times as fast as the default linker.
+# There are many test programs, and lld links them three times as fast as the default linker.
 include(CheckLinkerFlag)
-check_linker_flag(CXX -fuse-ld=mold CONCERTO_HAS_MOLD)
-if(CONCERTO_HAS_MOLD)
-  add_link_options(-fuse-ld=mold)
+check_linker_flag(CXX -fuse-ld=lld CONCERTO_HAS_LLD)
+if(CONCERTO_HAS_LLD)
+  add_link_options(-fuse-ld=lld)
 endif()
 
 # With stacks on the heap the fibers of support/simt take six times as long. Reports, and suppressions, need names.
@@ -25,10 +25,9 @@ set(sanitizer_settings ASAN_OPTIONS=detect_stack_use_after_return=0:external_sym
 
 # These sources are compiled alone, as in cmake/layers.cmake.
 set_source_files_properties(${sources_compiled_alone} conformance/store/store_test.cpp support/allocations.cpp
-  unit/cluster/async/replication/replicator_test.cpp
-  unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
-  unit/kernels/cpu/sgd/sgd_epoch_test.cpp unit/launcher/options/schedulers_test.cpp unit/launcher/plan_test.cpp
-  PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  unit/cluster/async/replication/replicator_test.cpp unit/comm/tls/network_test.cpp unit/config/sweep_test.cpp
+  unit/data/parser/reader_random_test.cpp unit/kernels/cpu/sgd/sgd_epoch_test.cpp
+  unit/launcher/options/schedulers_test.cpp unit/launcher/plan_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
 # The conformance suite of the backends is compiled once, and so are the headers of all tests.
 file(GLOB conformance_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/*_test.cpp)
@@ -50,6 +49,8 @@ function(concerto_test_program name sources)
     "CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;${sanitizer_settings}")
 endfunction()
 
+add_custom_target(unit_tests)
+
 # Adds a program of all sources below FOLDERS, which may contain EXCEPT and more folders, as in concerto_sources().
 #   concerto_test(NAME "FOLDERS" libraries...)
 function(concerto_test name folders)
@@ -58,6 +59,7 @@ function(concerto_test name folders)
   concerto_test_program(${name} "${sources}" ${ARGN})
   if(folders MATCHES "^tests/unit/")
     set_tests_properties(${name} PROPERTIES LABELS unit)
+    add_dependencies(unit_tests ${name}_test)
   endif()
 endfunction()
 
@@ -88,7 +90,7 @@ concerto_sources(sim_sources tests/sim)
 add_executable(concerto-sim ${sim_sources} ${state_machines})
 target_precompile_headers(concerto-sim REUSE_FROM concerto_base)
 target_include_directories(concerto-sim PRIVATE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/sim/planted)
-target_compile_options(concerto-sim PRIVATE -Wno-conversion)
+target_compile_options(concerto-sim PRIVATE -Wno-conversion $<$<CONFIG:Release>:-O1 -g0>)
 target_link_libraries(concerto-sim PRIVATE concerto_cluster_train concerto_train concerto_kernels_reference concerto_model concerto_data
   concerto_base fmt::fmt CLI11::CLI11)
 # Two halves, for two cores; with a sanitizer a seed takes twenty times as long. It ends with what it found.
@@ -108,6 +110,7 @@ endif()
 file(GLOB scenarios CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/scenarios/*.scenario)
 foreach(scenario ${scenarios})
   get_filename_component(name ${scenario} NAME_WE)
+  list(APPEND scenario_tests scenario_${name})
   add_test(NAME scenario_${name} COMMAND concerto-sim --scenario ${scenario})
 endforeach()
 
@@ -121,6 +124,8 @@ concerto_test(config unit/config concerto_config concerto_data)
 concerto_test(kernels_cuda unit/kernels/cuda concerto_cluster_train concerto_train concerto_kernels_cuda_on_host concerto_kernels_reference
   concerto_model concerto_data)
 set_target_properties(kernels_cuda_test PROPERTIES UNITY_BUILD OFF)  # nearly all have the same private names
+add_test(NAME kernels_cuda_solvers COMMAND kernels_cuda_test)  # schedule.cmake divides the cases between the two.
+set_tests_properties(kernels_cuda_solvers PROPERTIES TIMEOUT 3000 ENVIRONMENT "${sanitizer_settings}")
 concerto_test(kernels_cpu unit/kernels/cpu concerto_kernels_cpu concerto_model concerto_data)
 # It links none of the cluster code, and so shows that one machine does not need any.
 concerto_test(train unit/train concerto_train concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
@@ -130,11 +135,17 @@ concerto_test(compatibility_headers compatibility/headers concerto_library conce
 concerto_test(launcher unit/launcher concerto_launcher concerto_node concerto_comm_embedded concerto_comm)
 target_sources(launcher_test PRIVATE support/inproc_network.cpp)
 set(cluster_libraries concerto_runtime concerto_cluster_train concerto_comm_inproc concerto_kernels_cpu concerto_kernels_reference)
-concerto_test(cluster_sync "unit/cluster/sync;unit/cluster/checkpoint;unit/cluster/recovery" ${cluster_libraries})
+set(synchronous_folders unit/cluster/sync unit/cluster/checkpoint unit/cluster/recovery)
+concerto_test(cluster_sync "${synchronous_folders}" ${cluster_libraries})
 concerto_test(cluster_async "unit/cluster/async;EXCEPT;unit/cluster/async/replication" ${cluster_libraries})
-concerto_test(cluster_control "unit/cluster;EXCEPT;unit/cluster/sync;unit/cluster/checkpoint;unit/cluster/recovery;unit/cluster/async;unit/cluster/placement" ${cluster_libraries})
+concerto_test(cluster_control "unit/cluster;EXCEPT;${synchronous_folders};unit/cluster/async;unit/cluster/placement"
+  ${cluster_libraries})
 foreach(program cluster_async_test cluster_control_test)
   target_sources(${program} PRIVATE support/inproc_network.cpp)
+endforeach()
+# The former names of these programs.
+foreach(name node_test runtime_test)
+  add_custom_target(${name} DEPENDS cluster_sync_test cluster_async_test cluster_control_test)
 endforeach()
 concerto_test(app "unit/app;unit/doctor;unit/pipeline;unit/recommend;unit/setup;unit/sweep;unit/tune;EXCEPT;unit/app/cuda;unit/sweep/relay"
   concerto_app concerto_comm_inproc)
@@ -191,17 +202,6 @@ add_executable(relay support/relay/main.cpp)
 target_link_libraries(relay PRIVATE concerto_flags concerto_relay concerto_base fmt::fmt Threads::Threads)
 concerto_test(relay unit/sweep/relay concerto_relay)
 target_compile_options(relay PRIVATE -Wno-conversion)
-# With a sanitizer kernels take ten times as long: there, each operation once, on its small problems.
-if(CMAKE_BUILD_TYPE STREQUAL "Debug")
-  set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more APPEND PROPERTY ENVIRONMENT
-    "GTEST_FILTER=*SingleRowsAndColumns*BiasedNu1:*SingleRowsAndColumns*AlphaProduct:*Momentum*BiasedNu1:*Storage*:*OfOneRow*:*PartsAddUp*:*TopK.Ties*:*SgdDirect*")
-  set_property(TEST kernels_cuda APPEND PROPERTY ENVIRONMENT "GTEST_FILTER=-*AlsLarge*:*Train*")
-endif()
-# Threads of kernels are fibers of one thread there: ThreadSanitizer has nothing to find, and takes very long for it.
-if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=thread")
-  set_tests_properties(kernels_cuda conformance_cuda_on_host conformance_cuda_on_host_more PROPERTIES DISABLED ON)
-endif()
-
 # One suite for all communicators; its own program, because it forks.
 concerto_test(conformance_communicator conformance/communicator concerto_comm_gloo concerto_comm_inproc concerto_comm_nccl
   concerto_comm_tls concerto_comm)
@@ -214,12 +214,16 @@ foreach(program comm_nccl_test conformance_communicator_test)
   add_dependencies(${program} fake_nccl)
 endforeach()
 
+# Each script has the name of its folder as its label.
 file(GLOB_RECURSE scripts CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/lint/*_test.py ${CMAKE_CURRENT_SOURCE_DIR}/e2e/*_test.py
   ${CMAKE_CURRENT_SOURCE_DIR}/compatibility/*_test.py)
 foreach(script ${scripts})
   get_filename_component(name ${script} NAME_WE)
+  cmake_path(GET script PARENT_PATH folder)
+  cmake_path(GET folder FILENAME label)
+  list(APPEND script_tests ${name})
   add_test(NAME ${name} COMMAND Python3::Interpreter ${script})
-  set_tests_properties(${name} PROPERTIES TIMEOUT 900 ENVIRONMENT
+  set_tests_properties(${name} PROPERTIES LABELS ${label} TIMEOUT 900 ENVIRONMENT
     "PYTHONPATH=${CMAKE_CURRENT_SOURCE_DIR}/e2e:${CMAKE_CURRENT_SOURCE_DIR}/e2e/commands;CONCERTO=$<TARGET_FILE:concerto>;CONCERTO_LAUNCH=$<TARGET_FILE:concerto-launch>;CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;CONCERTO_FAKE_NCCL=$<TARGET_FILE:fake_nccl>;CONCERTO_FAKE_CUDART=$<TARGET_FILE:fake_cudart>;${sanitizer_settings}")
 endforeach()
 
@@ -234,33 +238,4 @@ endif()
 add_test(NAME ptxas_budget_test COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOURCE_DIR}/cuda/ptxas_budget_test.py)
 set_tests_properties(ptxas_budget_test PROPERTIES ENVIRONMENT "CONCERTO_CUDA_OBJECTS=${cuda_objects}")
 
-# scripts/test runs twice as many at a time as there are processors, since tests of processes mostly wait. Those that
-# compute all the time count for two, and the longest begin first. Nothing runs beside those that measure a network, or
-# hold ranks to limits of a second.
-set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda conformance sim sim_more
-  train configs_test container_test joining_test outages_test PROPERTIES PROCESSORS 2)
-set_tests_properties(conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda PROPERTIES COST 1000)
-set_tests_properties(cluster_test configs_test conformance_communicator conformance_store container_test
-  outages_test stress_test PROPERTIES COST 500)
-set_tests_properties(comm_tls conformance_channel bench_sweep_test gpu_check_test interrupt_test levels_test
-  namespaces_test PROPERTIES RUN_SERIAL ON)
-# These look for a free port and give it to a server.
-set_tests_properties(access_test conformance_store cluster_test etcd_test job_test lost_launchers_test serve_job_test
-  slurm_test PROPERTIES RESOURCE_LOCK free_ports)
-
-# What a merge need not wait for (scripts/test --long runs it): more orders of threads, and groups of eight ranks.
-if(NOT CONCERTO_LONG_TESTS)
-  set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more APPEND PROPERTY ENVIRONMENT
-    CONCERTO_SHORT_TESTS=1)
-  set_property(TEST conformance_communicator APPEND PROPERTY ENVIRONMENT "GTEST_FILTER=-Groups/*8")
-endif()
-
-# Kernels take ten times as long with a sanitizer: there they are for scripts/test --long too, and not even built.
-if(CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT CONCERTO_LONG_TESTS)
-  set_target_properties(concerto_kernels_cuda_on_host conformance_test conformance_cuda_on_host_test kernels_cuda_test
-    app_cuda_test PROPERTIES EXCLUDE_FROM_ALL ON)
-  set_tests_properties(conformance conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda app_cuda
-    PROPERTIES DISABLED ON)
-  # These are about example files and scripts, and spend minutes in those kernels.
-  set_tests_properties(configs_test bench_test PROPERTIES DISABLED ON)
-endif()
+include(schedule.cmake)

@@ -1,6 +1,9 @@
 # Runs a CMake build and shows its progress. Source it after common.sh.
 # shellcheck shell=bash
 
+# The second test finds the driver under WSL.
+has_gpu_driver() { [ -e /proc/driver/nvidia/version ] || nvidia-smi -L >/dev/null 2>&1; }
+
 minutes_and_seconds() { printf '%d:%02d' $(($1 / 60)) $(($1 % 60)); }
 
 # Copies the output of Ninja to the file LOG, and prints how many steps are done. A terminal gets one line that is

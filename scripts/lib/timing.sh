@@ -1,0 +1,31 @@
+# Reports where the time of a test run goes. Source it after common.sh.
+# shellcheck shell=bash
+
+# Runs a command and returns its status. If CONCERTO_STAGE_TIMES names a file, it appends "SECONDS NAME" to it.
+#   stage NAME command...
+stage() {
+  local name=$1 begin=$SECONDS status
+  shift
+  # Outside a condition, a failure ends the script here, as it would without this function.
+  "$@"
+  status=$?
+  [ -z "${CONCERTO_STAGE_TIMES:-}" ] || echo "$((SECONDS - begin)) $name" >>"$CONCERTO_STAGE_TIMES"
+  return "$status"
+}
+
+print_stage_times() {
+  say "time of each stage (minutes:seconds)"
+  awk '{ seconds = $1; $1 = ""; printf "  %3d:%02d %s\n", seconds / 60, seconds % 60, $0 }' "$CONCERTO_STAGE_TIMES"
+}
+
+# Prints the ten tests that took longest in the last run of these presets.
+print_slowest_tests() {
+  local preset log
+  say "the ten slowest tests"
+  for preset in "$@"; do
+    log=build/$preset/Testing/Temporary/LastTest.log
+    [ ! -e "$log" ] || awk -v preset="$preset" '
+      /^[0-9]+\/[0-9]+ Test: / { name = $3 }
+      /^Test time = / { printf "  %6.1f s  %s (%s)\n", $4, name, preset }' "$log"
+  done | sort -rn | sed -n 1,10p
+}

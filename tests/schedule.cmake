@@ -1,0 +1,85 @@
+# Says which tests run together, and which of them only scripts/test --long runs (CONCERTO_LONG_TESTS).
+
+# Runs only the cases that match one of RUN (default: all) and none of SKIP. A later call replaces an earlier one.
+#   concerto_cases(TEST... [RUN pattern...] [SKIP pattern...])
+function(concerto_cases)
+  cmake_parse_arguments(PARSE_ARGV 0 arg "" "" "RUN;SKIP")
+  list(JOIN arg_RUN : run)
+  list(JOIN arg_SKIP : skip)
+  set_property(TEST ${arg_UNPARSED_ARGUMENTS} PROPERTY ENVIRONMENT_MODIFICATION "GTEST_FILTER=set:${run}-${skip}")
+endfunction()
+
+# scripts/test runs twice as many at a time as there are processors, since tests of processes mostly wait. Those that
+# compute all the time count for two, and the longest begin first. Nothing runs beside those that measure a network, or
+# hold workers to limits of a second.
+set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers)
+set_tests_properties(${emulation} conformance sim sim_more configs_test container_test joining_test outages_test
+  PROPERTIES PROCESSORS 2)
+set_tests_properties(cluster_test configs_test conformance_communicator conformance_store container_test detection_test
+  doctor_test job_test lost_launchers_test outages_test partitions_test serve_job_test stress_test PROPERTIES COST 1000)
+set_tests_properties(${emulation} conformance cluster_sync data kernels_cuda model PROPERTIES COST 500)
+set_tests_properties(comm_tls conformance_channel bench_sweep_test gpu_check_test interrupt_test levels_test
+  namespaces_test PROPERTIES RUN_SERIAL ON)
+# These look for a free port and give it to a server.
+set_tests_properties(access_test conformance_store cluster_test etcd_test job_test lost_launchers_test serve_job_test
+  slurm_test PROPERTIES RESOURCE_LOCK free_ports)
+
+# These start Slurm, sshd or podman, so scripts/test runs them only with --cluster.
+set_property(TEST container_test kubernetes_test slurm_test ssh_test APPEND PROPERTY LABELS services)
+
+# Whole solvers take long on the simulated GPU, so scripts/test --quick leaves them out.
+set(solver_cases Objectives/CudaAlsLarge* *TrainOnCuda* *MemoryOnCuda* Sgd.* SgdOnCuda.* AsynchronousOnCuda.* Orientations.*)
+concerto_cases(kernels_cuda SKIP ${solver_cases})
+concerto_cases(kernels_cuda_solvers RUN ${solver_cases})
+
+# With a sanitizer, kernels take ten times as long. There each operation runs once, on its small problems.
+if(CMAKE_BUILD_TYPE STREQUAL "Debug")
+  concerto_cases(conformance conformance_cuda_on_host conformance_cuda_on_host_more
+    RUN *SingleRowsAndColumns*BiasedNu1 *SingleRowsAndColumns*AlphaProduct *Momentum*BiasedNu1 *Storage* *OfOneRow*
+    *PartsAddUp* *TopK.Ties* *SgdDirect*)
+  concerto_cases(kernels_cuda SKIP ${solver_cases} *AlsLarge* *Train*)
+  concerto_cases(kernels_cuda_solvers RUN ${solver_cases} SKIP *AlsLarge* *Train*)
+endif()
+# The threads of a simulated kernel are fibers of one thread, so ThreadSanitizer has nothing to find in them.
+if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=thread")
+  set_tests_properties(${emulation} kernels_cuda PROPERTIES DISABLED ON)
+endif()
+
+if(CONCERTO_LONG_TESTS)
+  return()
+endif()
+
+# The rest of this file leaves out what a merge need not wait for. First: more orders of threads, groups of eight
+# workers, a second thousand seeds, a minute of kills, and the sweeps in configs/.
+set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more APPEND PROPERTY ENVIRONMENT
+  CONCERTO_SHORT_TESTS=1)
+concerto_cases(conformance_communicator SKIP Groups/*8)
+set_tests_properties(configs_test sim_more stress_test PROPERTIES DISABLED ON)
+
+if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
+  # The simulated GPU runs each operation on one explicit and one implicit objective, one in each precision. The cases
+  # that train for many epochs or at the largest ranks are left out.
+  concerto_cases(conformance_cuda_on_host conformance_cuda_on_host_more
+    SKIP *Nu0 *Nu05 *ExplicitNu1 *AlphaOnePlus *AlphaProductNu1 *Unobserved *UnobservedIgnored *UnobservedWeights
+    *Fp32AlphaProduct *Bf16BiasedNu1 *AlsLargeRank* *RanksOfManyTiles*AlphaProduct *TheLossNeverRises* *FullRuns*)
+  concerto_cases(kernels_cuda_solvers RUN ${solver_cases}
+    SKIP *CudaAlsLargest* *CudaAlsLarge.*Nu0* *CudaAlsLarge.*/Explicit* *CudaAlsLarge.*/Unobserved* *CudaAlsLarge.*/AlphaOnePlus
+    *CudaAlsLarge.*/AlphaProductNu1 *TrainOnCuda*Fp32 *DefaultModeReachesTheQuality*)
+  return()
+endif()
+
+# A debug build neither builds nor runs the kernels' tests.
+set_target_properties(concerto_kernels_cuda_on_host conformance_test conformance_cuda_on_host_test kernels_cuda_test
+  app_cuda_test PROPERTIES EXCLUDE_FROM_ALL ON)
+set_tests_properties(${emulation} conformance kernels_cuda app_cuda bench_test PROPERTIES DISABLED ON)
+
+# AddressSanitizer runs the other unit tests, the fuzzing harnesses, and these scripts. They cover bad input, each
+# command, the server, and a job at each consistency level that loses a worker.
+if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=[a-z,-]*address")
+  list(REMOVE_ITEM script_tests bad_input_test ids_test launcher_test lists_test pipeline_test rebuilding_test serve_test
+    take_over_test values_test versions_test)
+  set_target_properties(concerto-sim conformance_store_test conformance_communicator_test conformance_channel_test
+    compatibility_headers_test PROPERTIES EXCLUDE_FROM_ALL ON)
+  set_tests_properties(${script_tests} ${scenario_tests} sim conformance_store conformance_communicator conformance_channel
+    compatibility_headers ptxas_budget_test PROPERTIES DISABLED ON)
+endif()
