@@ -41,7 +41,7 @@ if(NOT PROJECT_IS_TOP_LEVEL)
   return()
 endif()
 
-set(CONCERTO_SYSTEM_LIBRARIES -lfmt -ltomlplusplus -lsimdjson -lutf8proc -lhwy -lxxhash -lzstd -lz -lbz2 -llzma)
+set(CONCERTO_SYSTEM_LIBRARIES ${engine_system_libraries} -ltomlplusplus)
 if(CMAKE_CUDA_COMPILER)
   list(APPEND CONCERTO_SYSTEM_LIBRARIES -lcudart)
 endif()

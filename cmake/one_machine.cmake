@@ -1,4 +1,5 @@
 # The libraries that train and recommend on one machine. None of them uses the cluster code.
+set(engine_system_libraries -lfmt -lsimdjson -lutf8proc -lhwy -lxxhash -lzstd -lz -lbz2 -llzma)  # for users of the archive
 concerto_layer(base src/base USES PkgConfig::XXHASH Threads::Threads ${CMAKE_DL_LIBS})
 concerto_layer(data src/data
   USES ZLIB::ZLIB PkgConfig::ZSTD BZip2::BZip2 LibLZMA::LibLZMA Iconv::Iconv PkgConfig::SIMDJSON PkgConfig::UTF8PROC)
@@ -26,7 +27,8 @@ concerto_layer(pipeline src/pipeline USES concerto_setup)
 concerto_layer(tune src/tune USES concerto_settings nlohmann_json::nlohmann_json)
 concerto_embed_page(tune src/tune/page tune_page.cpp -DPAGE=${PROJECT_SOURCE_DIR}/src/tune/page/index.html)
 concerto_layer(library src/library USES concerto_pipeline concerto_recommend concerto_tune concerto_setup)
-concerto_optimize(kernels_reference library model setup QUICK -O1)
+concerto_small_batches(6 model)
+concerto_optimize(library model setup QUICK -O1)
 concerto_optimize(settings tune RELEASE -O1 QUICK -Og)
 
 # The former name of these two libraries. With a source it can also be built by name.
