@@ -77,19 +77,41 @@ function(concerto_layer name)
   endif()
 endfunction()
 
-# Lowers the optimization of libraries in a release build, to RELEASE, or to QUICK if CONCERTO_QUICK_BUILD is on. It is for
-# code that parses options, decides and waits. With g++ 12, -O1 compiles in about 65 % of the time of -O3, and -Og in 55 %.
+# Lowers the optimization of libraries that mostly parse, decide and wait. A release build uses RELEASE, or QUICK if
+# CONCERTO_QUICK_BUILD is on; with g++ 12, -O1 compiles in about 65 % of the time of -O3, and -Og in 55 %. The short run
+# under AddressSanitizer does not optimize them at all.
 #   concerto_optimize(NAME... [RELEASE option] QUICK option)
 function(concerto_optimize)
   cmake_parse_arguments(PARSE_ARGV 0 arg "" "RELEASE;QUICK" "")
-  set(level ${arg_RELEASE})
-  if(CONCERTO_QUICK_BUILD)
-    set(level ${arg_QUICK})
-  endif()
-  if(level AND CMAKE_BUILD_TYPE STREQUAL "Release")
-    foreach(name ${arg_UNPARSED_ARGUMENTS})
-      target_compile_options(concerto_${name} PRIVATE ${level} -g0)
-    endforeach()
+  list(TRANSFORM arg_UNPARSED_ARGUMENTS PREPEND concerto_ OUTPUT_VARIABLE targets)
+  foreach(target ${targets})
+    if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CONCERTO_QUICK_BUILD)
+      target_compile_options(${target} PRIVATE ${arg_QUICK})
+    elseif(CMAKE_BUILD_TYPE STREQUAL "Release" AND arg_RELEASE)
+      target_compile_options(${target} PRIVATE ${arg_RELEASE} -g0)
+    elseif(TARGET concerto_unoptimized_headers)
+      target_compile_options(${target} PRIVATE -O0)
+      set_target_properties(${target} PROPERTIES PRECOMPILE_HEADERS_REUSE_FROM concerto_unoptimized_headers)
+      add_dependencies(${target} concerto_unoptimized_headers)
+    endif()
+  endforeach()
+endfunction()
+
+# A precompiled header fits only code that is optimized as it was.
+if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=[a-z,-]*address" AND NOT CONCERTO_LONG_TESTS)
+  file(CONFIGURE OUTPUT generated/empty.cpp CONTENT "")
+  add_library(concerto_unoptimized_headers OBJECT ${PROJECT_BINARY_DIR}/generated/empty.cpp)
+  target_compile_options(concerto_unoptimized_headers PRIVATE -O0)
+  target_link_libraries(concerto_unoptimized_headers PRIVATE concerto_flags)
+  target_precompile_headers(concerto_unoptimized_headers PRIVATE ${precompiled_headers})
+endif()
+
+# Gives libraries with slow sources smaller unity batches, so that a change to one source recompiles in half a minute.
+#   concerto_small_batches(SIZE NAME...)
+function(concerto_small_batches size)
+  list(TRANSFORM ARGN PREPEND concerto_ OUTPUT_VARIABLE targets)
+  if(CMAKE_BUILD_TYPE STREQUAL "Release" AND NOT CONCERTO_QUICK_BUILD)
+    set_target_properties(${targets} PROPERTIES UNITY_BUILD_BATCH_SIZE ${size})
   endif()
 endfunction()
 

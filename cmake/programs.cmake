@@ -31,5 +31,7 @@ target_include_directories(concerto_launcher PUBLIC ${PROJECT_SOURCE_DIR}/launch
 add_executable(concerto-launch launcher/main.cpp)
 target_link_libraries(concerto-launch PRIVATE concerto_launcher)
 
+concerto_small_batches(7 serve)
+concerto_small_batches(16 app runtime)
 concerto_optimize(serve QUICK -O1)
 concerto_optimize(app doctor launcher relay runtime sweep RELEASE -O1 QUICK -Og)
