@@ -16,7 +16,7 @@ int main() {
   if (!store->put("greeting", "hello")) return 1;
   const auto entry = store->get("greeting");
   if (!entry) return 1;
-  std::cout << "store: " << entry->value_or(concerto::StoreEntry{}).value << '\n';
+  std::cout << "store: " << entry.value().value_or(concerto::StoreEntry{}).value << '\n';
 
   concerto::GlooOptions gloo;
   gloo.address = "127.0.0.1";
