@@ -22,6 +22,12 @@ target_compile_options(concerto_flags INTERFACE
 target_compile_definitions(concerto_flags INTERFACE $<$<COMPILE_LANGUAGE:CXX>:CONCERTO_VERSION="${PROJECT_VERSION}">)
 target_link_libraries(concerto_flags INTERFACE fmt::fmt)
 
+# A build with tests links many programs, and lld does that three times as fast as the default linker.
+if(CONCERTO_PROGRAMS AND CONCERTO_BUILD_TESTS)
+  include(CheckLinkerFlag)
+  check_linker_flag(CXX -fuse-ld=lld CONCERTO_HAS_LLD)
+endif()
+
 # The presets compile several sources as one (CMAKE_UNITY_BUILD), which takes a third of the time.
 if(NOT DEFINED CMAKE_UNITY_BUILD_BATCH_SIZE)
   set(CMAKE_UNITY_BUILD_BATCH_SIZE 24)
@@ -41,6 +47,8 @@ set_source_files_properties(${sources_compiled_alone} PROPERTIES SKIP_UNITY_BUIL
 set(precompiled_headers <algorithm> <array> <atomic> <chrono> <cmath> <condition_variable> <cstdint> <cstring> <deque>
   <filesystem> <fstream> <functional> <limits> <map> <memory> <mutex> <numeric> <optional> <random> <set> <span> <sstream>
   <stop_token> <string> <string_view> <thread> <utility> <variant> <vector> <fmt/format.h>)
+set(empty_source ${PROJECT_BINARY_DIR}/generated/empty.cpp)  # for targets that only hold a precompiled header
+file(CONFIGURE OUTPUT ${empty_source} CONTENT "")
 
 # Sets OUT to the absolute paths of sources. Each PLACE is a source, or a folder that stands for all sources below it.
 #   concerto_sources(OUT PLACE... [EXCEPT PLACE...])
@@ -77,6 +85,13 @@ function(concerto_layer name)
   endif()
 endfunction()
 
+# Whether this is the build under AddressSanitizer that every merge waits for (see tests/schedule.cmake).
+set(is_short_sanitizer_run OFF)
+if(PROJECT_IS_TOP_LEVEL AND CMAKE_BUILD_TYPE STREQUAL "Debug" AND NOT CONCERTO_LONG_TESTS
+   AND CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=[a-z,-]*address")
+  set(is_short_sanitizer_run ON)
+endif()
+
 # Lowers the optimization of libraries that mostly parse, decide and wait. A release build uses RELEASE, or QUICK if
 # CONCERTO_QUICK_BUILD is on; with g++ 12, -O1 compiles in about 65 % of the time of -O3, and -Og in 55 %. The short run
 # under AddressSanitizer does not optimize them at all.
@@ -88,8 +103,8 @@ function(concerto_optimize)
     if(CMAKE_BUILD_TYPE STREQUAL "Release" AND CONCERTO_QUICK_BUILD)
       target_compile_options(${target} PRIVATE ${arg_QUICK})
     elseif(CMAKE_BUILD_TYPE STREQUAL "Release" AND arg_RELEASE)
-      target_compile_options(${target} PRIVATE ${arg_RELEASE} -g0)
-    elseif(TARGET concerto_unoptimized_headers)
+      target_compile_options(${target} PRIVATE ${arg_RELEASE})
+    elseif(is_short_sanitizer_run)
       target_compile_options(${target} PRIVATE -O0)
       set_target_properties(${target} PROPERTIES PRECOMPILE_HEADERS_REUSE_FROM concerto_unoptimized_headers)
       add_dependencies(${target} concerto_unoptimized_headers)
@@ -98,9 +113,8 @@ function(concerto_optimize)
 endfunction()
 
 # A precompiled header fits only code that is optimized as it was.
-if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=[a-z,-]*address" AND NOT CONCERTO_LONG_TESTS)
-  file(CONFIGURE OUTPUT generated/empty.cpp CONTENT "")
-  add_library(concerto_unoptimized_headers OBJECT ${PROJECT_BINARY_DIR}/generated/empty.cpp)
+if(is_short_sanitizer_run)
+  add_library(concerto_unoptimized_headers OBJECT ${empty_source})
   target_compile_options(concerto_unoptimized_headers PRIVATE -O0)
   target_link_libraries(concerto_unoptimized_headers PRIVATE concerto_flags)
   target_precompile_headers(concerto_unoptimized_headers PRIVATE ${precompiled_headers})

@@ -8,7 +8,14 @@ concerto_layer(model src/model USES concerto_data nlohmann_json::nlohmann_json)
 concerto_layer(kernels_reference kernels/reference USES concerto_model concerto_data)
 concerto_layer(kernels_cpu kernels/cpu USES concerto_model concerto_data PkgConfig::HWY)
 target_include_directories(concerto_kernels_cpu PRIVATE ${PROJECT_SOURCE_DIR}/kernels/cpu)
-set_target_properties(concerto_kernels_cpu PROPERTIES UNITY_BUILD OFF)  # Highway compiles a file once for each target
+# A source with vector code includes itself once for each instruction set, so it cannot be part of a unity batch.
+get_target_property(cpu_sources concerto_kernels_cpu SOURCES)
+foreach(source ${cpu_sources})
+  file(STRINGS ${source} includes_itself REGEX HWY_TARGET_INCLUDE)
+  if(includes_itself)
+    set_source_files_properties(${source} PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
+  endif()
+endforeach()
 # Instruction sets compiled for: AVX-512 (HWY_AVX3), AVX2 and portable code. Left out to bound compile time, by their bits
 # in hwy/detect_targets.h: AVX3_DL (7), SSE4 (11), SSSE3 (12).
 set(disabled_targets 0x1880)
@@ -16,6 +23,10 @@ if(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=" AND NOT CONCERTO_LONG_TESTS)
   set(disabled_targets 0x1980)  # AVX-512 too, a third of the time: the code is the same
 endif()
 target_compile_definitions(concerto_kernels_cpu PRIVATE HWY_DISABLED_TARGETS=${disabled_targets})
+if(is_short_sanitizer_run)
+  # Checks for undefined behavior in every vector operation would double the compile time. Addresses are still checked.
+  target_compile_options(concerto_kernels_cpu PRIVATE -fno-sanitize=undefined)
+endif()
 add_subdirectory(kernels/cuda)
 
 concerto_layer(train src/train USES concerto_model concerto_data)

@@ -11,9 +11,6 @@ elseif(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=")
   list(APPEND test_options -O0)
 endif()
 
-# There are many test programs, and lld links them three times as fast as the default linker.
-include(CheckLinkerFlag)
-check_linker_flag(CXX -fuse-ld=lld CONCERTO_HAS_LLD)
 if(CONCERTO_HAS_LLD)
   add_link_options(-fuse-ld=lld)
 endif()
@@ -29,27 +26,29 @@ set_source_files_properties(${sources_compiled_alone} conformance/store/store_te
   unit/data/parser/reader_random_test.cpp unit/kernels/cpu/sgd/sgd_epoch_test.cpp
   unit/launcher/options/schedulers_test.cpp unit/launcher/plan_test.cpp PROPERTIES SKIP_UNITY_BUILD_INCLUSION ON)
 
-# The conformance suite of the backends is compiled once, and so are the headers of all tests.
+# The headers of all tests are compiled once, and so is the conformance suite of the backends.
+add_library(concerto_test_headers OBJECT ${empty_source})
+target_precompile_headers(concerto_test_headers PRIVATE ${precompiled_headers} <gtest/gtest.h> <gmock/gmock.h>)
 file(GLOB conformance_sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/conformance/*_test.cpp)
 add_library(concerto_conformance OBJECT ${conformance_sources})
-target_include_directories(concerto_conformance PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
-target_compile_options(concerto_conformance PRIVATE ${test_options})
-target_link_libraries(concerto_conformance PRIVATE concerto_flags GTest::gmock)
-target_precompile_headers(concerto_conformance PRIVATE ${precompiled_headers} <gtest/gtest.h> <gmock/gmock.h>)
+target_precompile_headers(concerto_conformance REUSE_FROM concerto_test_headers)
+foreach(target concerto_test_headers concerto_conformance)
+  target_include_directories(${target} PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
+  target_compile_options(${target} PRIVATE ${test_options})
+  target_link_libraries(${target} PRIVATE concerto_flags GTest::gmock)
+endforeach()
 
 #   concerto_test_program(NAME "SOURCES" libraries...)
 function(concerto_test_program name sources)
   add_executable(${name}_test ${sources})
   target_include_directories(${name}_test PRIVATE ${CMAKE_CURRENT_SOURCE_DIR})
   target_compile_options(${name}_test PRIVATE ${test_options})
-  target_precompile_headers(${name}_test REUSE_FROM concerto_conformance)
+  target_precompile_headers(${name}_test REUSE_FROM concerto_test_headers)
   target_link_libraries(${name}_test PRIVATE ${ARGN} concerto_base GTest::gmock GTest::gtest_main)
   add_test(NAME ${name} COMMAND ${name}_test)
   set_tests_properties(${name} PROPERTIES TIMEOUT 3000 ENVIRONMENT
     "CONCERTO_SOURCE=${PROJECT_SOURCE_DIR};CONCERTO_TEST_DATA=${PROJECT_SOURCE_DIR}/../shared/data;${sanitizer_settings}")
 endfunction()
-
-add_custom_target(unit_tests)
 
 # Adds a program of all sources below FOLDERS, which may contain EXCEPT and more folders, as in concerto_sources().
 #   concerto_test(NAME "FOLDERS" libraries...)
@@ -59,7 +58,7 @@ function(concerto_test name folders)
   concerto_test_program(${name} "${sources}" ${ARGN})
   if(folders MATCHES "^tests/unit/")
     set_tests_properties(${name} PROPERTIES LABELS unit)
-    add_dependencies(unit_tests ${name}_test)
+    set_property(GLOBAL APPEND PROPERTY unit_test_programs ${name}_test)
   endif()
 endfunction()
 
@@ -239,3 +238,13 @@ add_test(NAME ptxas_budget_test COMMAND Python3::Interpreter ${CMAKE_CURRENT_SOU
 set_tests_properties(ptxas_budget_test PROPERTIES ENVIRONMENT "CONCERTO_CUDA_OBJECTS=${cuda_objects}")
 
 include(schedule.cmake)
+
+# What scripts/test --quick builds.
+add_custom_target(unit_tests)
+get_property(programs GLOBAL PROPERTY unit_test_programs)
+foreach(program ${programs})
+  get_target_property(is_left_out ${program} EXCLUDE_FROM_ALL)
+  if(NOT is_left_out)
+    add_dependencies(unit_tests ${program})
+  endif()
+endforeach()

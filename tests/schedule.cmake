@@ -13,8 +13,8 @@ endfunction()
 # compute all the time count for two, and the longest begin first. Nothing runs beside those that measure a network, or
 # hold workers to limits of a second.
 set(emulation conformance_cuda_on_host conformance_cuda_on_host_more kernels_cuda_solvers)
-set_tests_properties(${emulation} conformance sim sim_more configs_test container_test joining_test outages_test
-  PROPERTIES PROCESSORS 2)
+set_tests_properties(${emulation} conformance sim sim_more cluster_async cluster_sync configs_test container_test
+  joining_test outages_test PROPERTIES PROCESSORS 2)
 set_tests_properties(cluster_test configs_test conformance_communicator conformance_store container_test detection_test
   doctor_test job_test lost_launchers_test outages_test partitions_test serve_job_test stress_test PROPERTIES COST 1000)
 set_tests_properties(${emulation} conformance cluster_sync data kernels_cuda model PROPERTIES COST 500)
@@ -50,11 +50,11 @@ if(CONCERTO_LONG_TESTS)
 endif()
 
 # The rest of this file leaves out what a merge need not wait for. First: more orders of threads, groups of eight
-# workers, a second thousand seeds, a minute of kills, and the sweeps in configs/.
+# workers, a second thousand seeds, a minute of kills, the files in configs/, and the benchmark scripts.
 set_property(TEST conformance conformance_cuda_on_host conformance_cuda_on_host_more APPEND PROPERTY ENVIRONMENT
   CONCERTO_SHORT_TESTS=1)
 concerto_cases(conformance_communicator SKIP Groups/*8)
-set_tests_properties(configs_test sim_more stress_test PROPERTIES DISABLED ON)
+set_tests_properties(bench_test configs_test gpu_check_test sim_more stress_test PROPERTIES DISABLED ON)
 
 if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   # The simulated GPU runs each operation on one explicit and one implicit objective, one in each precision. The cases
@@ -68,18 +68,27 @@ if(NOT CMAKE_BUILD_TYPE STREQUAL "Debug")
   return()
 endif()
 
-# A debug build neither builds nor runs the kernels' tests.
-set_target_properties(concerto_kernels_cuda_on_host conformance_test conformance_cuda_on_host_test kernels_cuda_test
-  app_cuda_test PROPERTIES EXCLUDE_FROM_ALL ON)
-set_tests_properties(${emulation} conformance kernels_cuda app_cuda bench_test PROPERTIES DISABLED ON)
+# Leaves test programs out of the build, and their tests out of the run.
+function(concerto_leave_out)
+  foreach(name ${ARGN})
+    set_target_properties(${name}_test PROPERTIES EXCLUDE_FROM_ALL ON)
+  endforeach()
+  set_tests_properties(${ARGN} PROPERTIES DISABLED ON)
+endfunction()
 
-# AddressSanitizer runs the other unit tests, the fuzzing harnesses, and these scripts. They cover bad input, each
-# command, the server, and a job at each consistency level that loses a worker.
-if(CMAKE_CXX_FLAGS_DEBUG MATCHES "sanitize=[a-z,-]*address")
-  list(REMOVE_ITEM script_tests bad_input_test ids_test launcher_test lists_test pipeline_test rebuilding_test serve_test
-    take_over_test values_test versions_test)
-  set_target_properties(concerto-sim conformance_store_test conformance_communicator_test conformance_channel_test
-    compatibility_headers_test PROPERTIES EXCLUDE_FROM_ALL ON)
-  set_tests_properties(${script_tests} ${scenario_tests} sim conformance_store conformance_communicator conformance_channel
-    compatibility_headers ptxas_budget_test PROPERTIES DISABLED ON)
+# A debug build has no tests of the kernels against the reference or on the simulated GPU.
+concerto_leave_out(app_cuda conformance conformance_cuda_on_host kernels_cuda)
+set_target_properties(concerto_conformance concerto_kernels_cuda_on_host PROPERTIES EXCLUDE_FROM_ALL ON)
+set_tests_properties(${emulation} PROPERTIES DISABLED ON)
+
+# The short run under AddressSanitizer keeps the fuzzing harnesses, the unit tests of the code that reads files and
+# messages, and ten scripts. Those cover bad input, the commands, the launcher, and jobs at each consistency level.
+if(is_short_sanitizer_run)
+  concerto_leave_out(app cluster_control cluster_sync compatibility_headers conformance_channel conformance_communicator
+    conformance_store kernels_cpu launcher train)
+  concerto_cases(model SKIP *EveryFlippedBit*)
+  list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test rebuilding_test
+    sentinel_test values_test versions_test)
+  set_target_properties(concerto-sim PROPERTIES EXCLUDE_FROM_ALL ON)
+  set_tests_properties(${script_tests} ${scenario_tests} ptxas_budget_test sim PROPERTIES DISABLED ON)
 endif()

@@ -2,6 +2,10 @@
 # in corpus/NAME. For longer runs call the program by hand: build/asan/bin/NAME_fuzz -max_total_time=3600 FOLDER.
 set(CONCERTO_FUZZ_SECONDS 12 CACHE STRING "How long the test of a harness looks for inputs that break it")
 
+if(CONCERTO_HAS_LLD)
+  add_link_options(-fuse-ld=lld)
+endif()
+
 file(GLOB harnesses CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*_fuzz.cpp)
 foreach(harness ${harnesses})
   get_filename_component(target ${harness} NAME_WE)

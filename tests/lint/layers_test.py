@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Holds every #include against the table of layers in ARCHITECTURE.md ("What may include what").
+"""Checks every #include against the table of layers below. ARCHITECTURE.md explains it ("What may include what").
 
 It reads include lines, not the linker's graph: what a layer names is what it depends on. It does not look at tests/ and
 bench/, which may use everything public.
@@ -187,8 +187,7 @@ def impurities(tree, graph):
     for path in graph:
         if path not in pure:
             own_header = posixpath.basename(path).replace(".cpp", ".hpp")
-            is_state_machine = any(header.startswith("src/cluster/planted/") or
-                                   (header in pure and posixpath.basename(header) == own_header)
+            is_state_machine = any(header in listed or (header in pure and posixpath.basename(header) == own_header)
                                    for header in graph[path])
             if is_state_machine and path.startswith("src/"):
                 found.append(f"{path}:1: a state machine must be listed in {STATE_MACHINES}")

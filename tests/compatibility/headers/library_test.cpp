@@ -177,7 +177,7 @@ TEST(Snapshots, AreWrittenListedAndRestored) {
   concerto::load_snapshot(snapshot, targets, pool);
   EXPECT_EQ(loaded, values);
   EXPECT_EQ(concerto::roll_back_snapshots(path, "1", pool).size(), 1U);
-  const concerto::SnapshotTargets targets_of = [&targets](const concerto::Snapshot&) { return targets; };
+  const concerto::SnapshotTargets targets_of = [&targets](const concerto::Snapshot&) { return std::vector(targets); };
   EXPECT_EQ(concerto::restore_snapshot(path, targets_of, pool, concerto::Log{}).value().head.epoch, 1U);
 }
 
