@@ -137,6 +137,9 @@ function(concerto_embed_page name folder output)
   add_custom_command(OUTPUT ${source} DEPENDS ${files} VERBATIM
     COMMAND ${CMAKE_COMMAND} -DFOLDER=${PROJECT_SOURCE_DIR}/${folder} ${ARGN} -DOUT=${source}
       -P ${PROJECT_SOURCE_DIR}/${folder}/embed.cmake)
-  set_source_files_properties(${source} PROPERTIES COMPILE_OPTIONS -Wno-overlength-strings)
-  target_sources(concerto_${name} PRIVATE ${source})
+  # In the library itself, the command would wait for all that the library links, and hold up those that link it.
+  add_library(concerto_${name}_page OBJECT ${source})
+  target_compile_options(concerto_${name}_page PRIVATE -Wno-overlength-strings)
+  target_link_libraries(concerto_${name}_page PRIVATE concerto_flags)
+  target_sources(concerto_${name} PRIVATE $<TARGET_OBJECTS:concerto_${name}_page>)
 endfunction()

@@ -2,6 +2,18 @@
 find_package(spdlog REQUIRED)
 find_package(CLI11 REQUIRED)
 
+# Ninja starts libraries in about this order, so the slowest come first and the build ends with all cores busy.
+concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_library concerto_sweep concerto_doctor
+  concerto_runtime CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json)
+add_executable(concerto src/app/main.cpp)
+target_link_libraries(concerto PRIVATE concerto_app)
+
+concerto_layer(launcher launcher EXCEPT launcher/main.cpp USES concerto_node concerto_comm_audit concerto_comm_etcd
+  concerto_comm_embedded concerto_comm_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
+target_include_directories(concerto_launcher PUBLIC ${PROJECT_SOURCE_DIR}/launcher)
+add_executable(concerto-launch launcher/main.cpp)
+target_link_libraries(concerto-launch PRIVATE concerto_launcher)
+
 concerto_layer(runtime src/cluster EXCEPT ${state_machines} ${cluster_trainers}
   USES concerto_setup concerto_config concerto_cluster_train concerto_node concerto_comm_nccl concerto_comm_gloo
   concerto_comm_audit concerto_comm_etcd concerto_comm_embedded concerto_comm_tls nlohmann_json::nlohmann_json)
@@ -19,17 +31,6 @@ if(NOT EXISTS "${CONCERTO_CHART_JS}")
 endif()
 concerto_embed_page(sweep src/sweep/page page_files.cpp -DCHART_JS=${CONCERTO_CHART_JS})
 add_custom_command(OUTPUT ${PROJECT_BINARY_DIR}/generated/page_files.cpp APPEND DEPENDS ${CONCERTO_CHART_JS})
-
-concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_library concerto_sweep concerto_doctor
-  concerto_runtime CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json)
-add_executable(concerto src/app/main.cpp)
-target_link_libraries(concerto PRIVATE concerto_app)
-
-concerto_layer(launcher launcher EXCEPT launcher/main.cpp USES concerto_node concerto_comm_audit concerto_comm_etcd
-  concerto_comm_embedded concerto_comm_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
-target_include_directories(concerto_launcher PUBLIC ${PROJECT_SOURCE_DIR}/launcher)
-add_executable(concerto-launch launcher/main.cpp)
-target_link_libraries(concerto-launch PRIVATE concerto_launcher)
 
 concerto_small_batches(7 serve)
 concerto_small_batches(16 app runtime)
