@@ -1,4 +1,5 @@
-// Dense products of kernels/cuda/runtime/dense.hpp as plain loops, summed in fp32 in ascending order (but see traits.hpp).
+// Dense products of kernels/cuda/runtime/dense.hpp as plain loops, summed in fp32 in ascending order (but see
+// traits.hpp).
 #include "runtime/dense.hpp"
 
 #include <bit>

@@ -1,4 +1,5 @@
-// The device of kernels/cuda/runtime/runtime.hpp on the host machine: memory is the host's, streams are those of streams.hpp.
+// The device of kernels/cuda/runtime/runtime.hpp on the host machine: memory is the host's, streams are those of
+// streams.hpp.
 #include "runtime/runtime.hpp"
 
 #include <chrono>

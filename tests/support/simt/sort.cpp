@@ -1,5 +1,5 @@
-// Sorting and scanning of kernels/cuda/runtime/sort.hpp by the standard library. Only the low `bits` of a key are looked at, as
-// on the device.
+// Sorting and scanning of kernels/cuda/runtime/sort.hpp by the standard library. Only the low `bits` of a key are
+// looked at, as on the device.
 #include "runtime/sort.hpp"
 
 #include <algorithm>
