@@ -52,8 +52,8 @@ void select_cpu_instruction_set(const std::string& name) {
     }
     if (chosen == 0) {
       throw Error(ErrorCode::kUnsupported,
-                  fmt::format("this processor or build has no instruction set named '{}'; it has {}", name,
-                              fmt::join(cpu_instruction_sets(), ", ")));
+                  fmt::format("this CPU or build does not support the instruction set '{}'; supported sets are {}",
+                              name, fmt::join(cpu_instruction_sets(), ", ")));
     }
   }
   hwy::SetSupportedTargetsForTest(chosen);

@@ -9,7 +9,7 @@ else()
   endif()
   check_language(CUDA)
   if(NOT CMAKE_CUDA_COMPILER AND CONCERTO_CUDA STREQUAL "ON")
-    message(FATAL_ERROR "CONCERTO_CUDA is ON and there is no nvcc: put it on the PATH, or set CUDACXX")
+    message(FATAL_ERROR "CONCERTO_CUDA is ON, but nvcc was not found; add it to PATH, or set CUDACXX")
   endif()
 endif()
 

@@ -232,9 +232,9 @@ struct DeviceSums {
   DeviceSums(MemoryPool& pool, const Stream& stream, const ChunkParts& cut, unsigned sums)
       : count(sums),
         total_pieces(cut.pieces),
-        parts(pool, stream, cut.parts, "the parts of a sum"),
-        pieces(pool, sums * cut.pieces, "the parts of a sum"),
-        part_sums(pool, sums * cut.parts.size(), "the parts of a sum") {}
+        parts(pool, stream, cut.parts, "partial sums"),
+        pieces(pool, sums * cut.pieces, "partial sums"),
+        part_sums(pool, sums * cut.parts.size(), "partial sums") {}
 
   /// The whole sums, once all pieces are written.
   [[nodiscard]] std::vector<double> totals(const Stream& stream) {
@@ -400,9 +400,9 @@ ErrorSums CudaBackend::prediction_errors(const CompressedRows& held_out, const B
     most_entries = std::max(most_entries, batch.end - batch.begin);
     most_rows = std::max(most_rows, batch.rows.size());
   }
-  DeviceArray<EntryIndex> offsets(pool_, std::size_t{most_rows} + 1, "held-out entries");
-  DeviceArray<RowIndex> columns(pool_, most_entries, "held-out entries");
-  DeviceArray<float> values(pool_, held_out.values.empty() ? 0 : most_entries, "held-out entries");
+  DeviceArray<EntryIndex> offsets(pool_, std::size_t{most_rows} + 1, "held-out interactions");
+  DeviceArray<RowIndex> columns(pool_, most_entries, "held-out interactions");
+  DeviceArray<float> values(pool_, held_out.values.empty() ? 0 : most_entries, "held-out interactions");
   ScoreArguments a = score_arguments(score_tables(x, y, mean), sums);
   a.offsets = offsets.data();
   a.entries = {columns.data(), values.data(), 0};

@@ -80,8 +80,8 @@ OrientationPlan plan_orientations(const OrientationShape& shape, std::uint64_t a
     const EntryIndex least = (shape.entries + kMostPieces - 1) / kMostPieces;
     const auto needed = static_cast<double>(std::max(by_user_peak(shape, least), by_item_peak(shape, least)));
     throw Error(ErrorCode::kOutOfMemory,
-                fmt::format("{} ratings need at least {:.1f} MiB of GPU memory to be put in order, and {:.1f} MiB are "
-                            "left: {:.1f} MiB too few; use compute.backend = \"cpu\"",
+                fmt::format("sorting {} interactions needs at least {:.1f} MiB of GPU memory, but only {:.1f} MiB is "
+                            "free ({:.1f} MiB short); set compute.backend = \"cpu\"",
                             shape.entries, needed / kMebibyte, static_cast<double>(available) / kMebibyte,
                             (needed - static_cast<double>(available)) / kMebibyte),
                 "GPU memory");
@@ -109,7 +109,7 @@ std::vector<RowRange> cut_rows(std::span<const unsigned long long> counts, Entry
 void check_found(const OrientationShape& shape, EntryIndex found) {
   if (found == shape.entries) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("{} of {} ratings name a user or an item beyond the {} users and {} items",
+              fmt::format("{} of {} interactions have a user or item index out of range ({} users, {} items)",
                           shape.entries - found, shape.entries, shape.users, shape.items),
               "ratings");
 }

@@ -176,8 +176,8 @@ class SideBuilder {
   /// Makes room for the next piece: `size` entries of `rows`.
   void begin_piece(RowRange rows, EntryIndex size) {
     rows_ = rows;
-    keys_ = DeviceArray<std::uint64_t>(pool_, size, "ratings to be put in order");
-    values_ = DeviceArray<float>(pool_, has_values_ ? size : 0, "ratings to be put in order");
+    keys_ = DeviceArray<std::uint64_t>(pool_, size, "buffers for sorting interactions");
+    values_ = DeviceArray<float>(pool_, has_values_ ? size : 0, "buffers for sorting interactions");
     starts_ = {};
   }
 
@@ -187,7 +187,7 @@ class SideBuilder {
     if (source.size == 0) return;
     const std::size_t tiles = (source.size + kTile - 1) / kTile;
     if (starts_.empty()) {
-      starts_ = DeviceArray<EntryIndex>(pool_, tiles + 2, "ratings to be put in order");
+      starts_ = DeviceArray<EntryIndex>(pool_, tiles + 2, "buffers for sorting interactions");
       fill_zero(stream_, starts_.data(), sizeof(EntryIndex));
     }
     // starts_[0] is how many entries the piece has already: the scan carries it on to every tile.
@@ -250,11 +250,11 @@ class SideBuilder {
  private:
   void make_room() {
     const std::size_t rows = result_->rows;
-    result_->offsets = DeviceArray<EntryIndex>(pool_, rows + 1, "offsets of the ratings");
-    result_->columns = DeviceArray<RowIndex>(pool_, entries_, "the ratings");
+    result_->offsets = DeviceArray<EntryIndex>(pool_, rows + 1, "row offsets");
+    result_->columns = DeviceArray<RowIndex>(pool_, entries_, "interactions");
     if (!has_values_) return;
-    result_->values = DeviceArray<float>(pool_, entries_, "the values of the ratings");
-    not_positive_ = DeviceArray<Count>(pool_, rows, "offsets of the ratings");
+    result_->values = DeviceArray<float>(pool_, entries_, "interaction values");
+    not_positive_ = DeviceArray<Count>(pool_, rows, "row offsets");
     fill_zero(stream_, not_positive_.data(), not_positive_.bytes());
   }
 
@@ -278,9 +278,9 @@ class Upload {
  public:
   Upload(MemoryPool& pool, const Stream& stream, const TripleArrays& triples, EntryIndex slice)
       : stream_(stream), triples_(triples), slice_(std::min<EntryIndex>(slice, triples.users.size())) {
-    users_ = DeviceArray<RowIndex>(pool, slice_, "a slice of the ratings");
-    items_ = DeviceArray<RowIndex>(pool, slice_, "a slice of the ratings");
-    values_ = DeviceArray<float>(pool, triples.values.empty() ? 0 : slice_, "a slice of the ratings");
+    users_ = DeviceArray<RowIndex>(pool, slice_, "a batch of interactions");
+    items_ = DeviceArray<RowIndex>(pool, slice_, "a batch of interactions");
+    values_ = DeviceArray<float>(pool, triples.values.empty() ? 0 : slice_, "a batch of interactions");
   }
 
   /// Calls use(slice) for each slice in order.
@@ -318,7 +318,7 @@ template <class CountRows>
 std::vector<Piece> cut_pieces(MemoryPool& pool, const Stream& stream, RowIndex rows, EntryIndex entries,
                               EntryIndex most, CountRows count) {
   if (most >= entries) return {{{0, rows}, entries}};
-  DeviceArray<Count> counts(pool, rows, "counts of ratings");
+  DeviceArray<Count> counts(pool, rows, "interaction counts");
   fill_zero(stream, counts.data(), counts.bytes());
   count(counts.data());
   std::vector<Count> host(rows);

@@ -67,7 +67,7 @@ void reset_accumulators(const Stream& stream, TableBuffer& table, RowRange rows)
 
 void require_accumulators(MemoryPool& pool, const Stream& stream, TableBuffer& table) {
   if (!table.accumulators.empty()) return;
-  table.accumulators = DeviceArray<float>(pool, table.shape.rows, "accumulators of SGD");
+  table.accumulators = DeviceArray<float>(pool, table.shape.rows, "SGD accumulators");
   reset_accumulators(stream, table, {0, table.shape.rows});
 }
 
@@ -161,10 +161,10 @@ std::unique_ptr<Buffer> CudaBackend::load_ratings(const CompressedRows& ratings)
   buffer->column_count = ratings.column_count;
   buffer->host_offsets.assign(ratings.offsets.begin(), ratings.offsets.end());
   buffer->positive_counts = positive_counts(ratings);
-  buffer->offsets = DeviceArray<EntryIndex>(pool_, stream_, ratings.offsets, "offsets of the ratings");
-  buffer->columns = DeviceArray<RowIndex>(pool_, stream_, ratings.columns, "the ratings");
+  buffer->offsets = DeviceArray<EntryIndex>(pool_, stream_, ratings.offsets, "row offsets");
+  buffer->columns = DeviceArray<RowIndex>(pool_, stream_, ratings.columns, "interactions");
   if (!ratings.values.empty()) {
-    buffer->values = DeviceArray<float>(pool_, stream_, ratings.values, "the values of the ratings");
+    buffer->values = DeviceArray<float>(pool_, stream_, ratings.values, "interaction values");
   }
   return buffer;
 }

@@ -26,8 +26,8 @@ void ReferenceBackend::solve_rows(const SolveStep& step) {
   CONCERTO_CHECK(step.rows.end <= target.rows() && matrix.rows == target.rows(), "rows outside the table");
   if (step.inner == InnerSolver::kCholesky && target.rank() > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
-                "inner solver cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
-                    ": use inner = \"cg\" or the solver subspace",
+                "cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
+                    "; set solver.inner = \"cg\" or solver.kind = \"subspace\"",
                 "solver.inner");
   }
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {

@@ -30,7 +30,7 @@ Objective objective_of(const Settings& settings) {
 
 /// Ends the computation where Ctrl-C was pressed, or Python ends.
 void look_at_signals() {
-  if (end_of_python().stop_requested()) throw Error(ErrorCode::kCancelled, "Python ends");
+  if (end_of_python().stop_requested()) throw Error(ErrorCode::kCancelled, "the Python interpreter is shutting down");
   const nb::gil_scoped_acquire lock;
   if (PyErr_CheckSignals() != 0) throw nb::python_error();
 }

@@ -42,7 +42,7 @@ IdArray ids_of_objects(const nb::sequence& objects, const std::string& name) {
     Py_ssize_t length = 0;
     const char* const begin = PyUnicode_AsUTF8AndSize(text.ptr(), &length);
     if (begin == nullptr) throw nb::python_error();
-    if (length == 0) throw Error(ErrorCode::kBadInput, fmt::format("entry {} has an empty id", position), name);
+    if (length == 0) throw Error(ErrorCode::kBadInput, fmt::format("the id at position {} is empty", position), name);
     const auto next = static_cast<std::uint32_t>(places.size());
     const auto [found, is_new] = places.try_emplace(std::string(begin, static_cast<std::size_t>(length)), next);
     if (is_new) ids.names.push_back(found->first);

@@ -29,7 +29,7 @@ void sort_names(IdColumn& column, std::vector<std::string> names, const char* wh
   }
   if (column.labels.front().empty()) throw Error(ErrorCode::kBadInput, "an id is empty", what);
   if (std::ranges::adjacent_find(column.labels) != column.labels.end()) {
-    throw Error(ErrorCode::kBadInput, "a name is there twice", what);
+    throw Error(ErrorCode::kBadInput, "the id names contain a duplicate", what);
   }
   for (std::uint32_t& value : column.values) value = places[value];
 }
@@ -37,7 +37,7 @@ void sort_names(IdColumn& column, std::vector<std::string> names, const char* wh
 IdColumn column_of(IdArray ids, const char* what) {
   const std::size_t limit = ids.names.empty() ? (ids.count > 0 ? ids.count : kNoRow) : ids.names.size();
   if (!std::ranges::all_of(ids.values, [&](std::uint32_t value) { return value < limit; })) {
-    throw Error(ErrorCode::kBadInput, fmt::format("an id is not below {}", limit), what);
+    throw Error(ErrorCode::kBadInput, fmt::format("an id is out of range; ids must be less than {}", limit), what);
   }
   IdColumn column;
   column.values = std::move(ids.values);
@@ -90,7 +90,8 @@ Ratings& Ratings::operator=(Ratings&&) noexcept = default;
 Ratings Ratings::read(const std::filesystem::path& file, const DataConfig& layout, std::uint32_t threads) {
   require_data(file, "Ratings::read");
   if (Dataset::is_prepared(file)) {
-    throw Error(ErrorCode::kUnsupported, "is a prepared directory; read the file that it was made from", file.string());
+    throw Error(ErrorCode::kUnsupported, "the library cannot read a prepared directory; read the original file instead",
+                file.string());
   }
   ReadOptions options = layout_options(layout);
   const ReadAs columns = recognize(file, options);
@@ -105,11 +106,11 @@ Ratings Ratings::read(const std::filesystem::path& file, const DataConfig& layou
 Ratings Ratings::from(IdArray users, IdArray items, std::vector<float> values, std::vector<std::int64_t> times) {
   const std::size_t entries = users.values.size();
   const auto refuse = [](const char* what, const char* why) { throw Error(ErrorCode::kBadInput, why, what); };
-  if (items.values.size() != entries) refuse("items", "there are more or fewer than users");
-  if (!values.empty() && values.size() != entries) refuse("values", "there are more or fewer than users");
-  if (!times.empty() && times.size() != entries) refuse("times", "there are more or fewer than users");
+  if (items.values.size() != entries) refuse("items", "the length differs from the length of users");
+  if (!values.empty() && values.size() != entries) refuse("values", "the length differs from the length of users");
+  if (!times.empty() && times.size() != entries) refuse("times", "the length differs from the length of users");
   if (!std::ranges::all_of(values, [](float value) { return std::isfinite(value); })) {
-    refuse("values", "one of them is no finite number");
+    refuse("values", "a value is NaN or infinite");
   }
   Ratings ratings;
   RawRatings& read = ratings.entries_->read;
@@ -126,9 +127,9 @@ Ratings Ratings::from(IdArray users, IdArray items, std::vector<float> values, s
 void Ratings::add(std::string_view user, std::string_view item, float value) {
   const auto refuse = [](const char* why) { throw Error(ErrorCode::kBadInput, why, "Ratings::add"); };
   if (user.empty() || item.empty()) refuse("an id is empty");
-  if (!std::isfinite(value)) refuse("the value is no finite number");
+  if (!std::isfinite(value)) refuse("the value is NaN or infinite");
   if (value != 1.0F && entries_->read.size() > 0 && entries_->read.values.empty()) {
-    refuse("a value among entries of a file that has none; each of them counts 1");
+    refuse("the value must be 1 because the existing interactions have no values");
   }
   entries_->version = Entries::next_version();
   entries_->users.add(user);

@@ -62,8 +62,8 @@ std::vector<ScoredItem> parts_of(const Model& model, const CompressedRows& met, 
 
 /// Of a model that was opened.
 [[noreturn]] void refuse_untrained(const char* where, const char* remedy) {
-  throw Error(ErrorCode::kBadInput, fmt::format("a model that was opened does not know its entries; {}", remedy),
-              where);
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("a model loaded from disk does not contain its training data; {}", remedy), where);
 }
 
 }  // namespace
@@ -77,7 +77,7 @@ CompressedMatrix met_by(const IdMap& users, const Model& model, const RawRatings
 }
 
 RawRatings Recommender::entries_of(const Ratings& ratings, const char* what) {
-  if (ratings.size() == 0) throw Error(ErrorCode::kBadInput, "there are no entries", what);
+  if (ratings.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", what);
   return ratings.entries_->all();
 }
 
@@ -153,7 +153,7 @@ std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_
   const RowIndex of = known_row(model.item_ids, item, "item");
   const RowIndex row = known_row(model.user_ids, user, "user");
   const CompressedRows met = state_->trained.view();
-  if (met.rows == 0) refuse_untrained("Recommender::explain", "give entries");
+  if (met.rows == 0) refuse_untrained("Recommender::explain", "pass the user's interactions");
   return parts_of(model, met, row, of, state_->engine.pool());
 }
 
@@ -166,7 +166,7 @@ std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_
   const auto row = folded.ids.find(user);
   const CompressedRows met = folded.seen.view();
   if (!row || met.count(*row) == 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("has no entries of {} that the model knows", user),
+    throw Error(ErrorCode::kBadInput, fmt::format("user {} has no interactions with items that the model knows", user),
                 "Recommender::explain: entries");
   }
   return parts_of(model, met, *row, of, state_->engine.pool());
@@ -184,7 +184,7 @@ std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings&
                                                                   const std::vector<std::string>& metrics) const {
   const std::scoped_lock lock(state_->lock);
   const CompressedRows seen = state_->trained.view();
-  if (seen.rows == 0) refuse_untrained("Recommender::evaluate", "give those it was trained on");
+  if (seen.rows == 0) refuse_untrained("Recommender::evaluate", "pass the training interactions");
   return measure(entries_of(held_out, "held_out"), seen, metrics);
 }
 

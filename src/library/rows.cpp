@@ -31,7 +31,8 @@ RowLists Recommender::recommend_rows(std::span<const RowIndex> users, std::size_
   const Model& model = state_->model;
   const auto require_rows = [](std::span<const RowIndex> rows, RowIndex end, const char* what) {
     if (std::ranges::all_of(rows, [&](RowIndex row) { return row < end; })) return;
-    throw Error(ErrorCode::kBadInput, fmt::format("a row is not below {}", end), what);
+    throw Error(ErrorCode::kBadInput, fmt::format("a row index is out of range; indices must be less than {}", end),
+                what);
   };
   require_rows(users, model.users.rows(), "users");
   require_rows(among, model.items.rows(), "among");

@@ -68,7 +68,7 @@ class Training {
       if (on_trial) on_trial({search.space().settings(trial.point), trial.epochs, trial.score, trial.seconds});
     });
     if (outcome.trials.empty()) {
-      throw Error(ErrorCode::kCancelled, "stopped before the first trial had ended", "find_settings");
+      throw Error(ErrorCode::kCancelled, "stopped before the first trial finished", "find_settings");
     }
     return search.whole_space().at(outcome.trials[outcome.best].point);
   }
@@ -76,26 +76,30 @@ class Training {
  private:
   static Config checked(const Config& config) {
     if (!config.data.test.empty() || !config.data.validation_file.empty()) {
-      throw Error(ErrorCode::kUnsupported, "files of their own are for the program; hold out a share, or use evaluate",
+      throw Error(ErrorCode::kUnsupported,
+                  "the library does not read separate test or validation files; hold out a fraction of the data, or "
+                  "call evaluate",
                   config.data.test.empty() ? "data.validation" : "data.test");
     }
     if (!config.output.snapshots.empty()) {
-      throw Error(ErrorCode::kUnsupported, "snapshots are taken by `concerto train`; leave it empty here",
+      throw Error(ErrorCode::kUnsupported, "only `concerto train` writes checkpoints; leave this setting empty",
                   "output.snapshots");
     }
     if (!config.security.audit_log.empty()) {
-      throw Error(ErrorCode::kUnsupported, "is kept by `concerto train`; leave it empty here", "security.audit_log");
+      throw Error(ErrorCode::kUnsupported,
+                  "the library does not write an audit log; leave this setting empty, or use `concerto train`",
+                  "security.audit_log");
     }
     return as_given(config, default_config(config.model.objective));
   }
 
   static BuiltDataset build(RawRatings entries, const Config& config, const Splits& splits, ThreadPool& pool) {
-    if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no entries", "ratings");
+    if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "ratings");
     const ReadingRules rules = reading_rules(config.model);
     if (rules.need_values && entries.values.empty()) {
       throw Error(ErrorCode::kBadInput,
-                  "there are no values, from which model.objective = \"explicit\" learns; clicks "
-                  "are for \"implicit\"",
+                  "model.objective = \"explicit\" needs ratings, but the data has no values; use \"implicit\" for "
+                  "implicit feedback such as clicks",
                   "ratings");
     }
     return build_dataset(std::move(entries), dataset_options(config.data, rules), splits.test, splits.validation, pool);

@@ -57,7 +57,7 @@ void ItemToItem::make_ease(ThreadPool& pool) {
     }
   });
   if (!invert_positive_definite(weights_, items, pool)) {
-    throw Error(ErrorCode::kUnsupported, "the matrix of shared users cannot be inverted", "item-to-item baseline");
+    throw Error(ErrorCode::kUnsupported, "the item co-occurrence matrix cannot be inverted", "item-to-item baseline");
   }
   std::vector<float> diagonal(items);
   for (std::size_t item = 0; item < items; ++item) diagonal[item] = weights_[item * items + item];
@@ -134,7 +134,8 @@ std::optional<MetricValues> ItemToItem::measure(const HeldOut& held_out, std::sp
 
 void require_ranking(const std::vector<Metric>& metrics, const std::string& where) {
   if (std::ranges::any_of(metrics, &Metric::is_ranking)) return;
-  throw Error(ErrorCode::kBadInput, "ranks items; name a ranking metric, such as recall@20", where);
+  throw Error(ErrorCode::kBadInput, "the item-to-item baseline needs a ranking metric; specify one, such as recall@20",
+              where);
 }
 
 std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const CompressedRows& by_user,
@@ -149,7 +150,7 @@ std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const
     memory = std::min(memory, budget.configured_bytes - std::min(budget.configured_bytes, held));
   }
   const ItemToItem::Kind kind = ItemToItem::kind_for(by_item.rows, memory);
-  log.info(fmt::format("item-to-item baseline: {} of {} items", name_of(kind), by_item.rows));
+  log.info(fmt::format("item-to-item baseline: {} on {} items", name_of(kind), by_item.rows));
   return ItemToItem(kind, by_user, by_item, pool).measure(held_out, item_order, rankings, pool, stop);
 }
 

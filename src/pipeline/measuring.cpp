@@ -126,10 +126,10 @@ void warn_of_lost_entries(const std::filesystem::path& path, const Model& old, c
   if (old.trained_pairs.empty()) return;
   const double kept = overlap(old.trained_pairs, seen, old.user_ids, old.item_ids, pool).of_sample();
   if (kept >= kNearlyAll) return;
-  log.warn(fmt::format(
-      "{:.0f} % of what the model that stands at {} was trained on is not in this data and fills its lists, so "
-      "that it looks worse than it is",
-      100.0 * (1.0 - kept), path.string()));
+  log.warn(
+      fmt::format("{:.0f}% of the training interactions of the previous model {} are missing from this data and cannot "
+                  "be excluded from its recommendations, so its metrics are too pessimistic",
+                  100.0 * (1.0 - kept), path.string()));
 }
 
 }  // namespace
@@ -174,7 +174,7 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   std::vector<Metric> rankings;
   std::ranges::copy_if(run.metrics, std::back_inserter(rankings), &Metric::is_ranking);
   if (!held_out.facts().has_known_user) {
-    log.warn(path.string() + " knows no user of the test part, so that it cannot be compared");
+    log.warn("cannot compare with the previous model " + path.string() + " because it knows no user in the test set");
     return {};
   }
   CompressedMatrix seen = nothing_seen(old);
@@ -184,8 +184,8 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
     seen = renumbered.entries(trained->view());
     warn_of_lost_entries(path, old, seen.view(), run.pool, log);
   }
-  warn_of_trained_entries("the test part", held_out.known.view(), old.user_ids, old.item_ids, old.trained_pairs,
-                          "the model that stands at " + path.string(), run.pool, FitLog(log));
+  warn_of_trained_entries("the test set", held_out.known.view(), old.user_ids, old.item_ids, old.trained_pairs,
+                          "the previous model " + path.string(), run.pool, FitLog(log));
   Comparison comparison;
   comparison.previous = measure_model(old, held_out, seen.view(), run.metrics, run.clips, run.backend);
   if (rankings.empty() || renumbered.share_of_new_users(test.known.view()) < kHardlyAny) return comparison;

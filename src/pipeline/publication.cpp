@@ -56,7 +56,7 @@ PreviousModel look_at_previous(const fs::path& path, const std::vector<Condition
     if (asks_for(true)) previous.manifest = read_manifest(path);
     if (asks_for(false)) previous.comparison = compare(noting);
   } catch (const Error& error) {
-    noting.warn(std::string("the model that stands there cannot be read: ") + error.what());
+    noting.warn(std::string("cannot read the previous model: ") + error.what());
     previous.is_there = error.code() != ErrorCode::kCorrupt;
   }
   return previous;
@@ -98,10 +98,10 @@ JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, con
 std::string reason_of(const JudgedCondition& judged, const Condition& condition, const PreviousModel& previous) {
   const std::string caveats = condition.reference == Condition::Reference::kPrevious ? previous.caveats : "";
   if (!judged.limit) {
-    return fmt::format("{} cannot be told of the model that stands there{}", judged.text, caveats);
+    return fmt::format("{} cannot be evaluated for the previous model{}", judged.text, caveats);
   }
   const auto number = [&](double value) { return fmt::format("{:.{}f}", value, condition.is_of_size() ? 0 : 4); };
-  return fmt::format("{} does not hold: {} is {}, to be held against {}{}", judged.text, condition.metric,
+  return fmt::format("{} is not satisfied: {} is {}, and the threshold is {}{}", judged.text, condition.metric,
                      number(judged.value), number(*judged.limit), condition.is_of_size() ? "" : caveats);
 }
 
@@ -121,10 +121,10 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   const std::optional<double> simple = facts.popularity ? facts.popularity->find(name) : std::nullopt;
   const bool is_worse = simple && (parse_metric(name).higher_is_better() ? *simple > value : *simple < value);
   if (is_worse) {
-    doubts.push_back(fmt::format(
-        "popularity alone does better by {} ({:.4f} against {:.4f}); change model.regularization ({:g}), or "
-        "let `concerto tune` look",
-        name, *simple, value, options.objective.regularization));
+    doubts.push_back(
+        fmt::format("the popularity baseline has a better {} than the model ({:.4f} vs. {:.4f}); change "
+                    "model.regularization ({:g}), or run `concerto tune`",
+                    name, *simple, value, options.objective.regularization));
   }
   return doubts;
 }
@@ -169,10 +169,10 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
 
 std::string refusal_text(const std::string& model, const Publication& publication) {
   if (!publication.target.tag.empty()) {
-    return fmt::format("{} is kept, but not made current: {}", publication.model.string(),
+    return fmt::format("{} was saved but not made current: {}", publication.model.string(),
                        fmt::join(publication.reasons, "; "));
   }
-  return fmt::format("{} is not {}: {}", model, is_model(model) ? "replaced" : "written",
+  return fmt::format("{} was not {}: {}", model, is_model(model) ? "replaced" : "written",
                      fmt::join(publication.reasons, "; "));
 }
 
@@ -192,7 +192,7 @@ void remove_partial(const fs::path& model, const Log& log) {
   }
   std::error_code error;
   fs::remove_all(partial, error);
-  if (!error) log.info(fmt::format("removed {}, which an earlier run had left", partial.string()));
+  if (!error) log.info(fmt::format("removed {}, left over from an earlier run", partial.string()));
 }
 
 }  // namespace concerto

@@ -70,7 +70,7 @@ using Compare = std::function<Comparison(const Log& log)>;
                                              const TrainOptions& options, bool was_terminated, const Compare& compare,
                                              const Log& log);
 
-/// Of a refused model: "my.model is not replaced: " or "my.model@b is kept, but not made current: ", and why.
+/// Of a refused model: "my.model was not replaced: " or "my.model@b was saved but not made current: ", and why.
 [[nodiscard]] std::string refusal_text(const std::string& model, const Publication& publication);
 
 /// MODEL.partial, whatever slashes MODEL ends with.

@@ -22,19 +22,20 @@ std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice,
   };
   std::vector<RowIndex> items = choice.items_file.empty() ? model.item_ids.used_rows() : read(choice.items_file);
   if (items.empty()) {
-    throw Error(ErrorCode::kBadInput, "names no item that the model knows; ids are written as in the training data",
+    throw Error(ErrorCode::kBadInput,
+                "the model knows none of the items in this file; write the ids as in the training data",
                 "--items-file " + choice.items_file);
   }
   if (!choice.exclude_items_file.empty()) {
     const std::vector<RowIndex> excluded = read(choice.exclude_items_file);
     std::erase_if(items, [&](RowIndex item) { return std::ranges::binary_search(excluded, item); });
-    if (items.empty()) throw Error(ErrorCode::kBadInput, "leaves no item to recommend", "--exclude-items-file");
+    if (items.empty()) throw Error(ErrorCode::kBadInput, "no items are left to recommend", "--exclude-items-file");
   }
   if (choice.min_count > 1) {
     const std::string option = fmt::format("--min-count {}", choice.min_count);
     require_item_counts(model, option);
     std::erase_if(items, [&](RowIndex item) { return model.item_counts[item] < choice.min_count; });
-    if (items.empty()) throw Error(ErrorCode::kBadInput, "leaves no item to recommend", option);
+    if (items.empty()) throw Error(ErrorCode::kBadInput, "no items are left to recommend", option);
   }
   return items;
 }

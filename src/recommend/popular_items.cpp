@@ -10,7 +10,7 @@ namespace concerto {
 void require_item_counts(const Model& model, const std::string& option) {
   if (!model.item_counts.empty()) return;
   throw Error(ErrorCode::kBadInput,
-              "needs to know how many entries items have, which models of earlier versions do not say; train it again",
+              "the model has no item counts because an older version of Concerto wrote it; train the model again",
               option);
 }
 

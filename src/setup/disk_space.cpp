@@ -46,17 +46,17 @@ ModelDisk disk_of_model(const std::filesystem::path& model) {
 }
 
 DiskVerdict judge_disk(const ModelSize& size, const ModelDisk& disk) {
-  const std::string need = "the model takes " + bytes_text(size.bytes());
-  if (!disk.is_known) return {fmt::format("{}; how much is free in {} is not known", need, disk.folder), ""};
-  DiskVerdict verdict{fmt::format("{}, and {} are free in {}", need, bytes_text(disk.free_bytes), disk.folder), ""};
+  const std::string need = "the model needs " + bytes_text(size.bytes());
+  if (!disk.is_known) return {fmt::format("{}; the free space in {} is unknown", need, disk.folder), ""};
+  DiskVerdict verdict{fmt::format("{}, and {} is free in {}", need, bytes_text(disk.free_bytes), disk.folder), ""};
   if (size.bytes() <= disk.free_bytes) return verdict;
-  if (disk.has_old_model) verdict.what += " (the old model stays until the new one is whole)";
-  if (disk.has_versions) verdict.what += " (versions stay until `concerto versions MODEL remove NAME`)";
+  if (disk.has_old_model) verdict.what += " (the old model is kept until the new one is complete)";
+  if (disk.has_versions) verdict.what += " (old versions are kept until you run `concerto versions MODEL remove NAME`)";
   // Advice errs the other way: it leaves room for the manifest, and for files that end within a block.
   const std::uint64_t spare = (std::uint64_t{64} << 10U) + size.column_bytes / 64;
   const std::uint64_t for_factors = disk.free_bytes - std::min(disk.free_bytes, size.other_bytes + spare);
   const std::uint64_t fitting = for_factors / std::max<std::uint64_t>(size.column_bytes, 1);
-  verdict.remedy = fmt::format("free {} there, {}or put output.model on another disk",
+  verdict.remedy = fmt::format("free up {}, {}or put output.model on another disk",
                                bytes_text(size.bytes() + spare - disk.free_bytes),
                                fitting > 0 ? fmt::format("lower model.rank to {}, ", fitting) : "");
   return verdict;
@@ -66,7 +66,7 @@ void require_disk(const ModelSize& size, const ModelDisk& disk, const Log& log) 
   const DiskVerdict verdict = judge_disk(size, disk);
   if (verdict.remedy.empty()) return;
   if (!disk.may_compress) throw Error(ErrorCode::kBadInput, verdict.what + "; " + verdict.remedy, "output.model");
-  log.warn(fmt::format("{}; unless the file system compresses it enough, {}", verdict.what, verdict.remedy));
+  log.warn(fmt::format("{}; unless the file system compresses the model enough, {}", verdict.what, verdict.remedy));
 }
 
 }  // namespace concerto

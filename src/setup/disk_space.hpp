@@ -37,7 +37,7 @@ struct ModelDisk {
 [[nodiscard]] ModelDisk disk_of_model(const std::filesystem::path& model);
 
 struct DiskVerdict {
-  std::string what;    ///< "the model takes 55.5 MiB, and 12.0 MiB are free in /data"
+  std::string what;    ///< "the model needs 55.5 MiB, and 12.0 MiB is free in /data"
   std::string remedy;  ///< empty: it fits, or nothing is known
 };
 /// Pure.

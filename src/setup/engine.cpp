@@ -16,7 +16,7 @@ namespace {
 Gather parse_gather(const std::string& name) {
   if (name == "bf16") return Gather::kBf16;
   if (name == "fp32") return Gather::kFp32;
-  throw Error(ErrorCode::kBadInput, "is bf16 or fp32", fmt::format(R"(compute.gather = "{}")", name));
+  throw Error(ErrorCode::kBadInput, "must be bf16 or fp32", fmt::format(R"(compute.gather = "{}")", name));
 }
 
 /// compute.memory_limit_bytes is of host memory; the GPU's is bounded by what it has.
@@ -41,7 +41,7 @@ std::unique_ptr<Backend> try_cuda(const CudaOptions& options, std::string& obsta
 
 ChosenBackend choose_automatically(const CudaOptions& options, ThreadPool& pool) {
   std::string obstacle;
-  if (auto cuda = try_cuda(options, obstacle)) return {std::move(cuda), "auto: there is a GPU"};
+  if (auto cuda = try_cuda(options, obstacle)) return {std::move(cuda), "auto: found a GPU"};
   return {make_cpu_backend(pool), "no GPU: " + obstacle};
 }
 
@@ -53,7 +53,7 @@ ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool) {
   if (compute.backend == "cpu") return {make_cpu_backend(pool), ""};
   if (compute.backend == "reference") return {make_reference_backend(), ""};
   if (compute.backend == "cuda") return {make_cuda_backend(options), ""};
-  throw Error(ErrorCode::kBadInput, "known backends are auto, reference, cpu and cuda",
+  throw Error(ErrorCode::kBadInput, "must be one of auto, reference, cpu, cuda",
               fmt::format(R"(compute.backend = "{}")", compute.backend));
 }
 
@@ -64,7 +64,7 @@ Engine::Engine(ComputeConfig compute, const Log& log, unsigned local_ranks)
   ChosenBackend chosen = choose_backend(compute_, pool_);
   backend_ = std::move(chosen.backend);
   const std::string why = chosen.reason.empty() ? "" : fmt::format(" ({})", chosen.reason);
-  log_.info("runs on " + backend_->description() + why);
+  log_.info("running on " + backend_->description() + why);
   if (compute_.threads == 0 && (processors_.quota || pool_.size() < processors_.present)) {
     log_.info(describe(choose_threads(processors_, local_ranks)));
   }
@@ -76,11 +76,11 @@ void Engine::settle_for(const MemoryShape& shape, const std::string& what) {
       device_shortage(cuda_device_bytes(shape, parse_gather(compute_.gather)), cuda_available_bytes(), what);
   if (shortage.empty()) return;
   if (compute_.backend != "auto") {
-    throw Error(ErrorCode::kOutOfMemory, shortage + R"(; lower model.rank, or use compute.backend = "cpu")",
+    throw Error(ErrorCode::kOutOfMemory, shortage + R"(; lower model.rank, or set compute.backend = "cpu")",
                 "GPU memory");
   }
   backend_ = make_cpu_backend(pool_);
-  log_.info(fmt::format("runs on {} (not on the GPU: {})", backend_->description(), shortage));
+  log_.info(fmt::format("running on {} (not on the GPU: {})", backend_->description(), shortage));
 }
 
 }  // namespace concerto

@@ -67,7 +67,7 @@ std::optional<std::string> json_text(const std::string& text, const std::string&
 
 std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& text, const std::string& where) {
   const Json json = Json::parse(text, nullptr, false);
-  if (json.is_discarded()) throw Error(ErrorCode::kCorrupt, "is not JSON", where);
+  if (json.is_discarded()) throw Error(ErrorCode::kCorrupt, "invalid JSON", where);
   std::vector<std::pair<std::string, std::string>> leaves;
   collect_leaves(json, "", leaves);
   return leaves;

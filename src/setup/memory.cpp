@@ -72,32 +72,32 @@ std::uint64_t memory_left(const MemoryBudget& budget) {
 
 Error memory_error(std::uint64_t more_bytes, std::uint64_t left_bytes, const MemoryBudget& budget,
                    const std::string& what, const std::string& remedy) {
-  std::string source = "are available";
+  std::string source = "is available";
   std::string more = fmt::format("use a machine with {} more memory", bytes_text(more_bytes - left_bytes));
   if (budget.configured_bytes > 0) {
     const std::uint64_t held = left_bytes > 0 ? budget.configured_bytes - left_bytes : resident_bytes();
-    source = fmt::format("are left of {} = {}", budget.setting, budget.configured_bytes);
+    source = fmt::format("is left under {} = {}", budget.setting, budget.configured_bytes);
     more = fmt::format("raise {} to at least {}", budget.setting, limit_that_fits(held, more_bytes));
   } else if (const std::uint64_t capacity = memory_capacity_bytes();
              budget.ranks > 1 || capacity < physical_memory_bytes()) {
     const bool is_limit = capacity < physical_memory_bytes();
     const std::string whole =
         fmt::format("the {}{} on {}", is_limit ? "memory limit of " : "", bytes_text(capacity), machine_name());
-    source +=
-        budget.ranks > 1 ? fmt::format(" to each of {} ranks that share {}", budget.ranks, whole) : " within " + whole;
+    source += budget.ranks > 1 ? fmt::format(" to each of the {} workers that share {}", budget.ranks, whole)
+                               : " within " + whole;
     const std::string lacking = bytes_text((more_bytes - left_bytes) * budget.ranks);
     more = is_limit ? "raise that limit by more than " + lacking
                     : fmt::format("use a machine with {} more memory", lacking);
   }
   return {ErrorCode::kOutOfMemory,
-          fmt::format("{} needs about {} more, {} {}; {}{}{}", what, bytes_text(more_bytes), bytes_text(left_bytes),
-                      source, remedy, remedy.empty() ? "" : " or ", more),
+          fmt::format("{} needs about {} more, but only {} {}; {}{}{}", what, bytes_text(more_bytes),
+                      bytes_text(left_bytes), source, remedy, remedy.empty() ? "" : " or ", more),
           "memory"};
 }
 
 std::string device_shortage(std::uint64_t need_bytes, std::uint64_t free_bytes, const std::string& what) {
   if (need_bytes <= free_bytes) return "";
-  return fmt::format("{} needs about {}, the GPU has {} free, {} too much", what, bytes_text(need_bytes),
+  return fmt::format("{} needs about {}, but the GPU has only {} free ({} short)", what, bytes_text(need_bytes),
                      bytes_text(free_bytes), bytes_text(need_bytes - free_bytes));
 }
 

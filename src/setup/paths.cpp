@@ -22,10 +22,10 @@ namespace fs = std::filesystem;
 void require_readable(const fs::path& path, const std::string& what) {
   std::error_code ignored;
   if (!fs::exists(path, ignored)) {
-    throw Error(ErrorCode::kBadInput, fmt::format("there is no {}", path.string()), what);
+    throw Error(ErrorCode::kBadInput, fmt::format("{} does not exist", path.string()), what);
   }
   if (access(path.c_str(), R_OK) != 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} cannot be read", path.string()), what);
+    throw Error(ErrorCode::kBadInput, fmt::format("{} is not readable", path.string()), what);
   }
 }
 
@@ -47,10 +47,11 @@ void require_data(const fs::path& path, const std::string& what) {
   // A pipe cannot be read: data is looked at once for its format and its size, and then read.
   std::error_code ignored;
   if (fs::is_regular_file(path, ignored) || Dataset::is_prepared(path)) return;
-  const std::string problem = fs::is_directory(path, ignored) ? why_no_parts(path) : "it is no file";
+  const std::string problem =
+      fs::is_directory(path, ignored) ? why_no_parts(path) : "pipes, sockets and devices are not supported";
   if (problem.empty()) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("{} is neither a regular file nor prepared data: {}", path.string(), problem), what);
+              fmt::format("{} is neither a regular file nor a prepared directory: {}", path.string(), problem), what);
 }
 
 bool means_model(const fs::path& path) {
@@ -64,7 +65,7 @@ void require_model(const fs::path& path, const std::string& what) {
     try {
       (void)version_folder(named.directory, named.version.empty() ? "current" : named.version);
     } catch (const Error& error) {
-      throw Error(error.code(), error.where() + " " + error.message(), what);
+      throw Error(error.code(), error.where() + ": " + error.message(), what);
     }
     return;
   }
@@ -80,7 +81,7 @@ void require_output_parent(const fs::path& path, const std::string& what) {
     throw Error(ErrorCode::kBadInput, fmt::format("the directory {} does not exist", real.string()), what);
   }
   if (access(real.c_str(), W_OK) != 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("the directory {} cannot be written to", real.string()), what);
+    throw Error(ErrorCode::kBadInput, fmt::format("the directory {} is not writable", real.string()), what);
   }
 }
 
@@ -97,7 +98,7 @@ void require_model_target(const fs::path& path, const std::string& tag, const st
   try {
     check_model_target(ModelTarget(path, tag, true));
   } catch (const Error& error) {
-    throw Error(ErrorCode::kBadInput, error.where() + " " + error.message(), what);
+    throw Error(ErrorCode::kBadInput, error.where() + ": " + error.message(), what);
   }
 }
 
@@ -105,7 +106,7 @@ void clear_abandoned(const fs::path& target, const Log& log) {
   std::vector<fs::path> removed = remove_abandoned(target);
   if (has_versions(target)) std::ranges::copy(remove_abandoned_versions(target), std::back_inserter(removed));
   for (const fs::path& path : removed) {
-    log.info(fmt::format("removed {}, which a run that was killed had left", path.string()));
+    log.info(fmt::format("removed {}, left over from a killed run", path.string()));
   }
 }
 
@@ -125,8 +126,8 @@ void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs
     const fs::path& read = has_versions(directory) ? directory : input.path;
     if (read.empty() || (!lies_in(output.path, read) && !lies_in(read, output.path))) continue;
     throw Error(ErrorCode::kBadInput,
-                fmt::format("writing {} would overwrite what {} reads, {}", output.path.string(), input.what,
-                            input.path.string()),
+                fmt::format("writing {} would overwrite the input {} ({}); choose another output path",
+                            output.path.string(), input.what, input.path.string()),
                 output.what);
   }
 }

@@ -30,7 +30,8 @@ std::optional<std::time_t> given_epoch() {
   std::time_t time = 0;
   const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), time);
   if (status != std::errc{} || end != text.data() + text.size() || time < 0 || time >= kYear10000) {
-    throw Error(ErrorCode::kBadInput, fmt::format("is to be seconds since 1970, not \"{}\"", text), kEpochVariable);
+    throw Error(ErrorCode::kBadInput, fmt::format("must be a Unix timestamp in seconds, not \"{}\"", text),
+                kEpochVariable);
   }
   return time;
 }

@@ -24,7 +24,7 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine,
                              const std::function<std::uint64_t(const MemoryShape&)>& rank_bytes, unsigned local_ranks,
                              std::uint64_t elastic_bytes) {
-  engine.settle_for(shape, fmt::format("training {} users and {} items with {} entries at rank {}", shape.users,
+  engine.settle_for(shape, fmt::format("training {} users and {} items with {} interactions at rank {}", shape.users,
                                        shape.items, shape.entries, shape.rank));
   const auto need_of = [&](const MemoryShape& one) {
     return predict_host_bytes(config, one, engine.backend().name()) + (rank_bytes ? rank_bytes(one) : 0);
@@ -47,7 +47,7 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
     if (need_of(by_als) <= left - left / 50) remedy = "set solver.kind = \"als\", or " + remedy;
   }
   if (need_at(shape.rank) - elastic_bytes <= left) {
-    remedy = "launch with --max-restarts 0 and without --min-ranks (a lost rank then ends the job), or " + remedy;
+    remedy = "launch with --max-restarts 0 and without --min-ranks (losing a worker then ends the job), or " + remedy;
   }
   throw memory_error(need_at(shape.rank), left, budget,
                      fmt::format("training {} users and {} items at rank {}", shape.users, shape.items, shape.rank),

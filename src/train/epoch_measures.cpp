@@ -190,11 +190,12 @@ void EpochMeasures::compare_digests(std::uint32_t epoch) const {
         differing += fmt::format("{}{}", differing.empty() ? "" : ", ", run_.sharding.rank_at(r));
       }
       if (differing.empty()) continue;
-      throw Error(ErrorCode::kCorrupt,
-                  fmt::format("{}: block {} of {} (rows {} to {}) is not what its owner, rank {}, has on rank {}",
-                              kCopiesDiffer, b, shards == &run_.plan.users ? "users" : "items", shards->blocks[b].begin,
-                              shards->blocks[b].end, run_.sharding.rank_at(owner), differing),
-                  fmt::format("epoch {}", epoch));
+      throw Error(
+          ErrorCode::kCorrupt,
+          fmt::format("{}: block {} of {} (rows {} to {}) is owned by rank {} but has different contents on rank {}",
+                      kCopiesDiffer, b, shards == &run_.plan.users ? "users" : "items", shards->blocks[b].begin,
+                      shards->blocks[b].end, run_.sharding.rank_at(owner), differing),
+          fmt::format("epoch {}", epoch));
     }
   }
 }

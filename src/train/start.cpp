@@ -23,23 +23,23 @@ void check_options(const TrainOptions& options) {
   if (options.rank == 0) throw Error(ErrorCode::kBadInput, "must be at least 1", "model.rank");
   if (options.epochs == 0) throw Error(ErrorCode::kBadInput, "must be at least 1", "solver.epochs");
   if (options.solver == SolverKind::kSgd && options.objective.is_implicit()) {
-    refuse("sgd serves explicit ratings only; use als or subspace for implicit feedback", "solver.kind");
+    refuse("sgd supports only explicit ratings; use als or subspace for implicit feedback", "solver.kind");
   }
   if (options.solver == SolverKind::kAls && options.inner == InnerSolver::kCholesky &&
       options.rank > kMaxCholeskyRank) {
-    refuse(fmt::format("cholesky is limited to rank {}, this is rank {}; use solver.inner = \"cg\" or "
+    refuse(fmt::format("cholesky is limited to rank {}, but model.rank is {}; set solver.inner = \"cg\" or "
                        "solver.kind = \"subspace\"",
                        kMaxCholeskyRank, options.rank),
            "solver.inner");
   }
   if (options.stop_after > 0 && !options.stop_metric && options.metrics.empty()) {
-    throw Error(ErrorCode::kBadInput, "needs a metric to stop by", "solver.stop_metric");
+    throw Error(ErrorCode::kBadInput, "early stopping needs a metric", "solver.stop_metric");
   }
   if (options.nonnegative && options.solver != SolverKind::kSgd) {
-    refuse("non-negative factors are served by solver.kind = \"sgd\" only", "model.nonnegative");
+    refuse("non-negative factors require solver.kind = \"sgd\"", "model.nonnegative");
   }
   if (options.objective.biases && options.objective.is_implicit()) {
-    refuse("biases belong to explicit ratings", "model.biases");
+    refuse("biases are supported only for explicit ratings", "model.biases");
   }
 }
 
@@ -62,7 +62,7 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
   if (warm != nullptr) {
     if (warm->shape() != shape) {
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("the model has rank {} {} biases, this run rank {} {}", warm->rank(),
+                  fmt::format("the model has rank {} {} biases, but this run uses rank {} {} biases", warm->rank(),
                               warm->shape().biases ? "with" : "without", shape.rank, shape.biases ? "with" : "without"),
                   "model.warm_start");
     }
@@ -110,12 +110,11 @@ bool all_finite(const FactorTable& table, RowRange rows) {
 
 void require_meaning(const Objective& objective, const ValueRange& values) {
   if (has_meaning(values.low, objective)) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("an entry has the negative weight {:g}, with which training has no end; leave such entries out "
-                  "with data.min_value = 0, or give model.alpha, with which they are dislikes",
-                  values.low),
-      "model.values");
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("an interaction has the negative weight {:g}, so training cannot converge; set "
+                          "data.min_value = 0 to drop such interactions, or set model.alpha to treat them as dislikes",
+                          values.low),
+              "model.values");
 }
 
 double highest_loss(const Objective& objective, const ValueRange& values, EntryIndex entries) {
@@ -132,11 +131,11 @@ Error diverged_error(const TrainOptions& options, const ValueRange& values, std:
   if (options.momentum > 0.0) remedy = "lower solver.momentum or raise model.regularization";
   if (const float largest = std::max(values.high, -values.low); largest > kLargeValue) {
     remedy = fmt::format(
-        "values reach {:g}; set model.objective = \"implicit\" if they "
-        "are counts, or name another column in data.columns",
+        "the values are as large as {:g}; set model.objective = \"implicit\" if they are counts, or select another "
+        "column with data.columns",
         largest);
   }
-  return {ErrorCode::kBadInput, fmt::format("{}, the objective grows without bound; {}", kTrainingDiverged, remedy),
+  return {ErrorCode::kBadInput, fmt::format("{} (the loss grows without bound); {}", kTrainingDiverged, remedy),
           fmt::format("epoch {}", epoch)};
 }
 

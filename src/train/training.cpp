@@ -262,7 +262,7 @@ void Training::set_kept_aside() {
 
 void Training::stop_within_epoch() {
   if (kept_.epoch == 0) {
-    throw Error(ErrorCode::kCancelled, "stopped before the first epoch was complete; there is nothing to keep");
+    throw Error(ErrorCode::kCancelled, "stopped before the first epoch finished; nothing was saved");
   }
   was_stopped_ = true;
   show_state();

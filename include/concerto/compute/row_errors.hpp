@@ -18,9 +18,10 @@ enum class RowSystem : std::uint8_t { kRow, kSlice };
 [[nodiscard]] inline Error not_positive_definite(RowSystem system, RowIndex row, EntryIndex entries,
                                                  const Objective& objective) {
   std::ostringstream message;
-  message << "the system of " << (system == RowSystem::kSlice ? "a slice of " : "") << "stored row " << row << " ("
-          << entries << " entries) is not positive definite in single precision; raise the regularization (now "
-          << objective.regularization << ")" << (system == RowSystem::kRow ? " or use inner = \"cg\"" : "");
+  message << "the linear system of " << (system == RowSystem::kSlice ? "a slice of " : "") << "stored row " << row
+          << " (" << entries
+          << " interactions) is not positive definite in single precision; raise the regularization (currently "
+          << objective.regularization << ")" << (system == RowSystem::kRow ? " or set solver.inner = \"cg\"" : "");
   return {ErrorCode::kBadInput, message.str(), "model.regularization"};
 }
 

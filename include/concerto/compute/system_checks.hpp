@@ -13,7 +13,8 @@ namespace concerto {
 inline void check_system_rank(std::uint32_t rank) {
   if (rank <= kMaxCholeskyRank) return;
   throw Error(ErrorCode::kUnsupported,
-              "summed row systems are limited to rank " + std::to_string(kMaxCholeskyRank) + ": gather factors instead",
+              "exchanging Gram matrices is limited to rank " + std::to_string(kMaxCholeskyRank) +
+                  "; set replication.collective = \"factors\"",
               "replication.collective");
 }
 

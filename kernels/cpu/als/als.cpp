@@ -32,8 +32,8 @@ void CpuBackend::solve_rows(const SolveStep& step) {
   view.momentum = static_cast<float>(step.momentum);
   if (step.inner == InnerSolver::kCholesky && view.rank > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
-                fmt::format("inner = \"cholesky\" solves ranks up to {}, not {}; use inner = \"cg\" or kind = "
-                            "\"subspace\"",
+                fmt::format("cholesky is limited to rank {}, but model.rank is {}; set solver.inner = \"cg\" or "
+                            "solver.kind = \"subspace\"",
                             kMaxCholeskyRank, view.rank),
                 "solver.inner");
   }

@@ -21,8 +21,8 @@ void CudaBackend::solve_rows(const SolveStep& step) {
   const std::uint32_t rank = target.shape.rank;
   if (exactly && rank > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
-                "inner solver cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
-                    ": use inner = \"cg\" or the solver subspace",
+                "cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
+                    "; set solver.inner = \"cg\" or solver.kind = \"subspace\"",
                 "solver.inner");
   }
   if (rank > widest_system(facts_)) {

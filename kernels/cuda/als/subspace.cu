@@ -144,8 +144,8 @@ void CudaBackend::solve_slices(const SubspaceStep& step) {
   const std::uint32_t width = std::min(step.slice, buffer_as<TableBuffer>(step.target).shape.rank);
   if (const std::uint32_t widest = widest_system(facts_); width > widest) {
     throw Error(ErrorCode::kUnsupported,
-                "not supported on cuda: slices of more than " + std::to_string(widest) +
-                    " columns; lower it, or use compute.backend = \"cpu\"",
+                "the cuda backend does not support slices of more than " + std::to_string(widest) +
+                    " columns; lower solver.slice, or set compute.backend = \"cpu\"",
                 "solver.slice");
   }
   FailedRow failed(pool_, stream_);
@@ -172,12 +172,11 @@ void CudaBackend::solve_slice_batch(const SubspaceStep& step, RowRange rows, std
   a.failed_row = failed_row;
   a.first_row = rows.begin;
   a.first_entry = ratings.host_offsets[rows.begin];
-  float* scores = scores_.at_least(pool_, ratings.host_offsets[rows.end] - a.first_entry, "scores of a subspace step");
+  float* scores = scores_.at_least(pool_, ratings.host_offsets[rows.end] - a.first_entry, "iALS++ scores");
   float* dense_products =
-      gram != nullptr ? slice_products_.at_least(pool_, multiplied.size() * slice, "products of a subspace step")
-                      : nullptr;
+      gram != nullptr ? slice_products_.at_least(pool_, multiplied.size() * slice, "iALS++ products") : nullptr;
   a.scores = scores;
-  a.changes = slice_changes_.at_least(pool_, rows.size() * slice, "changes of a subspace step");
+  a.changes = slice_changes_.at_least(pool_, rows.size() * slice, "iALS++ updates");
 
   ScoreArguments s;
   s.columns = a.columns;

@@ -21,7 +21,7 @@ namespace concerto::cuda {
 namespace {
 
 constexpr unsigned kBlock = 256;
-constexpr const char* kWhat = "summed row systems";
+constexpr const char* kWhat = "partial Gram matrices";
 
 /// Adds the segments of each row in their order; a block a row. `partials` begin with those of segment `first_segment`.
 __global__ void pack_systems(const GiantRow* rows, std::uint32_t first_segment, const float* partials, SystemLayout to,

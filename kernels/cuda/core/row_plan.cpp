@@ -72,11 +72,11 @@ std::uint32_t most_segments(std::span<const GiantBatch> batches) noexcept {
 }
 
 DeviceRowPlan::DeviceRowPlan(MemoryPool& pool, const Stream& stream, const RowPlan& plan)
-    : empty(pool, stream, plan.empty, "the plan of a step"),
-      light(pool, stream, plan.light, "the plan of a step"),
-      medium(pool, stream, plan.medium, "the plan of a step"),
-      segments(pool, stream, plan.segments, "the plan of a step"),
-      giants(pool, stream, plan.giants, "the plan of a step"),
+    : empty(pool, stream, plan.empty, "the row schedule"),
+      light(pool, stream, plan.light, "the row schedule"),
+      medium(pool, stream, plan.medium, "the row schedule"),
+      segments(pool, stream, plan.segments, "the row schedule"),
+      giants(pool, stream, plan.giants, "the row schedule"),
       host_giants(plan.giants) {}
 
 }  // namespace concerto::cuda

@@ -29,9 +29,9 @@ RowTerms make_row_terms(MemoryPool& pool, const Stream& stream, std::span<const 
   }
   RowTerms terms;
   terms.objective = objective;
-  terms.penalties = DeviceArray<float>(pool, stream, penalties, "penalties of rows");
-  terms.bias_divisors = DeviceArray<float>(pool, stream, divisors, "penalties of rows");
-  terms.bias_penalties = DeviceArray<float>(pool, stream, bias_penalties, "penalties of rows");
+  terms.penalties = DeviceArray<float>(pool, stream, penalties, "regularization weights");
+  terms.bias_divisors = DeviceArray<float>(pool, stream, divisors, "regularization weights");
+  terms.bias_penalties = DeviceArray<float>(pool, stream, bias_penalties, "regularization weights");
   return terms;
 }
 

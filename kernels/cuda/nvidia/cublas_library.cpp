@@ -60,7 +60,7 @@ Opened open_first(std::vector<std::string>& tried) {
     }
     return opened;
   };
-  tried.emplace_back("the loader's path");
+  tried.emplace_back("the default library path");
   Opened opened = attempt({});
   if (opened.library != nullptr) return opened;
   for (const std::filesystem::path& folder : library_folders(machine_places(), "cublas")) {
@@ -73,16 +73,17 @@ Opened open_first(std::vector<std::string>& tried) {
 }
 
 std::string missing_message(const std::vector<std::string>& tried, const std::string& failure) {
-  const std::string what = failure.empty() ? "cuBLAS is not there (libcublas.so.13 or .12)"
-                                           : fmt::format("cuBLAS does not load ({})", failure);
-  return fmt::format("{}; tried {}: put its folder into LD_LIBRARY_PATH", what, fmt::join(tried, ", "));
+  const std::string what = failure.empty() ? "cuBLAS was not found (libcublas.so.13 or .12)"
+                                           : fmt::format("cuBLAS failed to load ({})", failure);
+  return fmt::format("{}; searched {}; add the cuBLAS directory to LD_LIBRARY_PATH", what, fmt::join(tried, ", "));
 }
 
 template <class Function>
 void resolve(void* library, const char* name, Function& function) {
   function = reinterpret_cast<Function>(dlsym(library, name));
   if (function == nullptr) {
-    throw Error(ErrorCode::kUnsupported, fmt::format("this cuBLAS has no {}: another version is needed", name), "cuda");
+    throw Error(ErrorCode::kUnsupported,
+                fmt::format("the installed cuBLAS has no function {}; install another version", name), "cuda");
   }
 }
 

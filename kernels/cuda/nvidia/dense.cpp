@@ -22,7 +22,7 @@ struct Blas {
   void check(cublasStatus_t status, const char* what) const {
     if (status == CUBLAS_STATUS_SUCCESS) return;
     throw Error(status == CUBLAS_STATUS_ALLOC_FAILED ? ErrorCode::kOutOfMemory : ErrorCode::kIo,
-                fmt::format("cuBLAS refused {}: {}", what, library.status_string(status)), "cuda");
+                fmt::format("cuBLAS error in {}: {}", what, library.status_string(status)), "cuda");
   }
 };
 
@@ -47,8 +47,8 @@ constexpr float kZero = 0.0F;
 
 Dense::Dense(const Stream& stream) : stream_(stream) {
   auto blas = std::make_unique<Blas>();
-  blas->check(blas->library.create(&blas->handle), "to start");
-  blas->check(blas->library.set_stream(blas->handle, static_cast<cudaStream_t>(stream.native())), "a stream");
+  blas->check(blas->library.create(&blas->handle), "initialization");
+  blas->check(blas->library.set_stream(blas->handle, static_cast<cudaStream_t>(stream.native())), "stream selection");
   handle_ = blas.release();
 }
 Dense::~Dense() {
@@ -63,7 +63,7 @@ void Dense::product_transposed(std::size_t rows, std::size_t columns, std::size_
       blas.library.product(blas.handle, CUBLAS_OP_T, CUBLAS_OP_N, narrow(columns), narrow(rows), narrow(inner), &kOne,
                            b.data, type_of(b.element), narrow(b.stride), a.data, type_of(a.element), narrow(a.stride),
                            &kZero, c, CUDA_R_32F, narrow(c_stride), compute_of(a.element), CUBLAS_GEMM_DEFAULT),
-      "a product");
+      "a matrix product");
 }
 
 void Dense::product(std::size_t rows, std::size_t columns, std::size_t inner, const MatrixView& a, const MatrixView& b,
@@ -74,7 +74,7 @@ void Dense::product(std::size_t rows, std::size_t columns, std::size_t inner, co
       blas.library.product(blas.handle, CUBLAS_OP_N, CUBLAS_OP_N, narrow(columns), narrow(rows), narrow(inner), &kOne,
                            b.data, type_of(b.element), narrow(b.stride), a.data, type_of(a.element), narrow(a.stride),
                            &kZero, c, CUDA_R_32F, narrow(c_stride), compute_of(a.element), CUBLAS_GEMM_DEFAULT),
-      "a product");
+      "a matrix product");
 }
 
 void Dense::grams(std::size_t count, std::size_t rows, std::size_t columns, const MatrixView& a, float* c) {
@@ -86,7 +86,7 @@ void Dense::grams(std::size_t count, std::size_t rows, std::size_t columns, cons
                                           a.data, type_of(a.element), narrow(a.stride), part, &kZero, c, CUDA_R_32F,
                                           narrow(columns), static_cast<long long>(columns * columns), narrow(count),
                                           compute_of(a.element), CUBLAS_GEMM_DEFAULT),
-             "Gram matrices");
+             "a Gram matrix product");
 }
 
 }  // namespace concerto::cuda

@@ -16,8 +16,7 @@ void check_cuda(int status, std::string_view what) {
   if (code == cudaSuccess) return;
   const bool is_memory = code == cudaErrorMemoryAllocation;
   throw Error(is_memory ? ErrorCode::kOutOfMemory : ErrorCode::kIo,
-              fmt::format("the GPU refused {}: {} ({})", what, cudaGetErrorString(code), cudaGetErrorName(code)),
-              "cuda");
+              fmt::format("CUDA error in {}: {} ({})", what, cudaGetErrorString(code), cudaGetErrorName(code)), "cuda");
 }
 
 void check_launch(int status, const char* name) {
@@ -33,18 +32,18 @@ Availability find_device() {
     const bool has_driver = cudaDriverGetVersion(&driver) == cudaSuccess && driver > 0;
     found.reason = !has_driver ? "this machine has no NVIDIA driver"
                    : status == cudaErrorInsufficientDriver
-                       ? fmt::format("its driver serves CUDA {}.{}, this program needs {}.{}", driver / 1000,
-                                     driver % 100 / 10, CUDART_VERSION / 1000, CUDART_VERSION % 100 / 10)
-                       : "the driver finds no GPU";
+                       ? fmt::format("the NVIDIA driver supports CUDA {}.{}, but this program needs {}.{}",
+                                     driver / 1000, driver % 100 / 10, CUDART_VERSION / 1000, CUDART_VERSION % 100 / 10)
+                       : "the NVIDIA driver found no GPU";
     (void)cudaGetLastError();
     return found;
   }
   if (status != cudaSuccess) {
-    found.reason = fmt::format("the driver answers: {}", cudaGetErrorString(status));
+    found.reason = fmt::format("the NVIDIA driver reported an error: {}", cudaGetErrorString(status));
     return found;
   }
   cudaDeviceProp properties{};
-  check_cuda(cudaGetDeviceProperties(&properties, 0), "to describe itself");
+  check_cuda(cudaGetDeviceProperties(&properties, 0), "cudaGetDeviceProperties");
   found.facts = {properties.name,
                  properties.major,
                  properties.minor,
@@ -54,10 +53,10 @@ Availability find_device() {
                  properties.totalGlobalMem,
                  0,
                  CUDART_VERSION};
-  check_cuda(cudaDriverGetVersion(&found.facts.driver), "to name its driver");
+  check_cuda(cudaDriverGetVersion(&found.facts.driver), "cudaDriverGetVersion");
   if (properties.major < 8) {
-    found.reason = fmt::format("{} has compute capability {}.{}, 8.0 is the least", properties.name, properties.major,
-                               properties.minor);
+    found.reason = fmt::format("{} has compute capability {}.{}, but 8.0 or later is required", properties.name,
+                               properties.major, properties.minor);
     return found;
   }
   found.reason = CublasLibrary::obstacle();
@@ -67,24 +66,24 @@ Availability find_device() {
 
 Stream::Stream() {
   cudaStream_t stream = nullptr;
-  check_cuda(cudaStreamCreateWithFlags(&stream, cudaStreamNonBlocking), "a stream");
+  check_cuda(cudaStreamCreateWithFlags(&stream, cudaStreamNonBlocking), "cudaStreamCreateWithFlags");
   native_ = stream;
 }
 Stream::~Stream() {
   if (native_ != nullptr) (void)cudaStreamDestroy(static_cast<cudaStream_t>(native_));
 }
 void Stream::wait() const {
-  check_cuda(cudaStreamSynchronize(static_cast<cudaStream_t>(native_)), "the work it was given");
+  check_cuda(cudaStreamSynchronize(static_cast<cudaStream_t>(native_)), "cudaStreamSynchronize");
 }
 
 void Stream::wait_for(const Event& event) const {
   check_cuda(cudaStreamWaitEvent(static_cast<cudaStream_t>(native_), static_cast<cudaEvent_t>(event.native()), 0),
-             "to wait for an event");
+             "cudaStreamWaitEvent");
 }
 
 Event::Event() {
   cudaEvent_t event = nullptr;
-  check_cuda(cudaEventCreate(&event), "an event");
+  check_cuda(cudaEventCreate(&event), "cudaEventCreate");
   native_ = event;
 }
 Event::~Event() {
@@ -92,10 +91,10 @@ Event::~Event() {
 }
 void Event::record(const Stream& stream) {
   check_cuda(cudaEventRecord(static_cast<cudaEvent_t>(native_), static_cast<cudaStream_t>(stream.native())),
-             "to record an event");
+             "cudaEventRecord");
 }
 void Event::wait() const {
-  check_cuda(cudaEventSynchronize(static_cast<cudaEvent_t>(native_)), "the work it was given");
+  check_cuda(cudaEventSynchronize(static_cast<cudaEvent_t>(native_)), "cudaEventSynchronize");
 }
 void Event::settle() const noexcept {
   (void)cudaEventSynchronize(static_cast<cudaEvent_t>(native_));
@@ -105,7 +104,7 @@ double Event::milliseconds_since(const Event& begin) const {
   wait();
   check_cuda(
       cudaEventElapsedTime(&milliseconds, static_cast<cudaEvent_t>(begin.native_), static_cast<cudaEvent_t>(native_)),
-      "the time between two events");
+      "cudaEventElapsedTime");
   return milliseconds;
 }
 
@@ -113,7 +112,7 @@ namespace {
 
 void copy(const Stream& stream, void* to, const void* from, std::size_t bytes, cudaMemcpyKind kind) {
   if (bytes == 0) return;
-  check_cuda(cudaMemcpyAsync(to, from, bytes, kind, static_cast<cudaStream_t>(stream.native())), "a copy");
+  check_cuda(cudaMemcpyAsync(to, from, bytes, kind, static_cast<cudaStream_t>(stream.native())), "cudaMemcpyAsync");
 }
 
 }  // namespace
@@ -129,7 +128,7 @@ void copy_on_device(const Stream& stream, void* to, const void* from, std::size_
 }
 void fill_zero(const Stream& stream, void* device, std::size_t bytes) {
   if (bytes == 0) return;
-  check_cuda(cudaMemsetAsync(device, 0, bytes, static_cast<cudaStream_t>(stream.native())), "to clear memory");
+  check_cuda(cudaMemsetAsync(device, 0, bytes, static_cast<cudaStream_t>(stream.native())), "cudaMemsetAsync");
 }
 
 void* raw_allocate(std::size_t bytes) noexcept {
@@ -153,7 +152,7 @@ void raw_free_pinned(void* pointer) noexcept {
 std::uint64_t free_memory() {
   std::size_t free = 0;
   std::size_t total = 0;
-  check_cuda(cudaMemGetInfo(&free, &total), "to say what memory is free");
+  check_cuda(cudaMemGetInfo(&free, &total), "cudaMemGetInfo");
   return free;
 }
 bool keeps_freed_memory() noexcept {

@@ -69,7 +69,7 @@ void sort_entries(const Stream& stream, MemoryPool& pool, DeviceArray<std::uint6
 }
 
 void exclusive_sum(const Stream& stream, MemoryPool& pool, std::uint64_t* values, std::size_t size) {
-  with_scratch(pool, "a scan", [&](void* scratch, std::size_t& bytes) {
+  with_scratch(pool, "a prefix sum", [&](void* scratch, std::size_t& bytes) {
     return cub::DeviceScan::ExclusiveSum(scratch, bytes, values, values, size, native(stream));
   });
 }

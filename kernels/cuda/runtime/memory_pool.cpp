@@ -21,7 +21,7 @@ std::string mebibytes(std::uint64_t bytes) {
 
 PinnedBytes::PinnedBytes(std::size_t bytes) : data_(raw_allocate_pinned(bytes)), size_(bytes) {
   if (data_ == nullptr) {
-    throw Error(ErrorCode::kOutOfMemory, fmt::format("there are no {} of host memory to pin", mebibytes(bytes)),
+    throw Error(ErrorCode::kOutOfMemory, fmt::format("cannot allocate {} of pinned host memory", mebibytes(bytes)),
                 "cuda");
   }
 }
@@ -69,7 +69,7 @@ void* MemoryPool::allocate(std::size_t bytes, const char* what) {
   }
   if (pointer == nullptr) {
     throw Error(ErrorCode::kOutOfMemory,
-                fmt::format("{} need {} of GPU memory, {} are left and {} in use; lower model.rank, or use "
+                fmt::format("cannot allocate {}: {} of GPU memory needed, {} free, {} in use; lower model.rank, or set "
                             "compute.backend = \"cpu\"",
                             what, mebibytes(bytes), mebibytes(available_bytes()), mebibytes(used_)),
                 "GPU memory");

@@ -320,8 +320,8 @@ const DecayWeights& decay_weights(MemoryPool& pool, const Stream& stream, const 
   for (std::size_t i = 0; i < items.size(); ++i) {
     if (grid.item_entries[i] == 0) items[i] = 0.0F;  // another grid's: not to be projected here
   }
-  made.users = DeviceArray<float>(pool, stream, users, "decays of SGD");
-  made.items = DeviceArray<float>(pool, stream, items, "decays of SGD");
+  made.users = DeviceArray<float>(pool, stream, users, "SGD weight decays");
+  made.items = DeviceArray<float>(pool, stream, items, "SGD weight decays");
   return grid.weights.emplace_back(std::move(made));
 }
 
@@ -329,7 +329,7 @@ SgdRowState* load_states(MemoryPool& pool, const Stream& stream, const Objective
                          const DeviceArray<float>& weights, TableBuffer& table, Scratch<SgdRowState>& scratch) {
   const RowIndex rows = table.shape.rows;
   require_accumulators(pool, stream, table);
-  SgdRowState* states = scratch.at_least(pool, rows, "states of rows for SGD");
+  SgdRowState* states = scratch.at_least(pool, rows, "SGD row states");
   launch(stream, "gather_states", gather_states, {.grid_x = blocks_for(rows, kRowBlock), .block = kRowBlock},
          table.accumulators.data(), table.biases.data(), weights.data(), static_cast<float>(objective.regularization),
          static_cast<float>(objective.bias_regularization), std::uint64_t{rows}, states);
@@ -365,9 +365,9 @@ std::unique_ptr<Buffer> CudaBackend::load_grid(const CompressedRows& by_user, co
   auto buffer = std::make_unique<GridBuffer>();
   buffer->side = grid.side;
   buffer->parts_per_block = grid.parts_per_block;
-  buffer->entries = DeviceArray<SgdEntry>(pool_, stream_, grid.entries, "the grid of SGD");
-  buffer->runs = DeviceArray<SgdRun>(pool_, stream_, grid.runs, "the grid of SGD");
-  buffer->parts = DeviceArray<SgdPart>(pool_, stream_, grid.parts, "the grid of SGD");
+  buffer->entries = DeviceArray<SgdEntry>(pool_, stream_, grid.entries, "the SGD block grid");
+  buffer->runs = DeviceArray<SgdRun>(pool_, stream_, grid.runs, "the SGD block grid");
+  buffer->parts = DeviceArray<SgdPart>(pool_, stream_, grid.parts, "the SGD block grid");
   buffer->user_counts = std::move(grid.user_counts);
   buffer->item_counts = grid.item_counts;
   buffer->item_entries = std::move(grid.item_counts);

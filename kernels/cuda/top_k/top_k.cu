@@ -101,12 +101,12 @@ class Ranker {
     batch_ = std::min(queries_per_batch(machine.facts, count_), query.rows.size());
     if (k_ > kMostSelected) {
       batch_ = std::min(batch_, queries_per_sort(count_));
-      keys_ = DeviceArray<std::uint64_t>(pool_, batch_ * count_, "keys of a ranking");
+      keys_ = DeviceArray<std::uint64_t>(pool_, batch_ * count_, "top-k sort keys");
     }
-    scores_ = DeviceArray<float>(pool_, batch_ * score_stride(count_), "scores of a ranking");
+    scores_ = DeviceArray<float>(pool_, batch_ * score_stride(count_), "top-k scores");
     const PlaceOrder order = place_order(query.tie_order);
-    places_ = DeviceArray<RowIndex>(pool_, stream_, order.places, "the order of ties");
-    rows_by_place_ = DeviceArray<RowIndex>(pool_, stream_, order.rows, "the order of ties");
+    places_ = DeviceArray<RowIndex>(pool_, stream_, order.places, "the tie-breaking order");
+    rows_by_place_ = DeviceArray<RowIndex>(pool_, stream_, order.rows, "the tie-breaking order");
     prepare_terms(candidates);
   }
 
@@ -133,11 +133,11 @@ class Ranker {
   /// Biases, or inverse norms of the candidates, as long as a row of scores.
   void prepare_terms(const TableBuffer& candidates) {
     if (query_.cosine) {
-      scales_ = DeviceArray<float>(pool_, score_stride(count_), "norms of candidates");
+      scales_ = DeviceArray<float>(pool_, score_stride(count_), "candidate norms");
       fill_zero(stream_, scales_.data(), scales_.bytes());
       invert(candidates_, count_, scales_.data());
     } else if (!candidates.biases.empty()) {
-      shifts_ = DeviceArray<float>(pool_, score_stride(count_), "biases of candidates");
+      shifts_ = DeviceArray<float>(pool_, score_stride(count_), "candidate biases");
       fill_zero(stream_, shifts_.data(), shifts_.bytes());
       copy_on_device(stream_, shifts_.data(), candidates.biases.data(), candidates.biases.bytes());
     }
@@ -159,17 +159,17 @@ class Ranker {
     RowIndex* ids = ids_.at_least(pool_, rows.size(), "queries");
     copy_to_device(stream_, ids, rows.data(), rows.size_bytes());
     const std::size_t words = row_bytes_ / sizeof(uint4);
-    uint4* gathered = gathered_.at_least(pool_, rows.size() * words, "factors of queries");
+    uint4* gathered = gathered_.at_least(pool_, rows.size() * words, "query factors");
     launch(stream_, "gather_rows", gather_rows, {.grid_x = blocks_for(rows.size() * words, kBlock), .block = kBlock},
            static_cast<const uint4*>(queries_.data), ids, rows.size(), words, gathered);
     piece_ = MatrixView{gathered, queries_.element, queries_.stride};
     if (query_.cosine) {
-      query_scales_data_ = query_scales_.at_least(pool_, rows.size(), "norms of queries");
+      query_scales_data_ = query_scales_.at_least(pool_, rows.size(), "query norms");
       invert(piece_, rows.size(), query_scales_data_);
     }
     if (query_.exclude != nullptr) load_exclusions(rows);
-    lists_data_ = lists_.at_least(pool_, rows.size() * k_, "lists of a ranking");
-    list_scores_data_ = list_scores_.at_least(pool_, rows.size() * k_, "lists of a ranking");
+    lists_data_ = lists_.at_least(pool_, rows.size() * k_, "top-k results");
+    list_scores_data_ = list_scores_.at_least(pool_, rows.size() * k_, "top-k results");
   }
 
   void load_exclusions(std::span<const RowIndex> rows) {

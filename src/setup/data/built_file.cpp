@@ -35,8 +35,9 @@ auto with_times(const Read& read, const Log& log) {
     return read(true);
   } catch (const Error& error) {
     if (error.code() != ErrorCode::kBadInput) throw;
-    log.warn(fmt::format("{}: {}; so of repeated pairs the last line counts, and not the newest", error.where(),
-                         error.message()));
+    log.warn(fmt::format(
+        "{}: {}; ignoring timestamps, so duplicate user-item pairs keep the last line instead of the newest one",
+        error.where(), error.message()));
   }
   return read(false);
 }

@@ -26,12 +26,14 @@ HeldOut part_of(const Dataset::Opened& prepared, PreparedPart part) {
 void require_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items,
                       const std::filesystem::path& path) {
   if (prepared.users().has_rows_of(users) && prepared.items().has_rows_of(items)) return;
-  throw Error(ErrorCode::kBadInput, "was prepared from other users and items than these", path.string());
+  throw Error(ErrorCode::kBadInput,
+              "the prepared directory has different user or item ids than the model or the training data",
+              path.string());
 }
 
 void require_test_part(const Dataset::Opened& prepared, const std::filesystem::path& path) {
   if (prepared.held_out.is_there()) return;
-  throw Error(ErrorCode::kBadInput, "was prepared without a test part", path.string());
+  throw Error(ErrorCode::kBadInput, "the prepared directory has no test set", path.string());
 }
 
 void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, const IdMatch& items, const Log& log) {
@@ -43,13 +45,13 @@ void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, co
     is_one_side_lost = is_one_side_lost || are_all;
     shares += shares.empty() ? "" : ", ";
     shares += match.ids == 1
-                  ? fmt::format("its only {}", noun)
-                  : fmt::format("{} of its {} {}s", are_all ? "any" : std::to_string(match.unknown), match.ids, noun);
+                  ? fmt::format("the only {}", noun)
+                  : fmt::format("{} of the {} {}s", are_all ? "any" : std::to_string(match.unknown), match.ids, noun);
   };
   add(users, "user");
   add(items, "item");
   if (shares.empty()) return;
-  const std::string line = fmt::format("{}: the model does not know {}", path.string(), shares);
+  const std::string line = fmt::format("{}: the model does not know {} in this file", path.string(), shares);
   is_one_side_lost ? log.warn(line) : log.info(line);
 }
 

@@ -22,7 +22,7 @@ constexpr double kByChance = 0.25;
 constexpr std::uint64_t kEnoughToTell = 20;
 
 std::string percent(double share) {
-  return share > 0.0 && share < 0.01 ? "less than 1 %" : fmt::format("about {:.0f} %", 100.0 * share);
+  return share > 0.0 && share < 0.01 ? "less than 1%" : fmt::format("about {:.0f}%", 100.0 * share);
 }
 
 }  // namespace
@@ -51,10 +51,10 @@ void log_match(const std::filesystem::path& path, const HeldOut& entries, const 
 void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex entries, const std::string& whose,
                const FitLog& log) {
   const auto share = static_cast<double>(known) / static_cast<double>(std::max<EntryIndex>(entries, 1));
-  const std::string line =
-      fmt::format("{}: {} of {} entries are of users and items that {} has", path.string(), known, entries, whose);
+  const std::string line = fmt::format("{}: {} of {} interactions have a user and an item that are in {}",
+                                       path.string(), known, entries, whose);
   if (share < kNextToNothing) {
-    log.misfit(line + "; are these the same ids, in the right columns?", true);
+    log.misfit(line + "; check that the file uses the same ids and that its columns are in the right order", true);
   } else {
     log.info(line);
   }
@@ -63,8 +63,8 @@ void log_match(const std::filesystem::path& path, EntryIndex known, EntryIndex e
 void warn_of_known_answers(const std::string& part, EntryIndex common, EntryIndex entries, const Log& log) {
   if (common == 0) return;
   log.warn(
-      fmt::format("{} of {} entries of {} are in the training data too: errors look smaller than they are, and "
-                  "rankings leave these entries out; take them out of one of the files",
+      fmt::format("{} of {} interactions in {} are also in the training data, so error metrics are too optimistic and "
+                  "ranking metrics exclude these interactions; remove them from one of the files",
                   common, entries, part));
 }
 
@@ -74,7 +74,7 @@ void warn_of_trained_entries(const std::string& part, const CompressedRows& held
   const Overlap shared = overlap(trained, held_out, users, items, pool);
   if (shared.common == 0) return;
   const bool can_tell = shared.compared >= kEnoughToTell;
-  log.misfit(fmt::format("{} was trained on {} of the entries of {}, so that it looks better there than it is", who,
+  log.misfit(fmt::format("{} was trained on {} of the interactions in {}, so the metrics are too optimistic", who,
                          can_tell ? percent(shared.of_entries()) : "some", part),
              can_tell && shared.of_entries() > kHalf);
 }
@@ -88,8 +88,8 @@ void warn_of_foreign_entries(const std::filesystem::path& path, const Compressed
   const bool is_foreign =
       shared.compared >= kEnoughToTell && shared.of_entries() < kByChance && shared.of_sample() < kByChance;
   const std::string line = fmt::format(
-      "{} has {} of the entries that the model was trained on; the others are not left out, and lists may "
-      "hold what users have already",
+      "{} contains {} of the interactions that the model was trained on; the others are not excluded, so "
+      "recommendations may include items that users have already seen",
       path.string(), percent(shared.of_sample()));
   is_foreign || needs_all ? log.misfit(line, is_foreign) : log.info(line);
 }

@@ -40,8 +40,8 @@ void log_prepared(const PreparedFacts& facts, const Preparation& task, const Log
     warn_of_known_answers(file, test.trained, test.known, log);
     log_not_positive(test.not_positive, file, log);
   }
-  log.info(fmt::format("{} users, {} items, {} training entries{}", facts.users, facts.items, facts.entries,
-                       facts.test ? fmt::format(", {} test entries", test.entries) : ""));
+  log.info(fmt::format("{} users, {} items, {} training interactions{}", facts.users, facts.items, facts.entries,
+                       facts.test ? fmt::format(", {} test interactions", test.entries) : ""));
   log_counts(facts.counts, log);
   log_not_positive(facts.counts.not_positive, task.data.train, log);
   log_equal_values(facts.extremes, task.rules, log);
@@ -51,7 +51,7 @@ void log_prepared(const PreparedFacts& facts, const Preparation& task, const Log
 
 PreparedSizes prepare_spilled(const Preparation& task, std::uint64_t memory_bytes, ThreadPool& pool, const Log& log) {
   const DataConfig& data = task.data;
-  log.info(fmt::format("reading {}; its entries may not fit into memory, and go through the disk", data.train));
+  log.info(fmt::format("reading {}; the data may not fit in memory, so it is spilled to disk", data.train));
   SpilledPreparation work(task.directory, {memory_bytes, 0, task.stop, task.key}, pool);
   const FileRules how{read_options(data, task.rules), dataset_options(data, task.rules), {}, {}, log};
   FileRules beside;
@@ -92,8 +92,7 @@ PreparedSizes prepare(const Preparation& task, ThreadPool& pool, const Log& log)
     if (least <= left) return prepare_in_memory(task, pool, log);
     // A test file that is still to be read may have as many ids again.
     const std::uint64_t needed = shortage.needed_bytes() * (spills_test ? 2 : 1) + of_test;
-    throw memory_error(needed, left, task.budget, fmt::format("preparing {}, with {},", data.train, shortage.message()),
-                       "");
+    throw memory_error(needed, left, task.budget, fmt::format("preparing {} ({})", data.train, shortage.message()), "");
   }
 }
 

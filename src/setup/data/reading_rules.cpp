@@ -38,7 +38,7 @@ Duplicates parse_duplicates(const std::string& name, bool is_implicit) {
   const auto* const known = std::ranges::find(kDuplicatesNames, name);
   if (name == kLastLine) return Duplicates::kLast;
   if (known != kDuplicatesNames.end()) return static_cast<Duplicates>(known - kDuplicatesNames.begin());
-  throw Error(ErrorCode::kBadInput, "known ways are sum, last, last_line, keep and error",
+  throw Error(ErrorCode::kBadInput, "must be one of sum, last, last_line, keep, error",
               fmt::format("data.duplicates = \"{}\"", name));
 }
 
@@ -51,7 +51,7 @@ FileFormat parse_format(const std::string& name) {
   const auto& names = file_format_names();
   const auto found = std::find(names.begin(), names.end(), name);
   if (found == names.end()) {
-    throw Error(ErrorCode::kBadInput, fmt::format("known formats are {}", fmt::join(names, ", ")),
+    throw Error(ErrorCode::kBadInput, fmt::format("must be one of {}", fmt::join(names, ", ")),
                 fmt::format("format \"{}\"", name));
   }
   return static_cast<FileFormat>(found - names.begin());
@@ -61,7 +61,7 @@ MissingEntries parse_missing(const std::string& name) {
   if (name.empty() || name == "error") return MissingEntries::kError;
   if (name == "skip") return MissingEntries::kSkip;
   if (name == "keep") return MissingEntries::kKeep;
-  throw Error(ErrorCode::kBadInput, "is error, skip or keep", fmt::format("missing \"{}\"", name));
+  throw Error(ErrorCode::kBadInput, "must be error, skip or keep", fmt::format("missing \"{}\"", name));
 }
 
 ReadOptions layout_options(const DataConfig& data) {
@@ -75,7 +75,7 @@ ReadOptions layout_options(const DataConfig& data) {
   } else if (data.header == "no") {
     options.header = HeaderLine::kNo;
   } else if (data.header != "auto") {
-    throw Error(ErrorCode::kBadInput, "is yes, no or auto", fmt::format("header \"{}\"", data.header));
+    throw Error(ErrorCode::kBadInput, "must be yes, no or auto", fmt::format("header \"{}\"", data.header));
   }
   options.missing = parse_missing(data.missing);
   return options;

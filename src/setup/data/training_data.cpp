@@ -26,17 +26,16 @@ void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, con
   const std::uint64_t have = memory_left(budget);
   if (bytes <= have) return;
   const auto percent = static_cast<unsigned>(100.0 * static_cast<double>(have) / static_cast<double>(bytes));
-  const std::string share = percent == 0 ? "" : fmt::format(" (at most {} % of it would fit)", percent);
+  const std::string share = percent == 0 ? "" : fmt::format(" (at most {}% would fit)", percent);
   throw memory_error(bytes, have, budget, "loading " + file,
-                     "training takes more again; for loading alone, use less data" + share);
+                     "training will need even more; to load the file, use less data" + share);
 }
 
 SplitBy parse_split_by(const std::string& name) {
   if (name == "random") return SplitBy::kRandom;
   if (name == "user") return SplitBy::kUser;
   if (name == "last") return SplitBy::kLast;
-  throw Error(ErrorCode::kBadInput, "known ways are random, user and last",
-              fmt::format("data.split.by = \"{}\"", name));
+  throw Error(ErrorCode::kBadInput, "must be random, user or last", fmt::format("data.split.by = \"{}\"", name));
 }
 
 bool splits_off(const DataConfig& data) {
@@ -53,7 +52,9 @@ void refuse_reading_options(const DataConfig& data) {
   const auto refuse = [&](const char* key) {
     throw Error(
         ErrorCode::kBadInput,
-        fmt::format("{} is a prepared directory, which has this decided; give it to `concerto prepare`", data.train),
+        fmt::format(
+            "{} is a prepared directory, so this setting cannot be changed; pass it to `concerto prepare` instead",
+            data.train),
         key);
   };
   if (data.min_value) refuse("data.min_value");
@@ -75,7 +76,7 @@ void refuse_reading_options(const DataConfig& data) {
 void require_times(const DataConfig& data, const ReadingRules& rules) {
   if (rules.half_life_seconds == 0.0 || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("needs times, and {} has no column that is known to have them; name it in data.columns.time",
+              fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
                           data.train),
               "model.half_life");
 }
@@ -84,21 +85,27 @@ void require_times(const DataConfig& data, const ReadingRules& rules) {
 void refuse_other_splits(const Dataset::Opened& prepared, const DataConfig& data) {
   const char* key = data.split ? "data.split" : "data.validation";
   const auto refuse = [&](const char* why) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory, {}", data.train, why), key);
+    throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory{}", data.train, why), key);
   };
   if (!splits_off(data)) {
     key = "model.half_life";
-    if (!prepared.has_times) refuse("without times; prepare it again with --keep-times");
-    if (prepared.held_out.is_there()) refuse("with a test part of its own; prepare one without, and name a test file");
+    if (!prepared.has_times) refuse(" without timestamps; prepare it again with --keep-times");
+    if (prepared.held_out.is_there())
+      refuse(" with its own test set; prepare it again without a test set, and set data.test to a file");
     return;
   }
-  if (!data.split) refuse("of which no validation part is taken alone; name a validation file");
+  if (!data.split)
+    refuse(", from which a validation set cannot be split without data.split; set data.validation to a file");
   if (!prepared.has_times) {
     refuse(
-        "which has this decided; give it to `concerto prepare`, or prepare with --keep-times to split by time later");
+        ", so its split cannot be changed; pass the split to `concerto prepare`, or prepare it with --keep-times to "
+        "split by time later");
   }
-  if (prepared.held_out.is_there()) refuse("which has a test part already; name a validation file");
-  if (data.split->by != "last") refuse("of which parts are taken by time alone: data.split.by = \"last\"");
+  if (prepared.held_out.is_there())
+    refuse(
+        " that already has a test set; remove data.split, and set data.validation to a file if you need a validation "
+        "set");
+  if (data.split->by != "last") refuse(", which can only be split by time; set data.split.by = \"last\"");
 }
 
 /// Entries merged by another rule than this run's are other data. The rule matters only where it took entries away and
@@ -108,8 +115,8 @@ void refuse_other_merging(const MergeFacts& merging, const DataConfig& data, con
   const bool counts_alone = !rules.use_values && wanted != Duplicates::kKeep;
   if (merging.merged == 0 || merging.duplicates == wanted || counts_alone) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("{} was prepared with duplicates = \"{}\", which merged {} entries; prepare it again with "
-                          "--duplicates {}",
+              fmt::format("{} was prepared with duplicates = \"{}\", which merged {} interactions; prepare it again "
+                          "with --duplicates {}",
                           data.train, duplicates_name(merging.duplicates), merging.merged, duplicates_name(wanted)),
               "data.duplicates");
 }
@@ -118,7 +125,7 @@ void refuse_other_preparation(const Dataset& dataset, const MergeFacts& merging,
                               const ReadingRules& rules) {
   refuse_other_merging(merging, data, rules);
   if (rules.need_values && !dataset.has_values()) {
-    throw Error(ErrorCode::kBadInput, "was prepared without values, but this run needs them", data.train);
+    throw Error(ErrorCode::kBadInput, "the directory was prepared without values, but this run needs them", data.train);
   }
 }
 
@@ -158,7 +165,7 @@ LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, Threa
 }
 
 void end_if_stopped(const std::stop_token& stop) {
-  if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while data was loaded; nothing is kept");
+  if (stop.stop_requested()) throw Error(ErrorCode::kCancelled, "stopped while loading data; nothing was saved");
 }
 
 /// `also`: a second file of training entries, or none.
@@ -255,11 +262,11 @@ SharedPart open_part(const fs::path& file, std::uint64_t train_digest, const Dat
 void log_loaded(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
                 const BuildCounts& counts, const Log& log) {
   const auto entries_of = [](const SharedHeldOut& part, const char* name) {
-    return part.is_there() ? fmt::format(", {} {} entries", part.facts().entries(), name) : std::string();
+    return part.is_there() ? fmt::format(", {} {} interactions", part.facts().entries(), name) : std::string();
   };
-  log.info(fmt::format("{} users, {} items, {} training entries{}{}", train.lengths(Side::kUsers).rows_with_entries(),
-                       train.lengths(Side::kItems).rows_with_entries(), train.entries(), entries_of(test, "test"),
-                       entries_of(validation, "validation")));
+  log.info(fmt::format("{} users, {} items, {} training interactions{}{}",
+                       train.lengths(Side::kUsers).rows_with_entries(), train.lengths(Side::kItems).rows_with_entries(),
+                       train.entries(), entries_of(test, "test"), entries_of(validation, "validation")));
   log_counts(counts, log);
 }
 
@@ -323,17 +330,17 @@ FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, File
 
 void log_counts(const BuildCounts& counts, const Log& log) {
   if (counts.merged_duplicates > 0) {
-    log.info(fmt::format("{} entries were duplicates and were merged", counts.merged_duplicates));
+    log.info(fmt::format("merged {} duplicate interactions", counts.merged_duplicates));
   }
   if (counts.held_out_known > 0) {
-    log.info(fmt::format("{} held-out pairs are in the training part too and were left out", counts.held_out_known));
+    log.info(fmt::format("dropped {} held-out interactions that are also in the training set", counts.held_out_known));
   }
   if (counts.of_rare_items > 0) {
-    log.info(
-        fmt::format("{} entries were of items with fewer than data.min_count and were left out", counts.of_rare_items));
+    log.info(fmt::format("dropped {} interactions with items that occur fewer than data.min_count times",
+                         counts.of_rare_items));
   }
   if (counts.below_min_value > 0) {
-    log.info(fmt::format("{} entries were below data.min_value and were left out", counts.below_min_value));
+    log.info(fmt::format("dropped {} interactions with a value below data.min_value", counts.below_min_value));
   }
 }
 
@@ -352,8 +359,8 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
   for (const std::string& file : {data.train, data.validation_file}) {
     if (!Dataset::is_prepared(file)) continue;
     throw Error(ErrorCode::kBadInput,
-                fmt::format("adds the entries of data.validation to those of data.train, but {} is prepared; give both "
-                            "as files, or data.validation as a share",
+                fmt::format("cannot add data.validation to data.train because {} is a prepared directory; set both to "
+                            "files, or set data.validation to a fraction",
                             file),
                 key);
   }
@@ -364,12 +371,13 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
   const auto require = [&](bool is_needed, const std::string& there, const std::string& here, const char* noun) {
     if (!is_needed || there.empty() || !here.empty()) return;
     throw Error(ErrorCode::kBadInput,
-                fmt::format("adds the entries of {} to those of {}, but they have no {}", data.validation_file,
+                fmt::format("cannot add {} to {} because the validation file has no {}", data.validation_file,
                             data.train, noun),
                 key);
   };
   require(rules.use_values, first.value, second.value, "values");
-  require(rules.half_life_seconds > 0.0 || (data.split && data.split->by == "last"), first.time, second.time, "times");
+  require(rules.half_life_seconds > 0.0 || (data.split && data.split->by == "last"), first.time, second.time,
+          "timestamps");
 }
 
 LoadedData load_with_validation(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,

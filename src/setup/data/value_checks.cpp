@@ -16,12 +16,12 @@ void log_equal_values(std::span<const float> values, const ReadingRules& rules, 
   if (values.size() < 2 || (rules.is_implicit && !is_weighted)) return;
   if (std::ranges::adjacent_find(values, std::ranges::not_equal_to()) != values.end()) return;
   if (is_weighted) {
-    log.info(fmt::format("all entries weigh {:g}, so that their weights say nothing", values.front()));
+    log.info(fmt::format("all interactions have the weight {:g}, so the weights carry no information", values.front()));
     return;
   }
   log.warn(
-      fmt::format("all ratings are {:g}, so that there is nothing to learn from them; for clicks and the like set "
-                  "model.objective = \"implicit\" (prepare: --implicit)",
+      fmt::format("all ratings are {:g}, so there is nothing to learn from them; for implicit feedback such as clicks, "
+                  "set model.objective = \"implicit\" (or use `concerto prepare --implicit`)",
                   values.front()));
 }
 
@@ -30,24 +30,24 @@ void log_large_values(std::span<const float> values, const ReadingRules& rules, 
   const auto is_large = [](float value) { return value > kLargeValue; };
   if (rules.is_implicit || std::ranges::count_if(values, is_large) == 0) return;  // counting is vector code
   const float largest = std::ranges::max(values);
-  log.warn(fmt::format(
-      "ratings reach {:g}, as times and ids do; name another column in data.columns, or set model.objective "
-      "= \"implicit\" if they are counts",
-      largest));
+  log.warn(
+      fmt::format("the largest rating is {:g}, which looks like a timestamp or an id; select another column with "
+                  "data.columns, or set model.objective = \"implicit\" if the values are counts",
+                  largest));
 }
 
 void log_not_positive(EntryIndex count, const std::string& file, const Log& log) {
   if (count == 0) return;
   log.warn(
-      fmt::format("{}: {} entries have a value of 0 or less and count as clicks all the same; data.min_value = 1 "
-                  "(--min-value 1) leaves out what is below 1",
+      fmt::format("{}: {} interactions have a value of 0 or less but still count as positive feedback; set "
+                  "data.min_value = 1 (--min-value 1) to drop values below 1",
                   file, count));
 }
 
 void log_dislikes(EntryIndex count, const std::string& name, const Log& log) {
   if (count == 0) return;
-  log.warn(
-      fmt::format("{} entries of the {} part have a value of 0 or less, and rankings count them as hits", count, name));
+  log.warn(fmt::format(
+      "{} interactions in the {} set have a value of 0 or less, but ranking metrics count them as hits", count, name));
 }
 
 EntryIndex count_not_positive(const CompressedRows& entries) {
@@ -57,12 +57,11 @@ EntryIndex count_not_positive(const CompressedRows& entries) {
 void require_weights(const CompressedRows& entries, const Objective& objective, const std::string& file) {
   const auto bad = std::ranges::find_if_not(entries.values, [&](float value) { return has_meaning(value, objective); });
   if (bad == entries.values.end()) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("has the negative weight {:g}, which means nothing to this model; leave such entries out with "
-                  "--min-value 0",
-                  *bad),
-      file);
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("an interaction has the negative weight {:g}, which this model does not support; use "
+                          "--min-value 0 to drop such interactions",
+                          *bad),
+              file);
 }
 
 }  // namespace concerto

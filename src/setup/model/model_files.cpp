@@ -35,7 +35,7 @@ FactorTable warm_side(const FactorTable& old, const IdMap& old_ids, const IdMap&
 
 Model open_model(const std::filesystem::path& path, const std::string& what, unsigned tables) {
   require_model(path, what);
-  require_memory(tables * predict_model_bytes(path), {}, "the model " + path.string(), "");
+  require_memory(tables * predict_model_bytes(path), {}, "loading the model " + path.string(), "");
   return load_model(path);
 }
 
@@ -57,22 +57,23 @@ std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, con
     return fmt::format("rank {} {} biases", rank, biases ? "with" : "without");
   };
   if (old.users.rank() != options.rank || old.users.shape().biases != options.objective.biases) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("{} has {}, this run {}", path.string(), describe(old.users.rank(), old.users.shape().biases),
-                    describe(options.rank, options.objective.biases)),
-        "model.warm_start");
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("{} has {}, but this run uses {}", path.string(),
+                            describe(old.users.rank(), old.users.shape().biases),
+                            describe(options.rank, options.objective.biases)),
+                "model.warm_start");
   }
   RowIndex users = 0;
   RowIndex items = 0;
   WarmTables warm{warm_side(old.users, old.user_ids, data.users(), Side::kUsers, options, users),
                   warm_side(old.items, old.item_ids, data.items(), Side::kItems, options, items), old.trained_pairs};
-  const std::string taken = fmt::format("starts from {}: {} of {} users, {} of {} items", path.string(), users,
-                                        data.users().used(), items, data.items().used());
-  users == 0 || items == 0 ? log.warn(taken + "; are its ids those of data.train?") : log.info(taken);
+  const std::string taken = fmt::format("warm start from {}: found {} of {} users, {} of {} items", path.string(),
+                                        users, data.users().used(), items, data.items().used());
+  users == 0 || items == 0 ? log.warn(taken + "; check that the model and data.train use the same ids")
+                           : log.info(taken);
   if (old.objective.is_implicit() != options.objective.is_implicit()) {
     const auto name = [](const Objective& one) { return one.is_implicit() ? "implicit feedback" : "explicit ratings"; };
-    log.warn(fmt::format("{} was trained for {}, and this run is for {}: its factors mean something else",
+    log.warn(fmt::format("{} was trained on {}, but this run uses {}, so its factors have a different meaning",
                          path.string(), name(old.objective), name(options.objective)));
   }
   return warm;
@@ -88,10 +89,10 @@ void check_warm_start(const std::optional<WarmTables>& warm, const HeldOut* test
   const auto check = [&](const char* name, const HeldOut* part) {
     if (part == nullptr) return;
     warn_of_trained_entries(name, part->known.view(), train.users(), train.items(), warm->trained_pairs,
-                            "the model of model.warm_start", pool, FitLog(log));
+                            "the warm-start model", pool, FitLog(log));
   };
-  check("the test part", test);
-  check("the validation part", validation);
+  check("the test set", test);
+  check("the validation set", validation);
 }
 
 }  // namespace concerto

@@ -30,8 +30,8 @@ constexpr std::array kRankingNames = {
 
 [[noreturn]] void refuse_metric(std::string_view name, std::string_view why) {
   throw Error(ErrorCode::kBadInput,
-              fmt::format("{}; metrics are rmse, mae, and recall@K, recall_capped@K, precision@K, ndcg@K, hr@K, "
-                          "coverage@K with K from 1",
+              fmt::format("{}; valid metrics are rmse, mae, recall@K, recall_capped@K, precision@K, ndcg@K, hr@K and "
+                          "coverage@K, with K >= 1",
                           why),
               fmt::format("metric \"{}\"", name));
 }
@@ -94,11 +94,11 @@ Metric parse_metric(std::string_view name) {
   const auto* known = std::find_if(kRankingNames.begin(), kRankingNames.end(),
                                    [&](const MetricName& candidate) { return candidate.text == stem; });
   if (known == kRankingNames.end()) refuse_metric(name, "unknown metric");
-  if (at == std::string_view::npos) refuse_metric(name, "a ranking metric needs its list length, as in recall@20");
+  if (at == std::string_view::npos) refuse_metric(name, "a ranking metric needs a cutoff, as in recall@20");
   const std::string_view digits = name.substr(at + 1);
   const auto [end, status] = std::from_chars(digits.data(), digits.data() + digits.size(), metric.k);
   if (status != std::errc{} || end != digits.data() + digits.size() || metric.k == 0) {
-    refuse_metric(name, "the list length is not a positive number");
+    refuse_metric(name, "the cutoff must be a positive integer");
   }
   metric.kind = known->kind;
   return metric;

@@ -85,7 +85,7 @@ TEST(Recommender, IsTheModelOfTheProgram) {
   model.save(folder);
   const Recommender opened = Recommender::open(folder);
   EXPECT_EQ(opened.recommend("u1", 5)[0].item, model.recommend("u1", 5)[0].item);
-  EXPECT_THAT(message_of([&] { (void)Recommender::open(folder / "absent"); }), HasSubstr("there is no"));
+  EXPECT_THAT(message_of([&] { (void)Recommender::open(folder / "absent"); }), HasSubstr("does not exist"));
   std::filesystem::remove_all(folder);
 }
 
@@ -124,7 +124,7 @@ TEST(Recommender, ReadsFilesAndTakesMore) {
   const Recommender model = concerto::train(ratings, config);
   EXPECT_EQ(model.recommend("cat", 1)[0].item, "x");
   std::filesystem::remove(file);
-  EXPECT_THAT(message_of([&] { (void)Ratings::read(file); }), HasSubstr("there is no"));
+  EXPECT_THAT(message_of([&] { (void)Ratings::read(file); }), HasSubstr("does not exist"));
 }
 
 TEST(Recommender, SettingsThatAreChangedCount) {
@@ -145,9 +145,9 @@ TEST(Recommender, MistakesAreErrors) {
   EXPECT_THAT(message_of([&] { (void)model.recommend("nobody", 3); }), HasSubstr("does not know the user nobody"));
   EXPECT_THAT(message_of([&] { (void)model.similar("", 3); }), HasSubstr("does not know the item"));
   EXPECT_THAT(message_of([] { Ratings().add("", "x"); }), HasSubstr("an id is empty"));
-  EXPECT_THAT(message_of([] { Ratings().add("a", "x", std::nanf("")); }), HasSubstr("no finite number"));
-  EXPECT_THAT(message_of([&] { (void)model.recommend_from(Ratings(), 3); }), HasSubstr("there are no entries"));
-  EXPECT_THAT(message_of([] { (void)concerto::train(Ratings(), config()); }), HasSubstr("there are no entries"));
+  EXPECT_THAT(message_of([] { Ratings().add("a", "x", std::nanf("")); }), HasSubstr("is NaN or infinite"));
+  EXPECT_THAT(message_of([&] { (void)model.recommend_from(Ratings(), 3); }), HasSubstr("there are no interactions"));
+  EXPECT_THAT(message_of([] { (void)concerto::train(Ratings(), config()); }), HasSubstr("there are no interactions"));
   EXPECT_THAT(message_of([] { (void)concerto::default_config("guess"); }), HasSubstr("is not one of"));
   concerto::Config wrong = config();
   wrong.model.rank = 0;
@@ -165,10 +165,10 @@ TEST(Recommender, TakesArrays) {
   const auto refused = [&](concerto::IdArray items, std::vector<float> values) {
     return message_of([&] { (void)Ratings::from(users, std::move(items), std::move(values)); });
   };
-  EXPECT_THAT(refused({{1, 2, 3}, {}, 0}, {}), HasSubstr("items: there are more or fewer"));
-  EXPECT_THAT(refused({{1, 2, 3, 4}, {}, 4}, {}), HasSubstr("items: an id is not below 4"));
-  EXPECT_THAT(refused({{0, 1, 0, 1}, {"x", "x"}, 0}, {}), HasSubstr("items: a name is there twice"));
-  EXPECT_THAT(refused({{1, 2, 3, 4}, {}, 0}, {1, 2, 3, std::nanf("")}), HasSubstr("no finite number"));
+  EXPECT_THAT(refused({{1, 2, 3}, {}, 0}, {}), HasSubstr("items: the length differs"));
+  EXPECT_THAT(refused({{1, 2, 3, 4}, {}, 4}, {}), HasSubstr("items: an id is out of range; ids must be less than 4"));
+  EXPECT_THAT(refused({{0, 1, 0, 1}, {"x", "x"}, 0}, {}), HasSubstr("items: the id names contain a duplicate"));
+  EXPECT_THAT(refused({{1, 2, 3, 4}, {}, 0}, {1, 2, 3, std::nanf("")}), HasSubstr("is NaN or infinite"));
 }
 
 TEST(Recommender, KnowsWhatItWasTrainedOn) {
@@ -187,7 +187,8 @@ TEST(Recommender, KnowsWhatItWasTrainedOn) {
   test.add("u0", "i0");
   EXPECT_EQ(model.evaluate(test, {"recall@5"}), model.evaluate(test, ratings, {"recall@5"}));
   const std::vector<concerto::RowIndex> beyond = {100};
-  EXPECT_THAT(message_of([&] { (void)model.recommend_rows(beyond, 3); }), HasSubstr("users: a row is not below 40"));
+  EXPECT_THAT(message_of([&] { (void)model.recommend_rows(beyond, 3); }),
+              HasSubstr("users: a row index is out of range; indices must be less than 40"));
 }
 
 TEST(Recommender, FoldingInLeavesOutWhatCountedTooLittle) {

@@ -77,7 +77,7 @@ TEST_F(PublicationTest, WithoutConditionsAModelIsWrittenWhateverItIs) {
   const Publication publication = decide({}, 0.05);
   EXPECT_EQ(publication.fate, Fate::kPublished);
   EXPECT_EQ(publication.model, output_.model);
-  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("popularity alone does better by recall@20")));
+  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("the popularity baseline has a better recall@20")));
   EXPECT_EQ(asked_, 0);
 }
 
@@ -90,7 +90,7 @@ TEST_F(PublicationTest, AWorseModelIsRefusedWithTheReason) {
   EXPECT_EQ(refused.fate, Fate::kRefused);
   EXPECT_TRUE(refused.model.empty());
   EXPECT_THAT(refused.reasons,
-              ElementsAre(HasSubstr("recall@20 is 0.3000, to be held against 0.3800; it has seen the answers")));
+              ElementsAre(HasSubstr("recall@20 is 0.3000, and the threshold is 0.3800; it has seen the answers")));
   ASSERT_EQ(refused.conditions.size(), 2U);
   EXPECT_FALSE(refused.conditions[0].holds);
   EXPECT_TRUE(refused.conditions[1].holds);
@@ -108,9 +108,9 @@ TEST_F(PublicationTest, TheFirstModelHasNothingToBeHeldAgainst) {
 
 TEST_F(PublicationTest, WhatCannotBeComparedIsRefused) {
   put_model();
-  caveat_ = "model knows no user of the test part";
+  caveat_ = "model knows no user in the test set";
   const Publication refused = decide({"recall@20 >= 0.95 * previous"}, 0.9);
-  EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("cannot be told of the model that stands there; model knows no")));
+  EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("cannot be evaluated for the previous model; model knows no")));
   write_file(std::filesystem::path(output_.model) / "manifest.json", "damaged");
   EXPECT_EQ(decide({"entries >= 0.9 * previous"}, 0.9).fate, Fate::kPublished) << "a damaged one is to be replaced";
 }
@@ -118,7 +118,7 @@ TEST_F(PublicationTest, WhatCannotBeComparedIsRefused) {
 TEST_F(PublicationTest, HalfAnExportIsRefused) {
   put_model();
   const Publication refused = decide({"entries >= 0.9 * previous"}, 0.9);
-  EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("entries is 1000, to be held against 1800")));
+  EXPECT_THAT(refused.reasons, ElementsAre(HasSubstr("entries is 1000, and the threshold is 1800")));
   EXPECT_EQ(decide({"entries > 999"}, 0.9).fate, Fate::kPublished);
 }
 

@@ -42,11 +42,11 @@ TEST(Engine, AutoSaysInOneLineWhyTheGpuDoesOrDoesNotRun) {
   EXPECT_EQ(std::count(text.begin(), text.end(), '\n'), 1) << text;
   if (cuda_obstacle().empty()) {
     EXPECT_EQ(engine.backend().name(), "cuda");
-    EXPECT_THAT(text, HasSubstr("runs on cuda: "));
-    EXPECT_THAT(text, HasSubstr(" (auto: there is a GPU)\n"));
+    EXPECT_THAT(text, HasSubstr("running on cuda: "));
+    EXPECT_THAT(text, HasSubstr(" (auto: found a GPU)\n"));
   } else {
     EXPECT_EQ(engine.backend().name(), "cpu");
-    EXPECT_THAT(text, HasSubstr("runs on cpu: 2 threads, "));
+    EXPECT_THAT(text, HasSubstr("running on cpu: 2 threads, "));
     EXPECT_THAT(text, HasSubstr(" (no GPU: " + cuda_obstacle() + ")\n"));
   }
 }
@@ -57,7 +57,7 @@ TEST(Engine, ABackendAskedForByNameGivesNoReasons) {
     const Log log = log_to(lines);
     Engine engine(compute(name), log);
     EXPECT_EQ(engine.backend().name(), name);
-    EXPECT_THAT(lines.str(), HasSubstr("runs on " + engine.backend().description() + "\n"));
+    EXPECT_THAT(lines.str(), HasSubstr("running on " + engine.backend().description() + "\n"));
   }
 }
 
@@ -75,10 +75,9 @@ TEST(Engine, AGpuAskedForIsNeverReplaced) {
 }
 
 TEST(Engine, UnknownWordsAreNamed) {
-  EXPECT_STREQ(refusal(compute("gpu")).what(),
-               R"(compute.backend = "gpu": known backends are auto, reference, cpu and cuda)");
+  EXPECT_STREQ(refusal(compute("gpu")).what(), R"(compute.backend = "gpu": must be one of auto, reference, cpu, cuda)");
   for (const std::string backend : {"auto", "cpu", "reference", "cuda"}) {
-    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(), R"(compute.gather = "fp16": is bf16 or fp32)");
+    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(), R"(compute.gather = "fp16": must be bf16 or fp32)");
   }
 }
 
@@ -114,7 +113,7 @@ TEST_F(BackendOptions, OfCommandsThatMeasureAndRank) {
     EXPECT_EQ(with({"--backend", "auto"}).status, 0);
     const test::Finished wrong = with({"--gather", "fp16"});
     EXPECT_EQ(wrong.status, 2);
-    EXPECT_THAT(wrong.err, HasSubstr(R"(compute.gather = "fp16": is bf16 or fp32)"));
+    EXPECT_THAT(wrong.err, HasSubstr(R"(compute.gather = "fp16": must be bf16 or fp32)"));
     if (!cuda_obstacle().empty()) {
       const test::Finished refused = with({"--backend", "cuda", "--gather", "fp32"});
       EXPECT_EQ(refused.status, 2);

@@ -47,7 +47,7 @@ TEST(MemoryRoom, RanksOfAMachineAreJudgedTogether) {
   const std::uint64_t need = memory_capacity_bytes() / 1000;
   EXPECT_NO_THROW(require_memory(need, {}, "training", ""));
   EXPECT_THAT(message_of([&] { require_memory(need, {.ranks = 1001}, "training", ""); }),
-              testing::HasSubstr("are available to each of 1001 ranks that share the "));
+              testing::HasSubstr("is available to each of the 1001 workers that share the "));
 }
 
 /// Trains on ids that begin so, and compares the files of the model with what was predicted.
@@ -99,12 +99,12 @@ TEST(DiskRoom, OnlyWhatCannotFitIsRefused) {
   EXPECT_EQ(answer({"/data", true, 10 * kColumn}), "no error");
   EXPECT_EQ(answer({"/data", false, 0}), "no error");
   EXPECT_EQ(answer({"/data", true, 5 * kColumn}),
-            "output.model: the model takes 10.0 MiB, and 5.0 MiB are free in /data; free 5.1 MiB there, lower "
+            "output.model: the model needs 10.0 MiB, and 5.0 MiB is free in /data; free up 5.1 MiB, lower "
             "model.rank to 3, or put output.model on another disk");
-  EXPECT_THAT(answer({"/data", true, 0}), testing::HasSubstr("free 10.1 MiB there, or put"));
+  EXPECT_THAT(answer({"/data", true, 0}), testing::HasSubstr("free up 10.1 MiB, or put"));
   EXPECT_EQ(warned, "");
   EXPECT_EQ(answer({"/data", true, kColumn, true}), "no error");
-  EXPECT_THAT(warned, testing::HasSubstr("unless the file system compresses it"));
+  EXPECT_THAT(warned, testing::HasSubstr("unless the file system compresses the model"));
 }
 
 }  // namespace

@@ -143,8 +143,8 @@ void check_step(const SolveStep& step) {
                  "the Gram matrix is of another rank");
   if (step.inner == InnerSolver::kCholesky && target.shape.rank > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
-                "inner solver cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
-                    R"(: use inner = "cg" or the solver subspace)",
+                "cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
+                    R"(; set solver.inner = "cg" or solver.kind = "subspace")",
                 "solver.inner");
   }
 }
@@ -181,7 +181,7 @@ LargeLimits limits_of(const SolveStep& step, std::uint64_t stride, std::uint32_t
 
 void solve_by_cg(MemoryPool& pool, const Stream& stream, Dense& dense, const BatchMemory& memory, const LargeRows& rows,
                  const RowWindows& windows, const SolveStep& step) {
-  constexpr const char* kWhat = "vectors of conjugate gradient";
+  constexpr const char* kWhat = "conjugate gradient vectors";
   const std::uint64_t stride = rows.stride;
   const std::size_t size = memory.plan().most_rows * stride;
   const std::size_t window_size = rows.gram != nullptr ? windows.of(0).size() * stride : 0;
@@ -237,7 +237,7 @@ void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, cons
   const LargeLimits limits = limits_of(step, rows.stride, rows.rank, scratch);
   const LargePlan plan =
       plan_large_rows(ratings.host_offsets, counted_entries(ratings, step.objective), step.rows, limits);
-  const DeviceArray<RowIndex> empty(pool, stream, plan.empty, "the rows of a step");
+  const DeviceArray<RowIndex> empty(pool, stream, plan.empty, "row indices");
   clear_large_rows(stream, rows, empty.data(), empty.size());
   if (plan.batches.empty()) return;
   if (step.inner == InnerSolver::kCg) {

@@ -312,9 +312,9 @@ std::size_t LargeCholesky::matrix_bytes(std::uint32_t rank) noexcept {
 LargeCholesky::LargeCholesky(MemoryPool& pool, const Stream& stream, std::uint32_t rank, std::size_t rows)
     : stream_(stream),
       padded_(padded_rank(rank)),
-      matrices_(pool, rows * padded_ * padded_, "matrices of rows"),
-      inverses_(pool, rows * padded_ * kTile, "matrices of rows"),
-      right_(pool, rows * padded_, "matrices of rows") {}
+      matrices_(pool, rows * padded_ * padded_, "per-row linear systems"),
+      inverses_(pool, rows * padded_ * kTile, "per-row linear systems"),
+      right_(pool, rows * padded_, "per-row linear systems") {}
 
 void LargeCholesky::make_matrices(const LargeRows& batch) {
   const unsigned tiles = padded_ / kTile;

@@ -39,7 +39,7 @@ class BatchMemory {
   [[nodiscard]] const LargePlan& plan() const noexcept { return plan_; }
 
  private:
-  static constexpr const char* kWhat = "the rows of a step";
+  static constexpr const char* kWhat = "row indices";
   const LargePlan& plan_;
   DeviceArray<LargeRow> rows_;
   DeviceArray<LargePiece> pieces_;

@@ -14,7 +14,7 @@ namespace concerto::cuda {
 /// The least row that failed, kept as its complement, so that zeroed memory says "none".
 class FailedRow {
  public:
-  FailedRow(MemoryPool& pool, const Stream& stream) : complement_(pool, 1, "the failed row of a step") {
+  FailedRow(MemoryPool& pool, const Stream& stream) : complement_(pool, 1, "the solver status") {
     fill_zero(stream, complement_.data(), sizeof(std::uint32_t));
   }
   /// What kernels note into (note_failed_row in row_system.cuh).

@@ -109,7 +109,7 @@ void solve_summed_rows(const Stream& stream, const SystemArguments& a, const Gia
 void solve_planned_rows(const Stream& stream, MemoryPool& pool, const SystemArguments& a, bool is_bf16,
                         bool equal_weights, const DeviceRowPlan& plan, Scratch<float>& partials) {
   const std::vector<GiantBatch> batches = batch_giants(plan.host_giants, most_partial_sums(a.width));
-  float* sums = partials.at_least(pool, most_segments(batches) * partial_floats(a.width), "sums of giant rows");
+  float* sums = partials.at_least(pool, most_segments(batches) * partial_floats(a.width), "partial sums of long rows");
   for (const GiantBatch& batch : batches) {
     sum_segments(stream, a, is_bf16, equal_weights, plan.segments.data() + batch.first_segment, batch.segments, sums);
     solve_summed_rows(stream, a, plan.giants.data() + batch.first_giant, batch.giants, batch.first_segment, sums);

@@ -125,7 +125,7 @@ TEST(Orientations, RefuseIndicesBeyondTheirCounts) {
         FAIL() << "no error";
       } catch (const Error& error) {
         EXPECT_EQ(error.code(), ErrorCode::kBadInput);
-        EXPECT_THAT(error.what(), HasSubstr("beyond the 5 users and 4 items"));
+        EXPECT_THAT(error.what(), HasSubstr("out of range (5 users, 4 items)"));
       }
       EXPECT_EQ(pool.used_bytes(), 0U);
     }
@@ -188,7 +188,7 @@ TEST(OrientationPlan, TakesMorePiecesWhereLessIsLeftAndSaysWhatIsMissing) {
     FAIL() << "no error";
   } catch (const Error& error) {
     EXPECT_EQ(error.code(), ErrorCode::kOutOfMemory);
-    EXPECT_THAT(error.what(), HasSubstr("MiB too few"));
+    EXPECT_THAT(error.what(), HasSubstr("MiB short"));
   }
 }
 

@@ -61,12 +61,12 @@ TEST_F(OverlapsTest, WhatWasTrainedOnMayBeExcludedWholeAndInPart) {
   EXPECT_THAT(warnings_, IsEmpty()) << "such as those of last week";
   check_exclude(pairs(0, 1), true);
   EXPECT_THAT(warnings_,
-              ElementsAre(HasSubstr("seen.csv has about 25 % of the entries that the model was trained on")));
+              ElementsAre(HasSubstr("seen.csv contains about 25% of the interactions that the model was trained on")));
 }
 
 TEST_F(OverlapsTest, AnotherFileIsAWarningOrAnError) {
   check_exclude(pairs(5, 8), false);
-  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("seen.csv has about 0 %")));
+  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("seen.csv contains about 0%")));
   EXPECT_THROW(check_exclude(pairs(5, 8), false, true), Error);
   check_exclude(pairs(0, 1), true, true);
   EXPECT_EQ(warnings_.size(), 1U) << "a part of the right file is no other file";
@@ -81,7 +81,7 @@ TEST_F(OverlapsTest, HeldOutEntriesThatWereTrainedOnAreNamed) {
   check(pairs(4, 10), true);
   EXPECT_THAT(warnings_, IsEmpty());
   check(pairs(3, 10), true);
-  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("was trained on about 14 % of the entries of test.csv")));
+  EXPECT_THAT(warnings_, ElementsAre(HasSubstr("was trained on about 14% of the interactions in test.csv")));
   EXPECT_THROW(check(trained_, true), Error);
 }
 

@@ -107,9 +107,10 @@ TEST_F(RankingTest, AUserWithUnknownItemsOnlyIsAMiss) {
 
 TEST_F(RankingTest, NothingToMeasureIsAnError) {
   held_out_ = test::held_out_of(4, 5, {});
-  EXPECT_THAT(message_of([&] { (void)measure({"rmse"}); }), testing::HasSubstr("no held-out entries"));
+  EXPECT_THAT(message_of([&] { (void)measure({"rmse"}); }), testing::HasSubstr("no held-out interactions"));
   held_out_.unknown.push_back({kNoRow, 1, 1.0F});
-  EXPECT_THAT(message_of([&] { (void)measure({"recall@2"}); }), testing::HasSubstr("nobody can be ranked"));
+  EXPECT_THAT(message_of([&] { (void)measure({"recall@2"}); }),
+              testing::HasSubstr("ranking metrics cannot be computed"));
 }
 
 TEST_F(RankingTest, RatingsFallBackToMeanAndKnownBiasAndAreClipped) {

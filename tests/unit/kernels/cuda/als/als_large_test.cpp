@@ -221,7 +221,7 @@ TEST(CudaAlsLargeDirect, SingularSystemsGiveFiniteRowsByCgAndAnErrorByCholesky) 
     FAIL() << "nobody noticed";
   } catch (const Error& error) {
     EXPECT_EQ(error.where(), "model.regularization");
-    EXPECT_NE(error.message().find("stored row 1 (17 entries)"), std::string::npos)
+    EXPECT_NE(error.message().find("stored row 1 (17 interactions)"), std::string::npos)
         << error.message();  // row 0 is empty
   }
 }

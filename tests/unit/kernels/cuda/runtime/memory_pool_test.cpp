@@ -58,7 +58,7 @@ TEST(MemoryPool, ALimitRefusesAndSaysWhoAskedForHowMuch) {
     const std::string text = error.what();
     EXPECT_THAT(text, HasSubstr("factors of tests"));
     EXPECT_THAT(text, HasSubstr("6.0 MiB"));
-    EXPECT_THAT(text, HasSubstr("4.0 MiB are left and 4.0 MiB in use"));
+    EXPECT_THAT(text, HasSubstr("4.0 MiB free, 4.0 MiB in use"));
     EXPECT_EQ(text.find('\n'), std::string::npos);
   }
   EXPECT_EQ(pool.used_bytes(), std::uint64_t{4} << 20) << "a refusal must not count";
