@@ -31,7 +31,7 @@ namespace {
 using RawKey = std::array<std::byte, AtRestKey::kBytes>;
 
 constexpr std::string_view kCommandMark = "command:";
-constexpr const char* kKeyCommand = "the command for the key at rest";
+constexpr const char* kKeyCommand = "at-rest key command";
 
 struct HeldKeys {
   std::mutex mutex;
@@ -58,7 +58,9 @@ std::string source_or_variable(const std::string& source) {
   const char* const variable = std::getenv(kAtRestKeyVariable);
   if (!source.empty() || variable == nullptr) return source;
   if (*variable == '\0')
-    throw Error(ErrorCode::kBadInput, "is empty; name a key, or unset it for plain files", kAtRestKeyVariable);
+    throw Error(ErrorCode::kBadInput,
+                "the variable is empty; set it to a key file or command:LINE, or unset it to disable encryption",
+                kAtRestKeyVariable);
   return variable;
 }
 
@@ -85,7 +87,7 @@ pid_t start_shell(std::string line, int out) {
 
 std::string output_of_command(const std::string& line) {
   std::array<int, 2> ends{};
-  if (::pipe2(ends.data(), O_CLOEXEC) != 0) throw io_error("be started", kKeyCommand);
+  if (::pipe2(ends.data(), O_CLOEXEC) != 0) throw io_error("start the command", kKeyCommand);
   const pid_t child = start_shell(line, ends[1]);
   ::close(ends[1]);
   std::string output(1024, '\0');
@@ -96,13 +98,13 @@ std::string output_of_command(const std::string& line) {
     filled += static_cast<std::size_t>(std::max<ssize_t>(count, 0));
   }
   ::close(ends[0]);
-  if (child == 0) throw Error(ErrorCode::kIo, "cannot be started by /bin/sh", kKeyCommand);
+  if (child == 0) throw Error(ErrorCode::kIo, "cannot start the command with /bin/sh", kKeyCommand);
   int status = 0;
   while (::waitpid(child, &status, 0) < 0 && errno == EINTR) continue;
   if (status != 0) {
     throw Error(ErrorCode::kBadInput,
-                WIFEXITED(status) ? fmt::format("has ended with status {}", WEXITSTATUS(status))
-                                  : fmt::format("was ended by signal {}", WTERMSIG(status)),
+                WIFEXITED(status) ? fmt::format("the command exited with status {}", WEXITSTATUS(status))
+                                  : fmt::format("the command was terminated by signal {}", WTERMSIG(status)),
                 kKeyCommand);
   }
   output.resize(filled);
@@ -141,8 +143,8 @@ RawKey parse_key(std::string_view content, const std::string& where) {
   const bool is_text = std::ranges::all_of(word, [](char letter) { return letter >= ' ' && letter <= '~'; });
   if (content.size() != AtRestKey::kBytes || is_text) {
     throw Error(ErrorCode::kBadInput,
-                "gives no key, which is 256 bits as 64 hexadecimal digits, as base64 or as 32 bytes; `concerto key new "
-                "FILE` makes one",
+                "not a valid key: expected 256 bits as 64 hexadecimal digits, base64 or 32 raw bytes; create a key "
+                "with `concerto key new FILE`",
                 where);
   }
   RawKey key{};
@@ -169,8 +171,8 @@ SharedKey AtRestKey::read(const std::string& source) {
   if (named.empty()) return nullptr;
   if (std::error_code unknown;
       (key_of_digits(named) || key_of_base64(named)) && !std::filesystem::exists(named, unknown))
-    throw Error(ErrorCode::kBadInput, "is given as itself; give the path of its file, or command:LINE",
-                "the key at rest");
+    throw Error(ErrorCode::kBadInput, "the key cannot be passed directly; pass the path of a key file, or command:LINE",
+                "at-rest key");
   const RawKey bytes = named.starts_with(kCommandMark)
                            ? parse_key(output_of_command(named.substr(kCommandMark.size())), kKeyCommand)
                            : parse_key(read_secret_file(named), named);

@@ -33,7 +33,7 @@ struct Functions {
 
 Functions load_functions() {
   const auto missing = [](const std::string& what) {
-    return Error(ErrorCode::kUnsupported, "needs OpenSSL 3 (Debian's libssl3), and there is no " + what,
+    return Error(ErrorCode::kUnsupported, "OpenSSL 3 (libssl3 on Debian) is required; cannot find " + what,
                  "encryption at rest");
   };
   void* const library = ::dlopen("libcrypto.so.3", RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
@@ -54,7 +54,7 @@ Functions load_functions() {
   take(all.digest, "SHA256");
   all.gcm = all.fetch_cipher(nullptr, "AES-256-GCM", nullptr);
   all.ctr = all.fetch_cipher(nullptr, "AES-256-CTR", nullptr);
-  if (all.gcm == nullptr || all.ctr == nullptr) throw missing("AES-256 in it");
+  if (all.gcm == nullptr || all.ctr == nullptr) throw missing("AES-256 in libcrypto.so.3");
   return all;
 }
 
@@ -64,7 +64,7 @@ const Functions& functions() {
 }
 
 void require_success(bool has_succeeded) {
-  if (!has_succeeded) throw Error(ErrorCode::kIo, "OpenSSL has failed", "encryption at rest");
+  if (!has_succeeded) throw Error(ErrorCode::kIo, "an OpenSSL call failed", "encryption at rest");
 }
 
 /// One use of a cipher.

@@ -50,7 +50,7 @@ int open_for_reading(const fs::path& path) {
 std::size_t file_size(int descriptor, const fs::path& path) {
   struct stat status {};
   if (::fstat(descriptor, &status) != 0) throw io_error("stat", path.string());
-  if (S_ISDIR(status.st_mode)) throw Error(ErrorCode::kIo, "is a directory, not a file", path.string());
+  if (S_ISDIR(status.st_mode)) throw Error(ErrorCode::kIo, "the path is a directory, not a file", path.string());
   return static_cast<std::size_t>(status.st_size);
 }
 
@@ -81,7 +81,7 @@ fs::path real_target(const fs::path& target) {
     return normal;  // such as /dev/stdout, which may lead to a pipe without a name
   }
   fs::path real = fs::canonical(normal, error);
-  if (error) throw Error(ErrorCode::kBadInput, "is a link that leads nowhere", target.string());
+  if (error) throw Error(ErrorCode::kBadInput, "broken symbolic link", target.string());
   return real;
 }
 
@@ -195,16 +195,17 @@ void require_replaceable(const fs::path& target, std::span<const std::string_vie
   if (!fs::exists(target, error)) return;
   const auto refuse = [&](const std::string& why) {
     throw Error(ErrorCode::kBadInput,
-                "exists and is nothing that this command may replace (" + why + "); choose another name or remove it",
+                "the path already exists and does not look like output of this command (" + why +
+                    "); choose another name or remove it",
                 target.string());
   };
-  if (!fs::is_directory(target, error)) refuse("no directory");
+  if (!fs::is_directory(target, error)) refuse("it is not a directory");
   if (fs::is_empty(target, error)) return;
-  if (!fs::exists(target / names.front(), error)) refuse("no " + std::string(names.front()) + " in it");
+  if (!fs::exists(target / names.front(), error)) refuse("it contains no " + std::string(names.front()));
   for (const fs::directory_entry& entry : fs::directory_iterator(target)) {
     const std::string name = entry.path().filename().string();
     const bool is_known = std::ranges::find(names, name) != names.end();
-    if (!is_known || !entry.is_regular_file()) refuse("it holds " + name);
+    if (!is_known || !entry.is_regular_file()) refuse("it contains " + name);
   }
 }
 
@@ -265,7 +266,7 @@ void InputFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) const 
       if (errno == EINTR) continue;
       throw io_error("read", path_.string());
     }
-    if (count == 0) throw Error(ErrorCode::kCorrupt, "is truncated", path_.string());
+    if (count == 0) throw Error(ErrorCode::kCorrupt, "file is truncated", path_.string());
     bytes = bytes.subspan(static_cast<std::size_t>(count));
     offset += static_cast<std::uint64_t>(count);
   }
@@ -382,7 +383,8 @@ void PlacedFile::finish() {
 StagedFile::Staging StagedFile::stage(const fs::path& target) {
   std::error_code ignored;
   const fs::file_status status = fs::status(target, ignored);
-  if (fs::is_directory(status)) throw Error(ErrorCode::kBadInput, "is a directory, not a file", target.string());
+  if (fs::is_directory(status))
+    throw Error(ErrorCode::kBadInput, "the path is a directory, not a file", target.string());
   if (fs::exists(status) && !fs::is_regular_file(status)) return {};  // a pipe, a terminal
   remove_abandoned(target);
   Staging staging;
@@ -406,7 +408,9 @@ void StagedFile::place() {
   if (staging_.path.empty()) return;
   const char* const from = staging_.path.c_str();
   std::error_code ignored;
-  if (fs::is_directory(target_, ignored)) throw Error(ErrorCode::kIo, "has become a directory", target_.string());
+  if (fs::is_directory(target_, ignored))
+    throw Error(ErrorCode::kIo, "a directory was created at this path while the file was being written",
+                target_.string());
   if (::renameat2(AT_FDCWD, from, AT_FDCWD, target_.c_str(), RENAME_EXCHANGE) == 0) {
     state_ = State::kExchanged;
     return;
@@ -475,7 +479,7 @@ void StagedDirectory::commit() {
       throw io_error("move into place", target_.string());
     }
   } catch (const Error& error) {
-    throw Error(error.code(), error.message() + "; what was written is kept in " + staging_.string(), error.where());
+    throw Error(error.code(), error.message() + "; the output is kept in " + staging_.string(), error.where());
   }
   if (replaces) {
     std::error_code ignored;  // what stood there before now bears the temporary name

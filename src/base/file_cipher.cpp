@@ -32,11 +32,11 @@ Error key_is_missing(const CipherHeader& header, const std::string& path) {
   for (std::size_t slot = 0; slot < CipherHeader::kSlots; ++slot) {
     if (header.key_id(slot) != 0) ids += (ids.empty() ? "" : " or ") + checksum_text(header.key_id(slot));
   }
-  if (ids.empty()) return {ErrorCode::kCorrupt, "is encrypted, and its header has lost the key", path};
+  if (ids.empty()) return {ErrorCode::kCorrupt, "file is encrypted, but its header contains no key id", path};
   return {ErrorCode::kBadInput,
-          fmt::format("is encrypted with the key {}, which was not given (`concerto key show FILE` tells which key a "
-                      "file holds); name it by --at-rest-key, "
-                      "security.at_rest_key or {}. If that key is lost, so is the data: nothing can recover it",
+          fmt::format("file is encrypted with key {}, which was not provided; specify the key with --at-rest-key, "
+                      "security.at_rest_key or {} (`concerto key show FILE` prints the id of a key file). The data "
+                      "cannot be recovered without this key",
                       ids, kAtRestKeyVariable),
           path};
 }
@@ -68,7 +68,9 @@ FileCipher::FileCipher(const CipherHeader& header, std::string path) : path_(std
   LittleEndianReader in(std::span(header.bytes).subspan(kCipherMark.size()));
   if (const auto format = in.number<std::uint32_t>(); format != kCipherFormat) {
     throw Error(ErrorCode::kUnsupported,
-                fmt::format("is encrypted in format {}; this program reads format {}", format, kCipherFormat), path_);
+                fmt::format("file is encrypted in format {}, but this version of Concerto reads only format {}", format,
+                            kCipherFormat),
+                path_);
   }
   in.skip(sizeof(std::uint32_t));
   in.read(chunk_bytes_);
@@ -82,7 +84,7 @@ FileCipher::FileCipher(const CipherHeader& header, std::string path) : path_(std
     if (is_opened && chunk_bytes_ > 0 && chunk_bytes_ <= kMostChunkBytes) return;
   }
   if (!key_) throw key_is_missing(header, path_);
-  throw Error(ErrorCode::kCorrupt, "was altered: its header does not authenticate", path_);
+  throw Error(ErrorCode::kCorrupt, "file is corrupt or was modified: its header failed authentication", path_);
 }
 
 FileCipher::~FileCipher() {
@@ -101,7 +103,7 @@ std::uint64_t FileCipher::size_of_content(std::uint64_t stored) const {
   const std::uint64_t body = stored - std::min<std::uint64_t>(stored, CipherHeader::kBytes);
   const std::uint64_t seals = (body + chunk_bytes_ + crypto::kSealBytes - 1) / (chunk_bytes_ + crypto::kSealBytes);
   const std::uint64_t size = body - std::min(body, seals * crypto::kSealBytes);
-  if (stored_size(size) != stored) throw Error(ErrorCode::kCorrupt, "is truncated", path_);
+  if (stored_size(size) != stored) throw Error(ErrorCode::kCorrupt, "file is truncated", path_);
   return size;
 }
 
@@ -114,7 +116,8 @@ void FileCipher::seal(std::uint64_t chunk, bool is_last, std::span<const std::by
 void FileCipher::unseal(std::uint64_t chunk, bool is_last, std::span<const std::byte> sealed,
                         std::span<std::byte> plain) const {
   if (crypto::unseal(own_key_, bound_of_chunk(chunk, is_last), sealed, plain)) return;
-  throw Error(ErrorCode::kCorrupt, fmt::format("was altered or cut: its chunk {} does not authenticate", chunk), path_);
+  throw Error(ErrorCode::kCorrupt,
+              fmt::format("file is truncated or was modified: chunk {} failed authentication", chunk), path_);
 }
 
 }  // namespace concerto

@@ -53,8 +53,8 @@ ThreadChoice choose_threads(const Processors& processors, unsigned ranks) {
   ranks = std::max(1U, ranks);
   const unsigned share = std::max(1U, processors.present / ranks);
   const unsigned most = std::clamp(processors.usable, 1U, share);
-  const std::string machine = fmt::format("{} processor{}", processors.present, processors.present == 1 ? "" : "s");
-  const std::string shared = ranks > 1 ? fmt::format(", shared by {} ranks", ranks) : "";
+  const std::string machine = fmt::format("{} CPU core{}", processors.present, processors.present == 1 ? "" : "s");
+  const std::string shared = ranks > 1 ? fmt::format(", shared by {} workers", ranks) : "";
   if (processors.quota && *processors.quota / ranks < most) {
     // Rounded down, a third of a quota of 1.5 would go unused. Threads that wait sleep, and take none of it.
     return {static_cast<unsigned>(std::max(1.0, std::ceil(*processors.quota / ranks))),

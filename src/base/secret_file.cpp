@@ -19,7 +19,8 @@ namespace concerto {
 void write_secret_file(const std::filesystem::path& path, std::string_view content) {
   const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
   if (file < 0 && errno == EEXIST) {
-    throw Error(ErrorCode::kBadInput, "exists, and is left as it is; name another file", path.string());
+    throw Error(ErrorCode::kBadInput, "file already exists and was not overwritten; choose another file name",
+                path.string());
   }
   if (file < 0) throw io_error("create", path.string());
   errno = ENOSPC;  // which a short write means
@@ -37,7 +38,7 @@ void write_secret_file(const std::filesystem::path& path, std::string_view conte
 std::string read_secret_file(const std::filesystem::path& path) {
   constexpr std::size_t kMostSecretBytes = std::size_t{64} << 10U;
   const auto unreadable = [&] {
-    return Error(ErrorCode::kBadInput, fmt::format("cannot be read: {}", std::strerror(errno)), path.string());
+    return Error(ErrorCode::kBadInput, fmt::format("cannot read: {}", std::strerror(errno)), path.string());
   };
   const auto close_file = [](std::FILE* open) { (void)std::fclose(open); };
   const std::unique_ptr<std::FILE, decltype(close_file)> file(std::fopen(path.c_str(), "rbe"), close_file);
@@ -45,7 +46,8 @@ std::string read_secret_file(const std::filesystem::path& path) {
   if (!file || ::fstat(::fileno(file.get()), &facts) != 0) throw unreadable();
   // A group may read: that is how Kubernetes hands a Secret to a container's user.
   if (S_ISREG(facts.st_mode) && (facts.st_mode & 007U) != 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("is open to all users; chmod 600 {}", path.string()), path.string());
+    throw Error(ErrorCode::kBadInput, fmt::format("file is accessible to all users; run chmod 600 {}", path.string()),
+                path.string());
   }
   std::string content(kMostSecretBytes, '\0');
   content.resize(std::fread(content.data(), 1, content.size(), file.get()));

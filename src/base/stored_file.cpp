@@ -30,7 +30,9 @@ std::shared_ptr<const FileCipher> cipher_of_places(const std::filesystem::path& 
   if (open == StoredPlaces::Open::kMake) return key ? std::make_shared<const FileCipher>(key, chunk_bytes) : nullptr;
   auto cipher = cipher_of(InputFile(path), path);
   if ((cipher != nullptr) == (key != nullptr)) return cipher;
-  throw Error(ErrorCode::kBadInput, "is encrypted for some of its writers only", path.string());
+  throw Error(ErrorCode::kBadInput,
+              "only some of the workers that write this file use encryption; give all workers the same at-rest key",
+              path.string());
 }
 
 void write_slot(const std::filesystem::path& path, std::size_t slot, std::span<const std::byte> sector) {
@@ -74,14 +76,14 @@ void require_no_fall_back(const std::filesystem::path& present, const std::files
   if (ids.empty() || (key && std::ranges::count(ids, key->id()) > 0)) return;
   if (key) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("is encrypted with the key {}, not with {}; give that one, change it by `concerto key "
-                            "change`, or write elsewhere",
+                fmt::format("the existing output is encrypted with key {}, not {}; use that key, change it with "
+                            "`concerto key change`, or write to another path",
                             checksum_text(ids.front()), checksum_text(key->id())),
                 place.string());
   }
   throw Error(ErrorCode::kBadInput,
-              fmt::format("is encrypted, and would be followed by plain files; name a key by security.at_rest_key, "
-                          "--at-rest-key or {}, or write elsewhere",
+              fmt::format("the existing output is encrypted, but the new files would not be; specify a key with "
+                          "security.at_rest_key, --at-rest-key or {}, or write to another path",
                           kAtRestKeyVariable),
               place.string());
 }
@@ -99,7 +101,8 @@ SharedKey StoredInput::key() const noexcept {
 void StoredInput::require_like(const SharedKey& key) const {
   if ((cipher_ != nullptr) == (key != nullptr)) return;
   throw Error(ErrorCode::kCorrupt,
-              key ? "was altered: it is plain among encrypted files" : "was altered: it is encrypted among plain files",
+              key ? "file was modified: it is not encrypted, but the files that belong with it are"
+                  : "file was modified: it is encrypted, but the files that belong with it are not",
               path_.string());
 }
 
@@ -116,7 +119,8 @@ void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes) cons
 
 void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes, const Fetch& fetch,
                           std::size_t most) const {
-  if (offset > size_ || bytes.size() > size_ - offset) throw Error(ErrorCode::kCorrupt, "is truncated", path_.string());
+  if (offset > size_ || bytes.size() > size_ - offset)
+    throw Error(ErrorCode::kCorrupt, "file is truncated", path_.string());
   if (bytes.empty() && size_ > 0) return;
   const std::uint64_t step = cipher_->chunk_bytes();
   const std::uint64_t end = cipher_->chunks(offset + bytes.size());
@@ -232,7 +236,7 @@ void ScratchCipher::apply(std::uint64_t offset, std::span<std::byte> bytes) cons
 void change_key(std::span<const std::filesystem::path> files, const AtRestKey& key) {
   const auto open = [](const std::filesystem::path& path) {
     auto cipher = cipher_of(InputFile(path), path);
-    if (!cipher) throw Error(ErrorCode::kBadInput, "is not encrypted", path.string());
+    if (!cipher) throw Error(ErrorCode::kBadInput, "file is not encrypted", path.string());
     return cipher;
   };
   const auto slot_of = [](const FileCipher& cipher, std::uint64_t id) -> std::size_t {

@@ -89,7 +89,8 @@ std::unique_ptr<ThreadPool::State> ThreadPool::start(unsigned threads) {
     const std::size_t started = state->threads.size() + 1;
     state->stop();
     throw Error(ErrorCode::kOutOfMemory,
-                fmt::format("the system gave {} of {} threads: {}", started, threads, error.what()), "compute.threads");
+                fmt::format("could start only {} of {} threads: {}", started, threads, error.what()),
+                "compute.threads");
   }
   return state;
 }

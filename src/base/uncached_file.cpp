@@ -70,7 +70,7 @@ std::span<const std::byte> UncachedFile::read_at(std::uint64_t offset, std::size
   for (std::size_t done = 0; done < before + count;) {
     const ssize_t moved =
         ::pread(descriptor_, buffer_.get() + done, whole - done, static_cast<off_t>(offset - before + done));
-    if (moved == 0) throw Error(ErrorCode::kCorrupt, "is truncated", path_.string());
+    if (moved == 0) throw Error(ErrorCode::kCorrupt, "file is truncated", path_.string());
     if (moved < 0 && !may_try_again()) throw io_error("read", path_.string());
     if (moved > 0) done += static_cast<std::size_t>(moved);
   }

@@ -99,14 +99,14 @@ TEST(ChosenThreads, SayWhatLimitsThem) {
   const auto chosen = [](const Processors& processors, unsigned ranks) {
     return describe(choose_threads(processors, ranks));
   };
-  EXPECT_EQ(chosen({16, 16, {}}, 1), "16 threads: 16 processors");
-  EXPECT_EQ(chosen({16, 16, {}}, 4), "4 threads: 16 processors, shared by 4 ranks");
-  EXPECT_EQ(chosen({16, 4, {}}, 4), "4 threads: 16 processors, shared by 4 ranks");
-  EXPECT_EQ(chosen({1, 1, {}}, 4), "1 thread: 1 processor, shared by 4 ranks");
-  EXPECT_EQ(chosen({16, 2, 8.0}, 1), "2 threads: bound to 2 of 16 processors");
-  EXPECT_EQ(chosen({2, 2, 1.5}, 1), "2 threads: a CPU quota of 1.5 on 2 processors");
-  EXPECT_EQ(chosen({64, 64, 0.01}, 1), "1 thread: a CPU quota of 0.01 on 64 processors");
-  EXPECT_EQ(chosen({64, 32, 6.0}, 2), "3 threads: a CPU quota of 6 on 64 processors, shared by 2 ranks");
+  EXPECT_EQ(chosen({16, 16, {}}, 1), "16 threads: 16 CPU cores");
+  EXPECT_EQ(chosen({16, 16, {}}, 4), "4 threads: 16 CPU cores, shared by 4 workers");
+  EXPECT_EQ(chosen({16, 4, {}}, 4), "4 threads: 16 CPU cores, shared by 4 workers");
+  EXPECT_EQ(chosen({1, 1, {}}, 4), "1 thread: 1 CPU core, shared by 4 workers");
+  EXPECT_EQ(chosen({16, 2, 8.0}, 1), "2 threads: bound to 2 of 16 CPU cores");
+  EXPECT_EQ(chosen({2, 2, 1.5}, 1), "2 threads: a CPU quota of 1.5 on 2 CPU cores");
+  EXPECT_EQ(chosen({64, 64, 0.01}, 1), "1 thread: a CPU quota of 0.01 on 64 CPU cores");
+  EXPECT_EQ(chosen({64, 32, 6.0}, 2), "3 threads: a CPU quota of 6 on 64 CPU cores, shared by 2 workers");
 }
 
 }  // namespace

@@ -166,7 +166,7 @@ TEST_F(StoredFiles, AMissingKeyIsSaidToBeFinalAndIsNeverTold) {
   place(path_, "content");
   key_ = key_named("other");
   const std::string words = words_thrown_by([&] { const StoredInput input(path_); });
-  EXPECT_THAT(words, testing::AllOf(HasSubstr(path_), HasSubstr("nothing can recover it")));
+  EXPECT_THAT(words, testing::AllOf(HasSubstr(path_), HasSubstr("cannot be recovered without this key")));
   for (const char* name : {"old", "other"}) EXPECT_THAT(words, Not(HasSubstr(read_file(folder_ / name).substr(0, 8))));
   ::setenv(kAtRestKeyVariable, (folder_ / "old").c_str(), 1);
   EXPECT_EQ(code_thrown_by([&] { EXPECT_EQ(StoredInput(path_).text(), "content"); }), std::nullopt);
@@ -191,7 +191,7 @@ TEST_F(StoredFiles, KeysAreReadInAllFormsFromFilesAndCommandsAndNothingElseIsOne
   for (const std::string& text : {std::string(), digits.substr(0, 32), digits + "0", digits.substr(0, 63) + "g"}) {
     for (const std::string& source : sources_of(text)) {
       EXPECT_THAT(words_thrown_by([&] { (void)AtRestKey::read(source); }),
-                  testing::AllOf(HasSubstr("gives no key"), Not(HasSubstr("0405060708"))));
+                  testing::AllOf(HasSubstr("not a valid key"), Not(HasSubstr("0405060708"))));
     }
   }
   const auto refusal = [](const std::string& source) {
@@ -199,7 +199,7 @@ TEST_F(StoredFiles, KeysAreReadInAllFormsFromFilesAndCommandsAndNothingElseIsOne
   };
   EXPECT_THAT(refusal("command:echo " + digits + "; exit 3"),
               testing::AllOf(HasSubstr("status 3"), Not(HasSubstr("0405060708"))));
-  EXPECT_THAT(refusal(folder_ / "missing"), HasSubstr("cannot be read"));
+  EXPECT_THAT(refusal(folder_ / "missing"), HasSubstr("cannot read"));
   fs::permissions(folder_ / "old", fs::perms::others_read, fs::perm_options::add);
   EXPECT_THAT(refusal(folder_ / "old"), HasSubstr("chmod 600"));
 }
