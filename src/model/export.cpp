@@ -185,14 +185,14 @@ std::string safetensors_header(const Model& model, const std::vector<Array>& arr
 void require_no_foreign_file(const fs::path& path) {
   std::error_code ignored;
   if (fs::is_directory(path, ignored)) {
-    throw Error(ErrorCode::kBadInput, "is a directory; name a file", path.string());
+    throw Error(ErrorCode::kBadInput, "the path is a directory; specify a file name", path.string());
   }
   if (!fs::is_regular_file(path, ignored)) return;
   const MappedFile file(path);
   const std::string_view text(reinterpret_cast<const char*>(file.bytes().data()), file.bytes().size());
   if (!text.substr(std::min(text.size(), sizeof(std::uint64_t))).starts_with(kMetadata)) {
-    throw Error(ErrorCode::kBadInput, "exists and is no export of Concerto; choose another name or remove it",
-                path.string());
+    throw Error(ErrorCode::kBadInput,
+                "file already exists and is not a Concerto export; choose another name or remove it", path.string());
   }
 }
 

@@ -50,13 +50,13 @@ std::string checksum_of(std::string_view text) {
 
 Json parse_json(std::string_view text, std::string_view where) {
   const auto bounded = [&](int depth, nlohmann::json::parse_event_t, const Json&) {
-    if (depth > kDeepest) throw Error(ErrorCode::kCorrupt, "is nested too deeply", std::string(where));
+    if (depth > kDeepest) throw Error(ErrorCode::kCorrupt, "JSON is nested too deeply", std::string(where));
     return true;
   };
   try {
     return Json::parse(text.begin(), text.end(), bounded);
   } catch (const Json::exception&) {
-    throw Error(ErrorCode::kCorrupt, "is not valid JSON: truncated or altered", std::string(where));
+    throw Error(ErrorCode::kCorrupt, "file is not valid JSON; it is truncated or corrupt", std::string(where));
   }
 }
 
@@ -67,12 +67,12 @@ class Member {
       : value_(value), path_(std::move(path)), where_(where) {}
 
   [[nodiscard]] Member at(const char* name) const {
-    if (!value_.is_object() || !value_.contains(name)) fail(fmt::format("has no \"{}\"", name));
+    if (!value_.is_object() || !value_.contains(name)) fail(fmt::format("is missing the field \"{}\"", name));
     return {value_[name], path_.empty() ? name : fmt::format("{}.{}", path_, name), where_};
   }
 
   [[nodiscard]] std::uint64_t count(std::uint64_t highest) const {
-    if (!value_.is_number_unsigned()) fail("must be a whole number");
+    if (!value_.is_number_unsigned()) fail("must be a non-negative integer");
     const auto number = value_.get<std::uint64_t>();
     if (number > highest) fail(fmt::format("must be at most {}, not {}", highest, number));
     return number;
@@ -103,19 +103,20 @@ class Member {
   }
 
   [[nodiscard]] std::string text() const {
-    if (!value_.is_string()) fail("must be text");
+    if (!value_.is_string()) fail("must be a string");
     return value_.get<std::string>();
   }
 
   /// Checksums, one after another, sixteen lower-case digits each.
   [[nodiscard]] std::vector<std::uint64_t> checksums() const {
     const std::string digits = text();
-    if (digits.size() % kChecksumDigits != 0) fail("must be checksums of 16 digits each");
+    if (digits.size() % kChecksumDigits != 0) fail("must consist of checksums of 16 hexadecimal digits each");
     std::vector<std::uint64_t> values(digits.size() / kChecksumDigits);
     for (std::size_t k = 0; k < values.size(); ++k) {
       const char* begin = digits.data() + k * kChecksumDigits;
       const auto [end, status] = std::from_chars(begin, begin + kChecksumDigits, values[k], 16);
-      if (status != std::errc{} || end != begin + kChecksumDigits) fail("must be checksums of 16 digits each");
+      if (status != std::errc{} || end != begin + kChecksumDigits)
+        fail("must consist of checksums of 16 hexadecimal digits each");
     }
     return values;
   }
@@ -146,7 +147,7 @@ class Member {
 
  private:
   [[noreturn]] void fail(const std::string& problem) const {
-    throw Error(ErrorCode::kCorrupt, path_.empty() ? problem : fmt::format("{} {}", path_, problem),
+    throw Error(ErrorCode::kCorrupt, fmt::format("{} {}", path_.empty() ? "the manifest" : path_, problem),
                 std::string(where_));
   }
 
@@ -207,13 +208,13 @@ Json checked_version(std::string_view text, std::string_view where) {
   Json json = parse_json(text, where);
   const Member top(json, {}, where);
   if (!json.is_object() || !json.contains("format") || json["format"] != kFormat) {
-    throw Error(ErrorCode::kBadInput, "is not the manifest of a model", std::string(where));
+    throw Error(ErrorCode::kBadInput, "file is not a model manifest", std::string(where));
   }
   const std::uint64_t version = top.at("format_version").count(std::numeric_limits<std::uint64_t>::max());
   if (version < kOldestVersion || version > kFormatVersion) {
     throw Error(ErrorCode::kUnsupported,
-                fmt::format("model format version {}; this program reads versions {} to {}", version, kOldestVersion,
-                            kFormatVersion),
+                fmt::format("unsupported model format version {}; this version of Concerto reads versions {} to {}",
+                            version, kOldestVersion, kFormatVersion),
                 std::string(where));
   }
   return json;
@@ -225,7 +226,7 @@ void check_checksum(std::string_view text, std::string_view where) {
     const std::string_view body = text.substr(0, text.size() - tail);
     if (text.substr(body.size()) == fmt::format("{}{}{}", kChecksumMember, checksum_of(body), kTextEnd)) return;
   }
-  throw Error(ErrorCode::kCorrupt, "was altered: its checksum does not match", std::string(where));
+  throw Error(ErrorCode::kCorrupt, "file is corrupt: its checksum does not match", std::string(where));
 }
 
 }  // namespace

@@ -26,14 +26,13 @@ StoredInput model::open_manifest(const std::filesystem::path& folder) {
   std::error_code error;
   if (!std::filesystem::is_directory(folder, error)) {
     throw Error(ErrorCode::kBadInput,
-                std::filesystem::exists(folder, error) ? "is not a model directory" : "there is no such model",
-                folder.string());
+                std::filesystem::exists(folder, error) ? "not a model directory" : "no such model", folder.string());
   }
   if (!std::filesystem::is_regular_file(file, error)) {
-    throw Error(ErrorCode::kBadInput, "is not a model directory: it has no manifest.json", folder.string());
+    throw Error(ErrorCode::kBadInput, "not a model directory: manifest.json is missing", folder.string());
   }
   if (std::filesystem::file_size(file, error) > kMostManifestBytes || error) {
-    throw Error(ErrorCode::kCorrupt, "is too long for a manifest", file.string());
+    throw Error(ErrorCode::kCorrupt, "file is too large to be a manifest", file.string());
   }
   return StoredInput(file);
 }
@@ -79,7 +78,7 @@ class ModelReader::Impl {
     const std::string_view name = model::names_of(side).ids;
     IdMap map = IdMap::deserialize(whole<std::byte>(name), (folder_ / name).string());
     if (map.size() != shape(side).rows) {
-      corrupt(name, fmt::format("has {} ids where the model has {} rows", map.size(), shape(side).rows));
+      corrupt(name, fmt::format("file contains {} ids, but the model has {} rows", map.size(), shape(side).rows));
     }
     return map;
   }
@@ -129,10 +128,11 @@ class ModelReader::Impl {
     for (const model::FileRecord& file : manifest_.files) {
       if (file.name == model::kItemCounts || file.name == model::kTrainedPairs) continue;
       if (std::erase(expected, file.name) == 0) {
-        corrupt(model::kManifestName, fmt::format("lists {}, which is no file of such a model", file.name));
+        corrupt(model::kManifestName, fmt::format("the manifest lists an unexpected file, {}", file.name));
       }
     }
-    if (!expected.empty()) corrupt(model::kManifestName, fmt::format("does not list {}", expected.front()));
+    if (!expected.empty())
+      corrupt(model::kManifestName, fmt::format("the manifest does not list {}", expected.front()));
   }
 
   void open_side(Side side) {
@@ -143,7 +143,8 @@ class ModelReader::Impl {
     };
     const RowIndex step = rows_of_piece(open(names.factors, rows * row_bytes(), row_bytes()));
     if (manifest_.objective.biases && rows_of_piece(open(names.biases, rows * sizeof(float), sizeof(float))) != step) {
-      corrupt(model::kManifestName, fmt::format("lists other pieces of {} than of {}", names.biases, names.factors));
+      corrupt(model::kManifestName,
+              fmt::format("the manifest lists different chunk sizes for {} and {}", names.biases, names.factors));
     }
     piece_rows_[static_cast<std::size_t>(side)] = step;
     open(names.ids, record(names.ids)->bytes, 1);
@@ -154,7 +155,9 @@ class ModelReader::Impl {
     const model::FileRecord* const listed = record(name);
     if (listed == nullptr) return;
     if (listed->bytes / size < least || listed->bytes / size > most || listed->bytes % size != 0) {
-      corrupt(model::kManifestName, fmt::format("{} bytes of {} do not fit the model", listed->bytes, name));
+      corrupt(model::kManifestName,
+              fmt::format("the manifest lists {} bytes for {}, which does not match the model's shape", listed->bytes,
+                          name));
     }
     open(name, listed->bytes, 1);
   }
@@ -162,23 +165,24 @@ class ModelReader::Impl {
   /// A file whose length and pieces are what the shape and the manifest say.
   const File& open(std::string_view name, std::uint64_t expected_bytes, std::uint64_t unit) {
     const std::filesystem::path path = folder_ / name;
-    if (!std::filesystem::exists(path)) corrupt(name, "is missing");
-    if (!std::filesystem::is_regular_file(path)) corrupt(name, "is not a file");
+    if (!std::filesystem::exists(path)) corrupt(name, "file is missing");
+    if (!std::filesystem::is_regular_file(path)) corrupt(name, "not a regular file");
     const File& file = files_.emplace(name, File{record(name), StoredInput(path), unit}).first->second;
     const model::FileRecord& listed = *file.listed;
     file.input.require_like(key_);
     if (listed.bytes != expected_bytes) {
-      corrupt(model::kManifestName, fmt::format("{} bytes of {} do not fit the model's shape, which takes {}",
+      corrupt(model::kManifestName, fmt::format("the manifest lists {} bytes for {}, but the model's shape requires {}",
                                                 listed.bytes, name, expected_bytes));
     }
     if (file.input.size() != listed.bytes) {
-      corrupt(name, fmt::format("has {} bytes where the manifest says {}", file.input.size(), listed.bytes));
+      corrupt(name, fmt::format("file has {} bytes, but the manifest lists {}", file.input.size(), listed.bytes));
     }
     const std::uint64_t step = file.piece_bytes();
     const std::uint64_t pieces = listed.piece_bytes == 0 ? 1 : (listed.bytes + step - 1) / step;
     if (listed.checksums.size() != pieces || step % unit != 0) {
-      corrupt(model::kManifestName, fmt::format("lists {} pieces of {} bytes of {}, which do not fit its {} bytes",
-                                                listed.checksums.size(), listed.piece_bytes, name, listed.bytes));
+      corrupt(model::kManifestName,
+              fmt::format("the manifest lists {} chunks of {} bytes for {}, which does not match its size of {} bytes",
+                          listed.checksums.size(), listed.piece_bytes, name, listed.bytes));
     }
     return file;
   }
@@ -192,8 +196,8 @@ class ModelReader::Impl {
       if (checksum(piece) == file.listed->checksums[(offset + at) / step]) continue;
       corrupt(file.listed->name,
               file.listed->checksums.size() == 1
-                  ? "was altered: its checksum does not match the manifest"
-                  : fmt::format("was altered: the checksum of rows {} to {} does not match the manifest",
+                  ? "file is corrupt: its checksum does not match the manifest"
+                  : fmt::format("file is corrupt: the checksum of rows {} to {} does not match the manifest",
                                 (offset + at) / file.unit, (offset + at + piece.size()) / file.unit));
     }
   }
@@ -232,7 +236,8 @@ class ModelReader::Impl {
     try {
       return FactorTable::for_overwrite(shape);
     } catch (const std::bad_alloc&) {
-      throw Error(ErrorCode::kOutOfMemory, fmt::format("a table needs {} bytes of memory", FactorTable::bytes(shape)),
+      throw Error(ErrorCode::kOutOfMemory,
+                  fmt::format("out of memory: a factor matrix needs {} bytes", FactorTable::bytes(shape)),
                   folder_.string());
     }
   }

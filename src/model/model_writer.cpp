@@ -45,7 +45,8 @@ FileRecord write_whole(const fs::path& folder, std::string_view name, std::span<
 
 void require_finite(std::span<const float> values, std::string_view what, std::string_view file) {
   if (model::all_finite(values)) return;
-  throw Error(ErrorCode::kBadInput, std::string(what) + " are not finite; the model is not written", std::string(file));
+  throw Error(ErrorCode::kBadInput, std::string(what) + " are not finite; the model was not written",
+              std::string(file));
 }
 
 /// One thread's buffers.

@@ -57,7 +57,7 @@ void revoke_staged(const fs::path& staged) {
   std::error_code error;
   fs::rename(staged, revoked, error);
   if (error && error != std::errc::no_such_file_or_directory) {
-    throw Error(ErrorCode::kIo, "cannot take it from the rank that was lost: " + error.message(), staged.string());
+    throw Error(ErrorCode::kIo, "cannot take over this path from the lost worker: " + error.message(), staged.string());
   }
   fs::remove_all(revoked, error);
 }

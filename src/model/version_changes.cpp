@@ -52,7 +52,7 @@ std::optional<std::string> version_named_like(const fs::path& directory, const s
 
 void require_version_name(const std::string& tag) {
   if (is_version_name(tag)) return;
-  throw Error(ErrorCode::kBadInput, fmt::format("is no name of a version, which is {}", kVersionNameRule), tag);
+  throw Error(ErrorCode::kBadInput, fmt::format("invalid version name; a name must be {}", kVersionNameRule), tag);
 }
 
 /// MODEL@NAME and MODEL/versions/NAME are no places to write to.
@@ -64,7 +64,7 @@ void require_outside_versions(const fs::path& path) {
       parent.filename() == model::kVersionsFolder && fs::exists(parent.parent_path() / model::kPointerName, ignored);
   if (!is_inside && (named.version.empty() || !has_versions(named.directory))) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("names a version; write to {} and give the name as a tag (output.tag)",
+              fmt::format("cannot write directly to a version; write to {} and set output.tag to the version name",
                           (is_inside ? parent.parent_path() : named.directory).string()),
               path.string());
 }
@@ -141,10 +141,10 @@ fs::path model::file_of_turn_to_change(const fs::path& directory) {
 void model::require_no_versions(const fs::path& path) {
   require_outside_versions(path);
   if (!has_versions(path)) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      "holds versions, which a plain model would replace; give the new one a tag (output.tag), or write elsewhere",
-      path.string());
+  throw Error(ErrorCode::kBadInput,
+              "the directory contains model versions, which an untagged model would replace; set output.tag, or write "
+              "to another path",
+              path.string());
 }
 
 fs::path model::begin_version(const ModelTarget& target) {
@@ -182,7 +182,8 @@ void model::place_version(const fs::path& staged, const ModelTarget& target) {
   const std::string kept = "; the new model is kept as " + ModelTarget(directory, name, false).reference().string();
   if (name != target.tag) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("has got a version {} meanwhile{}, and is not current", target.tag, kept),
+                fmt::format("version {} was created by another run in the meantime{} and is not the current version",
+                            target.tag, kept),
                 directory.string());
   }
   try {
@@ -208,17 +209,19 @@ void check_model_target(const ModelTarget& target) {
   const std::optional<std::string> taken = version_named_like(directory, target.tag);
   if (!taken) return;
   if (has_versions(directory) && current_version(directory) == taken) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("has a version {} already, finished and current; choose another tag (output.tag)", *taken),
-                directory.string());
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("version {} already exists and is the current version; choose another tag (output.tag)", *taken),
+        directory.string());
   }
-  throw Error(ErrorCode::kBadInput,
-              has_versions(directory)
-                  ? fmt::format("has a version {0} already; choose another tag (output.tag), or `concerto versions {1} "
-                                "remove {0}`",
-                                *taken, directory.string())
-                  : fmt::format("holds a model that will be the version {}; choose another tag (output.tag)", *taken),
-              directory.string());
+  throw Error(
+      ErrorCode::kBadInput,
+      has_versions(directory)
+          ? fmt::format("version {0} already exists; choose another tag (output.tag), or remove it with `concerto "
+                        "versions {1} remove {0}`",
+                        *taken, directory.string())
+          : fmt::format("the existing untagged model will become version {}; choose another tag (output.tag)", *taken),
+      directory.string());
 }
 
 std::string free_version_name(const fs::path& directory, const std::string& wanted) {
@@ -244,10 +247,11 @@ std::string use_earlier_version(const fs::path& directory) {
   if (!history.empty()) history.erase(history.begin());
   history = without_removed(directory, history);
   if (history.empty()) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("has no version that was current before; `concerto versions {} use NAME` takes any",
-                            directory.string()),
-                directory.string());
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("there is no previous version to go back to; select a version with `concerto versions {} use NAME`",
+                    directory.string()),
+        directory.string());
   }
   (void)load_model(version_folder(directory, history.front()));
   model::write_history(directory, history);
@@ -262,14 +266,15 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
   for (const std::string& name : names) {
     const fs::path folder = version_folder(directory, name);
     if (current && fs::equivalent(folder, version_folder(directory, *current))) {
-      throw Error(ErrorCode::kBadInput,
-                  fmt::format("the current version stays, and that is {}; `concerto versions {} use NAME` first",
-                              *current, directory.string()),
-                  directory.string());
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format("cannot remove {} because it is the current version; first run `concerto versions {} use NAME`",
+                      *current, directory.string()),
+          directory.string());
     }
     for (const fs::directory_entry& entry : fs::directory_iterator(folder)) {
       if (std::ranges::count(model::kModelFiles, entry.path().filename().string()) > 0) continue;
-      throw Error(ErrorCode::kBadInput, "is no file of a model; take it out before the version is removed",
+      throw Error(ErrorCode::kBadInput, "file is not part of the model; move it elsewhere before removing the version",
                   entry.path().string());
     }
     if (std::ranges::count(folders, folder) == 0) folders.push_back(folder);

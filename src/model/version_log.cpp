@@ -65,7 +65,7 @@ std::size_t floats_of(const TableShape& shape) {
 const std::filesystem::path& made(const std::filesystem::path& folder) {
   std::error_code error;
   std::filesystem::create_directories(folder, error);
-  if (error) throw Error(ErrorCode::kIo, "cannot make the folder: " + error.message(), folder.string());
+  if (error) throw Error(ErrorCode::kIo, "cannot create the directory: " + error.message(), folder.string());
   return folder;
 }
 
@@ -151,15 +151,17 @@ Header VersionHistory::Impl::read_header(const std::filesystem::path& path, Rank
   in.read(magic, header.rank, header.ranks, header.factors, header.has_biases, header.users, header.items,
           header.begin);
   if (rank == kNoRank) {
-    if (!in.ok() || magic != kMagic) throw Error(ErrorCode::kCorrupt, "is not the versions of a rank", path.string());
+    if (!in.ok() || magic != kMagic)
+      throw Error(ErrorCode::kCorrupt, "file is not a worker's version log", path.string());
   } else if (!in.ok() || magic != kMagic || header.rank != rank || header.ranks <= rank) {
-    throw Error(ErrorCode::kCorrupt, fmt::format("is not the versions of rank {}", rank), path.string());
+    throw Error(ErrorCode::kCorrupt, fmt::format("file is not the version log of rank {}", rank), path.string());
   }
   const Header& first = first_ ? *first_ : header;
   const bool is_alike = header.ranks == first.ranks && header.factors == first.factors &&
                         header.has_biases == first.has_biases && header.users == first.users &&
                         header.items == first.items;
-  if (!is_alike) throw Error(ErrorCode::kCorrupt, "is of another run than rank 0's", path.string());
+  if (!is_alike)
+    throw Error(ErrorCode::kCorrupt, "file is from a different run than the version log of rank 0", path.string());
   return header;
 }
 
@@ -175,7 +177,8 @@ void VersionHistory::Impl::read_records(const MappedFile& file, const std::files
     const std::uint64_t end = std::uint64_t{first} + rows;
     if (table >= tables.size() || end > tables[table].rows()) {
       throw Error(ErrorCode::kCorrupt,
-                  fmt::format("has rows that its tables have not, at byte {}", file.bytes().size() - in.rest().size()),
+                  fmt::format("the version log contains rows outside its factor matrices, at byte {}",
+                              file.bytes().size() - in.rest().size()),
                   path.string());
     }
     const auto floats = in.bytes(rows * floats_of(tables[table].shape()) * sizeof(float));

@@ -29,7 +29,7 @@ std::string history_text(const model::History& history) {
 
 Error pointer_error(const fs::path& directory, const std::string& problem) {
   return {ErrorCode::kCorrupt,
-          fmt::format("{}; `concerto versions {} use NAME` says anew which version is current", problem,
+          fmt::format("{}; set the current version again with `concerto versions {} use NAME`", problem,
                       directory.string()),
           (directory / model::kPointerName).string()};
 }
@@ -43,9 +43,9 @@ bool is_version_there(const fs::path& directory, const std::string& name) {
 std::string versions_in_words(const fs::path& directory) {
   constexpr std::size_t kMostNamed = 8;
   const std::vector<std::string> names = version_names(directory);
-  if (names.empty()) return "it has none";
+  if (names.empty()) return "available: none";
   const auto named = std::span(names).last(std::min(names.size(), kMostNamed));
-  return fmt::format("it has {}{}", fmt::join(named, ", "),
+  return fmt::format("available: {}{}", fmt::join(named, ", "),
                      names.size() > kMostNamed ? fmt::format(" and {} more", names.size() - kMostNamed) : "");
 }
 
@@ -55,7 +55,7 @@ model::History model::read_history(const fs::path& directory) {
   constexpr std::uintmax_t kMostBytes = std::uintmax_t{1} << 26U;
   const fs::path file = directory / kPointerName;
   std::error_code ignored;
-  if (!fs::is_regular_file(file, ignored)) throw pointer_error(directory, "is missing");
+  if (!fs::is_regular_file(file, ignored)) throw pointer_error(directory, "file is missing");
   const std::string text = fs::file_size(file, ignored) <= kMostBytes ? read_file(file) : "";
   History history;
   for (std::size_t at = 0; at < text.size();) {
@@ -64,7 +64,7 @@ model::History model::read_history(const fs::path& directory) {
     at += line.size() + 1;
     history.push_back(std::move(line));
   }
-  if (text != history_text(history)) throw pointer_error(directory, "was altered: its checksum does not match");
+  if (text != history_text(history)) throw pointer_error(directory, "file is corrupt: its checksum does not match");
   return history;
 }
 
@@ -76,8 +76,9 @@ void model::require_versions(const fs::path& directory) {
   if (has_versions(directory)) return;
   std::error_code ignored;
   throw Error(ErrorCode::kBadInput,
-              fs::exists(directory, ignored) ? "has no versions; a run with output.tag = \"NAME\" writes one"
-                                             : "there is no such model",
+              fs::exists(directory, ignored)
+                  ? "the model has no versions; train with output.tag = \"NAME\" to create one"
+                  : "no such model",
               directory.string());
 }
 
@@ -85,13 +86,15 @@ fs::path version_folder(const fs::path& directory, const std::string& name) {
   model::require_versions(directory);
   if (name == "current") {
     if (const auto current = current_version(directory)) return directory / model::kVersionsFolder / *current;
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("has no current version ({1}); name one as {0}@NAME, or `concerto versions {0} use NAME`",
-                            directory.string(), versions_in_words(directory)),
-                directory.string());
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format(
+            "the model has no current version ({1}); specify one as {0}@NAME, or run `concerto versions {0} use NAME`",
+            directory.string(), versions_in_words(directory)),
+        directory.string());
   }
   if (is_version_there(directory, name)) return directory / model::kVersionsFolder / name;
-  throw Error(ErrorCode::kBadInput, fmt::format("has no version {}; {}", name, versions_in_words(directory)),
+  throw Error(ErrorCode::kBadInput, fmt::format("no version named {} ({})", name, versions_in_words(directory)),
               directory.string());
 }
 
@@ -145,7 +148,7 @@ std::optional<std::string> current_version(const fs::path& directory) {
     if (is_version_there(directory, history.front())) return history.front();
     // Between the two looks another may have become current, and this one been removed.
     if (model::read_history(directory) != history) continue;
-    throw pointer_error(directory, fmt::format("names the version {}, which is not there", history.front()));
+    throw pointer_error(directory, fmt::format("the current version, {}, does not exist", history.front()));
   }
 }
 

@@ -22,7 +22,8 @@ struct Model;
 
 /// What is_version_name asks for, in words for an error.
 inline constexpr std::string_view kVersionNameRule =
-    "1 to 64 letters, digits, dots, hyphens and underscores, with a letter or digit at both ends, and not \"current\"";
+    "1 to 64 letters, digits, dots, hyphens or underscores, starting and ending with a letter or digit, and not "
+    "\"current\"";
 inline constexpr std::size_t kLongestVersionName = 64;
 [[nodiscard]] constexpr bool is_version_name(std::string_view name) noexcept {
   const auto is_plain = [](char c) {

@@ -35,7 +35,8 @@ using Path = std::filesystem::path;
 constexpr std::string_view kRunPrefix = ".run-";
 constexpr std::string_view kReceiptPrefix = "receipt-";
 constexpr std::string_view kFailedPrefix = "failed-";
-constexpr const char* kInUse = "another run takes its snapshots here; end it, or choose another output.snapshots";
+constexpr const char* kInUse =
+    "another run is writing checkpoints to this directory; stop that run, or set output.snapshots to another directory";
 constexpr std::uint32_t kPieceFloats = 1U << 16U;  // 256 KiB stay in the cache between checksum and copy
 
 void require_done(const std::error_code& error, std::string_view action, const Path& path) {
@@ -85,8 +86,7 @@ Path turn_directory(const Path& folder, std::uint64_t run, std::uint64_t turn) {
   std::error_code error;
   std::filesystem::create_directory(directory, error);
   if (error == std::errc::no_such_file_or_directory) {
-    throw Error(ErrorCode::kIo, "is no longer this run's: another run has taken it, or it was removed",
-                folder.string());
+    throw Error(ErrorCode::kIo, "the checkpoint directory was removed or taken over by another run", folder.string());
   }
   require_done(error, "create", directory);
   return directory;
@@ -105,7 +105,7 @@ FolderLock lock_or_refuse(const Path& folder, const std::string& refusal) {
 void make_folder(const Path& folder) {
   std::error_code error;
   if (std::filesystem::exists(folder, error) && !std::filesystem::is_directory(folder, error)) {
-    throw Error(ErrorCode::kBadInput, "is not a folder; choose another output.snapshots", folder.string());
+    throw Error(ErrorCode::kBadInput, "not a directory; set output.snapshots to another path", folder.string());
   }
   if (std::filesystem::create_directories(folder, error)) sync_directory(folder / "..");
   require_done(error, "create", folder);
@@ -129,7 +129,7 @@ void require_no_later_term(const Path& folder, std::uint64_t run) {
   const auto is_later = [run](std::uint64_t other) { return is_same_run(run, other) && other > run; };
   if (std::ranges::none_of(runs_in(folder), is_later)) return;
   remove_quietly(run_directory(folder, run));
-  throw Error(ErrorCode::kIo, "has passed to another rank of this run", folder.string());
+  throw Error(ErrorCode::kIo, "another worker of this run has taken over the checkpoint directory", folder.string());
 }
 
 /// The holder before may be frozen: it is left with a lock on a file that has no name.
@@ -181,7 +181,7 @@ std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, R
   std::vector<Path> receipts;
   for (const std::string& name : names_in(directory)) {
     if (const auto writer = number_between(name, kFailedPrefix, "")) {
-      throw Error(ErrorCode::kIo, fmt::format("rank {} could not write its part", *writer));
+      throw Error(ErrorCode::kIo, fmt::format("rank {} could not write its part of the checkpoint", *writer));
     }
     if (number_between(name, kReceiptPrefix, "")) receipts.push_back(directory / name);
   }
@@ -256,15 +256,16 @@ SnapshotEntry find_snapshot(const std::filesystem::path& folder, std::string_vie
     if (names.size() <= kMostNamed) names.push_back(names.size() < kMostNamed ? entry.name : "...");
   }
   if (names.empty()) names.emplace_back("none");
-  throw Error(ErrorCode::kBadInput, fmt::format("has no snapshot {}; it has {}", name, fmt::join(names, ", ")),
+  throw Error(ErrorCode::kBadInput, fmt::format("no checkpoint named {} (available: {})", name, fmt::join(names, ", ")),
               folder.string());
 }
 
 std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder, std::string_view name,
                                              ThreadPool& pool) {
   (void)find_snapshot(folder, name);  // a mistaken folder gets no lock file
-  const FolderLock lock = snapshots::lock_or_refuse(
-      folder, "a running job takes its snapshots here; `concerto job rollback JOB SNAPSHOT` takes it back as it runs");
+  const FolderLock lock = snapshots::lock_or_refuse(folder,
+                                                    "a running job is writing checkpoints to this directory; use "
+                                                    "`concerto job rollback JOB SNAPSHOT` to roll back a running job");
   const SnapshotEntry chosen = find_snapshot(folder, name);
   load_snapshot(read_snapshot(chosen.path), {}, pool);
   return snapshots::set_aside_after(folder, chosen);
@@ -347,7 +348,7 @@ std::optional<Snapshot> SnapshotFolder::finish(std::uint64_t turn, const Snapsho
   try {
     remove_oldest();
   } catch (const Error& error) {
-    log_.warn(fmt::format("an old snapshot stays for now: {}", error.what()));
+    log_.warn(fmt::format("could not remove an old checkpoint: {}", error.what()));
   }
   return snapshot;
 }
@@ -360,7 +361,7 @@ void SnapshotFolder::discard(std::uint64_t first, std::uint64_t last) const {
       if (turn && first <= *turn && *turn <= last) snapshots::remove_quietly(own / name);
     }
   } catch (const Error& error) {
-    log_.warn(fmt::format("unfinished snapshots stay for now: {}", error.what()));
+    log_.warn(fmt::format("could not remove incomplete checkpoints: {}", error.what()));
   }
 }
 

@@ -34,23 +34,24 @@ std::string seal(std::string_view magic, std::string_view body) {
 LittleEndianReader unseal(std::string_view magic, std::string_view text, const std::string& where) {
   constexpr std::size_t kSumBytes = sizeof(std::uint64_t);
   const std::span<const std::byte> bytes = std::as_bytes(std::span(text));
-  if (bytes.size() < kSumBytes) throw Error(ErrorCode::kCorrupt, "is truncated", where);
+  if (bytes.size() < kSumBytes) throw Error(ErrorCode::kCorrupt, "file is truncated", where);
   LittleEndianReader in(bytes.first(bytes.size() - kSumBytes));
   if (checksum(in.rest()) != LittleEndianReader(bytes.last(kSumBytes)).number<std::uint64_t>()) {
-    throw Error(ErrorCode::kCorrupt, "does not match its checksum: truncated or altered", where);
+    throw Error(ErrorCode::kCorrupt, "file is truncated or corrupt: its checksum does not match", where);
   }
-  if (in.text(magic.size()) != magic) throw Error(ErrorCode::kCorrupt, "is another kind of file", where);
+  if (in.text(magic.size()) != magic) throw Error(ErrorCode::kCorrupt, "file is not of the expected type", where);
   if (const auto format = in.number<std::uint32_t>(); format != kSnapshotFormat) {
     throw Error(ErrorCode::kUnsupported,
-                fmt::format("has format {}, and this version reads format {}; use the version that wrote it", format,
-                            kSnapshotFormat),
+                fmt::format("the checkpoint has format {}, but this version of Concerto reads only format {}; use the "
+                            "version that wrote it",
+                            format, kSnapshotFormat),
                 where);
   }
   return in;
 }
 
 void require_end(const LittleEndianReader& in, const std::string& where) {
-  if (!in.ok() || !in.rest().empty()) throw Error(ErrorCode::kCorrupt, "has values that cannot be", where);
+  if (!in.ok() || !in.rest().empty()) throw Error(ErrorCode::kCorrupt, "file contains invalid values", where);
 }
 
 void put_text(std::string& out, std::string_view text) {
@@ -125,9 +126,11 @@ std::string flaw_of_rows(const SnapshotTable& table, std::vector<RowRange> range
   ranges.push_back({table.rows, table.rows});
   RowIndex next = 0;
   for (const RowRange& rows : ranges) {
-    if (rows.end > table.rows) return fmt::format("has rows beyond the {} of {}", table.rows, table.name);
-    if (rows.begin > next) return fmt::format("lacks rows {} to {} of {}", next, rows.begin - 1, table.name);
-    if (rows.begin < next) return fmt::format("has row {} of {} twice", rows.begin, table.name);
+    if (rows.end > table.rows)
+      return fmt::format("the checkpoint has rows beyond the {} rows of {}", table.rows, table.name);
+    if (rows.begin > next)
+      return fmt::format("the checkpoint is missing rows {} to {} of {}", next, rows.begin - 1, table.name);
+    if (rows.begin < next) return fmt::format("the checkpoint contains row {} of {} twice", rows.begin, table.name);
     next = rows.end;
   }
   return {};
@@ -136,16 +139,17 @@ std::string flaw_of_rows(const SnapshotTable& table, std::vector<RowRange> range
 std::string flaw_of(const Snapshot& snapshot) {
   std::map<std::string_view, std::pair<std::uint32_t, std::vector<RowRange>>> found;  // width and ranges
   for (const SnapshotTable& table : snapshot.head.tables) {
-    if (found.contains(table.name)) return fmt::format("has the table {} twice", table.name);
+    if (found.contains(table.name)) return fmt::format("the checkpoint contains the matrix {} twice", table.name);
     found[table.name].first = table.width;
   }
   std::int64_t writer_before = -1;
   for (const StoredPart& part : snapshot.parts) {
-    if (std::exchange(writer_before, part.writer) >= part.writer) return "has its parts out of order";
+    if (std::exchange(writer_before, part.writer) >= part.writer) return "the parts of the checkpoint are out of order";
     for (const StoredBlock& stored : part.blocks) {
       const auto table = found.find(stored.block.table);
       if (table == found.end() || table->second.first != stored.width) {
-        return fmt::format("has rows of {}, but no such table of width {}", stored.block.table, stored.width);
+        return fmt::format("the checkpoint has rows of {}, but no such matrix of width {}", stored.block.table,
+                           stored.width);
       }
       table->second.second.push_back(stored.block.rows);
     }

@@ -125,8 +125,8 @@ bool can_be_read(const SnapshotEntry& entry, const Log& log, std::exception_ptr&
     if (error.code() != ErrorCode::kCorrupt && error.code() != ErrorCode::kIo) throw;
     const bool is_damaged = error.code() == ErrorCode::kCorrupt;
     if (!is_damaged && !refusal) refusal = std::current_exception();
-    log.warn(fmt::format("snapshot {} {}, looking for the one before: {}", entry.name,
-                         is_damaged ? "is damaged" : "cannot be read", error.what()));
+    log.warn(fmt::format("checkpoint {} {}, trying the previous one: {}", entry.name,
+                         is_damaged ? "is corrupt" : "cannot be read", error.what()));
     return false;
   }
 }
@@ -156,7 +156,8 @@ Snapshot read_snapshot(const std::filesystem::path& path) {
     const StoredInput stored(file);
     stored.require_like(listing.key());
     if (const std::uint64_t size = stored.size(); size != part.bytes()) {
-      throw Error(ErrorCode::kCorrupt, fmt::format("has {} bytes instead of {}", size, part.bytes()), file.string());
+      throw Error(ErrorCode::kCorrupt, fmt::format("file has {} bytes instead of {}", size, part.bytes()),
+                  file.string());
     }
   }
   return snapshot;
@@ -169,8 +170,9 @@ void load_snapshot(const Snapshot& snapshot, std::span<const SnapshotTarget> tar
     CONCERTO_CHECK(target.stride >= table.width, "the rows of a snapshot's target overlap");
     if (std::ranges::find(snapshot.head.tables, table) == snapshot.head.tables.end()) {
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("has no table {} of {} rows of {} values: it is of other data or settings", table.name,
-                              table.rows, table.width),
+                  fmt::format("the checkpoint has no matrix {} with {} rows and {} columns; it was written with "
+                              "different data or settings",
+                              table.name, table.rows, table.width),
                   snapshot.path.string());
     }
   }
@@ -198,15 +200,15 @@ std::optional<Snapshot> restore_snapshot(const std::filesystem::path& folder, co
     const auto begin = std::chrono::steady_clock::now();
     if (!snapshots::can_be_read(entry, log, refusal, [&] { load_snapshot(snapshot, targets, pool); })) continue;
     const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
-    log.info(fmt::format("read snapshot {}: {:.1f} MB in {:.3f} s", entry.name,
+    log.info(fmt::format("read checkpoint {}: {:.1f} MB in {:.3f} s", entry.name,
                          static_cast<double>(snapshot.bytes()) / 1e6, took.count()));
     return snapshot;
   }
   if (refusal) std::rethrow_exception(refusal);  // that snapshot may well be whole
   throw Error(ErrorCode::kCorrupt,
               std::ranges::any_of(entries, &SnapshotEntry::is_set_aside)
-                  ? "every snapshot is damaged or set aside; `concerto snapshot rollback` takes one back"
-                  : "every snapshot is damaged; remove the folder to begin anew",
+                  ? "every checkpoint is corrupt or set aside; use `concerto snapshot rollback` to restore one"
+                  : "every checkpoint is corrupt; remove the directory to train from scratch",
               folder.string());
 }
 

@@ -179,11 +179,11 @@ class SnapshotWriter::Impl {
   }
 
   void give_up_waiting(const Turn& turn) {
-    give_up(fmt::format("not all {} parts of epoch {} have come", turn.writers, turn.head.epoch));
+    give_up(fmt::format("not all {} parts of epoch {} arrived", turn.writers, turn.head.epoch));
   }
 
   void give_up(const std::string& why) {
-    if (!is_retired_) log_.warn("a snapshot is not written, and the run goes on: " + why);
+    if (!is_retired_) log_.warn("a checkpoint was not written, but training continues: " + why);
     const std::scoped_lock lock(mutex_);
     ++counts_.failed;
   }

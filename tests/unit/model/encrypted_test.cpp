@@ -111,7 +111,8 @@ TEST_F(Encrypted, NoPlainModelOrVersionFollowsAnEncryptedOne) {
   save_model(model_, path_);
   save_model(model_, ModelTarget(versions, "v1", true));
   for (const ModelTarget& target : {ModelTarget(path_), ModelTarget(versions, "v2", true)}) {
-    EXPECT_THAT(message_of([&] { save_model(small_model(), target); }), testing::HasSubstr("followed by plain files"));
+    EXPECT_THAT(message_of([&] { save_model(small_model(), target); }),
+                testing::HasSubstr("the new files would not be"));
     EXPECT_EQ(load_model(target.directory).key, model_.key);
   }
 }

@@ -168,7 +168,7 @@ TEST(Export, ReplacesOnlyItsOwnKind) {
   EXPECT_THAT(message_of([&] { export_model(model, ExportFormat::kText, folder / "out"); }), HasSubstr("users.txt"));
   EXPECT_EQ(read_npy(folder / "out" / "items.npy").values.size(), 9U);
   EXPECT_EQ(message_of([&] { export_model(model, ExportFormat::kSafetensors, folder / "out"); }),
-            (folder / "out").string() + ": is a directory; name a file");
+            (folder / "out").string() + ": the path is a directory; specify a file name");
 }
 
 }  // namespace

@@ -180,22 +180,22 @@ TEST(Model, DamageIsNamed) {
 
   fresh();
   put_file(path / "user_factors.bin", "short");
-  EXPECT_EQ(message(), (path / "user_factors.bin").string() + ": has 5 bytes where the manifest says 60");
+  EXPECT_EQ(message(), (path / "user_factors.bin").string() + ": file has 5 bytes, but the manifest lists 60");
   fresh();
   put_file(path / "user_factors.bin", std::string(60, 'x'));
   EXPECT_EQ(message(),
-            (path / "user_factors.bin").string() + ": was altered: its checksum does not match the manifest");
+            (path / "user_factors.bin").string() + ": file is corrupt: its checksum does not match the manifest");
   fresh();
   fs::remove(path / "item_ids.bin");
-  EXPECT_EQ(message(), (path / "item_ids.bin").string() + ": is missing");
+  EXPECT_EQ(message(), (path / "item_ids.bin").string() + ": file is missing");
   fresh();
   put_file(path / "manifest.json", "{\"format\": ");
-  EXPECT_EQ(message(), (path / "manifest.json").string() + ": is not valid JSON: truncated or altered");
+  EXPECT_EQ(message(), (path / "manifest.json").string() + ": file is not valid JSON; it is truncated or corrupt");
   fresh();
   std::string altered = read_file(path / "manifest.json");
   altered.replace(altered.find("0.8434"), 6, "0.1434");
   put_file(path / "manifest.json", altered);
-  EXPECT_EQ(message(), (path / "manifest.json").string() + ": was altered: its checksum does not match");
+  EXPECT_EQ(message(), (path / "manifest.json").string() + ": file is corrupt: its checksum does not match");
 }
 
 TEST(Model, WhatAManifestMayNotSayEvenWithAFittingChecksum) {
@@ -210,12 +210,14 @@ TEST(Model, WhatAManifestMayNotSayEvenWithAFittingChecksum) {
   EXPECT_EQ(message("\"rank\": 3,\n  \"obj", "\"rank\": 0,\n  \"obj"), manifest + ": rank must be at least 1");
   EXPECT_EQ(message("\"rank\": 3,\n  \"obj", "\"rank\": 70000,\n  \"obj"),
             manifest + ": rank must be at most 65536, not 70000");
-  EXPECT_EQ(message("\"rank\": 3,\n  \"obj", "\"rank\": -3,\n  \"obj"), manifest + ": rank must be a whole number");
+  EXPECT_EQ(message("\"rank\": 3,\n  \"obj", "\"rank\": -3,\n  \"obj"),
+            manifest + ": rank must be a non-negative integer");
   EXPECT_EQ(message("\"rank\": 3,\n  \"obj", "\"rank\": 4,\n  \"obj"),
-            manifest + ": 60 bytes of user_factors.bin do not fit the model's shape, which takes 80");
-  EXPECT_EQ(message("\"users\": 5", "\"users\": 4294967295"),
-            manifest + ": 60 bytes of user_factors.bin do not fit the model's shape, which takes 51539607540");
-  EXPECT_EQ(message("\"users\": 5", "\"users\": 5e30"), manifest + ": users must be a whole number");
+            manifest + ": the manifest lists 60 bytes for user_factors.bin, but the model's shape requires 80");
+  EXPECT_EQ(
+      message("\"users\": 5", "\"users\": 4294967295"),
+      manifest + ": the manifest lists 60 bytes for user_factors.bin, but the model's shape requires 51539607540");
+  EXPECT_EQ(message("\"users\": 5", "\"users\": 5e30"), manifest + ": users must be a non-negative integer");
   EXPECT_EQ(message("\"kind\": \"explicit\"", "\"kind\": \"other\""),
             manifest + ": objective.kind has an unknown value \"other\"");
   EXPECT_EQ(message("\"mean\": 3.58", "\"mean\": null"), manifest + ": objective.mean must be a number");
@@ -227,12 +229,12 @@ TEST(Model, WhatAManifestMayNotSayEvenWithAFittingChecksum) {
   EXPECT_EQ(message("\"values_ignored\": false", "\"values_ignored\": 0"),
             manifest + ": values_ignored must be true or false");
   EXPECT_EQ(message("\"biases\": true", "\"biases\": false"),
-            manifest + ": lists user_biases.bin, which is no file of such a model");
+            manifest + ": the manifest lists an unexpected file, user_biases.bin");
   EXPECT_EQ(message("\"item_ids.bin\"", "\"../../secret\""),
-            manifest + ": lists ../../secret, which is no file of such a model");
-  EXPECT_EQ(message("\"files\"", "\"folders\""), manifest + ": has no \"files\"");
+            manifest + ": the manifest lists an unexpected file, ../../secret");
+  EXPECT_EQ(message("\"files\"", "\"folders\""), manifest + ": the manifest is missing the field \"files\"");
   EXPECT_EQ(message("\"rmse\"", "\"x\": " + std::string(100, '[') + std::string(100, ']') + ", \"rmse\""),
-            manifest + ": is nested too deeply");
+            manifest + ": JSON is nested too deeply");
 }
 
 TEST(Model, OtherVersionsAndOtherManifests) {
@@ -240,8 +242,8 @@ TEST(Model, OtherVersionsAndOtherManifests) {
   const fs::path path = folder / "m";
   save_model(small_model(), path);
   rewrite_manifest(path, "\"format_version\": 3", "\"format_version\": 4");
-  const std::string wanted =
-      (path / "manifest.json").string() + ": model format version 4; this program reads versions 1 to 3";
+  const std::string wanted = (path / "manifest.json").string() +
+                             ": unsupported model format version 4; this version of Concerto reads versions 1 to 3";
   EXPECT_EQ(message_of([&] { (void)load_model(path); }), wanted);
   EXPECT_EQ(message_of([&] { (void)read_manifest(path); }), wanted);
   EXPECT_TRUE(is_model(path));
@@ -250,12 +252,11 @@ TEST(Model, OtherVersionsAndOtherManifests) {
   put_file(folder / "site" / "manifest.json", "{\"name\": \"a web site\"}");
   EXPECT_FALSE(is_model(folder / "site"));
   EXPECT_EQ(message_of([&] { (void)load_model(folder / "site"); }),
-            (folder / "site" / "manifest.json").string() + ": is not the manifest of a model");
-  EXPECT_EQ(
-      message_of([&] { save_model(small_model(), folder / "site"); }),
-      (folder / "site").string() +
-          ": exists and is nothing that this command may replace (no user_factors.bin in it); choose another name or "
-          "remove it");
+            (folder / "site" / "manifest.json").string() + ": file is not a model manifest");
+  EXPECT_EQ(message_of([&] { save_model(small_model(), folder / "site"); }),
+            (folder / "site").string() +
+                ": the path already exists and does not look like output of this command (it contains no "
+                "user_factors.bin); choose another name or remove it");
   EXPECT_EQ(read_file(folder / "site" / "manifest.json"), "{\"name\": \"a web site\"}");
 }
 
@@ -281,7 +282,7 @@ TEST(Model, ValuesThatAreNotFiniteAreRefused) {
   model.users.row(2)[1] = std::numeric_limits<float>::quiet_NaN();
   save_model(small_model(), path);
   EXPECT_EQ(message_of([&] { save_model(model, path); }),
-            "user_factors.bin: the factors are not finite; the model is not written");
+            "user_factors.bin: the factors are not finite; the model was not written");
   EXPECT_EQ(load_model(path).users.row(2)[1], small_model().users.row(2)[1]) << "the old model stands";
 }
 
@@ -296,7 +297,7 @@ TEST(Model, IdMapsMustFitTheRows) {
   rewrite_manifest(path, "\"user_ids.bin\": {\n      " + old_length,
                    "\"user_ids.bin\": {\n      \"bytes\": " + std::to_string(image.size()));
   EXPECT_EQ(message_of([&] { (void)load_model(path); }),
-            (path / "user_ids.bin").string() + ": has 3 ids where the model has 5 rows");
+            (path / "user_ids.bin").string() + ": file contains 3 ids, but the model has 5 rows");
 }
 
 TEST(Model, AnInterruptedSaveLeavesTheOldModel) {
@@ -340,14 +341,14 @@ TEST(Model, WhatIsNoModel) {
   const TemporaryFolder folder;
   EXPECT_FALSE(is_model(folder / "nothing"));
   EXPECT_EQ(message_of([&] { (void)load_model(folder / "nothing"); }),
-            (folder / "nothing").string() + ": there is no such model");
+            (folder / "nothing").string() + ": no such model");
   put_file(folder / "file", "text");
   EXPECT_FALSE(is_model(folder / "file"));
   EXPECT_EQ(message_of([&] { (void)load_model(folder / "file"); }),
-            (folder / "file").string() + ": is not a model directory");
+            (folder / "file").string() + ": not a model directory");
   EXPECT_FALSE(is_model(folder.path()));
   EXPECT_EQ(message_of([&] { (void)load_model(folder.path()); }),
-            folder.path().string() + ": is not a model directory: it has no manifest.json");
+            folder.path().string() + ": not a model directory: manifest.json is missing");
 }
 
 TEST(Model, TheManifestIsText) {
@@ -371,7 +372,7 @@ TEST(Model, KeepsWhatItWasTrainedOn) {
   EXPECT_EQ(loaded.item_counts, model.item_counts);
   EXPECT_EQ(loaded.trained_pairs.lowest, model.trained_pairs.lowest);
   put_file(folder / "m" / "item_counts.bin", std::string(12, 'x'));
-  EXPECT_THAT(message_of([&] { (void)load_model(folder / "m"); }), HasSubstr("item_counts.bin: was altered"));
+  EXPECT_THAT(message_of([&] { (void)load_model(folder / "m"); }), HasSubstr("item_counts.bin: file is corrupt"));
 }
 
 TEST(Model, CanBeReadWhileItIsReplaced) {

@@ -130,7 +130,7 @@ TEST(ModelWriter, DamageIsNamedByTheRowsOfItsPiece) {
     return message;
   };
   const auto wanted = [&](const std::string& name, const std::string& rows) {
-    return (folder / "m" / name).string() + ": was altered: the checksum of rows " + rows +
+    return (folder / "m" / name).string() + ": file is corrupt: the checksum of rows " + rows +
            " does not match the manifest";
   };
   EXPECT_EQ(message_with_flip("user_factors.bin", 0), wanted("user_factors.bin", "0 to 64"));
@@ -150,21 +150,27 @@ TEST(ModelWriter, PiecesOfAManifestMustFitTheirFile) {
   };
   const std::string manifest = (folder / "m" / "manifest.json").string();
   EXPECT_EQ(message("\"piece_bytes\": 1280", "\"piece_bytes\": 640"),
-            manifest + ": lists 4 pieces of 640 bytes of user_factors.bin, which do not fit its 4000 bytes");
+            manifest +
+                ": the manifest lists 4 chunks of 640 bytes for user_factors.bin, which does not match its size of "
+                "4000 bytes");
   EXPECT_EQ(message("\"piece_bytes\": 1280", "\"piece_bytes\": 1281"),
-            manifest + ": lists 4 pieces of 1281 bytes of user_factors.bin, which do not fit its 4000 bytes");
+            manifest +
+                ": the manifest lists 4 chunks of 1281 bytes for user_factors.bin, which does not match its size of "
+                "4000 bytes");
   EXPECT_EQ(message("\"piece_bytes\": 1280", "\"piece_bytes\": 18446744073709551615"),
             manifest +
                 ": files.user_factors.bin.piece_bytes must be at most 9223372036854775807, not "
                 "18446744073709551615");
   EXPECT_EQ(message("\"piece_bytes\": 1280", "\"piece_bytes\": 0"),
-            manifest + ": files.user_factors.bin has no \"checksum\"");
+            manifest + ": files.user_factors.bin is missing the field \"checksum\"");
   EXPECT_EQ(message("\"checksums\": \"", "\"checksums\": \"0"),
-            manifest + ": files.user_factors.bin.checksums must be checksums of 16 digits each");
+            manifest + ": files.user_factors.bin.checksums must consist of checksums of 16 hexadecimal digits each");
   EXPECT_EQ(message("\"checksums\": \"", "\"checksums\": \"000000000000000x"),
-            manifest + ": files.user_factors.bin.checksums must be checksums of 16 digits each");
+            manifest + ": files.user_factors.bin.checksums must consist of checksums of 16 hexadecimal digits each");
   EXPECT_EQ(message("\"checksums\": \"", "\"checksums\": \"0123456789abcdef"),
-            manifest + ": lists 5 pieces of 1280 bytes of user_factors.bin, which do not fit its 4000 bytes");
+            manifest +
+                ": the manifest lists 5 chunks of 1280 bytes for user_factors.bin, which does not match its size of "
+                "4000 bytes");
 }
 
 TEST(ModelWriter, ModelsOfTheFirstFormatAreRead) {
@@ -189,7 +195,7 @@ TEST(ModelWriter, ModelsOfTheFirstFormatAreRead) {
   damaged[100] = static_cast<char>(damaged[100] ^ 1);
   put_file(folder / "m" / "item_factors.bin", damaged);
   EXPECT_THAT(message_of([&] { (void)load_model(folder / "m"); }),
-              EndsWith("was altered: its checksum does not match the manifest"));
+              EndsWith("file is corrupt: its checksum does not match the manifest"));
 }
 
 }  // namespace

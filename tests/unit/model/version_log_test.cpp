@@ -98,13 +98,13 @@ TEST_F(VersionLogTest, NonsenseIsNamed) {
   VersionLog(folder_, 0, 2, users_, items_).finish();
   EXPECT_THAT(error(), HasSubstr("rank-1.versions"));
   VersionLog(folder_, 1, 2, items_, items_).finish();
-  EXPECT_THAT(error(), HasSubstr("of another run than rank 0's"));
+  EXPECT_THAT(error(), HasSubstr("from a different run than the version log of rank 0"));
   VersionLog other(folder_, 1, 2, users_, items_);
   other.add(Side::kItems, {3, 4}, rows({1, 2, 3}), 3);
   other.finish();
-  EXPECT_THAT(error(), HasSubstr("rows that its tables have not"));
+  EXPECT_THAT(error(), HasSubstr("rows outside its factor matrices"));
   std::ofstream(folder_ / "rank-0.versions") << "hello";
-  EXPECT_THAT(error(), HasSubstr("is not the versions of rank 0"));
+  EXPECT_THAT(error(), HasSubstr("is not the version log of rank 0"));
 }
 
 }  // namespace

@@ -47,7 +47,7 @@ TEST(Versions, NamesAreSafeInPathsAndShells) {
   const TemporaryFolder folder;
   for (const char* name : {".", "..", "../x", "a/b", "a@b", "-a", ".a", "a.", "a b", "a\nb", "\xc3\xa4", "current"}) {
     EXPECT_THAT(message_of([&] { save_model(small_model(), ModelTarget(folder / "m", name, true)); }),
-                HasSubstr("is no name"));
+                HasSubstr("invalid version name"));
   }
   EXPECT_TRUE(fs::is_empty(folder.path()));
   EXPECT_FALSE(is_version_name(std::string(65, 'a')));
@@ -59,7 +59,7 @@ TEST(Versions, WhatAPathMeans) {
   save_model(marked_model(9), folder / "a@b@v3");
   add_marked(folder / "a@b", 1, false);
   EXPECT_FALSE(is_model(folder / "a@b"));
-  EXPECT_THAT(message_of([&] { mark_at(folder / "a@b"); }), HasSubstr("has no current version (it has v1)"));
+  EXPECT_THAT(message_of([&] { mark_at(folder / "a@b"); }), HasSubstr("has no current version (available: v1)"));
   add_marked(folder / "a@b/", 2);
   add_marked(folder / "a@b", 3, false);
   for (const char* path : {"a@b", "a@b/", "a@b@current"}) EXPECT_EQ(mark_at(folder / path), 2) << path;
@@ -76,12 +76,12 @@ TEST(Versions, APlainModelNeverReplacesThem) {
   EXPECT_THAT(message_of([&] {
                 begun_before.commit(late, PieceChecksums({late.users.shape(), late.items.shape()}));
               }),
-              HasSubstr("holds versions"));
+              HasSubstr("contains model versions"));
   for (const char* path : {"m", "m/", "m@v1", "m@v2", "m/versions/v1", "m/versions/v2"}) {
     EXPECT_THAT(message_of([&] { save_model(late, folder / path); }), HasSubstr("(output.tag)")) << path;
   }
   EXPECT_THAT(message_of([&] { check_model_target(ModelTarget(folder / "m", "V1", true)); }),
-              HasSubstr("has a version v1 already"));
+              HasSubstr("version v1 already exists"));
   EXPECT_EQ(mark_at(folder / "m"), 1);
 }
 
@@ -89,16 +89,20 @@ TEST(Versions, GoingBackSkipsWhatWasNeverCurrent) {
   const TemporaryFolder folder;
   const fs::path model = folder / "m";
   for (const int mark : {1, 2, 3, 4, 5}) add_marked(model, mark, mark != 4);
-  EXPECT_THAT(message_of([&] { remove_versions(model, {"v1", "v5"}); }), HasSubstr("the current version stays"));
+  EXPECT_THAT(message_of([&] {
+                remove_versions(model, {"v1", "v5"});
+              }),
+              HasSubstr("because it is the current version"));
   remove_versions(model, {"v2", "v2"});
   add_marked(model, 2, false);
   EXPECT_EQ(use_earlier_version(model), "v3");
   EXPECT_EQ(use_earlier_version(model), "v1");
-  EXPECT_THAT(message_of([&] { use_earlier_version(model); }), HasSubstr("no version that was current before"));
+  EXPECT_THAT(message_of([&] { use_earlier_version(model); }), HasSubstr("no previous version"));
   put_file(model / "versions/v4/item_factors.bin", "cut");
   EXPECT_THAT(message_of([&] { use_version(model, "v4"); }), HasSubstr("item_factors.bin"));
   put_file(model / "versions/v4/notes.txt", "mine");
-  EXPECT_THAT(message_of([&] { remove_versions(model, {"v4"}); }), HasSubstr("notes.txt: is no file of a model"));
+  EXPECT_THAT(message_of([&] { remove_versions(model, {"v4"}); }),
+              HasSubstr("notes.txt: file is not part of the model"));
   EXPECT_EQ(mark_at(model), 1);
 }
 
@@ -141,7 +145,7 @@ TEST(Versions, WritersAtOnceLoseNothing) {
     writers.emplace_back([&, mark] {
       const std::string said =
           message_of([&] { save_model(marked_model(mark), ModelTarget(model, mark % 2 == 0 ? "a" : "b", true)); });
-      if (said.find("-2, and is not current") != std::string::npos) ++late;
+      if (said.find("-2 and is not the current version") != std::string::npos) ++late;
     });
   }
   writers.clear();

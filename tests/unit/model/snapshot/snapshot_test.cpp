@@ -96,12 +96,13 @@ TEST_F(Snapshots, ALaterTermFencesOffAHolderThatLives) {
   take(1);
   write(2, 0, {0, 6});
   SnapshotFolder next(path, 2, log, run_in_term(folder->run(), 5));
-  EXPECT_THAT(message_of([&] { folder->finish(2, head_of(2), 1); }), HasSubstr("is no longer this run's"));
-  EXPECT_THAT(message_of([&] { folder->roll_back(find_snapshot(path, "1")); }), HasSubstr("has passed to another"));
+  EXPECT_THAT(message_of([&] { folder->finish(2, head_of(2), 1); }), HasSubstr("removed or taken over by another run"));
+  EXPECT_THAT(message_of([&] { folder->roll_back(find_snapshot(path, "1")); }),
+              HasSubstr("another worker of this run has taken over"));
   folder.reset();
   const auto refusal = [&](std::uint64_t run) { return message_of([&] { folder.emplace(path, 2, log, run); }); };
-  EXPECT_THAT(refusal(run_in_term(next.run(), 4)), HasSubstr("has passed to another"));
-  EXPECT_THAT(refusal(run_in_term(~next.run(), 6)), HasSubstr("another run takes its snapshots here"));
+  EXPECT_THAT(refusal(run_in_term(next.run(), 4)), HasSubstr("another worker of this run has taken over"));
+  EXPECT_THAT(refusal(run_in_term(~next.run(), 6)), HasSubstr("another run is writing checkpoints to this directory"));
   EXPECT_THAT(message_of([&] { roll_back_snapshots(path, "1", pool); }), HasSubstr("concerto job rollback"));
   write_snapshot_part(path, next.run(), 2, 3, part_of(2, {0, 6}));
   next.finish(2, head_of(2), 1);
@@ -154,7 +155,7 @@ TEST_F(Snapshots, KeepVersionsAndClocksAndRefuseOtherShapes) {
   const Snapshot snapshot = read_snapshot(take(7));
   EXPECT_TRUE(snapshot.parts.at(1).blocks.at(0).block == (SnapshotBlock{"users", {4, 6}, 1, 7, 7}));
   const std::vector<SnapshotTarget> targets{{{"users", 5, 2}, nullptr, 2}};
-  EXPECT_THAT(message_of([&] { load_snapshot(snapshot, targets, pool); }), HasSubstr("no table users of 5 rows"));
+  EXPECT_THAT(message_of([&] { load_snapshot(snapshot, targets, pool); }), HasSubstr("no matrix users with 5 rows"));
 }
 
 TEST_F(Snapshots, EveryFlippedByteAndEveryOtherLengthLeadsToTheOneBefore) {
@@ -179,7 +180,7 @@ TEST_F(Snapshots, EveryFlippedByteAndEveryOtherLengthLeadsToTheOneBefore) {
   EXPECT_THAT(message_of([&] { restored(); }), HasSubstr("part-1.bin: cannot open"));
   EXPECT_THAT(warnings, ElementsAre(HasSubstr("rows 4 to 5 of users"), HasSubstr("cannot be read")));
   fs::remove_all(older);
-  EXPECT_THAT(message_of([&] { restored(); }), HasSubstr("every snapshot is damaged"));
+  EXPECT_THAT(message_of([&] { restored(); }), HasSubstr("every checkpoint is corrupt"));
 }
 
 TEST_F(Snapshots, AManifestAlteredBehindItsChecksumGivesAnErrorOrTheSameRows) {
@@ -216,10 +217,10 @@ TEST_F(Snapshots, AreNotFinishedUnlessEachRowIsThereOnce) {
     write(1, 1, second);
     return message_of([&] { folder->finish(1, head_of(1), 2); });
   };
-  EXPECT_THAT(with({4, 6}), HasSubstr("lacks rows 3 to 3 of users"));
-  EXPECT_THAT(with({3, 3}), HasSubstr("lacks rows 3 to 5 of users"));
-  EXPECT_THAT(with({2, 6}), HasSubstr("has row 2 of users twice"));
-  EXPECT_THAT(with({3, 7}), HasSubstr("has rows beyond the 6 of users"));
+  EXPECT_THAT(with({4, 6}), HasSubstr("is missing rows 3 to 3 of users"));
+  EXPECT_THAT(with({3, 3}), HasSubstr("is missing rows 3 to 5 of users"));
+  EXPECT_THAT(with({2, 6}), HasSubstr("contains row 2 of users twice"));
+  EXPECT_THAT(with({3, 7}), HasSubstr("has rows beyond the 6 rows of users"));
   EXPECT_EQ(names(), "");
   EXPECT_TRUE(fs::is_empty(unfinished()));
 }
@@ -244,14 +245,15 @@ TEST_F(Snapshots, TheNewestStayAndWhatIsNotOnlyASnapshot) {
 }
 
 TEST_F(Snapshots, ASecondRunIsRefusedOrWithoutLocksFencesTheFirstOff) {
-  EXPECT_THAT(message_of([&] { SnapshotFolder second(path, 2, log); }), HasSubstr("another run takes its snapshots"));
+  EXPECT_THAT(message_of([&] { SnapshotFolder second(path, 2, log); }),
+              HasSubstr("another run is writing checkpoints"));
   EXPECT_TRUE(sees_snapshot_folder(path, folder->run()));
   EXPECT_FALSE(sees_snapshot_folder(scratch.path(), folder->run()));
   write(1, 0, {0, 6});
   fs::remove(path / ".lock");
   const SnapshotFolder second(path, 2, log);
-  EXPECT_THAT(message_of([&] { folder->finish(1, head_of(1), 1); }), HasSubstr("another run has taken it"));
-  EXPECT_THAT(message_of([&] { write(2, 1, {0, 6}); }), HasSubstr("another run has taken it"));
+  EXPECT_THAT(message_of([&] { folder->finish(1, head_of(1), 1); }), HasSubstr("taken over by another run"));
+  EXPECT_THAT(message_of([&] { write(2, 1, {0, 6}); }), HasSubstr("taken over by another run"));
   EXPECT_FALSE(fs::exists(unfinished()));
 }
 
