@@ -112,8 +112,8 @@ class ListColumn {
   [[nodiscard]] std::string doubt() const {
     if (!other_column_) return {};
     const char* const noun = is_of_users_ ? "user" : "item";
-    return fmt::format("columns {} and {} both have ids of {}s; name the right one {}_id in a first line", *column_ + 1,
-                       *other_column_ + 1, noun, noun);
+    return fmt::format("columns {} and {} both contain {} ids; add a header line that names the correct column {}_id",
+                       *column_ + 1, *other_column_ + 1, noun, noun);
   }
   /// The ids of a line: one, unless all stand in one line.
   [[nodiscard]] Fields ids_of(std::string_view line) const {
@@ -125,8 +125,8 @@ class ListColumn {
   }
   /// For people: which column it is.
   [[nodiscard]] std::string describe() const {
-    if (are_all_) return "all in one line";
-    return column_ ? fmt::format("in column {}", *column_ + 1) : "one a line";
+    if (are_all_) return "all on one line";
+    return column_ ? fmt::format("in column {}", *column_ + 1) : "one per line";
   }
 
  private:
@@ -168,7 +168,7 @@ IdList read_id_list(const std::filesystem::path& path, const IdMap& known, Side 
   const std::string text = text_of(path);
   std::vector<std::string_view> lines = lines_of(text);
   IdList list;
-  list.read_as = "for the file is empty";
+  list.read_as = "because the file is empty";
   if (lines.empty()) return list;
   const ListColumn column(lines, known, side);
   if (const std::string doubt = column.doubt(); !doubt.empty()) {

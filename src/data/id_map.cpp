@@ -234,9 +234,9 @@ IdMap IdMap::deserialize(std::span<const std::byte> bytes, std::string_view wher
   RowIndex count = 0;
   LittleEndianReader in(bytes);
   in.read(magic, version, kind, count);
-  require(magic == kImageMagic, "is not an id map");
-  require(version == kPlainImageVersion || version == kImageVersion, "is an id map of an unknown version");
-  require(kind <= static_cast<std::uint32_t>(IdKind::kLabel), "has an unknown kind of ids");
+  require(magic == kImageMagic, "file is not an id map");
+  require(version == kPlainImageVersion || version == kImageVersion, "the id map has an unknown format version");
+  require(kind <= static_cast<std::uint32_t>(IdKind::kLabel), "the id map has an unknown id type");
   IdMap map;
   map.kind_ = static_cast<IdKind>(kind);
   map.row_of_rank_ = in.array<RowIndex>(count);
@@ -246,14 +246,14 @@ IdMap IdMap::deserialize(std::span<const std::byte> bytes, std::string_view wher
     map.label_bytes_ = in.text(map.label_ends_.empty() ? 0 : map.label_ends_.back());
   }
   if (version == kImageVersion) map.read_use(in);
-  require(in.ok(), "is truncated");
-  require(in.rest().empty(), "has bytes behind its end");
+  require(in.ok(), "file is truncated");
+  require(in.rest().empty(), "the id map has trailing bytes");
   map.rank_of_row_ = inverse(map.row_of_rank_);
-  require(map.rank_of_row_.size() == count, "has rows that are not a permutation");
-  require(ascends(map.integers_), "has ids that do not ascend");
-  require(std::ranges::is_sorted(map.label_ends_), "has label ends that do not ascend");
+  require(map.rank_of_row_.size() == count, "the rows of the id map are not a permutation");
+  require(ascends(map.integers_), "the ids are not in ascending order");
+  require(std::ranges::is_sorted(map.label_ends_), "the offsets of the string ids are not in ascending order");
   for (RowIndex rank = 1; rank < map.label_ends_.size(); ++rank) {
-    require(map.label(rank - 1) < map.label(rank), "has labels that do not ascend");
+    require(map.label(rank - 1) < map.label(rank), "the string ids are not in ascending order");
   }
   return map;
 }

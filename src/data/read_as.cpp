@@ -61,12 +61,12 @@ std::string describe(const ReadAs& read_as) {
     if (read_as.ignored.size() > kMostNamed) ignored += ", ...";
     text += fmt::format(" (ignored: {})", ignored);
   }
-  text += "; first entry: " + first;
+  text += "; first interaction: " + first;
   const auto append_lines = [&](std::uint64_t count, const char* what) {
     if (count > 0) text += fmt::format("; {} line{} {}", count, count == 1 ? "" : "s", what);
   };
-  append_lines(read_as.lines_above, "above the table left out");
-  append_lines(read_as.skipped_lines, "with something missing left out");
+  append_lines(read_as.lines_above, "skipped above the table");
+  append_lines(read_as.skipped_lines, "skipped because of missing fields");
   return text;
 }
 

@@ -41,9 +41,9 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     const bool wants_npz = options.format == FileFormat::kNpz;
     if (has_zip) data::refuse_other_archive(head, path);
     if (has_zip && (wants_npz || options.format == FileFormat::kAuto)) return data::read_npz(path, options);
-    if (has_zip) throw Error(ErrorCode::kBadInput, "is a zip archive (.npz), not text", name);
+    if (has_zip) throw Error(ErrorCode::kBadInput, "file is a zip archive (.npz), not text", name);
     if (wants_npz || (path.extension() == ".npz" && !std::filesystem::is_directory(path))) {
-      throw Error(ErrorCode::kCorrupt, "is not a whole .npz file: it does not begin as a zip archive does", name);
+      throw Error(ErrorCode::kCorrupt, "not a valid .npz file: it does not start with a zip header", name);
     }
     data::ArraySink entries(pool);
     RawRatings raw = data::read_text(path, options, entries, pool);
@@ -51,7 +51,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     data::settle_times(raw.times, name);
     return raw;
   } catch (const std::bad_alloc&) {
-    throw Error(ErrorCode::kOutOfMemory, "not enough memory to hold the entries", name);
+    throw Error(ErrorCode::kOutOfMemory, "not enough memory to load the interactions", name);
   }
 }
 

@@ -53,13 +53,15 @@ bool CompressedSource::begin_member() {
 
 void CompressedSource::refuse_endless() const {
   if (produced_ <= kAlwaysAllowed || produced_ <= most_expansion_ * consumed()) return;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("is more than {} times as large unpacked; unpack it first if that is right", most_expansion_),
-              file_.name());
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("file expands to more than {} times its compressed size; if this is expected, decompress it first",
+                  most_expansion_),
+      file_.name());
 }
 
 void CompressedSource::refuse_damage(const char* problem) const {
-  throw Error(ErrorCode::kCorrupt, fmt::format("the {} data are damaged: {}", kind_, problem), file_.name());
+  throw Error(ErrorCode::kCorrupt, fmt::format("the {} data is corrupt: {}", kind_, problem), file_.name());
 }
 
 std::size_t CompressedSource::read_some(char* into, std::size_t count) {
@@ -71,11 +73,11 @@ std::size_t CompressedSource::read_some(char* into, std::size_t count) {
     used_ += step.consumed;
     in_member_ = !step.ends_member;
     const bool is_stuck = in_member_ && step.consumed == 0 && step.produced == 0;
-    if (is_stuck && has_more) problem_ = "no end";
+    if (is_stuck && has_more) problem_ = "the stream does not end";
     if (step.problem != nullptr) problem_ = step.problem;
     if (problem_ != nullptr && step.produced == 0) refuse_damage(problem_);  // else what stands before it comes first
     if (is_stuck) {
-      throw Error(ErrorCode::kCorrupt, fmt::format("the {} data end early: the file is truncated", kind_),
+      throw Error(ErrorCode::kCorrupt, fmt::format("unexpected end of {} data: the file is truncated", kind_),
                   file_.name());
     }
     produced_ += step.produced;

@@ -190,7 +190,8 @@ ConvertedSource::ConvertedSource(std::unique_ptr<ByteSource> source, const std::
   // A slash would begin iconv's own options.
   if (!encoding.empty() && encoding.find('/') == std::string::npos) converter_ = open_converter(encoding);
   if (converter_ != nullptr) return;
-  throw Error(ErrorCode::kBadInput, "is not known; `iconv -l` lists the names that are", "encoding " + quote(encoding));
+  throw Error(ErrorCode::kBadInput, "unknown encoding; `iconv -l` lists the supported names",
+              "encoding " + quote(encoding));
 }
 
 ConvertedSource::~ConvertedSource() {
@@ -215,10 +216,10 @@ void ConvertedSource::convert(std::string& text) {
     if (is_end) break;
     if (text.empty() && (problem == EILSEQ || (problem == EINVAL && got == 0))) {
       const std::string_view bytes(input_.data(), std::min<std::size_t>(filled_, 4));
-      throw Error(
-          ErrorCode::kBadInput,
-          fmt::format("{} is not {} text; name its encoding with data.encoding or --encoding", quote(bytes), name_),
-          place(file_, lines_ + 1, 0));
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("{} is not valid {} text; specify the encoding with data.encoding or --encoding",
+                              quote(bytes), name_),
+                  place(file_, lines_ + 1, 0));
     }
   }
   lines_ += static_cast<std::uint64_t>(std::count(text.begin(), text.end(), '\n'));

@@ -95,7 +95,8 @@ std::unique_ptr<ByteSource> open_file(const std::filesystem::path& path) {
   for (const Compression& kind : kCompressions) {
     if (path.extension() != kind.extension) continue;
     throw Error(ErrorCode::kCorrupt,
-                fmt::format("is named {} but does not begin as {} data do", kind.extension, kind.name), path.string());
+                fmt::format("file has the extension {} but does not contain {} data", kind.extension, kind.name),
+                path.string());
   }
   return std::make_unique<PlainSource>(path);
 }

@@ -14,8 +14,8 @@ namespace concerto::data {
 InputFile::InputFile(const std::filesystem::path& path) : name_(path.string()) {
   struct stat status {};
   if (::stat(name_.c_str(), &status) != 0) throw io_error("open", name_);
-  if (S_ISDIR(status.st_mode)) throw Error(ErrorCode::kBadInput, "is a directory, not a file of ratings", name_);
-  if (!S_ISREG(status.st_mode)) throw Error(ErrorCode::kBadInput, "is not a regular file", name_);
+  if (S_ISDIR(status.st_mode)) throw Error(ErrorCode::kBadInput, "expected a data file, found a directory", name_);
+  if (!S_ISREG(status.st_mode)) throw Error(ErrorCode::kBadInput, "not a regular file", name_);
   descriptor_ = ::open(name_.c_str(), O_RDONLY | O_CLOEXEC);
   if (descriptor_ < 0) throw io_error("open", name_);
   size_ = static_cast<std::uint64_t>(status.st_size);

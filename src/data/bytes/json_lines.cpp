@@ -108,10 +108,11 @@ bool is_json_lines(std::string_view text, const std::filesystem::path& file) {
   const std::string_view first = text.substr(begin, 1);
   const std::string_view second = text.substr(next, 1);
   if (first == "[" && second == "{") {
-    refuse_with_command(file, "is one JSON array; its objects must be lines", "jq -c '.[]' FILE > FILE.jsonl");
+    refuse_with_command(file, "file is one JSON array, but one object per line is required; convert it with",
+                        "jq -c '.[]' FILE > FILE.jsonl");
   }
   if (first == "{" && (second == "'" || text.substr(next, 2) == "u'")) {
-    refuse_with_command(file, "has objects as Python prints them, not JSON",
+    refuse_with_command(file, "file contains Python dict literals, not JSON; convert it with",
                         "python3 -c 'import ast, json, sys; [print(json.dumps(ast.literal_eval(line))) for line in "
                         "sys.stdin]' < FILE > FILE.jsonl");
   }
@@ -223,7 +224,7 @@ bool JsonLinesSource::fill() {
     filled_ += got;
     if (std::memchr(input_.data() + filled_ - got, '\n', got) != nullptr) return true;
     if (filled_ > kMostOfLine) {
-      throw Error(ErrorCode::kBadInput, "an object of more than 64 MiB", place(file_, lines_ + 1, 0));
+      throw Error(ErrorCode::kBadInput, "JSON object is larger than 64 MiB", place(file_, lines_ + 1, 0));
     }
   }
   return filled_ > 0;
@@ -242,7 +243,8 @@ void JsonLinesSource::convert(std::string& text) {
     if (!is_blank_line(line) && !converter_->convert(line, input_.size() - used, text)) {
       text.resize(begin);
       throw Error(ErrorCode::kBadInput,
-                  "is not one whole JSON object: " + quote(line) + "; `jq -c . FILE > LINES` writes one in each line",
+                  "line is not a single complete JSON object: " + quote(line) +
+                      "; use `jq -c . FILE > LINES` to write one object per line",
                   place(file_, lines_ + 1, 0));
     }
     text += '\n';

@@ -43,21 +43,22 @@ std::vector<fs::path> part_files(const fs::path& folder) {
       throw Error(
           ErrorCode::kBadInput,
           fmt::format(
-              "is a directory that holds {}, which is no file; a directory is read where it has part files alone",
+              "the directory contains {}, which is not a regular file; a data directory must contain only part files",
               quote(name)),
           where);
     }
     files.push_back(entry->path());
   }
-  if (problem) throw Error(ErrorCode::kIo, "cannot be listed: " + problem.message(), where);
-  if (files.empty()) throw Error(ErrorCode::kBadInput, "is a directory without part files", where);
+  if (problem) throw Error(ErrorCode::kIo, "cannot list the directory: " + problem.message(), where);
+  if (files.empty()) throw Error(ErrorCode::kBadInput, "the directory contains no part files", where);
   std::sort(files.begin(), files.end());
   for (const fs::path& file : files) {
     if (name_of_table(file) == name_of_table(files[0])) continue;
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("is a directory of different files, such as {} and {}; name the one that has the entries",
-                            quote(files[0].filename().string()), quote(file.filename().string())),
-                where);
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("the directory contains unrelated files, such as {} and {}; specify the file with the interactions",
+                    quote(files[0].filename().string()), quote(file.filename().string())),
+        where);
   }
   return files;
 }

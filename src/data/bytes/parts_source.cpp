@@ -69,7 +69,8 @@ std::uint64_t PartsSource::leave_out_top(const std::string& file) {
     return lines_in(top_.text);
   }
   if (shares_names(head.substr(0, head.find('\n')), last_line(top_.text), top_.delimiter)) {
-    throw Error(ErrorCode::kBadInput, "has another header than the first part; write all parts with the same columns",
+    throw Error(ErrorCode::kBadInput,
+                "the header differs from that of the first part file; write all parts with the same columns",
                 place(file, 1, 0));
   }
   return 0;

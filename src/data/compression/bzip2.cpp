@@ -51,9 +51,9 @@ class Bzip2Decoder final : public Decoder {
     served_ = 0;
     last_ = {given - stream_.avail_in, held_, status == BZ_STREAM_END, nullptr};
     if (status == BZ_DATA_ERROR_MAGIC) {
-      last_.problem = "another bzip2 member should begin here";
+      last_.problem = "expected the start of another bzip2 stream";
     } else if (status != BZ_OK && status != BZ_STREAM_END) {
-      last_.problem = "a checksum or code is wrong";
+      last_.problem = "invalid checksum or code";
     }
   }
 

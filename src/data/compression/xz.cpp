@@ -37,13 +37,13 @@ class XzDecoder final : public Decoder {
       case LZMA_BUF_ERROR:
         return nullptr;
       case LZMA_MEMLIMIT_ERROR:
-        return "their dictionary is larger than 256 MiB";
+        return "the dictionary is larger than 256 MiB";
       case LZMA_OPTIONS_ERROR:
-        return "they use a filter that liblzma does not know";
+        return "it uses a filter that liblzma does not support";
       case LZMA_FORMAT_ERROR:
-        return "another xz stream should begin here";
+        return "expected the start of another xz stream";
       default:
-        return "a checksum or code is wrong";
+        return "invalid checksum or code";
     }
   }
 

@@ -52,7 +52,7 @@ struct SplitRatings {
   SplitRatings result;
   const bool keeps_times = options.keep_times || options.half_life_seconds > 0.0;
   result.counts.read = raw.size();
-  if (raw.size() == 0) throw Error(ErrorCode::kBadInput, "there are no entries");
+  if (raw.size() == 0) throw Error(ErrorCode::kBadInput, "the data contains no interactions");
   result.counts.not_positive = count_not_positive(raw.values, options);
   if (!options.use_values && !options.min_value) std::vector<float>().swap(raw.values);
   if (is_newest_kept(raw, options)) result.counts.merged_duplicates = keep_newest(raw, pool);

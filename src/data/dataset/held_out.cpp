@@ -177,7 +177,8 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
     if (!values.empty()) source.values.push_back(values[i]);
   }
   if (source.users.empty()) {
-    throw Error(ErrorCode::kBadInput, "no entry of the held-out file is left", "data.min_value");
+    throw Error(ErrorCode::kBadInput, "all interactions in the held-out file are below the minimum value",
+                "data.min_value");
   }
   const MergeRule rule{options.duplicates, options.use_values || is_weighed, [&](RowIndex user, RowIndex item) {
                          return "user " + users.text(user) + ", item " + items.text(item);
@@ -192,12 +193,13 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
 
 void check_dropped_pairs(EntryIndex dropped, EntryIndex left, Duplicates duplicates, const char* key) {
   if (dropped > 0 && duplicates == Duplicates::kError) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("{} pairs occur more than once: in the training part and held out", dropped),
-                "data.duplicates");
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("{} user-item pairs occur more than once: in both the training set and the held-out set", dropped),
+        "data.duplicates");
   }
   if (dropped > 0 && left == 0) {
-    throw Error(ErrorCode::kBadInput, "every held-out pair is in the training part too", key);
+    throw Error(ErrorCode::kBadInput, "every held-out user-item pair is also in the training set", key);
   }
 }
 

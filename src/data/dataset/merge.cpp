@@ -132,7 +132,8 @@ void check_sums(const CompressedMatrix& matrix, RowIndex row, EntryIndex kept, c
   const EntryIndex first = matrix.offsets[row];
   for (EntryIndex e = first; e < first + kept; ++e) {
     if (std::isfinite(matrix.values[e])) continue;
-    throw Error(ErrorCode::kBadInput, rule.pair_text(row, matrix.columns[e]) + ": its values add up beyond a float",
+    throw Error(ErrorCode::kBadInput,
+                rule.pair_text(row, matrix.columns[e]) + ": the sum of the values overflows a 32-bit float",
                 "data.duplicates");
   }
 }

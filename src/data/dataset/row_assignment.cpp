@@ -16,16 +16,17 @@ constexpr std::uint64_t kRowsPerEntry = 64;
 void refuse_runaway_count(std::uint64_t count, EntryIndex entries, const ColumnRole& role) {
   if (!is_runaway_count(count, entries)) return;
   const std::string reason = role.shape != 0 ? fmt::format("the file declares {} {}s", count, role.name)
-                                             : fmt::format("{} ids count from 0 up to {}", role.name, count - 1);
+                                             : fmt::format("{} ids range from 0 to {}", role.name, count - 1);
   throw Error(ErrorCode::kBadInput,
-              fmt::format("{}, so that the table needs {} rows for {} entries, above the limit of {} rows an entry; "
-                          "number them densely, or declare the count in {} if this is meant",
+              fmt::format("{}, so the factor matrix would need {} rows for {} interactions (the limit is {} rows per "
+                          "interaction); renumber the ids consecutively, or set {} to the count if this is intended",
                           reason, count, entries, kRowsPerEntry, role.key));
 }
 
 [[nodiscard]] AssignedRows assign_indices(std::uint64_t count, std::uint32_t first, const ColumnRole& role) {
   if (count > kMaxRows) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} {}s are more than {}", count, role.name, kMaxRows), role.key);
+    throw Error(ErrorCode::kBadInput, fmt::format("{} {}s exceed the limit of {}", count, role.name, kMaxRows),
+                role.key);
   }
   AssignedRows result;
   result.map = IdMap::indices(static_cast<RowIndex>(count), kRowOrderSeed, role.stream, first);
@@ -37,7 +38,8 @@ void refuse_runaway_count(std::uint64_t count, EntryIndex entries, const ColumnR
 [[nodiscard]] AssignedRows assign_labels(IdColumn& column, bool may_take_labels, const ColumnRole& role,
                                          ThreadPool& pool) {
   if (role.declared != 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("declares a count, but {} ids are not all numbers", role.name),
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("a count can be declared only for integer ids, but not all {} ids are integers", role.name),
                 role.key);
   }
   AssignedRows result;
@@ -84,7 +86,7 @@ AssignedRows assign_rows(IdColumn& column, EntryIndex entries, bool may_take_lab
     const IdRange range = id_range(column.values, pool);
     if (declared != 0 && range.largest >= declared) {
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("{} id {} is not below the declared count {}", role.name, range.largest, declared),
+                  fmt::format("{} id {} must be less than the declared count {}", role.name, range.largest, declared),
                   role.key);
     }
     if (declared != 0 || range.smallest == 0) {

@@ -128,9 +128,10 @@ void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, con
                const SplitOptions& options, ThreadPool& pool) {
   const char* const key = target == Part::kTest ? "data.split" : "data.validation";
   if (!(options.share > 0.0)) {
-    throw Error(ErrorCode::kBadInput, "the share must be above 0, not " + std::to_string(options.share), key);
+    throw Error(ErrorCode::kBadInput, "the fraction must be greater than 0, not " + std::to_string(options.share), key);
   }
-  if (options.share >= 1.0) throw Error(ErrorCode::kBadInput, "a share of 1 or more leaves nothing to train on", key);
+  if (options.share >= 1.0)
+    throw Error(ErrorCode::kBadInput, "a fraction of 1 or more leaves nothing to train on", key);
   const Draws draws(raw, hashes, options.seed, target);
   switch (options.by) {
     case SplitBy::kRandom:
@@ -209,21 +210,22 @@ EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOpt
 
 void require_training_part(EntryIndex entries, const BuildCounts& counts, const DatasetOptions& options) {
   if (counts.below_min_value + counts.merged_duplicates == counts.read) {
-    throw Error(ErrorCode::kBadInput, fmt::format("all {} entries are below the minimum", counts.below_min_value),
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("all {} interactions are below the minimum value", counts.below_min_value),
                 "data.min_value");
   }
   if (counts.of_rare_items > 0 && entries + counts.held_out == 0) {
-    throw Error(ErrorCode::kBadInput, fmt::format("no item has {} entries", options.min_item_entries),
+    throw Error(ErrorCode::kBadInput, fmt::format("no item has at least {} interactions", options.min_item_entries),
                 "data.min_count");
   }
-  if (entries == 0) throw Error(ErrorCode::kBadInput, "nothing is left to train on", "data.split");
+  if (entries == 0) throw Error(ErrorCode::kBadInput, "no interactions are left to train on", "data.split");
 }
 
 void require_held_out_part(EntryIndex entries, Part part) {
   if (entries > 0) return;
   const bool is_test = part == Part::kTest;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("the share is so small that the {} part is empty", is_test ? "test" : "validation"),
+              fmt::format("the fraction is so small that the {} set is empty", is_test ? "test" : "validation"),
               is_test ? "data.split" : "data.validation");
 }
 

@@ -57,7 +57,7 @@ std::uint32_t LabelTable::Shard::find_or_add(std::string_view text, std::uint32_
     const Slot& slot = slots_[place];
     if (slot.hash == hash && label_text(slot.label) == text) return slot.number;
   }
-  if (size_ >= kMaxRows / kShards) throw Error(ErrorCode::kBadInput, "more than 4 billion different ids");
+  if (size_ >= kMaxRows / kShards) throw Error(ErrorCode::kBadInput, "the data has more than 4 billion distinct ids");
   slots_[place] = {store_label(text, texts_), hash, size_};
   return size_++;
 }

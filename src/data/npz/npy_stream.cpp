@@ -44,11 +44,11 @@ std::string NpyStream::where(std::uint64_t element) const {
 void NpyStream::read_header() {
   unsigned char head[8];
   stream_.read(head, sizeof(head));
-  if (std::memcmp(head, "\x93NUMPY", 6) != 0 || head[6] < 1 || head[6] > 3) corrupt("is not a .npy array");
+  if (std::memcmp(head, "\x93NUMPY", 6) != 0 || head[6] < 1 || head[6] > 3) corrupt("not a .npy array");
   std::array<std::byte, 4> length_bytes{};
   stream_.read(length_bytes.data(), head[6] == 1 ? 2 : 4);
   const auto length = LittleEndianReader(length_bytes).number<std::uint32_t>();
-  if (length > kMostHeaderBytes) corrupt("has a damaged header");
+  if (length > kMostHeaderBytes) corrupt("the array header is corrupt");
   std::string header(length, '\0');
   stream_.read(header.data(), header.size());
   take_dictionary(header);
@@ -57,14 +57,15 @@ void NpyStream::read_header() {
 void NpyStream::take_dictionary(const std::string& header) {
   std::string_view type = value_of(header, "'descr'");
   std::string_view shape = value_of(header, "'shape'");
-  if (type.size() < 4 || type[0] != '\'' || shape.empty() || shape[0] != '(') corrupt("has a damaged header");
+  if (type.size() < 4 || type[0] != '\'' || shape.empty() || shape[0] != '(') corrupt("the array header is corrupt");
   type = type.substr(1, type.find('\'', 1) - 1);
   if (type.size() < 3 || !is_digits(type.substr(2)) || type.size() > 6) {
-    throw Error(ErrorCode::kUnsupported, "has elements of type " + quote(type), where());
+    throw Error(ErrorCode::kUnsupported, "unsupported element type " + quote(type), where());
   }
   kind_ = type[1];
   element_ = static_cast<std::size_t>(*digits_value(type.substr(2)));
-  if (type[0] == '>' && element_ > 1) throw Error(ErrorCode::kUnsupported, "is stored big-endian", where());
+  if (type[0] == '>' && element_ > 1)
+    throw Error(ErrorCode::kUnsupported, "big-endian arrays are not supported", where());
   if (kind_ == 'U') element_ *= 4;
   shape = shape.substr(1, shape.find(')') - 1);
   const std::size_t comma = std::min(shape.find(','), shape.size());
@@ -73,7 +74,7 @@ void NpyStream::take_dictionary(const std::string& header) {
   const bool is_line = is_digits(extent) && shape.substr(comma).find_first_not_of(", ") == std::string_view::npos;
   const auto count = is_scalar ? std::optional<std::uint64_t>(1) : is_line ? digits_value(extent) : std::nullopt;
   if (!count || element_ == 0 || *count > stream_.left() / element_ || *count * element_ != stream_.left()) {
-    corrupt("does not have the length that its header says");
+    corrupt("the array length does not match its header");
   }
   count_ = *count;
 }
@@ -104,7 +105,7 @@ void NpyStream::convert(std::vector<Out>& values, std::size_t count) const {
 void NpyStream::next(std::vector<std::uint64_t>& values, std::size_t most) {
   const bool is_signed = kind_ == 'i';
   if ((!is_signed && kind_ != 'u') || (element_ != 4 && element_ != 8)) {
-    throw Error(ErrorCode::kUnsupported, "does not hold integers of 32 or 64 bits", where());
+    throw Error(ErrorCode::kUnsupported, "the array must contain 32-bit or 64-bit integers", where());
   }
   const std::size_t count = read_raw(most);
   if (is_signed && element_ == 4) convert<std::uint64_t, std::int32_t>(values, count);
@@ -148,15 +149,16 @@ void NpyStream::next(std::vector<double>& values, std::size_t most) {
       convert<double, std::uint64_t>(values, count);
       break;
     default:
-      throw Error(ErrorCode::kUnsupported,
-                  std::string("has elements of type ") + kind_ + std::to_string(element_) + ", not real numbers",
-                  where());
+      throw Error(
+          ErrorCode::kUnsupported,
+          std::string("unsupported element type ") + kind_ + std::to_string(element_) + "; expected real numbers",
+          where());
   }
   done_ += count;
 }
 
 std::string NpyStream::text() {
-  if ((kind_ != 'S' && kind_ != 'U') || count_ != 1 || element_ > kMostTextBytes) corrupt("is not a short text");
+  if ((kind_ != 'S' && kind_ != 'U') || count_ != 1 || element_ > kMostTextBytes) corrupt("expected a short string");
   (void)read_raw(1);
   std::string out;
   for (std::size_t index = 0; index < raw_.size(); index += kind_ == 'U' ? 4 : 1) {

@@ -22,7 +22,7 @@ constexpr std::size_t kBlock = std::size_t{1} << 14U;
 const ZipMember& member_of(const ZipArchive& archive, std::string_view name) {
   const ZipMember* const member = archive.find(name);
   if (member == nullptr) {
-    throw Error(ErrorCode::kBadInput, "is not a saved sparse matrix: it has no " + std::string(name),
+    throw Error(ErrorCode::kBadInput, "file is not a SciPy sparse matrix: it contains no " + std::string(name),
                 archive.file().name());
   }
   return *member;
@@ -33,7 +33,8 @@ void check_format(const ZipArchive& archive) {
   const std::string format = stream.text();
   if (format != "csr") {
     throw Error(ErrorCode::kUnsupported,
-                "holds a matrix in " + quote(format) + " form; save it as csr (matrix.tocsr())", archive.file().name());
+                "the matrix is in " + quote(format) + " format; save it in CSR format (matrix.tocsr())",
+                archive.file().name());
   }
 }
 
@@ -41,10 +42,10 @@ void read_shape(const ZipArchive& archive, RawRatings& ratings) {
   NpyStream stream(archive.file(), member_of(archive, "shape.npy"));
   std::vector<std::uint64_t> shape;
   stream.next(shape, 3);
-  if (shape.size() != 2) throw Error(ErrorCode::kCorrupt, "does not hold two numbers", stream.where());
+  if (shape.size() != 2) throw Error(ErrorCode::kCorrupt, "the shape must have two dimensions", stream.where());
   for (std::uint64_t index = 0; index < 2; ++index) {
     if (shape[index] <= kMaxRows) continue;
-    throw Error(ErrorCode::kBadInput, std::to_string(shape[index]) + " is too large: at most 4294967295 rows",
+    throw Error(ErrorCode::kBadInput, std::to_string(shape[index]) + " is too large: the limit is 4294967295 rows",
                 stream.where(index));
   }
   ratings.shape_users = static_cast<RowIndex>(shape[0]);
@@ -53,8 +54,8 @@ void read_shape(const ZipArchive& archive, RawRatings& ratings) {
 
 Error beyond(std::uint64_t index, std::uint64_t limit, std::string_view noun, bool is_declared, std::string where) {
   return {ErrorCode::kBadInput,
-          std::string(noun) + " " + std::to_string(index) + " is beyond the " + (is_declared ? "declared " : "") +
-              std::to_string(limit) + (is_declared ? "" : " of the shape"),
+          std::string(noun) + " " + std::to_string(index) + " is out of range: the " +
+              (is_declared ? "declared count is " : "matrix shape allows ") + std::to_string(limit),
           std::move(where)};
 }
 
@@ -80,7 +81,7 @@ void read_users(const ZipArchive& archive, const ReadOptions& options, RawRating
   const std::uint64_t entries = ratings.items.values.size();
   if (stream.count() != rows + 1) {
     throw Error(ErrorCode::kCorrupt,
-                "has " + std::to_string(stream.count()) + " elements for " + std::to_string(rows) + " rows",
+                "the array has " + std::to_string(stream.count()) + " elements for " + std::to_string(rows) + " rows",
                 stream.where());
   }
   const bool is_declared = options.declared_users != 0 && options.declared_users < rows;
@@ -103,7 +104,7 @@ void read_users(const ZipArchive& archive, const ReadOptions& options, RawRating
   }
   if (users.size() != entries) {
     throw Error(ErrorCode::kCorrupt,
-                "its last element is " + std::to_string(users.size()) + ", but there are " + std::to_string(entries) +
+                "the last element is " + std::to_string(users.size()) + ", but there are " + std::to_string(entries) +
                     " indices",
                 stream.where());
   }
@@ -113,7 +114,7 @@ void read_values(const ZipArchive& archive, RawRatings& ratings) {
   NpyStream stream(archive.file(), member_of(archive, "data.npy"));
   if (stream.count() != ratings.items.values.size()) {
     throw Error(ErrorCode::kCorrupt,
-                "has " + std::to_string(stream.count()) + " elements for " +
+                "the array has " + std::to_string(stream.count()) + " elements for " +
                     std::to_string(ratings.items.values.size()) + " indices",
                 stream.where());
   }
@@ -136,7 +137,7 @@ void read_values(const ZipArchive& archive, RawRatings& ratings) {
 
 RawRatings read_npz(const std::filesystem::path& path, const ReadOptions& options) {
   const ZipArchive archive(path);
-  if (options.keep_times) throw Error(ErrorCode::kBadInput, "has no column of times", path.string());
+  if (options.keep_times) throw Error(ErrorCode::kBadInput, "a sparse matrix has no timestamp column", path.string());
   RawRatings ratings;
   ratings.format = FileFormat::kNpz;
   ratings.bytes = archive.file().size();
@@ -144,7 +145,7 @@ RawRatings read_npz(const std::filesystem::path& path, const ReadOptions& option
   read_shape(archive, ratings);
   read_items(archive, options, ratings);
   if (ratings.size() == 0 && ratings.items.values.empty()) {
-    throw Error(ErrorCode::kBadInput, "has no entries", path.string());
+    throw Error(ErrorCode::kBadInput, "file contains no interactions", path.string());
   }
   read_users(archive, options, ratings);
   read_values(archive, ratings);

@@ -56,7 +56,7 @@ ZipArchive::ZipArchive(const std::filesystem::path& path) : file_(path) {
 std::vector<std::byte> ZipArchive::bytes_at(std::uint64_t offset, std::size_t count) const {
   std::vector<std::byte> bytes(count);
   if (offset > file_.size() || file_.read_at(offset, reinterpret_cast<char*>(bytes.data()), count) != count) {
-    corrupt_archive(file_, "the zip archive is truncated or damaged");
+    corrupt_archive(file_, "the zip archive is truncated or corrupt");
   }
   return bytes;
 }
@@ -85,19 +85,19 @@ ZipArchive::Directory ZipArchive::find_directory() const {
     const auto end64_bytes = bytes_at(locator.number<std::uint64_t>(), kEnd64Bytes);
     LittleEndianReader end64(end64_bytes);
     if (end64.number<std::uint32_t>() != kEnd64Mark) {
-      corrupt_archive(file_, "the zip64 directory of the archive is damaged");
+      corrupt_archive(file_, "the zip64 central directory of the archive is corrupt");
     }
     end64.skip(36);  // its length, versions, disks, numbers of entries
     end64.read(directory.size, directory.offset);
     return directory;
   }
-  corrupt_archive(file_, "the zip archive has no directory at its end: the file is truncated");
+  corrupt_archive(file_, "the zip archive has no central directory: the file is truncated");
 }
 
 void ZipArchive::read_directory(const Directory& directory) {
   if (directory.size > kMostDirectoryBytes || directory.offset > file_.size() ||
       directory.size > file_.size() - directory.offset) {
-    corrupt_archive(file_, "the directory of the zip archive is damaged");
+    corrupt_archive(file_, "the central directory of the zip archive is corrupt");
   }
   const auto bytes = bytes_at(directory.offset, static_cast<std::size_t>(directory.size));
   LittleEndianReader in(bytes);
@@ -118,7 +118,7 @@ void ZipArchive::read_directory(const Directory& directory) {
     member.name = in.text(name_size);
     take_zip64(in.bytes(extra_size), member);
     in.skip(comment_size);
-    if (mark != kEntryMark || !in.ok()) corrupt_archive(file_, "the directory of the zip archive is damaged");
+    if (mark != kEntryMark || !in.ok()) corrupt_archive(file_, "the central directory of the zip archive is corrupt");
     members_.push_back(std::move(member));
   }
 }
@@ -147,25 +147,27 @@ ZipStream::ZipStream(const InputFile& file, const ZipMember& member)
       where_(file.name() + ": " + member.name),
       stored_left_(member.stored_size),
       left_(member.size) {
-  if ((member.flags & 1U) != 0) throw Error(ErrorCode::kUnsupported, "is encrypted", where_);
+  if ((member.flags & 1U) != 0) throw Error(ErrorCode::kUnsupported, "encrypted zip entries are not supported", where_);
   if (member.method != kStored && member.method != kDeflated) {
-    throw Error(ErrorCode::kUnsupported, "is compressed by zip method " + std::to_string(member.method), where_);
+    throw Error(ErrorCode::kUnsupported, "unsupported zip compression method " + std::to_string(member.method), where_);
   }
   std::array<std::byte, 30> head{};
   LittleEndianReader in(head);
   if (member.header_offset > file.size() ||
       file.read_at(member.header_offset, reinterpret_cast<char*>(head.data()), head.size()) != head.size() ||
       in.number<std::uint32_t>() != kMemberMark) {
-    corrupt("its header is missing or damaged");
+    corrupt("the header of the zip entry is missing or corrupt");
   }
   in.skip(22);  // what the directory says too
   const auto name_size = in.number<std::uint16_t>();
   const auto extra_size = in.number<std::uint16_t>();
   offset_ = member.header_offset + head.size() + name_size + extra_size;
-  if (offset_ > file.size() || stored_left_ > file.size() - offset_) corrupt("is truncated");
-  if (member.method == kStored && member.size != member.stored_size) corrupt("has two different sizes");
+  if (offset_ > file.size() || stored_left_ > file.size() - offset_) corrupt("the zip entry is truncated");
+  if (member.method == kStored && member.size != member.stored_size)
+    corrupt("the zip entry is uncompressed but has two different sizes");
   constexpr std::uint64_t kMostInflation = 1040;  // deflate reaches 1032
-  if (member.size / kMostInflation > member.stored_size) corrupt("claims to be larger than its data can be");
+  if (member.size / kMostInflation > member.stored_size)
+    corrupt("the declared size of the zip entry is too large for its compressed data");
   if (member.method == kDeflated) inflater_ = std::make_unique<Inflater>();
 }
 
@@ -176,7 +178,7 @@ void ZipStream::corrupt(const std::string& what) const {
 }
 
 void ZipStream::read(void* into, std::size_t count) {
-  if (count > left_) corrupt("ends early");
+  if (count > left_) corrupt("unexpected end of the zip entry");
   auto* const bytes = static_cast<unsigned char*>(into);
   if (inflater_) {
     read_deflated(bytes, count);
@@ -188,7 +190,7 @@ void ZipStream::read(void* into, std::size_t count) {
 }
 
 void ZipStream::read_stored(unsigned char* into, std::size_t count) {
-  if (file_.read_at(offset_, reinterpret_cast<char*>(into), count) != count) corrupt("is truncated");
+  if (file_.read_at(offset_, reinterpret_cast<char*>(into), count) != count) corrupt("the zip entry is truncated");
   offset_ += count;
 }
 
@@ -199,7 +201,7 @@ void ZipStream::read_deflated(unsigned char* into, std::size_t count) {
     if (stream.avail_in == 0) {
       const auto want = static_cast<std::size_t>(std::min<std::uint64_t>(stored_left_, kInputBytes));
       const std::size_t got = file_.read_at(offset_, reinterpret_cast<char*>(inflater_->input.data()), want);
-      if (got == 0) corrupt("ends early");
+      if (got == 0) corrupt("unexpected end of the zip entry");
       offset_ += got;
       stored_left_ -= got;
       stream.next_in = inflater_->input.data();
@@ -210,14 +212,14 @@ void ZipStream::read_deflated(unsigned char* into, std::size_t count) {
     stream.avail_out = room;
     const int status = inflate(&stream, Z_NO_FLUSH);
     done += room - stream.avail_out;
-    if (status == Z_STREAM_END && done < count) corrupt("ends early");
-    if (status != Z_OK && status != Z_STREAM_END) corrupt("its compressed data are damaged");
+    if (status == Z_STREAM_END && done < count) corrupt("unexpected end of the zip entry");
+    if (status != Z_OK && status != Z_STREAM_END) corrupt("the compressed data is corrupt");
   }
 }
 
 void ZipStream::finish() const {
-  if (left_ != 0) corrupt("is longer than its shape says");
-  if (crc_ != member_.crc) corrupt("its checksum is wrong");
+  if (left_ != 0) corrupt("the array is longer than its shape declares");
+  if (crc_ != member_.crc) corrupt("the checksum of the zip entry does not match");
 }
 
 }  // namespace concerto::data

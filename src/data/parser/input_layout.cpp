@@ -46,7 +46,7 @@ TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOpt
   if (fields.empty() || rows.empty()) {
     input.set_json_fields({{}});
     (void)input.sample(1);  // throws what is wrong with the first line
-    throw Error(ErrorCode::kBadInput, "has objects without text or numbers in them", input.file().string());
+    throw Error(ErrorCode::kBadInput, "the JSON objects contain no strings or numbers", input.file().string());
   }
   std::string table;
   for (const JsonField& field : fields) table += (table.empty() ? "" : "\t") + field.name;
@@ -80,7 +80,7 @@ TextLayout layout_of(TextInput& input, const ReadOptions& options, bool may_have
   const bool may_be_json = options.format == FileFormat::kAuto || options.format == FileFormat::kJsonLines;
   const bool is_json = may_be_json && is_json_lines(sample.text, input.file());
   if (options.format == FileFormat::kJsonLines && !is_json) {
-    throw Error(ErrorCode::kBadInput, "has no lines of JSON objects", input.file().string());
+    throw Error(ErrorCode::kBadInput, "file is not in JSON lines format (one object per line)", input.file().string());
   }
   TextLayout layout = is_json ? json_layout(input, sample, options)
                               : detect_layout(sample.text, sample.is_whole, input.file(), options, may_have_size);

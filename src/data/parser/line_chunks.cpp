@@ -17,7 +17,7 @@ constexpr std::size_t kLongLineBytes = std::size_t{1} << 25U;  // worth reading 
 constexpr std::size_t kPassedBytes = std::size_t{1} << 16U;
 
 [[noreturn]] void refuse_line(const std::string& name) {
-  throw Error(ErrorCode::kBadInput, "has a line of more than 1 GiB", name);
+  throw Error(ErrorCode::kBadInput, "a line is longer than 1 GiB", name);
 }
 }  // namespace
 

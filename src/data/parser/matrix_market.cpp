@@ -37,22 +37,23 @@ void read_banner(std::string_view banner, const std::string& file, TextLayout& l
   split_fields(banner, Delimiter::kSpace, words);
   const std::string where = place(file, 1, 0);
   if (words.size() != 5) {
-    throw Error(ErrorCode::kBadInput, "the banner of a MatrixMarket file has five words, not " + quote(banner), where);
+    throw Error(ErrorCode::kBadInput, "the MatrixMarket banner must have five words, found " + quote(banner), where);
   }
   const std::string field = lower(words[3]);
   if (lower(words[1]) != "matrix" || lower(words[2]) != "coordinate") {
     throw Error(ErrorCode::kUnsupported,
-                quote(banner) + ": only MatrixMarket files of kind \"matrix coordinate\" hold ratings", where);
+                quote(banner) + ": only MatrixMarket files of type \"matrix coordinate\" are supported", where);
   }
   static constexpr std::array<std::string_view, 4> kFields = {"real", "double", "integer", "pattern"};
   if (std::find(kFields.begin(), kFields.end(), field) == kFields.end()) {
-    throw Error(ErrorCode::kUnsupported, quote(words[3]) + " values; real, integer and pattern are read", where);
+    throw Error(ErrorCode::kUnsupported, quote(words[3]) + " values are not supported; use real, integer or pattern",
+                where);
   }
   const std::string storage = lower(words[4]);
   if (storage != "general" && storage != "symmetric" && storage != "skew-symmetric") {
     throw Error(ErrorCode::kUnsupported,
                 quote(words[4]) +
-                    " storage; general, symmetric and skew-symmetric are read (SciPy: mmwrite(..., "
+                    " storage is not supported; use general, symmetric or skew-symmetric (SciPy: mmwrite(..., "
                     "symmetry=\"general\"))",
                 where);
   }
@@ -65,7 +66,8 @@ void read_sizes(std::string_view line, std::uint64_t number, const std::string& 
   std::vector<std::string_view> words;
   split_fields(line, Delimiter::kSpace, words);
   if (words.size() != 3) {
-    throw Error(ErrorCode::kBadInput, "the size line has three numbers: rows, columns, entries; found " + quote(line),
+    throw Error(ErrorCode::kBadInput,
+                "the size line must have three numbers (rows, columns, entries), found " + quote(line),
                 place(file, number, 0));
   }
   std::array<std::uint64_t, 3> sizes{};
@@ -73,7 +75,7 @@ void read_sizes(std::string_view line, std::uint64_t number, const std::string& 
     const auto value = is_digits(words[index]) ? digits_value(words[index]) : std::nullopt;
     if (!value || (index < 2 && *value > kMaxRows)) {
       throw Error(ErrorCode::kBadInput,
-                  quote(words[index]) + (is_digits(words[index]) ? " is too large" : " is not a count"),
+                  quote(words[index]) + (is_digits(words[index]) ? " is too large" : " is not a non-negative integer"),
                   place(file, number, index + 1));
     }
     sizes[index] = *value;
@@ -82,7 +84,7 @@ void read_sizes(std::string_view line, std::uint64_t number, const std::string& 
   layout.shape_items = static_cast<RowIndex>(sizes[1]);
   layout.declared_entries = sizes[2];
   if (layout.mirror_sign != 0 && sizes[0] != sizes[1]) {
-    throw Error(ErrorCode::kBadInput, "a symmetric matrix has as many rows as columns, not " + quote(line),
+    throw Error(ErrorCode::kBadInput, "a symmetric matrix must have as many rows as columns, found " + quote(line),
                 place(file, number, 0));
   }
 }
@@ -95,7 +97,7 @@ bool is_matrix_market(std::string_view sample) noexcept {
 
 TextLayout matrix_market_layout(std::string_view sample, const std::string& file) {
   if (!is_matrix_market(sample)) {
-    throw Error(ErrorCode::kBadInput, "does not begin with %%MatrixMarket", place(file, 1, 0));
+    throw Error(ErrorCode::kBadInput, "file does not begin with %%MatrixMarket", place(file, 1, 0));
   }
   std::string_view rest = sample;
   TextLayout layout;
@@ -113,7 +115,7 @@ TextLayout matrix_market_layout(std::string_view sample, const std::string& file
     read_sizes(line, layout.skip_lines, file, layout);
     return layout;
   }
-  throw Error(ErrorCode::kBadInput, "has no size line (rows, columns, entries)", file);
+  throw Error(ErrorCode::kBadInput, "file has no size line (rows, columns, entries)", file);
 }
 
 void add_mirror_images(RawRatings& triangle, int sign, SeenTriangles& seen, const std::string& file) {
@@ -128,11 +130,10 @@ void add_mirror_images(RawRatings& triangle, int sign, SeenTriangles& seen, cons
   }
   seen = {seen.lower || below != 0, seen.upper || above != 0};
   if (seen.lower && seen.upper) {
-    throw Error(
-        ErrorCode::kBadInput,
-        "is declared symmetric, of which one triangle is stored, but has entries on both sides of the diagonal; "
-        "if it is whole, write \"general\" in its first line",
-        file);
+    throw Error(ErrorCode::kBadInput,
+                "the matrix is declared symmetric but has entries on both sides of the diagonal; if the file contains "
+                "the full matrix, write \"general\" in its first line",
+                file);
   }
   rows.reserve(stored + below + above);
   columns.reserve(stored + below + above);

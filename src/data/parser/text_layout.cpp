@@ -65,7 +65,7 @@ std::vector<std::string> names_of(Fields header, const std::vector<Fields>& line
   if (has_settings) header.resize(columns);
   if (header.size() != columns) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("the header has {}, but the lines behind it have {}; say which column is which, as with "
+                fmt::format("the header has {}, but the data lines have {}; specify the columns, for example with "
                             "--columns user=1,item=2",
                             counted(header.size(), "name"), counted(columns, "field")),
                 where);
@@ -76,8 +76,9 @@ std::vector<std::string> names_of(Fields header, const std::vector<Fields>& line
 void refuse_single_column(const Fields& first, std::size_t columns, const std::string& file, std::uint64_t line) {
   if (columns >= 2) return;
   throw Error(ErrorCode::kBadInput,
-              counted(first.size(), "field") +
-                  ", but a line needs a user and an item (separated by tab, comma, semicolon, space, | or ::)",
+              fmt::format("expected at least 2 fields (user, item), found {}; separate fields with a tab, comma, "
+                          "semicolon, space, | or ::",
+                          first.size()),
               place(file, line, first.size() + 1));
 }
 
@@ -88,8 +89,8 @@ void refuse_sections(const std::vector<Fields>& lines, const std::string& where)
       first.size() == 1 && first[0].ends_with(':') && is_digits(first[0].substr(0, first[0].size() - 1));
   if (!is_section || lines.size() < 2) return;
   throw Error(ErrorCode::kBadInput,
-              "a line names the item of the lines below it, as in the Netflix Prize; put the item into each line, as "
-              "with awk -F, '/:$/ {item = $1 + 0; next} {print $1 \",\" item \",\" $2 \",\" $3}'",
+              "file lists each item id on its own line above its ratings (Netflix Prize format); add the item to every "
+              "line, for example with awk -F, '/:$/ {item = $1 + 0; next} {print $1 \",\" item \",\" $2 \",\" $3}'",
               where);
 }
 
@@ -104,9 +105,8 @@ void refuse_matrix(const std::vector<Fields>& lines, std::size_t columns, Delimi
   throw Error(
       ErrorCode::kBadInput,
       fmt::format(
-          "{} numbers in every line look like a dense matrix; save its entries as lines `user item "
-          "value`, or say what they are: --columns user=1,item=2, or --format adjacency for lines `user item item "
-          "...`",
+          "file looks like a dense matrix, with {} numbers in every line; save it as `user item value` lines, select "
+          "columns with --columns user=1,item=2, or use --format adjacency for `user item item ...` lines",
           columns),
       where);
 }
@@ -214,8 +214,8 @@ void refuse_grouped_values(const std::vector<Fields>& lines, const TextLayout& l
   }
   if (grouped.empty() || !has_whole) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("{} among whole numbers may have a point between thousands or before decimals; write values "
-                          "without separators between thousands, and decimals not three at a time",
+              fmt::format("{} is ambiguous among integer values: the point may be a thousands separator or a decimal "
+                          "point; remove thousands separators, and avoid exactly three decimal places",
                           quote(grouped)),
               where);
 }
@@ -235,17 +235,19 @@ bool is_row_of_units(const std::vector<Fields>& lines, const ColumnPlaces& place
 void refuse_uneven_lines(const std::vector<Fields>& lines, const FieldCounts& counts, const std::string& where) {
   constexpr std::size_t kManyLengths = 4;
   if (counts.distinct < kManyLengths || 2 * counts.modal_lines >= lines.size()) return;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("lines differ in length, and most have not {}; if they are `user item item ...`, say so with "
-                          "data.format = \"adjacency\" or --format adjacency; if fields hold the separator, quote them",
-                          counted(counts.modal, "field")),
-              where);
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format(
+          "the number of fields varies, and most lines do not have {}; for lines of the form `user item item ...`, use "
+          "data.format = \"adjacency\" or --format adjacency; if fields contain the separator, quote them",
+          counted(counts.modal, "field")),
+      where);
 }
 
 void refuse_many_columns(std::size_t columns, const std::string& where) {
   if (columns <= kMostTableColumns) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("has {} columns, and a table may have {}; save a matrix as lines `user item value`", columns,
+              fmt::format("file has {} columns, but the limit is {}; save a matrix as `user item value` lines", columns,
                           kMostTableColumns),
               where);
 }
@@ -255,7 +257,8 @@ void refuse_columns_of(const ReadOptions& options, const char* kind, const std::
   if (options.columns == ColumnNames{}) return;
   throw Error(
       ErrorCode::kBadInput,
-      fmt::format("columns cannot be chosen in {}, whose first one is the user and whose second is the item", kind),
+      fmt::format("columns cannot be selected in {}: the first column is always the user and the second is the item",
+                  kind),
       file);
 }
 
@@ -318,7 +321,7 @@ void TableFinder::take_header() {
     refuse_many_columns(header_.size(), where());
     drop_first(1);
     if (!fields_.empty() && is_rule(fields_.front())) drop_first(1);
-    if (fields_.empty()) throw Error(ErrorCode::kBadInput, "has a header but no entries", name_);
+    if (fields_.empty()) throw Error(ErrorCode::kBadInput, "file has a header but no interactions", name_);
     return;
   }
   Fields remark;  // "# user item rating", as numpy writes it
@@ -341,7 +344,7 @@ bool TableFinder::find_adjacency(const FieldCounts& counts) {
   const bool may_be = options_.format == FileFormat::kAuto && header_.empty() && options_.columns == ColumnNames{} &&
                       !is_movielens_name(file_);
   const bool is_set = options_.format == FileFormat::kAdjacency;
-  if (is_set) refuse_columns_of(options_, "adjacency lines", name_);
+  if (is_set) refuse_columns_of(options_, "an adjacency list", name_);
   if (!is_set && !(may_be && are_adjacency_lines(fields_, counts, layout_.delimiter, options_.expects_adjacency))) {
     return false;
   }
@@ -380,7 +383,7 @@ void TableFinder::find_table(const FieldCounts& counts) {
 void TableFinder::take_units() {
   if (!is_row_of_units(fields_, layout_.places)) return;
   if (options_.missing != MissingEntries::kSkip) {
-    throw Error(ErrorCode::kBadInput, std::string("is a row of units, not an entry") + kSkipRemedy, where());
+    throw Error(ErrorCode::kBadInput, std::string("line is a row of units, not an interaction") + kSkipRemedy, where());
   }
   drop_first(1);
   layout_.skipped_lines = 1;
@@ -415,7 +418,7 @@ TextLayout detect_layout(std::string_view sample, bool is_whole, const std::file
   }
   const std::size_t mark = sample.starts_with("\xef\xbb\xbf") ? 3 : 0;  // a byte order mark
   SampleLines lines = sample_lines(sample, is_whole, mark);
-  if (lines.text.empty()) throw Error(ErrorCode::kBadInput, "has no entries", name);
+  if (lines.text.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", name);
   if (options.format != FileFormat::kLibmf) {
     return TableFinder(sample, std::move(lines), file, options).find(may_have_size);
   }

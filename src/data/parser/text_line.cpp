@@ -21,6 +21,27 @@ bool is_header_again(const TextLayout& layout, std::string_view line) noexcept {
   return !layout.header.empty() && line == layout.header;
 }
 
+/// " (user, item, value)" in the order of the file; empty if some column is none of the four that are read.
+std::string column_roles(const TextLayout& layout) {
+  const ColumnPlaces& places = layout.places;
+  std::string roles;
+  for (unsigned column = 0; column < layout.columns; ++column) {
+    if (!places.has(column)) return {};
+    roles += column == 0 ? " (" : ", ";
+    roles += column == places.user    ? "user"
+             : column == places.item  ? "item"
+             : column == places.value ? "value"
+                                      : "time";
+  }
+  return roles + ")";
+}
+
+std::string wrong_field_count(const TextLayout& layout, std::size_t found, std::string_view line) {
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  return "expected " + counted(layout.columns, "field") + column_roles(layout) + ", found " + std::to_string(found) +
+         ": " + quote(line);
+}
+
 }  // namespace
 
 bool TextParser::take_line(const char*& at, const char* end) {
@@ -39,7 +60,7 @@ bool TextParser::take_line(const char*& at, const char* end) {
   const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_header_again(layout, line) &&
                         !(is_remark(line) && fields_.size() != layout.columns);
   if (is_entry) {
-    if (!(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row())) return false;
+    if (!(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) return false;
   }
   lines_ += 1 + (layout.has_line_breaks ? static_cast<std::uint64_t>(std::count(line.begin(), line.end(), '\n')) : 0);
   at += length + 1;
@@ -76,10 +97,10 @@ bool TextParser::skip_missing(unsigned field) {
   const std::string_view text = fields_[field];
   std::string what = field == places.user    ? "the user is missing"
                      : field == places.value ? "the value is missing"
-                     : field == places.time  ? "the time is missing"
+                     : field == places.time  ? "the timestamp is missing"
                                              : "the item is missing";
   if (is_total(user)) {
-    what = quote(user) + " is a row of totals, not an entry";
+    what = quote(user) + " marks a row of totals, not an interaction";
   } else if (field == places.value && parse_float(text).kind == NumberKind::kNotFinite) {
     what = quote(text) + " is not a finite number";
   } else if (!text.empty()) {
@@ -88,15 +109,14 @@ bool TextParser::skip_missing(unsigned field) {
   return fail(field + 1, what + kSkipRemedy);
 }
 
-bool TextParser::take_row() {
+bool TextParser::take_row(std::string_view line) {
   const TextLayout& layout = rules_.layout;
   const std::size_t found = fields_.size();
   const std::size_t least = layout.filled_columns == 0 ? layout.columns : layout.filled_columns;
   const auto is_empty = [](std::string_view field) { return field.empty(); };
   const std::size_t known = std::min<std::size_t>(found, layout.columns);
   if (found < least || !std::all_of(fields_.begin() + static_cast<std::ptrdiff_t>(known), fields_.end(), is_empty)) {
-    return fail(static_cast<unsigned>(known + 1),
-                counted(found, "field") + ", expected " + std::to_string(layout.columns));
+    return fail(0, wrong_field_count(layout, found, line));
   }
   if (const auto field = missing_field()) return skip_missing(*field);
   std::uint32_t user = 0;
@@ -159,11 +179,11 @@ bool TextParser::take_index(std::size_t side, unsigned field, std::uint32_t& id)
   const std::uint32_t base = rules_.layout.index_base;
   if (!is_digits(text)) {
     const bool is_negative = text[0] == '-' && is_digits(text.substr(1));
-    return fail(field + 1, quote(text) + (is_negative ? " is negative; indices count from " + std::to_string(base)
+    return fail(field + 1, quote(text) + (is_negative ? " is negative; indices start at " + std::to_string(base)
                                                       : std::string(" is not an index")));
   }
   const auto number = digits_value(text);
-  if (number && *number < base) return fail(field + 1, quote(text) + " is not an index; they count from 1");
+  if (number && *number < base) return fail(field + 1, quote(text) + " is not an index; indices start at 1");
   if (!number || *number - base >= rules_.limit[side]) return fail(field + 1, beyond_limit(side, text));
   id = static_cast<std::uint32_t>(*number - base);
   return true;
@@ -171,10 +191,11 @@ bool TextParser::take_index(std::size_t side, unsigned field, std::uint32_t& id)
 
 bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id) {
   const std::string_view text = tidy_id(fields_[field], scratch_);
-  if (has_control_character(text)) return fail(field + 1, quote(text) + " is not an id");
+  if (has_control_character(text))
+    return fail(field + 1, quote(text) + " is not a valid id: it contains a control character");
   if (rules_.missing != MissingEntries::kKeep && cell_kind(text) == CellKind::kMissingOfNumbers) {
     if (!no_number_[side]) {
-      const std::string what = is_total(text) ? quote(text) + " is a row of totals, not an entry"
+      const std::string what = is_total(text) ? quote(text) + " marks a row of totals, not an interaction"
                                               : std::string("the ") + kSides[side] + " is missing: " + quote(text);
       no_number_[side] = LineProblem{lines_, field + 1, what + kSkipRemedy};
     }
@@ -198,7 +219,7 @@ bool TextParser::take_value(unsigned field, float& value) {
     case NumberKind::kNotFinite:
       return fail(field + 1, quote(text) + " is not a finite number");
     case NumberKind::kTooLarge:
-      return fail(field + 1, quote(text) + " is too large: values end at 3.4e38");
+      return fail(field + 1, quote(text) + " is too large: the limit is 3.4e38");
   }
   return false;
 }
@@ -210,7 +231,7 @@ bool TextParser::take_time(unsigned field, std::int64_t& time) {
   }
   const auto parsed = read_time(fields_[field]);
   if (!parsed)
-    return fail(field + 1, quote(fields_[field]) + " is not a time (a whole number, or a date such as 2021-01-31)");
+    return fail(field + 1, quote(fields_[field]) + " is not a timestamp (an integer, or a date such as 2021-01-31)");
   time = *parsed;
   return true;
 }
@@ -222,9 +243,10 @@ bool TextParser::fail(unsigned field, std::string message) {
 
 std::string TextParser::beyond_limit(std::size_t side, std::string_view text) const {
   const std::uint64_t last = std::uint64_t{rules_.limit[side]} - 1 + rules_.layout.index_base;
-  if (!rules_.is_declared[side]) return quote(text) + " is too large: indices end at " + std::to_string(last);
-  return quote(text) + " is beyond the declared " + counted(rules_.limit[side], kSides[side]) + " (the last index is " +
-         std::to_string(last) + ")";
+  if (!rules_.is_declared[side])
+    return quote(text) + " is too large: the largest allowed index is " + std::to_string(last);
+  return quote(text) + " is out of range for the declared " + counted(rules_.limit[side], kSides[side]) +
+         " (the last index is " + std::to_string(last) + ")";
 }
 
 }  // namespace concerto::data

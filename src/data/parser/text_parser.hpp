@@ -85,7 +85,7 @@ class TextParser {
 
   // One line in full; moves `at` to the next line. False where parsing stops.
   bool take_line(const char*& at, const char* end);
-  bool take_row();
+  bool take_row(std::string_view line);
   bool take_adjacency();
   [[nodiscard]] bool is_missing(std::size_t side, std::string_view cell) const;
   [[nodiscard]] std::optional<unsigned> missing_field() const;

@@ -34,8 +34,9 @@ namespace {
 void check_columns(const TextLayout& layout, const ReadOptions& options, const std::string& file) {
   const bool may_be_set = layout.format == FileFormat::kText;
   const auto refuse = [&](const char* role, unsigned field) {
-    const std::string remedy = fmt::format("; if one has them, name it in data.columns.{0} or --columns {0}=", role);
-    throw Error(ErrorCode::kBadInput, fmt::format("has no column of {}s{}", role, may_be_set ? remedy : ""),
+    const std::string remedy =
+        fmt::format("; if the file has one, specify it with data.columns.{0} or --columns {0}=COLUMN", role);
+    throw Error(ErrorCode::kBadInput, fmt::format("no {} column found{}", role, may_be_set ? remedy : ""),
                 place(file, layout.skip_lines + 1, field));
   };
   if (options.need_values && !layout.has_values()) refuse("value", 3);
@@ -222,23 +223,21 @@ void TextPass::refuse_busiest_word(const IdColumn& column, std::size_t side) con
   const std::string_view word = busiest_missing_word(column, [&] { return sink_.count(side, column.labels.size()); });
   if (word.empty()) return;
   const char* name = side == 0 ? "user" : "item";
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("no {0} has more entries than {1}, as if {1} stood for a missing one; data.missing = \"skip\" or "
-                  "--missing skip leaves such lines out, and \"keep\" takes it for an id",
-                  name, quote(word)),
-      input_.place_of(no_number_[side]->line, no_number_[side]->field));
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("the most frequent {0} id is {1}, which looks like a missing value; to skip such lines, use "
+                          "data.missing = \"skip\" or --missing skip; to treat {1} as an id, use \"keep\"",
+                          name, quote(word)),
+              input_.place_of(no_number_[side]->line, no_number_[side]->field));
 }
 
 void TextPass::refuse_cut_numbers(const IdColumn& column) const {
   const std::string_view cut = find_cut_number(column.labels);
   if (cut.empty()) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("{} is what a spreadsheet or a program with decimals leaves of a long id, and others may have "
-                  "become the same; save that column anew as text",
-                  quote(cut)),
-      file_);
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} looks like a long id that a spreadsheet or another program rounded, so distinct ids may "
+                          "have become equal; export the column again as text",
+                          quote(cut)),
+              file_);
 }
 
 RawRatings TextPass::finish(ThreadPool& pool) {
@@ -251,11 +250,11 @@ RawRatings TextPass::finish(ThreadPool& pool) {
   if (layout.declared_entries && *layout.declared_entries != entries_) {
     const bool is_short = entries_ < *layout.declared_entries;
     throw Error(is_short ? ErrorCode::kCorrupt : ErrorCode::kBadInput,
-                "the size line declares " + std::to_string(*layout.declared_entries) + " entries, but there are " +
+                "the size line declares " + std::to_string(*layout.declared_entries) + " entries, but the file has " +
                     std::to_string(entries_),
                 file_);
   }
-  if (entries_ == 0) throw Error(ErrorCode::kBadInput, "has no entries", file_);
+  if (entries_ == 0) throw Error(ErrorCode::kBadInput, "file contains no interactions", file_);
   sink_.end();
   RawRatings ratings;
   const std::array<IdColumn*, 2> columns = {&ratings.users, &ratings.items};

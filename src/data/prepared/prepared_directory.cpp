@@ -24,11 +24,11 @@ namespace fs = std::filesystem;
 /// The length is looked at before anything is read, so that no damage of a length reads as another error.
 void require_length(const fs::path& path, std::uint64_t bytes, const SharedKey& key) {
   std::error_code error;
-  if (!fs::is_regular_file(path, error)) corrupt(path.string(), "is missing");
+  if (!fs::is_regular_file(path, error)) corrupt(path.string(), "file is missing");
   const StoredInput file(path);
   file.require_like(key);
   if (const std::uint64_t found = file.size(); found != bytes) {
-    corrupt(path.string(), fmt::format("is truncated or altered: {} bytes where {} were written", found, bytes));
+    corrupt(path.string(), fmt::format("file is truncated or corrupt: found {} bytes, expected {}", found, bytes));
   }
 }
 
@@ -60,16 +60,17 @@ PreparedDirectory::PreparedDirectory(fs::path folder, ThreadPool& pool) : folder
 
 const prepared::FileRecord& PreparedDirectory::record(const std::string& name) const {
   const auto found = std::ranges::find(header_.files, name, &prepared::FileRecord::name);
-  if (found == header_.files.end()) corrupt(path(std::string(prepared::kHeaderName)), "does not list " + name);
+  if (found == header_.files.end())
+    corrupt(path(std::string(prepared::kHeaderName)), "the header does not list " + name);
   return *found;
 }
 
 /// A file that is one piece.
 void PreparedDirectory::verify_piece(const std::string& name, std::span<const std::byte> bytes) const {
   const prepared::FileRecord& listed = record(name);
-  if (bytes.size() != listed.bytes) corrupt(path(name), "is truncated or altered: its length has changed");
+  if (bytes.size() != listed.bytes) corrupt(path(name), "file is truncated or corrupt: its size has changed");
   if (listed.checksums.size() != 1 || checksum(bytes) != listed.checksums.front()) {
-    corrupt(path(name), "is altered: its checksum differs");
+    corrupt(path(name), "file is corrupt: its checksum does not match");
   }
 }
 
@@ -100,12 +101,13 @@ PreparedDirectory::Matrix PreparedDirectory::open_matrix(const std::string& name
   matrix.offsets = map_piece(offsets);
   const std::span<const std::byte> raw = matrix.offsets.bytes();
   if (raw.size() != (std::uint64_t{rows} + 1) * sizeof(EntryIndex)) {
-    corrupt(path(offsets), fmt::format("has {} bytes, not {} offsets", raw.size(), std::uint64_t{rows} + 1));
+    corrupt(path(offsets),
+            fmt::format("file has {} bytes, but should contain {} offsets", raw.size(), std::uint64_t{rows} + 1));
   }
   matrix.lengths = {rows, {reinterpret_cast<const EntryIndex*>(raw.data()), std::size_t{rows} + 1}};
   if (matrix.lengths.offsets.front() != 0 || matrix.lengths.offsets.back() != entries ||
       !std::ranges::is_sorted(matrix.lengths.offsets)) {
-    corrupt(path(offsets), "has offsets that do not ascend from 0 to the number of entries");
+    corrupt(path(offsets), "the offsets do not ascend from 0 to the number of interactions");
   }
   require_pieces(matrix, name + ".columns", sizeof(RowIndex));
   if (has_values) require_pieces(matrix, name + ".values", sizeof(float));
@@ -120,11 +122,12 @@ void PreparedDirectory::require_pieces(const Matrix& matrix, const std::string& 
   const prepared::FileRecord& listed = record(name);
   const EntryIndex entries = matrix.lengths.entries();
   if (listed.bytes / bytes_per_entry != entries || listed.bytes % bytes_per_entry != 0) {
-    corrupt(path(name), fmt::format("has {} bytes, not {} values of {}", listed.bytes, entries, bytes_per_entry));
+    corrupt(path(name), fmt::format("file has {} bytes, but should contain {} values of {} bytes", listed.bytes,
+                                    entries, bytes_per_entry));
   }
   if (listed.checksums.size() != chunk_count(matrix.lengths.rows)) {
     corrupt(path(std::string(prepared::kHeaderName)),
-            fmt::format("lists {} pieces of {}, which has {}", listed.checksums.size(), name,
+            fmt::format("the header lists {} chunks for {}, which has {}", listed.checksums.size(), name,
                         chunk_count(matrix.lengths.rows)));
   }
 }
@@ -135,7 +138,8 @@ void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::
   const RowRange rows = chunk_range(matrix.lengths.rows, chunk);
   const auto compare = [&](const std::string& name, std::span<const std::byte> bytes) {
     if (checksum(bytes) == record(name).checksums[chunk]) return;
-    corrupt(path(name), fmt::format("is altered: the checksum of rows {} to {} differs", rows.begin, rows.end));
+    corrupt(path(name),
+            fmt::format("file is corrupt: the checksum of rows {} to {} does not match", rows.begin, rows.end));
   };
   compare(matrix.name + ".columns", std::as_bytes(columns));
   if (!values.empty()) compare(matrix.name + ".values", std::as_bytes(values));
@@ -144,13 +148,13 @@ void PreparedDirectory::verify_chunk(const Matrix& matrix, RowIndex chunk, std::
     const std::span<const RowIndex> own =
         columns.subspan(matrix.lengths.offsets[row] - first, matrix.lengths.count(row));
     if (!own.empty() && (!std::ranges::is_sorted(own) || own.back() >= matrix.column_count)) {
-      corrupt(path(matrix.name + ".columns"), fmt::format("has columns out of order or range in row {}", row));
+      corrupt(path(matrix.name + ".columns"),
+              fmt::format("column indices are unsorted or out of range in row {}", row));
     }
   }
   const auto bad = std::ranges::find_if(values, [](float v) { return !std::isfinite(v); });
   if (bad != values.end()) {
-    corrupt(path(matrix.name + ".values"),
-            fmt::format("has a value that is not finite in rows {} to {}", rows.begin, rows.end));
+    corrupt(path(matrix.name + ".values"), fmt::format("a value is not finite in rows {} to {}", rows.begin, rows.end));
   }
 }
 
@@ -181,7 +185,7 @@ CompressedRows PreparedDirectory::map(Matrix matrix, std::vector<MappedFile>& ma
   const EntryIndex entries = matrix.lengths.entries();
   const auto mapped = [&](const std::string& name) {
     MappedFile file = StoredInput(path(name)).whole();
-    if (file.bytes().size() != entries * 4) corrupt(path(name), "is truncated or altered: its length has changed");
+    if (file.bytes().size() != entries * 4) corrupt(path(name), "file is truncated or corrupt: its size has changed");
     return file;
   };
   CompressedRows all;
@@ -219,7 +223,8 @@ std::vector<T> PreparedDirectory::numbers(const Matrix& matrix, const std::strin
     const std::span<T> own = std::span(all).subspan(from, matrix.lengths.offsets[rows.end] - from);
     file.read_at(from * sizeof(T), std::as_writable_bytes(own));
     if (checksum(std::as_bytes(own)) == record(name).checksums[chunk]) return;
-    corrupt(path(name), fmt::format("is altered: the checksum of rows {} to {} differs", rows.begin, rows.end));
+    corrupt(path(name),
+            fmt::format("file is corrupt: the checksum of rows {} to {} does not match", rows.begin, rows.end));
   });
   return all;
 }
@@ -234,7 +239,8 @@ std::vector<UnknownEntry> PreparedDirectory::test_unknown() const {
   const MappedFile file = map_piece(name);
   if (file.bytes().size() / sizeof(UnknownEntry) != header_.test_unknown ||
       file.bytes().size() % sizeof(UnknownEntry) != 0) {
-    corrupt(path(name), fmt::format("has {} bytes, not {} entries", file.bytes().size(), header_.test_unknown));
+    corrupt(path(name), fmt::format("file has {} bytes, but should contain {} interactions", file.bytes().size(),
+                                    header_.test_unknown));
   }
   std::vector<UnknownEntry> entries(header_.test_unknown);
   std::ranges::copy(file.bytes(), std::as_writable_bytes(std::span(entries)).begin());
@@ -242,7 +248,7 @@ std::vector<UnknownEntry> PreparedDirectory::test_unknown() const {
     const bool is_sound = (entry.user == kNoRow || entry.user < header_.users) &&
                           (entry.item == kNoRow || entry.item < header_.items) &&
                           (entry.user == kNoRow || entry.item == kNoRow) && std::isfinite(entry.value);
-    if (!is_sound) corrupt(path(name), "has an entry that is out of range");
+    if (!is_sound) corrupt(path(name), "an interaction is out of range");
   }
   return entries;
 }
@@ -255,7 +261,7 @@ IdMap PreparedDirectory::ids(Side side) const {
   file.read_at(0, bytes);
   verify_piece(name, bytes);
   IdMap map = IdMap::deserialize(bytes, path(name));
-  if (map.size() != rows) corrupt(path(name), fmt::format("has {} ids, not {}", map.size(), rows));
+  if (map.size() != rows) corrupt(path(name), fmt::format("file contains {} ids, expected {}", map.size(), rows));
   return map;
 }
 

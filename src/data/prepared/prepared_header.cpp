@@ -40,19 +40,20 @@ std::vector<std::byte> header_image(const Header& header) {
 Header parse_header(std::span<const std::byte> bytes, const std::string& where) {
   const auto corrupt = [&where](std::string what) { return Error(ErrorCode::kCorrupt, std::move(what), where); };
   if (LittleEndianReader(bytes).number<std::uint64_t>() != kMagic)
-    throw corrupt("is not the header of a prepared data set");
-  if (bytes.size() < 2 * sizeof(std::uint64_t)) throw corrupt("is truncated");
+    throw corrupt("file is not the header of a prepared data set");
+  if (bytes.size() < 2 * sizeof(std::uint64_t)) throw corrupt("file is truncated");
   const std::span<const std::byte> content = bytes.first(bytes.size() - sizeof(std::uint64_t));
   if (LittleEndianReader(bytes.subspan(content.size())).number<std::uint64_t>() != checksum(content)) {
-    throw corrupt("is truncated or altered: its checksum differs");
+    throw corrupt("file is truncated or corrupt: its checksum does not match");
   }
 
   LittleEndianReader in(content.subspan(sizeof(kMagic)));
   const auto version = in.number<std::uint32_t>();
   if (version != kVersion && version != kVersionWithTimes) {
     throw Error(ErrorCode::kUnsupported,
-                fmt::format("has format version {}, this program reads {} and {}; prepare the data again", version,
-                            kVersion, kVersionWithTimes),
+                fmt::format("the prepared data has format version {}, but this version of Concerto reads {} and {}; "
+                            "prepare the data again",
+                            version, kVersion, kVersionWithTimes),
                 where);
   }
   Header header;
@@ -67,7 +68,8 @@ Header parse_header(std::span<const std::byte> bytes, const std::string& where) 
   header.has_values = has_values != 0;
   header.has_test = has_test != 0;
   header.test_has_values = test_has_values != 0;
-  if (duplicates > static_cast<std::uint32_t>(Duplicates::kError)) throw corrupt("has an unknown rule of duplicates");
+  if (duplicates > static_cast<std::uint32_t>(Duplicates::kError))
+    throw corrupt("the header has an unknown rule for duplicates");
   header.merging.duplicates = static_cast<Duplicates>(duplicates);
   std::vector<std::uint64_t> pieces;
   for (std::uint32_t f = 0; f < files && in.ok(); ++f) {
@@ -76,7 +78,7 @@ Header parse_header(std::span<const std::byte> bytes, const std::string& where) 
     pieces.push_back(in.number<std::uint64_t>());
   }
   for (std::size_t f = 0; f < pieces.size(); ++f) header.files[f].checksums = in.array<std::uint64_t>(pieces[f]);
-  if (!in.ok() || !in.rest().empty()) throw corrupt("does not have the length that its fields say");
+  if (!in.ok() || !in.rest().empty()) throw corrupt("the length of the header does not match its fields");
   return header;
 }
 

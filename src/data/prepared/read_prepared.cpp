@@ -35,7 +35,7 @@ ColumnOfRows column_of(const IdMap& ids, const std::filesystem::path& directory)
     const std::string text = ids.text(row);
     const auto [end, status] = std::from_chars(text.data(), text.data() + text.size(), result.value_of_row[row]);
     if (status != std::errc{} || end != text.data() + text.size() || result.value_of_row[row] == kNoRow) {
-      throw Error(ErrorCode::kCorrupt, "has the id " + text + ", which no file can have", directory.string());
+      throw Error(ErrorCode::kCorrupt, "the prepared data contains the invalid id " + text, directory.string());
     }
   }
   return result;

@@ -82,7 +82,8 @@ void Assembly::add_test(SpilledRatings file) {
   if (!file.entries.values.is_there()) options.min_value.reset();
   Selection selected = select_entries(file, options, std::nullopt, *space_);
   if (selected.kept.size == 0)
-    throw Error(ErrorCode::kBadInput, "no entry of the held-out file is left", "data.min_value");
+    throw Error(ErrorCode::kBadInput, "all interactions in the held-out file are below the minimum value",
+                "data.min_value");
   test_facts_.user_ids = match_of(users, users_.map);
   test_facts_.item_ids = match_of(items, items_.map);
   test_facts_.not_positive = selected.counts.not_positive;

@@ -30,9 +30,9 @@ void NamelessFile::discard() noexcept {
 
 void NamelessFile::fail(const char* action) const {
   const bool is_full = errno == ENOSPC || errno == EDQUOT || errno == EFBIG;
-  const Error error =
-      io_error(std::string(action) + " the entries that do not fit into memory", place_.folder.string());
-  throw Error(ErrorCode::kIo, error.message() + (is_full ? "; make room there, or write to another disk" : ""),
+  const Error error = io_error(std::string(action) + " the temporary file for interactions that do not fit in memory",
+                               place_.folder.string());
+  throw Error(ErrorCode::kIo, error.message() + (is_full ? "; free up space there, or write to another disk" : ""),
               error.where(), error.cause());
 }
 
@@ -42,7 +42,7 @@ void NamelessFile::create() {
   if (is_there()) return;
   std::string name = (place_.folder / ".concerto-spill-").string() + std::string(6, 'X');
   descriptor_ = ::mkostemp(name.data(), O_CLOEXEC);
-  if (!is_there() || ::unlink(name.c_str()) != 0) fail("make a file for");
+  if (!is_there() || ::unlink(name.c_str()) != 0) fail("create");
 }
 
 void NamelessFile::write_at(std::uint64_t offset, std::span<const std::byte> bytes) {

@@ -96,12 +96,12 @@ bool Workspace::in_lanes(std::size_t count, EntryIndex entries,
 }
 
 void Workspace::require_user(EntryIndex entries) const {
-  require_batch(entries, fmt::format("{} entries of one user", entries));
+  require_batch(entries, fmt::format("{} interactions of one user", entries));
 }
 
 void Workspace::end_if_stopped() const {
   if (options_.stop.stop_requested())
-    throw Error(ErrorCode::kCancelled, "stopped while data was prepared; nothing is kept");
+    throw Error(ErrorCode::kCancelled, "stopped while preparing the data; nothing was saved");
 }
 
 }  // namespace concerto::spill

@@ -34,15 +34,15 @@ void validate(const SynthOptions& o) {
   require(o.items >= 1 && o.items < kMaxRows, "items", fmt::format("must be from 1 to {}", kMaxRows - 1));
   require(o.entries >= 1, "entries", "must be at least 1");
   require(o.entries <= o.users * o.items, "entries",
-          fmt::format("must be at most users x items = {}: pairs are distinct", o.users * o.items));
+          fmt::format("must be at most users x items = {}, because user-item pairs are distinct", o.users * o.items));
   require(o.rank >= 1 && o.rank <= 8192, "rank", "must be from 1 to 8192");
-  require(o.test_share >= 0.0 && o.test_share < 1.0, "test_share", "must be at least 0 and below 1");
+  require(o.test_share >= 0.0 && o.test_share < 1.0, "test_share", "must be at least 0 and less than 1");
   const auto is_spread = [](double x) { return std::isfinite(x) && x >= 0.0; };
-  require(is_spread(o.zipf_exponent), "zipf_exponent", "must be a number of at least 0");
-  require(is_spread(o.activity_sigma), "activity_sigma", "must be a number of at least 0");
-  require(is_spread(o.signal_stddev), "signal_stddev", "must be a number of at least 0");
-  require(is_spread(o.noise_stddev), "noise_stddev", "must be a number of at least 0");
-  require(std::isfinite(o.mean), "mean", "must be a number");
+  require(is_spread(o.zipf_exponent), "zipf_exponent", "must be a finite number of at least 0");
+  require(is_spread(o.activity_sigma), "activity_sigma", "must be a finite number of at least 0");
+  require(is_spread(o.signal_stddev), "signal_stddev", "must be a finite number of at least 0");
+  require(is_spread(o.noise_stddev), "noise_stddev", "must be a finite number of at least 0");
+  require(std::isfinite(o.mean), "mean", "must be a finite number");
 }
 
 /// A float array in NumPy's format 1.0: one column less as a vector.

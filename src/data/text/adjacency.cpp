@@ -93,8 +93,8 @@ void refuse_counts_as_users(const std::vector<Fields>& lines, const std::string&
   });
   if (lines.size() < kEnough || !are_counts) return;
   throw Error(ErrorCode::kBadInput,
-              "the first number of each line is the count of the others, not a user; put the user there, as with "
-              "awk '{$1 = NR} 1', or set format = \"adjacency\" if it is one",
+              "the first number of each line looks like a count of the items that follow, not a user id; replace it "
+              "with a user id, for example with awk '{$1 = NR} 1', or set format = \"adjacency\" if it is a user id",
               where);
 }
 

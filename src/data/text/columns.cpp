@@ -49,17 +49,18 @@ std::string listed(const TableSample& table) {
 
 /// `missing` is the only column that is not known; empty: there are more.
 [[noreturn]] void refuse_columns(const TableSample& table, const std::string& problem, std::string_view missing = {}) {
-  std::string remedy = "say which they are, such as data.columns = {user = 1, item = 2} or --columns user=1,item=2";
+  std::string remedy =
+      "specify the columns, for example with data.columns = {user = 1, item = 2} or --columns user=1,item=2";
   if (!missing.empty()) {
-    remedy = fmt::format("say which it is by its number, with data.columns = {{{0} = NUMBER}} or --columns {0}=NUMBER",
+    remedy = fmt::format("specify the column by number with data.columns = {{{0} = NUMBER}} or --columns {0}=NUMBER",
                          missing);
   }
   if (table.is_in_memory) {
-    remedy = fmt::format("say which {} by columns, such as {{\"{}\": NAME}}", missing.empty() ? "they are" : "it is",
-                         missing.empty() ? "user\": NAME, \"item" : missing);
+    remedy = fmt::format("specify the {} with the columns argument, for example {{\"{}\": NAME}}",
+                         missing.empty() ? "columns" : "column", missing.empty() ? "user\": NAME, \"item" : missing);
   }
   if (table.may_be_lists)
-    remedy += "; lines `user item item ...` need data.format = \"adjacency\" or --format adjacency";
+    remedy += "; for lines of the form `user item item ...`, use data.format = \"adjacency\" or --format adjacency";
   throw Error(ErrorCode::kBadInput, fmt::format("{}; the columns are {}; {}", problem, listed(table), remedy),
               table.where);
 }
@@ -78,7 +79,7 @@ unsigned column_of_setting(const TableSample& table, const Role& role, const std
                                   [&](const std::string& name) { return !key.empty() && name_key(name) == key; });
   if (alike != table.names.end()) return static_cast<unsigned>(alike - begin);
   refuse_columns(table, table.names.empty()
-                            ? fmt::format("there is no header that names a column {}", quote(wanted))
+                            ? fmt::format("cannot find column {} because there is no header", quote(wanted))
                             : fmt::format("there is no column {} for the {}", quote(wanted), role.name));
 }
 
@@ -209,7 +210,7 @@ ColumnPlaces by_place(const TableSample& table, const ColumnPlaces& named) {
   if (agrees) return places;
   const char* missing = named.user == kNoColumn ? "user" : "item";
   const bool is_only_one = named.user != kNoColumn || named.item != kNoColumn;
-  refuse_columns(table, fmt::format("no column is known to be the {}", missing), is_only_one ? missing : "");
+  refuse_columns(table, fmt::format("cannot identify the {} column", missing), is_only_one ? missing : "");
 }
 
 void refuse_same_column(const TableSample& table, const ColumnPlaces& places) {
@@ -246,7 +247,7 @@ ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings)
   if (may_guess && places.user == kNoColumn) places.user = places.has(0) ? 1 : 0;
   if (may_guess && places.item == kNoColumn) places.item = places.has(1) ? 0 : 1;
   if (places.user == kNoColumn || places.item == kNoColumn) {
-    refuse_columns(table, fmt::format("no column is known to be the {}", places.user == kNoColumn ? "user" : "item"));
+    refuse_columns(table, fmt::format("cannot identify the {} column", places.user == kNoColumn ? "user" : "item"));
   }
   refuse_same_column(table, places);
   const bool may_have_value = table.names.empty() && settings.user.empty() && settings.item.empty();
@@ -283,7 +284,7 @@ TableColumns find_table_columns(const std::vector<std::string>& names,
   std::vector<data::Fields> lines;
   lines.reserve(rows.size());
   for (const std::vector<std::string>& row : rows) lines.emplace_back(row.begin(), row.end());
-  if (lines.empty()) throw Error(ErrorCode::kBadInput, "there are no entries", where);
+  if (lines.empty()) throw Error(ErrorCode::kBadInput, "the data contains no interactions", where);
   data::TableSample table{static_cast<unsigned>(names.size()), names, lines, where, false, true};
   const data::ColumnPlaces places = data::find_columns(table, columns);
   const auto if_there = [](unsigned column) {

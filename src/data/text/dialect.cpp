@@ -82,7 +82,7 @@ Delimiter parse_separator(const std::string& text, const std::vector<std::string
   }
   if (text == "\\t") return with_quotes(lines, Delimiter::kTab);
   throw Error(ErrorCode::kBadInput,
-              R"(separators are "," or comma, ";" or semicolon, "|" or pipe, "::" or colons, tab and space)",
+              R"(unknown separator; use "," (comma), ";" (semicolon), "|" (pipe), "::" (colons), tab or space)",
               "separator " + quote(text));
 }
 

@@ -27,30 +27,31 @@ constexpr std::string_view kFromWorkbook =
 constexpr std::string_view kFromFeather =
     "import pandas, sys; pandas.read_feather(sys.argv[1]).to_csv(sys.argv[2], index=False)";
 constexpr std::array kKinds = {
-    Kind{"PAR1"sv, "is a Parquet file",
+    Kind{"PAR1"sv, "this is a Parquet file; convert it with",
          "import pandas, sys; pandas.read_parquet(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
-    Kind{"ORC"sv, "is an ORC file",
+    Kind{"ORC"sv, "this is an ORC file; convert it with",
          "import pandas, sys; pandas.read_orc(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
-    Kind{"ARROW1\0"sv, "is an Arrow or Feather file", kFromFeather},
-    Kind{"FEA1"sv, "is a Feather file", kFromFeather},
-    Kind{"\xff\xff\xff\xff"sv, "is an Arrow stream",
+    Kind{"ARROW1\0"sv, "this is an Arrow or Feather file; convert it with", kFromFeather},
+    Kind{"FEA1"sv, "this is a Feather file; convert it with", kFromFeather},
+    Kind{"\xff\xff\xff\xff"sv, "this is an Arrow stream; convert it with",
          "import pyarrow.ipc, sys; "
          "pyarrow.ipc.open_stream(sys.argv[1]).read_pandas().to_csv(sys.argv[2], index=False)"},
-    Kind{"Obj\x01"sv, "is an Avro file", "fastavro FILE > FILE.jsonl"},
-    Kind{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"sv, "is a workbook of old Excel (.xls)", kFromWorkbook},
-    Kind{"7z\xbc\xaf\x27\x1c"sv, "is a 7z archive; unpack it first", "7z x FILE"},
-    Kind{"Rar!\x1a\x07"sv, "is a RAR archive; unpack it first", "unar FILE"},
-    Kind{"\x04\x22\x4d\x18"sv, "is compressed by lz4", "lz4 -d FILE FILE.csv"},
-    Kind{"\x1f\x9d"sv, "is compressed by the old compress", "gzip -dc FILE > FILE.csv"},
-    Kind{"\x89HDF\r\n\x1a\n"sv, "is an HDF5 file",
+    Kind{"Obj\x01"sv, "this is an Avro file; convert it with", "fastavro FILE > FILE.jsonl"},
+    Kind{"\xd0\xcf\x11\xe0\xa1\xb1\x1a\xe1"sv, "this is a legacy Excel workbook (.xls); convert it with",
+         kFromWorkbook},
+    Kind{"7z\xbc\xaf\x27\x1c"sv, "this is a 7z archive; extract it with", "7z x FILE"},
+    Kind{"Rar!\x1a\x07"sv, "this is a RAR archive; extract it with", "unar FILE"},
+    Kind{"\x04\x22\x4d\x18"sv, "file is compressed with lz4; decompress it with", "lz4 -d FILE FILE.csv"},
+    Kind{"\x1f\x9d"sv, "file is compressed with Unix compress (.Z); decompress it with", "gzip -dc FILE > FILE.csv"},
+    Kind{"\x89HDF\r\n\x1a\n"sv, "this is an HDF5 file; convert it with",
          "import pandas, sys; pandas.read_hdf(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
-    Kind{"MATLAB 5.0 MAT-file"sv, "is a MATLAB file",
+    Kind{"MATLAB 5.0 MAT-file"sv, "this is a MATLAB file; convert it with",
          "python3 -c 'import scipy.io, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
          "scipy.sparse.csr_matrix(next(v "
          "for k, v in scipy.io.loadmat(sys.argv[1]).items() if k[0] != \"_\")))' FILE FILE.npz"},
-    Kind{"RDX"sv, "is an RData file of R",
+    Kind{"RDX"sv, "this is an RData file; convert it with",
          "Rscript -e 'a <- commandArgs(TRUE); write.csv(get(load(a[1])[1]), a[2], row.names = FALSE)' FILE FILE.csv"},
-    Kind{"X\n\0\0\0"sv, "is an RDS file of R",
+    Kind{"X\n\0\0\0"sv, "this is an RDS file; convert it with",
          "Rscript -e 'a <- commandArgs(TRUE); write.csv(readRDS(a[1]), a[2], row.names = FALSE)' FILE FILE.csv"},
 };
 constexpr std::string_view kFromPickle =
@@ -142,7 +143,7 @@ void refuse_numpy(std::string_view head, const std::filesystem::path& file) {
   const std::string_view sizes = shape == std::string_view::npos ? "" : head.substr(shape + 10, 40);
   const std::string_view columns = sizes.substr(std::min(sizes.find(' ') + 1, sizes.size()));
   const bool is_table = columns.starts_with("2)") || columns.starts_with("3)") || columns.starts_with("4)");
-  refuse_with_command(file, "is a NumPy array", is_table ? kFromTriples : kFromMatrix);
+  refuse_with_command(file, "this is a NumPy array; convert it with", is_table ? kFromTriples : kFromMatrix);
 }
 
 void refuse_html_and_xml(std::string_view text, const std::string& file) {
@@ -150,11 +151,10 @@ void refuse_html_and_xml(std::string_view text, const std::string& file) {
                        (text.starts_with('<') && is_tag_within(text, "<html"));
   if (is_html) {
     throw Error(ErrorCode::kBadInput,
-                "is an HTML page, not data; was a sign-in or an error page saved in its place? Download the file again",
-                file);
+                "this is an HTML page, not data (perhaps a sign-in or error page); download the file again", file);
   }
   if (!begins_with(text, "<?xml")) return;
-  refuse_with_command(file, "is XML", kFromXml);
+  refuse_with_command(file, "this is an XML file; convert it with", kFromXml);
 }
 
 /// Lines such as `1 3:0.5 7:1`, or `4 17:1 9001:1`, where the columns 17 and 9001 are a user and an item.
@@ -183,7 +183,7 @@ void refuse_index_values(std::string_view text, const std::string& file) {
   }
   if (lines == 0) return;
   refuse_with_command(
-      file, "has index:value lines, as LIBSVM and libFM read them",
+      file, "file has index:value lines (LIBSVM or libFM format); convert it with",
       lines_of_pairs == lines
           ? R"(awk '{split($2, u, ":"); split($3, i, ":"); print u[1], i[1], $1}' FILE > FILE.txt)"
           : R"(awk '{for (n = 2; n <= NF; ++n) if (split($n, f, ":") && f[1] != "qid") print NR, f[1], f[2]}' FILE > FILE.txt)");
@@ -227,39 +227,42 @@ void refuse_other_archive(std::string_view head, const std::filesystem::path& fi
   const bool is_excel = head.find("xl/") != std::string_view::npos;
   const bool is_open_document = name == "mimetype" && head.find("opendocument.spreadsheet") != std::string_view::npos;
   if (is_excel || name == "[Content_Types].xml")
-    refuse_with_command(file, "is an Excel workbook (.xlsx)", kFromWorkbook);
-  if (is_open_document) refuse_with_command(file, "is an OpenDocument spreadsheet (.ods)", kFromWorkbook);
-  refuse_with_command(file, fmt::format("is a zip archive with {} in it; unpack it first", quote(name)), "unzip FILE");
+    refuse_with_command(file, "this is an Excel workbook (.xlsx); convert it with", kFromWorkbook);
+  if (is_open_document)
+    refuse_with_command(file, "this is an OpenDocument spreadsheet (.ods); convert it with", kFromWorkbook);
+  refuse_with_command(file, fmt::format("this is a zip archive that contains {}; extract it with", quote(name)),
+                      "unzip FILE");
 }
 
 void refuse_binary(std::string_view head, const std::filesystem::path& file, bool is_part) {
   for (const Kind& kind : kKinds) {
     if (!head.starts_with(kind.begins) || (kind.begins.size() <= 4 && is_like_text(head))) continue;
-    if (file.extension() == ".h5ad") refuse_with_command(file, "is an AnnData file", kFromCells);
+    if (file.extension() == ".h5ad") refuse_with_command(file, "this is an AnnData file; convert it with", kFromCells);
     // Python reads all parts of a Parquet table at once.
     refuse_with_command(is_part && kind.begins == "PAR1" ? file.parent_path() : file, kind.what, kind.command);
   }
   if (head.starts_with("PK\x03\x04")) {
     refuse_other_archive(head, file);
-    throw Error(ErrorCode::kBadInput, "is a zip archive (.npz), not text", file.string());
+    throw Error(ErrorCode::kBadInput, "file is a zip archive (.npz), not text", file.string());
   }
   if (head.starts_with("SQLite format 3\0"sv)) {
-    refuse_with_command(file, "is an SQLite database",
+    refuse_with_command(file, "this is an SQLite database; export the table with",
                         fmt::format("sqlite3 -header -csv FILE 'SELECT * FROM \"{}\"' > FILE.csv", table_of(head)));
   }
   if (head.starts_with("\x93NUMPY")) refuse_numpy(head, file);
   if (head.size() > 2 && head[0] == '\x80' && head[1] >= 2 && head[1] <= 5) {
-    refuse_with_command(file, "is a Python pickle, which can run any program when it is read; if you trust it",
-                        kFromPickle);
+    refuse_with_command(
+        file, "this is a Python pickle, which can run arbitrary code when loaded; if you trust it, convert it with",
+        kFromPickle);
   }
   constexpr std::size_t kTarMark = 257;
   if (head.size() > kTarMark && head.substr(kTarMark).starts_with("ustar")) {
-    refuse_with_command(file, "is a tar archive; unpack it first", "tar -xf FILE");
+    refuse_with_command(file, "this is a tar archive; extract it with", "tar -xf FILE");
   }
   const auto refuse = [&](const char* what) { throw Error(ErrorCode::kBadInput, what, file.string()); };
-  if (head.starts_with("%PDF-")) refuse("is a PDF document, not data; look for the data in a text format");
+  if (head.starts_with("%PDF-")) refuse("this is a PDF document, not data; look for the data in a text format");
   if (head.starts_with("MATLAB 7.3 MAT-file")) {
-    refuse("is a MATLAB 7.3 file; save it in MATLAB with save(..., '-v7'), which can be converted");
+    refuse("this is a MATLAB 7.3 file; save it in MATLAB with save(..., '-v7'), which can be converted");
   }
 }
 
@@ -269,27 +272,29 @@ void refuse_foreign(std::string_view sample, const std::string& file) {
   text.remove_prefix(std::min(text.find_first_not_of(" \t\r\n"), text.size()));
   refuse_html_and_xml(text, file);
   if (text.starts_with("version https://git-lfs")) {
-    refuse_with_command(file, "is a Git LFS pointer, not the data that it stands for", "git lfs pull --include FILE");
+    refuse_with_command(file, "this is a Git LFS pointer, not the data itself; download the data with",
+                        "git lfs pull --include FILE");
   }
   if (text.starts_with("{\"") || text.starts_with("[{")) {
-    throw Error(ErrorCode::kBadInput, "is JSON, not a table; format \"auto\" reads lines of JSON", file);
+    throw Error(ErrorCode::kBadInput, "file is JSON, not a delimited table; use format \"auto\" to read JSON lines",
+                file);
   }
   if (text.starts_with("-- MySQL dump") || text.starts_with("-- PostgreSQL database dump") ||
       begins_with(text, "create table ") || begins_with(text, "insert into ")) {
     throw Error(ErrorCode::kBadInput,
-                "is an SQL dump; load it into the database and save the table as CSV or tab-separated text", file);
+                "this is an SQL dump; load it into a database and export the table as CSV or tab-separated text", file);
   }
   std::string_view first = text;
   while (first.starts_with('%')) first.remove_prefix(std::min(first.find('\n'), first.size() - 1) + 1);  // remarks
   first.remove_prefix(std::min(first.find_first_not_of(" \t\r\n"), first.size()));
   if (begins_with(first, "@relation")) {
-    refuse_with_command(file, "is an ARFF file", "sed '1,/^@data/Id' FILE > FILE.csv");
+    refuse_with_command(file, "this is an ARFF file; convert it with", "sed '1,/^@data/Id' FILE > FILE.csv");
   }
   refuse_index_values(text, file);
   const std::size_t zero = sample.find('\0');
   if (zero == std::string_view::npos) return;
   const auto line = std::count(sample.begin(), sample.begin() + static_cast<std::ptrdiff_t>(zero), '\n') + 1;
-  throw Error(ErrorCode::kBadInput, "is not a text file: a zero byte",
+  throw Error(ErrorCode::kBadInput, "not a text file: found a zero byte",
               place(file, static_cast<std::uint64_t>(line), 0));
 }
 

@@ -11,7 +11,7 @@
 namespace concerto::data {
 
 /// Ends messages about what is missing.
-inline constexpr const char* kSkipRemedy = "; data.missing = \"skip\" or --missing skip leaves such lines out";
+inline constexpr const char* kSkipRemedy = "; to skip such lines, use data.missing = \"skip\" or --missing skip";
 
 enum class CellKind : std::uint8_t {
   kData,

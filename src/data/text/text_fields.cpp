@@ -154,6 +154,8 @@ std::string quote(std::string_view text) {
     const auto code = static_cast<unsigned char>(character);
     if (code >= 0x20 && code < 0x7f) {
       out += character;
+    } else if (character == '\t') {
+      out += "\\t";
     } else {
       out += fmt::format("\\x{:02x}", code);
     }

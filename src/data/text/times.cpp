@@ -234,18 +234,19 @@ void settle_days(const TimePieces& pieces, const std::string& file) {
     if (!is_clear && !unclear) unclear = date;
   });
   if (!has_any) return;
-  constexpr const char* kRemedy = "write dates as 2021-01-31";
+  constexpr const char* kRemedy = "write dates as YYYY-MM-DD";
   if (with_day_first && with_month_first) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("has dates with the day first, such as {}, and with the month first, such as {}; {}",
+                fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}; {}",
                             with_day_first->text(), with_month_first->text(), kRemedy),
                 file);
   }
   if (unclear && !with_day_first && !with_month_first) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("the date {} may have the day or the month first, and no other date says which; {}",
-                            unclear->text(), kRemedy),
-                file);
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("the date {} is ambiguous, and no other date shows whether the day or the month comes first; {}",
+                    unclear->text(), kRemedy),
+        file);
   }
   for_each_time(pieces, [&](std::int64_t& time) {
     if (time >= YearLast::kBegin) time = *YearLast::of(time).time(!with_month_first);

@@ -69,8 +69,7 @@ std::string why_no_number(std::string_view text) {
   const bool begins = !text.empty() && (is_digits(text.substr(0, 1)) || (text.size() > 1 && text[0] == '-'));
   if (!begins || !std::ranges::all_of(text, may_group)) return quote(text) + " is not a number";
   return quote(text) +
-         " is not a number, or has separators between thousands; write it without them, with one mark before "
-         "decimals in the whole file";
+         " is not a number, or has thousands separators; remove them, and use one decimal separator in the whole file";
 }
 
 }  // namespace concerto::data

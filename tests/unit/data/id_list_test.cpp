@@ -72,7 +72,7 @@ TEST_F(ItemListTest, TwoColumnsThatCouldBeItAreRefused) {
     (void)read("1,57\n2,33\n3,91\n");
     ADD_FAILURE();
   } catch (const Error& error) {
-    EXPECT_THAT(error.what(), HasSubstr("columns 1 and 2 both have ids of items"));
+    EXPECT_THAT(error.what(), HasSubstr("columns 1 and 2 both contain item ids"));
   }
   EXPECT_THAT(read("place,item_id\n1,57\n2,33\n"), ElementsAre("33", "57"));
 }

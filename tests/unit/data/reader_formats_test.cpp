@@ -57,10 +57,10 @@ TEST_F(AdjacencyReader, IsExpectedBesideOtherSuchFiles) {
 }
 
 TEST_F(AdjacencyReader, RefusesUsersOnlyAndValues) {
-  EXPECT_THAT(error_of_text("1\n2\n", with_format(FileFormat::kAdjacency)).message(), HasSubstr("no entries"));
+  EXPECT_THAT(error_of_text("1\n2\n", with_format(FileFormat::kAdjacency)).message(), HasSubstr("no interactions"));
   ReadOptions options = with_format(FileFormat::kAdjacency);
   options.need_values = true;
-  EXPECT_THAT(error_of_text("1 2 3\n", options).message(), HasSubstr("no column of values"));
+  EXPECT_THAT(error_of_text("1 2 3\n", options).message(), HasSubstr("no value column"));
   EXPECT_EQ(error_of_text("1 2 3\n4,5\n1 2,,3\n", with_format(FileFormat::kText)).code(), ErrorCode::kBadInput);
   ReadOptions declared = with_format(FileFormat::kAdjacency);
   declared.declared_items = 4;
@@ -117,15 +117,17 @@ TEST_F(MatrixMarketReader, NamesWhatIsWrong) {
   };
   const Bad cases[] = {
       {banner + "3 4 2\n1 4 1\n0 1 1\n", ErrorCode::kBadInput, "input.txt:4: field 1", "\"0\" is not an index"},
-      {banner + "3 4 2\n1 4 1\n1 5 1\n", ErrorCode::kBadInput, "input.txt:4: field 2", "beyond the declared 4 items"},
+      {banner + "3 4 2\n1 4 1\n1 5 1\n", ErrorCode::kBadInput, "input.txt:4: field 2",
+       "out of range for the declared 4 items"},
       {banner + "3 4 2\n1 4 1\n-1 5 1\n", ErrorCode::kBadInput, "input.txt:4: field 1", "is negative"},
       {banner + "3 4 2\n1 4 1\n1 2 nan\n", ErrorCode::kBadInput, "input.txt:4: field 3", "not a finite number"},
-      {banner + "3 4 2\n1 4 1\n1 2\n", ErrorCode::kBadInput, "input.txt:4: field 3", "2 fields, expected 3"},
-      {banner + "3 4 2\n1 4 1\n", ErrorCode::kCorrupt, "input.txt", "declares 2 entries, but there are 1"},
-      {banner + "3 4 1\n1 4 1\n2 1 1\n", ErrorCode::kBadInput, "input.txt", "declares 1 entries, but there are 2"},
-      {banner + "3 4 0\n", ErrorCode::kBadInput, "input.txt", "no entries"},
-      {banner + "3 4\n", ErrorCode::kBadInput, "input.txt:2", "the size line has three numbers"},
-      {banner + "3 x 1\n", ErrorCode::kBadInput, "input.txt:2: field 2", "\"x\" is not a count"},
+      {banner + "3 4 2\n1 4 1\n1 2\n", ErrorCode::kBadInput, "input.txt:4",
+       "expected 3 fields (user, item, value), found 2"},
+      {banner + "3 4 2\n1 4 1\n", ErrorCode::kCorrupt, "input.txt", "declares 2 entries, but the file has 1"},
+      {banner + "3 4 1\n1 4 1\n2 1 1\n", ErrorCode::kBadInput, "input.txt", "declares 1 entries, but the file has 2"},
+      {banner + "3 4 0\n", ErrorCode::kBadInput, "input.txt", "no interactions"},
+      {banner + "3 4\n", ErrorCode::kBadInput, "input.txt:2", "the size line must have three numbers"},
+      {banner + "3 x 1\n", ErrorCode::kBadInput, "input.txt:2: field 2", "\"x\" is not a non-negative integer"},
       {banner + "3 5000000000 1\n", ErrorCode::kBadInput, "input.txt:2: field 2", "too large"},
       {banner + "% only remarks\n", ErrorCode::kBadInput, "input.txt", "no size line"},
       {"%%MatrixMarket matrix array real general\n", ErrorCode::kUnsupported, "input.txt:1", "matrix coordinate"},

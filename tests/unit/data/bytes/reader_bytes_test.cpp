@@ -81,12 +81,12 @@ TEST_F(BytesReader, RefusesUnknownEncodingsAndTextOfAnother) {
   ReadOptions options;
   for (const char* name : {"latin99", "UTF-8//IGNORE", "/"}) {
     options.encoding = name;
-    EXPECT_THAT(error_of_text(kNames, options).message(), HasSubstr("is not known")) << name;
+    EXPECT_THAT(error_of_text(kNames, options).message(), HasSubstr("unknown encoding")) << name;
   }
   options.encoding = "UTF-8";
   const Error error = error_of_text("user,item\n1,2\nJos\xe9,3\n", options);
   EXPECT_EQ(error.where(), "input.txt:3");
-  EXPECT_THAT(error.message(), HasSubstr("is not UTF-8 text"));
+  EXPECT_THAT(error.message(), HasSubstr("is not valid UTF-8 text"));
 }
 
 // The first odd byte comes behind what is looked at for the layout, and after many chunks.
@@ -134,12 +134,12 @@ TEST_F(BytesReader, NamesThePartOfAnError) {
   const Error other =
       error_of(folder("other", {{"part-0", header + "1,5,4\n"}, {"part-1", "item,user,rating\n5,1,4\n"}}));
   EXPECT_EQ(other.where(), "other/part-1:1");
-  EXPECT_THAT(other.message(), HasSubstr("another header"));
+  EXPECT_THAT(other.message(), HasSubstr("the header differs"));
   const auto films = folder("films", {{"movies.csv", "1,Heat\n"}, {"ratings.csv", "1,2,3\n"}});
   EXPECT_THAT(error_of(films).message(), HasSubstr("\"movies.csv\" and \"ratings.csv\""));
   EXPECT_EQ(why_no_parts(films), error_of(films).message());
   EXPECT_EQ(why_no_parts(directory_ / "bad"), "");
-  EXPECT_THAT(why_no_parts(directory_), HasSubstr("is a directory that holds"));
+  EXPECT_THAT(why_no_parts(directory_), HasSubstr("which is not a regular file"));
 }
 
 TEST_F(BytesReader, ReadsLinesOfJson) {
@@ -167,12 +167,12 @@ TEST_F(BytesReader, NamesTheLineOfBadJson) {
        {"{\"user\": 1, \"item\": 2", "{\"user\": 1} {}", "[1]", "user", "{\"user\": tru, \"item\": 2}"}) {
     const Error error = error_of_text(good + good + bad + "\n" + good);
     EXPECT_EQ(error.where(), "input.txt:3") << bad;
-    EXPECT_THAT(error.message(), HasSubstr("not one whole JSON object"));
+    EXPECT_THAT(error.message(), HasSubstr("not a single complete JSON object"));
   }
   EXPECT_EQ(error_of_text(good + "{\"user\": 1, \"item\": 2, \"rating\": \"x\"}\n").where(), "input.txt:2: field 3");
   EXPECT_THAT(error_of_text("{\n  \"user\": 1,\n  \"item\": 2\n}\n").message(), HasSubstr("jq -c"));
   EXPECT_THAT(error_of_text("[{\"user\": 1}]").message(), HasSubstr("jq -c '.[]'"));
-  EXPECT_THAT(error_of_text("{'user': 1, 'item': 2}\n").message(), HasSubstr("as Python prints them"));
+  EXPECT_THAT(error_of_text("{'user': 1, 'item': 2}\n").message(), HasSubstr("Python dict literals"));
 }
 
 TEST_F(BytesReader, SaysWhatOtherFilesAre) {

@@ -358,7 +358,7 @@ TEST(BuildDataset, WhatCannotBeBuiltIsRefused) {
   declared.declared_items = 5;
   const Error beyond = build_error(raw_ratings({{0, 5}}), declared);
   EXPECT_EQ(beyond.where(), "data.items");
-  EXPECT_EQ(beyond.message(), "item id 5 is not below the declared count 5");
+  EXPECT_EQ(beyond.message(), "item id 5 must be less than the declared count 5");
   RawRatings labelled = raw_ratings({{0, 0}});
   labelled.items.is_label = true;
   labelled.items.labels = {"x"};

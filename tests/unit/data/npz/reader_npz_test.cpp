@@ -200,7 +200,7 @@ TEST_F(NpzReader, NamesWhatIsWrongInsideTheArrays) {
        "3 elements for 3 rows"},
       {"shape.npy", array<std::int64_t>("<i8", {3, 5000000000}), ErrorCode::kBadInput, "m.npz: shape.npy: element 1",
        "too large"},
-      {"shape.npy", array<std::int64_t>("<i8", {3}), ErrorCode::kCorrupt, "m.npz: shape.npy", "two numbers"},
+      {"shape.npy", array<std::int64_t>("<i8", {3}), ErrorCode::kCorrupt, "m.npz: shape.npy", "two dimensions"},
       {"data.npy", array<float>("<f4", {1, nan, 0}), ErrorCode::kBadInput, "m.npz: data.npy: element 1", "finite"},
       {"data.npy", array<double>("<f8", {1, 2, 1e39}), ErrorCode::kBadInput, "m.npz: data.npy: element 2", "finite"},
       {"data.npy", array<double>("<f8", {1, 2}), ErrorCode::kCorrupt, "m.npz: data.npy", "2 elements for 3"},
@@ -220,21 +220,23 @@ TEST_F(NpzReader, NamesWhatIsWrongInsideTheArrays) {
   }
   Members without = matrix();
   without.erase("indptr.npy");
-  EXPECT_THAT(error_of_members(without).message(), HasSubstr("it has no indptr.npy"));
+  EXPECT_THAT(error_of_members(without).message(), HasSubstr("it contains no indptr.npy"));
   Members empty = matrix();
   empty["indices.npy"] = array<std::int32_t>("<i4", {});
   empty["data.npy"] = array<float>("<f4", {});
   empty["indptr.npy"] = array<std::int32_t>("<i4", {0, 0, 0, 0});
-  EXPECT_THAT(error_of_members(empty).message(), HasSubstr("no entries"));
+  EXPECT_THAT(error_of_members(empty).message(), HasSubstr("no interactions"));
 }
 
 TEST_F(NpzReader, HoldsIdsAgainstDeclaredCounts) {
   ReadOptions users;
   users.declared_users = 2;
-  EXPECT_THAT(error_of_members(matrix(), users).message(), HasSubstr("user 2 is beyond the declared 2"));
+  EXPECT_THAT(error_of_members(matrix(), users).message(),
+              HasSubstr("user 2 is out of range: the declared count is 2"));
   ReadOptions items;
   items.declared_items = 4;
-  EXPECT_THAT(error_of_members(matrix(), items).message(), HasSubstr("item 4 is beyond the declared 4"));
+  EXPECT_THAT(error_of_members(matrix(), items).message(),
+              HasSubstr("item 4 is out of range: the declared count is 4"));
 }
 
 TEST_F(NpzReader, EveryTruncationIsCorrupt) {

@@ -138,7 +138,7 @@ TEST_F(RealFiles, MovieLens1M) {
   EXPECT_EQ(ratings.format, FileFormat::kText);
   ReadOptions times;
   times.keep_times = true;
-  EXPECT_THAT(error_of(path, times).message(), HasSubstr("no column of times"));
+  EXPECT_THAT(error_of(path, times).message(), HasSubstr("no time column"));
 }
 
 TEST_F(RealFiles, SplitsAndPositives) {

@@ -191,8 +191,11 @@ struct BadText {
 
 TEST_F(TextReader, NamesLineAndFieldOfBadInput) {
   const BadText cases[] = {
-      {"1 2 3\n1 2\n3 4 5\n", "input.txt:2: field 3", "2 fields, expected 3"},
-      {"1 2 3\n1 2 3 4 5 6\n3 4 5\n", "input.txt:2: field 4", "6 fields, expected 3"},
+      {"1 2 3\n1 2\n3 4 5\n", "input.txt:2", "expected 3 fields (user, item, value), found 2: \"1 2\""},
+      {"item\tuser\r\n1\t2\r\n1\t2\t3\r\n3\t4\r\n", "input.txt:3",
+       "expected 2 fields (item, user), found 3: \"1\\t2\\t3\""},
+      {"user,item,note\n1,2,a\n1,2\n3,4,b\n", "input.txt:3", "expected 3 fields, found 2: \"1,2\""},
+      {"1 2 3\n1 2 3 4 5 6\n3 4 5\n", "input.txt:2", "expected 3 fields (user, item, value), found 6"},
       {"1,2,3\n1,2,\n3,4,5\n", "input.txt:2: field 3", "the value is missing"},
       {"1,2,3\n,2,3\n3,4,5\n", "input.txt:2: field 1", "the user is missing"},
       {"1\t2\t3\n4\t\t3\n3\t4\t5\n", "input.txt:2: field 2", "the item is missing"},
@@ -204,12 +207,12 @@ TEST_F(TextReader, NamesLineAndFieldOfBadInput) {
       {"1 2 3\n1 2 3,5\n", "input.txt:2: field 3", "\"3,5\" is not a number"},
       {"1 2 3\n1 2 0x10\n", "input.txt:2: field 3", "\"0x10\" is not a number"},
       {"1 2 bad\n1 2 3\n", "input.txt:1: field 3", "\"bad\" is not a number"},
-      {"1\n2\n3\n", "input.txt:1: field 2", "1 field, but a line needs a user and an item"},
+      {"1\n2\n3\n", "input.txt:1: field 2", "expected at least 2 fields (user, item), found 1"},
       {"a,b,1.5,4,5\na,b,1.5,4,5\n", "input.txt:1",
-       "no column is known to be the user; the columns are 1 (such as \"a\")"},
+       "cannot identify the user column; the columns are 1 (such as \"a\")"},
       {"1,2,3\n1,\x01"
        "2,3\n",
-       "input.txt:2: field 2", "\"\\x012\" is not an id"},
+       "input.txt:2: field 2", "\"\\x012\" is not a valid id"},
       {"1 2 3\n1 2 aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeee\n", "input.txt:2: field 3",
        "\"aaaaaaaaaabbbbbbbbbbccccccccccdddddddddd...\" is not a number"},
   };
@@ -226,7 +229,7 @@ TEST_F(TextReader, NamesFilesWithoutEntries) {
     const Error error = error_of_text(text);
     EXPECT_EQ(error.code(), ErrorCode::kBadInput) << text;
     EXPECT_EQ(error.where(), "input.txt") << text;
-    EXPECT_THAT(error.message(), HasSubstr("no entries")) << text;
+    EXPECT_THAT(error.message(), HasSubstr("no interactions")) << text;
   }
 }
 
@@ -239,7 +242,7 @@ TEST_F(TextReader, RefusesBinaryDataMissingFilesAndDirectories) {
   std::filesystem::create_directory(directory_ / "empty");
   const Error folder = error_of(directory_ / "empty");
   EXPECT_EQ(folder.code(), ErrorCode::kBadInput);
-  EXPECT_THAT(folder.message(), HasSubstr("is a directory"));
+  EXPECT_THAT(folder.message(), HasSubstr("the directory contains no part files"));
   EXPECT_THAT(error_of("/dev/null").message(), HasSubstr("not a regular file"));
 }
 
@@ -260,7 +263,7 @@ TEST_F(TextReader, HoldsIdsAgainstDeclaredCounts) {
   EXPECT_THAT(read_text("0 99\n3 1\n", options).users.values, ElementsAre(0, 3));
   const Error user = error_of_text("0 99\n4 1\n", options);
   EXPECT_EQ(user.where(), "input.txt:2: field 1");
-  EXPECT_THAT(user.message(), HasSubstr("beyond the declared 4 users (the last index is 3)"));
+  EXPECT_THAT(user.message(), HasSubstr("out of range for the declared 4 users (the last index is 3)"));
   EXPECT_EQ(error_of_text("0 99\n1 100\n", options).where(), "input.txt:2: field 2");
 }
 
@@ -272,7 +275,7 @@ TEST_F(TextReader, ReadsLibmf) {
       {"0 1 2\n-3 1 2\n", "input.txt:2: field 1", "\"-3\" is negative"},
       {"0 1 2\n1 x 2\n", "input.txt:2: field 2", "\"x\" is not an index"},
       {"0 1 2\n1 4294967295 2\n", "input.txt:2: field 2", "\"4294967295\" is too large"},
-      {"0 1 2\n1 2\n", "input.txt:2: field 3", "2 fields, expected 3"},
+      {"0 1 2\n1 2\n", "input.txt:2", "expected 3 fields (user, item, value), found 2"},
   };
   for (const BadText& bad : cases) {
     const Error error = error_of_text(bad.text, with_format(FileFormat::kLibmf));

@@ -132,15 +132,15 @@ TEST_F(OpenedTest, DamageIsFoundByThoseWhoReadIt) {
   EXPECT_EQ(message_of([&] {
               (void)opened.dataset.rows(Side::kUsers, std::vector<RowRange>{{128, 192}});
             }),
-            path("by_user.columns") + ": is altered: the checksum of rows 128 to 192 differs");
+            path("by_user.columns") + ": file is corrupt: the checksum of rows 128 to 192 does not match");
   EXPECT_EQ(message_of([&] {
               (void)opened.dataset.rows(Side::kUsers, std::vector<RowRange>{{0, 300}});
             }),
-            path("by_user.columns") + ": is altered: the checksum of rows 128 to 192 differs");
+            path("by_user.columns") + ": file is corrupt: the checksum of rows 128 to 192 does not match");
   expect_equal(opened.dataset.rows(Side::kUsers, kSomeUsers), data_.rows(Side::kUsers, kSomeUsers));
   EXPECT_EQ(opened.dataset.rows(Side::kItems, std::vector<RowRange>{{0, 90}}).columns.size(), data_.entries());
   EXPECT_EQ(message_of([&] { (void)Dataset::map(directory(), pool_); }),
-            path("by_user.columns") + ": is altered: the checksum of rows 128 to 192 differs");
+            path("by_user.columns") + ": file is corrupt: the checksum of rows 128 to 192 does not match");
 }
 
 TEST_F(OpenedTest, EachFileIsVerifiedWhenItIsRead) {
@@ -151,15 +151,15 @@ TEST_F(OpenedTest, EachFileIsVerifiedWhenItIsRead) {
   EXPECT_EQ(message_of([&] {
               (void)opened.dataset.rows(Side::kItems, std::vector<RowRange>{{0, 64}});
             }),
-            path("by_item.values") + ": is altered: the checksum of rows 0 to 64 differs");
+            path("by_item.values") + ": file is corrupt: the checksum of rows 0 to 64 does not match");
   EXPECT_EQ(opened.dataset.rows(Side::kItems, std::vector<RowRange>{{64, 90}}).offsets.size(), 91U);
   EXPECT_EQ(message_of([&] {
               (void)opened.held_out.of_users(std::vector<RowRange>{{0, 64}}, false);
             }),
-            path("test.columns") + ": is altered: the checksum of rows 0 to 64 differs");
+            path("test.columns") + ": file is corrupt: the checksum of rows 0 to 64 does not match");
   EXPECT_NO_THROW((void)opened.held_out.of_users(kSomeUsers, false));
   EXPECT_EQ(message_of([&] { (void)opened.dataset.users(); }),
-            path("users.ids") + ": is altered: its checksum differs");
+            path("users.ids") + ": file is corrupt: its checksum does not match");
   EXPECT_EQ(opened.dataset.items().size(), 90U);
 }
 
@@ -167,7 +167,7 @@ TEST_F(OpenedTest, WhatAllReadIsVerifiedAtOnce) {
   for (const char* name : {"by_user.offsets", "by_item.offsets", "test.offsets", "test.unknown", "prepared.bin"}) {
     const std::string whole = read_file(directory() / name);
     flip(name, whole.size() / 2);
-    EXPECT_THAT(message_of([&] { (void)open(); }), testing::StartsWith(path(name) + ": is ")) << name;
+    EXPECT_THAT(message_of([&] { (void)open(); }), testing::StartsWith(path(name) + ": file is ")) << name;
     std::ofstream(directory() / name, std::ios::binary) << whole;
   }
   EXPECT_EQ(open().dataset.entries(), data_.entries());
@@ -177,18 +177,18 @@ TEST_F(OpenedTest, TruncationIsFoundBeforeAnythingIsRead) {
   for (const auto& file : fs::directory_iterator(directory())) {
     const std::string whole = read_file(file.path());
     std::ofstream(file.path(), std::ios::binary) << whole.substr(0, whole.size() - 4);
-    EXPECT_THAT(message_of([&] { (void)open(); }), testing::StartsWith(file.path().string() + ": is truncated"));
+    EXPECT_THAT(message_of([&] { (void)open(); }), testing::StartsWith(file.path().string() + ": file is truncated"));
     std::ofstream(file.path(), std::ios::binary) << whole;
   }
   fs::remove(directory() / "by_item.columns");
-  EXPECT_EQ(message_of([&] { (void)open(); }), path("by_item.columns") + ": is missing");
+  EXPECT_EQ(message_of([&] { (void)open(); }), path("by_item.columns") + ": file is missing");
 }
 
 TEST_F(OpenedTest, AFileThatShrinksAfterOpeningIsTruncated) {
   const Dataset::Opened opened = open();
   fs::resize_file(directory() / "by_user.columns", 8);
   EXPECT_EQ(message_of([&] { (void)opened.dataset.rows(Side::kUsers, kSomeUsers); }),
-            path("by_user.columns") + ": is truncated");
+            path("by_user.columns") + ": file is truncated");
 }
 
 TEST_F(OpenedTest, DigestsTellDataApart) {
@@ -212,8 +212,9 @@ TEST_F(OpenedTest, PreparedByAnOlderVersionSaysSo) {
     FAIL() << "it was read";
   } catch (const Error& error) {
     EXPECT_EQ(error.code(), ErrorCode::kUnsupported);
-    EXPECT_EQ(std::string(error.what()),
-              path("prepared.bin") + ": has format version 2, this program reads 3 and 4; prepare the data again");
+    EXPECT_EQ(std::string(error.what()), path("prepared.bin") +
+                                             ": the prepared data has format version 2, but this version of Concerto "
+                                             "reads 3 and 4; prepare the data again");
   }
 }
 

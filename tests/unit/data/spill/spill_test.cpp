@@ -121,13 +121,13 @@ TEST_F(SpillTest, ATestFileMayBeAllUnknown) {
 
 TEST_F(SpillTest, RefusesWhatIsRefusedInMemory) {
   expect_refused("1 2 3\n1 3 3\n1 4 x\n", "train.txt:3");
-  expect_refused("user,item,rating\nNone,a,1\nNone,b,1\nann,a,1\n", "no user has more entries than");
-  expect_refused("0 1 1\n4000000000 1 1\n", "number them densely");
+  expect_refused("user,item,rating\nNone,a,1\nNone,b,1\nann,a,1\n", "the most frequent user id is");
+  expect_refused("0 1 1\n4000000000 1 1\n", "renumber the ids consecutively");
   options_.duplicates = Duplicates::kError;
   room_.batch_entries = 2;
   expect_refused("1 2 3\n7 8 1\n4 5 3\n7 8 2\n", "user 7, item 8 occurs more than once");
   options_.min_value = 9.0;
-  expect_refused("1 2 3\n4 5 3\n", "all 2 entries are below the minimum");
+  expect_refused("1 2 3\n4 5 3\n", "all 2 interactions are below the minimum");
 }
 
 TEST_F(SpillTest, StopsAtARepeatedPairAndWhenAsked) {
@@ -150,7 +150,7 @@ TEST_F(SpillTest, NamesTheMemoryThatWouldDo) {
   std::string text = drawn(Ids::kLabels, 1);
   for (int line = 0; line < 40000; ++line) text += "robot,n1,1.0,01/03/2021\n";
   room_ = {};
-  for (const char* words : {"users and items", "40000 entries of one user"}) {
+  for (const char* words : {"users and items", "40000 interactions of one user"}) {
     try {
       spill(text);
       FAIL() << "no error";

@@ -72,7 +72,7 @@ TEST_F(ColumnReader, NamesWhatASettingMisses) {
               HasSubstr("there is no header"));
   ReadOptions options;
   options.separator = "dot";
-  EXPECT_THAT(error_of_text(text, options).message(), HasSubstr("separators are"));
+  EXPECT_THAT(error_of_text(text, options).message(), HasSubstr("unknown separator"));
 }
 
 TEST_F(ColumnReader, ReadsByPlaceWhatAgreesWithIt) {
@@ -135,7 +135,8 @@ TEST_F(ColumnReader, HeadersOfWordsAreNoEntries) {
 TEST_F(ColumnReader, RefusesMissingIds) {
   const Error error = error_of_text("userId,movieId\n1,31\nNULL,32\n");
   EXPECT_EQ(error.where(), "input.txt:3: field 1");
-  EXPECT_THAT(error.message(), HasSubstr("the user is missing: \"NULL\"; data.missing = \"skip\""));
+  EXPECT_THAT(error.message(),
+              HasSubstr("the user is missing: \"NULL\"; to skip such lines, use data.missing = \"skip\""));
   EXPECT_THAT(error_of_text("1:\n7,5,2014-01-12\n8,4,2014-01-13\n").message(), HasSubstr("Netflix"));
 }
 
@@ -169,16 +170,16 @@ TEST_F(ColumnReader, SortsByDates) {
       "user,item,rating,date\n1,5,3,1970-01-02\n1,6,4,1970-01-01 00:01\n1,7,2,2021-05-03T10:20:30.5Z\n", options);
   EXPECT_THAT(ratings.times, ElementsAre(86'400'000, 60'000, 1'620'037'230'500));
   EXPECT_THAT(error_of_text("user,item,rating,date\n1,5,3,1970-01-02\n1,6,4,1970-02-30\n", options).message(),
-              HasSubstr("is not a time"));
+              HasSubstr("is not a timestamp"));
 }
 
 TEST_F(ColumnReader, SaysHowItRead) {
   const RawRatings ratings = read_text("movieId,userId,device,rating,timestamp\n31,1,web,4,100\n");
   EXPECT_EQ(describe(ratings.read_as),
             "comma-separated, header, user = userId, item = movieId, value = rating, time = timestamp (ignored: "
-            "device); first entry: user 1, item 31, value 4, time 100");
+            "device); first interaction: user 1, item 31, value 4, time 100");
   EXPECT_EQ(describe(read_text("1\t31\n").read_as),
-            "tab-separated, no header, user = column 1, item = column 2; first entry: user 1, item 31");
+            "tab-separated, no header, user = column 1, item = column 2; first interaction: user 1, item 31");
   EXPECT_EQ(ratings.read_as.encoding, "UTF-8");
 }
 

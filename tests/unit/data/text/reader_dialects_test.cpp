@@ -99,7 +99,7 @@ TEST_F(DialectReader, CommasBeforeDecimalsAreNotGuessed) {
   for (const char* text :
        {"1;2;1,234\n1;3;5,678\n", "1;2;3,5\n1;3;1.234\n", "1;2;3,5\n1;3;1.234,5\n", "1,2,\"1,234\"\n1,3,\"12\"\n",
         "1;2;1 234\n1;3;12\n", "1;2;1,234,567\n1;3;12\n", "user;item;count;price\n1;2;3.374;9,95\n1;3;12;1.200,00\n"}) {
-    EXPECT_THAT(error_of_text(text).message(), HasSubstr("between thousands")) << text;
+    EXPECT_THAT(error_of_text(text).message(), HasSubstr("thousands separators")) << text;
   }
 }
 
@@ -111,7 +111,8 @@ TEST_F(DialectReader, SeparatorsAreNotThoseWithinFields) {
   std::string damaged = "user_id,item_id,rating,created_at\n";
   for (int line = 2; line < 100; ++line)
     damaged += line == 51 ? "7 31,4,2024-01-01 00:00:00\n" : "7,31,4,2024-01-01 00:00:00\n";
-  EXPECT_EQ(error_of_text(damaged).where(), "input.txt:51: field 4");
+  EXPECT_EQ(error_of_text(damaged).where(), "input.txt:51");
+  EXPECT_THAT(error_of_text(damaged).message(), HasSubstr("expected 4 fields (user, item, value, time), found 3"));
   EXPECT_THAT(read_text("alice,Heat;1995\nbob,Alien;1979\n").users.labels, ElementsAre("alice", "bob"));
 }
 
@@ -130,8 +131,8 @@ TEST_F(DialectReader, RefusesWhatIsMissing) {
     EXPECT_THAT(user.message(), HasSubstr("--missing skip")) << cell;
     EXPECT_EQ(error_of_text(head + "2,32," + cell + "\n").where(), "input.txt:3: field 3") << cell;
   }
-  EXPECT_THAT(error_of_text(head + "Total,,7\n").message(), HasSubstr("\"Total\" is a row of totals"));
-  EXPECT_THAT(error_of_text(head + "Total,63,7\n").message(), HasSubstr("\"Total\" is a row of totals"));
+  EXPECT_THAT(error_of_text(head + "Total,,7\n").message(), HasSubstr("\"Total\" marks a row of totals"));
+  EXPECT_THAT(error_of_text(head + "Total,63,7\n").message(), HasSubstr("\"Total\" marks a row of totals"));
   EXPECT_THAT(error_of_text("userId,itemId,rating\n(id),(id),(1 to 5)\n1,31,4\n2,32,3\n").message(),
               HasSubstr("is a row of units"));
 }
@@ -144,7 +145,7 @@ TEST_F(DialectReader, SkipsWhatIsMissingWhereAsked) {
       skip);
   expect_same_table(ratings, "skipped");
   EXPECT_EQ(ratings.read_as.skipped_lines, 6U);
-  EXPECT_THAT(describe(ratings.read_as), HasSubstr("6 lines with something missing left out"));
+  EXPECT_THAT(describe(ratings.read_as), HasSubstr("6 lines skipped because of missing fields"));
   const RawRatings padded = read_text("userId,itemId\n007,31\nNA,31\n008,31\n", skip);
   EXPECT_THAT(padded.users.labels, ElementsAre("007", "008"));
   ReadOptions adjacency = skip;
@@ -161,7 +162,7 @@ TEST_F(DialectReader, SomeWordsForNothingAreIdsAmongWords) {
   const char* busy = "user,item\nann,tea\nNone,tea\nbo,tea\nNone,milk\n";
   const Error error = error_of_text(busy);
   EXPECT_EQ(error.where(), "input.txt:3: field 1");
-  EXPECT_THAT(error.message(), HasSubstr("no user has more entries than \"None\""));
+  EXPECT_THAT(error.message(), HasSubstr("the most frequent user id is \"None\""));
   EXPECT_THAT(read_text(busy, with_missing(MissingEntries::kKeep)).users.labels, ElementsAre("None", "ann", "bo"));
   EXPECT_THAT(read_text("user,item\n1,tea\nNULL,tea\n", with_missing(MissingEntries::kKeep)).users.labels,
               ElementsAre("1", "NULL"));
@@ -172,7 +173,7 @@ TEST_F(DialectReader, RefusesTablesOfTooManyColumns) {
     std::string line = "1";
     for (int column = 0; column < 10'001; ++column) line += field;
     const Error error = error_of_text(line + "\n" + line + "\n");
-    EXPECT_THAT(error.message(), HasSubstr("has 10002 columns, and a table may have 10000"));
+    EXPECT_THAT(error.message(), HasSubstr("has 10002 columns, but the limit is 10000"));
   }
 }
 
