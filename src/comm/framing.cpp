@@ -47,9 +47,9 @@ Result<void> FrameParser::begin_payload() {
   std::uint32_t length = 0;
   message_ = {};
   LittleEndianReader(header_).read(magic, message_.type, flags, message_.epoch, length);
-  if (magic != kMagic) return corrupt("bytes that are no frame of this version");
+  if (magic != kMagic) return corrupt("data that is not a frame of this protocol version");
   if (flags != kNoFlags) return corrupt("a frame with unknown flags");
-  if (length > most_) return corrupt(fmt::format("a frame that announces {} bytes", length));
+  if (length > most_) return corrupt(fmt::format("an oversized frame of {} bytes", length));
   message_.payload.reserve(std::min<std::size_t>(length, std::size_t{1} << 20));
   missing_ = length;
   in_payload_ = true;

@@ -49,7 +49,7 @@ const std::string& required(const EnvironmentVariables& variables, const char* n
   const auto found = variables.find(name);
   if (found != variables.end()) return found->second;
   const auto* const other = std::ranges::find_if(kIdentity, [&](const char* key) { return variables.contains(key); });
-  throw bad(name, fmt::format("missing, though {} is set: a launcher sets both", *other));
+  throw bad(name, fmt::format("the variable is not set, although {} is; a launcher must set both", *other));
 }
 
 std::string optional_text(const EnvironmentVariables& variables, const char* name) {
@@ -69,7 +69,7 @@ std::uint64_t number_of(const EnvironmentVariables& variables, const char* name,
   const std::string& text = required(variables, name);
   const auto number = whole_number(text);
   if (!number || *number < lowest || *number > highest) {
-    throw bad(name, fmt::format("must be a whole number from {} to {}, not '{}'", lowest, highest, text));
+    throw bad(name, fmt::format("must be an integer from {} to {}, not '{}'", lowest, highest, text));
   }
   return *number;
 }
@@ -91,7 +91,7 @@ void check_credentials(const std::string& credentials) {
     const auto number = whole_number(text.substr(kDescriptor.size()));
     if (number && *number > 2 && *number <= static_cast<std::uint64_t>(std::numeric_limits<int>::max())) return;
   }
-  throw bad(kCredentials, fmt::format("must be an absolute path or fd:N with N above 2, not '{}'", credentials));
+  throw bad(kCredentials, fmt::format("must be an absolute path or fd:N with N greater than 2, not '{}'", credentials));
 }
 
 }  // namespace
@@ -114,7 +114,7 @@ std::optional<JobEnvironment> parse_job_environment(const EnvironmentVariables& 
   JobEnvironment job;
   job.job = required(variables, kJob);
   if (!is_job_name(job.job)) {
-    throw bad(kJob, fmt::format("must be 1 to 64 letters, digits, '-' and '_', not '{}'", job.job));
+    throw bad(kJob, fmt::format("must consist of 1 to 64 letters, digits, '-' or '_', not '{}'", job.job));
   }
   job.world_size = small_number_of(variables, kWorldSize, 1, kMost);
   job.rank = small_number_of(variables, kRank, 0, job.world_size - 1);

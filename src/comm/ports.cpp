@@ -38,7 +38,7 @@ std::string host_and_port(const std::string& host, std::uint32_t port) {
 
 ReservedPort::ReservedPort(const std::string& address, const std::optional<PortRange>& range) {
   if (!range) return;
-  std::string why = "other ranks have them";
+  std::string why = "all are in use by other workers";
   // From the top: the launchers of later jobs are likely to be given the first.
   for (std::uint16_t port = range->last; port >= range->first && port > 0; --port) {
     Socket claim(AF_UNIX, SOCK_STREAM);
@@ -52,8 +52,8 @@ ReservedPort::ReservedPort(const std::string& address, const std::optional<PortR
     return;
   }
   throw Error(ErrorCode::kIo,
-              fmt::format("no port of {}-{} is free at {} ({}); give three for each rank of a machine", range->first,
-                          range->last, address, why),
+              fmt::format("no free port in the range {}-{} on {} ({}); allow three ports for each worker on a machine",
+                          range->first, range->last, address, why),
               "cluster.ports");
 }
 

@@ -53,7 +53,7 @@ Result<void> announce(Store& store, Rank place, std::string_view prefix, std::st
   if (!held) return of_store(held.failure());
   // The same bytes are this call's: they hold ports that nobody else has.
   if (held.value() == value) return {};
-  return Failure{FailureKind::kConflict, fmt::format("{} is taken: rank {} is there already", key, rank)};
+  return Failure{FailureKind::kConflict, fmt::format("{} is already taken: rank {} has already registered", key, rank)};
 }
 
 Result<std::vector<std::string>> await_announcements(Store& store, Rank size, std::string_view prefix,
@@ -73,12 +73,13 @@ Result<std::vector<std::string>> await_announcements(Store& store, Rank size, st
     }
   }
   if (missing.empty()) return announcements;
-  return Failure{FailureKind::kTimeout, fmt::format("{} of {} ranks did not come to {} in time: {}", missing.size(),
-                                                    size, prefix, fmt::join(missing, ", "))};
+  return Failure{FailureKind::kTimeout,
+                 fmt::format("{} of {} workers did not join the rendezvous {} in time; missing: {}", missing.size(),
+                             size, prefix, fmt::join(missing, ", "))};
 }
 
 Failure called_off() {
-  return {FailureKind::kAborted, "connecting was called off"};
+  return {FailureKind::kAborted, "the connection attempt was cancelled"};
 }
 
 std::string rank_name(Rank rank, const std::vector<std::string>& hosts) {
@@ -88,8 +89,8 @@ std::string rank_name(Rank rank, const std::vector<std::string>& hosts) {
 Failure not_connected(Rank caller, Rank listener, const std::vector<std::string>& hosts, const std::string& address,
                       const std::string& why) {
   return {FailureKind::kUnreachable,
-          fmt::format("{} could not connect with {} at {}: {}{}", rank_name(caller, hosts), rank_name(listener, hosts),
-                      address, why, why.ends_with("refused") ? " (it may have ended)" : "")};
+          fmt::format("{} could not connect to {} at {}: {}{}", rank_name(caller, hosts), rank_name(listener, hosts),
+                      address, why, why.ends_with("refused") ? " (the worker may have exited)" : "")};
 }
 
 }  // namespace concerto

@@ -39,7 +39,7 @@ bool may(Role role, Privilege privilege) noexcept {
 
 std::string refusal_of(const std::string& who, Privilege privilege) {
   const auto* const row = std::ranges::find(kPermissions, privilege, &Permission::privilege);
-  return fmt::format("{} may not {}", who, row != kPermissions.end() ? row->words : "do that");
+  return fmt::format("{} may not {}", who, row != kPermissions.end() ? row->words : "perform this operation");
 }
 
 Privilege privilege_to_read(std::string_view key) noexcept {

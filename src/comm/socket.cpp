@@ -142,7 +142,7 @@ Result<std::string> Socket::read(std::size_t bytes, Deadline deadline, const std
     if (!await_any({this}, deadline, stop)) return Failure{FailureKind::kTimeout, "no answer"};
     const ssize_t got = ::recv(descriptor_, &all[have], bytes - have, 0);
     if (got < 0 && errno == EAGAIN) continue;
-    if (got <= 0) return Failure{FailureKind::kLost, "it has ended the connection"};
+    if (got <= 0) return Failure{FailureKind::kLost, "connection closed by the peer"};
     have += static_cast<std::size_t>(got);
   }
   return all;

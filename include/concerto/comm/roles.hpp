@@ -43,13 +43,13 @@ struct Permission {
 inline constexpr std::array kPermissions = std::to_array<Permission>({
     //                              launcher rank  operator reader
     // In the store.
-    {Privilege::kReadMembers,      {true,  true,  true,  true},  "read who is in the job"},
+    {Privilege::kReadMembers,      {true,  true,  true,  true},  "list the members of the job"},
     {Privilege::kReadAnyKey,       {true,  true,  true,  false}, "read any key"},
     {Privilege::kWriteOwnKeys,     {true,  true,  false, false}, "write the keys of its own rank"},
-    {Privilege::kProposeRosters,   {true,  true,  false, false}, "propose members, levels and owners"},
-    {Privilege::kRequestChanges,   {true,  false, true,  false}, "ask for a level, a leave or a rollback"},
+    {Privilege::kProposeRosters,   {true,  true,  false, false}, "propose membership, level or ownership changes"},
+    {Privilege::kRequestChanges,   {true,  false, true,  false}, "request a level change, a leave or a rollback"},
     {Privilege::kRevoke,           {true,  false, true,  false}, "revoke"},
-    {Privilege::kRegisterAsReader, {true,  false, true,  true},  "have ranks listen for readers"},
+    {Privilege::kRegisterAsReader, {true,  false, true,  true},  "register as a reader"},
     {Privilege::kReportEvents,     {true,  true,  true,  false}, "report events to the audit log"},
     {Privilege::kWriteAnyKey,      {true,  false, false, false}, "write any key"},
     {Privilege::kHoldLeases,       {true,  true,  false, false}, "hold leases"},
@@ -57,7 +57,7 @@ inline constexpr std::array kPermissions = std::to_array<Permission>({
     {Privilege::kExchangeFactors,  {false, true,  false, false}, "exchange factors and heartbeats"},
     {Privilege::kReadReplicas,     {false, false, true,  true},  "read replicas"},
     // At `concerto serve`.
-    {Privilege::kQuery,            {false, false, true,  true},  "ask for lists, scores and factors"},
+    {Privilege::kQuery,            {false, false, true,  true},  "request recommendations, scores or factors"},
     {Privilege::kReadMetrics,      {false, false, true,  false}, "read metrics"},
 });
 // clang-format on

@@ -13,8 +13,8 @@ namespace concerto {
 /// Why the key is refused; nothing: it is not.
 [[nodiscard]] inline std::optional<Failure> refused_key(std::string_view key) {
   if (!key.empty() && key.size() <= kMaxStoreKey) return std::nullopt;
-  return Failure{FailureKind::kRefused, "a key of " + std::to_string(key.size()) + " bytes; a store takes 1 to " +
-                                            std::to_string(kMaxStoreKey)};
+  return Failure{FailureKind::kRefused, "invalid key length of " + std::to_string(key.size()) +
+                                            " bytes; the store accepts 1 to " + std::to_string(kMaxStoreKey)};
 }
 
 /// A prefix may be empty.
@@ -24,8 +24,9 @@ namespace concerto {
 
 [[nodiscard]] inline std::optional<Failure> refused_entry(std::string_view key, std::string_view value) {
   if (value.size() <= kMaxStoreValue) return refused_key(key);
-  return Failure{FailureKind::kRefused, "'" + std::string(key) + "': a value of " + std::to_string(value.size()) +
-                                            " bytes; a store takes up to " + std::to_string(kMaxStoreValue)};
+  return Failure{FailureKind::kRefused, "'" + std::string(key) + "': the value is too large (" +
+                                            std::to_string(value.size()) + " bytes); the store accepts at most " +
+                                            std::to_string(kMaxStoreValue)};
 }
 
 }  // namespace concerto

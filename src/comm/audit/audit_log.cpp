@@ -56,12 +56,15 @@ std::optional<audit::Record> last_record(const InputFile& file) {
 /// What is wrong with `record` after `head`; empty: nothing.
 std::string break_in_chain(const AuditHead& head, const audit::Record& record, bool is_closed) {
   if (record.head.records != head.records + 1) {
-    return fmt::format("is record {} where {} belongs: records were removed, added or moved", record.head.records,
-                       head.records + 1);
+    return fmt::format("found record {} where record {} was expected; records were removed, inserted or reordered",
+                       record.head.records, head.records + 1);
   }
-  if (is_closed && record.kind != audit::kOpened) return "has no writer: it was added";
-  if (!audit::is_signed(record.head)) return "was changed: its signature does not hold";
-  return record.previous == head.hash ? "" : "does not follow the line before: one of them is of another log";
+  if (is_closed && record.kind != audit::kOpened)
+    return "the record is not preceded by an \"opened\" record of its writer; it was inserted";
+  if (!audit::is_signed(record.head)) return "the signature is invalid; the record was modified";
+  return record.previous == head.hash
+             ? ""
+             : "the record does not chain to the previous line; one of the two comes from a different log";
 }
 
 }  // namespace
@@ -73,15 +76,17 @@ class AuditLog::Impl {
         by_(std::move(by)),
         log_(std::move(log)),
         file_(path, O_WRONLY | O_APPEND | O_NONBLOCK | (open == Open::kContinue ? 0 : O_CREAT)) {
-    if (!file_.is_regular()) throw Error(ErrorCode::kBadInput, "is no regular file, as an audit log must be", path_);
+    if (!file_.is_regular()) throw Error(ErrorCode::kBadInput, "the audit log must be a regular file", path_);
     take_lock();
     const InputFile present(path);
     size_ = present.size();
     if (size_ > 0 || open == Open::kContinue) {
       const std::optional<audit::Record> last = last_record(present);
       if (!last) {
-        throw Error(ErrorCode::kBadInput, "is no audit log, or its end is damaged; move it away, or name another",
-                    path_);
+        throw Error(
+            ErrorCode::kBadInput,
+            "the file is not an audit log, or its end is corrupt; move the file away or specify a different path",
+            path_);
       }
       head_ = last->head;
     }
@@ -121,7 +126,8 @@ class AuditLog::Impl {
       if (file_.lock(LOCK_EX)) return;
       std::this_thread::sleep_for(std::chrono::milliseconds(25));
     }
-    throw Error(ErrorCode::kBadInput, "is written by another process; give each job and server its own", path_);
+    throw Error(ErrorCode::kBadInput,
+                "another process is writing to this audit log; use a separate file for each job and server", path_);
   }
 
   void write(const AuditEvent& event) {
@@ -143,7 +149,7 @@ class AuditLog::Impl {
       lost_ = 0;
       write(event);
     } catch (const std::exception& error) {
-      if (lost_++ == 0) log_.warn(std::string("records of the audit log are lost: ") + error.what());
+      if (lost_++ == 0) log_.warn(std::string("audit log records are being dropped: ") + error.what());
     }
   }
 
@@ -160,7 +166,7 @@ class AuditLog::Impl {
 
   void tell_of_surplus() {
     if (surplus_ == 0) return;
-    try_to_write({"refused", by_, fmt::format("{} more within that second", std::exchange(surplus_, 0))});
+    try_to_write({"refused", by_, fmt::format("{} more within the same second", std::exchange(surplus_, 0))});
   }
 
   std::string path_;
@@ -205,7 +211,7 @@ AuditVerdict verify_audit_log(const std::filesystem::path& path, std::span<const
   bool is_closed = true;
   while (in.getline(line.data(), std::ssize(line)) && !in.eof()) {
     auto record = audit::parse_record(std::string_view(line).substr(0, static_cast<std::size_t>(in.gcount()) - 1));
-    if (!record) throw damage("is no record of an audit log: it was changed");
+    if (!record) throw damage("the line is not a valid audit record; it was modified");
     const bool is_opening = record->kind == audit::kOpened;
     if (!is_opening) record->head.signer = verdict.head.signer;
     if (const std::string why = break_in_chain(verdict.head, *record, is_closed); !why.empty()) throw damage(why);
@@ -213,7 +219,7 @@ AuditVerdict verify_audit_log(const std::filesystem::path& path, std::span<const
       return one.records == record->head.records && one != record->head;
     };
     if (std::ranges::any_of(heads, differs))
-      throw damage("is not the record that the report has: the log was written anew");
+      throw damage("the record does not match the one in the report; the log was rewritten");
     if (is_opening && !is_closed) verdict.unclosed.push_back(verdict.head.records);
     verdict.writers += is_opening ? 1 : 0;
     is_closed = record->kind == audit::kClosed;
@@ -222,13 +228,14 @@ AuditVerdict verify_audit_log(const std::filesystem::path& path, std::span<const
   if (in.bad()) throw io_error("read", path.string());
   verdict.is_being_written = verdict.is_being_written || is_being_written();
   if (!in.eof() || (in.gcount() > 0 && !verdict.is_being_written))
-    throw damage("is no whole line: it was changed or cut");
+    throw damage("the line is incomplete; it was modified or truncated");
   for (const AuditHead& head : heads) {
     if (head.records <= verdict.head.records) continue;
-    throw damage(fmt::format("is missing: the report knows of {} records, so the end was cut", head.records));
+    throw damage(
+        fmt::format("records are missing: the report lists {} records, so the log was truncated", head.records));
   }
   if ((!is_closed || verdict.head.records == 0) && !verdict.is_being_written) {
-    throw damage("is missing: the log does not end with \"closed\", so its end was cut or its writer was killed");
+    throw damage("the log does not end with a \"closed\" record; it was truncated, or its writer was killed");
   }
   return verdict;
 }

@@ -79,7 +79,7 @@ std::uint64_t count_in(const Json& object, const char* name) {
 
 [[noreturn]] void fail_to_sign() {
   ERR_clear_error();
-  throw Error(ErrorCode::kIo, "OpenSSL cannot sign by Ed25519", "the audit log");
+  throw Error(ErrorCode::kIo, "OpenSSL cannot create an Ed25519 signature", "audit log");
 }
 
 }  // namespace

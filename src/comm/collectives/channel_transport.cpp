@@ -205,21 +205,22 @@ void MeshTransport::take(Rank rank, ConnectionNumber connection, Message message
   const auto number = static_cast<std::uint8_t>(message.type & 0xff);
   const auto stream = static_cast<Stream>(number);
   const auto reject = [&](const std::string& what) { this->reject(rank, what); };
-  if (number >= kStreams) return reject(fmt::format("a message of the unknown stream {}", number));
+  if (number >= kStreams) return reject(fmt::format("a message on unknown stream {}", number));
   Lane& lane = peer.lanes[stream];
   if ((message.type & 0xff00) == kData) {
     std::size_t kept = 0;
     for (const auto& early : lane.early) kept += early.size();
-    if (kept > 0 && kept + message.payload.size() > kWindowBytes) return reject("more than its window");
+    if (kept > 0 && kept + message.payload.size() > kWindowBytes)
+      return reject("more data than its flow-control window allows");
     lane.early.push_back(std::move(message.payload));
     return match(rank, stream, lane);
   }
   LittleEndianReader in(message.payload);
   const auto bytes = in.number<std::uint64_t>();
   if ((message.type & 0xff00) != kGiveBack || !in.ok() || !in.rest().empty()) {
-    return reject(fmt::format("a message of the unknown type {}", message.type));
+    return reject(fmt::format("a message of unknown type {}", message.type));
   }
-  if (bytes > lane.on_their_way) return reject("more room than it has taken");
+  if (bytes > lane.on_their_way) return reject("an acknowledgement of more data than it received");
   lane.on_their_way -= bytes;
   push(rank, stream, lane);
 }
@@ -231,7 +232,7 @@ void MeshTransport::match(Rank rank, Stream stream, Lane& lane) {
     const std::vector<std::byte>& bytes = lane.early.front();
     const Place& place = lane.places.front();
     if (bytes.size() != place.bytes.size()) {
-      return reject(rank, fmt::format("{} bytes where {} were to come", bytes.size(), place.bytes.size()));
+      return reject(rank, fmt::format("{} bytes instead of the expected {}", bytes.size(), place.bytes.size()));
     }
     if (!bytes.empty()) std::memcpy(place.bytes.data(), bytes.data(), bytes.size());
     put += bytes.size();
@@ -352,8 +353,8 @@ std::vector<Rank> MeshTransport::absent() const {
 Failure MeshTransport::missing() const {
   const std::vector<Rank> ranks = absent();
   return {FailureKind::kTimeout,
-          fmt::format("no connection with {} {} in time{}", ranks.size() == 1 ? "rank" : "ranks",
-                      fmt::join(ranks, ", "), last_refusal_.empty() ? "" : "; " + last_refusal_)};
+          fmt::format("timed out connecting to {} {}{}", ranks.size() == 1 ? "rank" : "ranks", fmt::join(ranks, ", "),
+                      last_refusal_.empty() ? "" : "; " + last_refusal_)};
 }
 
 Result<void> MeshTransport::await_all(Deadline deadline, const std::vector<std::string>& hosts) {
@@ -381,7 +382,7 @@ void MeshTransport::close() noexcept {
   {
     const std::lock_guard lock(mutex_);
     for (Rank rank = 0; rank < peers_.size(); ++rank) {
-      if (rank != self_) end_peer(rank, "given up by this rank");
+      if (rank != self_) end_peer(rank, "closed by this worker");
     }
     mesh = std::move(mesh_);
   }

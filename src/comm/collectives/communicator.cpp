@@ -13,25 +13,25 @@ std::string to_string(const OperationTag& tag) {
 std::string_view to_string(Purpose purpose) noexcept {
   switch (purpose) {
     case Purpose::kUserRows:
-      return "rows of users";
+      return "user factors";
     case Purpose::kItemRows:
-      return "rows of items";
+      return "item factors";
     case Purpose::kItemParts:
-      return "parts of the items";
+      return "item partitions";
     case Purpose::kEpochSums:
-      return "sums of an epoch";
+      return "epoch totals";
     case Purpose::kDataFacts:
-      return "facts of the data";
+      return "data set statistics";
     case Purpose::kPartialSystems:
-      return "partial systems";
+      return "partial Gram matrices";
     case Purpose::kResultRows:
-      return "rows of the result";
+      return "final factors";
     case Purpose::kEndOfTraining:
-      return "the end of training";
+      return "end of training";
     case Purpose::kReadiness:
-      return "getting ready";
+      return "setup";
     case Purpose::kPublication:
-      return "the decision about the model";
+      return "publication decision";
     case Purpose::kModelFiles:
       return "writing the model";
     case Purpose::kPopularity:
@@ -41,7 +41,7 @@ std::string_view to_string(Purpose purpose) noexcept {
     case Purpose::kConsistencyMetrics:
       return "consistency metrics";
     case Purpose::kLinkProbe:
-      return "a probe of links";
+      return "link probe";
     case Purpose::kRecovery:
       return "recovery";
     case Purpose::kSnapshots:

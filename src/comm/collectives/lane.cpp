@@ -160,7 +160,8 @@ class Execution {
       const std::string why = partners_.at(peer).link->loss();
       lane_.fail_(
           *work_.record, FailureKind::kLost,
-          "the connection with rank " + std::to_string(lane_.book_.formation().rank_at(peer)) + " ended: " + why, peer);
+          "the connection to rank " + std::to_string(lane_.book_.formation().rank_at(peer)) + " was closed: " + why,
+          peer);
     }
     return false;
   }

@@ -123,9 +123,9 @@ bool OperationBook::expire_locked() {
   CommFailure late;
   late.kind = oldest.kind();
   late.tag = oldest.tag();
-  std::string whom = "not finished";
+  std::string whom = "not completed";
   if (const Rank awaited = oldest.awaited(); awaited != kNoRank) {
-    whom = fmt::format("nothing from rank {}", formation_.rank_at(awaited));
+    whom = fmt::format("no data from rank {}", formation_.rank_at(awaited));
     late.suspects = {awaited};
   }
   late.failure.kind = FailureKind::kTimeout;

@@ -22,12 +22,12 @@ std::string describe(const OperationHeader& header) {
 
 /// What differs between two headers of the same kind and tag.
 std::string difference(const OperationHeader& mine, const OperationHeader& theirs, const Formation& formation) {
-  if (mine.group != theirs.group) return "they belong to different groups";
+  if (mine.group != theirs.group) return "the workers belong to different groups";
   if (mine.root != theirs.root) {
     return fmt::format("the roots are {} and {}", formation.rank_at(mine.root), formation.rank_at(theirs.root));
   }
   if (mine.bytes != theirs.bytes) return fmt::format("the sizes are {} and {} bytes", mine.bytes, theirs.bytes);
-  return fmt::format("its {} bytes are divided in different ways", mine.bytes);
+  return fmt::format("the {} bytes are partitioned differently", mine.bytes);
 }
 
 }  // namespace
@@ -84,18 +84,18 @@ std::optional<Failure> disagreement(const OperationHeader& mine, const HeaderByt
   const Rank other = formation.rank_at(peer);
   const std::optional<OperationHeader> theirs = decode(received);
   if (!theirs || theirs->sender != peer) {
-    return Failure{FailureKind::kCorrupt, fmt::format("{}: what came from rank {} is no header of an operation of its",
-                                                      describe(mine), other)};
+    return Failure{FailureKind::kCorrupt,
+                   fmt::format("{}: rank {} sent an invalid operation header", describe(mine), other)};
   }
   OperationHeader expected = mine;
   expected.sender = peer;
   if (*theirs == expected) return std::nullopt;
   if (theirs->kind != mine.kind || !(theirs->tag == mine.tag)) {
-    return Failure{FailureKind::kMismatch,
-                   fmt::format("rank {} is at {}, rank {} at {}", self, describe(mine), other, describe(*theirs))};
+    return Failure{FailureKind::kMismatch, fmt::format("rank {} is at {}, but rank {} is at {}", self, describe(mine),
+                                                       other, describe(*theirs))};
   }
-  return Failure{FailureKind::kMismatch, fmt::format("ranks {} and {} do not agree on {}: {}", self, other,
-                                                     describe(mine), difference(mine, *theirs, formation))};
+  return Failure{FailureKind::kMismatch, fmt::format("ranks {} and {} disagree on {}: {}", self, other, describe(mine),
+                                                     difference(mine, *theirs, formation))};
 }
 
 }  // namespace concerto

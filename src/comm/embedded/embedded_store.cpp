@@ -139,7 +139,7 @@ class EmbeddedStore final : public Store {
       return answer.failure();
     }
     const auto* locked = std::get_if<Locked>(&answer.value());
-    if (locked == nullptr) return Failure{FailureKind::kCorrupt, what + ": the store answered something else"};
+    if (locked == nullptr) return Failure{FailureKind::kCorrupt, what + ": unexpected response from the store"};
     return std::unique_ptr<StoreLock>(std::make_unique<EmbeddedLock>(client_, std::move(unlock), locked->fencing));
   }
 
@@ -151,7 +151,7 @@ class EmbeddedStore final : public Store {
     Result<AnswerBody> answer = client_->call(body, client_->call_deadline(), repeat, name);
     if (!answer) return answer.failure();
     auto* answered = std::get_if<Answered>(&answer.value());
-    if (answered == nullptr) return Failure{FailureKind::kCorrupt, name + ": the store answered something else"};
+    if (answered == nullptr) return Failure{FailureKind::kCorrupt, name + ": unexpected response from the store"};
     return std::move(*answered);
   }
 

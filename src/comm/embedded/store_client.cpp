@@ -41,8 +41,8 @@ ChannelEvents StoreClient::events_of(Generation generation) {
 }
 
 Failure StoreClient::unreachable(const Failure& last) const {
-  return {FailureKind::kUnreachable, fmt::format("no connection to the embedded store at {} within the time limit{}{}",
-                                                 address_, last.message.empty() ? "" : ": ", last.message)};
+  return {FailureKind::kUnreachable, fmt::format("timed out connecting to the embedded store at {}{}{}", address_,
+                                                 last.message.empty() ? "" : ": ", last.message)};
 }
 
 Result<StoreClient::Generation> StoreClient::connected(Lock& lock, const StoreDeadline& deadline) {
@@ -95,7 +95,7 @@ Result<std::shared_ptr<Channel>> StoreClient::dial(Lock& lock, Generation genera
     }
   }
   if (*outcome) return std::move(**outcome);
-  return Failure{FailureKind::kTimeout, "connecting was given up"};
+  return Failure{FailureKind::kTimeout, "the connection attempt was abandoned"};
 }
 
 Result<StoreClient::Generation> StoreClient::connect_once(Lock& lock, const StoreDeadline& deadline) {
@@ -127,17 +127,18 @@ Result<void> StoreClient::greet(Lock& lock, const std::shared_ptr<Channel>& chan
   const Waited waited = wait_for(lock, id, deadline, Clock::now() + limits_.idle);
   if (waited != Waited::kAnswered) {
     pending_.erase(id);
-    if (waited == Waited::kTimeout) return Failure{FailureKind::kTimeout, "connected, but not greeted"};
-    return Failure{FailureKind::kLost, "the connection was lost before the greeting"};
+    if (waited == Waited::kTimeout) return Failure{FailureKind::kTimeout, "connected, but the handshake timed out"};
+    return Failure{FailureKind::kLost, "the connection was lost during the handshake"};
   }
   const AnswerBody body = take(id);
   if (const auto* failed = std::get_if<Failed>(&body)) return Failure{failed->kind, failed->message};
   const auto* welcome = std::get_if<Welcome>(&body);
-  if (welcome == nullptr) return Failure{FailureKind::kMismatch, "greeted by something else than a store"};
+  if (welcome == nullptr) return Failure{FailureKind::kMismatch, "the server is not an embedded store"};
   if (store_.empty()) store_ = welcome->store;
   if (store_ != welcome->store)
-    gone_ = Failure{FailureKind::kLost,
-                    fmt::format("the embedded store at {} is another one: what the first held is lost", address_)};
+    gone_ = Failure{
+        FailureKind::kLost,
+        fmt::format("the embedded store at {} was replaced by a new instance, and its contents are lost", address_)};
   return {};
 }
 
@@ -203,7 +204,7 @@ Result<AnswerBody> StoreClient::call(const RequestBody& body, const StoreDeadlin
     if (!send(lock, channel_, generation.value(), id, body)) {
       // Lost, or its queue is full: the latter passes, or the time does.
       if (deadline.has_passed())
-        return Failure{FailureKind::kTimeout, fmt::format("{}: could not be sent to {}", what, address_)};
+        return Failure{FailureKind::kTimeout, fmt::format("{}: timed out sending the request to {}", what, address_)};
       changed_.wait_until(lock, deadline.within(kShortestPause));
       continue;
     }
@@ -220,12 +221,12 @@ Result<AnswerBody> StoreClient::call(const RequestBody& body, const StoreDeadlin
       // The next call had better not wait for the same silence.
       if (!is_awaited && last_received_ < began) drop(lock, generation.value());
       return Failure{FailureKind::kTimeout,
-                     fmt::format("{}: no answer of the embedded store at {} within the time limit", what, address_)};
+                     fmt::format("{}: timed out waiting for a response from the embedded store at {}", what, address_)};
     }
     if (repeat == Repeat::kNever)
-      return Failure{
-          FailureKind::kLost,
-          fmt::format("{}: the connection to the embedded store at {} was lost before the answer", what, address_)};
+      return Failure{FailureKind::kLost,
+                     fmt::format("{}: the connection to the embedded store at {} was lost before the response arrived",
+                                 what, address_)};
   }
 }
 
@@ -246,7 +247,7 @@ Result<Store::Listing> StoreClient::list(const std::string& prefix, std::optiona
     } else if (auto* page = std::get_if<Page>(&answer.value())) {
       listing.add(std::move(*page));
     } else {
-      return Failure{FailureKind::kCorrupt, what + ": the store answered something else"};
+      return Failure{FailureKind::kCorrupt, what + ": unexpected response from the store"};
     }
   }
   return std::move(listing).take();
@@ -304,7 +305,7 @@ Result<std::optional<Changed>> StoreClient::poll(Cursor& cursor, std::chrono::mi
       return reset(cursor, std::move(*page));
     }
     auto* changed = std::get_if<Changed>(&body);
-    if (changed == nullptr) return Failure{FailureKind::kCorrupt, "the store answered something else"};
+    if (changed == nullptr) return Failure{FailureKind::kCorrupt, "unexpected response from the store"};
     cursor.after = changed->through;
     if (changed->is_reset || !changed->events.empty()) return std::optional<Changed>(std::move(*changed));
   }
@@ -388,7 +389,7 @@ void StoreClient::close() {
   std::shared_ptr<Channel> channel;
   {
     const std::lock_guard guard(mutex_);
-    if (!gone_) gone_ = Failure{FailureKind::kAborted, fmt::format("the client of {} is closed", address_)};
+    if (!gone_) gone_ = Failure{FailureKind::kAborted, fmt::format("the client for {} is closed", address_)};
     channel = std::move(channel_);
     channel_ = nullptr;
     changed_.notify_all();

@@ -18,7 +18,7 @@ std::size_t size_of(const StoreEntry& entry) {
 }
 
 Failure lease_has_ended(LeaseId lease) {
-  return {FailureKind::kLost, fmt::format("lease {} has ended", lease)};
+  return {FailureKind::kLost, fmt::format("lease {} has expired or was revoked", lease)};
 }
 
 }  // namespace
@@ -73,7 +73,7 @@ Result<Revision> StoreMachine::put(std::string_view key, std::string_view value,
   const std::size_t freed = found == entries_.end() ? 0 : size_of(found->second);
   const std::size_t needed = stored_bytes_ - freed + key.size() + value.size() + kOverhead;
   if (needed > limits_.stored_bytes)
-    return Failure{FailureKind::kRefused, fmt::format("the store is full: {} bytes", limits_.stored_bytes)};
+    return Failure{FailureKind::kRefused, fmt::format("the store is full (limit: {} bytes)", limits_.stored_bytes)};
   stored_bytes_ = needed;
   ++revision_;
   StoreEntry& entry = found == entries_.end() ? entries_[std::string(key)] : found->second;
@@ -139,7 +139,7 @@ bool StoreMachine::erase(std::string_view key) {
 
 Result<LeaseId> StoreMachine::grant(StoreTime time_to_live) {
   if (leases_.size() >= limits_.leases)
-    return Failure{FailureKind::kRefused, fmt::format("the store has {} leases already", leases_.size())};
+    return Failure{FailureKind::kRefused, fmt::format("the store has reached its limit of {} leases", leases_.size())};
   const LeaseId id = ++last_lease_;
   Lease& lease = leases_[id];
   lease.time_to_live = time_to_live;
@@ -198,7 +198,7 @@ Result<Revision> StoreMachine::enqueue(std::string_view name, std::string_view t
   const auto found = leases_.find(lease);
   if (found == leases_.end()) return lease_has_ended(lease);
   if (places_ >= limits_.waiting_for_locks)
-    return Failure{FailureKind::kRefused, fmt::format("{} processes wait for locks already", places_)};
+    return Failure{FailureKind::kRefused, fmt::format("{} processes are already waiting for locks", places_)};
   ++places_;
   found->second.places.emplace(name, token);
   locks_[std::string(name)].push_back({std::string(token), lease, ++revision_});

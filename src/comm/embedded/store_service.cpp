@@ -75,7 +75,7 @@ std::optional<Failure> StoreService::may_use(const Client& client, LeaseId lease
   const auto owner = lease_owners_.find(lease);
   if (!machine_.has_lease(lease)) return std::nullopt;  // the machine says that there is no such lease
   if (client.identity.role == Role::kLauncher || owner->second == client.identity) return std::nullopt;
-  return Failure{FailureKind::kRefused, fmt::format("{} may not use lease {}, which {} was granted",
+  return Failure{FailureKind::kRefused, fmt::format("{} may not use lease {}, which was granted to {}",
                                                     to_string(client.identity), lease, to_string(owner->second))};
 }
 
@@ -98,8 +98,9 @@ void StoreService::note(Client& client, AuditEvent event) {
 
 StoreService::Reply StoreService::reply(const Caller& caller, Hello& hello) {
   if (hello.version != kProtocolVersion)
-    return failed(FailureKind::kMismatch, fmt::format("the store speaks version {} of its protocol, the client {}",
-                                                      kProtocolVersion, hello.version));
+    return failed(FailureKind::kMismatch,
+                  fmt::format("the store uses protocol version {}, but the client uses version {}", kProtocolVersion,
+                              hello.version));
   caller.client.is_greeted = true;
   return Welcome{kProtocolVersion, store_};
 }
@@ -128,7 +129,7 @@ StoreService::Reply StoreService::reply(const Caller&, List& list) {
 
 StoreService::Reply StoreService::reply(const Caller&, ListMore& more) {
   auto changes = machine_.changes(more.prefix, more.revision, page_bytes_, more.last_key);
-  if (!changes) return failed(FailureKind::kConflict, "the keys change faster than they are listed");
+  if (!changes) return failed(FailureKind::kConflict, "the keys are changing too fast to be listed");
   if (changes->through < machine_.revision()) return Page{changes->through, std::move(changes->events), {}, true};
   StoreMachine::Keys keys = machine_.list(more.prefix, more.last_key);
   return Page{machine_.revision(), std::move(changes->events), std::move(keys.entries), keys.has_more};
@@ -149,7 +150,7 @@ StoreService::Reply StoreService::reply(const Caller&, Erase& erase) {
 
 StoreService::Reply StoreService::reply(const Caller& caller, Grant& grant) {
   if (grant.time_to_live_ms == 0 || grant.time_to_live_ms > kLongestLeaseMs)
-    return failed(FailureKind::kRefused, fmt::format("a lease of {} ms", grant.time_to_live_ms));
+    return failed(FailureKind::kRefused, fmt::format("invalid lease duration of {} ms", grant.time_to_live_ms));
   const auto lease = machine_.grant(StoreTime(grant.time_to_live_ms));
   if (!lease) return failed(lease.failure());
   lease_owners_[lease.value()] = caller.client.identity;
@@ -194,7 +195,7 @@ StoreService::Reply StoreService::changes_of(const WaitingPoll& poll, Revision c
 StoreService::Reply StoreService::reply(const Caller& caller, Poll& poll) {
   WaitingPoll waiting{caller.id, caller.request, std::move(poll.prefix), poll.after};
   if (auto changed = changes_of(waiting, 0)) return changed;
-  if (!may_wait(caller.client)) return failed(FailureKind::kRefused, "too many requests of one client wait");
+  if (!may_wait(caller.client)) return failed(FailureKind::kRefused, "the client has too many pending requests");
   const PollId id = ++last_poll_;
   caller.client.polls.insert(id);
   polls_by_prefix_[waiting.prefix].insert(id);
@@ -225,8 +226,9 @@ StoreService::Reply StoreService::reply(const Caller& caller, Cancel& cancel) {
 StoreService::Reply StoreService::turn_of(const WaitingLock& lock) const {
   const auto place = machine_.place(lock.name, lock.token);
   if (!place)
-    return failed(FailureKind::kLost,
-                  fmt::format("no longer in the queue of lock '{}': given up, or the lease has ended", lock.name));
+    return failed(
+        FailureKind::kLost,
+        fmt::format("no longer queued for lock '{}': the request was cancelled or the lease has ended", lock.name));
   if (machine_.holder(lock.name) == place) return Locked{*place};
   return std::nullopt;
 }
@@ -239,7 +241,7 @@ StoreService::Reply StoreService::reply(const Caller& caller, Lock& lock) {
   if (auto locked = turn_of(waiting)) return locked;
   if (!may_wait(caller.client)) {
     machine_.leave(waiting.name, waiting.token);
-    return failed(FailureKind::kRefused, "too many requests of one client wait");
+    return failed(FailureKind::kRefused, "the client has too many pending requests");
   }
   locks_.push_back(std::move(waiting));
   return std::nullopt;
@@ -258,9 +260,9 @@ StoreService::Reply StoreService::answer(ClientId id, Request& request) {
   const std::optional<StoreAccess> access = access_of(client.identity, request.body);
   std::string why;
   if (client.identity.job != job_) {
-    why = fmt::format("this is the store of job '{}', and not for {}", job_, to_uri(client.identity));
+    why = fmt::format("this store belongs to job '{}' and does not accept {}", job_, to_uri(client.identity));
   } else if (!client.is_greeted && !std::holds_alternative<Hello>(request.body)) {
-    why = fmt::format("a request before the greeting, by {}", to_string(client.identity));
+    why = fmt::format("{} sent a request before the handshake", to_string(client.identity));
   } else if (access) {
     why = objection(client.identity, *access);
   }

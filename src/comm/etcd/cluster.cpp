@@ -21,24 +21,24 @@ constexpr std::chrono::milliseconds kLongestPause{500};
 }
 
 std::vector<std::string> checked_endpoints(const EtcdConfig& config) {
-  constexpr const char* kKey = "endpoints of etcd";
-  if (config.endpoints.empty()) refuse(kKey, "there are none");
+  constexpr const char* kKey = "etcd endpoints";
+  if (config.endpoints.empty()) refuse(kKey, "at least one endpoint is required");
   std::vector<std::string> endpoints;
   for (std::string endpoint : config.endpoints) {
     // Before it is shown in any message.
     if (endpoint.find('@') != std::string::npos)
-      refuse(kKey, "an endpoint holds a user or a password: these belong in a file");
+      refuse(kKey, "an endpoint contains a user name or password; put credentials in a file instead");
     const bool is_plain = endpoint.starts_with("http://");
     if (!is_plain && !endpoint.starts_with("https://"))
-      refuse(kKey, fmt::format("'{}' does not begin with https:// or http://", endpoint));
+      refuse(kKey, fmt::format("'{}' does not start with https:// or http://", endpoint));
     const auto host = endpoint.find("//") + 2;
     if (endpoint.size() > host && endpoint.ends_with('/')) endpoint.pop_back();
     if (endpoint.size() <= host || endpoint.find_first_of("/?# \t\r\n", host) != std::string::npos)
-      refuse(kKey, fmt::format("'{}' is not https://HOST:PORT", endpoint));
+      refuse(kKey, fmt::format("'{}' is not of the form https://HOST:PORT", endpoint));
     if (is_plain && !(config.authority.empty() && config.certificate.empty()))
-      refuse(kKey, fmt::format("'{}' is not encrypted, but there are certificates for it", endpoint));
+      refuse(kKey, fmt::format("'{}' does not use TLS, but TLS certificates are configured", endpoint));
     if (is_plain && !config.credentials.empty() && !is_this_machine(endpoint))
-      refuse(kKey, fmt::format("a password is not sent to '{}' without encryption", endpoint));
+      refuse(kKey, fmt::format("cannot send a password to '{}' over an unencrypted connection", endpoint));
     endpoints.push_back(std::move(endpoint));
   }
   return endpoints;
@@ -46,11 +46,11 @@ std::vector<std::string> checked_endpoints(const EtcdConfig& config) {
 
 TlsFiles checked_tls(const EtcdConfig& config) {
   if (config.certificate.empty() != config.private_key.empty())
-    refuse("certificate of etcd", "a certificate and its key go together");
+    refuse("etcd client certificate", "the TLS certificate and its private key must be specified together");
   for (const auto& path : {config.authority, config.certificate, config.private_key}) {
     std::error_code error;
     if (!path.empty() && !std::filesystem::is_regular_file(path, error))
-      throw Error(ErrorCode::kIo, "there is no such file", path.string());
+      throw Error(ErrorCode::kIo, "no such file", path.string());
   }
   return {config.authority, config.certificate, config.private_key};
 }
@@ -121,7 +121,7 @@ struct Cluster::Attempt {
   std::size_t refusals = 0;  ///< as is_refused() counts them
   std::size_t failures = 0;  ///< in this round
   std::chrono::milliseconds next_pause = kShortestPause;
-  Failure last{FailureKind::kTimeout, "there was no time"};
+  Failure last{FailureKind::kTimeout, "timed out before the first attempt"};
   ErrorAnswer error;  ///< the last that etcd told
   bool was_repeated = false;
 };
@@ -177,8 +177,8 @@ Result<std::string> Cluster::exchange(std::string_view path, const std::string& 
     if (const auto* answer = std::get_if<HttpAnswer>(&result)) {
       const auto told = error_in(answer->status, answer->body);
       if (!told && answer->status != 200)
-        return Failure{FailureKind::kMismatch, fmt::format("{} answers with status {}: {}", endpoint, answer->status,
-                                                           first_words(answer->body))};
+        return Failure{FailureKind::kMismatch, fmt::format("{} responded with HTTP status {}: {}", endpoint,
+                                                           answer->status, first_words(answer->body))};
       if (!told) {
         has_answered_ = true;
         if (was_silent_.exchange(false)) ++recoveries_;
@@ -241,7 +241,7 @@ Result<std::string> Cluster::authenticate(const StoreDeadline& deadline) {
   }
   auto text = parse_token(answer.value());
   if (!text || text->find_first_of("\r\n") != std::string::npos)
-    return Failure{FailureKind::kCorrupt, "authentication: the answer holds no token"};
+    return Failure{FailureKind::kCorrupt, "authentication: the response contains no token"};
   return std::move(*text);
 }
 
@@ -251,7 +251,8 @@ Result<Cluster::Token> Cluster::token(const StoreDeadline& deadline) {
   while (true) {
     if (token_.number != 0 && Clock::now() - token_made_ < token_renewal_) return token_;
     if (!is_authenticating_) break;
-    if (deadline.has_passed()) return Failure{FailureKind::kTimeout, "authentication: no answer within the time limit"};
+    if (deadline.has_passed())
+      return Failure{FailureKind::kTimeout, "authentication: timed out waiting for a response"};
     changed_.wait_until(lock, deadline.within(kSlice));
   }
   is_authenticating_ = true;

@@ -38,7 +38,7 @@ std::string read_all(int descriptor, const std::filesystem::path& path) {
     if (count < 0) throw io_error("read", path.string());
     if (count == 0) return content;
     content.append(part.data(), static_cast<std::size_t>(count));
-    if (content.size() > kMaxFile) refuse(path, "is too long for a user and a password");
+    if (content.size() > kMaxFile) refuse(path, "the file is too large to be a USER:PASSWORD file");
   }
 }
 
@@ -51,16 +51,16 @@ Login read_login(const std::filesystem::path& path) {
   const Descriptor file(opened);
   struct stat status {};
   if (::fstat(file.get(), &status) != 0) throw io_error("read", path.string());
-  if (!S_ISREG(status.st_mode)) refuse(path, "is not a regular file");
-  if (status.st_uid != ::geteuid() && status.st_uid != 0) refuse(path, "belongs to another user");
+  if (!S_ISREG(status.st_mode)) refuse(path, "not a regular file");
+  if (status.st_uid != ::geteuid() && status.st_uid != 0) refuse(path, "the file belongs to another user");
   if ((status.st_mode & (S_IRWXG | S_IRWXO)) != 0)
-    refuse(path, "can be read or written by others: it holds a password and must have mode 0600");
+    refuse(path, "the file contains a password but is accessible to other users; it must have mode 0600");
   const std::string content = read_all(file.get(), path);
   std::string line = content.substr(0, content.find('\n'));
   if (line.ends_with('\r')) line.pop_back();
   const std::size_t colon = line.find(':');
   if (colon == std::string::npos || colon == 0 || colon + 1 == line.size())
-    refuse(path, "its first line is not USER:PASSWORD");
+    refuse(path, "the first line is not of the form USER:PASSWORD");
   return {line.substr(0, colon), line.substr(colon + 1)};
 }
 

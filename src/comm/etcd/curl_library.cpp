@@ -13,9 +13,8 @@ namespace {
 [[noreturn]] void refuse_curl() {
   const char* const reason = ::dlerror();
   throw Error(ErrorCode::kUnsupported,
-              "etcd is reached through libcurl, which cannot be loaded (" +
-                  std::string(reason != nullptr ? reason : "") +
-                  "); install it (Debian: libcurl4), or use the launcher's own store",
+              "cannot load libcurl, which is required for etcd (" + std::string(reason != nullptr ? reason : "") +
+                  "); install it (Debian: libcurl4), or use the launcher's embedded store",
               "cluster.store");
 }
 

@@ -30,14 +30,14 @@ constexpr const char* kErase = "/v3/kv/deleterange";
 constexpr const char* kTransaction = "/v3/kv/txn";
 
 Failure not_an_answer(const std::string& what) {
-  return {FailureKind::kCorrupt, what + ": not an answer of etcd"};
+  return {FailureKind::kCorrupt, what + ": invalid response from etcd"};
 }
 
 std::string checked_prefix(const std::string& job) {
   // As in identity.hpp: a name with a slash would reach into another job.
   constexpr std::string_view kLetters = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_";
   if (job.empty() || job.size() > 64 || job.find_first_not_of(kLetters) != std::string::npos)
-    throw Error(ErrorCode::kBadInput, "is not 1 to 64 letters, digits, '-' and '_'", "the job's name");
+    throw Error(ErrorCode::kBadInput, "must consist of 1 to 64 letters, digits, '-' or '_'", "job name");
   return "/concerto/" + job + "/";
 }
 
@@ -86,7 +86,7 @@ class Place {
   ~Place() {
     if (key_.empty()) return;
     const auto gone = cluster_->call(kErase, erase_body(key_), StoreDeadline(cluster_->call_limit()), Repeat::kSafe,
-                                     "give a lock up");
+                                     "release a lock");
     if (!gone) leftovers_->add(lease_, std::move(key_));
   }
   Place(Place&& other) noexcept
@@ -170,7 +170,8 @@ class EtcdStore final : public Store {
     auto answer = parse_transaction(body.value());
     if (!answer) return not_an_answer(what);
     if (was_repeated && !answer->succeeded)
-      return Failure{FailureKind::kTimeout, what + ": etcd shut down meanwhile, and may have written it"};
+      return Failure{FailureKind::kTimeout,
+                     what + ": etcd shut down during the request, so the write may or may not have been applied"};
     SwapOutcome outcome;
     outcome.swapped = answer->succeeded;
     if (outcome.swapped) outcome.revision = answer->revision;
@@ -191,7 +192,7 @@ class EtcdStore final : public Store {
   [[nodiscard]] Result<LeaseId> grant_lease(std::chrono::milliseconds time_to_live) override {
     const std::string what = "grant a lease";
     if (time_to_live.count() <= 0)
-      return Failure{FailureKind::kRefused, fmt::format("{} of {} ms", what, time_to_live.count())};
+      return Failure{FailureKind::kRefused, fmt::format("{}: invalid duration of {} ms", what, time_to_live.count())};
     const auto seconds = std::chrono::ceil<std::chrono::seconds>(time_to_live).count();
     // Asked twice it leaves a lease that nobody keeps alive.
     const auto body = call("/v3/lease/grant", grant_body(seconds), Repeat::kSafe, what);
@@ -208,7 +209,8 @@ class EtcdStore final : public Store {
     if (!body) return body.failure();
     const auto answer = parse_keep_alive(body.value());
     if (!answer) return not_an_answer(what);
-    if (answer->seconds <= 0) return Failure{FailureKind::kLost, fmt::format("{}: lease {} has ended", what, lease)};
+    if (answer->seconds <= 0)
+      return Failure{FailureKind::kLost, fmt::format("{}: lease {} has expired or was revoked", what, lease)};
     return std::chrono::milliseconds(std::chrono::seconds(answer->seconds));
   }
 
@@ -229,7 +231,7 @@ class EtcdStore final : public Store {
                                                         std::chrono::milliseconds limit) override {
     if (auto refusal = refused_key(name)) return *refusal;
     const auto what = fmt::format("lock '{}'", name);
-    if (lease == 0) return Failure{FailureKind::kLost, what + ": there is no lease 0"};
+    if (lease == 0) return Failure{FailureKind::kLost, what + ": 0 is not a valid lease"};
     const StoreDeadline deadline(limit);
     const std::string queue = locks_ + escaped(name) + "/";
     Place place(cluster_, leftovers_, fmt::format("{}{}-{}", queue, nonce_, ++places_), lease);
@@ -254,7 +256,7 @@ class EtcdStore final : public Store {
 
   void give_up_leftovers(LeaseId lease) {
     for (std::string& key : leftovers_->take(lease)) {
-      if (!call(kErase, erase_body(key), Repeat::kSafe, "give a lock up")) leftovers_->add(lease, std::move(key));
+      if (!call(kErase, erase_body(key), Repeat::kSafe, "release a lock")) leftovers_->add(lease, std::move(key));
     }
   }
 
@@ -282,14 +284,15 @@ class EtcdStore final : public Store {
       if (!looked) return looked.failure();
       const auto answer = parse_transaction(looked.value());
       if (!answer) return not_an_answer(what);
-      if (!answer->succeeded) return Failure{FailureKind::kLost, what + ": the lease has ended"};
+      if (!answer->succeeded) return Failure{FailureKind::kLost, what + ": the lease has expired or was revoked"};
       if (answer->entries.empty()) return {};
       const std::string& before = answer->entries.front().key;
       if (watched != before) watch = std::make_unique<EtcdWatch>(cluster_, before, before.size(), answer->revision);
       watched = before;
       const auto changed = watch->next(std::min(deadline.left(), kLookAgain));
       if (!changed) return Failure{changed.failure().kind, fmt::format("{}: {}", what, changed.failure().message)};
-      if (deadline.has_passed()) return Failure{FailureKind::kTimeout, what + ": held by others until the time limit"};
+      if (deadline.has_passed())
+        return Failure{FailureKind::kTimeout, what + ": timed out waiting for another process to release the lock"};
     }
   }
 

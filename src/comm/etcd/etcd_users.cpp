@@ -43,7 +43,8 @@ void add_etcd_user(const EtcdConfig& admin, const EtcdUser& user, const std::str
     if (answer || answer.failure().message.find("already exists") != std::string::npos) return answer.ok();
     const bool is_refused = answer.failure().kind == FailureKind::kRefused;
     throw Error(is_refused ? ErrorCode::kBadInput : ErrorCode::kIo,
-                answer.failure().message + (is_refused ? "; --store-credentials must be those of etcd's root" : ""),
+                answer.failure().message +
+                    (is_refused ? "; --store-credentials must contain the credentials of the etcd root user" : ""),
                 "user " + user.name);
   };
   const auto grant = [&](const char* kind, const std::string& prefix) {

@@ -43,15 +43,14 @@ Result<Store::Listing> list_keys(Cluster& cluster, const std::string& prefix, co
     }
     if (!body) return body.failure();
     auto answer = parse_range(body.value());
-    if (!answer) return Failure{FailureKind::kCorrupt, what + ": not an answer of etcd"};
+    if (!answer) return Failure{FailureKind::kCorrupt, what + ": invalid response from etcd"};
     if (range.at == 0) listing.revision = range.at = answer->revision;
     for (StoreEntry& entry : answer->entries) {
       bytes += entry.key.size() + entry.value.size() + kOverhead;
       listing.entries.push_back(std::move(entry));
     }
     if (bytes > kMaxStoreListing)
-      return Failure{FailureKind::kRefused,
-                     fmt::format("{}: the keys hold more than {} bytes", what, kMaxStoreListing)};
+      return Failure{FailureKind::kRefused, fmt::format("{}: the listing exceeds {} bytes", what, kMaxStoreListing)};
     if (!answer->has_more || answer->entries.empty()) return listing;
     range.key = listing.entries.back().key + '\0';
     range.limit = static_cast<std::int64_t>(1 + kPageBytes * answer->entries.size() / body.value().size());
@@ -127,7 +126,7 @@ Result<void> EtcdWatch::take(const std::string& line, Batch& batch, const StoreD
   }
   if (!answer) {
     stream_.reset();
-    return Failure{FailureKind::kMismatch, "watch: not an answer of etcd's JSON gateway (v3)"};
+    return Failure{FailureKind::kMismatch, "watch: invalid response; expected etcd's v3 JSON gateway"};
   }
   if (answer->error) {
     const ErrorAnswer& error = *answer->error;

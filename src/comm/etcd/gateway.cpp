@@ -300,7 +300,7 @@ std::optional<ErrorAnswer> error_in(long status, std::string_view body) {
   auto told = parse_error(body.substr(0, body.find('\n')));
   const bool is_of_a_proxy = status >= 502 && status <= 504;
   if (told || !(is_cut_short || is_of_a_proxy)) return told;
-  return ErrorAnswer{static_cast<int>(Code::kUnavailable), "no answer but status " + std::to_string(status)};
+  return ErrorAnswer{static_cast<int>(Code::kUnavailable), "HTTP status " + std::to_string(status)};
 }
 
 bool is_about_a_token(std::string_view message) noexcept {

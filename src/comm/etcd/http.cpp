@@ -142,7 +142,7 @@ HttpFailure failure_of(CURL* handle, CURLcode code, const Transfer& transfer) {
     case CURLE_SSL_CONNECT_ERROR:
       return {transfer.times_sent > 0 ? Kind::kLost : Kind::kNoSession, message};
     case CURLE_WRITE_ERROR:
-      return {Kind::kTooLarge, "the answer is too large"};
+      return {Kind::kTooLarge, "the response is too large"};
     case CURLE_OPERATION_TIMEDOUT:
       return {transfer.times_sent > 0 ? Kind::kTimeout : Kind::kNotSent, message};
     default:

@@ -35,9 +35,10 @@ Error without_tls(const EtcdConfig& config, const StorePlaces& places) {
   const bool has_files = !config.authority.empty() || !config.certificate.empty() || !config.credentials.empty();
   return Error(
       ErrorCode::kIo,
-      fmt::format("etcd at {} has no TLS: give it a certificate, or, if nobody listens on this network, {}allow "
-                  "that with --trusted-fabric for launchers and security.trusted_fabric = true for ranks",
-                  fmt::join(hosts, ", "), has_files ? "name no certificate or password for it and " : ""),
+      fmt::format(
+          "etcd at {} has no TLS; configure a TLS certificate for etcd or, if the network is trusted, {}allow "
+          "unencrypted connections with --trusted-fabric for launchers and security.trusted_fabric = true for workers",
+          fmt::join(hosts, ", "), has_files ? "remove the etcd certificate and password settings and " : ""),
       places.address);
 }
 
@@ -47,20 +48,21 @@ Error explained(const Failure& failure, const EtcdConfig& config, const StorePla
   };
   if (says(failure, etcd::kHasNoTls)) return without_tls(config, places);
   if (config.credentials.empty() && says(failure, "user name is empty")) {
-    return error(ErrorCode::kBadInput, "etcd asks for a user and a password, and no file is named", places.credentials);
+    return error(ErrorCode::kBadInput, "etcd requires a user name and password, but no credentials file was specified",
+                 places.credentials);
   }
   if (says(failure, "permission denied")) {
-    return error(ErrorCode::kBadInput, fmt::format("etcd's user may not use /concerto/{}/", config.job),
+    return error(ErrorCode::kBadInput, fmt::format("the etcd user may not use /concerto/{}/", config.job),
                  places.credentials);
   }
   if (failure.kind == FailureKind::kRefused && says(failure, "authentication")) {
     return error(ErrorCode::kBadInput,
-                 fmt::format("etcd refuses the user or the password in {}", config.credentials.string()),
+                 fmt::format("etcd rejected the user name or password in {}", config.credentials.string()),
                  places.credentials);
   }
   const std::string endpoints = fmt::format("{}", fmt::join(config.endpoints, ", "));
   if (failure.kind == FailureKind::kRefused) {
-    return error(ErrorCode::kIo, fmt::format("etcd at {} refuses", endpoints), places.address);
+    return error(ErrorCode::kIo, fmt::format("etcd at {} rejected the request", endpoints), places.address);
   }
   return error(ErrorCode::kIo, fmt::format("etcd at {} cannot be reached", endpoints), places.address);
 }

@@ -31,8 +31,9 @@ Result<std::vector<std::string>> trade_addresses(Store& store, Rank rank, Rank s
   Result<std::vector<std::string>> all = await_announcements(store, size, options.prefix, deadline, formation);
   for (Rank peer = 0; all && peer < size; ++peer) {
     if (!all.value()[peer].starts_with(of_size)) {
-      return Failure{FailureKind::kCorrupt, fmt::format("what rank {} announced is not the address of one of {} ranks",
-                                                        formation.rank_at(peer), size)};
+      return Failure{FailureKind::kCorrupt,
+                     fmt::format("rank {} announced an address that is not valid for a group of {} workers",
+                                 formation.rank_at(peer), size)};
     }
     all.value()[peer].erase(0, of_size.size());
   }

@@ -278,7 +278,7 @@ class Mesh final : public GlooTransport {
     std::vector<char> theirs;
     const auto listens = [&] { return is_listening_end(socket_address(mine), socket_address(theirs)); };
     const auto left_alone = [&](const Failure& why) {
-      return Failure{why.kind, fmt::format("no connection with {}: {}", rank_name(other, options.hosts), why.message)};
+      return Failure{why.kind, fmt::format("cannot connect to {}: {}", rank_name(other, options.hosts), why.message)};
     };
     const auto not_reached = [&](const std::string& why) {
       return listens() ? not_connected(other, self, options.hosts, socket_address(mine).text(), why)
@@ -340,7 +340,7 @@ std::unique_ptr<GlooTransport> GlooTransport::open(Rank rank, Rank size, const s
     }
     return std::make_unique<Mesh>(rank, size, std::move(device), connect_limit);
   } catch (const std::exception& error) {
-    throw Error(ErrorCode::kBadInput, fmt::format("ranks cannot be listened for at '{}'", address), "", words(error));
+    throw Error(ErrorCode::kBadInput, fmt::format("cannot listen for workers on '{}'", address), "", words(error));
   }
 }
 

@@ -18,7 +18,7 @@ namespace concerto {
 namespace {
 
 Error bad_address(const std::string& what, const std::string& why) {
-  return {ErrorCode::kBadInput, fmt::format("ranks cannot be listened for at '{}'", what), "", why};
+  return {ErrorCode::kBadInput, fmt::format("cannot listen for workers on '{}'", what), "", why};
 }
 
 /// The number of an address, which must be one to listen at.
@@ -46,7 +46,7 @@ std::string address_of_interface(const std::string& name) {
       return listenable(name, one->ifa_addr, family == AF_INET ? sizeof(sockaddr_in) : sizeof(sockaddr_in6));
     }
   }
-  throw bad_address(name, "no such interface, or it has no address");
+  throw bad_address(name, "no such interface, or the interface has no address");
 }
 
 }  // namespace
@@ -56,7 +56,7 @@ std::string gloo_address(const GlooOptions& options) {
   std::string wanted = options.address;
   if (wanted.empty()) {
     std::array<char, 256> own{};
-    if (gethostname(own.data(), own.size() - 1) != 0) throw io_error("look up", "this machine's name");
+    if (gethostname(own.data(), own.size() - 1) != 0) throw io_error("look up", "host name");
     wanted = own.data();
   }
   addrinfo hints{};

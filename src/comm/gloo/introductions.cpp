@@ -14,7 +14,7 @@ namespace concerto {
 Introductions::Introductions(const std::string& address, std::uint64_t group, Rank self, std::stop_token stop)
     : group_(group), self_(self), stop_(std::move(stop)) {
   Result<Socket> listener = Socket::listen(address);
-  if (!listener) throw Error(ErrorCode::kIo, "cannot be listened at: " + listener.failure().message, address);
+  if (!listener) throw Error(ErrorCode::kIo, "cannot listen on this address: " + listener.failure().message, address);
   listener_ = std::move(listener).value();
 }
 
@@ -42,7 +42,7 @@ Result<Socket> Introductions::await(Rank peer, Deadline deadline) {
     for (const Socket& caller : silent_) sockets.push_back(&caller);
     sockets.push_back(&listener_);
     const auto ready = Socket::await_any(sockets, deadline, stop_);
-    if (!ready) return Failure{FailureKind::kTimeout, "nobody came"};
+    if (!ready) return Failure{FailureKind::kTimeout, "no incoming connection"};
     if (*ready < silent_.size()) {
       std::swap(silent_[*ready], silent_.back());
       hear_out(std::move(silent_.back()));

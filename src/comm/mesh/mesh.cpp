@@ -70,7 +70,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     if (thread_.joinable()) thread_.join();
     gate_.shut();
     listener_.reset();
-    cut_links([](const MeshLink& link) { return link.phase == Phase::kGreeting; }, "is not waited for");
+    cut_links([](const MeshLink& link) { return link.phase == Phase::kGreeting; }, "is no longer expected");
     std::vector<std::shared_ptr<Channel>> channels;
     {
       const std::lock_guard lock(mutex_);
@@ -94,7 +94,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     CONCERTO_CHECK(message.type != kMeshMessage, "a type of message that is the mesh's own");
     const std::shared_ptr<Channel> channel = channel_of(rank, number);
     if (!channel) {
-      return Failure{FailureKind::kLost, fmt::format("connection {} with rank {} is gone", number, rank)};
+      return Failure{FailureKind::kLost, fmt::format("connection {} to rank {} is closed", number, rank)};
     }
     Result<void> sent = channel->send(std::move(message));
     if (!sent && sent.failure().kind == FailureKind::kConflict) {
@@ -104,7 +104,7 @@ class MeshState : public std::enable_shared_from_this<MeshState> {
     return sent;
   }
   void reject(Rank rank, ConnectionNumber number, const std::string& why) {
-    Failure verdict{FailureKind::kCorrupt, fmt::format("rank {} sent {}; it is cut off", rank, why)};
+    Failure verdict{FailureKind::kCorrupt, fmt::format("rank {} sent {} and was disconnected", rank, why)};
     std::shared_ptr<Channel> channel;
     {
       const std::lock_guard lock(mutex_);
@@ -227,8 +227,9 @@ ChannelEvents MeshState::accept(std::shared_ptr<Channel> channel) {
   const bool is_expected =
       may(peer.role, Privilege::kExchangeFactors) && peer.index > options_.self.index && peer.index < options_.size;
   if (!pass || !is_expected) {
-    const Failure failure{FailureKind::kRefused, fmt::format("{} at {} does not connect to rank {}", to_string(peer),
-                                                             channel->peer_address(), options_.self.index)};
+    const Failure failure{FailureKind::kRefused,
+                          fmt::format("{} at {} is not allowed to connect to rank {}", to_string(peer),
+                                      channel->peer_address(), options_.self.index)};
     channel->cut(failure);
     if (pass) refused(failure);
     return {};
@@ -257,7 +258,7 @@ void MeshState::receive(const LinkOwner& link, Message message) {
     return (void)link->channel->send(greeting());
   }
   if (phase == Phase::kGreeting) return greet(link, message);
-  if (message.type == kMeshMessage) return reject(link->peer, link->number, "a second greeting");
+  if (message.type == kMeshMessage) return reject(link->peer, link->number, "a duplicate handshake");
   if (events_.on_message) events_.on_message(link->peer, link->number, std::move(message));
 }
 
@@ -265,19 +266,20 @@ std::optional<Failure> MeshState::objection(const MeshLink& link, const Message&
   const Identity& peer = link.channel->peer();
   const std::string who = fmt::format("rank {} at {}", link.peer, link.channel->peer_address());
   if (message.type != kMeshMessage || message.payload.size() != sizeof group_) {
-    return Failure{FailureKind::kCorrupt, who + " did not greet; it is cut off"};
+    return Failure{FailureKind::kCorrupt, who + " did not send a handshake and was disconnected"};
   }
   if (LittleEndianReader(message.payload).number<std::uint64_t>() != group_) {
     return Failure{FailureKind::kMismatch,
-                   fmt::format("{} is of another mesh than \"{}\" of {} ranks", who, options_.prefix, options_.size)};
+                   fmt::format("{} does not belong to mesh \"{}\" of {} workers", who, options_.prefix, options_.size)};
   }
   const Incarnation known = peers_.at(link.peer).incarnation;
   if (peer.incarnation < known) {
-    return Failure{FailureKind::kRefused,
-                   fmt::format("{} is of life {}, and has been met in life {}", who, peer.incarnation, known)};
+    return Failure{FailureKind::kRefused, fmt::format("{} is incarnation {}, but incarnation {} has already been seen",
+                                                      who, peer.incarnation, known)};
   }
   if (is_dropped(link)) {
-    return Failure{FailureKind::kRefused, fmt::format("{} is no member any more in life {}", who, peer.incarnation)};
+    return Failure{FailureKind::kRefused,
+                   fmt::format("{} (incarnation {}) is no longer a member", who, peer.incarnation)};
   }
   return std::nullopt;
 }
@@ -318,7 +320,7 @@ void MeshState::greet(const LinkOwner& link, const Message& message) {
   if (!link->is_dialed) (void)channel->send(greeting());  // if it is lost by now, its end follows
   if (!options_.connects_anew) directory_.wake();         // it may be the last
   if (before) {
-    const Failure lost{FailureKind::kLost, fmt::format("rank {} has connected anew", link->peer)};
+    const Failure lost{FailureKind::kLost, fmt::format("rank {} has reconnected", link->peer)};
     before->channel->cut(lost);
     if (events_.on_disconnected) events_.on_disconnected(link->peer, before->number, lost);
   }
@@ -390,7 +392,7 @@ void MeshState::set_peers(const std::vector<RankLife>& lives) {
       if (std::exchange(link->is_early, false)) called.push_back(link->channel);
     }
   }
-  cut_links([this](const MeshLink& link) { return is_dropped(link); }, "is no member any more");
+  cut_links([this](const MeshLink& link) { return is_dropped(link); }, "is no longer a member");
   for (const auto& channel : called) (void)channel->send(Message{kMeshMessage, 0, {}});
   directory_.wake();
 }
@@ -423,7 +425,7 @@ void MeshState::learn(Rank rank, const MeshPlace& place) {
     peer.next_attempt = Clock::now();
   }
   cut_links([&](const MeshLink& link) { return link.peer == rank && link.place.incarnation < place.incarnation; },
-            fmt::format("has begun life {}", place.incarnation));
+            fmt::format("has restarted as incarnation {}", place.incarnation));
 }
 
 Clock::time_point MeshState::end_slow_greetings() {
@@ -440,11 +442,11 @@ Clock::time_point MeshState::end_slow_greetings() {
         next = std::min(next, end);
         continue;
       }
-      link->verdict = Failure{FailureKind::kTimeout, fmt::format("rank {} did not greet in time", link->peer)};
+      link->verdict = Failure{FailureKind::kTimeout, fmt::format("the handshake with rank {} timed out", link->peer)};
       slow.push_back(link->channel);
     }
   }
-  for (const auto& channel : slow) channel->cut({FailureKind::kTimeout, "no greeting came in time"});
+  for (const auto& channel : slow) channel->cut({FailureKind::kTimeout, "the handshake timed out"});
   return next;
 }
 
@@ -507,7 +509,7 @@ void MeshState::dialed(const LinkOwner& link, Result<std::shared_ptr<Channel>> r
   directory_.wake();
   if (!result) {
     const Failure& failure = result.failure();
-    return not_linked(link, {failure.kind, fmt::format("no connection with rank {}: {}", link->peer, failure.message)},
+    return not_linked(link, {failure.kind, fmt::format("cannot connect to rank {}: {}", link->peer, failure.message)},
                       failure);
   }
   (void)result.value()->send(greeting());  // if it is lost by now, its end follows

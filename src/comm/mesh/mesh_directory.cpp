@@ -44,7 +44,7 @@ void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshP
                    std::chrono::milliseconds limit, const std::stop_token& stop) {
   const std::string key = rendezvous_key(rank, prefix);
   const auto refuse = [&](const Failure& failure) {
-    throw Error(ErrorCode::kIo, failure.message, "the store, " + key);
+    throw Error(ErrorCode::kIo, failure.message, "rendezvous store, " + key);
   };
   const Deadline deadline = std::chrono::steady_clock::now() + limit;
   const auto before = repeat_until(
@@ -53,10 +53,10 @@ void publish_place(Store& store, Rank rank, std::string_view prefix, const MeshP
   if (before.value()) {
     const auto other = parse_mesh_place(before.value()->value);
     if (other && other->incarnation > place.incarnation) {
-      throw Error(
-          ErrorCode::kBadInput,
-          fmt::format("rank {} is there in its life {}; this is life {}", rank, other->incarnation, place.incarnation),
-          "the store, " + key);
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("rank {} is already registered as incarnation {}, but this process is incarnation {}",
+                              rank, other->incarnation, place.incarnation),
+                  "rendezvous store, " + key);
     }
   }
   const auto written = repeat_until(

@@ -63,11 +63,11 @@ class CudaDevice final : public NcclDevice {
 
   [[nodiscard]] std::string place() override {
     std::array<char, 32> name{};
-    check(cuda_.bus_id(name.data(), static_cast<int>(name.size()) - 1, device_), "say where it is");
+    check(cuda_.bus_id(name.data(), static_cast<int>(name.size()) - 1, device_), "report its PCI bus id");
     return name.data();
   }
 
-  void make_current() override { check(cuda_.set_device(device_), "use the device"); }
+  void make_current() override { check(cuda_.set_device(device_), "be selected"); }
 
   [[nodiscard]] Stream open_stream() override {
     void* stream = nullptr;
@@ -108,7 +108,7 @@ class CudaDevice final : public NcclDevice {
   [[nodiscard]] std::byte* allocate_on_host(std::size_t bytes) override {
     void* memory = nullptr;
     make_current();
-    check(cuda_.allocate_host(&memory, bytes, 0), "allocate memory of the host");
+    check(cuda_.allocate_host(&memory, bytes, 0), "allocate pinned host memory");
     return static_cast<std::byte*>(memory);
   }
   void free_on_host(std::byte* memory) noexcept override { (void)cuda_.free_host(memory); }

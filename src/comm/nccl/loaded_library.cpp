@@ -43,9 +43,9 @@ LoadedLibrary::LoadedLibrary(const std::string& path, const std::vector<std::str
   };
   if (!path.empty()) {
     if (attempt(path, true)) return;
-    throw Error(ErrorCode::kUnsupported, fmt::format("'{}' does not load: {}", path, words));
+    throw Error(ErrorCode::kUnsupported, fmt::format("cannot load '{}': {}", path, words));
   }
-  tried.emplace_back("the loader's path");
+  tried.emplace_back("the default library search path");
   for (const std::string& name : names) {
     if (attempt(name, false)) return;
   }
@@ -56,10 +56,10 @@ LoadedLibrary::LoadedLibrary(const std::string& path, const std::vector<std::str
       if (fs::exists(folder / name, ignored) && attempt(folder / name, true)) return;
     }
   }
-  const std::string what = words.empty() ? fmt::format("{} is not there", fmt::join(names, " or "))
-                                         : fmt::format("{} does not load ({})", names.front(), words);
-  throw Error(ErrorCode::kUnsupported,
-              fmt::format("{}; tried {}: put its folder into LD_LIBRARY_PATH", what, fmt::join(tried, ", ")));
+  const std::string what = words.empty() ? fmt::format("cannot find {}", fmt::join(names, " or "))
+                                         : fmt::format("cannot load {} ({})", names.front(), words);
+  throw Error(ErrorCode::kUnsupported, fmt::format("{}; searched {}; add the library's directory to LD_LIBRARY_PATH",
+                                                   what, fmt::join(tried, ", ")));
 }
 
 LoadedLibrary::~LoadedLibrary() {
@@ -72,7 +72,8 @@ LoadedLibrary::LoadedLibrary(LoadedLibrary&& other) noexcept
 void* LoadedLibrary::symbol(const char* name) const {
   void* found = dlsym(handle_, name);
   if (found == nullptr) {
-    throw Error(ErrorCode::kUnsupported, fmt::format("{} has no {}: another version is needed", opened_, name));
+    throw Error(ErrorCode::kUnsupported,
+                fmt::format("{} does not export {}; a different version of the library is required", opened_, name));
   }
   return found;
 }

@@ -91,10 +91,8 @@ Result<void> NcclCommunicator::await_connected(Deadline deadline) {
     changed_.wait_until(lock, deadline, [&] { return is_connected_ || is_ended_; });
     if (is_connected_) return {};
   }
-  (void)book_.fail({{FailureKind::kTimeout, "the devices of the ranks were not connected in time"},
-                    OperationKind::kBarrier,
-                    {},
-                    {}});
+  (void)book_.fail(
+      {{FailureKind::kTimeout, "timed out connecting the GPUs of the workers"}, OperationKind::kBarrier, {}, {}});
   abort("not connected");
   return book_.failure()->failure;
 }
@@ -156,7 +154,7 @@ void NcclCommunicator::finish() {
   const Deadline now = std::chrono::steady_clock::now();
   if (finish_deadline_ && now >= *finish_deadline_) {
     (void)book_.fail(
-        {{FailureKind::kAborted, "NCCL did not end a communicator in time"}, OperationKind::kBarrier, {}, {}});
+        {{FailureKind::kAborted, "NCCL timed out finalizing a communicator"}, OperationKind::kBarrier, {}, {}});
   } else if (lane_.is_idle()) {
     finish_deadline_ = now + options_.finish_limit;
     lane_.finish();
@@ -210,7 +208,7 @@ bool NcclCommunicator::abort_in_time(nccl::Comm comm) const {
 
 void NcclCommunicator::tell_of_hung_abort() noexcept {
   std::call_once(hung_abort_, [&] {
-    const std::string what = fmt::format("NCCL did not give up a communicator within {} ms after: {}",
+    const std::string what = fmt::format("NCCL did not abort a communicator within {} ms of this failure: {}",
                                          options_.abort_limit.count(), book_.failure()->failure.message);
     CONCERTO_CHECK(options_.on_hung_abort, what.c_str());
     options_.on_hung_abort(what);

@@ -37,7 +37,7 @@ Result<std::string> announcement(const nccl::Api& api, Rank rank) {
   nccl::UniqueId id{};
   if (const nccl::Status status = api.get_unique_id(&id); status != nccl::Status::kSuccess) {
     return Failure{FailureKind::kUnreachable,
-                   fmt::format("NCCL cannot name a communicator: {}", api.error_string(status))};
+                   fmt::format("NCCL cannot create a communicator id: {}", api.error_string(status))};
   }
   return std::string(id.bytes, sizeof id.bytes);
 }
@@ -57,7 +57,7 @@ Result<nccl::UniqueId> meet(Store& store, const nccl::Api& api, Rank rank, Rank 
   const std::string& name = all.value()[0];
   if (name.size() != sizeof id.bytes) {
     return Failure{FailureKind::kCorrupt,
-                   fmt::format("what rank {} announced does not name an NCCL communicator", formation.rank_at(0))};
+                   fmt::format("rank {} announced an invalid NCCL communicator id", formation.rank_at(0))};
   }
   std::memcpy(id.bytes, name.data(), name.size());
   return id;

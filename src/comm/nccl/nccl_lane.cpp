@@ -89,8 +89,8 @@ void NcclLane::poll() {
   try {
     while (comm_ != nullptr && !book_.failed()) {
       Status state = Status::kSuccess;
-      call(api_.get_async_error(comm_, &state), "say how it is");
-      call(state, phase_ == Phase::kConnecting ? "connect" : "go on");
+      call(api_.get_async_error(comm_, &state), "report its status");
+      call(state, phase_ == Phase::kConnecting ? "connect" : "continue");
       if (state == Status::kInProgress || !step()) return;
     }
   } catch (const std::exception& error) {
@@ -151,7 +151,7 @@ void NcclLane::launch(const Turn& turn) {
   for (const NcclWork& work : turn.works) {
     if (work.ready) device_.follow(stream_, work.ready.get());
   }
-  call(api_.group_start(), "begin a group");
+  call(api_.group_start(), "start a group");
   try {
     for (const NcclWork& work : turn.works) {
       for (const NcclCall& one : work.calls) put(one);
@@ -160,7 +160,7 @@ void NcclLane::launch(const Turn& turn) {
     (void)api_.group_end();  // an open group would still hold the communicator when it is aborted
     throw;
   }
-  call(api_.group_end(), "move what was asked");
+  call(api_.group_end(), "complete a group of transfers");
 }
 
 void NcclLane::put(const NcclCall& one) {

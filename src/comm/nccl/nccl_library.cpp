@@ -23,8 +23,8 @@ NcclLibrary::NcclLibrary(const std::string& path) : library_(path, {"libnccl.so.
   library_.resolve("ncclSend", api_.send);
   library_.resolve("ncclRecv", api_.receive);
   if (api_.get_version(&version_) != nccl::Status::kSuccess || version_ < nccl::kOldestVersion) {
-    throw Error(ErrorCode::kUnsupported,
-                fmt::format("NCCL is of version {}: {} or later is needed", version_, nccl::kOldestVersion));
+    throw Error(ErrorCode::kUnsupported, fmt::format("NCCL version {} is too old; version {} or later is required",
+                                                     version_, nccl::kOldestVersion));
   }
 }
 

@@ -19,7 +19,7 @@ std::string format_job_access(const JobAccess& access) {
 
 JobAccess parse_job_access(std::string_view text, const std::string& where) {
   const auto is_none = [&] {
-    return Error(ErrorCode::kBadInput, "is no access file; `concerto job grant` writes one", where);
+    return Error(ErrorCode::kBadInput, "not an access file; create one with `concerto job grant`", where);
   };
   const auto take_line = [&](std::string_view name) {
     const std::size_t end = text.find('\n');
@@ -41,7 +41,8 @@ JobAccess parse_job_access(std::string_view text, const std::string& where) {
 JobAccess read_access_file(const std::filesystem::path& file) {
   JobAccess access = parse_job_access(read_secret_file(file), file.string());
   if (validity_of(access.credentials.certificate, file.string()).until <= std::chrono::system_clock::now()) {
-    throw Error(ErrorCode::kBadInput, "has expired; the job's owner makes another with `concerto job grant`",
+    throw Error(ErrorCode::kBadInput,
+                "the access file has expired; ask the owner of the job to create a new one with `concerto job grant`",
                 file.string());
   }
   return access;

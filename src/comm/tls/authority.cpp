@@ -30,9 +30,9 @@ void add_extension(X509& certificate, X509* issuer, int kind, const std::string&
 /// A certificate of `key` without extensions, not signed yet.
 CertificateOwner make_certificate(EVP_PKEY& key, const std::string& name, std::chrono::seconds life) {
   CertificateOwner certificate(X509_new());
-  if (!certificate) fail("making a certificate");
+  if (!certificate) fail("creating a certificate");
   std::array<unsigned char, 16> serial{};
-  if (RAND_bytes(serial.data(), serial.size()) != 1) fail("drawing a serial number");
+  if (RAND_bytes(serial.data(), serial.size()) != 1) fail("generating a serial number");
   serial[0] &= 0x7f;
   const NumberOwner number(BN_bin2bn(serial.data(), serial.size(), nullptr));
   X509_NAME* subject = X509_get_subject_name(certificate.get());
@@ -62,8 +62,8 @@ struct JobAuthority::State {
 JobAuthority::JobAuthority(const std::string& job, std::string_view advance_secret, std::chrono::seconds life)
     : state_(std::make_unique<State>()) {
   if (!is_job_name(job)) {
-    throw Error(ErrorCode::kBadInput, fmt::format("\"{}\" can be no job's name: 1 to 64 letters, digits, - and _", job),
-                "job");
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("\"{}\" is not a valid job name; use 1 to 64 letters, digits, '-' or '_'", job), "job");
   }
   state_->job = job;
   state_->life = life;
@@ -72,11 +72,11 @@ JobAuthority::JobAuthority(const std::string& job, std::string_view advance_secr
       make_certificate(*state_->key, fmt::format("authority of {}", job.substr(0, 40)), kAuthorityLife);
   X509& certificate = *state_->certificate;
   if (!advance_secret.empty()) add_voucher(certificate, job, advance_secret);
-  if (X509_set_issuer_name(&certificate, X509_get_subject_name(&certificate)) != 1) fail("naming an issuer");
+  if (X509_set_issuer_name(&certificate, X509_get_subject_name(&certificate)) != 1) fail("setting the issuer name");
   add_extension(certificate, &certificate, NID_basic_constraints, "critical,CA:TRUE,pathlen:0");
   add_extension(certificate, &certificate, NID_key_usage, "critical,keyCertSign");
   add_extension(certificate, &certificate, NID_subject_key_identifier, "hash");
-  if (X509_sign(&certificate, state_->key.get(), EVP_sha256()) == 0) fail("signing the authority's certificate");
+  if (X509_sign(&certificate, state_->key.get(), EVP_sha256()) == 0) fail("signing the CA certificate");
   state_->pem = pem_of(certificate);
   state_->fingerprint = fingerprint_of(certificate);
 }
@@ -85,14 +85,14 @@ JobAuthority::JobAuthority(JobAuthority&&) noexcept = default;
 
 std::string JobAuthority::certify(EVP_PKEY& key, const Identity& identity, std::chrono::seconds life) const {
   if (identity.job != state_->job) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} is of another job", to_uri(identity)),
-                fmt::format("authority of {}", state_->job));
+    throw Error(ErrorCode::kBadInput, fmt::format("{} belongs to a different job", to_uri(identity)),
+                fmt::format("certificate authority of {}", state_->job));
   }
   const std::lock_guard lock(state_->mutex);
   const CertificateOwner certificate =
       make_certificate(key, to_string(identity), life.count() > 0 ? life : state_->life);
   X509* issuer = state_->certificate.get();
-  if (X509_set_issuer_name(certificate.get(), X509_get_subject_name(issuer)) != 1) fail("naming an issuer");
+  if (X509_set_issuer_name(certificate.get(), X509_get_subject_name(issuer)) != 1) fail("setting the issuer name");
   add_extension(*certificate, issuer, NID_basic_constraints, "critical,CA:FALSE");
   add_extension(*certificate, issuer, NID_key_usage, "critical,digitalSignature");
   add_extension(*certificate, issuer, NID_ext_key_usage, "serverAuth,clientAuth");
@@ -117,8 +117,8 @@ Result<std::string> JobAuthority::sign(std::string_view request, const Identity&
   const bool is_of_the_kind = is_sound && is_on_p256(*key);
   const bool is_signed = is_of_the_kind && X509_REQ_verify(parsed.get(), key) == 1;
   ERR_clear_error();
-  if (!is_sound) return Failure{FailureKind::kCorrupt, "what was sent is no certificate request"};
-  if (!is_of_the_kind) return Failure{FailureKind::kRefused, "the key to certify is not one on P-256"};
+  if (!is_sound) return Failure{FailureKind::kCorrupt, "the data is not a valid certificate request"};
+  if (!is_of_the_kind) return Failure{FailureKind::kRefused, "the key in the certificate request is not a P-256 key"};
   if (!is_signed) return Failure{FailureKind::kCorrupt, "the certificate request is not signed with its own key"};
   return certify(*key, identity, life);
 }

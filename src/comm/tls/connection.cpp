@@ -53,28 +53,28 @@ void Connection::handshake(bool is_server, const std::string& job, std::chrono::
     Code closing;
     self->socket().close(closing);
   });
-  wire_->handshake(is_server, address_,
-                   [self, job, is_late, done = std::move(done)](const Result<std::optional<Identity>>& greeted) {
-                     self->timer_.cancel();
-                     if (*is_late) {
-                       done(Failure{FailureKind::kTimeout,
-                                    fmt::format("{} did not complete its handshake in time", self->address_)});
-                       return;
-                     }
-                     if (!greeted) {
-                       done(greeted.failure());
-                       return;
-                     }
-                     const std::optional<Identity>& peer = greeted.value();
-                     self->is_stranger_ = !peer;
-                     if (peer && peer->job != job) {
-                       done(Failure{FailureKind::kRefused,
-                                    fmt::format("{} is of job {}, not of {}", self->address_, peer->job, job)});
-                       return;
-                     }
-                     if (peer) self->peer_ = *peer;
-                     done(std::nullopt);
-                   });
+  wire_->handshake(
+      is_server, address_,
+      [self, job, is_late, done = std::move(done)](const Result<std::optional<Identity>>& greeted) {
+        self->timer_.cancel();
+        if (*is_late) {
+          done(Failure{FailureKind::kTimeout, fmt::format("the handshake with {} timed out", self->address_)});
+          return;
+        }
+        if (!greeted) {
+          done(greeted.failure());
+          return;
+        }
+        const std::optional<Identity>& peer = greeted.value();
+        self->is_stranger_ = !peer;
+        if (peer && peer->job != job) {
+          done(Failure{FailureKind::kRefused,
+                       fmt::format("{} belongs to job {}, not {}", self->address_, peer->job, job)});
+          return;
+        }
+        if (peer) self->peer_ = *peer;
+        done(std::nullopt);
+      });
 }
 
 void Connection::start(std::weak_ptr<StreamChannel> channel, ChannelEvents events) {
@@ -88,15 +88,16 @@ void Connection::start_stranger(std::weak_ptr<StreamChannel> channel, ChannelEve
   parser_ = FrameParser(kMostOfAStranger);
   timer_.expires_after(limit);
   timer_.async_wait([self = shared_from_this()](const Code& error) {
-    if (!error) self->end({FailureKind::kTimeout, fmt::format("{} asked for nothing in time", self->address_)});
+    if (!error)
+      self->end({FailureKind::kTimeout, fmt::format("timed out waiting for a request from {}", self->address_)});
   });
   start(std::move(channel), std::move(events));
 }
 
 Failure Connection::ending(const Code& error) const {
-  if (is_closing()) return {FailureKind::kAborted, "closed from this side"};
+  if (is_closing()) return {FailureKind::kAborted, "closed locally"};
   return {FailureKind::kLost,
-          fmt::format("the connection to {} at {} ended: {}", to_string(peer_), address_, error.message())};
+          fmt::format("the connection to {} at {} was closed: {}", to_string(peer_), address_, error.message())};
 }
 
 void Connection::read() {
@@ -120,7 +121,7 @@ void Connection::read() {
       if (self->events_.on_message) self->events_.on_message(*channel, std::move(message));
     });
     if (!parsed) {
-      self->end({FailureKind::kCorrupt, fmt::format("{} at {} sent {}; it is cut off", to_string(self->peer_),
+      self->end({FailureKind::kCorrupt, fmt::format("{} at {} sent {} and was disconnected", to_string(self->peer_),
                                                     self->address_, parsed.failure().message)});
       return;
     }
@@ -131,13 +132,13 @@ void Connection::read() {
 Result<void> Connection::send(Outgoing message) {
   const std::size_t payload = message.payload_bytes();
   if (payload > kMaxPayload) {
-    return Failure{FailureKind::kConflict, fmt::format("a message of {} bytes is too long", payload)};
+    return Failure{FailureKind::kConflict, fmt::format("a message of {} bytes is too large", payload)};
   }
   const auto refusal = [&]() -> std::optional<Failure> {  // with the mutex held
-    if (is_closing_) return Failure{FailureKind::kLost, fmt::format("the connection to {} has ended", address_)};
+    if (is_closing_) return Failure{FailureKind::kLost, fmt::format("the connection to {} is closed", address_)};
     if (counters_.queued_bytes > 0 && counters_.queued_bytes + payload + kFrameHeaderBytes > limits_.queue_bytes) {
       is_room_wanted_ = true;
-      return Failure{FailureKind::kConflict, fmt::format("the queue to {} is full", address_)};
+      return Failure{FailureKind::kConflict, fmt::format("the send queue for {} is full", address_)};
     }
     return std::nullopt;
   };
@@ -150,7 +151,7 @@ Result<void> Connection::send(Outgoing message) {
   }
   const FrameHeader header = encode_header(message.type, message.epoch, message.head, message.body);
   const std::scoped_lock lock(mutex_);
-  if (is_closing_) return Failure{FailureKind::kLost, fmt::format("the connection to {} has ended", address_)};
+  if (is_closing_) return Failure{FailureKind::kLost, fmt::format("the connection to {} is closed", address_)};
   queue_.push_back({header, std::move(message)});
   schedule_write();
   return {};
@@ -234,7 +235,7 @@ void Connection::close() {
     if (self->has_ended_ || self->batch_.empty()) return;  // goodbye() has set the timer
     self->timer_.expires_after(self->limits_.linger);
     self->timer_.async_wait([self](const Code& error) {
-      if (!error) self->end({FailureKind::kAborted, "closed from this side, before all that was queued was sent"});
+      if (!error) self->end({FailureKind::kAborted, "closed locally before all queued data was sent"});
     });
   });
 }
@@ -252,7 +253,7 @@ void Connection::goodbye() {
   const auto self = shared_from_this();
   timer_.expires_after(kGoodbye);
   timer_.async_wait([self](const Code& error) {
-    if (!error) self->end({FailureKind::kAborted, "closed from this side"});
+    if (!error) self->end({FailureKind::kAborted, "closed locally"});
   });
   is_writing_ = true;
   wire_->goodbye();

@@ -65,8 +65,9 @@ void require_free_place(const std::filesystem::path& named) {
   if (present ? present->is_stale : S_ISREG(facts.st_mode) && facts.st_size == 0) return;
   const std::string what = present ? fmt::format("belongs to job {}, which is running (process {} on {})",
                                                  present->contact.job, present->contact.process, present->contact.host)
-                                   : "exists and is no control file of yours, so it is left as it is";
-  throw Error(ErrorCode::kBadInput, fmt::format("{} {}; name another file", named.string(), what), "--control-file");
+                                   : "already exists and is not one of your control files, so it was not overwritten";
+  throw Error(ErrorCode::kBadInput, fmt::format("{} {}; specify a different file", named.string(), what),
+              "--control-file");
 }
 
 /// Locks of other machines may not be seen here.
@@ -128,12 +129,12 @@ void ControlFile::write(const JobContact& contact, const std::filesystem::path& 
   tls::OwnedDescriptor out(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
   const auto give_up = [&](const char* why) {
     if (out.get() >= 0) ::unlink(temporary.c_str());
-    throw Error(ErrorCode::kIo, fmt::format("{} cannot be written: {}; choose another place", path.string(), why),
+    throw Error(ErrorCode::kIo, fmt::format("cannot write {}: {}; specify a different location", path.string(), why),
                 "--control-file");
   };
   struct stat facts {};
   if (out.get() < 0 || ::fstat(out.get(), &facts) != 0) give_up(std::strerror(errno));
-  if ((facts.st_mode & 077U) != 0) give_up("its file system does not keep mode 600");
+  if ((facts.st_mode & 077U) != 0) give_up("the file system does not support mode 600");
   const std::string text = format_job_contact(contact);
   const ssize_t written = ::write(out.get(), text.data(), text.size());
   if (written != std::ssize(text)) give_up(std::strerror(written < 0 ? errno : ENOSPC));
@@ -158,15 +159,16 @@ FoundJob read_control_file(const std::filesystem::path& file) {
   const tls::OwnedDescriptor in(::open(file.c_str(), O_RDONLY | O_NONBLOCK | O_CLOEXEC));
   struct stat facts {};
   if (in.get() < 0 || ::fstat(in.get(), &facts) != 0) {
-    throw bad(fmt::format("{}; launcher 0 keeps a control file for as long as its job runs", std::strerror(errno)));
+    throw bad(
+        fmt::format("{}; the control file exists only while launcher 0 of the job is running", std::strerror(errno)));
   }
   std::string text(kMostContactBytes, '\0');
   const ssize_t count = S_ISREG(facts.st_mode) ? ::read(in.get(), text.data(), text.size()) : 0;
   text.resize(static_cast<std::size_t>(std::max<ssize_t>(count, 0)));
   std::optional<JobContact> contact = parse_job_contact(text);
-  if (!contact) throw bad("is no control file; name the one that concerto-launch --control-file has written");
-  if (facts.st_uid != ::geteuid()) throw bad("belongs to another user; run the command as that user");
-  if ((facts.st_mode & 077U) != 0) throw bad("may be read or written by others; it must have mode 600");
+  if (!contact) throw bad("not a control file; specify the file written by concerto-launch --control-file");
+  if (facts.st_uid != ::geteuid()) throw bad("the control file belongs to another user; run the command as that user");
+  if ((facts.st_mode & 077U) != 0) throw bad("the control file is accessible to other users; it must have mode 600");
   const bool is_held = ::flock(in.get(), LOCK_SH | LOCK_NB) != 0 && errno == EWOULDBLOCK;
   return {file, *std::move(contact), !is_held};
 }
@@ -189,25 +191,25 @@ FoundJob find_control_file(const std::string& job, const std::filesystem::path& 
   if (!named.empty()) {
     FoundJob found = read_control_file(named);
     if (job.empty() || job == found.contact.job) return found;
-    throw Error(ErrorCode::kBadInput, fmt::format("is of job {}, not {}", found.contact.job, job), named.string());
+    throw Error(ErrorCode::kBadInput, fmt::format("the control file belongs to job {}, not {}", found.contact.job, job),
+                named.string());
   }
   std::vector<FoundJob> all = list_control_files();
   std::erase_if(all, [&job](const FoundJob& one) { return one.contact.job != job; });
   if (all.empty()) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("no such job of yours runs here: it has no control file in {} (see concerto job list); give "
-                    "--control-file, or with etcd --rendezvous",
-                    control_folders().front().string()),
-        "job " + job);
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("no such job is running for this user on this machine: no control file found in {} (see "
+                            "`concerto job list`); pass --control-file, or --rendezvous if the job uses etcd",
+                            control_folders().front().string()),
+                "job " + job);
   }
   if (std::ranges::all_of(all, &FoundJob::is_stale)) return all.front();
   std::erase_if(all, [](const FoundJob& one) { return one.is_stale; });
   if (all.size() == 1) return all.front();
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("{} running jobs have this name; choose one with --control-file (see concerto job list)", all.size()),
-      "job " + job);
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} running jobs have this name; select one with --control-file (see `concerto job list`)",
+                          all.size()),
+              "job " + job);
 }
 
 void remove_stale_control_files(const std::filesystem::path& named) noexcept {

@@ -29,10 +29,10 @@ std::string read_all(int descriptor, const std::string& place) {
   while (true) {
     const ssize_t got = ::read(descriptor, buffer, sizeof buffer);
     if (got < 0 && errno == EINTR) continue;
-    if (got < 0) refuse(fmt::format("credentials cannot be read: {}", std::strerror(errno)), place);
+    if (got < 0) refuse(fmt::format("cannot read the credentials: {}", std::strerror(errno)), place);
     if (got == 0) return text;
     text.append(buffer, static_cast<std::size_t>(got));
-    if (text.size() > kMostBytes) refuse("too long to be credentials", place);
+    if (text.size() > kMostBytes) refuse("the credentials are too large", place);
   }
 }
 
@@ -42,18 +42,20 @@ std::string take_block(const std::string& text, const std::string& label, std::s
   const std::string end = fmt::format("-----END {}-----\n", label);
   const std::size_t from = text.find(begin, at);
   const std::size_t to = from == std::string::npos ? from : text.find(end, from);
-  if (to == std::string::npos) refuse(fmt::format("no {} in the credentials", label), where);
+  if (to == std::string::npos) refuse(fmt::format("the credentials contain no {} block", label), where);
   at = to + end.size();
   return text.substr(from, at - from);
 }
 
 void require_private(int descriptor, const std::string& place) {
   struct stat facts {};
-  if (::fstat(descriptor, &facts) != 0) refuse(fmt::format("cannot be looked at: {}", std::strerror(errno)), place);
-  if (!S_ISREG(facts.st_mode)) refuse("credentials are to be a file", place);
-  if (facts.st_uid != ::geteuid()) refuse("credentials belong to another user", place);
+  if (::fstat(descriptor, &facts) != 0)
+    refuse(fmt::format("cannot stat the credentials file: {}", std::strerror(errno)), place);
+  if (!S_ISREG(facts.st_mode)) refuse("the credentials must be in a regular file", place);
+  if (facts.st_uid != ::geteuid()) refuse("the credentials file belongs to another user", place);
   if ((facts.st_mode & 077) != 0) {
-    refuse(fmt::format("credentials can be read or written by others (mode {:o}); chmod 600", facts.st_mode & 0777),
+    refuse(fmt::format("the credentials file is accessible to other users (mode {:o}); run chmod 600 on it",
+                       facts.st_mode & 0777),
            place);
   }
 }
@@ -78,12 +80,12 @@ void write_credentials(const Credentials& credentials, const std::filesystem::pa
     throw Error(ErrorCode::kIo, fmt::format("{}: {}", doing, std::strerror(errno)), file.string());
   };
   const tls::OwnedDescriptor out(::open(file.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
-  if (out.get() < 0) fail("credentials cannot be written");
+  if (out.get() < 0) fail("cannot write the credentials");
   const std::string text = to_text(credentials);
   for (std::size_t done = 0; done < text.size();) {
     const ssize_t written = ::write(out.get(), text.data() + done, text.size() - done);
     if (written < 0 && errno == EINTR) continue;
-    if (written < 0) fail("credentials cannot be written");
+    if (written < 0) fail("cannot write the credentials");
     done += static_cast<std::size_t>(written);
   }
 }
@@ -94,12 +96,12 @@ Credentials read_credentials(const std::string& place) {
     int number = -1;
     const char* end = place.data() + place.size();
     const auto [next, status] = std::from_chars(place.data() + kInherited.size(), end, number);
-    if (status != std::errc{} || next != end || number < 0) refuse("not a descriptor", place);
+    if (status != std::errc{} || next != end || number < 0) refuse("not a valid file descriptor", place);
     const tls::OwnedDescriptor in(number);
     return parse_credentials(read_all(in.get(), place), place);
   }
   const tls::OwnedDescriptor in(::open(place.c_str(), O_RDONLY | O_CLOEXEC));
-  if (in.get() < 0) refuse(fmt::format("credentials cannot be opened: {}", std::strerror(errno)), place);
+  if (in.get() < 0) refuse(fmt::format("cannot open the credentials: {}", std::strerror(errno)), place);
   require_private(in.get(), place);
   return parse_credentials(read_all(in.get(), place), place);
 }

@@ -20,14 +20,15 @@ using Clock = std::chrono::steady_clock;
 constexpr Incarnation kFirstLife = 1;
 /// Strangers that have not asked yet, beside one for each launcher; of more, the oldest goes.
 constexpr std::size_t kMostWaiting = 64;
-constexpr const char* kForeignSecret = "the secret of the join token is not this job's";
+constexpr const char* kForeignSecret = "the secret in the join token does not match this job";
 
 Failure refused(std::string why) {
   return {FailureKind::kRefused, std::move(why)};
 }
 
 Failure job_is_ending() {
-  return {FailureKind::kUnreachable, "the job there is ending, and its next try has not begun"};
+  return {FailureKind::kUnreachable,
+          "the job at this address is shutting down, and its next attempt has not started yet"};
 }
 
 /// Whose certificates the requests of a launcher are for, in their order.
@@ -62,8 +63,8 @@ std::optional<std::string> shape_conflict(const JoinShape& first, std::uint32_t 
     return words;
   };
   if (differing(first).empty()) return std::nullopt;
-  return fmt::format("launcher 0 has{}, launcher {} has{}; give all launchers the same", differing(first), node,
-                     differing(other));
+  return fmt::format("launcher 0 has{}, launcher {} has{}; all launchers must use the same values", differing(first),
+                     node, differing(other));
 }
 
 // ---- The desk -------------------------------------------------------------------------------------------------------
@@ -86,7 +87,7 @@ Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
   if (request.purpose == JoinPurpose::kFounder) return admit_founder(request, now_s);
   if (request.purpose == JoinPurpose::kLate) return admit_late(request, now_s);
   if (control_secret_.empty() || !tls::is_same_secret(request.secret, control_secret_)) {
-    return refused("the secret of the control file is not this job's");
+    return refused("the secret in the control file does not match this job");
   }
   return request.purpose == JoinPurpose::kOperator ? certify(request) : admit_granted(request, now);
 }
@@ -94,9 +95,8 @@ Result<JoinGrant> JoinDesk::decide(const JoinRequest& request, WallTime now) {
 Result<JoinGrant> JoinDesk::admit_granted(const JoinRequest& request, WallTime now) {
   const Identity wanted = identities(token_.job, request).front();
   const std::chrono::seconds life(request.life_s);
-  if (wanted.index == 0 || life.count() == 0 || life > kAuthorityLife)
-    return refused("what was sent is no request to join");
-  if (granted_.contains(to_uri(wanted))) return refused(to_string(wanted) + " is somebody else; ask again");
+  if (wanted.index == 0 || life.count() == 0 || life > kAuthorityLife) return refused("invalid join request");
+  if (granted_.contains(to_uri(wanted))) return refused(to_string(wanted) + " is already in use; try again");
   Result<JoinGrant> grant = certify(request);
   if (!grant) return grant;
   granted_.insert(to_uri(wanted));
@@ -106,20 +106,20 @@ Result<JoinGrant> JoinDesk::admit_granted(const JoinRequest& request, WallTime n
 
 Result<JoinGrant> JoinDesk::admit_late(const JoinRequest& request, std::int64_t now_s) {
   const auto needs_another = [this](std::string_view why) {
-    return refused(fmt::format("the join token {}; get a new one with concerto job token {}", why, token_.job));
+    return refused(fmt::format("the join token {}; get a new one with `concerto job token {}`", why, token_.job));
   };
   const std::optional<std::int64_t> expires_s = late_token_expiry(request.secret, control_secret_);
   if (!expires_s && !tls::is_same_secret(request.secret, token_.secret)) return refused(kForeignSecret);
   if (is_ending_ && is_ending_()) return job_is_ending();
-  if (!expires_s && !is_token_lasting_) return needs_another("is for the start of the job");
+  if (!expires_s && !is_token_lasting_) return needs_another("is valid only at the start of the job");
   if (!expires_s) {
     const bool is_revoked = observers_.is_token_revoked && observers_.is_token_revoked();
-    return is_revoked ? needs_another("was revoked with a launcher that had it") : certify(request);
+    return is_revoked ? needs_another("was revoked together with a launcher that used it") : certify(request);
   }
   if (const auto known = spent_.find(request.secret); known != spent_.end() && known->second != request.requests) {
-    return needs_another("has been used already");
+    return needs_another("has already been used");
   }
-  if (now_s >= *expires_s) return needs_another(fmt::format("has expired, {} s ago", now_s - *expires_s));
+  if (now_s >= *expires_s) return needs_another(fmt::format("has expired ({} s ago)", now_s - *expires_s));
   Result<JoinGrant> grant = certify(request);
   if (grant) spent_.emplace(request.secret, request.requests);
   return grant;
@@ -127,22 +127,22 @@ Result<JoinGrant> JoinDesk::admit_late(const JoinRequest& request, std::int64_t 
 
 Result<JoinGrant> JoinDesk::admit_founder(const JoinRequest& request, std::int64_t now_s) {
   if (late_token_expiry(request.secret, control_secret_)) {
-    return refused("the join token is for a launcher that comes after the start; give --join");
+    return refused("the join token is for a launcher that joins a running job; pass --join");
   }
   if (!tls::is_same_secret(request.secret, token_.secret)) return refused(kForeignSecret);
   if (is_ending_ && is_ending_()) return job_is_ending();
   if (const auto known = joined_.find(request.node); known != joined_.end() && known->second != request.requests) {
     return refused(
-        fmt::format("launcher {} has joined already; each launcher needs a --node-rank of its own", request.node));
+        fmt::format("launcher {} has already joined; each launcher needs a unique --node-rank", request.node));
   }
   if (now_s >= token_.expires_s) {
-    return refused(fmt::format("the join token has expired, {} s ago", now_s - token_.expires_s));
+    return refused(fmt::format("the join token has expired ({} s ago)", now_s - token_.expires_s));
   }
   if (auto conflict = shape_conflict(shape_, request.node, request.shape)) {
     return Failure{FailureKind::kConflict, *std::move(conflict)};
   }
   if (request.node == 0 || request.node >= shape_.nodes) {
-    return refused(fmt::format("there is no launcher {} to join", request.node));
+    return refused(fmt::format("cannot join as launcher {}: --node-rank is out of range for this job", request.node));
   }
   Result<JoinGrant> grant = certify(request);
   if (grant) joined_.emplace(request.node, request.requests);
@@ -151,7 +151,7 @@ Result<JoinGrant> JoinDesk::admit_founder(const JoinRequest& request, std::int64
 
 Result<JoinGrant> JoinDesk::certify(const JoinRequest& request) const {
   const std::vector<Identity> wanted = identities(token_.job, request);
-  if (request.requests.size() != wanted.size()) return refused("what was sent is no request to join");
+  if (request.requests.size() != wanted.size()) return refused("invalid join request");
   JoinGrant grant{authority_.certificate(), {}};
   for (std::size_t i = 0; i < wanted.size(); ++i) {
     Result<std::string> certificate =
@@ -174,7 +174,7 @@ ChannelEvents JoinDesk::accept(std::shared_ptr<Channel> channel) {
 void JoinDesk::serve(Channel& channel, const Message& message) {
   const auto request = tls::parse_join_request(message);
   const Result<JoinGrant> grant =
-      request ? decide(*request, std::chrono::system_clock::now()) : refused("what was sent is no request to join");
+      request ? decide(*request, std::chrono::system_clock::now()) : refused("invalid join request");
   if (observers_.audit) observers_.audit(event_of_decision(token_.job, request, grant, channel.peer_address()));
   (void)channel.send(grant ? tls::encode(grant.value()) : tls::encode(grant.failure()));  // who is gone asks no more
   channel.close();
@@ -196,7 +196,7 @@ class Reply {
   [[nodiscard]] Result<Message> wait(Clock::time_point deadline, const std::string& address) {
     std::unique_lock lock(mutex_);
     if (!changed_.wait_until(lock, deadline, [&] { return content_.has_value(); })) {
-      return Failure{FailureKind::kTimeout, address + ": no answer to a request to join in time"};
+      return Failure{FailureKind::kTimeout, address + ": timed out waiting for a response to the join request"};
     }
     return std::move(*content_);
   }
@@ -215,7 +215,7 @@ class Reply {
 /// Certificates have to be for the keys and names that they were asked for, and of the authority that was pinned.
 Result<JoinedCredentials> take(const JoinGrant& grant, const std::vector<KeyOwner>& keys,
                                const std::vector<Identity>& wanted, const JoinToken& token) {
-  const Failure wrong{FailureKind::kMismatch, token.address + ": the certificates are not those asked for"};
+  const Failure wrong{FailureKind::kMismatch, token.address + ": the issued certificates do not match the request"};
   const CertificateOwner authority = tls::certificate_of(grant.authority);
   if (!authority || tls::fingerprint_of(*authority) != token.fingerprint || grant.certificates.size() != keys.size()) {
     return wrong;

@@ -23,7 +23,7 @@ Result<ShownJob> job_shown_in(const SSL* session, const std::string& address) {
   const bool is_pair = chain != nullptr && sk_X509_num(chain) == 2;
   const std::optional<Identity> who = is_pair ? tls::identity_of(sk_X509_value(chain, 0)) : std::nullopt;
   if (!who || who->role != Role::kLauncher || who->index != 0) {
-    return Failure{FailureKind::kMismatch, fmt::format("what answers at {} is no launcher 0", address)};
+    return Failure{FailureKind::kMismatch, fmt::format("the server at {} is not launcher 0 of a job", address)};
   }
   X509& authority = *sk_X509_value(chain, 1);
   return ShownJob{address, who->job, tls::pem_of(authority), tls::fingerprint_of(authority)};
@@ -49,7 +49,7 @@ Result<ShownJob> look_at_job(const std::string& address, std::chrono::millisecon
                           static_cast<unsigned>(tls::kJoinProtocol.size()));
   boost::asio::ssl::stream<Tcp::socket> stream(io, context);
   Result<ShownJob> shown =
-      Failure{FailureKind::kTimeout, fmt::format("no connection to {} within {} ms", address, limit.count())};
+      Failure{FailureKind::kTimeout, fmt::format("could not connect to {} within {} ms", address, limit.count())};
   boost::asio::async_connect(stream.next_layer(), endpoints, [&](const tls::Code& error, const Tcp::endpoint&) {
     if (error) {
       shown = met(FailureKind::kUnreachable, error);

@@ -97,7 +97,7 @@ Result<JoinGrant> parse_join_answer(const Message& message) {
   }
   const bool is_refusal = message.type == kRefusal || message.type == kOtherPlan || message.type == kJobEnding;
   if (!texts || !is_refusal || texts->size() != 1 || texts->front().size() > kMostRefusal) {
-    return Failure{FailureKind::kCorrupt, "the answer to a request to join is none"};
+    return Failure{FailureKind::kCorrupt, "invalid response to the join request"};
   }
   std::string words = texts->front();
   std::ranges::replace_if(

@@ -38,7 +38,7 @@ std::string sealed_late_secret(std::string_view control_secret, std::string_view
 
 std::string draw_join_secret() {
   std::array<unsigned char, kDigits / 2> bytes{};
-  if (RAND_priv_bytes(bytes.data(), static_cast<int>(bytes.size())) != 1) tls::fail("drawing a secret");
+  if (RAND_priv_bytes(bytes.data(), static_cast<int>(bytes.size())) != 1) tls::fail("generating a secret");
   std::string text;
   for (const unsigned char byte : bytes) text += fmt::format("{:02x}", byte);
   return text;
@@ -51,38 +51,38 @@ std::string format_join_token(const JoinToken& token) {
 
 JoinToken parse_join_token(std::string_view text, const std::string& where) {
   const auto bad = [&](std::string_view why) {
-    return Error(ErrorCode::kBadInput, fmt::format("no join token: {}", why), where);
+    return Error(ErrorCode::kBadInput, fmt::format("invalid join token: {}", why), where);
   };
   const std::size_t end = text.find_last_not_of(" \r\n");
   std::string_view rest = text.substr(0, end == std::string_view::npos ? 0 : end + 1);
-  if (!rest.starts_with(kScheme)) throw bad(fmt::format("it does not begin with {}", kScheme));
+  if (!rest.starts_with(kScheme)) throw bad(fmt::format("the token does not start with {}", kScheme));
   rest.remove_prefix(kScheme.size());
   const auto take_field = [&](std::string_view name) {
     const std::string_view field = take_until(rest, '&');
     if (!field.starts_with(name) || field.size() <= name.size() || field[name.size()] != '=') {
-      throw bad(fmt::format("'{}' is missing or not in its place", name));
+      throw bad(fmt::format("the field '{}' is missing or out of order", name));
     }
     return field.substr(name.size() + 1);
   };
   JoinToken token;
   token.address = take_until(rest, '/');
-  if (!is_store_address("embedded://" + token.address)) throw bad("the address is no HOST:PORT");
+  if (!is_store_address("embedded://" + token.address)) throw bad("the address is not of the form HOST:PORT");
   token.job = take_until(rest, '?');
-  if (!is_job_name(token.job)) throw bad("the job's name is none");
+  if (!is_job_name(token.job)) throw bad("the job name is invalid");
   const std::string_view expires = take_field("expires");
   token.fingerprint = take_field("authority");
   token.secret = take_field("secret");
   const auto [stop, error] = std::from_chars(expires.data(), expires.data() + expires.size(), token.expires_s);
   if (error != std::errc{} || stop != expires.data() + expires.size()) {
-    throw bad("the expiry is no number of seconds since 1970");
+    throw bad("the expiry is not a Unix timestamp in seconds");
   }
   if (!tls::is_256_bits(token.fingerprint)) {
-    throw bad(fmt::format("the authority's fingerprint is not {} lower-case hexadecimal digits", kDigits));
+    throw bad(fmt::format("the CA fingerprint is not {} lower-case hexadecimal digits", kDigits));
   }
   if (!tls::is_256_bits(token.secret)) {
-    throw bad(fmt::format("the secret is not {} lower-case hexadecimal digits; was it cut off?", kDigits));
+    throw bad(fmt::format("the secret is not {} lower-case hexadecimal digits; the token may be truncated", kDigits));
   }
-  if (!rest.empty()) throw bad("something follows the secret");
+  if (!rest.empty()) throw bad("unexpected text follows the secret");
   return token;
 }
 
@@ -114,8 +114,8 @@ AdvanceToken parse_advance_token(std::string_view text, const std::string& where
   const std::string_view word = text.substr(0, text.find_last_not_of(" \r\n") + 1);
   if (!is_advance_token(word) || !tls::is_256_bits(word.substr(kAdvanceMark.size()))) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("no join token: it is not {} and {} lower-case hexadecimal digits, as concerto-launch "
-                            "--new-join-token prints it",
+                fmt::format("invalid join token: expected {} followed by {} lower-case hexadecimal digits, as printed "
+                            "by concerto-launch --new-join-token",
                             kAdvanceMark, kDigits),
                 where);
   }
@@ -131,7 +131,8 @@ Result<JoinToken> redeem(const AdvanceToken& token, const ShownJob& shown) {
   if (!authority || !tls::has_voucher(*authority, shown.job, token.secret)) {
     return Failure{
         FailureKind::kMismatch,
-        fmt::format("launcher 0 at {} was not given this join token; every launcher needs the same", shown.address)};
+        fmt::format("launcher 0 at {} was not started with this join token; all launchers must use the same token",
+                    shown.address)};
   }
   const std::string fingerprint = tls::fingerprint_of(*authority);
   return JoinToken{shown.job, shown.address, fingerprint, job_secret(token, fingerprint)};

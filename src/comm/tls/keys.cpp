@@ -23,7 +23,7 @@ namespace concerto::tls {
 
 KeyOwner make_key() {
   KeyOwner key(EVP_EC_gen("P-256"));
-  if (!key) fail("making a key");
+  if (!key) fail("generating a key");
   return key;
 }
 
@@ -87,7 +87,7 @@ bool certifies(const std::string& certificate, const std::string& authority, con
 std::string fingerprint_of(const X509& certificate) {
   std::array<unsigned char, EVP_MAX_MD_SIZE> digest{};
   unsigned size = 0;
-  if (X509_digest(&certificate, EVP_sha256(), digest.data(), &size) != 1) fail("digesting a certificate");
+  if (X509_digest(&certificate, EVP_sha256(), digest.data(), &size) != 1) fail("computing a certificate fingerprint");
   std::string text;
   for (unsigned i = 0; i < size; ++i) text += fmt::format("{:02x}", digest[i]);
   return text;
@@ -97,7 +97,7 @@ std::string make_request(EVP_PKEY& key) {
   const RequestOwner request(X509_REQ_new());
   if (!request || X509_REQ_set_pubkey(request.get(), &key) != 1 ||
       X509_REQ_sign(request.get(), &key, EVP_sha256()) == 0) {
-    fail("making a certificate request");
+    fail("creating a certificate request");
   }
   unsigned char* der = nullptr;
   const int size = i2d_X509_REQ(request.get(), &der);
@@ -119,7 +119,7 @@ std::string keyed_digest(std::string_view secret, std::string_view text) {
   std::array<unsigned char, 32> digest{};
   if (HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
            reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest.data(), nullptr) == nullptr) {
-    fail("making a keyed digest");
+    fail("computing an HMAC");
   }
   return fmt::format("{:02x}", fmt::join(digest, ""));
 }
@@ -142,7 +142,7 @@ void add_voucher(X509& authority, std::string_view job, std::string_view secret)
   const std::string voucher = voucher_for(authority, job, secret);
   if (X509_NAME_add_entry_by_NID(X509_get_subject_name(&authority), NID_organizationalUnitName, MBSTRING_ASC,
                                  reinterpret_cast<const unsigned char*>(voucher.c_str()), -1, -1, 0) != 1) {
-    fail("vouching for an authority");
+    fail("binding the CA certificate to the join token");
   }
 }
 
@@ -161,7 +161,7 @@ namespace {
 
 WallTime time_of(const ASN1_TIME& time) {
   std::tm parts{};
-  if (ASN1_TIME_to_tm(&time, &parts) != 1) tls::fail("reading a certificate's time");
+  if (ASN1_TIME_to_tm(&time, &parts) != 1) tls::fail("reading the validity period of a certificate");
   return std::chrono::system_clock::from_time_t(timegm(&parts));
 }
 
@@ -169,13 +169,13 @@ WallTime time_of(const ASN1_TIME& time) {
 
 Identity holder_of(const Credentials& credentials) {
   const auto holder = tls::identity_of(tls::certificate_of(credentials.certificate).get());
-  if (!holder) throw Error(ErrorCode::kBadInput, "the certificate names no process of a job", "credentials");
+  if (!holder) throw Error(ErrorCode::kBadInput, "the certificate does not identify a process of a job", "credentials");
   return *holder;
 }
 
 Validity validity_of(const std::string& pem, const std::string& where) {
   const CertificateOwner certificate = tls::certificate_of(pem);
-  if (!certificate) throw Error(ErrorCode::kBadInput, "no certificate (PEM)", where);
+  if (!certificate) throw Error(ErrorCode::kBadInput, "not a PEM certificate", where);
   return {time_of(*X509_get0_notBefore(certificate.get())), time_of(*X509_get0_notAfter(certificate.get()))};
 }
 

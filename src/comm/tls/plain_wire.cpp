@@ -47,7 +47,7 @@ class PlainWire final : public Wire {
  private:
   [[nodiscard]] Failure ended(const Code& error) const {
     return {FailureKind::kLost,
-            fmt::format("{} ended the connection before it was a session: {}", address_, error.message())};
+            fmt::format("{} closed the connection during the handshake: {}", address_, error.message())};
   }
   void read_greeting(Greeted done) {
     asio::async_read(socket_, asio::buffer(prefix_), [this, done = std::move(done)](const Code& error, std::size_t) {
@@ -56,15 +56,15 @@ class PlainWire final : public Wire {
       const bool is_plain = in.text(kMagic.size()) == kMagic;
       const auto length = in.number<std::uint16_t>();
       if (!is_plain || length > kLongestUri) {
-        return done(Failure{FailureKind::kRefused,
-                            fmt::format("{} does not speak as a channel without encryption does", address_)});
+        return done(
+            Failure{FailureKind::kRefused, fmt::format("{} does not use the unencrypted channel protocol", address_)});
       }
       uri_.resize(length);
       asio::async_read(socket_, asio::buffer(uri_), [this, done](const Code& failed, std::size_t) {
         if (failed) return done(ended(failed));
         const auto peer = parse_identity(uri_);
         if (peer) return done(peer);
-        done(Failure{FailureKind::kRefused, fmt::format("{} says that it is no process of a job", address_)});
+        done(Failure{FailureKind::kRefused, fmt::format("{} did not identify itself as a process of a job", address_)});
       });
     });
   }

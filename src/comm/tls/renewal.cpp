@@ -111,8 +111,8 @@ Result<Credentials> request_credentials(Store& store, const Identity& identity, 
   while (!stop.stop_requested()) {
     const auto left = std::chrono::ceil<std::chrono::milliseconds>(deadline - std::chrono::steady_clock::now());
     if (left.count() <= 0) {
-      return Failure{FailureKind::kTimeout,
-                     fmt::format("launcher 0 has not certified {} within {} ms", to_string(identity), limit.count())};
+      return Failure{FailureKind::kTimeout, fmt::format("launcher 0 did not issue a certificate for {} within {} ms",
+                                                        to_string(identity), limit.count())};
     }
     const auto batch = watch.value()->next(std::min(left, kSignerStep));
     if (!batch) return batch.failure();
@@ -123,7 +123,7 @@ Result<Credentials> request_credentials(Store& store, const Identity& identity, 
       }
     }
   }
-  return Failure{FailureKind::kAborted, "the request for a certificate was given up"};
+  return Failure{FailureKind::kAborted, "the certificate request was cancelled"};
 }
 
 WallTime renewal_time(const Validity& validity, WallTime received) {

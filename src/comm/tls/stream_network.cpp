@@ -33,7 +33,8 @@ HostPort parse_address(const std::string& address) {
   const bool has_port = !parts.port.empty() && parts.port.size() <= 5 &&
                         parts.port.find_first_not_of("0123456789") == std::string::npos &&
                         std::stoul(parts.port) <= 65535;
-  if (parts.host.empty() || !has_port) throw Error(ErrorCode::kBadInput, "is no HOST:PORT", address);
+  if (parts.host.empty() || !has_port)
+    throw Error(ErrorCode::kBadInput, "the address is not of the form HOST:PORT", address);
   return parts;
 }
 
@@ -107,8 +108,8 @@ struct StreamNetwork::Attempt : std::enable_shared_from_this<Attempt> {
     timer.expires_after(limit);
     timer.async_wait([self = shared_from_this(), limit](const Code& error) {
       if (error) return;
-      self->settle(
-          Failure{FailureKind::kTimeout, fmt::format("no connection to {} within {} ms", self->place, limit.count())});
+      self->settle(Failure{FailureKind::kTimeout,
+                           fmt::format("could not connect to {} within {} ms", self->place, limit.count())});
     });
   }
   /// The session is there, or not.
@@ -152,11 +153,13 @@ StreamNetwork::~StreamNetwork() {
       if (const auto accepting = weak.lock()) accepting->end();
     }
     for (const auto& weak : attempts_) {
-      if (const auto attempt = weak.lock()) attempt->settle(Failure{FailureKind::kAborted, "the network has ended"});
+      if (const auto attempt = weak.lock())
+        attempt->settle(Failure{FailureKind::kAborted, "the network layer was shut down"});
     }
     for (const auto& weak : connections_) {
       const auto connection = weak.lock();
-      if (connection && !connection->is_closing()) connection->end({FailureKind::kAborted, "the network has ended"});
+      if (connection && !connection->is_closing())
+        connection->end({FailureKind::kAborted, "the network layer was shut down"});
     }
     work_.reset();
   });
@@ -185,7 +188,7 @@ std::unique_ptr<Listener> StreamNetwork::listen(const std::string& address,
     accepting->acceptor.listen();
     accepting->address = text_of(accepting->acceptor.local_endpoint());
   } catch (const boost::system::system_error& error) {
-    throw Error(ErrorCode::kIo, fmt::format("cannot be listened at: {}", error.code().message()), address);
+    throw Error(ErrorCode::kIo, fmt::format("cannot listen on this address: {}", error.code().message()), address);
   }
   asio::post(core_->io, [this, accepting] {
     std::erase_if(accepting_, [](const auto& weak) { return weak.expired(); });

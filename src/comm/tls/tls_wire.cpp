@@ -20,19 +20,21 @@ namespace {
 Failure handshake_failure(SSL* session, unsigned long reason, const Code& error, const std::string& address) {
   const long verdict = SSL_get_verify_result(session);
   if (verdict == X509_V_ERR_APPLICATION_VERIFICATION) {
-    return {FailureKind::kMismatch,
-            fmt::format("{} is not of this job: its authority has another fingerprint", address)};
+    return {
+        FailureKind::kMismatch,
+        fmt::format("{} does not belong to this job: its certificate authority has a different fingerprint", address)};
   }
   if (verdict != X509_V_OK) {
     return {FailureKind::kRefused,
-            fmt::format("the certificate of {} is refused: {}", address, X509_verify_cert_error_string(verdict))};
+            fmt::format("the TLS certificate of {} was rejected: {}", address, X509_verify_cert_error_string(verdict))};
   }
   if (reason != 0) {
     const char* words = ERR_reason_error_string(reason);
-    return {FailureKind::kRefused, fmt::format("no TLS session with {}: {}", address, words != nullptr ? words : "?")};
+    return {FailureKind::kRefused,
+            fmt::format("the TLS handshake with {} failed: {}", address, words != nullptr ? words : "?")};
   }
   return {FailureKind::kLost,
-          fmt::format("{} ended the connection before it was a session: {}", address, error.message())};
+          fmt::format("{} closed the connection during the handshake: {}", address, error.message())};
 }
 
 /// Whether the two sides have agreed on the protocol for joining.
@@ -114,7 +116,7 @@ class TlsWire final : public Wire, public std::enable_shared_from_this<TlsWire> 
       : context_(std::move(context)), socket_(io), session_(SSL_new(context_->tls.native_handle())) {
     BIO* inner = nullptr;
     BIO* outer = nullptr;
-    if (!session_ || BIO_new_bio_pair(&inner, kBufferBytes, &outer, kBufferBytes) != 1) fail("making a TLS session");
+    if (!session_ || BIO_new_bio_pair(&inner, kBufferBytes, &outer, kBufferBytes) != 1) fail("creating a TLS session");
     outside_.reset(outer);
     SSL_set_bio(session_.get(), inner, inner);
     SSL_set_mode(session_.get(), SSL_MODE_ENABLE_PARTIAL_WRITE | SSL_MODE_ACCEPT_MOVING_WRITE_BUFFER);
@@ -217,7 +219,8 @@ class TlsWire final : public Wire, public std::enable_shared_from_this<TlsWire> 
     if (SSL_is_server(session) == 1 && asks_to_join(session)) return give(std::optional<Identity>());
     const CertificateOwner certificate(SSL_get1_peer_certificate(session));
     if (const auto peer = identity_of(certificate.get())) return give(peer);
-    give(Failure{FailureKind::kRefused, fmt::format("{} shows a certificate of no process of a job", address_)});
+    give(Failure{FailureKind::kRefused,
+                 fmt::format("{} presented a certificate that does not identify a process of a job", address_)});
   }
 
   /// `is_first`: within read_some(), which must not call back.
@@ -362,7 +365,7 @@ WireMaker tls_wires(const std::shared_ptr<const Keyring>& keyring, bool takes_st
     made->tls.add_certificate_authority(asio::buffer(credentials.authority));
     made->tls.set_verify_mode(asio::ssl::verify_peer | asio::ssl::verify_fail_if_no_peer_cert);
   } catch (const boost::system::system_error& error) {
-    throw Error(ErrorCode::kBadInput, "credentials that OpenSSL refuses", "credentials", error.what());
+    throw Error(ErrorCode::kBadInput, "OpenSSL rejected the credentials", "credentials", error.what());
   }
   require_modern(made->tls);
   if (!credentials.trusted.empty()) {

@@ -35,10 +35,10 @@ std::vector<Garbage> all_garbage() {
   flagged[6] = std::byte{1};
   std::vector<std::byte> huge = encode_frame(numbered(3, 10));
   std::fill_n(huge.begin() + 12, 4, std::byte{0xff});
-  return {{"no frame", std::vector<std::byte>(100, std::byte{'x'}), "no frame of this version"},
+  return {{"no frame", std::vector<std::byte>(100, std::byte{'x'}), "not a frame of this protocol version"},
           {"a damaged payload", damaged, "whose checksum does not match"},
           {"unknown flags", flagged, "unknown flags"},
-          {"a payload beyond the limit", huge, "announces 4294967295 bytes"}};
+          {"a payload beyond the limit", huge, "oversized frame of 4294967295 bytes"}};
 }
 
 class GarbageOver : public ::testing::TestWithParam<Kind> {
@@ -97,7 +97,7 @@ TEST_P(GarbageOver, CutsThePeerOffAndNamesIt) {
     EXPECT_EQ(failure.kind, FailureKind::kCorrupt);
     EXPECT_THAT(failure.message, HasSubstr("rank 1 at 127.0.0.1:"));
     EXPECT_THAT(failure.message, HasSubstr(garbage.words));
-    EXPECT_THAT(failure.message, HasSubstr("it is cut off"));
+    EXPECT_THAT(failure.message, HasSubstr("and was disconnected"));
   }
 }
 

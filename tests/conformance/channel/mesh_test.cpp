@@ -139,7 +139,7 @@ TEST_P(Meshes, ARejectedPeerIsNamedAndConnectsAnew) {
   low->mesh->reject(1, 1, "a message of unknown type 4711");
   const Told cut = low->next(What::kDisconnected);
   EXPECT_EQ(cut.failure.kind, FailureKind::kCorrupt);
-  EXPECT_EQ(cut.failure.message, "rank 1 sent a message of unknown type 4711; it is cut off");
+  EXPECT_EQ(cut.failure.message, "rank 1 sent a message of unknown type 4711 and was disconnected");
   EXPECT_EQ(high->next(What::kDisconnected).failure.kind, FailureKind::kLost);
   EXPECT_EQ(low->next(What::kConnected).connection, 2U);
   EXPECT_EQ(high->next(What::kConnected).connection, 2U);
@@ -244,7 +244,7 @@ TEST_P(Meshes, AProcessOfAnEarlierLifeIsRefused) {
   const auto refused = low->refused.next();
   ASSERT_TRUE(refused);
   EXPECT_EQ(refused->failure.kind, FailureKind::kRefused);
-  EXPECT_THAT(refused->failure.message, HasSubstr("of life 2, and has been met in life 3"));
+  EXPECT_THAT(refused->failure.message, HasSubstr("is incarnation 2, but incarnation 3 has already been seen"));
   EXPECT_EQ(low->mesh->connection(1), 1U);
 }
 
@@ -262,7 +262,7 @@ TEST_P(Meshes, WhoHasNoBusinessHereIsRefusedAndNamed) {
     const auto refused = middle->refused.next();
     ASSERT_TRUE(refused);
     EXPECT_THAT(refused->failure.message, HasSubstr("rank " + std::to_string(who.index)));
-    EXPECT_THAT(refused->failure.message, HasSubstr("does not connect to rank 1"));
+    EXPECT_THAT(refused->failure.message, HasSubstr("is not allowed to connect to rank 1"));
   }
 }
 
@@ -297,7 +297,7 @@ TEST_P(Meshes, APeerThatDoesNotGreetIsCutOff) {
   EXPECT_TRUE(ends.next());
   const auto refused = low->refused.next();
   ASSERT_TRUE(refused);
-  EXPECT_EQ(refused->failure.message, "rank 1 did not greet in time");
+  EXPECT_EQ(refused->failure.message, "the handshake with rank 1 timed out");
 }
 
 TEST_P(Meshes, WhoCannotBeReachedIsTriedAgain) {
@@ -307,7 +307,7 @@ TEST_P(Meshes, WhoCannotBeReachedIsTriedAgain) {
   for (int i = 0; i < 3; ++i) {
     const auto refused = high->refused.next();
     ASSERT_TRUE(refused);
-    EXPECT_THAT(refused->failure.message, HasSubstr("no connection with rank 0"));
+    EXPECT_THAT(refused->failure.message, HasSubstr("cannot connect to rank 0"));
   }
   EXPECT_GE(high->mesh->counters(0).failed_attempts, 3U);
   const auto low = member(0, 2);
@@ -339,8 +339,8 @@ TEST_P(Meshes, ADroppedLifeIsCutAndRefusedAndTheNextOneIsTaken) {
   low->mesh->set_peers({});
   EXPECT_FALSE(low->mesh->connection(5));
   (void)high->mesh->send(1, 1, Message{1, 0, {}});
-  EXPECT_EQ(low->next(What::kDisconnected).failure.message, "rank 5 is no member any more");
-  EXPECT_THAT(low->refused.next().value().failure.message, HasSubstr("is no member any more in life 1"));
+  EXPECT_EQ(low->next(What::kDisconnected).failure.message, "rank 5 is no longer a member");
+  EXPECT_THAT(low->refused.next().value().failure.message, HasSubstr("(incarnation 1) is no longer a member"));
   low->mesh->set_peers({{5, 2}});
   const auto again = member(5, 8, 2);
   EXPECT_EQ(low->next(What::kConnected).incarnation, 2U);

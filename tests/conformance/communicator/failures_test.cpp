@@ -73,7 +73,7 @@ TEST_P(CommunicatorFailures, AnotherTag) {
         const bool is_odd = communicator.rank() == size() - 1;
         return communicator.all_gather(tag(is_odd ? 6 : 5), buffers[communicator.rank()], layout.blocks);
       },
-      "at all-gather (membership 1, step 7, rows of users, operation 6)");
+      "at all-gather (membership 1, step 7, user factors, operation 6)");
 }
 
 TEST_P(CommunicatorFailures, BothSidesNameBothTagsAndBothRanks) {
@@ -134,7 +134,7 @@ TEST_P(CommunicatorFailures, AnotherDivisionOfTheSameBytes) {
         if (communicator.rank() == size() - 1) std::swap(layout.blocks[0].owner, layout.blocks[1].owner);
         return communicator.all_gather(tag(5), buffers[communicator.rank()], layout.blocks);
       },
-      "divided in different ways");
+      "partitioned differently");
 }
 
 TEST_P(CommunicatorFailures, AnotherRoot) {

@@ -135,7 +135,7 @@ TEST_P(Formations, FailuresNameRanksAndSuspectPlaces) {
   Communicator& left = *seats[0].communicator;
   ASSERT_FALSE(left.wait(left.barrier(tag(1))));
   const CommFailure met = left.failure().value_or(CommFailure{});
-  EXPECT_THAT(met.failure.message, ::testing::HasSubstr("the connection with rank 6 ended"));
+  EXPECT_THAT(met.failure.message, ::testing::HasSubstr("the connection to rank 6 was closed"));
   EXPECT_THAT(met.suspects, ::testing::ElementsAre(1));
   EXPECT_EQ(left.counters().interrupted_operations, 1U);
 }

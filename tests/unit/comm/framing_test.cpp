@@ -68,11 +68,11 @@ TEST(Framing, WhatIsWrongIsSaid) {
   std::string error;
   std::vector<std::byte> zeros(24);
   (void)parse(zeros, 24, &error);
-  EXPECT_EQ(error, "bytes that are no frame of this version");
+  EXPECT_EQ(error, "data that is not a frame of this protocol version");
   auto huge = stream_of({1});
   huge[15] = std::byte{0xff};
   (void)parse(huge, huge.size(), &error);
-  EXPECT_THAT(error, ::testing::HasSubstr("announces"));
+  EXPECT_THAT(error, ::testing::HasSubstr("oversized frame"));
 }
 
 TEST(Identity, UrisRoundTripAndNothingElseIsOne) {

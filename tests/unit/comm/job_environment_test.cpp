@@ -83,22 +83,22 @@ TEST(JobEnvironment, EachMissingVariableIsNamed) {
                            "CONCERTO_LOCAL_SIZE", "CONCERTO_NODE_RANK", "CONCERTO_INCARNATION"}) {
     EnvironmentVariables variables = format_job_environment(example());
     variables.erase(name);
-    EXPECT_THAT(error_of(variables), StartsWith(std::string(name) + ": missing, though CONCERTO_"));
+    EXPECT_THAT(error_of(variables), StartsWith(std::string(name) + ": the variable is not set, although CONCERTO_"));
   }
 }
 
 TEST(JobEnvironment, EachMalformedVariableIsNamed) {
-  EXPECT_EQ(error_with("CONCERTO_RANK", "8"), "CONCERTO_RANK: must be a whole number from 0 to 7, not '8'");
-  EXPECT_EQ(error_with("CONCERTO_RANK", "-1"), "CONCERTO_RANK: must be a whole number from 0 to 7, not '-1'");
-  EXPECT_EQ(error_with("CONCERTO_RANK", ""), "CONCERTO_RANK: must be a whole number from 0 to 7, not ''");
-  EXPECT_EQ(error_with("CONCERTO_RANK", "1 "), "CONCERTO_RANK: must be a whole number from 0 to 7, not '1 '");
-  EXPECT_THAT(error_with("CONCERTO_WORLD_SIZE", "0"), StartsWith("CONCERTO_WORLD_SIZE: must be a whole number from 1"));
+  EXPECT_EQ(error_with("CONCERTO_RANK", "8"), "CONCERTO_RANK: must be an integer from 0 to 7, not '8'");
+  EXPECT_EQ(error_with("CONCERTO_RANK", "-1"), "CONCERTO_RANK: must be an integer from 0 to 7, not '-1'");
+  EXPECT_EQ(error_with("CONCERTO_RANK", ""), "CONCERTO_RANK: must be an integer from 0 to 7, not ''");
+  EXPECT_EQ(error_with("CONCERTO_RANK", "1 "), "CONCERTO_RANK: must be an integer from 0 to 7, not '1 '");
+  EXPECT_THAT(error_with("CONCERTO_WORLD_SIZE", "0"), StartsWith("CONCERTO_WORLD_SIZE: must be an integer from 1"));
   EXPECT_THAT(error_with("CONCERTO_WORLD_SIZE", "99999999999999999999"), StartsWith("CONCERTO_WORLD_SIZE: "));
   EXPECT_THAT(error_with("CONCERTO_LOCAL_SIZE", "9"), StartsWith("CONCERTO_LOCAL_SIZE: "));
   EXPECT_THAT(error_with("CONCERTO_LOCAL_RANK", "4"), StartsWith("CONCERTO_LOCAL_RANK: "));
   EXPECT_THAT(error_with("CONCERTO_NODE_RANK", "8"), StartsWith("CONCERTO_NODE_RANK: "));
   EXPECT_THAT(error_with("CONCERTO_INCARNATION", "0"), StartsWith("CONCERTO_INCARNATION: "));
-  EXPECT_THAT(error_with("CONCERTO_JOB", "two words"), HasSubstr("CONCERTO_JOB: must be 1 to 64 letters"));
+  EXPECT_THAT(error_with("CONCERTO_JOB", "two words"), HasSubstr("CONCERTO_JOB: must consist of 1 to 64 letters"));
   EXPECT_THAT(error_with("CONCERTO_JOB", ""), StartsWith("CONCERTO_JOB: "));
   EXPECT_THAT(error_with("CONCERTO_JOB", std::string(65, 'a')), StartsWith("CONCERTO_JOB: "));
 }

@@ -44,7 +44,8 @@ TEST_F(Rendezvous, ThoseWhoDoNotComeAreNamed) {
   const auto all = await_announcements(store, 4, "meeting/1", in(milliseconds(20)));
   ASSERT_FALSE(all);
   EXPECT_EQ(all.failure().kind, FailureKind::kTimeout);
-  EXPECT_THAT(all.failure().message, HasSubstr("3 of 4 ranks did not come to meeting/1 in time: 0, 2, 3"));
+  EXPECT_THAT(all.failure().message,
+              HasSubstr("3 of 4 workers did not join the rendezvous meeting/1 in time; missing: 0, 2, 3"));
 }
 
 TEST_F(Rendezvous, ARankIsThereOnce) {

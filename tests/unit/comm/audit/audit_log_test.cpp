@@ -137,7 +137,7 @@ TEST_F(AuditLogs, AFloodOfRefusalsIsCountedAndHidesNothingElse) {
   for (const std::string& line : lines()) {
     const auto record = nlohmann::json::parse(line);
     const std::string what = record["what"];
-    counts[record["event"]] += what.ends_with("more within that second") ? std::stoul(what) : 1;
+    counts[record["event"]] += what.ends_with("more within the same second") ? std::stoul(what) : 1;
   }
   EXPECT_EQ(counts["refused"], kFlood);
   EXPECT_EQ(counts["snapshot"], 1U);

@@ -55,8 +55,8 @@ TEST(OperationHeader, AnotherTagOrKindIsNamedWithBothRanks) {
   ASSERT_TRUE(failure);
   EXPECT_EQ(failure->kind, FailureKind::kMismatch);
   EXPECT_EQ(failure->message,
-            "rank 2 is at all-gather (membership 1, step 1099511627776, parts of the items, operation 4), rank 5 at "
-            "barrier (membership 1, step 1099511627776, parts of the items, operation 9)");
+            "rank 2 is at all-gather (membership 1, step 1099511627776, item partitions, operation 4), but rank 5 at "
+            "barrier (membership 1, step 1099511627776, item partitions, operation 9)");
 }
 
 TEST(OperationHeader, WhatDiffersWithinAnOperationIsSaid) {
@@ -69,7 +69,7 @@ TEST(OperationHeader, WhatDiffersWithinAnOperationIsSaid) {
   EXPECT_THAT(said(theirs), HasSubstr("the sizes are 8589934592 and 10 bytes"));
   theirs = some_header(5);
   theirs.layout = 0;
-  EXPECT_THAT(said(theirs), HasSubstr("divided in different ways"));
+  EXPECT_THAT(said(theirs), HasSubstr("partitioned differently"));
   theirs = some_header(5);
   theirs.root = 0;
   EXPECT_THAT(said(theirs), HasSubstr("the roots are 3 and 0"));

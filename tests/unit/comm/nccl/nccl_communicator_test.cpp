@@ -168,7 +168,7 @@ TEST_F(Nccl, WhenOneRankAbortsAllDo) {
     const auto result = ranks[rank]->wait(ranks[rank]->barrier(tag(3)));
     ASSERT_FALSE(result);
     EXPECT_EQ(result.failure().kind, FailureKind::kLost);
-    EXPECT_THAT(result.failure().message, HasSubstr("operation 3): the connection with rank"));
+    EXPECT_THAT(result.failure().message, HasSubstr("operation 3): the connection to rank"));
   });
   EXPECT_EQ(report().aborted, 4) << "one call a rank, so that none waits behind another";
 }
@@ -218,7 +218,7 @@ TEST_F(Nccl, AnAbortThatHangsIsToldOnce) {
   ranks[0]->abort("enough");
   EXPECT_FALSE(ranks[0]->wait(operation));
   ASSERT_EQ(told.size(), 1U);
-  EXPECT_EQ(told[0], "NCCL did not give up a communicator within 50 ms after: enough");
+  EXPECT_EQ(told[0], "NCCL did not abort a communicator within 50 ms of this failure: enough");
   access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_abort = false; });
   while (report().aborted < 1) std::this_thread::yield();
 }
@@ -234,7 +234,7 @@ TEST_F(NcclDeathTest, AnAbortThatHangsEndsTheProcess) {
         access([](FakeNcclOrders& orders, FakeNcclReport&) { orders.hang_abort = true; });
         ranks[0]->abort("enough");
       },
-      "NCCL did not give up a communicator within 50 ms after: enough");
+      "NCCL did not abort a communicator within 50 ms of this failure: enough");
 }
 
 TEST_F(Nccl, AnEndThatHangsIsAborted) {
@@ -293,7 +293,7 @@ TEST_F(Nccl, AnOldVersionIsRefused) {
     FAIL() << "it was taken";
   } catch (const Error& error) {
     EXPECT_EQ(error.code(), ErrorCode::kUnsupported);
-    EXPECT_EQ(error.message(), "NCCL is of version 22601: 22602 or later is needed");
+    EXPECT_EQ(error.message(), "NCCL version 22601 is too old; version 22602 or later is required");
   }
 }
 
@@ -304,10 +304,10 @@ TEST_F(Nccl, WhatIsNoNcclIsRefused) {
     library.resolve("ncclOfNoVersion", function);
     FAIL() << "it has everything";
   } catch (const Error& error) {
-    EXPECT_THAT(error.message(), HasSubstr("has no ncclOfNoVersion"));
+    EXPECT_THAT(error.message(), HasSubstr("does not export ncclOfNoVersion"));
   }
   options.library = "/no/such/libnccl.so";
-  EXPECT_THAT(nccl_obstacle(options), HasSubstr("'/no/such/libnccl.so' does not load"));
+  EXPECT_THAT(nccl_obstacle(options), HasSubstr("cannot load '/no/such/libnccl.so'"));
   EXPECT_THROW(LoadedLibrary("", {"libsuchlibraryisnowhere.so.2"}, "such"), Error);
 }
 

@@ -69,7 +69,7 @@ TEST_F(Staged, ADeviceThatIsFullEndsTheRunWithItsWords) {
     EXPECT_EQ(done.failure().kind, FailureKind::kLost);
     EXPECT_EQ(
         done.failure().message,
-        "broadcast (membership 1, step 0, rows of users, operation 0): device 0 cannot allocate memory: out of memory");
+        "broadcast (membership 1, step 0, user factors, operation 0): device 0 cannot allocate memory: out of memory");
     EXPECT_FALSE(ranks[rank]->wait(ranks[rank]->barrier(tag(1))));
   });
   ranks.clear();

@@ -103,7 +103,7 @@ TEST_F(JoinTest, EachLauncherIsLetInOnce) {
   const Failure again = refusal(token_);
   EXPECT_EQ(again.kind, FailureKind::kRefused);
   EXPECT_EQ(again.message,
-            token_.address + ": launcher 1 has joined already; each launcher needs a --node-rank of its own");
+            token_.address + ": launcher 1 has already joined; each launcher needs a unique --node-rank");
   EXPECT_TRUE(join(token_, 2, kShape, kPatience).ok());
 }
 
@@ -127,16 +127,16 @@ TEST_F(LateJoinTest, ATokenLetsOneLauncherInWhichMayAskAgain) {
   const JoinApplicant applicant(JoinPurpose::kLate);
   EXPECT_TRUE(applicant.ask(token, kPatience).ok());
   EXPECT_TRUE(applicant.ask(token, kPatience).ok());
-  EXPECT_THAT(answer_to(JoinPurpose::kLate, token), HasSubstr("has been used already"));
+  EXPECT_THAT(answer_to(JoinPurpose::kLate, token), HasSubstr("has already been used"));
   EXPECT_EQ(answer_to(JoinPurpose::kLate, late_token()), "in");
   EXPECT_THAT(answer_to(JoinPurpose::kLate, late_token(std::chrono::hours(-1))), HasSubstr("has expired"));
 }
 
 TEST_F(LateJoinTest, EachSecretServesOnePurpose) {
-  EXPECT_THAT(answer_to(JoinPurpose::kLate, token_), HasSubstr("is for the start of the job"));
-  EXPECT_THAT(refusal(late_token()).message, HasSubstr("give --join"));
-  EXPECT_THAT(answer_to(JoinPurpose::kOperator, token_), HasSubstr("is not this job's"));
-  EXPECT_THAT(answer_to(JoinPurpose::kOperator, late_token()), HasSubstr("is not this job's"));
+  EXPECT_THAT(answer_to(JoinPurpose::kLate, token_), HasSubstr("is valid only at the start of the job"));
+  EXPECT_THAT(refusal(late_token()).message, HasSubstr("pass --join"));
+  EXPECT_THAT(answer_to(JoinPurpose::kOperator, token_), HasSubstr("does not match this job"));
+  EXPECT_THAT(answer_to(JoinPurpose::kOperator, late_token()), HasSubstr("does not match this job"));
   token_.secret = control_secret_;
   EXPECT_EQ(answer_to(JoinPurpose::kOperator, token_), "in");
 }
@@ -163,7 +163,7 @@ TEST_F(JoinTest, AWrongSecretIsRefused) {
   wrong.secret = draw_join_secret();
   const Failure failure = refusal(wrong);
   EXPECT_EQ(failure.kind, FailureKind::kRefused);
-  EXPECT_EQ(failure.message, token_.address + ": the secret of the join token is not this job's");
+  EXPECT_EQ(failure.message, token_.address + ": the secret in the join token does not match this job");
   EXPECT_TRUE(join(token_, 1, kShape, kPatience).ok());
 }
 
@@ -172,7 +172,8 @@ TEST_F(JoinTest, AnotherAuthorityIsNotTold) {
   wrong.fingerprint = JobAuthority("job").fingerprint();
   const Failure failure = refusal(wrong);
   EXPECT_EQ(failure.kind, FailureKind::kMismatch);
-  EXPECT_EQ(failure.message, token_.address + " is not of this job: its authority has another fingerprint");
+  EXPECT_EQ(failure.message,
+            token_.address + " does not belong to this job: its certificate authority has a different fingerprint");
 }
 
 TEST_F(JoinTest, AnAuthorityThatIsMerelySentAlongCertifiesNothing) {
@@ -180,7 +181,7 @@ TEST_F(JoinTest, AnAuthorityThatIsMerelySentAlongCertifiesNothing) {
   Credentials forged = JobAuthority("job").issue({"job", Role::kLauncher, 0, 0});
   forged.authority = authority_.certificate();
   const auto impostor = make_tls_network(forged, {}, nothing);
-  EXPECT_THAT(refusal_of(*impostor).message, HasSubstr("the certificate of THERE is refused"));
+  EXPECT_THAT(refusal_of(*impostor).message, HasSubstr("the TLS certificate of THERE was rejected"));
 }
 
 TEST_F(JoinTest, OnlyTheFirstLauncherIsAsked) {
@@ -196,8 +197,8 @@ TEST_F(JoinTest, OtherPlansAndNobodysNumbersAreRefused) {
   EXPECT_THAT(plan.message, HasSubstr("launcher 0 has --nnodes 3, launcher 1 has --nnodes 4;"));
   EXPECT_THAT(refusal(token_, 1, {3, 1}).message,
               HasSubstr("has --nproc-per-node 2, launcher 1 has --nproc-per-node 1;"));
-  EXPECT_THAT(refusal(token_, 0).message, HasSubstr("there is no launcher 0 to join"));
-  EXPECT_THAT(refusal(token_, 3).message, HasSubstr("there is no launcher 3 to join"));
+  EXPECT_THAT(refusal(token_, 0).message, HasSubstr("cannot join as launcher 0:"));
+  EXPECT_THAT(refusal(token_, 3).message, HasSubstr("cannot join as launcher 3:"));
 }
 
 TEST_F(JoinTest, TheDeskDecidesByTheClockItIsGiven) {
@@ -206,13 +207,13 @@ TEST_F(JoinTest, TheDeskDecidesByTheClockItIsGiven) {
   JoinDesk desk(authority_, token, kShape);
   JoinRequest request{token.secret, 1, kShape, {"", "", ""}};
   const auto at = [](int seconds) { return WallTime(std::chrono::seconds(seconds)); };
-  EXPECT_EQ(desk.decide(request, at(1'000)).failure().message, "the join token has expired, 0 s ago");
-  EXPECT_EQ(desk.decide(request, at(1'060)).failure().message, "the join token has expired, 60 s ago");
-  EXPECT_EQ(desk.decide(request, at(999)).failure().message, "what was sent is no certificate request");
+  EXPECT_EQ(desk.decide(request, at(1'000)).failure().message, "the join token has expired (0 s ago)");
+  EXPECT_EQ(desk.decide(request, at(1'060)).failure().message, "the join token has expired (60 s ago)");
+  EXPECT_EQ(desk.decide(request, at(999)).failure().message, "the data is not a valid certificate request");
   request.requests.pop_back();
-  EXPECT_EQ(desk.decide(request, at(999)).failure().message, "what was sent is no request to join");
+  EXPECT_EQ(desk.decide(request, at(999)).failure().message, "invalid join request");
   request.secret = std::string(64, '0');  // is looked at first: nobody learns the rest without it
-  EXPECT_EQ(desk.decide(request, at(1'060)).failure().message, "the secret of the join token is not this job's");
+  EXPECT_EQ(desk.decide(request, at(1'060)).failure().message, "the secret in the join token does not match this job");
 }
 
 TEST_F(JoinTest, AnExpiredTokenIsRefused) {
@@ -223,7 +224,7 @@ TEST_F(JoinTest, AnExpiredTokenIsRefused) {
                                      [&](std::shared_ptr<Channel> channel) { return desk.accept(std::move(channel)); });
   const Failure failure = refusal_of(*late);  // whose token says another date, which convinces nobody
   EXPECT_EQ(failure.kind, FailureKind::kRefused);
-  EXPECT_THAT(failure.message, HasSubstr("THERE: the join token has expired, "));
+  EXPECT_THAT(failure.message, HasSubstr("THERE: the join token has expired ("));
 }
 
 TEST_F(JoinTest, NobodyThere) {
@@ -251,14 +252,14 @@ TEST(JoinToken, EachWrongPartIsNamedAndTheSecretIsNot) {
     std::string changed = text;
     return error_of(changed.replace(changed.find(from), from.size(), to));
   };
-  EXPECT_EQ(error_of(""), "here: no join token: it does not begin with concerto-join://");
-  EXPECT_EQ(with("29500", "0"), "here: no join token: the address is no HOST:PORT");
-  EXPECT_EQ(with("/job", "/a b"), "here: no join token: the job's name is none");
-  EXPECT_EQ(with("1700000000", "soon"), "here: no join token: the expiry is no number of seconds since 1970");
-  EXPECT_EQ(with("authority", "aut"), "here: no join token: 'authority' is missing or not in its place");
+  EXPECT_EQ(error_of(""), "here: invalid join token: the token does not start with concerto-join://");
+  EXPECT_EQ(with("29500", "0"), "here: invalid join token: the address is not of the form HOST:PORT");
+  EXPECT_EQ(with("/job", "/a b"), "here: invalid join token: the job name is invalid");
+  EXPECT_EQ(with("1700000000", "soon"), "here: invalid join token: the expiry is not a Unix timestamp in seconds");
+  EXPECT_EQ(with("authority", "aut"), "here: invalid join token: the field 'authority' is missing or out of order");
   EXPECT_THAT(with("aaa", "AAA"), HasSubstr("fingerprint is not 64 lower-case hexadecimal digits"));
-  EXPECT_THAT(error_of(text.substr(0, text.size() - 1)), HasSubstr("was it cut off?"));
-  EXPECT_THAT(error_of(text + "&x=1"), HasSubstr("something follows the secret"));
+  EXPECT_THAT(error_of(text.substr(0, text.size() - 1)), HasSubstr("the token may be truncated"));
+  EXPECT_THAT(error_of(text + "&x=1"), HasSubstr("unexpected text follows the secret"));
 }
 
 TEST_F(JoinTest, AnAnswerThatWasLostIsGivenAgain) {

@@ -298,12 +298,12 @@ TEST_F(CredentialsTest, FilesAreForTheirUserAlone) {
   EXPECT_EQ(read.authority, credentials.authority);
   EXPECT_THROW(write_credentials(credentials, file("own")), Error);  // never over another file
   ::chmod(file("own").c_str(), 0640);
-  EXPECT_THAT(error_of(file("own")), HasSubstr("can be read or written by others (mode 640); chmod 600"));
-  EXPECT_THAT(error_of(file("absent")), HasSubstr("cannot be opened"));
-  EXPECT_THAT(error_of("fd:x"), HasSubstr("not a descriptor"));
+  EXPECT_THAT(error_of(file("own")), HasSubstr("is accessible to other users (mode 640); run chmod 600"));
+  EXPECT_THAT(error_of(file("absent")), HasSubstr("cannot open the credentials"));
+  EXPECT_THAT(error_of("fd:x"), HasSubstr("not a valid file descriptor"));
   std::ofstream(file("short")) << "-----BEGIN CERTIFICATE-----\n";
   ::chmod(file("short").c_str(), 0600);
-  EXPECT_THAT(error_of(file("short")), HasSubstr("no CERTIFICATE in the credentials"));
+  EXPECT_THAT(error_of(file("short")), HasSubstr("the credentials contain no CERTIFICATE block"));
 }
 
 TEST_F(CredentialsTest, AnInheritedDescriptorIsReadToItsEnd) {

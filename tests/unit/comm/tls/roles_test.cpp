@@ -198,7 +198,7 @@ TEST_F(Roles, StaleAndForeignCertificatesAreRefusedAndReported) {
     for (Credentials foreign :
          {other.issue({"other", role, 3, holder(role).incarnation}), namesake.issue(holder(role))}) {
       foreign.authority = authority_.certificate();  // it believes the listener, whose matter it then is
-      EXPECT_THAT(knock(purpose, foreign), HasSubstr("is refused")) << to_string(role);
+      EXPECT_THAT(knock(purpose, foreign), HasSubstr("was rejected")) << to_string(role);
     }
     Credentials expired = stale.issue(holder(role));
     expired.trusted = {authority_.fingerprint(), stale.fingerprint()};
