@@ -77,9 +77,9 @@ std::optional<Suspicion> FailureDetector::judge(Tick now, Tick heard_until) cons
     if (rank == self_ || peer.is_retired || !peer.is_known || !peer.last.owes) continue;
     if (now - peer.heard > limits_.dead_after) continue;  // lives, but nothing is known of its progress
     if (heard_until - peer.moved > limits_.stalled_after) {
-      return Suspicion{
-          rank, Verdict::kStalled,
-          fmt::format("alive, but no row solved and no byte moved for {:.0f} s", seconds(now - peer.moved))};
+      return Suspicion{rank, Verdict::kStalled,
+                       fmt::format("alive, but no progress in computation or communication for {:.0f} s",
+                                   seconds(now - peer.moved))};
     }
   }
   return std::nullopt;

@@ -35,7 +35,7 @@ void FailureJudge::gave_up(Rank rank, const FailRun& why) {
   if (rank == self_) return;
   FailRun verdict = why;
   // A rank that blames itself speaks of itself; whoever blames another names it.
-  if (why.blamed == rank) verdict.failure.message = fmt::format("{} gave up: {}", name(rank), why.failure.message);
+  if (why.blamed == rank) verdict.failure.message = fmt::format("{} failed: {}", name(rank), why.failure.message);
   decide(std::move(verdict));
 }
 
@@ -53,21 +53,21 @@ std::optional<FailRun> FailureJudge::miss_store(Tick now, const std::string& her
   const bool is_over = now - echoed_ > options_.store_silence;
   const bool is_left_alone = is_hurried_ && now - waiting_since_ > options_.limits.dead_after;
   if (!is_over && !is_left_alone) return std::nullopt;
-  return FailRun{{FailureKind::kLost, fmt::format("the store is gone, {}: {} has not answered for {:.1f} s{}", here,
-                                                  options_.store, ticks_to_seconds(now - echoed_),
-                                                  is_over ? options_.store_remedy : ", nor do the other ranks")}};
+  return FailRun{
+      {FailureKind::kLost, fmt::format("the rendezvous store was lost {}: {} has not responded for {:.1f} s{}", here,
+                                       options_.store, ticks_to_seconds(now - echoed_),
+                                       is_over ? options_.store_remedy : ", and neither have the other workers")}};
 }
 
 FailRun FailureJudge::blame_for_collective() const {
   const auto& [failure, suspects, place, at] = *collective_;
   const bool has_suspect = suspects.size() == 1;
   const Rank likely = has_suspect ? suspects.front() : detector_.furthest_behind().value_or(kNoRank);
-  const char* const behind = is_hurried_ ? "the furthest behind" : "the furthest behind, though alive";
-  const std::string who = likely == kNoRank
-                              ? "some rank"
-                              : fmt::format("{} ({})", name(likely), has_suspect ? "its connection ended" : behind);
-  return {{failure.kind,
-           fmt::format("{} did not do its part, while rank {} was {}: {}", who, self_, place, failure.message)},
+  const char* const behind = is_hurried_ ? "the straggler" : "the straggler, still alive";
+  const std::string who =
+      likely == kNoRank ? "a worker" : fmt::format("{} ({})", name(likely), has_suspect ? "connection closed" : behind);
+  return {{failure.kind, fmt::format("{} did not complete a collective operation while rank {} was {}: {}", who, self_,
+                                     place, failure.message)},
           likely};
 }
 

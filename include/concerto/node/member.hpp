@@ -208,7 +208,7 @@ class Member {
   bool has_channels_ = false;
   Tick next_beat_{0};
   Heartbeat node_;
-  std::string place_ = "in its preparation";
+  std::string place_ = "in the setup phase";
   Tick moved_at_{0};
   std::uint32_t furthest_epoch_ = 0;     ///< of training
   std::uint32_t reconnections_ = 0;      ///< since the run last got further

@@ -53,7 +53,8 @@ TrainingCourse RunSnapshots::course_of(const Snapshot& snapshot) const {
   std::optional<TrainingCourse> course = parse_course(snapshot.head.record);
   if (!course || course->epoch != snapshot.head.epoch) {
     throw Error(ErrorCode::kUnsupported,
-                "has a record of epochs that this version does not read; resume with the version that wrote it",
+                "this version cannot read the epoch history of the checkpoint; resume with the version that wrote the "
+                "checkpoint",
                 snapshot.path.string());
   }
   return *std::move(course);
@@ -82,14 +83,14 @@ std::optional<TrainingState> RunSnapshots::take_folder() {
   const auto targets_of = [&](const Snapshot& snapshot) { return make_room(snapshot, state); };
   const std::optional<Snapshot> restored = restore_snapshot(output.snapshots, targets_of, pool_, log_);
   if (!restored) {
-    log_.info(fmt::format("there is no snapshot in {} yet; training begins with epoch 1", output.snapshots));
+    log_.info(fmt::format("no checkpoint found in {}; training starts at epoch 1", output.snapshots));
     return std::nullopt;
   }
   origin_.resumed_from = restored->path.filename().string();
   origin_.resumed_epoch = restored->head.epoch;
-  log_.info(fmt::format("resuming from snapshot {}: {} of {} epochs are done{}", origin_.resumed_from,
+  log_.info(fmt::format("resuming from checkpoint {}: {} of {} epochs are done{}", origin_.resumed_from,
                         origin_.resumed_epoch, options_.epochs,
-                        config_.model.warm_start.empty() ? "" : "; it takes the place of model.warm_start"));
+                        config_.model.warm_start.empty() ? "" : "; the checkpoint overrides model.warm_start"));
   return state;
 }
 
@@ -169,9 +170,9 @@ TrainingState RunSnapshots::roll_back_together(const Roster& roster, RankSteps& 
     return std::move(state).value();
   }
   steps.fail_together(Error(ErrorCode::kIo,
-                            "no rank can read it any more, and the run cannot go back to it; use `concerto snapshot "
-                            "rollback` and --resume where it lies",
-                            "snapshot " + roster.snapshot));
+                            "cannot roll back because no worker can read the checkpoint any longer; run `concerto "
+                            "snapshot rollback` and restart with --resume on the machine that stores it",
+                            "checkpoint " + roster.snapshot));
 }
 
 std::optional<TrainingState> RunSnapshots::state_of(const std::string& name) const {
@@ -182,7 +183,7 @@ std::optional<TrainingState> RunSnapshots::state_of(const std::string& name) con
     load_snapshot(snapshot, make_room(snapshot, state), pool_);
     return state;
   } catch (const Error& error) {
-    log_.warn(fmt::format("rank {} cannot read the snapshot to go back to: {}", rank_, error.what()));
+    log_.warn(fmt::format("rank {} cannot read the checkpoint for the rollback: {}", rank_, error.what()));
     return std::nullopt;
   }
 }
@@ -190,10 +191,11 @@ std::optional<TrainingState> RunSnapshots::state_of(const std::string& name) con
 void RunSnapshots::set_newer_aside(const std::string& name) const {
   try {
     const std::optional<SnapshotFolder>& held = terms_.back().folder;
-    if (!held) throw Error(ErrorCode::kIo, "is not held by this run", path_);
+    if (!held) throw Error(ErrorCode::kIo, "this run does not hold the lock on the checkpoint directory", path_);
     held->roll_back(find_snapshot(held->path(), name));
   } catch (const Error& error) {
-    log_.warn(fmt::format("snapshots after {} are not set aside, and --resume may take them: {}", name, error.what()));
+    log_.warn(fmt::format("cannot set aside the checkpoints after {}, so --resume may still use them: {}", name,
+                          error.what()));
   }
 }
 
@@ -207,7 +209,7 @@ std::optional<TrainingState> RunSnapshots::last_state() const {
     ThreadPool alone(1);
     if (restore_snapshot(folder(), targets_of, alone, log_)) return state;
   } catch (const Error& error) {
-    log_.warn(fmt::format("lost rows cannot be taken from a snapshot: {}", error.what()));
+    log_.warn(fmt::format("cannot restore the lost rows from a checkpoint: {}", error.what()));
   }
   return std::nullopt;
 }

@@ -56,7 +56,7 @@ void RunSnapshots::follow(const Roster& roster) {
   try {
     take_folder_over();
   } catch (const Error& error) {
-    log_.warn(fmt::format("no snapshots are written until the members change again: {}", error.what()));
+    log_.warn(fmt::format("checkpoints are disabled until the next membership change: {}", error.what()));
   }
 }
 
@@ -73,7 +73,8 @@ void RunSnapshots::forget_past_terms() {
 void RunSnapshots::require_own(const Snapshot& snapshot) const {
   if (is_same_run(snapshot.run, origin_.run)) return;
   if (origin_.resumed_from.empty()) {
-    throw Error(ErrorCode::kBadInput, "is of another run; remove its folder on this machine", snapshot.path.string());
+    throw Error(ErrorCode::kBadInput, "the checkpoint belongs to a different run; remove its directory on this machine",
+                snapshot.path.string());
   }
   require_fit(snapshot, origin_.data, config_);
 }
@@ -126,8 +127,8 @@ bool RunSnapshots::look_at(const std::string& folder) {
 void RunSnapshots::choose_writers(std::uint64_t blind) {
   do_all_write_ = blind == 0;
   if (!do_all_write_ && !are_writers_known_ && terms_.back().folder) {
-    log_.info(fmt::format("{} is not seen by {} of {} ranks: rank {} writes the snapshots alone", path_, blind, ranks_,
-                          rank_));
+    log_.info(fmt::format("{} is not visible to {} of {} workers, so rank {} writes the checkpoints alone", path_,
+                          blind, ranks_, rank_));
   }
   are_writers_known_ = true;
 }
@@ -146,7 +147,7 @@ SnapshotFacts RunSnapshots::finish() {
     all.finished = std::max(all.finished, entries.front().number - origin_.last_number);
     all.newest = entries.front().name;
   } catch (const Error& error) {
-    log_.warn(fmt::format("the report counts only this rank's snapshots: {}", error.what()));
+    log_.warn(fmt::format("the report counts only the checkpoints of this worker: {}", error.what()));
   }
   return all;
 }

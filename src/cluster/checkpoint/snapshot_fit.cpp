@@ -49,7 +49,7 @@ std::vector<std::string> differing_settings(const Snapshot& snapshot, const Conf
   std::vector<std::string> found;
   for (const auto& [key, both] : values) {
     if (shown(both.first) == shown(both.second) || !shapes_the_state(key, config)) continue;
-    found.push_back(fmt::format("{} was {} and is {}", key, shown(both.first), shown(both.second)));
+    found.push_back(fmt::format("{} was {} and is now {}", key, shown(both.first), shown(both.second)));
   }
   return found;
 }
@@ -58,14 +58,15 @@ std::vector<std::string> differing_settings(const Snapshot& snapshot, const Conf
 
 void require_own_snapshots(const OutputConfig& output, bool resumes) {
   if (resumes && output.snapshots.empty()) {
-    throw Error(ErrorCode::kBadInput, "needs output.snapshots, the folder of the snapshots to go on from", "--resume");
+    throw Error(ErrorCode::kBadInput,
+                "output.snapshots is not set; set it to the directory of the checkpoints to resume from", "--resume");
   }
   if (resumes || output.snapshots.empty() || list_snapshots(output.snapshots).empty()) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      output.snapshots +
-          " holds snapshots of an earlier run; go on with --resume, or remove the folder or name another to begin anew",
-      "output.snapshots");
+  throw Error(ErrorCode::kBadInput,
+              output.snapshots +
+                  " contains checkpoints of an earlier run; pass --resume to continue that run, or remove the "
+                  "directory or choose another one to start over",
+              "output.snapshots");
 }
 
 std::uint64_t digest_of_users(const CompressedRows& train, const HeldOut* validation, ThreadPool& pool) {
@@ -83,20 +84,21 @@ std::string data_line(const Dataset& train, EntryIndex validation_entries, std::
 void require_fit(const Snapshot& snapshot, const std::string& data, const Config& config) {
   std::vector<std::string> found = differing_settings(snapshot, config);
   if (snapshot.head.data != data) {
-    found.insert(found.begin(), fmt::format("the data was ({}) and is ({})", snapshot.head.data, data));
+    found.insert(found.begin(), fmt::format("the data was ({}) and is now ({})", snapshot.head.data, data));
   }
   if (!found.empty()) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("is of another training: {}; give what it was, or remove {} to begin anew",
+                fmt::format("the checkpoint does not match this run: {}; restore the original data and settings, or "
+                            "remove {} to start over",
                             fmt::join(found, "; "), config.output.snapshots),
                 snapshot.path.string());
   }
   if (snapshot.head.epoch <= config.solver.epochs) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("has {} epochs, and solver.epochs is {}; raise it, or go back with `concerto snapshot rollback`",
-                  snapshot.head.epoch, config.solver.epochs),
-      snapshot.path.string());
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("the checkpoint is at epoch {}, but solver.epochs is {}; increase solver.epochs, or select "
+                          "an earlier checkpoint with `concerto snapshot rollback`",
+                          snapshot.head.epoch, config.solver.epochs),
+              snapshot.path.string());
 }
 
 }  // namespace concerto

@@ -33,9 +33,10 @@ template <class Call>
 auto answer_of_job(const std::string& job, const Call& call) {
   auto result = repeat_until(std::chrono::steady_clock::now() + kOperatorPatience, call);
   if (!result && result.failure().kind == FailureKind::kRefused) {
-    throw Error(ErrorCode::kBadInput, "refuses: " + result.failure().message, "job " + job);
+    throw Error(ErrorCode::kBadInput, "request denied: " + result.failure().message, "job " + job);
   }
-  if (!result) throw Error(ErrorCode::kIo, "has ended, or does not answer: " + result.failure().message, "job " + job);
+  if (!result)
+    throw Error(ErrorCode::kIo, "the job has ended or is not responding: " + result.failure().message, "job " + job);
   return std::move(result).value();
 }
 
@@ -50,12 +51,12 @@ JoinedCredentials credentials_for_owner(const FoundJob& found, const JoinApplica
   if (failure.kind == FailureKind::kRefused) throw Error(ErrorCode::kBadInput, failure.message, file);
   if (failure.kind == FailureKind::kMismatch || (found.is_stale && contact.host == machine_name())) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("is stale: job {} is no longer running ({}); the file can be removed", contact.job,
-                            failure.message),
+                fmt::format("stale control file: job {} is no longer running ({}); the file can be removed",
+                            contact.job, failure.message),
                 file);
   }
   throw Error(ErrorCode::kIo,
-              fmt::format("launcher 0 of job {} (process {} on {}) does not answer: {}", contact.job, contact.process,
+              fmt::format("launcher 0 of job {} (process {} on {}) is not responding: {}", contact.job, contact.process,
                           contact.host, failure.message),
               file);
 }
@@ -88,7 +89,8 @@ JobClient::JobClient(const EtcdConfig& config)
     : job_(config.job), store_(open_etcd_store(config, {"--rendezvous", "--store-credentials"})) {
   if (!answer_of_job(job_, [this] { return is_running(); })) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("no such job runs in {}; give the name of its launchers' --job", store_->description()),
+                fmt::format("no such job is running in {}; specify the name that was passed to concerto-launch --job",
+                            store_->description()),
                 "job " + job_);
   }
 }
@@ -147,7 +149,8 @@ std::vector<Roster> JobClient::rosters() const {
   for (const StoreEntry& entry : listing.entries) {
     std::optional<Roster> roster = parse_roster(entry.value);
     if (!roster)
-      throw Error(ErrorCode::kCorrupt, "is no roster; use the version of concerto that the job runs", entry.key);
+      throw Error(ErrorCode::kCorrupt, "cannot parse the membership view; use the same version of concerto as the job",
+                  entry.key);
     all.push_back(*std::move(roster));
   }
   return all;
@@ -180,10 +183,12 @@ RequestOutcome JobClient::request(const std::string& what, const std::stop_token
   store_->limit_calls(2 * kOperatorStep);  // the job may just have ended
   const bool is_withdrawn = store_->erase(key).ok();
   if (outcome) return *std::move(outcome);
-  throw Error(ErrorCode::kCancelled,
-              is_withdrawn ? "the request is withdrawn, unless the job has begun with it; see concerto job status"
-                           : "the job does not answer, and may still do what was asked",
-              "signal");
+  throw Error(
+      ErrorCode::kCancelled,
+      is_withdrawn
+          ? "the request was withdrawn, unless the job had already started on it; check with `concerto job status`"
+          : "the job is not responding and may still carry out the request",
+      "signal");
 }
 
 std::optional<RequestOutcome> JobClient::await_outcome(const std::string& name, Revision after,
@@ -200,7 +205,7 @@ std::optional<RequestOutcome> JobClient::await_outcome(const std::string& name, 
     }
     if (events.empty() &&
         !answer_of_job(job_, [&] { return stop.stop_requested() ? Result<bool>(true) : is_running(); })) {
-      return RequestOutcome{RequestOutcome::Kind::kOvertaken, "the job has ended first"};
+      return RequestOutcome{RequestOutcome::Kind::kOvertaken, "the job ended before the request was completed"};
     }
   }
   return std::nullopt;

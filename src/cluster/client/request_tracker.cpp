@@ -19,12 +19,12 @@ std::optional<RequestOutcome> outcome_of_grant(const Roster& grant, const Roster
   if (later.has(leaver.rank, leaver.incarnation)) {
     const bool is_leaving = later.members[later.index_of(leaver.rank).value_or(0)].is_leaving;
     if (is_leaving || later.change != RosterChange::kLost) return std::nullopt;
-    return RequestOutcome{kOvertaken, fmt::format("rank {} stays: the run needs it, now that rank {} is lost",
+    return RequestOutcome{kOvertaken, fmt::format("rank {} cannot leave: the run needs it because rank {} was lost",
                                                   leaver.rank, later.subject.rank)};
   }
   if (later.change == RosterChange::kLeft) return RequestOutcome{kDone, fmt::format("rank {} has left", leaver.rank)};
-  return RequestOutcome{kOvertaken,
-                        fmt::format("rank {} was lost before it had handed over: {}", leaver.rank, later.evidence)};
+  return RequestOutcome{kOvertaken, fmt::format("rank {} was lost before it had handed over its blocks: {}",
+                                                leaver.rank, later.evidence)};
 }
 
 }  // namespace
@@ -42,7 +42,8 @@ std::optional<RequestOutcome> RequestTracker::take(const StoreEntry& entry) {
   if (grant_ && roster->epoch >= grant_->epoch) {
     if (auto outcome = outcome_of_grant(*grant_, *roster)) return outcome;
   }
-  if (roster->stage == RunStage::kDone) return RequestOutcome{kOvertaken, "the run has ended first"};
+  if (roster->stage == RunStage::kDone)
+    return RequestOutcome{kOvertaken, "the run ended before the request was completed"};
   return std::nullopt;
 }
 

@@ -43,7 +43,7 @@ void RankSteps::wait(const OperationHandle& operation) {
       who += fmt::format("{}rank {}", who.empty() ? "" : " or ", rank_at(suspect));
     }
   }
-  throw Error(ErrorCode::kIo, fmt::format("{} was lost: {}", who.empty() ? "a rank" : who, done.failure().message),
+  throw Error(ErrorCode::kIo, fmt::format("{} was lost: {}", who.empty() ? "a worker" : who, done.failure().message),
               std::string(to_string(purpose_)));
 }
 
@@ -107,7 +107,7 @@ void RankSteps::work_together(const std::function<void()>& work) {
   for (Rank r = 0; r < ranks(); ++r) {
     if (states[r].progress != Progress::kFailed) continue;
     states[r].message.back() = '\0';
-    fail_together(Error(ErrorCode::kIo, fmt::format("rank {} gave up: {}", rank_at(r), states[r].message.data()),
+    fail_together(Error(ErrorCode::kIo, fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data()),
                         std::string(to_string(purpose_))));
   }
 }

@@ -62,7 +62,8 @@ class RecordDecoder {
   [[nodiscard]] bool is_whole() const noexcept { return in_.ok() && in_.rest().empty(); }
   /// Else Error{kCorrupt} naming `what`.
   void require_whole(const std::string& what) const {
-    if (!is_whole()) throw Error(ErrorCode::kCorrupt, "is not as a rank of this version writes it", what);
+    if (!is_whole())
+      throw Error(ErrorCode::kCorrupt, "the data is corrupt or was written by a different version of concerto", what);
   }
 
  private:

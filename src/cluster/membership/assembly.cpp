@@ -83,7 +83,7 @@ class Assembly::Impl {
   }
 
   void dissolve() {
-    if (connections_) connections_->communicator().abort("this rank has ended its exchanges");
+    if (connections_) connections_->communicator().abort("this worker has stopped communicating");
   }
 
  private:

@@ -14,7 +14,7 @@ namespace concerto {
 /// What members did together has come to nothing, and there is a newer roster to do it under.
 class Regroup : public std::runtime_error {
  public:
-  Regroup() : std::runtime_error("the members of the run have changed") {}
+  Regroup() : std::runtime_error("the membership of the run has changed") {}
 };
 
 /// From one thread. Exchanges are aborted as soon as the group ends, or a later roster says kLost, kReconnected or

@@ -67,8 +67,10 @@ std::uint32_t ports_of_rank(const Config& config) {
 
 std::string firewall_remedy(const ClusterConfig& cluster, const RankLinks& links) {
   if (links.hosts.empty()) return "";
-  if (cluster.ports.empty()) return "; behind a firewall, open a range of ports and name it in cluster.ports";
-  return fmt::format("; all of cluster.ports ({}) must be open between the machines, both ways", cluster.ports);
+  if (cluster.ports.empty())
+    return "; if there is a firewall, open a range of ports and set cluster.ports to that range";
+  return fmt::format("; all ports in cluster.ports ({}) must be open between the machines in both directions",
+                     cluster.ports);
 }
 
 std::vector<RankLife> lives_of(const Roster& roster) {

@@ -50,7 +50,7 @@ inline constexpr std::string_view kFormations = "collectives/";
 class NotConnected : public Error {
  public:
   NotConnected(FailureKind kind, std::string message)
-      : Error(ErrorCode::kIo, std::move(message), "connecting ranks"), kind_(kind) {}
+      : Error(ErrorCode::kIo, std::move(message), "connecting workers"), kind_(kind) {}
   [[nodiscard]] FailureKind kind() const noexcept { return kind_; }
 
  private:

@@ -119,7 +119,8 @@ std::optional<FailRun> FailureJudge::judge(Tick now, const std::function<std::st
   const auto here = [&] {
     return fmt::format("while rank {} was {}", self_, collective_ ? collective_->place : place());
   };
-  if (lost_store_) return FailRun{{FailureKind::kLost, fmt::format("the store is gone, {}: {}", here(), *lost_store_)}};
+  if (lost_store_)
+    return FailRun{{FailureKind::kLost, fmt::format("the rendezvous store was lost {}: {}", here(), *lost_store_)}};
   const bool awaits_echo = options_.store_silence > Tick{0};
   if (awaits_echo && is_store_silent(now)) {
     if (auto missed = miss_store(now, here())) return missed;
@@ -150,10 +151,12 @@ std::optional<FailRun> FailureJudge::miss_connections(Tick now) const {
     const bool is_barred = options_.retry_for > Tick{0} && now - link.first_failed.value_or(now) >= options_.retry_for;
     if (link.has_met || !(is_late || is_barred)) continue;
     const std::string address = connects_itself ? reached_at_ : link.address;
-    const std::string why = connects_itself ? "nobody came" : link.why.empty() ? "no attempt has ended" : link.why;
+    const std::string why = connects_itself    ? "no incoming connection"
+                            : link.why.empty() ? "the connection attempt is still pending"
+                                               : link.why;
     // Neither of both is known to be at fault.
     return FailRun{{FailureKind::kUnreachable,
-                    fmt::format("{} could not connect with {}{} within {:.1f} s: {}{}", name(std::max(peer, self_)),
+                    fmt::format("{} could not connect to {}{} within {:.1f} s: {}{}", name(std::max(peer, self_)),
                                 name(std::min(peer, self_)), address.empty() ? "" : " at " + address,
                                 seconds(is_late ? limit : now - began_), why, options_.connect_remedy)}};
   }

@@ -61,7 +61,7 @@ std::chrono::steady_clock::time_point meeting_deadline(const GroupSetup& setup) 
 
 template <class Value>
 void require_stored(const Result<Value>& result, const std::string& doing) {
-  if (!result) throw Error(ErrorCode::kIo, result.failure().message, "the store, " + doing);
+  if (!result) throw Error(ErrorCode::kIo, result.failure().message, "rendezvous store, " + doing);
 }
 
 GroupOrigin found_run(const GroupSetup& setup) {
@@ -72,7 +72,7 @@ GroupOrigin found_run(const GroupSetup& setup) {
   // No second roster can be proposed before rank 0 has done its part under this one.
   if (setup.job.rank == 0) {
     require_stored(write_once(store, run_keys::roster(1), encode_roster(first), meeting_deadline(setup)),
-                   "founding the run");
+                   "creating the run");
   }
   return {std::move(founders), RunRecords(std::move(first))};
 }
@@ -84,21 +84,25 @@ GroupOrigin find_run(const GroupSetup& setup) {
   const auto has_begun = [](const StoreEntry& entry) {
     return entry.key == run_keys::roster(1) || entry.key == run_keys::kFailure;
   };
-  require_stored(follow_until(store, std::string(run_keys::kAll), deadline, has_begun), "looking for the run");
+  require_stored(follow_until(store, std::string(run_keys::kAll), deadline, has_begun), "looking up the run");
   const auto listing = repeat_until(deadline, [&] { return store.list(run_keys::kAll); });
-  require_stored(listing, "looking for the run");
+  require_stored(listing, "looking up the run");
   RunRecords records;
   records.take(listing.value());
   if (const auto& failure = records.failure()) throw error_of(failure->why, job.rank);
   if (records.rosters().empty()) {
-    throw Error(ErrorCode::kIo, "there is no run to join: its ranks have not met within cluster.meet_limit_ms",
-                fmt::format("job {}", job.job));
+    throw Error(
+        ErrorCode::kIo,
+        "there is no run to join: the initial workers did not complete the rendezvous within cluster.meet_limit_ms",
+        fmt::format("job {}", job.job));
   }
   if (const Incarnation latest = records.latest_life(job.rank); latest >= job.incarnation) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("rank {} has been in the run as incarnation {}; one that joins needs a higher number",
-                            job.rank, latest),
-                "CONCERTO_INCARNATION");
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format(
+            "rank {} has already been in the run as incarnation {}; a joining worker needs a higher incarnation number",
+            job.rank, latest),
+        "CONCERTO_INCARNATION");
   }
   const auto count = static_cast<Rank>(records.rosters().front().members.size());
   return {meet_founders(store, count, job.rank, setup.facts, Tick(setup.config.cluster.meet_limit_ms)),
@@ -120,11 +124,13 @@ DetectorLimits detector_limits(const ClusterConfig& cluster) {
 
 std::string level_refusal(const Config& config, std::size_t founders) {
   if (founders == 1)
-    return "its level cannot change: a run that begins with one rank is strong; begin with two or more";
+    return "cannot change the level: a run that starts with one worker is always strong; start the job with two or "
+           "more workers";
   if (config.replication.placement == "leased" && config.solver.kind == "sgd")
-    return "its level cannot change: with leases the ranks of sgd write items in turn, whatever the level";
+    return "cannot change the level: with leased placement, sgd workers take turns updating items at every level";
   if (config.replication.is_asynchronous()) return {};
-  return "its level cannot change: it is strong by collectives; start it with replication.control = \"manual\"";
+  return "cannot change the level: the run is fixed at level strong and uses collectives; start the job with "
+         "replication.control = \"manual\"";
 }
 
 MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places, const RankLinks& links,
@@ -145,7 +151,7 @@ MemberOptions member_options(const GroupSetup& setup, const MemberPlaces& places
     options.has_own_store = setup.job.world_size == 1 && !setup.job.joins;
   } else {
     options.store_silence = Tick(cluster.store_silence_ms);
-    options.store_remedy = "; cluster.store_silence_ms says how long it is waited for";
+    options.store_remedy = "; increase cluster.store_silence_ms to wait longer";
   }
   return options;
 }
@@ -197,7 +203,8 @@ Group::Impl::Impl(GroupSetup given, GroupOrigin origin)
   const JobEnvironment& job = setup.job;
   Store& store = setup.meeting_place.store();
   if (job.rank >= capacity) {
-    throw Error(ErrorCode::kBadInput, fmt::format("rank {} cannot join a run of at most {} ranks", job.rank, capacity),
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("rank {} cannot join: the maximum number of workers in this run is {}", job.rank, capacity),
                 "--max-ranks");
   }
   places.follow(origin.records);

@@ -84,12 +84,12 @@ void Member::absorb() {
     if (planted(NodeBug::kBlameTheTeller)) why.blamed = failure->author;
     // A rank that blames itself speaks of itself; whoever blames another names it.
     if (why.blamed != kNoRank && why.blamed == failure->author && why.blamed != options_.self.rank) {
-      why.failure.message = fmt::format("{} gave up: {}", name(why.blamed), why.failure.message);
+      why.failure.message = fmt::format("{} failed: {}", name(why.blamed), why.failure.message);
     }
     finish(GroupEnd::Kind::kFailed, std::move(why));
   }
   if (!has_joined_ && roster().stage > RunStage::kTraining && !planted(NodeBug::kJoinAtAnyStage)) {
-    finish(GroupEnd::Kind::kTooLate, {{FailureKind::kAborted, "training was over before this rank had joined"}});
+    finish(GroupEnd::Kind::kTooLate, {{FailureKind::kAborted, "training ended before this worker joined"}});
   }
   note_accuser();
   choose_peers();
@@ -102,10 +102,10 @@ void Member::enter(const Roster& next) {
   if (!next.has(rank, life)) {
     if (!has_joined_) return;
     const bool has_left = next.change == RosterChange::kLeft;
-    const std::string why = has_left
-                                ? fmt::format("rank {} has handed over its blocks, as it was asked to", rank)
-                                : fmt::format("rank {} was expelled and is fenced off, the run goes on without it: {}",
-                                              rank, next.evidence);
+    const std::string why =
+        has_left ? fmt::format("rank {} has handed over its blocks as requested", rank)
+                 : fmt::format("rank {} was evicted and fenced off, and the run continues without it: {}", rank,
+                               next.evidence);
     finish(has_left ? GroupEnd::Kind::kLeft : GroupEnd::Kind::kExpelled, {{FailureKind::kLost, why}});
     return;
   }
@@ -177,8 +177,9 @@ void Member::pass_time(Tick now) {
   if (is_paused_ || now < works_until_ || is_over() || planted(NodeBug::kNeverPause)) return;
   is_paused_ = true;
   const std::chrono::duration<double> age = now - works_until_ + times().pause_after;
-  lines_.push_back({LogLevel::kWarning, fmt::format("rank {} pauses: its lease has not been renewed by {} for {:.1f} s",
-                                                    options_.self.rank, options_.store, age.count())});
+  lines_.push_back(
+      {LogLevel::kWarning, fmt::format("rank {} is pausing: its lease has not been renewed by {} for {:.1f} s",
+                                       options_.self.rank, options_.store, age.count())});
 }
 
 void Member::renewed(Tick began, bool is_behind) {
@@ -201,7 +202,7 @@ void Member::extend_lease(Tick began) {
   if (!planted(NodeBug::kJudgeOwnOutage)) monitor_.excuse_all();
   moved_at_ = entered_at_ = accused_at_ = monitor_.awake();
   if (collective_) collective_->at = monitor_.awake();
-  lines_.push_back({LogLevel::kInfo, fmt::format("rank {} goes on: its lease is renewed", options_.self.rank)});
+  lines_.push_back({LogLevel::kInfo, fmt::format("rank {} is resuming: its lease was renewed", options_.self.rank)});
 }
 
 void Member::miss_store() {
@@ -224,9 +225,9 @@ void Member::miss_store() {
   const bool is_too_long = has_limit && silence > std::max(options_.store_silence, 2 * times().renew_every);
   if (!is_too_long && !(hurried_at_ && std::min(silence, since(*hurried_at_)) > times().lease)) return;
   if (planted(NodeBug::kPauseForever)) return;
-  cut_off(fmt::format("{} has not answered for {:.1f} s{}", options_.store,
+  cut_off(fmt::format("{} has not responded for {:.1f} s{}", options_.store,
                       std::chrono::duration<double>(silence).count(),
-                      is_too_long ? options_.store_remedy : ", and this rank is asked to stop"));
+                      is_too_long ? options_.store_remedy : ", and this worker was asked to stop"));
 }
 
 void Member::store_lost(const std::string& message) {
@@ -235,7 +236,7 @@ void Member::store_lost(const std::string& message) {
 
 void Member::cut_off(const std::string& why) {
   finish(survives_losses() ? GroupEnd::Kind::kCutOff : GroupEnd::Kind::kFailed,
-         {{FailureKind::kLost, fmt::format("the store is gone, {}: {}", here(), why)}});
+         {{FailureKind::kLost, fmt::format("the rendezvous store was lost {}: {}", here(), why)}});
 }
 
 void Member::finish(GroupEnd::Kind kind, FailRun why) {

@@ -61,7 +61,7 @@ std::optional<Roster> Member::own_change() const {
     if (!advance_->note.empty()) next.note = advance_->note;
     return next;
   }
-  if (has_handed_over_) return successor(RosterChange::kLeft, options_.self, "it was asked to");
+  if (has_handed_over_) return successor(RosterChange::kLeft, options_.self, "left on request");
   return std::nullopt;
 }
 
@@ -69,10 +69,11 @@ std::optional<Roster> Member::own_change() const {
 std::optional<StoreCall> Member::try_to_join() {
   const auto [rank, life] = options_.self;
   if (hurried_at_) {
-    finish(GroupEnd::Kind::kTooLate, {{FailureKind::kAborted, "stopped before this rank had joined"}, kNoRank, true});
+    finish(GroupEnd::Kind::kTooLate, {{FailureKind::kAborted, "stopped before this worker joined"}, kNoRank, true});
   } else if (records_.latest_life(rank) >= life || records_.value(run_keys::death(rank, life)) != nullptr) {
     finish(GroupEnd::Kind::kExpelled,
-           {{FailureKind::kConflict, fmt::format("incarnation {} of rank {} is over, and cannot join", life, rank)}});
+           {{FailureKind::kConflict,
+             fmt::format("incarnation {} of rank {} has already ended and cannot join", life, rank)}});
   }
   if (is_paused_) return std::nullopt;
   const auto unheard = std::ranges::find_if(monitor_.peers(), [&](const Peer& peer) {
@@ -91,8 +92,8 @@ std::optional<StoreCall> Member::try_to_join() {
   const Tick waited = since(entered_at_);
   if (waited < kJoinPatience * times().dead_after + kHandshakesWithin) return std::nullopt;
   const std::string why = hears_all
-                              ? "an earlier incarnation of it is still a member"
-                              : fmt::format("it could not connect with {} within {:.0f} s{}", name(unheard->life.rank),
+                              ? "its previous incarnation is still a member"
+                              : fmt::format("could not connect to {} within {:.0f} s{}", name(unheard->life.rank),
                                             std::chrono::duration<double>(waited).count(), options_.connect_remedy);
   give_up({{FailureKind::kUnreachable, fmt::format("rank {} cannot join: {}", rank, why)}});
   return std::nullopt;
@@ -114,12 +115,12 @@ std::optional<StoreCall> Member::serve(const OperatorRequest& request) const {
     return StoreCall{StoreCall::Kind::kCreate, run_keys::answer(request.name), std::move(why)};
   };
   if (roster().stage == RunStage::kStarting) return std::nullopt;
-  if (roster().stage != RunStage::kTraining) return refuse("training is over");
+  if (roster().stage != RunStage::kTraining) return refuse("training has already ended");
   if (request.leaver) {
     if (std::string why = refuse_leave(*request.leaver); !why.empty()) return refuse(std::move(why));
     return propose(successor(RosterChange::kLeaving, *request.leaver, request.name));
   }
-  if (request.snapshot.empty()) return refuse("the request is not understood; use the job's own version of concerto");
+  if (request.snapshot.empty()) return refuse("unrecognized request; use the same version of concerto as the job");
   if (request.name != checked_request_) return std::nullopt;
   if (!rollback_refusal_.empty()) return refuse(rollback_refusal_);
   if (count_staying(roster()) < roster().members.size()) return std::nullopt;  // a hand-over ends first
@@ -153,7 +154,7 @@ std::optional<StoreCall> Member::answer_level_request() const {
   if (request->name == answered_request_) {
     words = answer_;
   } else if (is_first()) {
-    words = roster().stage > RunStage::kTraining ? "training is over" : options_.level_refusal;
+    words = roster().stage > RunStage::kTraining ? "training has already ended" : options_.level_refusal;
   }
   if (words.empty()) return std::nullopt;
   return StoreCall{StoreCall::Kind::kCreate, run_keys::answer(request->name), std::move(words)};
@@ -164,15 +165,16 @@ std::string Member::refuse_leave(RankLife leaver) const {
   if (!index || !roster().has(leaver.rank, leaver.incarnation)) {
     return fmt::format("rank {} is not a member of the run", leaver.rank);
   }
-  if (roster().members[*index].is_leaving) return fmt::format("rank {} is leaving already", leaver.rank);
+  if (roster().members[*index].is_leaving) return fmt::format("rank {} is already leaving", leaver.rank);
   const std::size_t left = (planted(NodeBug::kCountLeavers) ? roster().members.size() : count_staying(roster())) - 1;
   if (left == 0)
-    return fmt::format("rank {} is the last of the run; SIGTERM ends a job and keeps its model", leaver.rank);
+    return fmt::format("rank {} is the last worker of the run; send SIGTERM to stop the job and save its model",
+                       leaver.rank);
   const std::string* asked = records_.value(run_keys::kMinRanks);
   const Rank least = std::max(options_.min_ranks, asked != nullptr ? FieldReader(*asked).number<Rank>() : 0);
   if (left >= least) return {};
-  return fmt::format("without rank {} the run has {} of the {} ranks that --min-ranks asks for", leaver.rank, left,
-                     least);
+  return fmt::format("without rank {}, the run would have only {} of the {} workers that --min-ranks requires",
+                     leaver.rank, left, least);
 }
 
 }  // namespace concerto

@@ -234,7 +234,8 @@ void MemberDriver::hear_peers() {
       has_news_ = true;
     });
   } catch (const Error& error) {
-    log_.info(fmt::format("the heartbeats of rank {} go through the store: {}", self_.rank, error.what()));
+    log_.info(
+        fmt::format("rank {} is sending its heartbeats through the rendezvous store: {}", self_.rank, error.what()));
     tell([](Member& member) { member.has_channels(false); });
   }
   // Founders mostly have their channels before they would ask.
@@ -279,7 +280,7 @@ void MemberDriver::check_rollbacks() {
     lock.unlock();
 
     const OperatorRequest& request = *asked;
-    std::string refusal = "this run takes no snapshots; output.snapshots names a folder for them";
+    std::string refusal = "this run does not write checkpoints; set output.snapshots to a directory to enable them";
     try {
       if (hooks_.refuse_rollback) refusal = hooks_.refuse_rollback(request.snapshot);
     } catch (const std::exception& error) {

@@ -77,11 +77,12 @@ RankLinks MemberPlaces::links_with(const Roster& roster, Rank rank, const RankPl
   // Collectives are connected anew for a joiner; the channels of replicas stay where they listen.
   const Rank first = roster.members.front().rank;
   if (config_.replication.is_asynchronous() && is_loopback(before.addresses[first]) && !after.hosts.empty()) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("rank {} on {} cannot join: the run began on one machine and listens on its loopback; name "
-                            "an interface when starting a run that other machines are to join",
-                            rank, place.host),
-                "cluster.network_interface");
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("rank {} on {} cannot join: the run started on a single machine and listens only on the loopback "
+                    "interface; to let other machines join, specify a network interface when you start the run",
+                    rank, place.host),
+        "cluster.network_interface");
   }
   return after;
 }

@@ -30,7 +30,7 @@ std::string observers_in_words(std::vector<Rank> ranks) {
 }
 
 const char* state_in_words(PeerMonitor::Sign sign) {
-  if (sign == PeerMonitor::Sign::kUnlinked) return "cut off";
+  if (sign == PeerMonitor::Sign::kUnlinked) return "unreachable";
   return sign == PeerMonitor::Sign::kStalled ? "stalled" : "dead";
 }
 
@@ -72,7 +72,7 @@ std::optional<StoreCall> Member::update_suspicions() const {
     return StoreCall{StoreCall::Kind::kPut, key_of(peer.life), monitor_.evidence(peer)};
   }
   if (!is_stalled || accusers(self).empty() || records_.value(key_of(self)) != nullptr) return std::nullopt;
-  return StoreCall{StoreCall::Kind::kPut, key_of(self), "its own work does not move"};
+  return StoreCall{StoreCall::Kind::kPut, key_of(self), "the worker itself reports no progress"};
 }
 
 std::optional<Roster> Member::find_loss() {
@@ -99,10 +99,12 @@ std::optional<Roster> Member::judge(const Peer& suspect) {
   std::vector<Rank> observers = accusers(life);
   if (!planted(NodeBug::kConfirmOneself)) std::erase(observers, options_.self.rank);
   observers.push_back(options_.self.rank);
-  const auto seen = [&] { return fmt::format("{} at {}", monitor_.evidence(suspect), observers_in_words(observers)); };
+  const auto seen = [&] {
+    return fmt::format("{} as seen by {}", monitor_.evidence(suspect), observers_in_words(observers));
+  };
   if (observers.size() > 1) return expel(life, state, seen(), took);
   if (const std::string* witness = records_.value(run_keys::witness(life.rank, life.incarnation))) {
-    return expel(life, state, fmt::format("{}, and a launcher confirms it ({})", seen(), *witness), took);
+    return expel(life, state, fmt::format("{}, confirmed by a launcher ({})", seen(), *witness), took);
   }
 
   const Tick waited = since(suspect.suspected);
@@ -116,12 +118,12 @@ std::optional<Roster> Member::judge(const Peer& suspect) {
   const bool is_mutual = std::ranges::count(accusers(options_.self), life.rank) > 0;
   // A newcomer may hold nothing yet.
   if (is_mutual && std::pair(member_since(life.rank), life.rank) > std::pair(member_since(self), self)) {
-    return expel(life, "cut off", seen() + ", which it does not hear either", took);
+    return expel(life, "unreachable", seen() + ", with the link down in both directions", took);
   }
   if (waited >= kLoneObserverPatience * times().dead_after) {
-    fail({{FailureKind::kUnreachable,
-           fmt::format("{} is missed: {}, but no second observer confirms it; look at the network between the two",
-                       name(life.rank), seen())}});
+    fail({{FailureKind::kUnreachable, fmt::format("{} is suspected to have failed: {}, but no second observer confirms "
+                                                  "this; check the network between the two workers",
+                                                  name(life.rank), seen())}});
   }
   return std::nullopt;
 }
@@ -154,8 +156,9 @@ std::optional<Roster> Member::answer_accuser() {
            roster().has(each.suspect.rank, each.suspect.incarnation);
   });
   const bool stays = (is_deaf && !planted(NodeBug::kYieldToDeaf)) || member_since(accuser_) > member_since(self.rank);
-  return expel(stays ? accuser->life : self, "cut off",
-               fmt::format("rank {} goes on missing rank {} ({}), which hears it", accuser_, self.rank, *said),
+  return expel(stays ? accuser->life : self, "unreachable",
+               fmt::format("rank {} still suspects rank {} ({}), although the link works in the other direction",
+                           accuser_, self.rank, *said),
                since(accused_at_));
 }
 
@@ -168,7 +171,8 @@ std::optional<Roster> Member::expel(RankLife life, const char* state, const std:
   }
   std::string message = fmt::format("{} is {}: {}, {}", name(life.rank), state, evidence, here());
   if (survives_losses()) {
-    message += fmt::format("; that leaves {} of the {} ranks that --min-ranks asks for", left, options_.min_ranks);
+    message +=
+        fmt::format("; this leaves only {} of the {} workers that --min-ranks requires", left, options_.min_ranks);
   }
   fail({{FailureKind::kLost, std::move(message)}, life == options_.self ? kNoRank : life.rank});
   return std::nullopt;
@@ -202,11 +206,11 @@ std::optional<Roster> Member::judge_collective(const FailedCollective& failed) {
   }
   const Roster& before = records_.rosters()[roster().epoch - 1 - reconnections_];
   if (is_join_recent && before.change == RosterChange::kJoined) {
-    return expel({before.subject.rank, before.subject.incarnation}, "cut off",
-                 "exchanges fail since it has joined: " + failed.failure.message, waited);
+    return expel({before.subject.rank, before.subject.incarnation}, "unreachable",
+                 "communication has been failing since this worker joined: " + failed.failure.message, waited);
   }
   FailRun why = blame_for(failed);
-  why.failure.message += fmt::format("; all ranks live, and have connected anew {} times", reconnections_);
+  why.failure.message += fmt::format("; all workers are alive and have reconnected {} times", reconnections_);
   fail(std::move(why));
   return std::nullopt;
 }
@@ -217,15 +221,16 @@ FailRun Member::blame_for(const FailedCollective& failed) const {
     return std::tuple(!node.owes, node.operation, node.progress);
   });
   Rank likely = kNoRank;
-  std::string who = "some rank";
+  std::string who = "a worker";
   if (failed.suspects.size() == 1) {
     likely = failed.suspects.front();
-    who = name(likely) + " (its connection ended)";
+    who = name(likely) + " (connection closed)";
   } else if (behind != monitor_.peers().end()) {
     likely = behind->life.rank;
-    who = name(likely) + (hurried_at_ ? " (the furthest behind)" : " (the furthest behind, though alive)");
+    who = name(likely) + (hurried_at_ ? " (the straggler)" : " (the straggler, still alive)");
   }
-  return {{failed.failure.kind, fmt::format("{} did not do its part, {}: {}", who, here(), failed.failure.message)},
+  return {{failed.failure.kind,
+           fmt::format("{} did not complete a collective operation {}: {}", who, here(), failed.failure.message)},
           likely};
 }
 

@@ -70,20 +70,19 @@ void MembershipLog::resumed(const Roster& roster, Resumption resumption) {
         [&store = setup.meeting_place.store(), key = std::move(key), record] { (void)store.put(key, record.bytes()); });
   }
   const std::size_t ranks = roster.members.size();
-  setup.log.info(fmt::format("training goes on with {} rank{} after {:.2f} s; {} of {} blocks have moved", ranks,
+  setup.log.info(fmt::format("training continues with {} worker{} after {:.2f} s; {} of {} blocks were moved", ranks,
                              ranks == 1 ? "" : "s", resumption.seconds, resumption.moved, resumption.blocks));
   if (roster.index_of(setup.job.rank) == 0 && resumption.recomputed + resumption.restored > 0) {
     // Only sgd keeps replicas of users.
-    const std::string remedy =
-        setup.config.solver.kind == "sgd"
-            ? fmt::format(
-                  "; replication.replicas is {}, and must exceed the number of ranks lost at once to prevent this",
-                  setup.config.replication.replicas)
-            : "";
-    setup.log.warn(
-        fmt::format("no rank had the newest state of some blocks: {} are computed anew, {} go on from the "
-                    "last snapshot{}",
-                    resumption.recomputed, resumption.restored, remedy));
+    const std::string remedy = setup.config.solver.kind == "sgd"
+                                   ? fmt::format(
+                                         "; to prevent this, set replication.replicas (currently {}) higher than the "
+                                         "number of workers lost at once",
+                                         setup.config.replication.replicas)
+                                   : "";
+    setup.log.warn(fmt::format(
+        "no worker had the latest state of some blocks: {} recomputed, {} restored from the last checkpoint{}",
+        resumption.recomputed, resumption.restored, remedy));
   }
 }
 

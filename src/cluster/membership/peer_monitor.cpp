@@ -143,10 +143,11 @@ void PeerMonitor::judge() {
 std::string PeerMonitor::evidence(const Peer& peer) const {
   using Seconds = std::chrono::duration<double>;
   if (peer.sign == Sign::kStalled) {
-    return fmt::format("alive, but no row solved and no byte moved for {:.0f} s", Seconds(missed_for(peer)).count());
+    return fmt::format("alive, but no progress in computation or communication for {:.0f} s",
+                       Seconds(missed_for(peer)).count());
   }
   if (peer.sign == Sign::kUnlinked) {
-    return fmt::format("alive, but nothing on its link for factors for {:.0f} s", Seconds(missed_for(peer)).count());
+    return fmt::format("alive, but no traffic on its data connection for {:.0f} s", Seconds(missed_for(peer)).count());
   }
   return fmt::format("no heartbeat for {:.1f} s{}", Seconds(now_ - peer.real_heard).count(),
                      peer.sign == Sign::kClosed ? " and a closed connection" : "");

@@ -35,7 +35,7 @@ bool is_well_formed(const Roster& roster) {
 
 /// A bare number would be read as an epoch.
 std::string snapshot_in_words(const std::string& name) {
-  return name.find_first_not_of("0123456789") == std::string::npos ? "snapshot " + name : name;
+  return name.find_first_not_of("0123456789") == std::string::npos ? "checkpoint " + name : name;
 }
 
 }  // namespace
@@ -71,23 +71,23 @@ std::string_view to_string(RosterChange change) noexcept {
 std::string describe(const Roster& roster) {
   const Rank rank = roster.subject.rank;
   const std::size_t count = roster.members.size();
-  const std::string size = fmt::format("the run has {} rank{}", count, count == 1 ? "" : "s");
+  const std::string size = fmt::format("the run has {} worker{}", count, count == 1 ? "" : "s");
   switch (roster.change) {
     case RosterChange::kFounded:
-      return "founded; " + size;
+      return "run created; " + size;
     case RosterChange::kAdvanced:
       return fmt::format("the run is {}", to_string(roster.stage));
     case RosterChange::kLost:
-      return fmt::format("rank {} is lost: {}; expelled after {:.2f} s, {}", rank, roster.evidence,
+      return fmt::format("rank {} is lost: {}; evicted after {:.2f} s, {}", rank, roster.evidence,
                          std::chrono::duration<double>(roster.took).count(), size);
     case RosterChange::kJoined:
       return fmt::format("rank {} has joined (incarnation {}); {}", rank, roster.subject.incarnation, size);
     case RosterChange::kLeaving:
-      return fmt::format("rank {} is asked to leave, and hands over its blocks", rank);
+      return fmt::format("rank {} was asked to leave and is handing over its blocks", rank);
     case RosterChange::kLeft:
       return fmt::format("rank {} has left; {}", rank, size);
     case RosterChange::kReconnected:
-      return fmt::format("all ranks live, and connect anew: {}", roster.evidence);
+      return fmt::format("all workers are alive and are reconnecting: {}", roster.evidence);
     case RosterChange::kRolledBack:
       return fmt::format("rolled back to {}", snapshot_in_words(roster.snapshot));
     case RosterChange::kDialed: {

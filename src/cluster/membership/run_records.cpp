@@ -87,7 +87,8 @@ void RunRecords::take_roster(const StoreEntry& entry) {
     append(*std::move(roster));
     return;
   }
-  const Failure damage{FailureKind::kCorrupt, fmt::format("the store holds no list of members at {}", entry.key)};
+  const Failure damage{FailureKind::kCorrupt,
+                       fmt::format("the rendezvous store contains an invalid membership view at {}", entry.key)};
   failure_ = {kNoRank, {damage}};
 }
 
@@ -100,7 +101,7 @@ void RunRecords::take_failure(const StoreEntry& entry) {
   why.blamed = fields.number<Rank>();
   why.is_stopped = fields.flag();
   why.failure.message = fields.rest();
-  if (!fields.ok()) why = {{FailureKind::kCorrupt, "it does not say why"}, author->rank};
+  if (!fields.ok()) why = {{FailureKind::kCorrupt, "no reason was recorded"}, author->rank};
   failure_ = {author->rank, std::move(why)};
 }
 

@@ -13,7 +13,7 @@ namespace {
 
 constexpr std::uint16_t kReadQuestionType = 0x5300;
 constexpr std::uint16_t kReadAnswerType = 0x5301;
-constexpr const char* kDescriptionPlace = "what the job says of its model";
+constexpr const char* kDescriptionPlace = "model description of the job";
 
 template <class Values>
 void append_counted(std::vector<std::byte>& out, const Values& values) {
@@ -157,7 +157,7 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
                         covers_table(description.blocks, Side::kUsers, model.user_ids.size()) &&
                         covers_table(description.blocks, Side::kItems, model.item_ids.size());
   if (!is_sound) {
-    throw Error(ErrorCode::kCorrupt, "makes no sense; use the version of concerto that the job runs",
+    throw Error(ErrorCode::kCorrupt, "the description is invalid; use the same version of concerto as the job",
                 kDescriptionPlace);
   }
   return description;

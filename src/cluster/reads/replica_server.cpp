@@ -30,7 +30,7 @@ ReplicaServer::~ReplicaServer() {
   listener_.reset();
   {
     const std::scoped_lock lock(mutex_);
-    for (const auto& [address, reader] : readers_) reader->cut({FailureKind::kAborted, "the rank ends"});
+    for (const auto& [address, reader] : readers_) reader->cut({FailureKind::kAborted, "the worker is shutting down"});
   }
   network_.reset();
 }
@@ -75,7 +75,8 @@ void ReplicaServer::open() {
   try {
     listen();
   } catch (const std::exception& error) {
-    group_.setup().log.warn(fmt::format("rank {} cannot be read from: {}", group_.setup().job.rank, error.what()));
+    group_.setup().log.warn(
+        fmt::format("factors cannot be read from rank {}: {}", group_.setup().job.rank, error.what()));
   }
 }
 
@@ -101,7 +102,7 @@ void ReplicaServer::listen() {
   const std::string key = run_keys::of_life(run_keys::kReplicas, setup.job.rank, setup.job.incarnation);
   const auto told = repeat_until(std::chrono::steady_clock::now() + std::chrono::seconds(10),
                                  [&] { return meeting_place.store().put(key, listener_->address() + authority); });
-  if (!told) throw Error(ErrorCode::kIo, told.failure().message, "the store");
+  if (!told) throw Error(ErrorCode::kIo, told.failure().message, "rendezvous store");
 }
 
 ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {
@@ -120,7 +121,7 @@ ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {
   has_readers_ = true;
   return {[this, weak](Channel& from, const Message& message) {
             if (auto question = parse_read_question(message)) return answer(weak, *std::move(question));
-            from.cut({FailureKind::kCorrupt, "it has sent no question"});
+            from.cut({FailureKind::kCorrupt, "the reader sent an invalid request"});
           },
           [this](Channel& ended, const Failure&) {
             const std::scoped_lock erasing(mutex_);
@@ -139,7 +140,8 @@ void ReplicaServer::answer(const std::weak_ptr<Channel>& channel, ReadQuestion q
     made.id = id;
     made.layout = layout;
     const std::shared_ptr<Channel> reader = channel.lock();
-    if (reader && !reader->send(encode_read(made))) reader->cut({FailureKind::kLost, "it does not take its answers"});
+    if (reader && !reader->send(encode_read(made)))
+      reader->cut({FailureKind::kLost, "the reader is not consuming its responses"});
   };
   if (!offer || (question.kind != ReadQuestion::Kind::kSurvey && question.layout != offer->layout)) return reply({});
   try {

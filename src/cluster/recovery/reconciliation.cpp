@@ -84,15 +84,15 @@ class Reconciler {
       std::optional<Inventory> inventory = parse_inventory(std::as_bytes(std::span(message)));
       if (!inventory) {
         const Rank rank = steps_.rank_at(static_cast<Rank>(members.size()));
-        throw Error(ErrorCode::kCorrupt, fmt::format("the list of blocks that rank {} holds cannot be read", rank));
+        throw Error(ErrorCode::kCorrupt, fmt::format("cannot parse the block list of rank {}", rank));
       }
       members.push_back(*std::move(inventory));
     }
     std::optional<RecoveryPlan> plan = plan_recovery(options_->layout, members);
     if (!plan) {
       steps_.fail_together(Error(ErrorCode::kIo,
-                                 "all ranks that held the factors were lost before those that joined had them; where "
-                                 "output.snapshots is set, --resume goes on from the last snapshot"));
+                                 "all workers that had the factors were lost before the joining workers received them; "
+                                 "if output.snapshots is set, use --resume to continue from the last checkpoint"));
     }
     plan_ = *std::move(plan);
     for (const TransferWave& wave : cut_into_waves(plan_, trainer_->holdings())) transfer(wave);

@@ -42,7 +42,7 @@ SurvivorsTurn::SurvivorsTurn(std::filesystem::path file, std::chrono::millisecon
   const auto end = std::chrono::steady_clock::now() + limit;
   while (!try_to_take()) {  // flock cannot wait with a limit, and the holder may be frozen
     if (std::chrono::steady_clock::now() >= end) {
-      throw Error(ErrorCode::kIo, "another rank has begun to keep it, and is not done", file_.string());
+      throw Error(ErrorCode::kIo, "timed out waiting for another worker to finish saving the model", file_.string());
     }
     std::this_thread::sleep_for(std::chrono::milliseconds(20));
   }

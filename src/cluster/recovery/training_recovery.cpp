@@ -56,7 +56,8 @@ Training::Progress Training::parse_progress(std::string_view bytes) {
   in.read(progress.mean, progress.values.low, progress.values.high);
   progress.was_stopped = in.number<std::uint8_t>() != 0;
   auto course = in.rest().empty() ? TrainingCourse{} : parse_course(in.text(in.rest().size()));
-  if (!in.ok() || !course) throw Error(ErrorCode::kCorrupt, "another rank's record of epochs cannot be read");
+  if (!in.ok() || !course)
+    throw Error(ErrorCode::kCorrupt, "cannot parse the epoch history received from another worker");
   progress.course = *std::move(course);
   return progress;
 }

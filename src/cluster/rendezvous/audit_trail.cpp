@@ -24,15 +24,16 @@ constexpr std::chrono::seconds kScribePatience{5};
 void begin_audit_log(Store& store, const std::string& path, const std::string& job, std::chrono::milliseconds limit) {
   const auto fail = [](const std::string& why) { return Error(ErrorCode::kIo, why, "security.audit_log"); };
   const std::string place = std::filesystem::absolute(path).string();
-  (void)AuditLog(place, "rank 0", fmt::format("job {} is to be logged here", job), {});
+  (void)AuditLog(place, "rank 0", fmt::format("preparing the audit log of job {}", job), {});
   const auto deadline = std::chrono::steady_clock::now() + limit;
   const Result<std::string> named = write_once(store, std::string(run_keys::kAuditLog), place, deadline);
   if (!named) throw fail(named.failure().message);
-  if (named.value() != place) throw fail("the job has been told of another log: " + named.value());
-  std::string problem = "no launcher has begun to write it; it is kept by concerto-launch on the machine of rank 0";
+  if (named.value() != place) throw fail("the job already uses a different audit log: " + named.value());
+  std::string problem =
+      "no launcher has started writing the audit log; it is written by concerto-launch on the machine of rank 0";
   (void)follow_until(store, "audit/", deadline, [&](const StoreEntry& entry) {
     if (entry.key == run_keys::kAuditHead) problem.clear();
-    if (entry.key == run_keys::kAuditFailure) problem = "the launcher cannot write it: " + entry.value;
+    if (entry.key == run_keys::kAuditFailure) problem = "the launcher cannot write the audit log: " + entry.value;
     return entry.key == run_keys::kAuditHead || entry.key == run_keys::kAuditFailure;
   });
   if (!problem.empty()) throw fail(problem);
@@ -71,7 +72,9 @@ void AuditTrail::send(const std::stop_token& stop) {
     if (!put && stop.stop_requested()) return;
     if (put || !may_pass(put.failure())) unsent_.pop_front();
     if (unsent_.empty() && surplus_ > 0) {
-      const AuditEvent rest{"refused", "", fmt::format("{} more, too fast to be told", std::exchange(surplus_, 0))};
+      const AuditEvent rest{
+          "refused", "",
+          fmt::format("{} more not logged individually (rate limit exceeded)", std::exchange(surplus_, 0))};
       unsent_.push_back(reported_entry(self_, std::to_string(++added_), rest));
     }
     changed_.notify_all();

@@ -69,9 +69,9 @@ void find_way_to_store(RankPlace& place, const ClusterConfig& cluster, const std
 
 void find_device(RankPlace& place, const ClusterConfig& cluster, bool computes_on_gpu) {
   if (cluster.collectives == "gloo" || cluster.collectives == "channel") {
-    place.no_device = "NCCL is not asked for";
+    place.no_device = "NCCL was not requested";
   } else if (cluster.collectives == "auto" && !computes_on_gpu) {
-    place.no_device = "it does not compute on a GPU";
+    place.no_device = "the worker does not use a GPU";
   } else {
     try {
       place.device = nccl_device_place({});
@@ -97,7 +97,7 @@ CollectivesChoice choose_collectives(const ClusterConfig& cluster, const std::ve
     const auto [other, is_first] = users.try_emplace({place.network, place.device}, rank);
     if (is_first) continue;
     const std::string why =
-        fmt::format("ranks {} and {} on {} share the GPU at {}, and NCCL connects only ranks with one each",
+        fmt::format("ranks {} and {} on {} share the GPU at {}, but NCCL requires a separate GPU for each worker",
                     other->second, rank, place.host, place.device);
     if (is_asked_for) throw Error(ErrorCode::kBadInput, why, where);
     return {"gloo", why};
@@ -130,8 +130,8 @@ std::vector<std::string> addresses_used(const std::vector<RankPlace>& places, co
     }
     if (!is_local && is_loopback(place.address)) {
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("rank {} would be reached at {}, to which the name {} leads, but that leads nowhere from "
-                              "other machines; name the interface of a network that all have",
+                  fmt::format("rank {} would listen on {} (resolved from the host name {}), which other machines "
+                              "cannot reach; specify the interface of a network that all machines share",
                               rank, place.address, place.host),
                   "cluster.network_interface");
     }
@@ -158,11 +158,12 @@ void require_allowed(const SecurityConfig& security, const std::string& collecti
                      const std::vector<std::string>& links_in_the_clear) {
   if (!security.require_encryption || security.trusted_fabric || links_in_the_clear.empty()) return;
   const std::size_t more = links_in_the_clear.size() - 1;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("{} would send factors in the clear over {}{}; set security.trusted_fabric = true if nobody "
-                          "listens on that network",
-                          collectives, links_in_the_clear.front(), more > 0 ? fmt::format(" and {} more", more) : ""),
-              "security.require_encryption");
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format(
+          "{} would send factors unencrypted over {}{}; set security.trusted_fabric = true if that network is trusted",
+          collectives, links_in_the_clear.front(), more > 0 ? fmt::format(" and {} more", more) : ""),
+      "security.require_encryption");
 }
 
 Config without_nccl(Config config) {

@@ -41,15 +41,17 @@ constexpr const char* kStoreVariable = "CONCERTO_STORE";
 std::string store_of(const JobEnvironment& job, const ClusterConfig& cluster) {
   const bool is_configured = cluster.store != "embedded";
   if (job.store.empty() && !is_configured) {
-    refuse(fmt::format("rank {} of {} has no store to meet the others in; start ranks with concerto-launch", job.rank,
+    refuse(fmt::format("rank {} of {} has no rendezvous store; start the workers with concerto-launch", job.rank,
                        job.world_size),
            kStoreVariable);
   }
   if (job.store.empty()) return cluster.store;
   if (is_configured && cluster.store != job.store) {
-    refuse(fmt::format("is {}, but the launcher's is {}; start the job with concerto-launch --rendezvous {}",
-                       cluster.store, job.store, cluster.store),
-           "cluster.store");
+    refuse(
+        fmt::format(
+            "the configured store is {}, but the launcher uses {}; start the job with concerto-launch --rendezvous {}",
+            cluster.store, job.store, cluster.store),
+        "cluster.store");
   }
   return job.store;
 }
@@ -116,7 +118,7 @@ void JobStore::connect(const JobEnvironment& job, const Config& config) {
     return;
   }
   if (job.credentials.empty()) {
-    refuse("the launcher's store asks for credentials, and there are none", "CONCERTO_CREDENTIALS");
+    refuse("the launcher's rendezvous store requires credentials, but none were provided", "CONCERTO_CREDENTIALS");
   }
   keyring_ = std::make_shared<Keyring>(read_credentials(job.credentials));
   network_ = make_network({.handshake = store_patience(job.world_size)});
@@ -153,13 +155,15 @@ void JobStore::trust(std::vector<std::string> authorities) const {
 }
 
 JobEnvironment with_policy(JobEnvironment job, Store& store, const ClusterConfig& cluster) {
-  constexpr const char* kWhere = "the store, reading the job's policy";
+  constexpr const char* kWhere = "rendezvous store, reading the job policy";
   const auto end = std::chrono::steady_clock::now() + std::chrono::milliseconds(cluster.meet_limit_ms);
   const auto found = repeat_until(end, [&] { return store.get(kPolicyKey); });
   if (!found) throw Error(ErrorCode::kIo, found.failure().message, kWhere);
   if (!found.value()) return job;
   const std::optional<JobPolicy> policy = parse_policy(found.value()->value);
-  if (!policy) throw Error(ErrorCode::kCorrupt, "not what a launcher of this version writes", kWhere);
+  if (!policy)
+    throw Error(ErrorCode::kCorrupt, "the policy is corrupt or was written by a different version of concerto-launch",
+                kWhere);
   job.min_ranks = policy->least_members();
   job.max_ranks = policy->max_ranks;
   return job;

@@ -24,7 +24,7 @@ using Clock = std::chrono::steady_clock;
 using Json = nlohmann::ordered_json;
 
 [[noreturn]] void refuse(const Failure& failure, const std::string& doing) {
-  throw Error(ErrorCode::kIo, failure.message, "the store, " + doing);
+  throw Error(ErrorCode::kIo, failure.message, "rendezvous store, " + doing);
 }
 
 std::string list_of(const std::vector<Rank>& ranks) {
@@ -43,17 +43,18 @@ struct ComparisonWords {
 };
 
 ComparisonWords words_for_founder(Rank rank) {
-  return {"rank 0", fmt::format("rank {}", rank), "give every machine the same file"};
+  return {"rank 0", fmt::format("rank {}", rank), "use the same file on every machine"};
 }
 
 /// A joiner is compared with what rank 0 said at the start, and may have that number itself.
 ComparisonWords words_for_joiner(Rank rank) {
   ComparisonWords words = words_for_founder(rank);
   if (rank == 0) {
-    words.first = "the running job's first rank";
-    words.other = "this rank";
+    words.first = "the original rank 0";
+    words.other = "this worker";
   }
-  words.data_remedy = "the file may have changed since the job began: " + words.data_remedy + ", as it was then";
+  words.data_remedy =
+      "the file may have changed since the job started: " + words.data_remedy + ", with its original contents";
   return words;
 }
 
@@ -66,7 +67,7 @@ std::string config_difference(const std::string& a, const std::string& b, const 
     const std::string there = other == right.end() ? "absent" : other->second;
     if (there != value) return fmt::format("{} is {} on {} and {} on {}", key, value, words.first, there, words.other);
   }
-  return "keys differ";
+  return "the configurations have different keys";
 }
 
 std::string failure_key(Rank rank) {
@@ -86,12 +87,12 @@ std::string config_digest(const std::string& config_json) {
 void introduce(Store& store, const JobEnvironment& job, const std::string& key, RankFacts mine, Clock::time_point end) {
   mine.config_json = config_digest(mine.config_json);
   const auto held = write_once(store, key, facts_to_json(mine), end);
-  if (!held) refuse(held.failure(), "saying who this rank is");
+  if (!held) refuse(held.failure(), "registering this worker");
   const RankFacts other = parse_facts(held.value());
   if (other == mine) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("two processes are rank {} of job {}: process {} on {} and process {} on {}, unless one of "
-                          "them is of an earlier run of that name",
+              fmt::format("two processes registered as rank {} of job {}: process {} on {} and process {} on {}; one "
+                          "of them may belong to an earlier run with the same job name",
                           job.rank, job.job, other.process, other.place.host, mine.process, mine.place.host),
               "CONCERTO_RANK");
 }
@@ -106,12 +107,12 @@ std::map<Rank, RankFacts> await_ranks(Store& store, Rank world_size, Clock::time
     if (writer == writers.end()) return false;
     const Rank rank = writer->second;
     if (entry.key == failure_key(rank)) {
-      throw Error(ErrorCode::kIo, fmt::format("rank {} gave up: {}", rank, entry.value), "meeting the other ranks");
+      throw Error(ErrorCode::kIo, fmt::format("rank {} failed: {}", rank, entry.value), "rendezvous");
     }
     come[rank] = parse_facts(entry.value);
     return come.size() == world_size;
   });
-  if (!followed) refuse(followed.failure(), "waiting for ranks");
+  if (!followed) refuse(followed.failure(), "waiting for workers");
   return come;
 }
 
@@ -135,27 +136,27 @@ std::pair<std::string, std::string> data_difference(const RankFacts& first, cons
   const auto [here, there] = std::ranges::mismatch(first.data, other.data);
   const DataPart left = here == first.data.end() ? DataPart{there->key, 0, "none"} : *here;
   const std::string right = there == other.data.end() || there->key != left.key ? "none" : there->words;
-  return {left.key, fmt::format("{} on {} has {}, {} on {} has {}{}; {}", words.first, first.place.host, left.words,
+  return {left.key, fmt::format("{} on {} has {}, but {} on {} has {}{}; {}", words.first, first.place.host, left.words,
                                 words.other, other.place.host, right,
-                                left.words == right ? ", but not the same ones" : "", words.data_remedy)};
+                                left.words == right ? " with different contents" : "", words.data_remedy)};
 }
 
 void require_like_first(const RankFacts& first, const RankFacts& other, const ComparisonWords& words) {
   const auto differ = [](std::string what, const char* where) {
-    throw Error(ErrorCode::kBadInput, "the ranks of this job are not alike: " + std::move(what), where);
+    throw Error(ErrorCode::kBadInput, "the workers of this job do not match: " + std::move(what), where);
   };
   if (other.world_size != first.world_size) {
-    differ(
-        fmt::format("{} was told of {} ranks, {} of {}", words.first, first.world_size, words.other, other.world_size),
-        "CONCERTO_WORLD_SIZE");
+    differ(fmt::format("{} expects a world size of {}, but {} expects {}", words.first, first.world_size, words.other,
+                       other.world_size),
+           "CONCERTO_WORLD_SIZE");
   }
   if (other.version != first.version) {
-    differ(fmt::format("{} on {} is version {}, {} on {} is version {}", words.first, first.place.host, first.version,
-                       words.other, other.place.host, other.version),
+    differ(fmt::format("{} on {} runs version {}, but {} on {} runs version {}", words.first, first.place.host,
+                       first.version, words.other, other.place.host, other.version),
            "version");
   }
   if (other.command != first.command) {
-    differ(fmt::format("{} runs {}, {} on {} runs {}", words.first, first.command, words.other, other.place.host,
+    differ(fmt::format("{} runs {}, but {} on {} runs {}", words.first, first.command, words.other, other.place.host,
                        other.command),
            "command line");
   }
@@ -218,7 +219,7 @@ RankFacts parse_facts(const std::string& text) {
     facts.capacity = json.value("capacity", Rank{0});
     return facts;
   } catch (const nlohmann::json::exception& error) {
-    throw Error(ErrorCode::kCorrupt, "not what a rank says of itself", "the store, facts of a rank", error.what());
+    throw Error(ErrorCode::kCorrupt, "cannot parse the registration of a worker", "rendezvous store", error.what());
   }
 }
 
@@ -247,7 +248,7 @@ void decline_meeting(Store& store, Rank rank, const std::string& why) {
 std::vector<RankFacts> meet_founders(Store& store, Rank count, Rank rank, const RankFacts& mine,
                                      std::chrono::milliseconds limit) {
   const auto listing = repeat_until(Clock::now() + limit, [&] { return store.list("ranks/"); });
-  if (!listing) refuse(listing.failure(), "reading who began the run");
+  if (!listing) refuse(listing.failure(), "listing the initial workers");
   std::map<std::string, std::string> values;
   for (const StoreEntry& entry : listing.value().entries) values[entry.key] = entry.value;
   std::vector<RankFacts> founders(count);
@@ -266,7 +267,7 @@ void apply_to_join(Store& store, const JobEnvironment& job, const RankFacts& min
 std::optional<RankFacts> read_facts(Store& store, Rank rank, Incarnation life) {
   for (const std::string& key : {facts_key(rank), run_keys::application(rank, life)}) {
     const auto entry = store.get(key);
-    if (!entry) refuse(entry.failure(), "reading who a rank is");
+    if (!entry) refuse(entry.failure(), "reading the registration of a worker");
     if (!entry.value()) continue;
     if (RankFacts facts = parse_facts(entry.value()->value); facts.incarnation == life) return facts;
   }
@@ -277,7 +278,7 @@ std::vector<RankFacts> meet(Store& store, const JobEnvironment& job, const RankF
                             std::chrono::milliseconds limit) {
   const Clock::time_point end = Clock::now() + limit;
   const auto configured = write_once(store, config_key(job.rank), mine.config_json, end);
-  if (!configured) refuse(configured.failure(), "saying who this rank is");
+  if (!configured) refuse(configured.failure(), "registering this worker");
   introduce(store, job, facts_key(job.rank), mine, end);
   std::map<Rank, RankFacts> come = await_ranks(store, job.world_size, end);
   std::vector<RankFacts> ranks;
@@ -291,7 +292,7 @@ std::vector<RankFacts> meet(Store& store, const JobEnvironment& job, const RankF
   }
   if (!missing.empty()) {
     throw Error(ErrorCode::kIo,
-                fmt::format("{} did not come within {:.0f} s; {} of {} ranks are here", list_of(missing),
+                fmt::format("{} did not join the rendezvous within {:.0f} s; {} of {} workers joined", list_of(missing),
                             std::chrono::duration<double>(limit).count(), ranks.size(), job.world_size),
                 fmt::format("job {}", job.job));
   }

@@ -51,7 +51,7 @@ RunOrigin parse_origin(std::string_view bytes) {
   RecordDecoder reader(bytes);
   RunOrigin origin;
   origin_fields(reader, origin);
-  reader.require_whole("the record of the run's start");
+  reader.require_whole("start record of the run");
   return origin;
 }
 

@@ -54,8 +54,8 @@ void require_modest_capacity(Rank capacity, std::size_t founders) {
   const std::size_t most = std::max<std::size_t>(4096, 2 * founders);
   if (capacity <= most) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("must be at most {} under the levels bounded and eventual, not {}: each rank that may come "
-                          "takes memory on all others",
+              fmt::format("must be at most {} at levels bounded and eventual, not {}; each potential worker uses "
+                          "memory on every other worker",
                           most, capacity),
               "--max-ranks");
 }
@@ -121,8 +121,8 @@ void require_messages_that_pass(const BlockPlan& plan, Rank ranks) {
   for (BlockId b = 0; b < plan.blocks.size(); ++b) {
     if (plan.blocks[b].bytes <= most) continue;
     throw Error(ErrorCode::kBadInput,
-                fmt::format("{} rows that travel together have {} bytes, and a message carries at most {}; choose a "
-                            "lower model.rank, or replication.level = \"strong\"",
+                fmt::format("a block of {} rows takes {} bytes, which exceeds the message size limit of {} bytes; "
+                            "reduce model.rank or set replication.level = \"strong\"",
                             plan.row_count(b), plan.blocks[b].bytes, most),
                 "replication.level");
   }

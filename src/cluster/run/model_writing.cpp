@@ -82,7 +82,7 @@ void Writing::make(const ModelTarget& target) {
   require_key_to_follow(target.directory, model_.key);
   staged_.emplace(target);
   const std::string folder = fs::absolute(staged_->folder()).string();
-  if (folder.size() >= announcement_.folder.size()) throw Error(ErrorCode::kBadInput, "is too long a path", folder);
+  if (folder.size() >= announcement_.folder.size()) throw Error(ErrorCode::kBadInput, "the path is too long", folder);
   const std::string token = random_token();
   write_file(staged_->folder() / kTokenName, token);
   files_.emplace(staged_->folder(), shape_, ModelRowFiles::Open::kMake, model_.key);

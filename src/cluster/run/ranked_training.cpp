@@ -60,18 +60,19 @@ DialOrigin dial_origin_of(Rank founders, const RankedInputs& inputs) {
 void warn_of_idle_settings(const Config& config, Rank founders, const Log& log) {
   const ReplicationConfig& run = config.replication;
   if (founders == 1 && (run.control != "fixed" || run.placement != "ring")) {
-    log.warn("replication.control and replication.placement have no effect in a run that begins with one rank");
+    log.warn("replication.control and replication.placement have no effect in a run that starts with one worker");
   }
   const auto is_of_sentinel = [](const std::string& key) { return key.starts_with("replication.sentinel."); };
   if (run.control != "sentinel" && std::ranges::any_of(config.named, is_of_sentinel)) {
     log.warn(
-        R"(drift is measured against replication.sentinel, but bounded only with replication.control = "sentinel")");
+        R"(the replication.sentinel limits are monitored, but enforced only with replication.control = "sentinel")");
   }
   std::uint32_t named = config.emulation.slow_ranks;
   for (const auto& phase : config.emulation.phases)
     named = std::max(named, phase.first_slow_rank.value_or(0) + phase.slow_ranks);
   if (named > founders)
-    log.warn(fmt::format("emulation slows down ranks up to {}, but the last one is {}", named - 1, founders - 1));
+    log.warn(fmt::format("emulation is set to slow down workers up to rank {}, but the last worker is rank {}",
+                         named - 1, founders - 1));
 }
 
 RankFacts facts_of(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
@@ -152,7 +153,7 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
   assembly_ = std::make_unique<Assembly>(*group_);
   if (group_->links(roster()).collectives == "channel" && inputs.config.security.plain_channel) {
     log.warn(
-        "security.plain_channel: what ranks send each other is NOT encrypted, and they believe who they say they are");
+        "security.plain_channel is set: traffic between workers is NOT encrypted, and workers are not authenticated");
   }
   attempt([&] {
     if (job.joins) take_origin();
@@ -218,10 +219,10 @@ void RankedTraining::watch_steps() {
 }
 
 std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
-  if (inputs_.snapshots == nullptr) return "the run takes no snapshots: its configuration has no output.snapshots";
+  if (inputs_.snapshots == nullptr) return "this run does not write checkpoints because output.snapshots is not set";
   // The group may ask a moment before the constructor is through.
   if (has_origin_.wait_for(std::chrono::seconds(10)) != std::future_status::ready) {
-    return fmt::format("rank {} is still starting; ask again", job_.rank);
+    return fmt::format("rank {} is still starting; try again", job_.rank);
   }
   return inputs_.snapshots->refuse_rollback(snapshot);
 }
@@ -231,7 +232,7 @@ std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
 void RankedTraining::run(const TrainObserver& observer, const Publish& publish) {
   if (!job_.joins) {
     const std::string why = group_->links(roster()).why_not_nccl;
-    log_.info(fmt::format("rank {} of {} has met the others; {} connects them{}", job_.rank, founders_,
+    log_.info(fmt::format("rank {} of {} has met the others; communicating over {}{}", job_.rank, founders_,
                           facts_.collectives, why.empty() ? "" : fmt::format(" (not NCCL: {})", why)));
   }
   for (bool is_done = false; !is_done;) {

@@ -10,11 +10,12 @@ namespace {
 
 /// Why partials cannot be had; empty where they can.
 std::string obstacle(const TrainOptions& options, const CollectiveWish& wish) {
-  if (options.solver != SolverKind::kAls) return "only solver.kind = \"als\" has Gram systems of whole rows";
-  if (options.rank > kMaxCholeskyRank) return fmt::format("Gram systems are limited to rank {}", kMaxCholeskyRank);
+  if (options.solver != SolverKind::kAls) return "exchanging partial Gram matrices requires solver.kind = \"als\"";
+  if (options.rank > kMaxCholeskyRank)
+    return fmt::format("exchanging partial Gram matrices requires a model.rank of at most {}", kMaxCholeskyRank);
   if (wish.same_for_any_number_of_ranks) {
-    return "compute.deterministic = true promises the same bytes for any number of ranks, and sums of partials depend "
-           "on it";
+    return "compute.deterministic = true guarantees bit-identical results for any number of workers, but sums of "
+           "partial Gram matrices depend on that number";
   }
   return {};
 }

@@ -297,7 +297,7 @@ void Driver::look_at_exchanges() {
     if (state == OperationState::kFailed) {
       exchanges_.clear();
       const auto failure = communicator_.failure();
-      return fail(failure ? failure->failure : Failure{FailureKind::kLost, "a collective failed"});
+      return fail(failure ? failure->failure : Failure{FailureKind::kLost, "a collective operation failed"});
     }
     const auto done = std::move(exchanges_[next].done);
     exchanges_.erase(exchanges_.begin() + static_cast<std::ptrdiff_t>(next));
@@ -330,7 +330,7 @@ void Driver::report(Debt debt) {
 void Driver::loop() {
   run_.trained ? node_.start_at_end(run_.trained->epochs, now()) : node_.start(now());
   while (!node_.is_over() && !outcome_.failure) {
-    if (run_.group.is_void()) return fail({FailureKind::kAborted, "the members of the run have changed"});
+    if (run_.group.is_void()) return fail({FailureKind::kAborted, "the membership of the run has changed"});
     perform_effects();
     if (now() >= next_report_) report(Debt::kOfNode);
     if (const auto event = events_.pop(kLookEvery)) (*event)();

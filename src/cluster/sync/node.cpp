@@ -205,19 +205,19 @@ std::string Node::place() const {
   switch (phase_) {
     case Phase::kIdle:
     case Phase::kExchangingFacts:
-      return "its preparation";
+      return "the setup phase";
     case Phase::kMeasuring:
     case Phase::kExchangingSums:
     case Phase::kDeciding:
-      return fmt::format("epoch {}, measuring", epoch_);
+      return fmt::format("epoch {}, evaluation", epoch_);
     case Phase::kPreparingResult:
     case Phase::kExchangingResult:
     case Phase::kMeasuringResult:
     case Phase::kExchangingResultSums:
     case Phase::kTakingResult:
-      return "the result";
+      return "the result phase";
     case Phase::kMeeting:
-      return "the final meeting";
+      return "the final barrier";
     default:
       return fmt::format("epoch {}, {}", epoch_, schedule_->place());
   }

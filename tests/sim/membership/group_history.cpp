@@ -100,7 +100,7 @@ void GroupHistory::check_loss(const Roster& next, RankLife author) {
   const auto before = std::find_if(rosters_.rbegin(), rosters_.rend(),
                                    [](const Roster& each) { return each.change != RosterChange::kReconnected; });
   const bool is_newcomer = before->change == RosterChange::kJoined && before->subject == next.subject &&
-                           next.evidence.starts_with("exchanges fail");
+                           next.evidence.starts_with("communication has been failing");
   require(has_second || is_cut_link || is_newcomer || was_written(run_keys::death(rank, life)) ||
               was_written(run_keys::witness(rank, life)),
           "a rank is expelled without a second observer");

@@ -69,7 +69,7 @@ const char* fault_of_failure(const WholeRunPlot& plot, Rank rank, const FailRun&
   if (why.blamed != (has_culprit && !is_missed ? plot.victim : kNoRank)) return "blames the wrong worker";
   if (has_culprit && rank != plot.victim && !names_rank(message, plot.victim)) return "does not name the culprit";
 
-  const bool names_store = message.starts_with("the store is gone");
+  const bool names_store = message.starts_with("the rendezvous store was lost");
   Tick limit{0};
   switch (plot.mishap) {
     case Mishap::kKilled:

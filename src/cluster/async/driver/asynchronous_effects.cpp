@@ -70,18 +70,18 @@ void AsynchronousLoop::perform(const ReplicaEffect& effect, const ParsedReplicaM
     }
     case ReplicaEffectKind::kLostDeltas:
       if (run_.on_loss && std::exchange(told_lost_deltas_, membership()) != membership()) {
-        run_.on_loss(fmt::format("the last changes of rank {} to some items are lost with the ranks that had them",
-                                 effect.peer));
+        run_.on_loss(fmt::format(
+            "the latest updates of rank {} to some items were lost with the workers that stored them", effect.peer));
       }
       break;
     case ReplicaEffectKind::kDamaged:
-      fail(fmt::format("{}: block {} at rank {} has other bytes than rank {} published", kCopiesDiffer, effect.block,
-                       effect.peer, self_),
+      fail(fmt::format("{}: block {} on rank {} does not match the version that rank {} published", kCopiesDiffer,
+                       effect.block, effect.peer, self_),
            effect.peer);
       break;
     default:
       if (!trainer_.perform(effect, received != nullptr ? received->body : std::span<const std::byte>{})) {
-        return fail(fmt::format("block {} came with another length than it has", effect.block), kNoRank);
+        return fail(fmt::format("received block {} with an unexpected length", effect.block), kNoRank);
       }
       for (RunService* service : run_.services) service->performed(*this, effect);
       if (makes_version(effect.kind)) {

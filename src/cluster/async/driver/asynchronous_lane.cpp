@@ -121,9 +121,9 @@ void AsynchronousLoop::recover(const BlockStep& step) {
     outcome_.recovered.add(self_, run_.node.replicator.incarnation, {made.restored, recomputed});
     for (const auto& [peer, connection] : connections_) send_sign_of_life(peer);
     if (run_.on_loss) {
-      run_.on_loss(
-          fmt::format("no copy is left of {} of the blocks of {}: {} restored from the last snapshot, {} recomputed",
-                      made.clocks.size(), table == Side::kUsers ? "users" : "items", made.restored, recomputed));
+      run_.on_loss(fmt::format(
+          "all replicas of {} of the blocks of {} were lost: {} restored from the last checkpoint, {} recomputed",
+          made.clocks.size(), table == Side::kUsers ? "users" : "items", made.restored, recomputed));
     }
     is_lane_busy_ = false;
     tell([&](AsynchronousEffects& out) { node_.recovery_finished(made.clocks, out); });

@@ -67,7 +67,7 @@ void AsynchronousLoop::receive(Rank peer, ConnectionNumber connection, const Mes
   const auto known = connections_.find(peer);
   if (known == connections_.end() || known->second != connection) return;
   if (take(peer, message)) return links_.heard(peer, now());
-  mesh_->reject(peer, connection, fmt::format("a message of type {:#x} that makes no sense", message.type));
+  mesh_->reject(peer, connection, fmt::format("an invalid message of type {:#x}", message.type));
 }
 
 bool AsynchronousLoop::take(Rank peer, const Message& message) {

@@ -329,7 +329,8 @@ void MeasuringService::agree_on_records(RankSteps& steps, std::uint32_t last) {
   LittleEndianReader in(bytes);
   in.read(diverged_in_);
   auto records = parse_records(in.rest());
-  if (!is_sound || !records) throw Error(ErrorCode::kCorrupt, "another rank's record of epochs cannot be read");
+  if (!is_sound || !records)
+    throw Error(ErrorCode::kCorrupt, "cannot parse the epoch history received from another worker");
   for (EpochRecord& record : *records) history_.offer(std::move(record));
   follow_records();
 }

@@ -137,7 +137,7 @@ void AsynchronousNode::tick(AsynchronousEffects& out) {
 }
 
 void AsynchronousNode::end_training(AsynchronousEffects& out) {
-  if (!judge_.has_met_all()) return judge_.stopped("stopped before all ranks were connected; nothing is kept");
+  if (!judge_.has_met_all()) return judge_.stopped("stopped before all workers were connected; nothing was saved");
   is_asked_to_end_ = true;
   judge_.hurry();
   if (phase_ != RunPhase::kTraining || record_.epoch == 0) return;
@@ -296,13 +296,13 @@ std::string AsynchronousNode::place() const {
     case RunPhase::kSettling:
       return "settling";
     case RunPhase::kFinished:
-      return "meeting the others";
+      return "waiting for the other workers to finish";
   }
-  if (is_leaving()) return "handing over";
-  if (record_.epoch > 1 && !in_place_at_) return "taking over";
+  if (is_leaving()) return "handing over its blocks";
+  if (record_.epoch > 1 && !in_place_at_) return "taking over blocks";
   const auto step = running_ ? running_ : next_step();
-  if (!step) return "training, no blocks";
-  return fmt::format("training, {}, sweep {}", step->table == Side::kItems ? "items" : "users", step->clock);
+  if (!step) return "training (no blocks assigned)";
+  return fmt::format("training ({}, sweep {})", step->table == Side::kItems ? "items" : "users", step->clock);
 }
 
 std::string AsynchronousNode::describe() const {
@@ -311,12 +311,14 @@ std::string AsynchronousNode::describe() const {
   const BlockId block = *waits_for_;
   const TableLevel allowed = permission(waiting_, block);
   if (takes_turns(allowed.level)) {
-    return text + fmt::format("; waits for block {}, which rank {} writes next", block, replicator_.next_writer(block));
+    return text +
+           fmt::format("; waiting for block {}, which rank {} writes next", block, replicator_.next_writer(block));
   }
   const SweepClock needs = lag_of(need(waiting_), allowed.level == Level::kBounded ? allowed.max_lag : 0);
   const SweepClock clock = replicator_.clock(block);
-  return text + fmt::format("; waits for block {} of rank {} (at sweep {}, needs {})", block, replicator_.owner(block),
-                            clock, clock < needs ? std::to_string(needs) : "a second copy");
+  return text + fmt::format("; waiting for block {} of rank {} (at sweep {}, needs {})", block,
+                            replicator_.owner(block), clock,
+                            clock < needs ? std::to_string(needs) : "a second replica");
 }
 
 }  // namespace concerto

@@ -68,16 +68,16 @@ std::string obstacle_in_words(const RunConditions& run) {
   const double sweep = run.mean.sweep_seconds();
   const double others = (sweep * run.ranks - run.slowest) / (run.ranks - 1);
   if (run.slowest - sweep > std::max(run.mean.delay, kGainMargin * sweep)) {
-    return fmt::format("rank {} takes {} for a sweep and the others {}", run.slowest_rank, time_in_words(run.slowest),
-                       time_in_words(others));
+    return fmt::format("rank {} takes {} per sweep and the other workers take {}", run.slowest_rank,
+                       time_in_words(run.slowest), time_in_words(others));
   }
-  return fmt::format("in a sweep a rank computes for {}, waits for {} and sends {:.2f} MB with a delay of {}",
+  return fmt::format("per sweep, a worker computes for {}, waits for {} and sends {:.2f} MB with a delay of {}",
                      time_in_words(sweep), time_in_words(run.mean.waiting[0] + run.mean.waiting[1]),
                      run.mean.bytes / 1e6, time_in_words(run.mean.delay));
 }
 
 std::string gain_in_words(double expected, double now) {
-  return fmt::format("an epoch's progress should take {} instead of {}", time_in_words(expected), time_in_words(now));
+  return fmt::format("one epoch of progress should take {} instead of {}", time_in_words(expected), time_in_words(now));
 }
 
 }  // namespace
@@ -210,17 +210,16 @@ std::optional<DialWish> AutoDial::finish_strong(const RunConditions& run, const 
   const bool buys_quality = run.mean.lag > 1.0 && !has_converged_;
   if (level().level == Level::kStrong || !buys_quality || left < 1.0 || cost > kBudgetOfTheEnd * now.seconds)
     return std::nullopt;
-  return wish_for(Level::kStrong,
-                  fmt::format("{:.1f} epochs are left and steps read copies that are {:.1f} sweeps old, so the last "
-                              "sweeps fit the tables to each other",
-                              left, run.mean.lag));
+  return wish_for(Level::kStrong, fmt::format("{:.1f} epochs remain and the mean staleness is {:.1f} sweeps, so the "
+                                              "last sweeps run synchronously to align the user and item factors",
+                                              left, run.mean.lag));
 }
 
 std::optional<DialWish> AutoDial::choose_level(const RunConditions& run, const AutoMoment& now) const {
   const bool is_strong = level().level == Level::kStrong;
   if (now.progress < strong_until_ && (is_strong || rises_ > 0)) {
     if (is_strong) return std::nullopt;
-    return wish_for(Level::kStrong, fmt::format("the loss has risen from {:.5g} to {:.5g}", least_loss_, *loss_));
+    return wish_for(Level::kStrong, fmt::format("the loss rose from {:.5g} to {:.5g}", least_loss_, *loss_));
   }
   const double sweep = run.mean.sweep_seconds();
   const double cost = observed_cost(run, level(), options_.is_adding);
@@ -231,9 +230,8 @@ std::optional<DialWish> AutoDial::choose_level(const RunConditions& run, const A
     }
     const bool is_cheapest = strong < predicted_cost(run, kEventualLevel, options_.is_adding);
     if (!is_strong && is_cheapest && saved_by_strong_ >= kPriceOfTightening * sweep + run.mean.delay) {
-      return wish_for(Level::kStrong,
-                      fmt::format("{:.0f} % of the changes to items are lost because ranks make them at once, so {}",
-                                  100.0 * run.mean.damped, gain_in_words(strong, cost)));
+      return wish_for(Level::kStrong, fmt::format("{:.0f} % of the item updates are lost to concurrent writes, so {}",
+                                                  100.0 * run.mean.damped, gain_in_words(strong, cost)));
     }
   }
   if (saved_by_eventual_ >= kPriceOfLoosening * sweep + run.mean.delay) return loosen(run);
@@ -246,10 +244,11 @@ std::optional<DialWish> AutoDial::bound_stale_tables(const RunConditions& run) c
     const std::uint32_t tolerated = tolerated_lag(run, t);
     if (!is_read(t) || setting_.levels[t].level != Level::kEventual || delay_in_sweeps(run) <= tolerated) continue;
     set_level(wish.setting, t, {Level::kBounded, tolerated / 2});
-    add_reason(wish, fmt::format("copies of {} are {:.1f} % off", table_in_words(t), 100.0 * run.mean.drift[t]));
+    add_reason(wish,
+               fmt::format("replicas of {} have drifted by {:.1f} %", table_in_words(t), 100.0 * run.mean.drift[t]));
   }
   if (wish.setting == setting_) return std::nullopt;
-  add_reason(wish, fmt::format("the delay is {} or {:.1f} sweeps, so epochs would be used up on old copies",
+  add_reason(wish, fmt::format("the delay is {} ({:.1f} sweeps), so epochs would be wasted on stale replicas",
                                time_in_words(run.mean.delay), delay_in_sweeps(run)));
   return wish;
 }
@@ -276,7 +275,7 @@ std::optional<DialWish> AutoDial::widen_lag(const RunConditions& run) const {
     const bool helps = needed > its.max_lag && needed <= tolerated_lag(run, t);
     if (its.level != Level::kBounded || !waits || !helps) continue;
     set_level(wish.setting, t, {Level::kBounded, static_cast<std::uint32_t>(needed)});
-    add_reason(wish, fmt::format("a sweep waits {} for {}, whose delay is {:.1f} sweeps",
+    add_reason(wish, fmt::format("each sweep waits {} for {}, which arrive with a delay of {:.1f} sweeps",
                                  time_in_words(run.mean.waiting[t]), table_in_words(t), delay_in_sweeps(run)));
   }
   if (wish.setting == setting_) return std::nullopt;
@@ -297,8 +296,9 @@ void AutoDial::try_fewer_steps(const RunConditions& run, DialWish& wish) {
     if (!options_.is_adding && run.mean.delay > run.fastest[t] / fewest) continue;
     wish.setting.steps[t] = static_cast<std::uint32_t>(fewest);
     trial_ = Trial{setting_.steps, run.fastest};
-    add_reason(wish, fmt::format("{} steps on {} instead of {} of {} each should save overhead", wish.setting.steps[t],
-                                 table_in_words(t), steps, time_in_words(run.fastest[t] / steps)));
+    add_reason(wish,
+               fmt::format("using {} steps for {} instead of {} steps of {} each should reduce overhead",
+                           wish.setting.steps[t], table_in_words(t), steps, time_in_words(run.fastest[t] / steps)));
   }
 }
 
@@ -310,9 +310,9 @@ void AutoDial::judge_trial(const RunConditions& run, DialWish& wish) {
     // Other load only ever lengthens steps, so one slow sweep proves nothing.
     if (run.mean.sweeps < kSweepsOfATrial || setting_.steps[t] == trial_->steps_before[t]) continue;
     wish.setting.steps[t] = trial_->steps_before[t];
-    add_reason(wish, fmt::format("{} steps on {} did not pay: they take {}, and {} took {}", setting_.steps[t],
-                                 table_in_words(t), time_in_words(run.fastest[t]), trial_->steps_before[t],
-                                 time_in_words(trial_->seconds_before[t])));
+    add_reason(wish, fmt::format("using {} steps for {} did not help: they take {}, while {} steps took {}",
+                                 setting_.steps[t], table_in_words(t), time_in_words(run.fastest[t]),
+                                 trial_->steps_before[t], time_in_words(trial_->seconds_before[t])));
   }
   if (trial_->steps_before == setting_.steps) trial_.reset();
 }

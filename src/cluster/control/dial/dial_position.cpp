@@ -24,8 +24,9 @@ TableLevel configured_level(const ReplicationConfig& run, const TableReplication
 std::string half_strong_remark(const DialSetting& setting) {
   const auto [users, items] = setting.levels;
   if ((users.level == Level::kStrong) == (items.level == Level::kStrong)) return {};
-  return fmt::format("; items are {} and users {}, and while one table is strong both are read so",
-                     word_of_level(items.level), word_of_level(users.level));
+  return fmt::format(
+      "; items are {} and users are {}, but while one factor matrix is strong, both are read at level strong",
+      word_of_level(items.level), word_of_level(users.level));
 }
 
 }  // namespace
@@ -66,12 +67,15 @@ std::optional<LevelRequest> parse_level_request(std::string_view words) {
 std::variant<DialWish, std::string> judge_level_request(std::string_view words, const DialPosition& position,
                                                         bool is_automatic) {
   const std::optional<LevelRequest> request = parse_level_request(words);
-  if (!request) return "the request is not understood; use the job's own version of concerto";
+  if (!request) return "unrecognized request; use the same version of concerto as the job";
   DialSetting setting = position.setting;
   if (!request->level) {
-    if (!is_automatic) return R"(it does not choose its level itself; start it with replication.control = "auto")";
-    if (position.is_held) return DialWish{setting, DialCause::kAuto, "an operator lets the run choose again"};
-    return fmt::format("{}the run chooses its level already; it is {}", run_keys::kIsSoAlready, describe(setting));
+    if (!is_automatic)
+      return R"(automatic level selection is not enabled; start the job with replication.control = "auto")";
+    if (position.is_held)
+      return DialWish{setting, DialCause::kAuto, "an operator re-enabled automatic level selection"};
+    return fmt::format("{}automatic level selection is already enabled; the level is {}", run_keys::kIsSoAlready,
+                       describe(setting));
   }
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TableLevel& level = setting.levels[static_cast<std::size_t>(side)];
@@ -79,10 +83,10 @@ std::variant<DialWish, std::string> judge_level_request(std::string_view words, 
   }
   // To take the dial from the automatic choice is a change, wherever it stands.
   if (setting == position.setting && (position.is_held || !is_automatic)) {
-    return fmt::format("{}level is {} already{}", run_keys::kIsSoAlready, describe(setting),
+    return fmt::format("{}level is already {}{}", run_keys::kIsSoAlready, describe(setting),
                        half_strong_remark(setting));
   }
-  return DialWish{setting, DialCause::kOperator, "an operator asked for it" + half_strong_remark(setting)};
+  return DialWish{setting, DialCause::kOperator, "an operator requested this change" + half_strong_remark(setting)};
 }
 
 }  // namespace concerto

@@ -105,7 +105,7 @@ class DialOverMesh final : public DialService {
     for (const DialEffects::Refusal& refusal : out.refusals) {
       if (refusal.wish.request.empty()) continue;
       if (refusal.is_too_late) {
-        requests_.answer(refusal.wish.request, "its training ends before another level would hold");
+        requests_.answer(refusal.wish.request, "training will end before a new level can take effect");
       } else {
         served_.clear();  // it stays in the store, for whoever coordinates
       }

@@ -186,8 +186,8 @@ std::optional<LeaseProposal> LeaseBalancer::proposal(const std::array<std::optio
     if (last_known_[r] != 0.0 && times[r] < times[first]) first = r;
   }
   made.reason = fmt::format(
-      "rank {} is done in {:.0f} % of the time of rank {}; moving {} of the users' blocks and {} of the items' should "
-      "save {:.0f} %",
+      "rank {} finishes in {:.0f} % of the time of rank {}; moving {} of the user blocks and {} of the item blocks "
+      "should save {:.0f} %",
       first, 100 * times[first] / times[last], last, moved[static_cast<std::size_t>(Side::kUsers)],
       moved[static_cast<std::size_t>(Side::kItems)], 100 * (1 - after / before));
   return made;

@@ -26,17 +26,17 @@ namespace {
 std::string reason_of_alarm(const DriftAlarm& alarm, const SentinelConfig& limits) {
   switch (alarm.cause) {
     case AlarmCause::kIndex:
-      return fmt::format("the consistency index is {:.3f} (max_drift {:g}), lowest at rank {}", alarm.value,
+      return fmt::format("the consistency index is {:.3f} (max_drift {:g}), lowest on rank {}", alarm.value,
                          limits.max_drift, alarm.rank);
     case AlarmCause::kLoss:
-      return fmt::format("the sample's loss is {:.3g} % higher at rank {} than at the owners (max_loss_gap {:g})",
+      return fmt::format("the sampled loss is {:.3g} % higher on rank {} than on the block owners (max_loss_gap {:g})",
                          100.0 * alarm.value, alarm.rank, limits.max_loss_gap);
     case AlarmCause::kRoundTrip:
-      return fmt::format("round trips of {:.0f} ms are too long for rank {} to know its copies within {} ms",
+      return fmt::format("round trips of {:.0f} ms are too slow for rank {} to verify its replicas within {} ms",
                          1000.0 * alarm.value, alarm.rank, limits.within_ms);
     default:
-      return fmt::format("copies at rank {} have drifted by up to {:.3g}, beyond max_drift {:g} for {} ms", alarm.rank,
-                         alarm.value, limits.max_drift, limits.within_ms / 2);
+      return fmt::format("replicas on rank {} have drifted by up to {:.3g}, exceeding max_drift {:g} for {} ms",
+                         alarm.rank, alarm.value, limits.max_drift, limits.within_ms / 2);
   }
 }
 
@@ -174,8 +174,9 @@ void RunningSentinel::follow(ServiceHost& host, const Roster& roster) {
   if (!is_enforced_ || (!watchers_.empty() && watchers_.back() == watcher)) return;
   watchers_.push_back(watcher);
   if (watcher != self_ || !roster.has(self_, setup_.node.replicator.incarnation)) return;
-  setup_.log.info(fmt::format("sentinel: rank {} watches that no step reads a copy further than {:g} for over {} ms",
-                              self_, limits_.max_drift, limits_.within_ms));
+  setup_.log.info(fmt::format(
+      "sentinel: rank {} is monitoring drift; no step may read a replica whose drift exceeds {:g} for more than {} ms",
+      self_, limits_.max_drift, limits_.within_ms));
 }
 
 void RunningSentinel::performed(ServiceHost& host, const ReplicaEffect& effect) {
@@ -219,13 +220,13 @@ void RunningSentinel::announce(const Synchronization& forced) {
   if (forced.alarm.cause == AlarmCause::kRoundTrip) {
     if (std::exchange(has_warned_of_turns_, true)) return;
     setup_.log.warn(
-        fmt::format("sentinel: {}; while that lasts ranks take turns, which is slow. Set "
-                    "replication.sentinel.within_ms to 4 round trips or more",
+        fmt::format("sentinel: {}; until this improves, workers take turns, which is slow; set "
+                    "replication.sentinel.within_ms to at least 4 round trips",
                     reason));
   } else if (is_worth_a_line(forced.number)) {
     setup_.log.info(forced.mended_seconds < 0.0
-                        ? fmt::format("sentinel: synchronization {} is forced: {}", forced.number, reason)
-                        : fmt::format("sentinel: synchronization {} has made all copies equal in {:.0f} ms",
+                        ? fmt::format("sentinel: forcing synchronization {}: {}", forced.number, reason)
+                        : fmt::format("sentinel: synchronization {} made all replicas identical in {:.0f} ms",
                                       forced.number, 1000.0 * forced.mended_seconds));
   }
 }
@@ -241,8 +242,9 @@ void RunningSentinel::count_stop(const AsynchronousNode& node, double time) {
   if (!is_stopped || sentinel_->is_synchronizing()) going_at_ = time;
   if (time - going_at_ < kLongSeconds) return;
   if (std::exchange(is_in_long_stop_, true) || !is_worth_a_line(++long_stops_)) return;
-  setup_.log.warn(fmt::format("sentinel: rank {} begins no step until rank {} confirms that its copies are within {:g}",
-                              self_, sentinel_->awaited(), limits_.max_drift));
+  setup_.log.warn(
+      fmt::format("sentinel: rank {} is paused until rank {} confirms that the drift of its replicas is within {:g}",
+                  self_, sentinel_->awaited(), limits_.max_drift));
 }
 
 void RunningSentinel::gather(RankSteps& steps, const Roster& /*roster*/, ReplicationFacts& facts) const {

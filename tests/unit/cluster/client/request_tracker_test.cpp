@@ -42,7 +42,7 @@ TEST_F(RequestTrackerTest, ALeaveIsDoneWhenItsOwnRankHasLeft) {
 
 TEST_F(RequestTrackerTest, ALossIsNoLeave) {
   EXPECT_EQ(after(RosterChange::kLeaving, 1, "mine"), "");
-  EXPECT_EQ(after(RosterChange::kLost, 1, "killed"), "rank 1 was lost before it had handed over: killed");
+  EXPECT_EQ(after(RosterChange::kLost, 1, "killed"), "rank 1 was lost before it had handed over its blocks: killed");
 }
 
 TEST_F(RequestTrackerTest, ALossMayCallALeaveOff) {
@@ -50,7 +50,7 @@ TEST_F(RequestTrackerTest, ALossMayCallALeaveOff) {
   EXPECT_EQ(after(RosterChange::kLeaving, 0, "mine"), "");
   EXPECT_EQ(after(RosterChange::kLost, 2), "");
   roster_.members[0].is_leaving = false;
-  EXPECT_EQ(after(RosterChange::kLost, 1), "rank 0 stays: the run needs it, now that rank 1 is lost");
+  EXPECT_EQ(after(RosterChange::kLost, 1), "rank 0 cannot leave: the run needs it because rank 1 was lost");
 }
 
 TEST_F(RequestTrackerTest, ARollbackIsDoneWhenTrainingGoesOnAfterIt) {
@@ -69,7 +69,7 @@ TEST_F(RequestTrackerTest, ItsOwnAnswerAndTheEndOfTheRunDecideToo) {
   EXPECT_EQ(told({run_keys::answer("mine"), "no"}), "no");
   EXPECT_EQ(told({std::string(run_keys::kFailure), "full disk"}), "the job has failed: full disk");
   roster_.stage = RunStage::kDone;
-  EXPECT_EQ(after(RosterChange::kAdvanced), "the run has ended first");
+  EXPECT_EQ(after(RosterChange::kAdvanced), "the run ended before the request was completed");
 }
 
 }  // namespace

@@ -57,7 +57,7 @@ TEST_F(FailureJudgeTest, WhatAnotherSaysIsTakenAsItIs) {
 
 TEST_F(FailureJudgeTest, ARankThatBlamesItselfIsNamed) {
   judge_.gave_up(2, {{FailureKind::kAborted, "training diverged"}, 2});
-  EXPECT_EQ(says(Tick{10}), "rank 2 gave up: training diverged");
+  EXPECT_EQ(says(Tick{10}), "rank 2 failed: training diverged");
 }
 
 TEST_F(FailureJudgeTest, AFailedCollectiveWaitsForEvidence) {
@@ -75,7 +75,8 @@ TEST_F(FailureJudgeTest, WithoutEvidenceAFailedCollectiveIsBlamedOnItsSuspect) {
   for (const Rank rank : {1U, 2U}) beat(rank, Tick{4'000});
   EXPECT_THAT(says(Tick{6'900}), IsEmpty());
   EXPECT_EQ(says(Tick{7'000}),
-            "rank 2 (its connection ended) did not do its part, while rank 0 was in the result: connection reset");
+            "rank 2 (connection closed) did not complete a collective operation while rank 0 was in the result: "
+            "connection reset");
   EXPECT_EQ(verdict_.blamed, 2U);
 }
 
@@ -89,7 +90,7 @@ TEST_F(FailureJudgeTest, AnUnchangedHeartbeatKeepsAWorkerAliveAndAFinishedWorker
 
 TEST_F(FailureJudgeTest, ALostStoreIsNamedAndNobodyIsBlamed) {
   judge_.store_lost("connection refused");
-  EXPECT_EQ(says(Tick{10}), "the store is gone, while rank 0 was in epoch 3, users: connection refused");
+  EXPECT_EQ(says(Tick{10}), "the rendezvous store was lost while rank 0 was in epoch 3, users: connection refused");
   EXPECT_EQ(verdict_.blamed, kNoRank);
 }
 
@@ -97,8 +98,9 @@ TEST_F(OnTwoMachines, WhoIsNotConnectedInTimeIsNamedWithWhatWasTried) {
   judge_.reached_at("10.0.0.1:4711");
   judge_.connected(2);
   EXPECT_THAT(says(Tick{2'900}), IsEmpty());
-  EXPECT_EQ(says(Tick{3'000}),
-            "rank 1 on host-b could not connect with rank 0 on host-a at 10.0.0.1:4711 within 3.0 s: nobody came");
+  EXPECT_EQ(
+      says(Tick{3'000}),
+      "rank 1 on host-b could not connect to rank 0 on host-a at 10.0.0.1:4711 within 3.0 s: no incoming connection");
   EXPECT_EQ(verdict_.blamed, kNoRank);
 }
 
@@ -126,8 +128,9 @@ struct WithEtcd : FailureJudgeTest {
 
 TEST_F(WithEtcd, ItsSilenceIsNoRanksAndHasALimitOfItsOwn) {
   EXPECT_THAT(pass(20, {}), IsEmpty());
-  EXPECT_EQ(pass(1, {}),
-            "the store is gone, while rank 0 was in epoch 3, users: etcd at e1 has not answered for 21.0 s");
+  EXPECT_EQ(
+      pass(1, {}),
+      "the rendezvous store was lost while rank 0 was in epoch 3, users: etcd at e1 has not responded for 21.0 s");
   EXPECT_EQ(verdict_.blamed, kNoRank);
 }
 
@@ -148,7 +151,7 @@ TEST_F(WithEtcd, ARankThatExchangesLivesWhateverTheStoreSays) {
 TEST_F(WithEtcd, ARankThatIsToStopWaitsForTheOthersButNotForTheStore) {
   judge_.hurry();
   EXPECT_THAT(pass(10, {}, true), IsEmpty());
-  EXPECT_THAT(pass(6, {}), ::testing::EndsWith("nor do the other ranks"));
+  EXPECT_THAT(pass(6, {}), ::testing::EndsWith("and neither have the other workers"));
 }
 
 TEST_F(WithEtcd, AStoreThatFaltersHidesNoStall) {
@@ -189,7 +192,7 @@ TEST(FailureJudge, WhoConnectsSpeaksFirstAndSaysWhatItMet) {
   EXPECT_FALSE(judge.watch(Tick{2'600}, {}, place, effects));
   ASSERT_TRUE(judge.watch(Tick{2'700}, {}, place, effects));
   EXPECT_EQ(std::get<FailRun>(effects.back()).failure.message,
-            "rank 1 could not connect with rank 0 at 10.0.0.1:4711 within 3.0 s: Connection refused");
+            "rank 1 could not connect to rank 0 at 10.0.0.1:4711 within 3.0 s: Connection refused");
 }
 
 }  // namespace

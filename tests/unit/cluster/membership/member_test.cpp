@@ -128,8 +128,8 @@ TEST(MemberWords, TheNewFirstSaysTheLossesThatNobodyLivedToSay) {
   rank.lose_first_two();
   const std::vector<MemberLine> lines = rank.member.take_lines();
   ASSERT_EQ(lines.size(), 2U);
-  EXPECT_EQ(lines[0].text, "rank 0 is lost: killed; expelled after 0.00 s, the run has 2 ranks");
-  EXPECT_EQ(lines[1].text, "rank 1 is lost: killed; expelled after 0.00 s, the run has 1 rank");
+  EXPECT_EQ(lines[0].text, "rank 0 is lost: killed; evicted after 0.00 s, the run has 2 workers");
+  EXPECT_EQ(lines[1].text, "rank 1 is lost: killed; evicted after 0.00 s, the run has 1 worker");
   EXPECT_EQ(rank.member.roster().note, "note");
 }
 
@@ -138,15 +138,15 @@ TEST(MemberWords, EachRefusalHasItsReason) {
   LoneMember rank(5, 1);
   rank.lose_first_two();
   for (const char* nonsense : {"", "leave", "leave 3", "leave 3 1 1", "leave -3 1", "rollback ", "dance"}) {
-    EXPECT_THAT(rank.answer_to(nonsense), HasSubstr("not understood")) << nonsense;
+    EXPECT_THAT(rank.answer_to(nonsense), HasSubstr("unrecognized request")) << nonsense;
   }
   EXPECT_THAT(rank.answer_to("leave 3 2"), HasSubstr("not a member"));
-  EXPECT_THAT(rank.answer_to("leave 3 1"), HasSubstr("hands over"));
-  EXPECT_THAT(rank.answer_to("leave 3 1"), HasSubstr("leaving already"));
+  EXPECT_THAT(rank.answer_to("leave 3 1"), HasSubstr("is handing over"));
+  EXPECT_THAT(rank.answer_to("leave 3 1"), HasSubstr("already leaving"));
   rank.put(std::string(run_keys::kMinRanks), "2");
-  EXPECT_THAT(rank.answer_to("leave 4 1"), HasSubstr("1 of the 2 ranks that --min-ranks"));
+  EXPECT_THAT(rank.answer_to("leave 4 1"), HasSubstr("1 of the 2 workers that --min-ranks"));
   rank.put(run_keys::death(4, 1), "killed");
-  EXPECT_THAT(rank.answer_to("leave 2 1"), HasSubstr("the last of the run"));
+  EXPECT_THAT(rank.answer_to("leave 2 1"), HasSubstr("the last worker of the run"));
 }
 
 TEST(MemberOrders, FollowOnlyTheRosterThatTheyWereMadeFor) {
@@ -166,7 +166,7 @@ TEST(MemberOrders, GiveWayToVerdictsAndRequests) {
   rank.member.offer(2, RosterChange::kLeased, "", "a");
   rank.lose_first_two();
   rank.member.offer(4, RosterChange::kLeased, "", "b");
-  EXPECT_THAT(rank.answer_to("leave 3 1"), ::testing::HasSubstr("hands over"));
+  EXPECT_THAT(rank.answer_to("leave 3 1"), ::testing::HasSubstr("is handing over"));
   for (const Roster& roster : rank.member.records().rosters()) EXPECT_FALSE(is_order(roster.change));
 }
 
@@ -176,7 +176,7 @@ TEST(MemberOrders, RequestsForALevelWaitInTurnAndHoldUpNoOther) {
   const auto waiting = [&] { return rank.member.level_to_set().value_or(OperatorRequest{}).level; };
   rank.put(run_keys::request("z"), "level first");
   rank.put(run_keys::request("a"), "level second");
-  EXPECT_THAT(rank.answer_to("leave 3 1"), ::testing::HasSubstr("hands over"));
+  EXPECT_THAT(rank.answer_to("leave 3 1"), ::testing::HasSubstr("is handing over"));
   EXPECT_EQ(waiting(), "first");
   rank.member.offer(5, RosterChange::kDialed, "why", encode_dial_change({{{}, DialCause::kOperator, "why", "z"}, 7}));
   rank.settle();
@@ -187,7 +187,7 @@ TEST(MemberOrders, RequestsForALevelWaitInTurnAndHoldUpNoOther) {
   EXPECT_THAT(rank.member.records().value(run_keys::answer("a")), ::testing::Pointee(std::string("no")));
   EXPECT_EQ(waiting(), "");
   rank.member.advance(6, RunStage::kConcluding, "");
-  EXPECT_EQ(rank.answer_to("level third"), "training is over");
+  EXPECT_EQ(rank.answer_to("level third"), "training has already ended");
 }
 
 TEST(MemberWords, OfTheEndOfARun) {
@@ -197,10 +197,10 @@ TEST(MemberWords, OfTheEndOfARun) {
   EXPECT_EQ(rigid.last_words(), "rank 0 is dead: killed, while rank 2 was in epoch 3");
   LoneMember told(3, 1);
   told.put(run_keys::failure_of(1, 1), encode_failure({{FailureKind::kAborted, "no memory"}, 1}));
-  EXPECT_EQ(told.last_words(), "rank 1 gave up: no memory");
+  EXPECT_EQ(told.last_words(), "rank 1 failed: no memory");
   LoneMember misled(3, 1);
   misled.put(run_keys::roster(3), "rubbish");
-  EXPECT_EQ(misled.last_words(), "the store holds no list of members at run/rosters/0000000003");
+  EXPECT_EQ(misled.last_words(), "the rendezvous store contains an invalid membership view at run/rosters/0000000003");
 }
 
 TEST(MemberVerdicts, OfADeadLinkTheNewcomerGoesThoughItIsTheLower) {

@@ -77,10 +77,10 @@ TEST(Fabric, OnlyWhoMayNeedADeviceLooksForOne) {
   ClusterConfig cluster;
   RankPlace place = kHere;
   find_device(place, cluster, false);
-  EXPECT_EQ(place.no_device, "it does not compute on a GPU");
+  EXPECT_EQ(place.no_device, "the worker does not use a GPU");
   cluster.collectives = "gloo";
   find_device(place, cluster, true);
-  EXPECT_EQ(place.no_device, "NCCL is not asked for");
+  EXPECT_EQ(place.no_device, "NCCL was not requested");
   EXPECT_EQ(place.device, "");
 }
 
@@ -116,14 +116,14 @@ TEST(Fabric, AnAddressThatOthersCannotReachIsRefused) {
       error_of([&] {
         return addresses_used({kHere, looped}, {});
       }),
-      HasSubstr("cluster.network_interface: rank 1 would be reached at 127.0.1.1, to which the name node leads"));
+      HasSubstr("cluster.network_interface: rank 1 would listen on 127.0.1.1 (resolved from the host name node)"));
   RankPlace nameless = kThere;
   nameless.address = "";
-  nameless.why = "ranks cannot be listened for at 'node'";
+  nameless.why = "cannot listen for workers on 'node'";
   EXPECT_THAT(error_of([&] {
                 return addresses_used({kHere, nameless}, {});
               }),
-              HasSubstr("rank 1 on node: ranks cannot be listened for at 'node'"));
+              HasSubstr("rank 1 on node: cannot listen for workers on 'node'"));
 }
 
 TEST(Fabric, EncryptionIsRequiredOfWhatLeavesAMachine) {
@@ -136,10 +136,9 @@ TEST(Fabric, EncryptionIsRequiredOfWhatLeavesAMachine) {
       return 0;
     });
   };
-  EXPECT_EQ(
-      refusal(links),
-      "security.require_encryption: gloo would send factors in the clear over 10.0.0.1 - 10.0.0.2 and 1 more; set "
-      "security.trusted_fabric = true if nobody listens on that network");
+  EXPECT_EQ(refusal(links),
+            "security.require_encryption: gloo would send factors unencrypted over 10.0.0.1 - 10.0.0.2 and 1 more; set "
+            "security.trusted_fabric = true if that network is trusted");
   EXPECT_EQ(refusal({}), "none");
   security.trusted_fabric = true;
   EXPECT_EQ(refusal(links), "none");
@@ -159,7 +158,7 @@ TEST(Fabric, AutoIsAChannelWhereEncryptionIsRequiredOfLinksBetweenMachines) {
   EXPECT_THAT(chosen(apart).in_the_clear, IsEmpty());
   EXPECT_EQ(chosen({kHere, kHere}).collectives, "gloo");
   config.security.plain_channel = true;
-  EXPECT_THAT(error_of([&] { return chosen(apart); }), HasSubstr("gloo would send factors in the clear"));
+  EXPECT_THAT(error_of([&] { return chosen(apart); }), HasSubstr("gloo would send factors unencrypted"));
   config.security.trusted_fabric = true;
   EXPECT_EQ(chosen(apart).collectives, "gloo");
 }
@@ -172,11 +171,11 @@ TEST(Fabric, LinksOfNcclAreThoseOfGloo) {
   config.security.require_encryption = true;
   EXPECT_EQ(choose_links(both, config).collectives, "channel");
   config.cluster.collectives = "nccl";
-  EXPECT_THAT(error_of([&] { return choose_links(both, config); }), HasSubstr("nccl would send factors in the clear"));
+  EXPECT_THAT(error_of([&] { return choose_links(both, config); }), HasSubstr("nccl would send factors unencrypted"));
   EXPECT_THAT(error_of([&] {
                 return choose_links({kHere, kThere}, without_nccl(config));
               }),
-              HasSubstr("gloo would send factors in the clear"));
+              HasSubstr("gloo would send factors unencrypted"));
 }
 
 TEST(Fabric, AChannelIsPlainOnlyWhereThatIsSaidAndAllowed) {
@@ -188,8 +187,8 @@ TEST(Fabric, AChannelIsPlainOnlyWhereThatIsSaidAndAllowed) {
   EXPECT_THAT(choose_links(apart, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));
   config.security.require_encryption = true;
   EXPECT_THAT(error_of([&] { return choose_links(apart, config); }),
-              HasSubstr("security.require_encryption: channel, with security.plain_channel, would send factors in the "
-                        "clear over 10.0.0.1 - 10.0.0.2"));
+              HasSubstr("security.require_encryption: channel, with security.plain_channel, would send factors "
+                        "unencrypted over 10.0.0.1 - 10.0.0.2"));
   EXPECT_EQ(choose_links({kHere, kHere}, config).collectives, "channel");
   config.security.trusted_fabric = true;
   EXPECT_THAT(choose_links(apart, config).in_the_clear, ElementsAre("10.0.0.1 - 10.0.0.2"));

@@ -46,18 +46,18 @@ TEST(Rendezvous, FactsRoundTripAndNonsenseIsAnError) {
 TEST(Rendezvous, WhatDiffersIsNamedWithBothRanks) {
   EXPECT_EQ(error_of({facts_of(2), facts_of(2)}), "");
   auto other = facts_of(3);
-  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 0 was told of 2 ranks, rank 1 of 3"));
+  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 0 expects a world size of 2, but rank 1 expects 3"));
   other = facts_of(2);
   other.command = "doctor";
-  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 0 runs train, rank 1 on here runs doctor"));
+  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 0 runs train, but rank 1 on here runs doctor"));
   other.version = "1.2.4";
-  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 1 on here is version 1.2.4"));
+  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("rank 1 on here runs version 1.2.4"));
   other = facts_of(2);
   other.config_json = R"({"solver": {"epochs": 5, "kind": "als"}})";
   EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("solver.epochs is 3 on rank 0 and 5 on rank 1"));
   other = facts_of(2);
   other.data[0].digest = 78;
-  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("but not the same ones"));
+  EXPECT_THAT(error_of({facts_of(2), other}), HasSubstr("with different contents"));
   other = facts_of(2);
   other.data[1] = {"data.test", 6, "8 entries"};
   EXPECT_THAT(error_of({facts_of(2), other}),
@@ -114,15 +114,16 @@ TEST_F(Meeting, RanksThatComeInAnyOrderMeet) {
 
 TEST_F(Meeting, ARankThatDoesNotComeIsNamed) {
   EXPECT_THAT(meet_error(store(1), 1, 3, facts_of(3), std::chrono::milliseconds(50)),
-              HasSubstr("ranks 0 and 2 did not come within 0 s; 1 of 3 ranks are here"));
+              HasSubstr("ranks 0 and 2 did not join the rendezvous within 0 s; 1 of 3 workers joined"));
 }
 
 TEST_F(Meeting, TwoProcessesOfOneRankAreNamed) {
   (void)meet_error(store(0), 0, 2, facts_of(2), std::chrono::milliseconds(10));
   RankFacts second = facts_of(2);
   second.process = 4712;
-  EXPECT_THAT(meet_error(store(0), 0, 2, second),
-              HasSubstr("two processes are rank 0 of job job: process 4711 on here and process 4712 on here"));
+  EXPECT_THAT(
+      meet_error(store(0), 0, 2, second),
+      HasSubstr("two processes registered as rank 0 of job job: process 4711 on here and process 4712 on here"));
 }
 
 TEST_F(Meeting, AllRanksSeeWhatDiffers) {

@@ -163,8 +163,7 @@ TEST_F(ModelWriting, ARankThatFailsIsNamedByAllAndTheOldModelStands) {
   });
   EXPECT_THAT(ended[2].error, HasSubstr("user_factors.bin: the factors are not finite"));
   for (const Rank r : {0U, 1U}) {
-    EXPECT_THAT(ended[r].error,
-                StartsWith("writing the model: rank 2 gave up: user_factors.bin: the factors are not "));
+    EXPECT_THAT(ended[r].error, StartsWith("writing the model: rank 2 failed: user_factors.bin: the factors are not "));
   }
   EXPECT_EQ(files_of("m"), before);
   EXPECT_EQ(entries_beside(), 1U);
@@ -175,7 +174,7 @@ TEST_F(ModelWriting, ATargetThatMayNotBeReplacedIsRefusedOnAllRanks) {
   write_file(root_ / "m" / "thesis.txt", "keep me");
   const auto ended = write(whole_model(false), 2);
   EXPECT_THAT(ended[0].error, HasSubstr("exists and is nothing that this command may replace"));
-  EXPECT_THAT(ended[1].error, StartsWith("writing the model: rank 0 gave up: "));
+  EXPECT_THAT(ended[1].error, StartsWith("writing the model: rank 0 failed: "));
   EXPECT_EQ(read_file(root_ / "m" / "thesis.txt"), "keep me");
 }
 

@@ -180,7 +180,7 @@ TEST(AsynchronousDriverAlone, NamesWhatMakesNoSenseAndARankThatSaysNothing) {
   std::string rejected;
   run.make_mesh = [&](const MeshEvents& events) { return std::make_unique<MeshOfNonsense>(events, rejected); };
   const AsynchronousOutcome outcome = drive_asynchronous(trainer, plan, run);
-  EXPECT_EQ(rejected, "a message of type 0x1234 that makes no sense") << "the mesh says who sent it";
+  EXPECT_EQ(rejected, "an invalid message of type 0x1234") << "the mesh says who sent it";
   EXPECT_EQ(members.missed, (RankLife{1, 1}));
   EXPECT_FALSE(outcome.failure) << "the members judge it";
 }

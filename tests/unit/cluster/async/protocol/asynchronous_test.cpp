@@ -120,7 +120,7 @@ TEST(AsynchronousNode, BoundedWaitsForTheBlockThatLagsTooFar) {
   finish();  // users 2 may not read items of 0
   EXPECT_FALSE(out.step);
   EXPECT_EQ(node.waits_for(), std::optional<BlockId>(1));
-  EXPECT_EQ(node.describe(), "rank 0: training, users, sweep 2; waits for block 1 of rank 1 (at sweep 0, needs 1)");
+  EXPECT_EQ(node.describe(), "rank 0: training (users, sweep 2); waiting for block 1 of rank 1 (at sweep 0, needs 1)");
   put(node, 1, 1, out);
   ASSERT_TRUE(out.step);
   EXPECT_EQ(out.step->clock, 2U);

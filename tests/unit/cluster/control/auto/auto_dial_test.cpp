@@ -50,9 +50,9 @@ TEST(AutoDial, LeavesASlowRankBehindBeforeAnybodyWaits) {
   run.slowness = 3.0;
   run.go(1.5);
   EXPECT_EQ(run.level(), "eventual");
-  EXPECT_EQ(
-      run.last.reason,
-      "rank 3 takes 3.0 s for a sweep and the others 1.0 s, so an epoch's progress should take 1.5 s instead of 3.0 s");
+  EXPECT_EQ(run.last.reason,
+            "rank 3 takes 3.0 s per sweep and the other workers take 1.0 s, so one epoch of progress should take 1.5 s "
+            "instead of 3.0 s");
 }
 
 TEST(AutoDial, NeitherASmallGainNorAShortOneChangesAnything) {
@@ -170,7 +170,7 @@ TEST(AutoDial, ARisingLossMakesTheRunStrongForAWhile) {
     run.go(2);
   }
   EXPECT_EQ(run.level(), "strong");
-  EXPECT_EQ(run.last.reason, "the loss has risen from 1 to 1.2");
+  EXPECT_EQ(run.last.reason, "the loss rose from 1 to 1.2");
   run.go(10);
   EXPECT_EQ(run.level(), "eventual");
 }
