@@ -136,7 +136,8 @@ class Answerer {
     const Ask& ask = query_.asks[place];
     if (catalog_.model().item_counts.empty()) {
       throw Refusal(422, "invalid",
-                    "fallback=popular needs to know how many entries items have, which this older model does not say");
+                    "fallback=popular requires the interaction counts of the items, which this older model does not "
+                    "store; retrain the model");
     }
     require_time(deadline_);
     std::optional<PopularItems> allowed;

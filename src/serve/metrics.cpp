@@ -25,11 +25,12 @@ std::string ServerMetrics::text(const SourceStatus& source, std::size_t in_fligh
     text += fmt::format("concerto_{} {}\n", name, value);
   };
   const std::scoped_lock lock(mutex_);
-  family("requests_total", "counter", "Requests that were answered or refused.");
+  family("requests_total", "counter", "Number of HTTP requests, by path and status code.");
   for (const auto& [key, count] : requests_) {
     text += fmt::format("concerto_requests_total{{path=\"{}\",code=\"{}\"}} {}\n", key.first, key.second, count);
   }
-  family("request_duration_seconds", "histogram", "From a whole request to its answer.");
+  family("request_duration_seconds", "histogram",
+         "Time from receiving a complete request until its response is ready, in seconds.");
   for (const auto& [path, durations] : durations_) {
     std::uint64_t count = 0;
     for (std::size_t k = 0; k < durations.counts.size(); ++k) {
@@ -40,15 +41,17 @@ std::string ServerMetrics::text(const SourceStatus& source, std::size_t in_fligh
     text += fmt::format("concerto_request_duration_seconds_sum{{path=\"{}\"}} {}\n", path, durations.sum);
     text += fmt::format("concerto_request_duration_seconds_count{{path=\"{}\"}} {}\n", path, count);
   }
-  single("requests_in_flight", "Requests that wait or are being worked on.", in_flight);
-  family("version_info", "gauge", "The version that the level eventual gets.");
+  single("requests_in_flight", "Number of requests that are queued or in progress.", in_flight);
+  family("version_info", "gauge", "Model version that is served at the consistency level eventual.");
   if (!source.version.empty()) text += fmt::format("concerto_version_info{{version=\"{}\"}} 1\n", source.version);
-  single("source_up", "1 while the newest model, or every owner of the job's items, can be read.",
+  single("source_up",
+         "1 if the latest model, or every worker that owns item factors of the job, can be read; otherwise 0.",
          source.trouble.empty() ? 1 : 0);
-  single("loads_total", "Models that were loaded, or parts of a job's items.", source.loads);
-  single("load_failures_total", "Attempts at that which failed.", source.failed_loads);
-  single("cache_hits_total", "Rows that were found in the cache.", source.cache_hits);
-  single("cache_misses_total", "Rows that were read from a file or fetched from a rank.", source.cache_misses);
+  single("loads_total", "Number of models loaded, or of chunks of item factors fetched from a job.", source.loads);
+  single("load_failures_total", "Number of failed attempts to load a model or to refresh the item factors of a job.",
+         source.failed_loads);
+  single("cache_hits_total", "Number of factor rows found in the cache.", source.cache_hits);
+  single("cache_misses_total", "Number of factor rows read from a file or fetched from a worker.", source.cache_misses);
   return text;
 }
 

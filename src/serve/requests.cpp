@@ -36,7 +36,8 @@ std::string percent_decoded(std::string_view text) {
     if (text[at] == '%') {
       const std::string_view digits = text.substr(at + 1, 2);
       if (digits.size() < 2 || std::from_chars(digits.begin(), digits.end(), value, 16).ptr != digits.end()) {
-        throw Refusal(400, "bad_url", "a % in the URL is not followed by two hexadecimal digits; write %25 for it");
+        throw Refusal(400, "bad_url",
+                      "a % in the URL is not followed by two hexadecimal digits; encode a literal % as %25");
       }
       at += 2;
     }
@@ -67,7 +68,8 @@ Json object_of_parameters(std::string_view parameters) {
       value = pair;
     }
     if (std::ranges::count(lists, name) == 0) {
-      if (!object.emplace(name, percent_decoded(value)).second) throw unfit(shown(name) + " is given twice");
+      if (!object.emplace(name, percent_decoded(value)).second)
+        throw unfit(shown(name) + " is specified more than once");
       return;
     }
     Json& list = *object.emplace(name, Json::array()).first;
@@ -87,7 +89,7 @@ void require_shallow(std::string_view body) {
     if (letter == '"') is_text = !is_text;
     if (!is_text && (letter == ']' || letter == '}')) --depth;
     if (!is_text && (letter == '[' || letter == '{') && ++depth > kDeepestRequest)
-      throw unfit("the body is nested too deeply");
+      throw unfit("the request body is nested too deeply");
   }
 }
 
@@ -98,12 +100,12 @@ Json object_of_body(std::string_view body) {
   try {
     json = Json::parse(body);
   } catch (const Json::parse_error& error) {
-    throw Refusal(400, "bad_json", fmt::format("the body is no JSON, at byte {}", error.byte));
+    throw Refusal(400, "bad_json", fmt::format("the request body is not valid JSON (byte {})", error.byte));
   } catch (const Json::exception&) {
-    throw Refusal(400, "bad_json", "the body has a number that is too large");
+    throw Refusal(400, "bad_json", "the request body contains a number that is too large");
   }
   if (json.is_array()) return {{"batch", std::move(json)}};
-  if (!json.is_object()) throw unfit("the body is an object, or a list of them for a batch");
+  if (!json.is_object()) throw unfit("the request body must be an object, or an array of objects for a batch");
   return json;
 }
 
@@ -121,7 +123,7 @@ ReadLevel level_of(const Json& json) {
   if (const auto lag = whole_number_of(rest); lag && text.starts_with("bounded="))
     return {ReadLevel::Kind::kBounded, *lag};
   if (text.starts_with("at=") && is_version_name(rest)) return {ReadLevel::Kind::kAt, 0, rest};
-  throw unfit("level is strong, bounded=EPOCHS, eventual or at=VERSION, not " + shown(text));
+  throw unfit("level must be strong, bounded=EPOCHS, eventual or at=VERSION, not " + shown(text));
 }
 
 class QueryReader {
@@ -135,7 +137,8 @@ class QueryReader {
       require_names(object, {"level", "users", "items"});
       if (const Ids users = ids(object, "users")) query_.users = *users;
       if (const Ids items = ids(object, "items")) query_.items = *items;
-      if (query_.users.empty() && query_.items.empty()) throw unfit("give users, items or both: lists of ids");
+      if (query_.users.empty() && query_.items.empty())
+        throw unfit("users or items is required; pass a list of ids in either or both");
     } else {
       add_asks(object, many, ask_of(object, {}, {"level", "batch", many}));
     }
@@ -151,12 +154,12 @@ class QueryReader {
   }
 
   static void require_names(const Json& object, const Names& names) {
-    if (!object.is_object()) throw unfit("a batch is a list of objects");
+    if (!object.is_object()) throw unfit("batch must be an array of objects");
     for (auto at = object.begin(); at != object.end(); ++at) {
       if (std::ranges::count(names, at.key()) > 0) continue;
       const std::string_view meant = likely_word(at.key().substr(0, 80), names);
-      throw unfit(fmt::format("there is no {} here; {}", shown(at.key()),
-                              meant.empty() ? fmt::format("there are {}", fmt::join(names, ", "))
+      throw unfit(fmt::format("unknown parameter {}; {}", shown(at.key()),
+                              meant.empty() ? fmt::format("the valid parameters are {}", fmt::join(names, ", "))
                                             : fmt::format("did you mean {}?", meant)));
     }
   }
@@ -164,18 +167,17 @@ class QueryReader {
   static std::string id_of(const Json& json, const char* name) {
     if (json.is_string()) return json.get<std::string>();
     if (json.is_number_integer()) return json.dump();
-    throw unfit(fmt::format("an id in {} is a text or a whole number", name));
+    throw unfit(fmt::format("an id in {} must be a string or an integer", name));
   }
 
   [[nodiscard]] Refusal too_long(const std::string& what) const {
-    return {422, "list_too_long",
-            fmt::format("{} more than {}; ask for less at once, or raise --max-list", what, most_list_)};
+    return {422, "list_too_long", fmt::format("{} {}; send a smaller request or raise --max-list", what, most_list_)};
   }
 
   [[nodiscard]] const Json* list(const Json& object, const char* name) const {
     const Json* const json = member(object, name);
-    if (json != nullptr && !json->is_array()) throw unfit(fmt::format("{} is a list", name));
-    if (json != nullptr && json->size() > most_list_) throw too_long(fmt::format("{} has", name));
+    if (json != nullptr && !json->is_array()) throw unfit(fmt::format("{} must be an array", name));
+    if (json != nullptr && json->size() > most_list_) throw too_long(fmt::format("the length of {} exceeds", name));
     return json;
   }
 
@@ -192,18 +194,18 @@ class QueryReader {
     require_names(json, {"item", "value"});
     const Json* const item = member(json, "item");
     const Json* const value = member(json, "value");
-    if (item == nullptr) throw unfit(R"(an entry of history is an id, or {"item": ID, "value": NUMBER})");
+    if (item == nullptr) throw unfit(R"(each element of history must be an id or {"item": ID, "value": NUMBER})");
     if (value == nullptr) return {id_of(*item, "history")};
     if (!value->is_number() || !(std::fabs(value->get<double>()) <= std::numeric_limits<float>::max())) {
-      throw unfit("a value in history is a number that fits in 32 bits");
+      throw unfit("a value in history must be a number in the range of a 32-bit float");
     }
     return {id_of(*item, "history"), value->get<float>()};
   }
 
   [[nodiscard]] std::uint32_t top_of(const Json& json) const {
     const auto top = whole_number_of(json.is_string() ? json.get<std::string>() : json.is_number() ? json.dump() : "");
-    if (!top || *top == 0) throw unfit("top is a whole number from 1");
-    if (*top > most_list_) throw too_long("top is");
+    if (!top || *top == 0) throw unfit("top must be a positive integer");
+    if (*top > most_list_) throw too_long("top exceeds");
     return *top;
   }
 
@@ -226,7 +228,7 @@ class QueryReader {
       ask.history = std::make_shared<const std::vector<HistoryEntry>>(std::move(entries));
     }
     if (const Json* fallback = member(object, "fallback")) {
-      if (*fallback != "popular" && *fallback != "none") throw unfit("fallback is popular or none");
+      if (*fallback != "popular" && *fallback != "none") throw unfit("fallback must be popular or none");
       ask.falls_back = *fallback == "popular";
     }
     return ask;
@@ -237,7 +239,7 @@ class QueryReader {
     const Ids subjects = ids(object, many);
     query_.is_batch = batch != nullptr || subjects;
     if ((batch != nullptr && subjects) || (query_.is_batch && (common.id || common.history))) {
-      throw unfit(fmt::format("give one request, or {}, or batch", many));
+      throw unfit(fmt::format("a single query, {} and batch cannot be combined; pass only one of them", many));
     }
     if (!query_.is_batch) add(common);
     for (std::size_t k = 0; batch != nullptr && k < batch->size(); ++k) {
@@ -255,16 +257,18 @@ class QueryReader {
 
   void add(Ask ask) {
     if (!ask.id && !ask.history) {
-      throw unfit(query_.kind == Query::Kind::kSimilar ? "give an item" : "give a user, or the history of a new one");
+      throw unfit(query_.kind == Query::Kind::kSimilar ? "item is required"
+                                                       : "user is required, or history for a new user");
     }
-    if (query_.kind == Query::Kind::kScore && !ask.items) throw unfit("give the items to score: a list of ids");
+    if (query_.kind == Query::Kind::kScore && !ask.items)
+      throw unfit("items is required; pass the ids of the items to score");
     const auto size_of = [](const auto& given) { return given ? given->size() : 0; };
     asked_for_ += ask.top + size_of(ask.allow) + size_of(ask.exclude) + size_of(ask.items) + size_of(ask.history);
     if (asked_for_ > kListsOfRequest * most_list_)
-      throw too_long(fmt::format("the lists of this batch add up to {} times", kListsOfRequest));
+      throw too_long(fmt::format("the total length of the lists in this batch exceeds {} times", kListsOfRequest));
     answered_ += ask.items ? ask.items->size() : ask.top;
     if (answered_ > kListsOfAnswer * most_list_)
-      throw too_long(fmt::format("the answers to this batch add up to {} times", kListsOfAnswer));
+      throw too_long(fmt::format("the number of results for this batch exceeds {} times", kListsOfAnswer));
     query_.asks.push_back(std::move(ask));
   }
 

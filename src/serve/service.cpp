@@ -137,7 +137,7 @@ class Service final : public HttpHandler {
     const std::scoped_lock lock(placing_);
     std::size_t& taken = places_[call.client];
     if (taken >= kInFlightOfThread * options_.threads)
-      throw Refusal(429, "overloaded", "too many of your requests wait already");
+      throw Refusal(429, "overloaded", "this client has too many pending requests; retry later");
     ++taken;
     call.has_place = true;
   }
@@ -148,19 +148,21 @@ class Service final : public HttpHandler {
     const std::string_view path = std::string_view(request.target).substr(0, request.target.find('?'));
     const auto* const route = std::ranges::find(kRoutes, path, &Route::path);
     if (route == kRoutes.end()) {
-      throw Refusal(
-          404, "unknown_path",
-          "there are /recommend, /similar, /score, /factors, /health, /metrics and /openapi.json; / explains them");
+      throw Refusal(404, "unknown_path",
+                    "unknown path; the endpoints are /recommend, /similar, /score, /factors, /health, /metrics and "
+                    "/openapi.json, and / documents them");
     }
     call.route = route;
     if (request.method != "GET" && request.method != "HEAD" && (request.method != "POST" || !route->kind)) {
-      throw Refusal(405, "bad_method", route->kind ? "use GET or POST" : "use GET");
+      throw Refusal(405, "bad_method",
+                    route->kind ? "method not allowed; use GET or POST" : "method not allowed; use GET");
     }
     if (!route->privilege) return;
     call.client = authorize(call, *route->privilege);
     if (!rates_.admits(call.client, call.began)) {
-      throw Refusal(429, "rate_limit",
-                    fmt::format("more than {} requests a second; send batches, or raise --rate", options_.rate));
+      throw Refusal(
+          429, "rate_limit",
+          fmt::format("the limit of {} requests per second is exceeded; send batches or raise --rate", options_.rate));
     }
   }
 
@@ -169,13 +171,14 @@ class Service final : public HttpHandler {
     const HttpRequest& request = call.request;
     if (options_.tokens == nullptr) {
       if (!is_name_of_loopback(request.host))
-        deny(call, 403, "without --tokens the server answers to localhost and 127.0.0.1 only");
+        deny(call, 403, "without --tokens, the Host header must be localhost or a loopback address such as 127.0.0.1");
       call.audited_as = "somebody on this machine";
       return request.client;
     }
-    if (request.authorization.empty()) deny(call, 401, "send a token: Authorization: Bearer TOKEN");
+    if (request.authorization.empty())
+      deny(call, 401, "a token is required; send the header Authorization: Bearer TOKEN");
     const std::optional<Token> token = options_.tokens->find(request.authorization);
-    if (!token) deny(call, 401, "the token is not known here, or is revoked");
+    if (!token) deny(call, 401, "the token is unknown or has been revoked");
     std::string who = fmt::format("{} {}", to_string(token->role), token->name);
     if (token->expires_s <= std::time(nullptr)) deny(call, 401, fmt::format("the token of {} has expired", who));
     if (!may(token->role, privilege)) deny(call, 403, refusal_of(who, privilege));
@@ -186,7 +189,7 @@ class Service final : public HttpHandler {
   [[noreturn]] void deny(const Call& call, unsigned status, const std::string& why) {
     const std::string what = fmt::format("{} from {}: {}", call.route->path, call.request.client, why);
     if (options_.audit) options_.audit({"refused", "serve", what});
-    warn("refused " + what);
+    warn("denied " + what);
     throw Refusal(status, status == 401 ? "unauthorized" : "forbidden", why);
   }
 
@@ -202,7 +205,7 @@ class Service final : public HttpHandler {
     const SourceStatus status = source_.status();
     if (path == "/metrics")
       return {200, metrics_.text(status, in_flight_ - 1), "text/plain; version=0.0.4; charset=utf-8"};
-    if (status.version.empty()) throw Refusal(503, "starting", "there is nothing to answer from yet");
+    if (status.version.empty()) throw Refusal(503, "starting", "the server is starting and has no model yet");
     return {200, fmt::format(R"({{"status":"{}"}})", status.trouble.empty() ? "ok" : "stale") + '\n'};
   }
 
@@ -239,7 +242,7 @@ class Service final : public HttpHandler {
 
   void compute(Call& call, const Reading& reading, Engine& engine) {
     if (ServiceClock::now() >= call.deadline)
-      throw Refusal(503, "busy", "the time was over before work on it could begin");
+      throw Refusal(503, "busy", "the server is busy; the request timed out in the queue");
     finish(call, {200, answer(call.query, reading, *engine.backend, call.deadline)});
   }
 
@@ -251,8 +254,8 @@ class Service final : public HttpHandler {
     } catch (const Refusal& refusal) {
       finish(call, response_of(refusal));
     } catch (const std::exception& error) {
-      warn(fmt::format("a request has failed: {}", error.what()));
-      finish(call, response_of({500, "failed", "the server cannot answer that; its log says why"}));
+      warn(fmt::format("a request failed: {}", error.what()));
+      finish(call, response_of({500, "failed", "internal server error; see the server's log"}));
     }
   }
 

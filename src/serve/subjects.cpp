@@ -24,7 +24,7 @@ ValuedItems entries_that_count(const std::vector<HistoryEntry>& history, const C
   for (const auto& [id, value] : history) {
     if (!value && !catalog.model().objective.is_implicit()) {
       throw Refusal(422, "invalid",
-                    R"(this model is of ratings: POST a history whose entries are {"item": ID, "value": NUMBER})");
+                    R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
     }
     const std::optional<RowIndex> item = catalog.find(Side::kItems, id);
     subject.unknown_items += item ? 0 : 1;
@@ -38,7 +38,8 @@ ValuedItems entries_that_count(const std::vector<HistoryEntry>& history, const C
     if (merged.empty() || merged.back().first != item || rules.duplicates == Duplicates::kKeep) {
       merged.emplace_back(item, value);
     } else if (rules.duplicates == Duplicates::kError) {
-      throw Refusal(422, "invalid", "history has an item twice, which this model's data.duplicates does not allow");
+      throw Refusal(422, "invalid",
+                    "history contains a duplicate item, which this model's data.duplicates setting does not allow");
     } else {
       merged.back().second = rules.duplicates == Duplicates::kSum ? merged.back().second + value : value;
     }
@@ -110,7 +111,8 @@ Subjects subjects_of(const Query& query, const View& view, Backend& backend, Dea
       places.push_back(place);
       rows.push_back(*row);
     } else {
-      const char* const remedy = side == Side::kUsers ? "; give their history, or fallback=popular for lists" : "";
+      const char* const remedy =
+          side == Side::kUsers ? "; pass the user's history, or fallback=popular to recommend popular items" : "";
       subject.problem.emplace(404, "unknown_" + word, fmt::format("the model does not know this {}{}", word, remedy));
     }
   }
@@ -119,8 +121,9 @@ Subjects subjects_of(const Query& query, const View& view, Backend& backend, Dea
   for (RowIndex place = 0; place < query.asks.size() && side == Side::kUsers; ++place) {
     Subject& subject = subjects.list[place];
     if (subject.problem || !is_all_zero(subjects.factors, place)) continue;
-    subject.problem.emplace(422, "no_entries",
-                            "this user has no entries that the model can use; fallback=popular lists popular items");
+    subject.problem.emplace(
+        422, "no_entries",
+        "this user has no interactions that the model can use; pass fallback=popular to recommend popular items");
   }
   return subjects;
 }

@@ -66,7 +66,7 @@ std::vector<Token> parse_tokens(std::string_view text, const std::string& where)
     if (line.starts_with('#') || line.find_first_not_of(" \t\r") == std::string::npos) continue;
     std::optional<Token> token = token_of_line(line);
     if (!token) {
-      throw Error(ErrorCode::kBadInput, "is not NAME ROLE EXPIRES SHA-256; `concerto token new` writes such lines",
+      throw Error(ErrorCode::kBadInput, "expected NAME ROLE EXPIRES SHA-256; add tokens with `concerto token new`",
                   fmt::format("{}:{}", where, number));
     }
     tokens.push_back(*std::move(token));
@@ -78,10 +78,12 @@ std::vector<Token> read_tokens(const std::filesystem::path& file) {
   std::error_code missing;
   const std::filesystem::file_status status = std::filesystem::status(file, missing);
   if (!std::filesystem::is_regular_file(status)) {
-    throw Error(ErrorCode::kBadInput, "is no file of tokens; `concerto token new FILE NAME` makes one", file.string());
+    throw Error(ErrorCode::kBadInput, "no such token file; create one with `concerto token new FILE NAME`",
+                file.string());
   }
   if ((status.permissions() & std::filesystem::perms::others_write) != std::filesystem::perms::none) {
-    throw Error(ErrorCode::kBadInput, "may be written by all users; chmod o-w " + file.string(), file.string());
+    throw Error(ErrorCode::kBadInput, "the token file is writable by all users; run chmod o-w " + file.string(),
+                file.string());
   }
   return parse_tokens(read_file(file), file.string());
 }
@@ -94,9 +96,10 @@ TokenFile::TokenFile(std::filesystem::path file, Log log, AuditSink audit)
 void TokenFile::reload() {
   try {
     take(read_tokens(file_));
-    if (!std::exchange(trouble_, "").empty()) log_.info(file_.string() + " is read again");
+    if (!std::exchange(trouble_, "").empty()) log_.info(file_.string() + " is readable again; its tokens are accepted");
   } catch (const Error& error) {
-    if (std::exchange(trouble_, error.what()) != error.what()) log_.warn("NO token is good for now: " + trouble_);
+    if (std::exchange(trouble_, error.what()) != error.what())
+      log_.warn("ALL tokens are rejected until the token file is fixed: " + trouble_);
     take({});
   }
 }

@@ -27,17 +27,18 @@ struct HttpParser::State {
   std::optional<http::request_parser<http::string_body>> parser{};
 
   [[nodiscard]] HttpProblem too_large() const {
-    return {413, "body_too_large",
-            fmt::format("the body has more than {} bytes; send less, or raise --max-body", most_body_bytes)};
+    return {
+        413, "body_too_large",
+        fmt::format("the request body exceeds {} bytes; send a smaller request or raise --max-body", most_body_bytes)};
   }
 
   [[nodiscard]] HttpProblem problem_of(const boost::beast::error_code& error) const {
     if (error == http::error::body_limit) return too_large();
     if (error == http::error::header_limit) {
       return {431, "header_too_large",
-              fmt::format("URL and headers have more than {} bytes; use POST", kMostHeaderBytes)};
+              fmt::format("the URL and headers exceed {} bytes; send the parameters in a POST body", kMostHeaderBytes)};
     }
-    return {400, "bad_http", "this is no request of HTTP/1.1: " + error.message()};
+    return {400, "bad_http", "the request is not valid HTTP/1.1: " + error.message()};
   }
 
   [[nodiscard]] HttpRequest take_request() {

@@ -101,7 +101,7 @@ class Session : public std::enable_shared_from_this<Session> {
     if (list_ == nullptr || !is_reading_ || !parser_.has_begun()) return close();
     is_reading_ = false;
     refuse({408, "request_too_slow",
-            fmt::format("the request was not whole within {} ms", hall_.options.transfer_limit.count())});
+            fmt::format("the complete request did not arrive within {} ms", hall_.options.transfer_limit.count())});
   }
 
   void read() {
@@ -222,12 +222,13 @@ tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address) {
   const bool is_port = !port.empty() && port.size() <= 5 && port.find_first_not_of("0123456789") == std::string::npos &&
                        std::stoul(port) <= 65'535;
   if (host.empty() || !is_port) {
-    throw Error(ErrorCode::kBadInput, "is HOST:PORT, such as 127.0.0.1:8080", "--listen " + address);
+    throw Error(ErrorCode::kBadInput, "must be HOST:PORT, such as 127.0.0.1:8080", "--listen " + address);
   }
   SocketError error;
   const auto found =
       tcp::resolver(io).resolve(host == "localhost" ? "127.0.0.1" : host, port, tcp::resolver::passive, error);
-  if (error) throw Error(ErrorCode::kBadInput, "names no address: " + error.message(), "--listen " + address);
+  if (error)
+    throw Error(ErrorCode::kBadInput, "cannot resolve the host name: " + error.message(), "--listen " + address);
   return found->endpoint();
 }
 
@@ -238,10 +239,12 @@ asio::ssl::context tls_of(const HttpOptions& options) {
   SocketError error;
   tls.use_certificate_chain_file(options.certificate, error);
   if (error)
-    throw Error(ErrorCode::kBadInput, "cannot be read as certificates (PEM)", "--certificate " + options.certificate);
+    throw Error(ErrorCode::kBadInput, "cannot read a TLS certificate chain; the file must be in PEM format",
+                "--certificate " + options.certificate);
   tls.use_private_key_file(options.private_key, asio::ssl::context::pem, error);
   if (error || SSL_CTX_check_private_key(tls.native_handle()) != 1) {
-    throw Error(ErrorCode::kBadInput, "cannot be read as the key of that certificate (PEM, without a password)",
+    throw Error(ErrorCode::kBadInput,
+                "cannot read the private key; it must match --certificate and be in PEM format, without a password",
                 "--private-key " + options.private_key);
   }
   return tls;
@@ -265,8 +268,8 @@ class HttpServer::Impl {
     const tcp::endpoint endpoint = endpoint_of(hall_.io, options.address);
     if (!options.may_leave_machine && !endpoint.address().is_loopback()) {
       throw Error(ErrorCode::kBadInput,
-                  "can be reached from other machines, and so needs --certificate, --private-key and --tokens; or "
-                  "listen at 127.0.0.1",
+                  "an address that other machines can reach requires --certificate, --private-key and --tokens; pass "
+                  "all three or listen on 127.0.0.1",
                   "--listen " + options.address);
     }
     if (!options.certificate.empty()) hall_.tls.emplace(tls_of(options));
@@ -274,8 +277,10 @@ class HttpServer::Impl {
     try {
       acceptor_ = tcp::acceptor(hall_.io, endpoint);
     } catch (const boost::system::system_error& error) {
-      throw Error(ErrorCode::kIo, fmt::format("cannot be listened at: {}; choose another", error.code().message()),
-                  "--listen " + options.address);
+      throw Error(
+          ErrorCode::kIo,
+          fmt::format("cannot listen on this address: {}; choose another address or port", error.code().message()),
+          "--listen " + options.address);
     }
     const tcp::endpoint taken = acceptor_.local_endpoint();
     const std::string host = taken.address().to_string();

@@ -20,7 +20,7 @@ void ChannelLinks::follow(const std::vector<Door>& doors) {
     std::erase_if(links_, [&](const auto& one) {
       const Link& link = one.second;
       if (std::ranges::count(doors, link.door) > 0) return false;
-      if (link.channel) link.channel->cut({FailureKind::kAborted, "it is no member"});
+      if (link.channel) link.channel->cut({FailureKind::kAborted, "the worker is no longer a member of the job"});
       std::erase_if(awaited_, [&](const auto& awaited) { return awaited.second.channel == link.channel.get(); });
       return true;
     });
@@ -44,14 +44,14 @@ void ChannelLinks::connect(const Door& door) {
         if (found == links_.end() || found->second.door != door || found->second.channel) return;
         Link& link = found->second;
         link.is_connecting = false;
-        link.failure = made ? "" : fmt::format("{} is not reached: {}", to_string(door.rank), made.failure().message);
+        link.failure = made ? "" : fmt::format("{} is unreachable: {}", to_string(door.rank), made.failure().message);
         if (made) link.channel = std::move(made).value();
       });
 }
 
 void ChannelLinks::take(Channel& channel, const Message& message) {
   std::optional<ReadAnswer> answer = parse_read_answer(message);
-  if (!answer) return channel.cut({FailureKind::kCorrupt, "it has sent no answer"});
+  if (!answer) return channel.cut({FailureKind::kCorrupt, "the worker sent a malformed response"});
   const std::scoped_lock lock(mutex_);
   const auto found = awaited_.find(answer->id);
   if (found == awaited_.end() || found->second.channel != &channel) return;

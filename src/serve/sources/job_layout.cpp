@@ -18,7 +18,8 @@ JobLayout::JobLayout(std::uint64_t its_digest, JobDescription description, std::
       snapshots(std::move(description.snapshots)),
       data(std::move(description.data)),
       users(cache_bytes, FactorTable::bytes(catalog->shape(1)) + 128) {
-  require_memory(Segment::bytes(catalog->shape(catalog->ids(Side::kItems).size())), {}, "the items of the job", "");
+  require_memory(Segment::bytes(catalog->shape(catalog->ids(Side::kItems).size())), {},
+                 "serving the job's item factors", "");
   for (std::uint32_t block = 0; block < blocks; ++block) {
     const BlockRows& rows = description.blocks[block];
     if (rows.side == Side::kItems) {

@@ -60,7 +60,7 @@ class JobSource final : public Source {
       throw Error(done.failure().kind == FailureKind::kRefused ? ErrorCode::kBadInput : ErrorCode::kIo,
                   done.failure().message, place());
     }
-    options_.replica.log.info(fmt::format("reads job {} as {}", client_->job(), to_string(self_)));
+    options_.replica.log.info(fmt::format("reading from job {} as {}", client_->job(), to_string(self_)));
     following_ = std::jthread([this](const std::stop_token& stop) { follow(stop); });
     refreshing_ = std::jthread([this](const std::stop_token& stop) { refresh(stop); });
   }
@@ -109,9 +109,10 @@ class JobSource final : public Source {
 
   [[nodiscard]] Reading snapshot(const std::string& name, Deadline deadline) {
     const std::optional<Replica::Facts> facts = replica_.facts();
-    if (!facts) throw Refusal(503, "starting", "the job has not said yet what its model is");
+    if (!facts) throw Refusal(503, "starting", "the job has not described its model yet; retry later");
     const std::string folder = options_.snapshots.empty() ? facts->snapshots : options_.snapshots;
-    if (folder.empty()) throw Refusal(404, "unknown_version", "the job takes no snapshots: it has no output.snapshots");
+    if (folder.empty())
+      throw Refusal(404, "unknown_version", "the job writes no checkpoints, because output.snapshots is not set");
     std::optional<SnapshotEntry> entry;
     try {
       const std::vector<SnapshotEntry> all = list_snapshots(folder);
@@ -120,14 +121,15 @@ class JobSource final : public Source {
       });
       entry = of_epoch != all.end() ? *of_epoch : find_snapshot(folder, name);
     } catch (const Error& error) {
-      throw Refusal(
-          404, "unknown_version",
-          "only snapshots can be read again; the job's folder of them, as this server sees it, " + error.message());
+      throw Refusal(404, "unknown_version",
+                    "at=VERSION must refer to a checkpoint, and the lookup in the job's checkpoint directory failed on "
+                    "this server: " +
+                        error.message());
     }
     const auto load = [&] {
       const Snapshot found = read_snapshot(entry->path);
       if (found.head.data != facts->data)
-        throw Refusal(404, "unknown_version", "that snapshot is of other data than the job's");
+        throw Refusal(404, "unknown_version", "the checkpoint was trained on different data than the job");
       return view_of_snapshot(found, facts->catalog);
     };
     return {named_.find_or_load(entry->name, deadline, load), entry->name};
@@ -153,7 +155,7 @@ class JobSource final : public Source {
     if (JobClock::now() >= register_at_) {
       const Result<bool> runs = client_->is_running();
       if (!runs || !runs.value())
-        return runs ? Failure{FailureKind::kLost, "none of its launchers lives"} : runs.failure();
+        return runs ? Failure{FailureKind::kLost, "none of the job's launchers is running"} : runs.failure();
       if (Result<void> done = register_self(); !done) return done;
     }
     const auto listing = store.list(run_keys::kReplicas);
@@ -207,7 +209,8 @@ class JobSource final : public Source {
       if (failure.kind == FailureKind::kRefused)
         return options_.on_end(Error(ErrorCode::kIo, failure.message, place()));
       if (JobClock::now() - heard > kJobSilence) {
-        return options_.on_end(Error(ErrorCode::kIo, "has ended, or does not answer: " + failure.message, place()));
+        return options_.on_end(
+            Error(ErrorCode::kIo, "the job has ended or is not responding: " + failure.message, place()));
       }
       rest(kFollowEvery, stop);
     }
@@ -223,7 +226,7 @@ class JobSource final : public Source {
       try {
         replica_.refresh(began + std::chrono::hours(1));
         if (!std::exchange(is_ready, true) || has_told)
-          options_.replica.log.info("has the job's items, at " + replica_.status().version);
+          options_.replica.log.info("loaded the job's item factors at " + replica_.status().version);
         fine = JobClock::now();
         has_told = false;
       } catch (const Error& error) {  // of the options or the machine: asking again would only cost the ranks

@@ -71,12 +71,13 @@ class ModelSource final : public Source {
     const std::uint64_t ticket = ++asked_;
     changed_.notify_all();
     if (!changed_.wait_until(lock, deadline, [&] { return answered_ >= ticket; })) {
-      throw Refusal(503, "loading", "a newer model is being loaded; the level eventual gets the one before");
+      throw Refusal(503, "loading",
+                    "a newer model is being loaded; retry later, or use level=eventual to read the previous model");
     }
     if (!trouble_.empty()) {
       throw Refusal(
           503, "unavailable",
-          "the newest model cannot be loaded, as the server's log says; the level eventual gets the one before");
+          "the latest model cannot be loaded (see the server's log); use level=eventual to read the previous model");
     }
     return {current_.view, current_.version};
   }
@@ -111,7 +112,8 @@ class ModelSource final : public Source {
     if (has_versions(options_.model) && std::ranges::count(version_names(options_.model), name) > 0) {
       return place_of_model(version_folder(options_.model, name));
     }
-    throw Refusal(404, "unknown_version", fmt::format("there is no version {} here, or no longer", name));
+    throw Refusal(404, "unknown_version",
+                  fmt::format("version {} does not exist on this server or has been removed", name));
   }
 
   /// Once its files are open it is one model; until then it may be replaced, or removed.
@@ -161,7 +163,8 @@ class ModelSource final : public Source {
     } catch (const std::exception& error) {
       retry_at_ = Clock::now() + kRetryLoadAfter;
       if (trouble_ != error.what())
-        options_.log.warn(fmt::format("version {} is served on: {}", current_.version, error.what()));
+        options_.log.warn(
+            fmt::format("cannot load the latest model, still serving version {}: {}", current_.version, error.what()));
       const std::scoped_lock lock(mutex_);
       ++failed_loads_;
       return error.what();

@@ -29,10 +29,9 @@ Deadline within(std::chrono::milliseconds limit, Deadline deadline) {
 }
 
 Refusal no_owner() {
-  return {
-      503, "unavailable",
-      "no owner answers for some of these rows just now: a rank is lost, blocks are changing hands, or training has "
-      "not begun or is over; or this server is no longer let in"};
+  return {503, "unavailable",
+          "some of the requested factors are unavailable: a worker was lost, blocks are moving between workers, "
+          "training has not started or has finished, or this server no longer has access to the job"};
 }
 
 std::uint32_t epochs_behind(const BlockStamp& held, const BlockStamp& newest) {
@@ -235,7 +234,7 @@ bool Replica::fetch_units(Copy& copy, std::span<const std::size_t> units, Deadli
 std::shared_ptr<const Replica::Copy> Replica::catch_up(const Query& query, Deadline deadline) {
   const std::uint64_t before = surveys_;
   const std::unique_lock turn(working_, std::chrono::system_clock::now() + (deadline - ReadClock::now()));
-  if (!turn) throw Refusal(503, "loading", "the job's items are still being fetched");
+  if (!turn) throw Refusal(503, "loading", "the job's item factors are still being fetched; retry later");
   if (!newest_ || newest_->survey <= before) survey(deadline);
   std::vector<std::size_t> stale;
   bool has_all = true;
@@ -335,7 +334,9 @@ std::optional<Reading> Replica::at_once(const Query& query) {
   if (query.level.kind != ReadLevel::Kind::kEventual) return std::nullopt;
   std::shared_ptr<const Copy> copy = ready();
   if (!copy)
-    throw Refusal(503, "starting", "the job's items are not here yet; under strong they come at the end of an epoch");
+    throw Refusal(503, "starting",
+                  "the job's item factors have not been fetched yet; a job at the level strong provides them at the "
+                  "end of an epoch");
   const Needs needs(query, *copy->layout);
   UserRows users = cached_users(*copy, needs, query.level);
   if (!users.wanted.empty()) return std::nullopt;

@@ -132,7 +132,9 @@ void require_small_pieces(const ModelReader& reader, std::uint64_t cache_bytes) 
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const TableShape piece{reader.piece_rows(side), reader.shape(side).rank, reader.shape(side).biases};
     if (piece.rows <= kUsualPiece || FactorTable::bytes(piece) <= cache_bytes) continue;
-    throw Error(ErrorCode::kBadInput, "is too small: a model of format 1 can only be read whole; train it again",
+    throw Error(ErrorCode::kBadInput,
+                "the cache is too small for a model in format 1, which cannot be loaded in parts; raise --cache or "
+                "retrain the model",
                 "--cache");
   }
 }
@@ -146,7 +148,7 @@ std::shared_ptr<const View> view_of_model(ModelReader reader, std::uint64_t cach
   const std::uint64_t whole = FactorTable::bytes(users) + Segment::bytes(items);
   const bool is_paged = cache_bytes > 0 && cache_bytes < whole;
   require_memory(is_paged ? cache_bytes : whole, {}, "serving the model",
-                 is_paged ? "lower --cache" : "hold a part of it by --cache");
+                 is_paged ? "lower --cache" : "use --cache to keep only a part of it in memory");
   auto catalog = std::make_shared<const Catalog>(reader.without_factors(), items.rank, rules, log);
   if (is_paged) {
     require_small_pieces(reader, cache_bytes);
@@ -162,7 +164,7 @@ std::shared_ptr<const View> view_of_model(ModelReader reader, std::uint64_t cach
 std::shared_ptr<const View> view_of_snapshot(const Snapshot& snapshot, std::shared_ptr<const Catalog> catalog) {
   const TableShape user_shape = catalog->shape(catalog->ids(Side::kUsers).size());
   const TableShape item_shape = catalog->shape(catalog->ids(Side::kItems).size());
-  require_memory(FactorTable::bytes(user_shape) + Segment::bytes(item_shape), {}, "serving the snapshot", "");
+  require_memory(FactorTable::bytes(user_shape) + Segment::bytes(item_shape), {}, "serving the checkpoint", "");
   FactorTable users(user_shape);
   FactorTable items(item_shape);
   std::vector<SnapshotTarget> targets;

@@ -30,7 +30,7 @@ class Refusal : public std::runtime_error {
 /// Refusal where it is over.
 inline void require_time(Deadline deadline) {
   if (std::chrono::steady_clock::now() < deadline) return;
-  throw Refusal(504, "time_limit", "the answer would take too long; ask for less at once, or raise --time-limit");
+  throw Refusal(504, "time_limit", "the request exceeded the time limit; send a smaller request or raise --time-limit");
 }
 
 struct ReadLevel {

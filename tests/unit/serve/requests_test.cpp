@@ -52,22 +52,22 @@ TEST(Requests, LevelsAreWrittenAsTheyAreRead) {
 TEST(Requests, WhatIsWrongIsSaid) {
   const std::vector<std::tuple<std::string, std::string, unsigned, std::string>> cases = {
       {"user=%4", "", 400, "%25"},
-      {"", "{", 400, "no JSON"},
+      {"", "{", 400, "not valid JSON"},
       {"", R"({"user": 1e999})", 400, "too large"},
       {"", "7", 422, "an object"},
       {"", std::string(100'000, '['), 422, "deeply"},
-      {"", "", 422, "give a user"},
+      {"", "", 422, "user is required"},
       {"usr=1", "", 422, "did you mean user"},
       {"", R"([{"user": 1}, {"usr": 2}])", 422, "batch[1]: "},
       {"user=1&user=2", "", 422, "twice"},
-      {"user=1&top=0", "", 422, "from 1"},
+      {"user=1&top=0", "", 422, "a positive integer"},
       {"user=1&top=5", "", 422, "--max-list"},
-      {"user=1&allow=a,b,c,d,e", "", 422, "allow has more than 4"},
-      {"user=1&users=2", "", 422, "give one request"},
-      {"user=1&at=../other", "", 422, "level is"},
-      {"user=1&bounded=-1", "", 422, "level is"},
-      {"", R"({"user": 1.5})", 422, "whole number"},
-      {"", R"({"history": [{"item": 1, "value": 1e300}]})", 422, "32 bits"},
+      {"user=1&allow=a,b,c,d,e", "", 422, "allow exceeds 4"},
+      {"user=1&users=2", "", 422, "cannot be combined"},
+      {"user=1&at=../other", "", 422, "level must be"},
+      {"user=1&bounded=-1", "", 422, "level must be"},
+      {"", R"({"user": 1.5})", 422, "a string or an integer"},
+      {"", R"({"history": [{"item": 1, "value": 1e300}]})", 422, "32-bit"},
   };
   for (const auto& [parameters, body, status, words] : cases) {
     try {
