@@ -82,7 +82,7 @@ bool is_program(const fs::path& path) {
 }  // namespace
 
 int run_child(const std::vector<std::string>& command, const fs::path& log, const std::stop_token& stop) {
-  if (!is_program(command.front())) throw Error(ErrorCode::kIo, "is not a program", command.front());
+  if (!is_program(command.front())) throw Error(ErrorCode::kIo, "not an executable file", command.front());
   const File nothing("/dev/null", O_RDONLY);
   const File out(log, O_WRONLY | O_CREAT | O_APPEND);
   std::vector<std::string> words = command;
@@ -112,7 +112,7 @@ int run_child(const std::vector<std::string>& command, const fs::path& log, cons
 fs::path own_program() {
   std::error_code error;
   fs::path program = fs::read_symlink("/proc/self/exe", error);
-  if (error) throw Error(ErrorCode::kIo, "cannot be read: " + error.message(), "/proc/self/exe");
+  if (error) throw Error(ErrorCode::kIo, "cannot read the link: " + error.message(), "/proc/self/exe");
   return program;
 }
 
@@ -128,8 +128,10 @@ fs::path find_launcher() {
     if (candidate.is_absolute() && is_program(candidate)) return candidate;
     begin = end + 1;
   }
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("is needed to start ranks, and is neither {} nor on PATH", beside.string()), kName);
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("the launcher is required to start workers, but was not found at {} or on PATH", beside.string()),
+      kName);
 }
 
 std::string last_words(const std::string& text, std::size_t most) {

@@ -28,8 +28,8 @@ LoadedData load(const Config& config, Engine& engine, const Log& log, const std:
   const ReadingRules rules = reading_rules(config.model.objective, config.model.values, config.model.alpha.has_value());
   LoadedData data = load_data(config.data, rules, {config.compute.memory_limit_bytes}, engine.pool(), log, stop);
   if (!data.test) {
-    throw Error(ErrorCode::kBadInput, "a sweep needs data.test or data.split: runs are judged on held-out entries",
-                "data.test");
+    throw Error(ErrorCode::kBadInput,
+                "a sweep needs data.test or data.split, because its runs are evaluated on a test set", "data.test");
   }
   return data;
 }
@@ -47,7 +47,7 @@ class Judge::Impl {
         clips_(config.evaluate.clip == "range"),
         engine_(host_compute(config), log),
         data_(load(config, engine_, log, stop)) {
-    require_measurable(data_.test->facts(), metrics_, "the test part");
+    require_measurable(data_.test->facts(), metrics_, "the test set");
   }
 
   [[nodiscard]] Curve curve(const std::filesystem::path& folder, const std::filesystem::path& model_path,
@@ -57,7 +57,8 @@ class Judge::Impl {
     VersionHistory history(folder);
     const std::vector<double> times = history.times();
     if (history.users().rows() != data_.train.users().size() || history.items().rows() != data_.train.items().size()) {
-      throw Error(ErrorCode::kCorrupt, "are not of this data", folder.string());
+      throw Error(ErrorCode::kCorrupt, "the recorded factors do not match the size of the training data",
+                  folder.string());
     }
     Curve coarse = measure(std::move(history), grid(times, kGridPoints), model);
     if (!target) return coarse;

@@ -197,7 +197,7 @@ Curve merged(const Curve& one, const Curve& other) {
 std::string pacing_problem(const std::vector<double>& errors) {
   const auto largest = std::max_element(errors.begin(), errors.end());
   if (largest == errors.end() || *largest <= kMostPacingError) return {};
-  return fmt::format("pacing error {:.1f} % of rank {}", 100.0 * *largest, largest - errors.begin());
+  return fmt::format("pacing error {:.1f} % on rank {}", 100.0 * *largest, largest - errors.begin());
 }
 
 std::optional<Spread> spread_of(std::vector<double> values) {

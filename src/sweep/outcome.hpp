@@ -147,7 +147,7 @@ inline constexpr std::size_t kFinePoints = 40;
 /// Both, by time.
 [[nodiscard]] Curve merged(const Curve& one, const Curve& other);
 
-/// "pacing error 7.1 % of rank 2"; empty where all kept their pace.
+/// "pacing error 7.1 % on rank 2"; empty where all kept their pace.
 [[nodiscard]] std::string pacing_problem(const std::vector<double>& errors);
 
 /// The median, the least and the most; nothing of nothing.

@@ -27,13 +27,13 @@ Error corrupt(const std::string& what) {
 
 Json parse(const std::string& text) {
   const auto bounded = [](int depth, Json::parse_event_t /*event*/, Json& /*value*/) {
-    if (depth > kMostNested) throw corrupt(fmt::format("is nested more than {} levels deep", kMostNested));
+    if (depth > kMostNested) throw corrupt(fmt::format("the JSON is nested more than {} levels deep", kMostNested));
     return true;
   };
   try {
     return Json::parse(text, bounded);
   } catch (const Json::exception& error) {
-    throw Error(ErrorCode::kCorrupt, "is not JSON", "results", error.what());
+    throw Error(ErrorCode::kCorrupt, "the file is not valid JSON", "results", error.what());
   }
 }
 
@@ -49,15 +49,16 @@ const Json& objects(const Json& parent, const char* name, const std::string& pla
 
 void require_text(const Json& parent, const char* name, const std::string& place) {
   const auto value = parent.find(name);
-  if (value == parent.end() || !value->is_string()) throw corrupt(fmt::format("{}{} is not a text", place, name));
+  if (value == parent.end() || !value->is_string()) throw corrupt(fmt::format("{}{} is not a string", place, name));
 }
 
 /// What the page cannot do without. All else may be missing: a sweep that goes on has not measured it yet.
 void require_results(const Json& results) {
-  if (!results.is_object()) throw corrupt("is not an object");
+  if (!results.is_object()) throw corrupt("the top-level JSON value is not an object");
   const auto format = results.find("format");
   if (format == results.end() || *format != kFormat) {
-    throw corrupt(fmt::format("is not a file of the format '{}'", kFormat));
+    throw corrupt(
+        fmt::format("the file is not in the format '{}'; pass the results.json that `concerto bench` wrote", kFormat));
   }
   std::size_t case_index = 0;
   for (const Json& one : objects(results, "cases", "")) {

@@ -246,10 +246,10 @@ std::string to_json(const Results& results) {
 RunFacts facts_of(const std::string& report, const std::string& metric) {
   const Json json = Json::parse(report, nullptr, false);
   const Json metrics = json.is_object() ? at(json, "/final/metrics") : Json(nullptr);
-  if (!metrics.is_object()) throw Error(ErrorCode::kCorrupt, "is not a report of training", "report.json");
+  if (!metrics.is_object()) throw Error(ErrorCode::kCorrupt, "the file is not a training report", "report.json");
   const auto found = metrics.find(metric);
   if (found == metrics.end() || !found->is_number()) {
-    throw Error(ErrorCode::kCorrupt, "has no " + metric + " of the test part", "report.json");
+    throw Error(ErrorCode::kCorrupt, "the report does not contain " + metric + " for the test set", "report.json");
   }
   RunFacts facts;
   facts.final_metric = found->get<double>();

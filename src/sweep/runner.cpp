@@ -158,15 +158,15 @@ class Runner::Impl {
     std::optional<std::string> other;
     if (fs::exists(out_ / "results.json", error)) other = sweep_of(read_file(out_ / "results.json"));
     throw Error(ErrorCode::kBadInput,
-                fmt::format("{} {}; give another directory, or empty it", options_.out.string(),
-                            other ? fmt::format("holds results of the sweep {}", *other) : "is not empty"),
+                fmt::format("{} {}; choose another directory or empty this one", options_.out.string(),
+                            other ? fmt::format("already contains results of the sweep {}", *other) : "is not empty"),
                 "--out");
   }
 
   static void create(const fs::path& folder) {
     std::error_code error;
     fs::create_directories(folder, error);
-    if (error) throw Error(ErrorCode::kIo, "cannot be made: " + error.message(), folder.string());
+    if (error) throw Error(ErrorCode::kIo, "cannot create the directory: " + error.message(), folder.string());
   }
 
   /// What is large of a run, once it has been judged.
@@ -191,7 +191,8 @@ class Runner::Impl {
   void check_overrides(const SweepCase& of) const {
     for (const std::string& setting : options_.overrides) {
       if (!is_decided_by_runner(setting, of.network.has_value())) continue;
-      throw Error(ErrorCode::kBadInput, fmt::format("is decided by the runner of case {} and cannot be set", of.name),
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("this key cannot be overridden, because `concerto bench` sets it for case {}", of.name),
                   "--set " + setting);
     }
   }
@@ -205,22 +206,23 @@ class Runner::Impl {
       require_data(config.data.train, "data.train");
       if (!config.data.test.empty()) require_data(config.data.test, "data.test");
       if (!config.output.snapshots.empty()) {
-        throw Error(ErrorCode::kBadInput, "the runs of a sweep would share this folder; leave the key out",
+        throw Error(ErrorCode::kBadInput, "all runs of the sweep would share this checkpoint directory; remove the key",
                     "output.snapshots");
       }
       // Prepared data may bring their test part along; the judge finds out.
       if (config.data.test.empty() && !config.data.split && !Dataset::is_prepared(config.data.train)) {
-        throw Error(ErrorCode::kBadInput, "a sweep needs data.test or data.split: runs are judged on held-out entries",
-                    "data.test");
+        throw Error(ErrorCode::kBadInput,
+                    "a sweep needs data.test or data.split, because its runs are evaluated on a test set", "data.test");
       }
       if (config.cluster.store != "embedded") {
-        throw Error(ErrorCode::kUnsupported, "the runs of a sweep meet at a store of their launcher's",
+        throw Error(ErrorCode::kUnsupported, "a sweep supports only the launcher's embedded store; remove the key",
                     "cluster.store");
       }
       if (of.network && config.cluster.collectives != "channel") {
-        throw Error(ErrorCode::kBadInput,
-                    "a network needs cluster.collectives = \"channel\": other connections do not pass it",
-                    "cluster.collectives");
+        throw Error(
+            ErrorCode::kBadInput,
+            "an emulated network requires cluster.collectives = \"channel\", because other connections bypass it",
+            "cluster.collectives");
       }
       return config;
     } catch (const Error& error) {
@@ -248,7 +250,7 @@ class Runner::Impl {
     }
     for (std::size_t k = 0; k < configs.size(); ++k) {
       if (metric_of(configs[k]).name == record.metric) continue;
-      throw Error(ErrorCode::kBadInput, "the first of evaluate.metrics must be that of the baseline",
+      throw Error(ErrorCode::kBadInput, "the first metric in evaluate.metrics must be the same as the baseline's",
                   fmt::format("{}: case {}, level {}", options_.sweep_file, of.name, of.levels[k].name));
     }
     record.encrypted = is_encrypted(configs);
@@ -304,7 +306,7 @@ class Runner::Impl {
     if (status == 0) {
       follow_pace(at, facts_of(read_file(folder / "report.json"), record.metric));
     } else {
-      log_.warn(fmt::format("{}: the run that finds its pace failed; see {}", record.of.name, folder.string()));
+      log_.warn(fmt::format("{}: the run that calibrates the pace failed; see {}", record.of.name, folder.string()));
     }
     drop_factors(folder);
     return true;
@@ -316,8 +318,8 @@ class Runner::Impl {
     const std::optional<double> correction = pace_correction(baseline, record.of);
     if (!correction) return;
     const double pace = std::round(100.0 * record.pace * *correction) / 100.0;
-    log_.info(fmt::format("{}: steps last {} times their CPU time", record.of.name, pace));
-    if (pace < 1.0) log_.warn("this machine is too slow for that: no run can keep such a pace");
+    log_.info(fmt::format("{}: each step is paced to {} times its CPU time", record.of.name, pace));
+    if (pace < 1.0) log_.warn("this machine is too slow for a pace below 1; using a pace of 1");
     set_pace(at, std::max(1.0, pace));
   }
 
@@ -439,9 +441,9 @@ class Runner::Impl {
     if (run.ended == Ended::kVoid) return log_.warn(what + "void: " + run.why);
     std::string line =
         fmt::format("{}{:.2f} s, {} {:.5g}", what, run.facts.seconds, record.metric, run.facts.final_metric);
-    if (run.time_to_target) line += fmt::format(", at the target after {:.2f} s", *run.time_to_target);
+    if (run.time_to_target) line += fmt::format(", reached the target after {:.2f} s", *run.time_to_target);
     if (run.ratio && level.level.name != record.of.baseline) {
-      line += fmt::format(", {:.3f} of {}'s", *run.ratio, record.of.baseline);
+      line += fmt::format(", {:.3f} of {}'s time", *run.ratio, record.of.baseline);
     }
     log_.info(line);
   }

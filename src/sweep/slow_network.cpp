@@ -57,7 +57,8 @@ class SlowNetwork::Impl {
       if (are_free(io_, first, 2 * count)) ranks_at_ = first;
     }
     if (ranks_at_ == 0) {
-      throw Error(ErrorCode::kIo, fmt::format("no {} ports in a row are free from {} on", 2 * count, kLowestPort),
+      throw Error(ErrorCode::kIo,
+                  fmt::format("cannot find {} consecutive free ports at or above {}", 2 * count, kLowestPort),
                   "network");
     }
     relay_at_ = ranks_at_ + count;

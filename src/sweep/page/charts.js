@@ -226,7 +226,7 @@ function qualityChart(one, looks, within) {
   return {
     type: "scatter",
     data: {datasets},
-    options: options(axis("seconds of training", {min: 0, max: end}), axis(metricName(one), shown), {
+    options: options(axis("training time (s)", {min: 0, max: end}), axis(metricName(one), shown), {
       plugins: {
         legend: {...lineLegend, onClick: toggleLevel},
         tooltip: {
@@ -250,7 +250,7 @@ function consistencyChart(one, looks) {
     type: "scatter",
     data: {datasets},
     options: options(
-        axis("seconds of training", {min: 0}), axis("consistency index C", {min: Math.max(least - margin, 0), max: 1}),
+        axis("training time (s)", {min: 0}), axis("consistency index C", {min: Math.max(least - margin, 0), max: 1}),
         {
           plugins: {
             legend: {...lineLegend, onClick: toggleLevel},
@@ -286,7 +286,7 @@ function lagChart(one, looks) {
   return {
     type: "bar",
     data: {labels, datasets},
-    options: options(axis("lag in sweeps", {grid: {display: false}}), axis("% of reads", {min: 0}), {
+    options: options(axis("staleness (sweeps)", {grid: {display: false}}), axis("% of reads", {min: 0}), {
       plugins: {
         legend: {labels: {pointStyleWidth: 12}},
         tooltip: {callbacks: {label: ({dataset, parsed}) => `${dataset.label}: ${threeDigits(parsed.y)} % of reads`}}
@@ -323,7 +323,7 @@ function bytesChart(one) {
     type: "bar",
     rows: levels.length,
     data: {labels: levels.map(({name}) => name), datasets},
-    options: options(axis(`${unit}, all ranks`, {stacked: true, min: 0}), {stacked: true, grid: {display: false}}, {
+    options: options(axis(`${unit}, all workers`, {stacked: true, min: 0}), {stacked: true, grid: {display: false}}, {
       indexAxis: "y",
       interaction: {mode: "index", axis: "y", intersect: false},
       plugins: {
@@ -362,7 +362,7 @@ function timeChart(one) {
     rows: rows.length,
     data: {labels: rows.map(({label}) => label), datasets},
     options: options(
-        axis("seconds of training", {stacked: true, min: 0}),
+        axis("training time (s)", {stacked: true, min: 0}),
         {stacked: true, grid: {display: false}, ticks: {autoSkip: false}}, {
           indexAxis: "y",
           interaction: {mode: "index", axis: "y", intersect: false},
@@ -418,7 +418,7 @@ function networkChart(cases, looks) {
   const [low, high] = [Math.min(...xs) / 1.3, Math.max(...xs) * 1.3];
   const highest = Math.max(1, ...datasets.flatMap(({data}) => data.map(({high: top}) => top)));
   datasets.push({
-    label: "as long as the baseline",
+    label: "baseline",
     data: [{x: low, y: 1}, {x: high, y: 1}],
     showLine: true,
     inLegend: true,
@@ -436,7 +436,7 @@ function networkChart(cases, looks) {
     data: {datasets},
     plugins: [errorBars],
     options: options(
-        axis("compute : bytes, seconds of computing for a second of sending (log scale)", {
+        axis("compute-to-communication ratio (log scale)", {
           type: "logarithmic",
           min: low,
           max: high,
@@ -445,7 +445,7 @@ function networkChart(cases, looks) {
           },
           ticks: {callback: (value) => String(Number(value.toPrecision(2)))}
         }),
-        axis("ratio to the baseline's time", {min: 0, max: 1.1 * highest}), {
+        axis("time relative to the baseline", {min: 0, max: 1.1 * highest}), {
           plugins: {
             legend: lineLegend,
             tooltip: {

@@ -35,10 +35,10 @@ function head(results) {
   const commit = text(results.commit);
   document.title = `${text(results.name) || "Concerto bench"}: consistency levels compared`;
   return element(
-      "header", {}, element("h1", {}, text(results.name) || "A sweep without a name"),
+      "header", {}, element("h1", {}, text(results.name) || "Unnamed benchmark"),
       text(results.about) === "" ? null : element("p", {}, text(results.about)), factList([
         ["Command", text(results.command) === "" ? "" : element("code", {}, text(results.command))],
-        ["Begun", momentText(results.begun)],
+        ["Started", momentText(results.begun)],
         [
           "Machine",
           [
@@ -51,7 +51,7 @@ function head(results) {
           "Concerto",
           [text(results.version), commit === "" ? "" : `commit ${commit}`].filter((part) => part !== "").join(", ")
         ],
-        ["Repeats", repeats === null ? "" : `${repeats} of each level, in turn with the other levels of its case`],
+        ["Repeats", repeats === null ? "" : `${repeats} per level, interleaved with the other levels of the case`],
         [
           "Target",
           within === null ? "" : `the baseline's final quality in the same repeat, within ${percentText(within)}`
@@ -63,23 +63,23 @@ function head(results) {
 function unfinished(results) {
   const {done, wanted} = progress(results);
   if (results.cases.length === 0)
-    return element("p", {class: "notice"}, "This file holds no cases yet: nothing has been measured.");
+    return element("p", {class: "notice"}, "This file contains no results yet.");
   if (done >= wanted) return null;
   return element(
       "p", {class: "notice"},
-      `Incomplete: ${done} of ${plural(wanted, "run")} are in this file. What follows may still change.`);
+      `Incomplete: ${done} of ${plural(wanted, "run")} are in this file. The results below may still change.`);
 }
 
 /// How many limits are kept, in one sentence.
 function limitsLine(cases) {
   const found =
       cases.flatMap((one) => one.levels.map((level) => figures(one, level))).filter(({limit}) => limit !== null);
-  if (found.length === 0) return element("p", {}, "The sweep sets no limits.");
+  if (found.length === 0) return element("p", {}, "This benchmark sets no limits.");
   const kept = found.filter((one) => one.kept === true).length;
   const open = found.filter((one) => one.kept === null).length;
   return element(
       "p", {},
-      `Of ${plural(found.length, "limit")} that the sweep sets, ${kept} ${kept === 1 ? "is" : "are"} kept` +
+      `This benchmark sets ${plural(found.length, "limit")}: ${kept} met` +
           `${found.length - kept - open > 0 ? `, ${found.length - kept - open} missed` : ""}${
               open > 0 ? `, ${open} not known yet` : ""}.`);
 }
@@ -96,12 +96,12 @@ function inShort(results, looks) {
     return element("li", {}, element("a", {href: `#${anchor(index)}`}, titleOf(one)), element("ul", {}, ...levels));
   });
   return element(
-      "section", {}, element("h2", {}, "In short"), limitsLine(results.cases),
+      "section", {}, element("h2", {}, "Summary"), limitsLine(results.cases),
       element(
           "p", {class: "soft small"},
-          "A ratio of 0.50 means: half the baseline's time to the same quality. Shown are the median of the repeats " +
-              "and, in brackets, the lowest and the highest. Words such as auto and leased are explained ",
-          element("a", {href: "#glossary"}, "at the end"), "."),
+          "A ratio of 0.50 means that a level reaches the same quality in half the baseline's time. Values are " +
+              "medians of the repeats, with the range in parentheses. Terms such as auto are explained in the ",
+          element("a", {href: "#glossary"}, "glossary"), "."),
       element("ul", {class: "short"}, ...lines));
 }
 
@@ -116,15 +116,15 @@ const COLUMNS = [
   ["worse than baseline", "%", ({difference}) => [signedPercentText(difference)]],
   ["bytes sent", "", ({bytes}) => [bytesText(bytes)]],
   ["blocked", "% of time", ({blocked}) => [blocked === null ? NONE : threeDigits(100 * blocked)]],
-  ["lag", "most", ({lagMost}) => [lagMost === null ? NONE : String(lagMost)]],
-  ["P(lag \u2264 1)", "", ({lagAtMostOne}) => [shareText(lagAtMostOne)]],
+  ["staleness", "max", ({lagMost}) => [lagMost === null ? NONE : String(lagMost)]],
+  ["P(staleness \u2264 1)", "", ({lagAtMostOne}) => [shareText(lagAtMostOne)]],
   [
     "visibility", "ms, p50 / p99",
     ({visibleHalf, visibleMost}) =>
         [visibleHalf === null ? NONE : `${threeDigits(visibleHalf)} / ${threeDigits(visibleMost)}`]
   ],
   [
-    "C", "least / mean",
+    "C", "min / mean",
     ({indexLeast, indexMean}) => [indexLeast === null ? NONE : `${metricText(indexLeast)} / ${metricText(indexMean)}`]
   ],
   ["runs", "valid / void / failed", (found) => [`${found.done} / ${found.void} / ${found.failed}`]],
@@ -177,8 +177,8 @@ function tableOfAll(results, looks) {
   return element(
       "section", {}, element("h2", {}, "All cases and levels"),
       element(
-          "p", {class: "soft small"}, `${NONE}: not reported, or not known yet. What the columns mean stands `,
-          element("a", {href: "#glossary"}, "at the end"), "."),
+          "p", {class: "soft small"}, `${NONE}: not reported, or not known yet. The columns are explained in the `,
+          element("a", {href: "#glossary"}, "glossary"), "."),
       element(
           "div", {class: "scroll"},
           element(
@@ -211,42 +211,42 @@ function figure({title, about, make, isWide = false}, toDraw) {
 function caseCharts(one, looks, within, toDraw) {
   const name = metricName(one);
   if (one.levels.every((level) => doneRuns(level).length === 0))
-    return [element("p", {class: "soft"}, "No charts: no valid run of this case has ended yet.")];
+    return [element("p", {class: "soft"}, "There are no charts, because this case has no valid run yet.")];
   const wanted = [
     {
       title: "Quality over time",
-      about: `${name} of the model as it was at each moment, measured after the run. Thin: every run; thick: the run ` +
-          "of the median ratio; dashed: the target, the crossing of which is marked. The axis is cut to show the end: " +
-          "runs begin outside it.",
+      about: `${name} of the model during training, evaluated after the run. Thin lines show all runs, and thick ` +
+          "lines the run with the median ratio. The dashed line is the target, with a marker where each level " +
+          "reaches it. The vertical axis is zoomed in on the end of training.",
       make: () => qualityChart(one, looks, within),
       isWide: true,
       why: "no run has a curve yet",
     },
     {
-      title: "Lag",
-      about: "How many sweeps what a step reads is behind what the serial schedule would show it; all runs together.",
+      title: "Staleness",
+      about: "How many sweeps older the factors that a step reads are than in a serial run, over all runs.",
       make: () => lagChart(one, looks),
-      why: "no run of this case reports the lag of its reads",
+      why: "no run of this case reports staleness",
     },
     {
       title: "Consistency index C",
-      about: "How alike the copies of the factors are, 1: all equal their owner's. Thin: every run; thick: the run of " +
-          "the median ratio.",
+      about: "How closely the replicas of the factors agree; 1 means that all equal the owner's copy. Thin lines " +
+          "show all runs, and thick lines the run with the median ratio.",
       make: () => consistencyChart(one, looks),
       why: "no run of this case reports it",
     },
     {
-      title: "Time by rank",
-      about: "Of each level's run of the median ratio: computing, blocked (a step was not allowed yet), and all else, " +
-          "such as waiting for messages or the pace.",
+      title: "Time per worker",
+      about: "For each level's run with the median ratio: compute time, time blocked by the consistency level, and " +
+          "other time, such as waiting for messages or pacing.",
       make: () => timeChart(one),
-      why: "no run of this case reports compute or blocked time by rank",
+      why: "no run of this case reports compute or blocked time per worker",
     },
     {
-      title: "Bytes sent, by kind of message",
-      about: "All ranks together, mean of the valid runs.",
+      title: "Bytes sent by message type",
+      about: "Total of all workers, averaged over the valid runs.",
       make: () => bytesChart(one),
-      why: "no run of this case reports bytes by kind",
+      why: "no run of this case reports bytes by message type",
     },
   ];
   const made = wanted.map((chart) => ({...chart, figure: figure(chart, toDraw)}));
@@ -256,7 +256,7 @@ function caseCharts(one, looks, within, toDraw) {
     element("div", {class: "charts"}, quality, timelineFigure(one), ...others),
     ...missing.map(
         ({title, why}) => element(
-            "p", {class: "soft small"}, `Left out: ${title.charAt(0).toLowerCase()}${title.slice(1)} (${why}).`))
+            "p", {class: "soft small"}, `Not shown: ${title.charAt(0).toLowerCase()}${title.slice(1)} (${why}).`))
   ];
 }
 
@@ -269,14 +269,14 @@ function runNotes(one) {
                         return `${which}${run.ended}${text(run.why) === "" ? "" : `: ${run.why}`}`;
                       if (number(run.time_to_target) !== null) return null;
                       return hasTarget(one, run) ? `${which}valid, but it never reached the target` :
-                                                   `${which}valid, but the baseline has no valid run of this repeat`;
+                                                   `${which}valid, but the baseline has no valid run in this repeat`;
                     }))
                     .filter((note) => note !== null);
   const count = sum(one.levels.map((level) => doneRuns(level).length));
   const all = count === 1 ? "The only run is valid" : `All ${count} runs are valid`;
   if (notes.length === 0) return count === 0 ? null : element("p", {class: "small"}, `${all} and reached the target.`);
   return element(
-      "div", {class: "small"}, element("h3", {}, "Runs that do not count, or never reached the target"),
+      "div", {class: "small"}, element("h3", {}, "Runs that are void, failed or never reached the target"),
       element("ul", {class: "plain"}, ...notes.map((note) => element("li", {}, note))));
 }
 
@@ -286,7 +286,7 @@ function settingsTable(one, looks) {
           "tr", {}, element("th", {scope: "row"}, swatch(looks, level.name), level.name),
           element("td", {class: "text", "data-name": "level"}, text(level.level) || NONE),
           element(
-              "td", {"data-name": "most lag allowed"}, number(level.max_lag) === null ? NONE : String(level.max_lag)),
+              "td", {"data-name": "max staleness"}, number(level.max_lag) === null ? NONE : String(level.max_lag)),
           element(
               "td", {class: "text wrap", "data-name": "settings"},
               list(level.settings).length === 0 ? NONE :
@@ -301,7 +301,7 @@ function settingsTable(one, looks) {
                   "thead", {},
                   element(
                       "tr", {},
-                      ...[["level as shown", "text"], ["level", "text"], ["most lag allowed", ""], ["settings", "text"]]
+                      ...[["name", "text"], ["level", "text"], ["max staleness", ""], ["settings", "text"]]
                           .map(([name, kind]) => element("th", {class: kind, scope: "col"}, name)))),
               element("tbody", {}, ...rows))));
 }
@@ -315,26 +315,26 @@ function caseSection(one, index, looks, within, toDraw) {
       "section", {class: "case", id: anchor(index)}, element("h2", {}, titleOf(one)),
       text(one.about) === "" ? null : element("p", {}, text(one.about)), factList([
         [
-          "Ranks",
+          "Workers",
           number(one.ranks) === null ? "" :
                                        `${one.ranks}${
                                            one.encrypted === true      ? ", encrypted connections" :
-                                               one.encrypted === false ? ", connections in the clear" :
+                                               one.encrypted === false ? ", unencrypted connections" :
                                                                          ""}`
         ],
         [
-          "Work",
+          "Workload",
           [
             text(one.data), text(one.solver), number(one.epochs) === null ? "" : plural(one.epochs, "epoch"),
             one.metric ? `${metricName(one)} (${one.smaller_is_better === false ? "larger" : "smaller"} is better)` : ""
           ].filter((part) => part !== "")
               .join(", ")
         ],
-        ["Network", network + (ratio === null ? "" : `; compute : bytes ${ratioText(ratio)}`)],
+        ["Network", network + (ratio === null ? "" : `; compute-to-communication ratio ${ratioText(ratio)}`)],
         ["Stragglers", slow],
         [
           "Pace",
-          pace ? `each step lasts at least ${pace}${TIMES} its CPU time, as if each rank had a machine of its own` : ""
+          pace ? `each step lasts at least ${pace}${TIMES} its CPU time, as if each worker had its own machine` : ""
         ],
         ["Baseline", text(one.baseline)],
         ["Longest drift", one.levels.some(({control}) => control === "sentinel") ? driftText(one) : ""],
@@ -347,18 +347,17 @@ function networkSection(results, looks, toDraw) {
   if (networked.length < 2) return null;
   const made = figure(
       {
-        title: "Ratio over compute : bytes",
-        about: "How much of the baseline's time a level needs, where the network is slow against computing (left) and " +
-            "fast against it (right). A curve for each level and latency (one way); bars from the lowest to the " +
-            "highest repeat.",
+        title: "Relative time versus compute-to-communication ratio",
+        about: "The time that each level needs relative to the baseline, from a slow network (left) to a fast one " +
+            "(right). There is one curve per level and one-way latency. Error bars show the range of the repeats.",
         make: () => networkChart(results.cases, looks),
         isWide: true,
       },
       toDraw);
-  const leftOut = "Left out: ratio over compute : bytes (fewer than two cases with a network have ratios and a known " +
-      "share of computing).";
+  const leftOut = "This chart is not shown, because fewer than two cases with an emulated network have both a time " +
+      "ratio and a compute-to-communication ratio.";
   return element(
-      "section", {}, element("h2", {}, "Over compute, bytes and latency"),
+      "section", {}, element("h2", {}, "Effect of bandwidth and latency"),
       made === null ? element("p", {class: "soft small"}, leftOut) : element("div", {class: "charts"}, made));
 }
 

@@ -3,7 +3,7 @@
 
 const NONE = "\u2013";
 // A mark and a word: colors alone say nothing.
-const KEPT = "\u2713 kept";
+const KEPT = "\u2713 met";
 const MISSED = "\u2717 missed";
 const TIMES = "\u00d7";
 
@@ -171,7 +171,7 @@ function limitText(found) {
 /// As it is shown, with two digits.
 const isBelowOne = (ratio) => ratio < 0.995;
 
-/// {lead, value, rest}: a level's line of "In short"; `value` is the number that it is about.
+/// {lead, value, rest}: a level's line of the summary; `value` is the number that it is about.
 function shortLine(one, level, targetWithin) {
   const found = figures(one, level);
   const base = text(one.baseline) || "the baseline";
@@ -183,10 +183,10 @@ function shortLine(one, level, targetWithin) {
   const quality = found.metric === null ? "" : `final ${metricName(one)} ${metricText(found.metric.median)}`;
   if (isBaseline(one, level)) {
     if (found.time === null)
-      return {lead: `the baseline: ${quality || "no quality known"} (${countsText(found)})`, value: "", rest: ""};
+      return {lead: `baseline, ${quality || "quality unknown"} (${countsText(found)})`, value: "", rest: ""};
     const spread = rangeText(found.time, threeDigits);
     return {
-      lead: `the baseline: ${within} its ${quality || "final quality"} after `,
+      lead: `baseline, ${within} its ${quality || "final quality"} after `,
       value: `${threeDigits(found.time.median)} s`,
       rest: ` (${[spread, countsText(found)].filter((part) => part !== "").join(", ")})`
     };
@@ -208,14 +208,14 @@ function shortLine(one, level, targetWithin) {
     return {lead: `${reason}${quality ? `; ${quality}` : ""}`, value: "", rest: ` (${notes})${differs}`};
   }
   const never = doneRuns(level).filter((run) => hasTarget(one, run) && number(run.time_to_target) === null).length;
-  const missed = never > 0 ? `; ${never} of ${plural(found.done, "run")} never got there` : "";
+  const missed = never > 0 ? `; ${never} of ${plural(found.done, "run")} never reached the target` : "";
   const lead = isBelowOne(found.ratio.high) ? "needs " :
-      isBelowOne(found.ratio.median)        ? "no sure gain: needs " :
+      isBelowOne(found.ratio.median)        ? "no clear gain: needs " :
                                               "no gain: needs ";
   return {
     lead,
     value: ratioText(found.ratio.median),
-    rest: ` of ${base}'s time to its final quality (${notes})${missed}${differs}`
+    rest: ` of ${base}'s time to reach the target (${notes})${missed}${differs}`
   };
 }
 
@@ -227,13 +227,13 @@ function networkText(network) {
     number(rate) ? `${rate} Mbit/s` : ""
   ].filter((part) => part !== "")
              .join(", ") ||
-      "as it is";
+      "unthrottled";
 }
 
 function stragglersText(stragglers, ranks) {
   if (stragglers === null || stragglers === undefined) return "none";
   const {ranks: slow, factor, share} = object(stragglers);
-  const who = `${number(slow) ?? "?"} of ${number(ranks) ?? "?"} ranks`;
+  const who = `${number(slow) ?? "?"} of ${number(ranks) ?? "?"} workers`;
   const when =
       number(share) === null || share >= 1 ? "always" : `each in a random ${percentText(share)} of half-sweeps`;
   return `${who} ${number(factor) ?? "?"}${TIMES} slower, ${when}`;
@@ -263,7 +263,7 @@ function stragglerPhases(one) {
 }
 
 const phasesText = (phases) =>
-    phases.map(({seconds, words}) => (seconds > 0 ? `from ${seconds} s: ${words}` : `at first: ${words}`)).join("; ");
+    phases.map(({seconds, words}) => (seconds > 0 ? `from ${seconds} s: ${words}` : `initially: ${words}`)).join("; ");
 
 /// The most seconds for which a copy that a step read had drifted, or null.
 function longestDrift(run) {

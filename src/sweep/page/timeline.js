@@ -13,7 +13,7 @@ const decisionsOf = (run) => object(run.decisions);
 const secondsText = (value) => (value < 1 ? `${Number((1e3 * value).toPrecision(3))} ms` : `${threeDigits(value)} s`);
 const sentence = (words) => words.charAt(0).toUpperCase() + words.slice(1) + (/^$|[.!?]$/.test(words) ? "" : ".");
 const fromSweep = ({sweep}) => (number(sweep) === null ? "" : `, from sweep ${sweep}`);
-const whyText = ({reason}) => (text(reason) === "" ? "" : `Why: ${reason}`);
+const whyText = ({reason}) => (text(reason) === "" ? "" : `Reason: ${reason}`);
 
 function decides(level) {
   return ["auto", "sentinel"].includes(level.control) || level.placement === "leased" ||
@@ -21,7 +21,7 @@ function decides(level) {
 }
 
 function tableLevelText({level, max_lag: lag}) {
-  return text(level) + (level === "bounded" && number(lag) !== null ? `, lag \u2264 ${lag}` : "");
+  return text(level) + (level === "bounded" && number(lag) !== null ? `, staleness \u2264 ${lag}` : "");
 }
 
 function effectText(change) {
@@ -33,7 +33,7 @@ function effectText(change) {
     return `${words} went from ${form(before)} to ${form(after)}`;
   };
   const parts = [
-    compared("epoch_seconds", "an epoch", secondsText),
+    compared("epoch_seconds", "the epoch time", secondsText),
     compared("blocked_share", "time spent waiting", (share) => `${Math.round(100 * share)} %`),
     number(change.cost_seconds) === null ? "" : `the change itself cost ${secondsText(change.cost_seconds)}`
   ].filter((part) => part !== "");
@@ -46,20 +46,20 @@ function changeEvent(change) {
   const who = change.by === "operator" ? "an operator" : "auto";
   const [items, users] = TABLES.map((table) => number(object(change[table]).steps) ?? "?");
   const what = change.from === change.to ?
-      `${who} keeps ${text(change.to)}, in ${items} steps over the items and ${users} over the users` :
+      `${who} keeps ${text(change.to)}, with ${items} steps over the items and ${users} over the users` :
       `${who} changes ${text(change.from)} to ${text(change.to)}`;
   const details = [whyText(change), effectText(change)];
   return {seconds: change.seconds, kind: "change", what: what + fromSweep(change), details};
 }
 
 function leaseEvent(move) {
-  const what = `a new owner for ${plural(number(move.blocks) ?? list(move.blocks).length, "block")}${fromSweep(move)}`;
+  const what = `${plural(number(move.blocks) ?? list(move.blocks).length, "block")} reassigned${fromSweep(move)}`;
   return {seconds: move.seconds, kind: "lease", what, details: [whyText(move)]};
 }
 
 function synchronizationEvent(forced) {
-  const effect = number(forced.mended_ms) === null ? "The report does not say when it was complete" :
-                                                     `Effect: mended after ${secondsText(forced.mended_ms / 1e3)}`;
+  const effect = number(forced.mended_ms) === null ? "The report has no completion time" :
+                                                     `Effect: in sync after ${secondsText(forced.mended_ms / 1e3)}`;
   const what = "the sentinel forces a synchronization";
   return {seconds: forced.seconds, kind: "synchronization", what, details: [whyText(forced), effect]};
 }
@@ -132,10 +132,10 @@ function outcomeText(run) {
   const shares = numbers(object(decisionsOf(run).leases).shares);
   const sentinel = object(decisionsOf(run).sentinel);
   const parts = [];
-  if (shares.length > 0) parts.push(`the ranks' shares of the work at the end: ${shares.map(percentText).join(", ")}`);
+  if (shares.length > 0) parts.push(`final fraction of the work per worker: ${shares.map(percentText).join(", ")}`);
   if (sentinel.enforced === true && longestDrift(run) !== null) {
     parts.push(
-        `copies that steps read had been more than ${percentText(number(sentinel.max_drift))} off their owner's for ` +
+        `replicas that were read had drifted by more than ${percentText(number(sentinel.max_drift))} for ` +
         `at most ${secondsText(longestDrift(run))}; the limit is ${secondsText(number(sentinel.within_ms) / 1e3)}`);
   }
   return parts.map(sentence).join(" ");
@@ -152,8 +152,8 @@ function timeline(one, level, run) {
       ([name, bands]) => bands.filter(({seconds}) => seconds > 0 && seconds < end)
                              .map(({seconds, words}) => ({seconds, kind: "phase", what: `${name} now: ${words}`})));
   const levels = TABLES.map((table) => [table, levelBands(level, run, table)]);
-  const start = `the run begins: ${levels.map(([table, [first]]) => `${table} ${first.words}`).join("; ")}`;
-  const count = decided.length === 0 ? "nothing was changed" : plural(decided.length, "decision");
+  const start = `the run starts: ${levels.map(([table, [first]]) => `${table} ${first.words}`).join("; ")}`;
+  const count = decided.length === 0 ? "no changes" : plural(decided.length, "decision");
   return element(
       "div", {class: "timeline"}, element("h4", {}, `${level.name}, repeat ${number(run.repeat) ?? "?"}: ${count}`),
       tracks([...levels, ...conditions], marked, end),
@@ -172,9 +172,9 @@ function timelineFigure(one) {
   if (timelines.length === 0) return null;
   const keys = LEVELS.flatMap((name) => [" ", element("span", {class: `band key ${name}`}, name)]);
   const about = element(
-      "p", {}, "The run of the median ratio, from start to end. The rows for items and users show under which level " +
-          "each table of factors was read:", ...keys, ". Each mark is explained in the list below it.");
+      "p", {}, "The run with the median ratio, from start to end. The items and users rows show the consistency " +
+          "level of each factor matrix:", ...keys, ". The list below each timeline explains its markers.");
   return element(
-      "figure", {class: "wide small"}, element("figcaption", {}, element("h3", {}, "What was decided when"), about),
+      "figure", {class: "wide small"}, element("figcaption", {}, element("h3", {}, "Timeline of decisions"), about),
       ...timelines);
 }

@@ -239,7 +239,7 @@ std::string Relay::command(const std::string& line) {
     for (const std::size_t way : {kUp, kDown}) {
       if (word == (way == kUp ? "down" : "up")) continue;
       const auto shape = parse_shape(rest, state_->shapes[way]);
-      if (!shape) return "error: no shape of a wire:" + rest;
+      if (!shape) return "error: invalid link settings:" + rest;
       state_->shapes[way] = *shape;
     }
     for_each_wire(*state_, [](Wire& wire) { wire.change(); });

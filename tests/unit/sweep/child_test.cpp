@@ -66,7 +66,7 @@ TEST_F(ChildTest, AProgramThatIsNotThereIsNamed) {
     (void)run_child({"/no/such/program"}, log(), {});
     FAIL();
   } catch (const Error& error) {
-    EXPECT_STREQ(error.what(), "/no/such/program: is not a program");
+    EXPECT_STREQ(error.what(), "/no/such/program: not an executable file");
   }
 }
 

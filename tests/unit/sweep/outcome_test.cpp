@@ -61,7 +61,7 @@ TEST(SpreadOf, HasMedianLeastAndMost) {
 }
 
 TEST(PacingProblem, NamesTheRankThatWasLate) {
-  EXPECT_EQ(pacing_problem({0.01, 0.02, 0.071}), "pacing error 7.1 % of rank 2");
+  EXPECT_EQ(pacing_problem({0.01, 0.02, 0.071}), "pacing error 7.1 % on rank 2");
   EXPECT_EQ(pacing_problem({0.05, 0.0}), "");
   EXPECT_EQ(pacing_problem({}), "");
 }
@@ -93,7 +93,7 @@ RunRecord run(std::uint32_t repeat, double at, double final_metric) {
 RunRecord void_run(std::uint32_t repeat) {
   RunRecord record = run(repeat, 1.0, 1.0);
   record.ended = Ended::kVoid;
-  record.why = "pacing error 7.1 % of rank 2";
+  record.why = "pacing error 7.1 % on rank 2";
   return record;
 }
 

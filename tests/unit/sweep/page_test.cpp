@@ -121,22 +121,22 @@ TEST(BenchPageTest, NonsenseIsRefusedWithItsPlace) {
   const auto with_cases = [](const std::string& cases) {
     return R"({"format": "concerto bench 1", "cases": )" + cases + "}";
   };
-  refused("", "is not JSON");
-  refused("{\"format\": ", "is not JSON");
-  refused("{\"format\": \"\xff\"}", "is not JSON");
-  refused("{\"format\": 1e999}", "is not JSON");
+  refused("", "is not valid JSON");
+  refused("{\"format\": ", "is not valid JSON");
+  refused("{\"format\": \"\xff\"}", "is not valid JSON");
+  refused("{\"format\": 1e999}", "is not valid JSON");
   refused(std::string(100000, '['), "nested");
   refused("[]", "is not an object");
   refused("{}", "format 'concerto bench 1'");
   refused(R"({"format": "concerto bench 2", "cases": []})", "format 'concerto bench 1'");
   refused(R"({"format": "concerto bench 1"})", "cases is not a list");
   refused(with_cases("[{\"name\": \"a\", \"levels\": []}, 3]"), "cases[1] is not an object");
-  refused(with_cases(R"([{"levels": []}])"), "cases[0].name is not a text");
+  refused(with_cases(R"([{"levels": []}])"), "cases[0].name is not a string");
   refused(with_cases(R"([{"name": "a", "levels": {}}])"), "cases[0].levels is not a list");
   refused(with_cases(R"([{"name": "a", "levels": [{"name": 1, "runs": []}]}])"),
-          "cases[0].levels[0].name is not a text");
+          "cases[0].levels[0].name is not a string");
   refused(with_cases(R"([{"name": "a", "levels": [{"name": "b"}]}])"), "cases[0].levels[0].runs is not a list");
-  refused(results("\"a\"", "[{}]"), "cases[0].levels[0].runs[0].ended is not a text");
+  refused(results("\"a\"", "[{}]"), "cases[0].levels[0].runs[0].ended is not a string");
 }
 
 class BenchPageCommandTest : public test::ProgramTest {};
@@ -161,8 +161,8 @@ TEST_F(BenchPageCommandTest, WhatIsNoResultsFileIsNamedAndNothingIsWritten) {
   const std::string good = write("results.json", results("\"a sweep\"", kRun));
   const std::string bad = write("bad.json", "{\"format\": \"concerto bench 1\"}");
   refused(bad, path("page.html"), bad + ": cases is not a list");
-  refused(path("none.json"), path("page.html"), "there is no file " + path("none.json"));
-  refused(scratch_.string(), path("page.html"), "there is no file " + scratch_.string());
+  refused(path("none.json"), path("page.html"), "no such file: " + path("none.json"));
+  refused(scratch_.string(), path("page.html"), "no such file: " + scratch_.string());
   refused(good, scratch_.string(), "is a directory");
   refused(good, good, "--out");
 }

@@ -217,7 +217,7 @@ TEST_F(RelayTest, AHoldKeepsConnectionsThatBeginDuringIt) {
 
 TEST_F(RelayTest, AnswersWhatItDoesNotKnow) {
   EXPECT_THAT(command("frob"), HasSubstr("error: no such command: frob"));
-  EXPECT_THAT(command("up speed=1"), HasSubstr("error: no shape of a wire"));
+  EXPECT_THAT(command("up speed=1"), HasSubstr("error: invalid link settings"));
 }
 
 TEST_F(RelayTest, APhaseHoldsForAConnectionThatIsMadeLater) {
