@@ -13,7 +13,7 @@ namespace {
 
 void require_audit_file(const std::string& path, const char* what) {
   if (std::error_code unknown; std::filesystem::is_regular_file(path, unknown)) return;
-  throw Error(ErrorCode::kBadInput, "there is no file " + path, what);
+  throw Error(ErrorCode::kBadInput, "no such file: " + path, what);
 }
 
 /// Of a report; or of the output of `job status --json` or `serve`, whose last line has it.
@@ -24,8 +24,9 @@ AuditHead head_in_report(const std::string& path) {
   for (const std::string* json : {&text, &last}) {
     if (const auto head = parse_audit_head(json_object(*json, "/audit"))) return *head;
   }
-  throw Error(ErrorCode::kBadInput, "has no head of an audit log; give the report of a run with security.audit_log",
-              path);
+  throw Error(
+      ErrorCode::kBadInput,
+      "the file does not contain the hash of an audit log; pass the report of a run that set security.audit_log", path);
 }
 
 }  // namespace
@@ -33,7 +34,8 @@ AuditHead head_in_report(const std::string& path) {
 void run_audit(const AuditArguments& arguments, Console& console) {
   if (arguments.action != "verify") {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("audit has no action {}; there is verify (see --help)", arguments.action), "command line");
+                fmt::format("unknown audit action '{}'; the only action is verify (see --help)", arguments.action),
+                "command line");
   }
   require_audit_file(arguments.log, "LOG");
   std::vector<AuditHead> heads;
@@ -41,13 +43,14 @@ void run_audit(const AuditArguments& arguments, Console& console) {
   const AuditVerdict verdict = verify_audit_log(arguments.log, heads);
   for (const std::uint64_t last : verdict.unclosed) {
     console.log.warn(fmt::format(
-        "the writer of record {} did not close the log: it was killed, or its last records are lost", last));
+        "the process that wrote record {} did not close the log: it was killed, or its last records were lost", last));
   }
   if (console.is_quiet) return;
-  console.out << fmt::format("{} is whole: {} records{}; the last has the hash {}\n", arguments.log,
+  console.out << fmt::format("{} is intact: {} records{}; the hash of the last record is {}\n", arguments.log,
                              verdict.head.records, verdict.is_being_written ? " so far" : "", verdict.head.hash);
   if (heads.empty())
-    console.out << "only --report can show that it was not written anew, or cut where a writer had ended\n";
+    console.out
+        << "pass --report to also check that the log was not rewritten, or truncated at the end of an earlier run\n";
 }
 
 }  // namespace concerto

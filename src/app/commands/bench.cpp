@@ -31,8 +31,8 @@ void choose_cases(Sweep& sweep, const std::vector<std::string>& names) {
   for (const SweepCase& one : sweep.cases) known.push_back(one.name);
   for (const std::string& name : names) {
     if (std::find(known.begin(), known.end(), name) != known.end()) continue;
-    throw Error(ErrorCode::kBadInput, fmt::format("the sweep has no such case; it has {}", fmt::join(known, ", ")),
-                "--case " + name);
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("no such case; the cases of the sweep are {}", fmt::join(known, ", ")), "--case " + name);
   }
   std::erase_if(sweep.cases,
                 [&](const SweepCase& one) { return std::find(names.begin(), names.end(), one.name) == names.end(); });
@@ -48,7 +48,7 @@ void choose_levels(Sweep& sweep, const std::vector<std::string>& names) {
   for (const std::string& name : names) {
     if (known.contains(name)) continue;
     throw Error(ErrorCode::kBadInput,
-                fmt::format("no case to be run has such a level; there are {}", fmt::join(known, ", ")),
+                fmt::format("no such level in the selected cases; their levels are {}", fmt::join(known, ", ")),
                 "--level " + name);
   }
   const auto is_named = [&](const std::string& name) { return std::ranges::find(names, name) != names.end(); };
@@ -91,26 +91,26 @@ std::string limit_text(const CaseRecord& record, const LevelRecord& level) {
   const std::string ratio =
       limit->against.empty() ? ""
                              : fmt::format("{} of {}, ", spread_text(level.summary.ratio_against, 3), limit->against);
-  return fmt::format("{}at most {:g}: {}", ratio, limit->at_most, !holds ? "not known" : *holds ? "yes" : "NO");
+  return fmt::format("{}at most {:g}: {}", ratio, limit->at_most, !holds ? "unknown" : *holds ? "yes" : "NO");
 }
 
 /// Medians over the runs that count.
 void print_case(std::ostream& out, const CaseRecord& record) {
   out << fmt::format("\n{}: {}\n", record.of.name, record.of.title);
-  const std::string of_baseline = "of " + record.of.baseline;
-  const std::size_t width = std::max<std::size_t>(of_baseline.size(), 6);
-  out << fmt::format("  {:<16} {:>5} {:>11} {:>{}} {:>17} {:>10}  {}\n", "level", "runs", "to target/s", of_baseline,
-                     width, "least to most", record.metric, "limit");
+  const std::string of_baseline = "ratio to " + record.of.baseline;
+  const std::size_t width = of_baseline.size();
+  out << fmt::format("  {:<16} {:>5} {:>18} {:>{}} {:>17} {:>10}  {}\n", "level", "runs", "time to target (s)",
+                     of_baseline, width, "ratio, min to max", record.metric, "limit");
   for (const LevelRecord& level : record.levels) {
     const LevelSummary& summary = level.summary;
     std::string line =
-        fmt::format("  {:<16} {:>5} {:>11} {:>11} {:>17} {:>10}  {}", level.level.name, summary.done,
-                    spread_text(summary.time_to_target, 2), spread_text(summary.ratio, 3), range_text(summary.ratio),
-                    spread_text(summary.final_metric, 5), limit_text(record, level));
+        fmt::format("  {:<16} {:>5} {:>18} {:>{}} {:>17} {:>10}  {}", level.level.name, summary.done,
+                    spread_text(summary.time_to_target, 2), spread_text(summary.ratio, 3), width,
+                    range_text(summary.ratio), spread_text(summary.final_metric, 5), limit_text(record, level));
     line.erase(line.find_last_not_of(' ') + 1);
     out << line << '\n';
-    if (summary.voids > 0) out << fmt::format("  {:<16} {} runs void\n", "", summary.voids);
-    if (summary.failed > 0) out << fmt::format("  {:<16} {} runs failed\n", "", summary.failed);
+    if (summary.voids > 0) out << fmt::format("  {:<16} void runs: {}\n", "", summary.voids);
+    if (summary.failed > 0) out << fmt::format("  {:<16} failed runs: {}\n", "", summary.failed);
   }
 }
 
@@ -127,7 +127,7 @@ std::uint32_t count(const Results& results, std::uint32_t LevelSummary::*of) {
 
 int run_bench(const BenchArguments& arguments, Console& console) {
   if (job_of_this_process()) {
-    throw Error(ErrorCode::kBadInput, "starts the ranks of its runs itself: it is run without concerto-launch",
+    throw Error(ErrorCode::kBadInput, "this command starts its own workers; run it without concerto-launch",
                 "concerto bench");
   }
   StopSignals signals(console.err);
@@ -138,15 +138,15 @@ int run_bench(const BenchArguments& arguments, Console& console) {
   const std::string out = arguments.out.empty() ? sweep.name + ".bench" : arguments.out;
   bench::Runner runner(std::move(sweep), {arguments.sweep, out, arguments.overrides, command_of(arguments)},
                        console.log);
-  signals.leaves("the runs that have ended are kept");
+  signals.leaves("the results of finished runs are kept");
   runner.run(signals.token());
   const Results& results = runner.results();
   const std::uint32_t failed = count(results, &LevelSummary::failed);
   const std::uint32_t ended = count(results, &LevelSummary::done) + count(results, &LevelSummary::voids) + failed;
   if (signals.token().stop_requested() && ended == 0) {
-    throw Error(ErrorCode::kCancelled, "stopped before a run had ended", "concerto bench");
+    throw Error(ErrorCode::kCancelled, "stopped before the first run finished", "concerto bench");
   }
-  if (signals.token().stop_requested()) console.out << "stopped on request; the runs that have ended are kept\n";
+  if (signals.token().stop_requested()) console.out << "stopped on request; the results of finished runs are kept\n";
   for (const CaseRecord& record : results.cases) print_case(console.out, record);
   const std::filesystem::path folder(out);
   console.out << fmt::format("\nresults  {}\npage     {}\n", (folder / "results.json").string(),

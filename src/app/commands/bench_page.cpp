@@ -16,7 +16,7 @@ namespace {
 void require_file(const std::string& path, const std::string& what) {
   std::error_code ignored;
   if (std::filesystem::is_regular_file(path, ignored)) return;
-  throw Error(ErrorCode::kBadInput, fmt::format("there is no file {}", path), what);
+  throw Error(ErrorCode::kBadInput, fmt::format("no such file: {}", path), what);
 }
 
 std::string page_of_file(const std::string& path) {

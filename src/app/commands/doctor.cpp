@@ -87,7 +87,7 @@ int run_doctor(const DoctorArguments& arguments, Console& console) {
   }
   if (job && job->rank != 0) {  // the first rank tells what all have found, if the store brings it there
     const std::string& unheard = ranks.front().store_problem;
-    if (!unheard.empty()) console.log.warn("rank 0 cannot be told what was found here: " + unheard);
+    if (!unheard.empty()) console.log.warn("cannot send this worker's findings to rank 0: " + unheard);
     return 0;
   }
   const std::vector<doctor::Finding> findings = doctor::judge(expected, ranks);

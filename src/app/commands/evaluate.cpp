@@ -28,19 +28,21 @@ namespace {
 
 void check_arguments(const EvaluateArguments& arguments) {
   if (arguments.clip != "none" && arguments.clip != "range") {
-    throw Error(ErrorCode::kBadInput, "is none or range", "--clip " + arguments.clip);
+    throw Error(ErrorCode::kBadInput, "must be none or range", "--clip " + arguments.clip);
   }
   require_data(arguments.data, "--data");
   if (!arguments.history.empty() && Dataset::is_prepared(arguments.data)) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("folds in users that the model does not know, of which the prepared directory {} keeps no "
-                            "ids; give --data as a file",
+                fmt::format("cannot evaluate folded-in users, because the prepared directory {} does not store the ids "
+                            "of unknown users; pass a file as --data",
                             arguments.data),
                 "--history");
   }
   if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
   if (arguments.item_to_item && arguments.exclude.empty()) {
-    throw Error(ErrorCode::kBadInput, "is made of the training entries; name them by --exclude", "--item-to-item");
+    throw Error(ErrorCode::kBadInput,
+                "the item-to-item baseline is built from the training set; pass the training set with --exclude",
+                "--item-to-item");
   }
   if (!arguments.history.empty()) require_data(arguments.history, "--history");
   if (!arguments.report.empty()) require_file_target(arguments.report, "--report");
@@ -61,7 +63,8 @@ bool rates_only(const std::vector<Metric>& metrics) {
 void check_metrics(const std::vector<Metric>& metrics, const EvaluateArguments& arguments) {
   const bool ranks = std::any_of(metrics.begin(), metrics.end(), [](const Metric& m) { return m.is_ranking(); });
   if (ranks && arguments.exclude.empty()) {
-    throw Error(ErrorCode::kBadInput, "ranking metrics leave out what was trained on; name the training data",
+    throw Error(ErrorCode::kBadInput,
+                "ranking metrics must exclude the training interactions; pass the training set with --exclude",
                 "--exclude");
   }
 }
@@ -96,7 +99,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   EvaluateReport report;
   if (!arguments.history.empty()) {
     const FoldedUsers folded = fold_in_file(model, arguments.history, rules, true, engine.backend(), pool);
-    console.log.info(fmt::format("{} users unseen by the model are folded in", folded.ids.size()));
+    console.log.info(fmt::format("folded in {} new users", folded.ids.size()));
     log_unknown_ids(arguments.history, {}, folded.item_ids, console.log);
     report.folded_in_users = folded.ids.size();
     if (folded.ids.size() > 0) {
@@ -112,8 +115,8 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   const EntryIndex seen_too = count_common(held_out.known.view(), seen.view());
   if (seen_too > 0 && !rates_only(metrics)) {
     const std::string history = arguments.history.empty() ? "" : " or --history " + arguments.history;
-    fit.misfit(fmt::format("{} of {} held-out entries are in --exclude {}{} too: rankings leave them out, so they can "
-                           "only be missed",
+    fit.misfit(fmt::format("{} of {} test interactions are also in --exclude {}{}; they are never recommended, so they "
+                           "count as misses",
                            seen_too, held_out.entries(), arguments.exclude, history),
                seen_too > held_out.entries() / 2);
   }

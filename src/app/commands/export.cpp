@@ -13,7 +13,7 @@ ExportFormat export_format(const std::string& name) {
   if (name == "npy") return ExportFormat::kNpy;
   if (name == "safetensors") return ExportFormat::kSafetensors;
   if (name == "text") return ExportFormat::kText;
-  throw Error(ErrorCode::kBadInput, "is npy, safetensors or text", "--format " + name);
+  throw Error(ErrorCode::kBadInput, "must be npy, safetensors or text", "--format " + name);
 }
 
 }  // namespace
@@ -25,7 +25,8 @@ void run_export(const ExportArguments& arguments, Console& console) {
   require_apart({"--out", arguments.out}, {{"MODEL", arguments.model}});
   const Model model = open_model(arguments.model, "MODEL", 1);
   export_model(model, format, arguments.out);
-  if (model.key) console.log.warn(arguments.out + " is for other programs, and NOT encrypted as the model is");
+  if (model.key)
+    console.log.warn(arguments.out + " is NOT encrypted, although the model is; exported files are always unencrypted");
   console.out << "exported to " << arguments.out << std::endl;
 }
 

@@ -28,9 +28,9 @@ namespace {
 std::string objective_text(const Objective& objective) {
   std::string text = "explicit ratings";
   if (objective.kind == ObjectiveKind::kImplicitUnobserved) {
-    text = fmt::format("implicit, unobserved weight {}", objective.unobserved_weight);
+    text = fmt::format("implicit feedback, unobserved weight {}", objective.unobserved_weight);
   } else if (objective.kind == ObjectiveKind::kImplicitAlpha) {
-    text = fmt::format("implicit, alpha {}, confidence {}", objective.alpha,
+    text = fmt::format("implicit feedback, alpha {}, confidence {}", objective.alpha,
                        objective.confidence == Confidence::kProduct ? "product" : "one_plus");
   }
   return text +
@@ -38,7 +38,7 @@ std::string objective_text(const Objective& objective) {
 }
 
 std::string id_text(const IdMap& ids) {
-  std::string kind = "labels";
+  std::string kind = "strings";
   if (ids.kind() == IdKind::kIndex) kind = fmt::format("indices from {}", ids.base());
   if (ids.kind() == IdKind::kInteger) kind = "integers";
   return fmt::format("{} ({})", ids.used(), kind);
@@ -71,23 +71,22 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
     print_row(out, "biases", model.users.shape().biases ? "yes" : "no");
   }
   print_row(out, "values",
-            model.values_ignored ? "ignored: every entry is 1"
+            model.values_ignored ? "ignored: every interaction counts as 1"
                                  : fmt::format("{:.6g} to {:.6g}", model.lowest_value, model.highest_value));
   print_row(out, "factor bytes",
             bytes_text(FactorTable::bytes(model.users.shape()) + FactorTable::bytes(model.items.shape())));
   if (const auto at = json_text(model.trained_json, "/at")) {
-    print_row(out, "trained",
-              fmt::format("{}, on {} entries of {}", *at, json_number(model.trained_json, "/entries").value_or(0.0),
-                          json_text(model.trained_json, "/data").value_or("")));
+    print_row(
+        out, "trained",
+        fmt::format("{}, on {} interactions from {}", *at, json_number(model.trained_json, "/entries").value_or(0.0),
+                    json_text(model.trained_json, "/data").value_or("")));
   }
   for (const auto& [name, value] : json_leaves(model.metrics_json, path)) print_row(out, "test " + name, value);
   out << "\nconfiguration\n";
-  for (const auto& [name, value] : json_leaves(model.config_json, path)) {
-    out << fmt::format("  {:<32}{}\n", name, value);
-  }
+  for (const auto& [name, value] : json_leaves(model.config_json, path)) print_setting(out, name, value);
 }
 
-/// "0 empty; 10 % have at most 3, half at most 17, 90 % at most 96; most 2314", the shares of rows that have entries.
+/// "0 empty; 10th percentile 3, median 17, 90th percentile 96, maximum 2314". Percentiles are of the non-empty rows.
 std::string distribution_text(const CompressedRows& ratings) {
   std::vector<EntryIndex> counts;
   for (RowIndex row = 0; row < ratings.rows; ++row) {
@@ -98,7 +97,7 @@ std::string distribution_text(const CompressedRows& ratings) {
   const auto at = [&](double share) {
     return counts[static_cast<std::size_t>(share * static_cast<double>(counts.size() - 1))];
   };
-  return fmt::format("{} empty; 10 % have at most {}, half at most {}, 90 % at most {}; most {}",
+  return fmt::format("{} empty; 10th percentile {}, median {}, 90th percentile {}, maximum {}",
                      ratings.rows - counts.size(), at(0.1), at(0.5), at(0.9), counts.back());
 }
 
@@ -110,14 +109,14 @@ void print_data(const std::string& path, const LoadedData& data, std::ostream& o
   print_row(out, "users", id_text(data.train.users()));
   print_row(out, "items", id_text(data.train.items()));
   print_row(out, "entries",
-            fmt::format("{} ({:.4g} % of all pairs)", by_user.entries(),
+            fmt::format("{} ({:.4g} % of all user-item pairs)", by_user.entries(),
                         100.0 * static_cast<double>(by_user.entries()) / std::max(cells, 1.0)));
   if (data.merging.merged > 0) {
-    print_row(out, "duplicates",
-              fmt::format("{} merged, as duplicates = \"{}\" says", data.merging.merged,
-                          duplicates_name(data.merging.duplicates)));
+    print_row(
+        out, "duplicates",
+        fmt::format("{} merged (duplicates = \"{}\")", data.merging.merged, duplicates_name(data.merging.duplicates)));
   }
-  if (data.test) print_row(out, "held out", fmt::format("{} entries", data.test->entries()));
+  if (data.test) print_row(out, "held out", fmt::format("{} interactions", data.test->entries()));
   if (data.train.has_values()) {
     const auto [low, high] = std::minmax_element(by_user.values.begin(), by_user.values.end());
     const double sum = std::accumulate(by_user.values.begin(), by_user.values.end(), 0.0);
@@ -159,7 +158,8 @@ void run_inspect(const InspectArguments& arguments, Console& console) {
     const bool is_folder = std::filesystem::is_directory(arguments.path) && !Dataset::is_prepared(arguments.path);
     const std::string problem = is_folder ? why_no_parts(arguments.path) : "";
     if (!problem.empty()) {
-      throw Error(ErrorCode::kBadInput, "is neither a model nor prepared data: " + problem, arguments.path);
+      throw Error(ErrorCode::kBadInput, "the directory is neither a model nor prepared data: " + problem,
+                  arguments.path);
     }
     require_data(arguments.path, "PATH");
     ThreadPool pool(arguments.compute.threads);

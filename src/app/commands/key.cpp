@@ -18,7 +18,7 @@ namespace {
 /// Of models, their versions, snapshots and prepared data; not what is hidden, which is on its way in or out.
 std::vector<std::filesystem::path> stored_files_under(const std::string& folder) {
   if (std::error_code unknown; !std::filesystem::is_directory(folder, unknown)) {
-    throw Error(ErrorCode::kBadInput, "is no folder; give a model, a prepared directory or a folder of snapshots",
+    throw Error(ErrorCode::kBadInput, "not a directory; pass a model, a prepared directory or a checkpoint directory",
                 folder);
   }
   std::vector<std::filesystem::path> files;
@@ -41,20 +41,21 @@ std::string files_in_words(std::size_t count) {
 void make_key_file(const std::string& file, Console& console) {
   write_secret_file(file, AtRestKey::draw_text());
   if (console.is_quiet) return;
-  console.out << fmt::format("{} holds the key {}. Keep a copy elsewhere: what it encrypts is lost for good with it.\n",
-                             file, checksum_text(AtRestKey::read(file)->id()));
+  console.out << fmt::format(
+      "{} contains the key {}. Back it up: without the key, encrypted data cannot be recovered.\n", file,
+      checksum_text(AtRestKey::read(file)->id()));
 }
 
 void show_keys(const std::string& path, Console& console) {
   if (std::error_code unknown; std::filesystem::is_regular_file(path, unknown) && !is_encrypted(path)) {
-    console.out << fmt::format("{}: holds the key {}\n", path, checksum_text(AtRestKey::read(path)->id()));
+    console.out << fmt::format("{}: contains the key {}\n", path, checksum_text(AtRestKey::read(path)->id()));
     return;
   }
   std::map<std::string, std::size_t> counts;
   for (const std::filesystem::path& file : stored_files_under(path)) {
     std::string keys;
     for (const std::uint64_t id : key_ids_of(file))
-      keys += (keys.empty() ? "under the key " : " or ") + checksum_text(id);
+      keys += (keys.empty() ? "encrypted under the key " : " or ") + checksum_text(id);
     ++counts[keys.empty() ? "NOT encrypted" : keys];
   }
   if (counts.empty()) console.out << path << ": no files\n";
@@ -68,14 +69,16 @@ void change_keys(const KeyArguments& arguments, Console& console) {
     std::vector<std::filesystem::path> files = stored_files_under(path);
     std::erase_if(files, [](const std::filesystem::path& file) { return !is_encrypted(file); });
     if (files.empty()) {
-      throw Error(ErrorCode::kBadInput, "is not encrypted; train or prepare it anew with the key", path);
+      throw Error(ErrorCode::kBadInput,
+                  "the directory contains no encrypted files; to encrypt it, run train or prepare again with the key",
+                  path);
     }
     warn_of_plain_files(path, console.log);
     encrypted.insert(encrypted.end(), files.begin(), files.end());
   }
   change_key(encrypted, *key);
   if (!console.is_quiet)
-    console.out << fmt::format("{} are under the key {} now\n", files_in_words(encrypted.size()),
+    console.out << fmt::format("{} now encrypted under the key {}\n", files_in_words(encrypted.size()),
                                checksum_text(key->id()));
 }
 
@@ -84,7 +87,7 @@ void change_keys(const KeyArguments& arguments, Console& console) {
 void warn_of_plain_files(const std::string& folder, const Log& log) {
   const auto is_plain = [](const std::filesystem::path& file) { return !is_encrypted(file); };
   const auto plain = static_cast<std::size_t>(std::ranges::count_if(stored_files_under(folder), is_plain));
-  if (plain > 0) log.warn(fmt::format("{} has {} that are NOT encrypted, and stay so", folder, files_in_words(plain)));
+  if (plain > 0) log.warn(fmt::format("{} contains {} that will remain NOT encrypted", folder, files_in_words(plain)));
 }
 
 void run_key(const KeyArguments& arguments, Console& console) {
@@ -93,8 +96,8 @@ void run_key(const KeyArguments& arguments, Console& console) {
     return make_key_file(arguments.paths.front(), console);
   if (arguments.action == "change" && has_new_key) return change_keys(arguments, console);
   if (arguments.action != "show" || has_new_key) {
-    throw Error(ErrorCode::kBadInput, "key takes new FILE, show PATH... or change PATH... --to KEY (see --help)",
-                "command line");
+    throw Error(ErrorCode::kBadInput,
+                "expected key new FILE, key show PATH... or key change PATH... --to KEY (see --help)", "command line");
   }
   for (const std::string& path : arguments.paths) show_keys(path, console);
 }

@@ -13,10 +13,10 @@ namespace concerto {
 
 void run_prepare(const PrepareArguments& arguments, Console& console) {
   if (arguments.values != "ignore" && arguments.values != "weight") {
-    throw Error(ErrorCode::kBadInput, "is ignore or weight", "--values " + arguments.values);
+    throw Error(ErrorCode::kBadInput, "must be ignore or weight", "--values " + arguments.values);
   }
   if (arguments.data.split && !arguments.data.test.empty()) {
-    throw Error(ErrorCode::kBadInput, "a test file excludes a split", "--test");
+    throw Error(ErrorCode::kBadInput, "a test file cannot be combined with --split; pass only one of them", "--test");
   }
   require_data(arguments.data.train, "DATA");
   if (!arguments.data.test.empty()) require_data(arguments.data.test, "--test");
@@ -25,17 +25,17 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   const SharedKey key = AtRestKey::held_or_read(arguments.at_rest_key);
   Dataset::check_target(arguments.out, key);
   if (Dataset::is_prepared(arguments.data.train)) {
-    throw Error(ErrorCode::kBadInput, "is prepared already", arguments.data.train);
+    throw Error(ErrorCode::kBadInput, "the data is already prepared", arguments.data.train);
   }
   StopSignals signals(console.err);
   ThreadPool pool(arguments.compute.threads);
   ReadingRules rules = reading_rules(arguments.is_implicit ? "implicit" : "explicit", arguments.values, false);
   rules.keep_times = arguments.keep_times;
   const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};
-  const auto on_last_step = [&signals] { signals.leaves("the directory is written to its end"); };
+  const auto on_last_step = [&signals] { signals.leaves("the prepared directory will be completed first"); };
   const PreparedSizes sizes =
       prepare({arguments.data, rules, budget, arguments.out, signals.token(), on_last_step, key}, pool, console.log);
-  console.out << fmt::format("prepared {} users, {} items, {} entries{} in {}\n", sizes.users, sizes.items,
+  console.out << fmt::format("prepared {} users, {} items, {} interactions{} in {}\n", sizes.users, sizes.items,
                              sizes.entries, sizes.held_out > 0 ? fmt::format(", {} held out", sizes.held_out) : "",
                              arguments.out)
               << std::flush;

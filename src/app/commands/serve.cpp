@@ -49,7 +49,7 @@ std::uint64_t parse_size(const std::string& text, const std::string& option) {
     if (name == unit && count * bytes >= 1.0 && count * bytes < 0x1p62)
       return static_cast<std::uint64_t>(count * bytes);
   }
-  throw Error(ErrorCode::kBadInput, "is a size above 0, such as 500MB or 1GiB", option + " " + text);
+  throw Error(ErrorCode::kBadInput, "must be a positive size, such as 500MB or 1GiB", option + " " + text);
 }
 
 std::chrono::milliseconds parse_wait(const std::string& text, const std::string& option) {
@@ -60,7 +60,7 @@ std::chrono::milliseconds parse_wait(const std::string& text, const std::string&
 
 serve::HttpOptions http_options_of(const ServeArguments& arguments) {
   if (arguments.certificate.empty() != arguments.private_key.empty()) {
-    throw Error(ErrorCode::kBadInput, "--certificate and --private-key go together", "command line");
+    throw Error(ErrorCode::kBadInput, "--certificate and --private-key must be used together", "command line");
   }
   return {.address = arguments.listen,
           .certificate = arguments.certificate,
@@ -75,7 +75,7 @@ serve::HttpOptions http_options_of(const ServeArguments& arguments) {
 bool is_of_job(const ServeArguments& arguments) {
   if (arguments.job.is_given()) return true;
   if (arguments.source.empty())
-    throw Error(ErrorCode::kBadInput, "give a MODEL, or the name of a JOB (see --help)", "command line");
+    throw Error(ErrorCode::kBadInput, "a MODEL or the name of a JOB is required (see --help)", "command line");
   if (means_model(arguments.source)) return false;
   const auto is_named = [&](const FoundJob& one) { return one.contact.job == arguments.source; };
   // A job that was started a moment ago has no control file yet.
@@ -83,7 +83,7 @@ bool is_of_job(const ServeArguments& arguments) {
     if (std::ranges::any_of(list_control_files(), is_named)) return true;
     if (std::error_code unknown; std::filesystem::exists(arguments.source, unknown)) return false;
   }
-  throw Error(ErrorCode::kBadInput, "is neither a model nor a job of yours that runs here (see concerto job list)",
+  throw Error(ErrorCode::kBadInput, "no such model or job; `concerto job list` shows your running jobs on this machine",
               arguments.source);
 }
 
@@ -134,7 +134,7 @@ std::unique_ptr<serve::Source> source_of(const ServeArguments& arguments, unsign
   }
   constexpr std::uint64_t kCacheOfUsers = std::uint64_t{1} << 30U;
   const auto on_end = [&end, &log](std::optional<Error> error) {
-    if (!error) log.info("the job's training is over; serve its model");
+    if (!error) log.info("the job has finished training; restart the server with the trained model");
     end.request(std::move(error));
   };
   return serve::make_job_source(
@@ -156,8 +156,8 @@ std::jthread each_second(std::function<void()> chore) {
 void run_serve(const ServeArguments& arguments, Console& console) {
   const Log& log = console.log;
   StopSignals signals(console.err);
-  signals.leaves("requests that have begun are answered");
-  signals.cuts_short("stopped before it had begun to serve");
+  signals.leaves("requests in progress will be completed");
+  signals.cuts_short("stopped before the server was ready");
   const serve::HttpOptions http = http_options_of(arguments);
   serve::HttpServer server(http);
   if (!arguments.tokens.empty()) (void)serve::read_tokens(arguments.tokens);

@@ -37,10 +37,13 @@ std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) 
   const std::filesystem::path folder = arguments.folder;
   std::error_code ignored;
   if (!std::filesystem::is_directory(folder, ignored)) {
-    throw Error(ErrorCode::kBadInput, "is not a folder; give the one that output.snapshots names", arguments.folder);
+    throw Error(ErrorCode::kBadInput, "not a directory; pass the checkpoint directory that is set in output.snapshots",
+                arguments.folder);
   }
   if (std::filesystem::exists(folder / "manifest.bin", ignored)) {
-    throw Error(ErrorCode::kBadInput, "is one snapshot; give its folder, and its name after that", arguments.folder);
+    throw Error(ErrorCode::kBadInput,
+                "the path is a single checkpoint; pass its parent directory, followed by the checkpoint's name",
+                arguments.folder);
   }
   if (arguments.name.empty()) return list_snapshots(folder);
   return {find_snapshot(folder, arguments.name)};
@@ -98,16 +101,16 @@ void print_snapshots_json(std::ostream& out, const std::vector<SeenSnapshot>& al
 }
 
 void print_snapshot_table(std::ostream& out, const std::vector<SeenSnapshot>& all) {
-  out << fmt::format("{:<22}{:<22}{:>5}{:>12}\n", "snapshot", "finished", "ranks", "size");
+  out << fmt::format("{:<22}{:<22}{:>7}{:>12}\n", "checkpoint", "finished", "workers", "size");
   for (const SeenSnapshot& seen : all) {
     out << fmt::format("{:<22}", seen.entry.name);
     if (const auto& one = seen.snapshot) {
-      out << fmt::format("{:<22}{:>5}{:>12}", snapshot_time(*one), one->head.ranks, bytes_text(one->bytes()));
+      out << fmt::format("{:<22}{:>7}{:>12}", snapshot_time(*one), one->head.ranks, bytes_text(one->bytes()));
     } else {
-      out << "damaged: " << seen.damage;
+      out << "corrupt: " << seen.damage;
     }
     if (seen.entry.is_set_aside) out << "  set aside";
-    if (&seen == resumed_snapshot(all)) out << "  --resume takes this";
+    if (&seen == resumed_snapshot(all)) out << "  used by --resume";
     out << '\n';
   }
 }
@@ -140,14 +143,14 @@ std::string snapshot_tables_json(const Snapshot& snapshot) {
 }
 
 void print_snapshot(std::ostream& out, const Snapshot& snapshot) {
-  print_row(out, "snapshot", snapshot.path.string());
+  print_row(out, "checkpoint", snapshot.path.string());
   print_row(out, "epoch", std::to_string(snapshot.head.epoch));
   print_row(out, "finished", snapshot_time(snapshot));
   print_row(out, "run", checksum_text(snapshot.run));
-  print_row(out, "ranks", fmt::format("{}, of which {} wrote", snapshot.head.ranks, snapshot.parts.size()));
+  print_row(out, "workers", fmt::format("{}, of which {} wrote a part", snapshot.head.ranks, snapshot.parts.size()));
   print_row(out, "size", bytes_text(snapshot.bytes()));
   print_row(out, "data", snapshot.head.data);
-  out << fmt::format("\n{:<20}{:>12}{:>8}{:>8}  clocks\n", "table", "rows", "width", "blocks");
+  out << fmt::format("\n{:<20}{:>12}{:>8}{:>8}  clocks\n", "matrix", "rows", "width", "blocks");
   for (const SnapshotTable& table : snapshot.head.tables) {
     const auto blocks = snapshot_blocks(snapshot, table);
     out << fmt::format("{:<20}{:>12}{:>8}{:>8}", table.name, table.rows, table.width, blocks.size());
@@ -164,7 +167,7 @@ int run_snapshot_list(const SnapshotArguments& arguments, Console& console) {
   if (arguments.is_json) {
     print_snapshots_json(console.out, all, true);
   } else if (all.empty()) {
-    console.out << arguments.folder << " has no snapshots\n";
+    console.out << arguments.folder << " contains no checkpoints\n";
   } else {
     print_snapshot_table(console.out, all);
   }
@@ -174,13 +177,13 @@ int run_snapshot_list(const SnapshotArguments& arguments, Console& console) {
 
 int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
   const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, nullptr);
-  if (all.empty()) throw Error(ErrorCode::kBadInput, "has no snapshots", arguments.folder);
+  if (all.empty()) throw Error(ErrorCode::kBadInput, "the directory contains no checkpoints", arguments.folder);
   const SeenSnapshot* const resumed = resumed_snapshot(all);
   const SeenSnapshot& seen = resumed != nullptr ? *resumed : all.front();
   if (!seen.snapshot) throw Error(ErrorCode::kCorrupt, seen.damage);
   const SnapshotHead& head = seen.snapshot->head;
   const std::string config = head.config.empty() ? "{}" : head.config;
-  const auto settings = json_leaves(config, seen.entry.path.string() + ": its configuration");
+  const auto settings = json_leaves(config, seen.entry.path.string() + ": configuration");
   if (arguments.is_json) {
     console.out << fmt::format(R"({{{},"data":{},"tables":{},"config":{}}})", snapshot_members(seen),
                                json_quote(head.data), snapshot_tables_json(*seen.snapshot), config)
@@ -188,7 +191,7 @@ int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
   } else {
     print_snapshot(console.out, *seen.snapshot);
     console.out << "\nconfiguration\n";
-    for (const auto& [name, value] : settings) console.out << fmt::format("  {:<32}{}\n", name, value);
+    for (const auto& [name, value] : settings) print_setting(console.out, name, value);
   }
   console.out << std::flush;
   return 0;
@@ -197,13 +200,13 @@ int run_snapshot_show(const SnapshotArguments& arguments, Console& console) {
 int run_snapshot_verify(const SnapshotArguments& arguments, Console& console) {
   ThreadPool pool;
   const std::vector<SeenSnapshot> all = look_at_snapshots(arguments, &pool);
-  if (all.empty()) throw Error(ErrorCode::kBadInput, "has no snapshots", arguments.folder);
+  if (all.empty()) throw Error(ErrorCode::kBadInput, "the directory contains no checkpoints", arguments.folder);
   if (arguments.is_json) {
     print_snapshots_json(console.out, all, arguments.name.empty());
   } else {
     for (const SeenSnapshot& seen : all) {
       console.out << fmt::format("{:<22}{}\n", seen.entry.name,
-                                 seen.damage.empty() ? "whole" : "damaged: " + seen.damage);
+                                 seen.damage.empty() ? "intact" : "corrupt: " + seen.damage);
     }
   }
   console.out << std::flush;
@@ -212,7 +215,8 @@ int run_snapshot_verify(const SnapshotArguments& arguments, Console& console) {
 }
 
 int run_snapshot_rollback(const SnapshotArguments& arguments, Console& console) {
-  if (arguments.name.empty()) throw Error(ErrorCode::kBadInput, "is empty; `concerto snapshot list` has names", "NAME");
+  if (arguments.name.empty())
+    throw Error(ErrorCode::kBadInput, "must not be empty; `concerto snapshot list` shows the names", "NAME");
   const std::string name = chosen_snapshots(arguments).front().name;
   ThreadPool pool;
   std::optional<AuditLog> audit;
@@ -225,8 +229,9 @@ int run_snapshot_rollback(const SnapshotArguments& arguments, Console& console) 
     std::ranges::transform(set_aside, set_aside.begin(), json_quote);
     console.out << fmt::format(R"({{"resume":"{}","set_aside":[{}]}})", name, fmt::join(set_aside, ",")) << '\n';
   } else {
-    console.out << fmt::format("`concerto train --resume` goes on from {}\n", name);
-    if (!set_aside.empty()) console.out << fmt::format("set aside, and kept: {}\n", fmt::join(set_aside, ", "));
+    console.out << fmt::format("`concerto train --resume` will resume from {}\n", name);
+    if (!set_aside.empty())
+      console.out << fmt::format("newer checkpoints were set aside, not deleted: {}\n", fmt::join(set_aside, ", "));
   }
   console.out << std::flush;
   return 0;

@@ -29,19 +29,21 @@ void add_token(const TokenArguments& arguments, Console& console) {
   constexpr double kLongestTokenLife = 100 * 365.25 * 86'400;
   const std::optional<Role> role = parse_role(arguments.role);
   if (!role || !may(*role, Privilege::kQuery))
-    throw Error(ErrorCode::kBadInput, "is reader or operator", "--role " + arguments.role);
-  if (!is_job_name(arguments.name)) throw Error(ErrorCode::kBadInput, "is 1 to 64 letters, digits, - and _", "NAME");
+    throw Error(ErrorCode::kBadInput, "must be reader or operator", "--role " + arguments.role);
+  if (!is_job_name(arguments.name))
+    throw Error(ErrorCode::kBadInput, "must be 1 to 64 letters, digits, hyphens or underscores", "NAME");
   const double life = std::min(parse_duration(arguments.expires, "--expires"), kLongestTokenLife);
   require_file_target(arguments.file, "FILE");
   if (!arguments.out.empty()) require_file_target(arguments.out, "--out");
   if (std::filesystem::exists(arguments.out) || arguments.out == arguments.file)
-    throw Error(ErrorCode::kBadInput, "exists, and is left as it is; name another file", arguments.out);
+    throw Error(ErrorCode::kBadInput, "the file already exists or is the token file; choose another path",
+                arguments.out);
   const LockFile turn(arguments.file + ".turn");
   auto tokens =
       std::filesystem::exists(arguments.file) ? serve::read_tokens(arguments.file) : std::vector<serve::Token>();
   if (std::ranges::count(tokens, arguments.name, &serve::Token::name) > 0) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("has a token {} already; revoke it, or choose another name", arguments.name),
+                fmt::format("a token named {} already exists; revoke it or choose another name", arguments.name),
                 arguments.file);
   }
   const std::string secret = serve::draw_token();
@@ -57,7 +59,8 @@ void revoke_token(const TokenArguments& arguments, Console& console) {
   std::vector<serve::Token> tokens = serve::read_tokens(arguments.file);
   if (std::erase_if(tokens, [&](const serve::Token& token) { return token.name == arguments.name; }) == 0) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("has no token {}; `concerto token list` shows the names", arguments.name), arguments.file);
+                fmt::format("no token named {}; `concerto token list` shows the names", arguments.name),
+                arguments.file);
   }
   write_tokens(arguments.file, tokens);
   if (!console.is_quiet) console.out << arguments.name << " is revoked\n";
@@ -80,8 +83,8 @@ void run_token(const TokenArguments& arguments, Console& console) {
   if (arguments.action == "new" && has_name) return add_token(arguments, console);
   if (arguments.action == "revoke" && has_name) return revoke_token(arguments, console);
   if (arguments.action == "list" && !has_name) return list_tokens(arguments, console);
-  throw Error(ErrorCode::kBadInput, "token takes new FILE NAME, list FILE or revoke FILE NAME (see --help)",
-              "command line");
+  throw Error(ErrorCode::kBadInput,
+              "expected token new FILE NAME, token list FILE or token revoke FILE NAME (see --help)", "command line");
 }
 
 }  // namespace concerto

@@ -29,11 +29,11 @@ struct VersionsAction {
   std::string_view takes;
 };
 constexpr std::array<VersionsAction, 5> kVersionsActions{
-    {{"list", 0, 0, "no name"},
-     {"diff", 1, 2, "the names of two versions, or of one to compare with the current one"},
-     {"use", 1, 1, "the name of one version"},
-     {"back", 0, 0, "no name; `use NAME` goes to a certain version"},
-     {"remove", 1, std::numeric_limits<std::size_t>::max(), "the names of versions"}}};
+    {{"list", 0, 0, "no version name"},
+     {"diff", 1, 2, "two version names, or one to compare with the current version"},
+     {"use", 1, 1, "exactly one version name"},
+     {"back", 0, 0, "no version name; to select a specific version, run `use NAME`"},
+     {"remove", 1, std::numeric_limits<std::size_t>::max(), "one or more version names"}}};
 
 const VersionsAction* versions_action(std::string_view word) {
   const auto* const found = std::ranges::find(kVersionsActions, word, &VersionsAction::word);
@@ -47,9 +47,10 @@ VersionsArguments settled_versions_arguments(VersionsArguments arguments) {
   if (is_action_first) std::swap(arguments.model, arguments.action);
   const VersionsAction* const action = versions_action(arguments.action);
   if (action == nullptr) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("versions has no action {}; there are list, diff, use, back, remove", arguments.action),
-                "command line");
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("unknown versions action '{}'; the actions are list, diff, use, back, remove", arguments.action),
+        "command line");
   }
   const ModelReference named = split_reference(arguments.model);
   arguments.model = named.directory.string();
@@ -92,10 +93,10 @@ void show_difference(const VersionsArguments& arguments, Console& console) {
 
 /// Returns what was done, in words.
 std::string change_versions(const VersionsArguments& arguments) {
-  if (arguments.action == "back") return use_earlier_version(arguments.model) + " is current again";
+  if (arguments.action == "back") return use_earlier_version(arguments.model) + " is the current version again";
   if (arguments.action == "use") {
     use_version(arguments.model, arguments.names.front());
-    return arguments.names.front() + " is current";
+    return arguments.names.front() + " is now the current version";
   }
   remove_versions(arguments.model, arguments.names);
   return fmt::format("removed {}", fmt::join(arguments.names, ", "));

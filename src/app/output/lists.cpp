@@ -18,7 +18,7 @@ ListFormat parse_list_format(const std::string& name) {
   if (name == "tsv") return ListFormat::kTsv;
   if (name == "csv") return ListFormat::kCsv;
   if (name == "json") return ListFormat::kJson;
-  throw Error(ErrorCode::kBadInput, "is tsv, csv or json", "--format " + name);
+  throw Error(ErrorCode::kBadInput, "must be tsv, csv or json", "--format " + name);
 }
 
 void write_list(std::ostream& out, ListFormat format, const std::string& query, std::span<const RowIndex> rows,
@@ -102,7 +102,8 @@ std::vector<RowIndex> rows_of(const std::vector<std::string>& words, const IdMap
   }
   if (!unused.empty()) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("there are no training entries of {}; {}", fmt::join(unused, ", "), remedy), option);
+                fmt::format("the training set has no interactions for {}; {}", fmt::join(unused, ", "), remedy),
+                option);
   }
   return rows;
 }

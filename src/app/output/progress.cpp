@@ -63,7 +63,7 @@ void Progress::epoch(const EpochRecord& record) {
   if (record.loss) line += fmt::format("  loss {:.6g}", *record.loss);
   for (const auto& [name, value] : record.test) line += fmt::format("  {} {:.4f}", name, value);
   if (!record.test.empty() && record.ranked_one_in > 1) {
-    line += fmt::format(" (rankings: 1 user in {})", record.ranked_one_in);
+    line += fmt::format(" (ranking metrics on 1 in {} users)", record.ranked_one_in);
   }
   if (!record.validation.empty()) {
     line += "  validation:";

@@ -22,8 +22,9 @@ void print_better(std::ostream& out, const MetricValues& model, const Baseline& 
     if (simple == nullptr) continue;
     const bool is_better = parse_metric(name).higher_is_better() ? *simple > value : *simple < value;
     if (is_better) {
-      out << fmt::format("{} does better than this model by {}; `concerto tune` looks for better settings\n",
-                         baseline.name, name);
+      out << fmt::format(
+          "the {} baseline beats this model on {}; run `concerto tune` to search for better hyperparameters\n",
+          baseline.name, name);
     }
     return;
   }
@@ -47,17 +48,22 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
     out << '\n';
   }
   if (model.users_evaluated > 0) {
-    out << fmt::format("ranked for {} users; {} have nothing held out\n", model.users_evaluated, model.users_skipped);
+    out << fmt::format("ranking metrics cover {} users; {} were skipped because they have no held-out interactions\n",
+                       model.users_evaluated, model.users_skipped);
   }
   if (model.unknown_entries > 0) {
-    out << fmt::format("{} held-out entries are of unknown users ({}) or items\n", model.unknown_entries,
-                       model.unknown_users);
+    out << fmt::format("{} held-out interactions have an unknown user or item (unknown users: {})\n",
+                       model.unknown_entries, model.unknown_users);
   }
   for (const Baseline& one : measured) print_better(out, model, one);
 }
 
 void print_row(std::ostream& out, const std::string& name, const std::string& value) {
-  out << fmt::format("{:<20}{}\n", name, value);
+  out << fmt::format("{:<18}  {}\n", name, value);
+}
+
+void print_setting(std::ostream& out, const std::string& key, const std::string& value) {
+  out << fmt::format("  {:<30}  {}\n", key, value);
 }
 
 }  // namespace concerto

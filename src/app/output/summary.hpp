@@ -19,7 +19,10 @@ struct Baseline {
 /// them is better by the first metric that both have.
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines);
 
-/// "name    value" with the values in one column.
+/// "name    value" with the values in one column. At least two spaces follow a name that is too long for it.
 void print_row(std::ostream& out, const std::string& name, const std::string& value);
+
+/// Prints an indented row of a configuration, as print_row does but with a wider column for the key.
+void print_setting(std::ostream& out, const std::string& key, const std::string& value);
 
 }  // namespace concerto

@@ -67,18 +67,18 @@ std::string id_changes_text(const IdChanges& changes) {
     if (ids.first.empty()) return std::string();
     return fmt::format(" ({}{})", fmt::join(ids.first, ", "), ids.count > ids.first.size() ? ", ..." : "");
   };
-  return fmt::format("{} kept, {} gained{}, {} lost{}", changes.kept, changes.gained.count, named(changes.gained),
+  return fmt::format("{} kept, {} added{}, {} removed{}", changes.kept, changes.gained.count, named(changes.gained),
                      changes.lost.count, named(changes.lost));
 }
 
 }  // namespace
 
 void print_versions(std::ostream& out, const VersionList& list) {
-  std::vector<VersionRow> rows = {{"  version", "trained", "data", "entries", "solver", "rank", "size", "test"}};
+  std::vector<VersionRow> rows = {{"  version", "trained", "data", "interactions", "solver", "rank", "size", "test"}};
   for (const VersionFacts& version : list.versions)
     rows.push_back(row_of_version(version, version.name == list.current));
   print_version_rows(out, rows);
-  if (!list.current && list.problem.empty()) out << "none is current\n";
+  if (!list.current && list.problem.empty()) out << "no version is current\n";
 }
 
 void print_difference(std::ostream& out, const VersionDifference& difference) {
@@ -89,7 +89,7 @@ void print_difference(std::ostream& out, const VersionDifference& difference) {
   };
   add("settings", difference.settings, shown_value);
   add("trained", difference.trained, shown_value);
-  add("metrics, each on its own test part", difference.metrics, shown_metric);
+  add("metrics, each on its own test set", difference.metrics, shown_metric);
   print_version_rows(out, rows);
   out << "users: " << id_changes_text(difference.users) << "\nitems: " << id_changes_text(difference.items) << '\n';
 }

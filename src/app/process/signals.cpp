@@ -83,7 +83,7 @@ void StopSignals::watch() {
     if (answer == StopWishes::Answer::kNothingNew) continue;
     was_terminated_ = info.ssi_signo == SIGTERM;
     source_.request_stop();
-    err_ << "\nconcerto: stopping; " << left_.load() << " (again to end at once)" << std::endl;
+    err_ << "\nconcerto: stopping; " << left_.load() << " (repeat the signal to exit immediately)" << std::endl;
   }
 }
 

@@ -38,7 +38,7 @@ class StopSignals {
   ~StopSignals();
   StopSignals(const StopSignals&) = delete;
   StopSignals& operator=(const StopSignals&) = delete;
-  /// What a stop leaves from now on; at first "nothing is kept". `left` must outlive this object.
+  /// What a stop leaves from now on; at first "nothing will be saved". `left` must outlive this object.
   void leaves(const char* left) { left_ = left; }
   /// For work that leaves nothing and does not look at the token, such as parsing or waiting for other ranks: if it
   /// still goes on kPatience after a stop was requested, the process ends with this error and status 130. Null: that
@@ -55,7 +55,7 @@ class StopSignals {
 
   std::ostream& err_;
   std::atomic<bool> was_terminated_ = false;
-  std::atomic<const char*> left_ = "nothing is kept";
+  std::atomic<const char*> left_ = "nothing will be saved";
   std::atomic<const char*> cut_short_ = nullptr;
   std::stop_source source_;
   int signal_descriptor_ = -1;

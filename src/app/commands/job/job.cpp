@@ -39,19 +39,19 @@ std::string named_job(const JobArguments& arguments, const std::string& operand 
       (!arguments.place.control_file.empty() || !arguments.place.access_file.empty()))
     return {};
   if (arguments.words.size() != operands + 1) {
-    refuse_job_words(fmt::format("{} takes the NAME of a job{}; concerto job list shows the names", arguments.action,
-                                 operand.empty() ? "" : " and a " + operand));
+    refuse_job_words(fmt::format("{} requires the NAME of a job{}; `concerto job list` shows the names",
+                                 arguments.action, operand.empty() ? "" : " and a " + operand));
   }
   const std::string& name = arguments.words.front();
   if (!is_job_name(name)) {
-    refuse_job_words(fmt::format("'{}' can be no job's name; a file is given by --control-file", name));
+    refuse_job_words(fmt::format("'{}' is not a valid job name; to pass a file, use --control-file", name));
   }
   return name;
 }
 
 void list_jobs(const JobArguments& arguments, Console& console) {
   if (!arguments.words.empty() || arguments.place.is_given()) {
-    refuse_job_words("list takes no NAME, --control-file or --rendezvous; status does");
+    refuse_job_words("list does not accept a NAME, --control-file or --rendezvous; use status to show one job");
   }
   std::vector<FoundJob> jobs = list_control_files();
   std::erase_if(jobs, [](const FoundJob& one) { return one.is_stale; });
@@ -71,11 +71,11 @@ void print_job_token(const JobArguments& arguments, Console& console) {
   const std::string name = named_job(arguments);
   const std::chrono::seconds life = arguments.life(std::chrono::hours(1));
   if (!arguments.place.access_file.empty())
-    refuse_job_words("only the job's owner lets launchers in, who has its control file");
+    refuse_job_words("only the job's owner can create join tokens; use the control file instead of --access-file");
   (void)reach_job(arguments.place, name);  // no token of a job that is over
   if (!arguments.place.rendezvous.empty()) {
     console.err << fmt::format(
-        "concerto: with etcd no token is needed: concerto-launch --join --job {} --rendezvous {} ...\n", name,
+        "concerto: no token is needed with etcd; run concerto-launch --join --job {} --rendezvous {} ...\n", name,
         arguments.place.rendezvous);
     return;
   }
@@ -90,14 +90,15 @@ template <class WordRequest>
 void ask_job(const JobArguments& arguments, const std::string& name, const WordRequest& word_request,
              Console& console) {
   StopSignals signals(console.err);
-  signals.leaves("the job goes on");
-  signals.cuts_short("signal: stopped before the job was asked");
+  signals.leaves("the job keeps running");
+  signals.cuts_short("signal: stopped before the request was sent to the job");
   const JobClient client = reach_job(arguments.place, name);
   const std::string place = "job " + client.job();
   const std::vector<Roster> rosters = client.rosters();
   if (rosters.empty())
-    throw Error(ErrorCode::kBadInput, "its ranks have not met for a training; try again when they have", place);
-  if (rosters.back().stage > RunStage::kTraining) throw Error(ErrorCode::kBadInput, "its training is over", place);
+    throw Error(ErrorCode::kBadInput, "the workers have not started training yet; try again later", place);
+  if (rosters.back().stage > RunStage::kTraining)
+    throw Error(ErrorCode::kBadInput, "training has already finished", place);
   const std::string what = word_request(rosters.back());
   signals.cuts_short(nullptr);
   const RequestOutcome outcome = client.request(what, signals.token());
@@ -112,13 +113,13 @@ void ask_rank_to_leave(const JobArguments& arguments, Console& console) {
   Rank rank = 0;
   const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), rank);
   if (error != std::errc{} || end != word.data() + word.size()) {
-    refuse_job_words(fmt::format("RANK must be the number of a rank, not '{}'", word));
+    refuse_job_words(fmt::format("RANK must be a non-negative integer, not '{}'", word));
   }
   const auto request = [rank](const Roster& roster) {
     const std::optional<Rank> index = roster.index_of(rank);
     if (!index) {
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("is no member of the run; its ranks are {}", fmt::join(roster.ranks(), ", ")),
+                  fmt::format("no such worker in the job; the current ranks are {}", fmt::join(roster.ranks(), ", ")),
                   fmt::format("rank {}", rank));
     }
     return fmt::format("leave {} {}", rank, roster.members[*index].incarnation);
@@ -131,7 +132,8 @@ void ask_for_rollback(const JobArguments& arguments, Console& console) {
   const std::string name = named_job(arguments, "SNAPSHOT");
   const std::string& snapshot = arguments.words.back();
   if (snapshot.empty() || snapshot.size() > kLongestName || snapshot.find_first_of("/ \n") != std::string::npos) {
-    refuse_job_words("SNAPSHOT must be a name or a number that concerto snapshot list shows, without its folder");
+    refuse_job_words(
+        "SNAPSHOT must be a checkpoint name or number from `concerto snapshot list`, without the directory");
   }
   const auto request = [&snapshot](const Roster&) { return "rollback " + snapshot; };
   ask_job(arguments, name, request, console);
@@ -144,12 +146,14 @@ void ask_for_level(const JobArguments& arguments, Console& console) {
   if (!wanted.level && word != "auto") {
     refuse_job_words(fmt::format("LEVEL must be strong, bounded, eventual or auto, not '{}'", word));
   }
-  if (wanted.max_lag && wanted.level != Level::kBounded) refuse_job_words("--max-lag goes with the level bounded");
+  if (wanted.max_lag && wanted.level != Level::kBounded)
+    refuse_job_words("--max-lag applies only to the level bounded");
   if (wanted.max_lag > kHighestMaxLag) refuse_job_words(fmt::format("--max-lag must be at most {}", kHighestMaxLag));
   if (const auto& table = arguments.table) {
     if (*table != "items" && *table != "users")
       refuse_job_words(fmt::format("--table must be items or users, not '{}'", *table));
-    if (!wanted.level) refuse_job_words("auto chooses for both tables, and takes no --table");
+    if (!wanted.level)
+      refuse_job_words("--table cannot be used with auto, which chooses the level of both factor matrices");
     wanted.table = *table == "items" ? Side::kItems : Side::kUsers;
   }
   const auto request = [&wanted](const Roster&) { return "level " + encode_level_request(wanted); };
@@ -161,7 +165,7 @@ void ask_for_level(const JobArguments& arguments, Console& console) {
 EtcdConfig etcd_of(const JobPlace& place, const std::string& name) {
   if (!place.rendezvous.starts_with("etcd://") || !is_store_address(place.rendezvous)) {
     throw Error(ErrorCode::kBadInput,
-                "must be etcd://HOST:PORT[,HOST:PORT...]; a job without etcd is reached by its name or --control-file",
+                "must be etcd://HOST:PORT[,HOST:PORT...]; for a job without etcd, pass its name or use --control-file",
                 "--rendezvous");
   }
   return etcd_config(place.rendezvous, name, place.store_files, place.is_trusted_fabric);
@@ -172,7 +176,8 @@ JobClient reach_job(const JobPlace& place, const std::string& name) {
   if (place.access_file.empty()) return JobClient(find_control_file(name, place.control_file));
   const JobAccess access = read_access_file(place.access_file);
   if (const std::string job = holder_of(access.credentials).job; !name.empty() && job != name) {
-    throw Error(ErrorCode::kBadInput, fmt::format("is of job {}, not {}", job, name), place.access_file);
+    throw Error(ErrorCode::kBadInput, fmt::format("the access file belongs to job {}, not {}", job, name),
+                place.access_file);
   }
   return JobClient(access);
 }
@@ -187,12 +192,13 @@ std::chrono::seconds JobArguments::life(std::chrono::seconds otherwise) const {
 
 void run_job_action(const JobArguments& arguments, Console& console) {
   const std::string& action = arguments.action;
-  if (arguments.is_json && action != "list" && action != "status") refuse_job_words("--json goes with list and status");
+  if (arguments.is_json && action != "list" && action != "status")
+    refuse_job_words("--json applies only to list and status");
   if ((arguments.table || arguments.max_lag) && action != "level")
-    refuse_job_words("--table and --max-lag go with level");
+    refuse_job_words("--table and --max-lag apply only to level");
   if (!arguments.out.empty() && action != "grant" && action != "init")
-    refuse_job_words("--out goes with grant and init");
-  if (arguments.applies && action != "init") refuse_job_words("--apply goes with init");
+    refuse_job_words("--out applies only to grant and init");
+  if (arguments.applies && action != "init") refuse_job_words("--apply applies only to init");
   if (action == "list") {
     list_jobs(arguments, console);
   } else if (action == "status") {
@@ -212,12 +218,13 @@ void run_job_action(const JobArguments& arguments, Console& console) {
   } else if (action == "revoke") {
     revoke_access(arguments, named_job(arguments, "ROLE/NUMBER"), console);
   } else if (action == "init") {
-    if (arguments.words.empty()) refuse_job_words("init takes the NAME of a job");
+    if (arguments.words.empty()) refuse_job_words("init requires the NAME of a job");
     init_etcd(arguments, named_job(arguments), console);
   } else {
-    refuse_job_words(fmt::format(
-        "job has no action {}; there are list, status, token, leave, rollback, level, grant, access, revoke, init",
-        action));
+    refuse_job_words(
+        fmt::format("unknown job action '{}'; the actions are list, status, token, leave, rollback, level, grant, "
+                    "access, revoke, init",
+                    action));
   }
 }
 

@@ -37,10 +37,12 @@ void require_known(const JobClient& client, const Identity& identity, const Log&
     if (policy && identity.index < policy->nodes) return;
     // One that has not listed itself is still in the audit log.
     if (identity.index >= kFirstLateIndex)
-      return log.warn(name_in_keys(identity) + " is not in the list of concerto job access; is its number right?");
+      return log.warn(name_in_keys(identity) + " is not listed by `concerto job access`; check the number");
   }
-  throw Error(ErrorCode::kBadInput, fmt::format("has no {}; see concerto job access", name_in_keys(identity)),
-              "job " + client.job());
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("{} is not a known identity; `concerto job access` lists the identities", name_in_keys(identity)),
+      "job " + client.job());
 }
 
 std::string etcd_commands(const std::vector<EtcdUser>& users) {
@@ -61,23 +63,28 @@ std::string etcd_commands(const std::vector<EtcdUser>& users) {
 void grant_role(const JobArguments& arguments, const std::string& name, Console& console) {
   const std::optional<Role> role = parse_role(arguments.words.back());
   if (role != Role::kReader && role != Role::kOperator) {
-    throw Error(ErrorCode::kBadInput, "is reader or operator; a launcher comes by concerto job token", "ROLE");
+    throw Error(ErrorCode::kBadInput, "must be reader or operator; to admit a launcher, use `concerto job token`",
+                "ROLE");
   }
-  if (arguments.out.empty()) throw Error(ErrorCode::kBadInput, "is needed: the access file to write", "--out");
+  if (arguments.out.empty())
+    throw Error(ErrorCode::kBadInput, "the option is required; pass the path of the access file to create", "--out");
   if (!arguments.place.rendezvous.empty()) {
-    throw Error(ErrorCode::kBadInput, "with etcd its users are the roles; see concerto job init", "grant");
+    throw Error(ErrorCode::kBadInput, "with etcd, each role is an etcd user; create the users with `concerto job init`",
+                "grant");
   }
   if (!arguments.place.access_file.empty()) {
-    throw Error(ErrorCode::kBadInput, "only the job's owner grants, who has its control file", "--access-file");
+    throw Error(ErrorCode::kBadInput, "only the job's owner can grant access; use the control file instead",
+                "--access-file");
   }
   require_file_target(arguments.out, "--out");
   if (std::filesystem::exists(arguments.out))
-    throw Error(ErrorCode::kBadInput, "exists, and is left as it is; name another file", arguments.out);
+    throw Error(ErrorCode::kBadInput, "the file already exists; choose another path", arguments.out);
   const JobAccess access =
       grant_access(find_control_file(name, arguments.place.control_file), *role, arguments.life(std::chrono::days(1)));
   write_secret_file(arguments.out, format_job_access(access));
   const WallTime until = validity_of(access.credentials.certificate, arguments.out).until;
-  console.out << fmt::format("{} is {} until {}\n", arguments.out, name_in_keys(holder_of(access.credentials)),
+  console.out << fmt::format("{} authenticates {} until {}\n", arguments.out,
+                             name_in_keys(holder_of(access.credentials)),
                              expiry_text(std::chrono::system_clock::to_time_t(until)));
 }
 
@@ -85,7 +92,7 @@ void list_access(const JobArguments& arguments, const std::string& name, Console
   const JobClient client = reach_job(arguments.place, name);
   client.audit("read", "who has access");
   const std::vector<AccessStatus> all = client.access();
-  console.out << fmt::format("{:<20}  expires\n", "who");
+  console.out << fmt::format("{:<20}  expires\n", "identity");
   for (const AccessStatus& one : all) {
     std::string remarks = one.place.empty() ? "" : "  " + one.place;
     if (!one.revoked.empty()) remarks += "  revoked: " + one.revoked;
@@ -99,29 +106,34 @@ void revoke_access(const JobArguments& arguments, const std::string& name, Conso
   const std::string& word = arguments.words.back();
   const auto refuse = [&](const char* why) { return Error(ErrorCode::kBadInput, why, word); };
   if (word.starts_with("rank"))
-    throw refuse("a rank goes by concerto job leave, or with its launcher, and is revoked then");
+    throw refuse("a worker cannot be revoked directly; remove it with `concerto job leave`, or revoke its launcher");
   const JobClient client = reach_job(arguments.place, name);
   const std::optional<Identity> identity = parse_name_in_keys(client.job(), word);
-  if (!identity) throw refuse("is not ROLE/NUMBER, such as reader/123456789 or launcher/1; see concerto job access");
-  if (!can_be_revoked(*identity)) throw refuse("is the job's own, and ends with it");
+  if (!identity)
+    throw refuse(
+        "must be ROLE/NUMBER, such as reader/123456789 or launcher/1; `concerto job access` lists the identities");
+  if (!can_be_revoked(*identity))
+    throw refuse("this identity belongs to the job itself and cannot be revoked; it expires when the job ends");
   if (!client.credentials() && identity->role != Role::kReader)
-    throw refuse("with etcd, take their user away: etcdctl user delete");
+    throw refuse("with etcd, only readers can be revoked; delete the etcd user with `etcdctl user delete`");
   require_known(client, *identity, console.log);
   client.revoke(*identity);
   if (!console.is_quiet) console.out << word << " is revoked\n";
   if (!client.credentials())
-    console.log.warn("its login still lets it in anew, until etcdctl user passwd or user delete");
+    console.log.warn(
+        "the reader can reconnect with its etcd login until you run `etcdctl user passwd` or `etcdctl user delete`");
 }
 
 void init_etcd(const JobArguments& arguments, const std::string& name, Console& console) {
   const std::vector<EtcdUser> users = etcd_users_of(name);
   if (arguments.applies && (arguments.out.empty() || arguments.place.rendezvous.empty())) {
-    throw Error(ErrorCode::kBadInput, "needs --rendezvous etcd://..., and --out: a folder for the passwords",
-                "--apply");
+    throw Error(ErrorCode::kBadInput,
+                "the option requires --rendezvous etcd://... and --out, a directory for the passwords", "--apply");
   }
   console.out << etcd_commands(users) << std::flush;
   if (!arguments.applies) {
-    console.out << "# Nothing was done. --apply --out FOLDER does it, with the --store-credentials of etcd's root.\n";
+    console.out << "# Nothing was changed. To apply this, pass --apply --out DIR and the --store-credentials of etcd's "
+                   "root user.\n";
     return;
   }
   const EtcdConfig admin = etcd_of(arguments.place, name);
@@ -130,7 +142,8 @@ void init_etcd(const JobArguments& arguments, const std::string& name, Console& 
   };
   for (const EtcdUser& user : users) {
     if (!std::filesystem::exists(file_of(user))) continue;
-    throw Error(ErrorCode::kBadInput, "exists; remove it to give that user a new password", file_of(user).string());
+    throw Error(ErrorCode::kBadInput, "the file already exists; remove it to give this etcd user a new password",
+                file_of(user).string());
   }
   (void)open_etcd_store(admin, {"--rendezvous", "--store-credentials"});
   std::filesystem::create_directories(arguments.out);
@@ -143,9 +156,9 @@ void init_etcd(const JobArguments& arguments, const std::string& name, Console& 
       std::filesystem::remove(file_of(user));
       throw;
     }
-    console.out << fmt::format("# Done: {}\n", file_of(user).string());
+    console.out << fmt::format("# Created {}\n", file_of(user).string());
   }
-  console.out << "# Roles count once etcd asks for passwords: etcdctl auth enable\n";
+  console.out << "# The roles take effect once authentication is enabled: etcdctl auth enable\n";
 }
 
 }  // namespace concerto

@@ -52,7 +52,7 @@ std::string job_changes_text(const std::vector<Roster>& rosters) {
   std::ptrdiff_t dialed = std::ranges::count(rosters, RosterChange::kDialed, &Roster::change);
   std::ptrdiff_t leased = std::ranges::count(rosters, RosterChange::kLeased, &Roster::change);
   std::string text = std::max(dialed, leased) > kOrdersShown
-                         ? "changes (of level and leases the last; --json has all)\n"
+                         ? "changes (older level and lease changes are omitted; --json shows all)\n"
                          : "changes\n";
   for (const Roster& roster : rosters) {
     if (roster.change == RosterChange::kDialed && dialed-- > kOrdersShown) continue;
@@ -94,9 +94,9 @@ std::string found_job_json(const FoundJob& one) {
 
 std::string job_status_text(const JobStatus& status) {
   if (status.rosters.empty())
-    return fmt::format("job {}: launched; its ranks have not met for a training\n", status.job);
+    return fmt::format("job {}: launched; the workers have not started training yet\n", status.job);
   constexpr std::string_view kRow = "{:>4}  {:>11}  {:>8}  {:>7}  {}{}\n";
-  std::string text = fmt::format("job {}: {}, {} rank{}\n\n", status.job, to_string(status.rosters.back().stage),
+  std::string text = fmt::format("job {}: {}, {} worker{}\n\n", status.job, to_string(status.rosters.back().stage),
                                  status.members.size(), status.members.size() == 1 ? "" : "s");
   if (const auto dial = dial_of_job(status)) text += job_dial_text(*dial);
   text += fmt::format(kRow, "rank", "incarnation", "process", "epoch", "host", "");

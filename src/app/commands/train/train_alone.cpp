@@ -22,7 +22,7 @@
 namespace concerto {
 namespace {
 
-constexpr const char* kLeavesFirstModel = "the model of the first part is kept";
+constexpr const char* kLeavesFirstModel = "the model from before the refit is kept";
 
 /// `leaves`: what a stop leaves after the first epoch.
 Trained train_on(TrainRun& run, const LoadedData& data, const TrainOptions& options, const char* leaves,
@@ -47,9 +47,9 @@ bool refit(TrainRun& run, std::optional<LoadedData>& data, Trained& trained, Tra
   options.epochs = trained.result.kept_epoch;
   options.stop_after = 0;
   options.stop_metric.reset();
-  log.info(fmt::format("trains again for {} epochs, on training and validation entries together", options.epochs));
+  log.info(fmt::format("refitting for {} epochs on the training and validation sets combined", options.epochs));
   if (!run.config.output.snapshots.empty())
-    log.info("of this second part no snapshots are taken: --resume does it anew");
+    log.info("the refit writes no checkpoints; --resume restarts it from the beginning");
   run.signals.leaves(kLeavesFirstModel);
   run.config.solver.refit = false;  // whose memory is taken by now
   data.reset();
@@ -69,7 +69,7 @@ bool refit(TrainRun& run, std::optional<LoadedData>& data, Trained& trained, Tra
     trained.result.was_stopped = run.signals.token().stop_requested();
     if (!trained.result.was_stopped) log.warn(error.what());
   }
-  log.warn("that was not done; the model of the first part is kept");
+  log.warn("the refit did not finish; the model from before the refit is kept");
   return false;
 }
 
@@ -93,7 +93,7 @@ Publication judge_first(const TrainRun& run, const LoadedData& data, const Measu
 
 int train_alone(TrainRun& run) {
   const Log& log = run.console.log;
-  run.signals.cuts_short("stopped while data was loaded; nothing is kept");
+  run.signals.cuts_short("stopped while loading data; nothing was saved");
   std::optional<LoadedData> data =
       load_data(run.config.data, run.rules, run.budget(), run.engine.pool(), log, run.signals.token());
   run.signals.cuts_short(nullptr);
@@ -104,7 +104,7 @@ int train_alone(TrainRun& run) {
   const Config& config = run.config;
   require_test_part(config, data->test.has_value());
   if (!data->test && !data->validation) {
-    log.info("nothing was held out to measure the model on; data.split.test = 0.1 would do that");
+    log.info("the model will not be evaluated without a test set; set data.split.test = 0.1 to hold one out");
   }
   report.data = data_facts(data->train, data->test ? &*data->test : nullptr,
                            data->validation ? &*data->validation : nullptr, data->counts);

@@ -28,7 +28,7 @@ namespace concerto {
 namespace {
 
 /// True of a user's signal and of that of a launcher which ends a failed run: a rank cannot tell them apart.
-constexpr const char* kLeavesEpochOfAll = "the last epoch that all ranks complete, if any, is kept";
+constexpr const char* kLeavesEpochOfAll = "the last epoch that all workers complete, if any, will be saved";
 
 /// Returns this rank's exit status.
 int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& training) {
@@ -56,7 +56,7 @@ int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& 
       if (job.world_size > 1 || training.roster().formed > 1) keeper.keep(failure, publisher.take_achievement());
       throw;
     }
-    run.console.log.warn(fmt::format("the run's work was done when it failed: {}", failure.what()));
+    run.console.log.warn(fmt::format("the run failed after its work was complete: {}", failure.what()));
   }
   return publisher.finish();
 }
@@ -128,14 +128,14 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
 }  // namespace
 
 int train_as_rank(TrainRun& run, const JobEnvironment& job) {
-  if (!job.joins) run.signals.cuts_short("stopped before the ranks had met; nothing is kept");
+  if (!job.joins) run.signals.cuts_short("stopped before the rendezvous was complete; nothing was saved");
   bool has_met = false;
   try {
     return load_and_train(run, job, has_met);
   } catch (const Error& error) {
     if (!job.joins || error.code() != ErrorCode::kCancelled || has_met) throw;
     // What a stop makes of the job is for its members to say.
-    run.console.log.info("this rank was stopped before it had joined the run");
+    run.console.log.info("this worker was stopped before it joined the run");
     return 0;
   }
 }

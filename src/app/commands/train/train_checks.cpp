@@ -21,11 +21,11 @@ void check_emulation(const Config& config, bool is_rank, Engine& engine) {
   const std::string key = config.emulation.pace > 0.0 ? "emulation.pace" : "output.versions";
   const bool is_asked = config.emulation.pace > 0.0 || !config.output.versions.empty();
   if (is_asked && !is_rank) {
-    throw Error(ErrorCode::kBadInput, key + " is for runs that concerto-launch starts", key);
+    throw Error(ErrorCode::kBadInput, key + " requires a run started by concerto-launch", key);
   }
   if (config.emulation.pace > 0.0 && engine.backend().name() == "cuda") {
     throw Error(ErrorCode::kUnsupported,
-                "emulation.pace needs compute.backend = \"cpu\": a step on a GPU takes no CPU time", key);
+                "emulation.pace requires compute.backend = \"cpu\", because a step on a GPU uses no CPU time", key);
   }
 }
 
@@ -34,7 +34,8 @@ void check_item_to_item(const Config& config, const TrainOptions& options, bool 
   const std::string key = "evaluate.item_to_item";
   if (!config.evaluate.item_to_item) return;
   if (is_rank) {
-    throw Error(ErrorCode::kBadInput, "is measured by one process; use `concerto evaluate --item-to-item` on the model",
+    throw Error(ErrorCode::kBadInput,
+                "not supported in distributed training; run `concerto evaluate --item-to-item` on the trained model",
                 key);
   }
   require_ranking(options.metrics, key);
@@ -42,7 +43,10 @@ void check_item_to_item(const Config& config, const TrainOptions& options, bool 
 
 void check_refit(const Config& config, bool is_rank) {
   if (!config.solver.refit) return;
-  if (is_rank) throw Error(ErrorCode::kUnsupported, "is for one process, not for several ranks", "solver.refit");
+  if (is_rank)
+    throw Error(ErrorCode::kUnsupported,
+                "not supported in distributed training; remove the setting or train without concerto-launch",
+                "solver.refit");
   require_joinable_validation(config.data, reading_rules(config.model), "solver.refit");
 }
 
@@ -80,7 +84,7 @@ void check_abilities(const Config& config, const TrainOptions& options, bool is_
 void require_test_part(const Config& config, bool is_there) {
   const auto require = [&](bool is_asked, const char* key) {
     if (!is_asked || is_there) return;
-    throw Error(ErrorCode::kBadInput, "is measured on a test part; add data.split.test = 0.1, or data.test", key);
+    throw Error(ErrorCode::kBadInput, "a test set is required; set data.split.test = 0.1 or data.test", key);
   };
   require(config.evaluate.item_to_item, "evaluate.item_to_item");
   const auto is_measured = [](const std::string& text) { return !parse_condition(text).is_of_size(); };

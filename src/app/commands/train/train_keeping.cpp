@@ -56,15 +56,15 @@ void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achiev
   const Log& log = run_.console.log;
   presence_.withdraw();
   if (training_.has_ended(GroupEnd::Kind::kExpelled)) {
-    run_.signals.leaves("this rank keeps nothing");
+    run_.signals.leaves("this worker will save nothing");
     return;
   }
   // A model that all together could not write, or must not, is not written by one.
   const bool is_settled =
       achieved.fate && (!is_written(*achieved.fate, run_.config.output) || !training_.has_lost_touch());
   if (is_settled || discredits_training(failure.what()) || training_.kept_epoch() == 0) {
-    run_.signals.leaves("this rank keeps nothing");
-    if (training_.kept_epoch() == 0) log.info("this rank has no complete epoch to keep");
+    run_.signals.leaves("this worker will save nothing");
+    if (training_.kept_epoch() == 0) log.info("this worker has no complete epoch to save");
     return;
   }
   // Where the store itself is lost, all members find that out at about the same time.
@@ -72,8 +72,8 @@ void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achiev
   try {
     write_in_turn(std::move(achieved), may_go_on);
   } catch (const std::exception& error) {
-    run_.signals.leaves("this rank keeps nothing");
-    log.warn(fmt::format("this rank could not keep epoch {}: {}", training_.kept_epoch(), error.what()));
+    run_.signals.leaves("this worker will save nothing");
+    log.warn(fmt::format("this worker could not save epoch {}: {}", training_.kept_epoch(), error.what()));
   }
 }
 
@@ -89,39 +89,40 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   // The first member may have put the judged model in its place, which bears no mark.
   if (!kept && (achieved.fate || training_.has_ended(GroupEnd::Kind::kCutOff))) kept = places_.newcomer("");
   if (kept) {
-    log.info(fmt::format("what the run has trained is in {} already", kept->string()));
+    log.info(fmt::format("this run's model is already saved in {}", kept->string()));
     return;
   }
   // The launcher knows these words (supervisor.cpp), so --quiet must not hide them.
-  log.warn(fmt::format("the run cannot go on; this rank begins to write epoch {}, within the launcher's --grace",
-                       training_.kept_epoch()));
+  log.warn(fmt::format(
+      "training cannot continue; this rank begins to write epoch {} and must finish within the launcher's --grace",
+      training_.kept_epoch()));
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
   add_training_facts(run_.source, data_, training_.kept_epoch(), model);
   mark_as_salvaged(model, mark);
   const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
   std::string beside;
-  if (is_unjudged) beside = ", since output.publish_if has not judged it";
-  if (is_model(output.model)) beside = fmt::format("; {} is as it was", output.model);
+  if (is_unjudged) beside = ", because output.publish_if has not been checked";
+  if (is_model(output.model)) beside = fmt::format("; {} is unchanged", output.model);
   ModelTarget target = is_unjudged ? ModelTarget(partial) : unfinished_target(output);
   if (may_go_on) {
     target = partial;
-    beside = ", since other ranks may go on without this one";
+    beside = ", because other workers may continue without this one";
   } else if (achieved.fate == Fate::kRefused) {
     target = {output.model, free_version_name(output.model, output.tag + ".partial"), false};
-    beside = ", and is not current: output.publish_if has refused it";
+    beside = ", but is not current because output.publish_if rejected it";
   }
-  if (!output.snapshots.empty()) beside += "; --resume goes on from the newest snapshot";
+  if (!output.snapshots.empty()) beside += "; use --resume to continue from the latest checkpoint";
   save_model(model, target);
-  log.warn(fmt::format("the run has failed: epoch {}, the {} one, is kept in {}{}", training_.kept_epoch(),
+  log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),
                        run_.options.stop_after > 0 ? "best" : "last complete", target.reference().string(), beside));
 }
 
 Model LastEpochKeeper::salvaged_model() {
   Salvage salvage = training_.salvage();
   if (salvage.remade_users > 0) {
-    run_.console.log.info(
-        fmt::format("{} users, which only other ranks had, are solved anew from the items and their entries",
-                    salvage.remade_users));
+    run_.console.log.info(fmt::format(
+        "recomputed the factors of {} users that only other workers had, from the item factors and the interactions",
+        salvage.remade_users));
   }
   return trained_model(salvage.result, run_.options, data_, run_.kept);
 }

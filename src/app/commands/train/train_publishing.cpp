@@ -30,14 +30,14 @@ namespace {
 std::string whereabouts(const std::string& target, const Publication& publication) {
   const auto placed = [](const std::string& path) { return machine_name() + ":" + absolute_place(path).string(); };
   if (publication.fate == Fate::kRefused && !publication.model.empty()) {
-    return fmt::format("the model is kept as {}, and is not current: {}", placed(publication.model),
+    return fmt::format("the model was saved as {}, but is not the current version: {}", placed(publication.model),
                        fmt::join(publication.reasons, "; "));
   }
   if (publication.fate == Fate::kRefused) {
-    return fmt::format("nothing is written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
+    return fmt::format("no model was written to {}: {}", placed(target), fmt::join(publication.reasons, "; "));
   }
   if (publication.fate == Fate::kPublished) return "the model is at " + placed(publication.model);
-  return "the old model is left; the last complete epoch is at " + placed(publication.model);
+  return "the previous model is unchanged; the last complete epoch is at " + placed(publication.model);
 }
 
 /// Only the machine of the founders' rank 0 was asked to have a place for the outputs. Writing tells what is wrong.
@@ -153,8 +153,8 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
                              [this] { training_.confirm(); }};
     const WritingFacts written = write_model_together(model_, publication.target, training_.trainer().plan(),
                                                       communicator, roster.formed, hooks);
-    writers = fmt::format(", its rows by {} of {} ranks", written.writers, steps.ranks());
-    if (!written.is_seen_here) word += ", in a folder that this machine does not share";
+    writers = fmt::format(", its rows by {} of {} workers", written.writers, steps.ranks());
+    if (!written.is_seen_here) word += ", in a directory that is not shared with this machine";
   }
   tell(word, writers, is_displaced);
 }
@@ -168,10 +168,11 @@ void RankPublisher::tell(const std::string& word, const std::string& writers, bo
   }
   if (job_.local_rank != 0 && !is_first_) return;
   if (is_displaced) {
-    const char* const judged = run_.config.output.publish_if.empty() ? "" : ", and output.publish_if has not seen it";
+    const char* const judged =
+        run_.config.output.publish_if.empty() ? "" : " and output.publish_if was not checked against it";
     log.warn(
-        fmt::format("the run has ended in another place than it began, and its report is there too: {}. Unless the "
-                    "folder is shared, {} is NOT updated{}",
+        fmt::format("the run finished in a different location than it started in, and its report is written there too: "
+                    "{}. Unless the directory is shared, {} is NOT updated{}",
                     word, training_.founder().model, judged));
     return;
   }

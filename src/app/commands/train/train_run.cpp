@@ -15,7 +15,7 @@ void TrainRun::settle(const Dataset& train, const Log& log, std::span<const floa
   kept.solver = config.solver;
   options = train_options(config);
   const std::string chosen = describe_unnamed(config);
-  if (!chosen.empty()) log.info("settings that fit this data: " + chosen);
+  if (!chosen.empty()) log.info("hyperparameters chosen from the data: " + chosen);
 }
 
 TrainObserver TrainRun::observer(Progress& progress, const char* leaves) {

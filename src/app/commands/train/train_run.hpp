@@ -19,7 +19,7 @@
 
 namespace concerto {
 
-inline constexpr const char* kLeavesLastEpoch = "the last complete epoch is kept";
+inline constexpr const char* kLeavesLastEpoch = "the last complete epoch will be saved";
 
 struct TrainRun {
   using Clock = std::chrono::steady_clock;

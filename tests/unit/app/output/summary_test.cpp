@@ -28,8 +28,8 @@ TEST(PrintMetrics, SaysWhichSimpleModelIsBetter) {
   const MetricValues popularity = values_of({{"rmse", 0.95}, {"recall@20", 0.3}});
   const MetricValues items = values_of({{"recall@20", 0.25}});
   const std::string text = printed(model, {{"popularity", &popularity}, {"item-to-item", &items}});
-  EXPECT_THAT(text, HasSubstr("item-to-item does better than this model by recall@20"));
-  EXPECT_THAT(text, Not(HasSubstr("popularity does better"))) << "the first metric counts";
+  EXPECT_THAT(text, HasSubstr("the item-to-item baseline beats this model on recall@20"));
+  EXPECT_THAT(text, Not(HasSubstr("popularity baseline beats"))) << "the first metric counts";
   EXPECT_THAT(text, HasSubstr("rmse                      0.9000        0.9500             -\n"));
 }
 
@@ -37,7 +37,21 @@ TEST(PrintMetrics, LeavesOutWhatWasNotMeasured) {
   const MetricValues model = values_of({{"rmse", 0.9}});
   const MetricValues worse = values_of({{"rmse", 0.8}});
   EXPECT_THAT(printed(model, {{"popularity", nullptr}}), Not(HasSubstr("popularity")));
-  EXPECT_THAT(printed(model, {{"popularity", &worse}}), HasSubstr("popularity does better than this model by rmse"));
+  EXPECT_THAT(printed(model, {{"popularity", &worse}}), HasSubstr("popularity baseline beats this model on rmse"));
+}
+
+TEST(PrintRow, SeparatesALongLabelFromItsValue) {
+  std::ostringstream out;
+  print_row(out, "rank", "8");
+  print_row(out, "test precision@100000", "0.5");
+  EXPECT_EQ(out.str(), "rank                8\ntest precision@100000  0.5\n");
+}
+
+TEST(PrintSetting, SeparatesALongKeyFromItsValue) {
+  std::ostringstream out;
+  print_setting(out, "model.rank", "8");
+  print_setting(out, "replication.sentinel.max_loss_gap", "0.05");
+  EXPECT_EQ(out.str(), "  model.rank                      8\n  replication.sentinel.max_loss_gap  0.05\n");
 }
 
 }  // namespace
