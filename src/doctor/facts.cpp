@@ -33,7 +33,7 @@ Facts parse_facts(const std::string& text) {
   try {
     return nlohmann::json::parse(text).get<Facts>();
   } catch (const nlohmann::json::exception& error) {
-    throw Error(ErrorCode::kCorrupt, "not what doctor says of a rank", "the store, facts of a rank", error.what());
+    throw Error(ErrorCode::kCorrupt, "a worker's check results are corrupt", "the store", error.what());
   }
 }
 

@@ -20,7 +20,7 @@ struct LinkFacts {
   double megabytes_per_second = 0.0;
 };
 
-inline constexpr const char* kRanksCertificate = "the certificate of a rank";
+inline constexpr const char* kRanksCertificate = "the worker certificate";
 
 struct CertificateFacts {
   std::string what;                ///< kRanksCertificate, or a file

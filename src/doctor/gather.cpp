@@ -135,7 +135,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts) {
     const MemoryShape shape = memory_shape(train_options(fitted), train, pool.size());
     facts.memory_needed =
         data_bytes + predict_host_bytes(fitted, shape, "cpu") + predict_rank_bytes(fitted, shape, ranks);
-    facts.memory_of = fmt::format("training at rank {}", fitted.model.rank);
+    facts.memory_of = fmt::format("training with {} factors", fitted.model.rank);
     if (facts.rank == 0) facts.model_size = predict_model_size(train, train_options(fitted));
   };
   if (is_prepared && ranks == 0) {

@@ -101,15 +101,15 @@ class Judge {
     if (expected_.ranks == 1) return;
     for (Rank rank = 0; rank < expected_.ranks; ++rank) {
       const bool is_here = std::ranges::any_of(ranks_, [rank](const Facts& facts) { return facts.rank == rank; });
-      if (!is_here) found_.problem("ranks", rank, "did not come", "see what it said");
+      if (!is_here) found_.problem("ranks", rank, "did not report", "check the worker's output for errors");
     }
     if (!is_whole()) return;
     for (const Facts& facts : ranks_) {
       if (facts.meeting_problem.empty()) {
-        found_.ok("ranks", facts.rank, fmt::format("all {} are here", expected_.ranks));
+        found_.ok("ranks", facts.rank, fmt::format("all {} workers joined", expected_.ranks));
       } else {
         found_.problem("ranks", facts.rank, facts.meeting_problem,
-                       "the same program, configuration and options on every machine");
+                       "use the same program, configuration and options on every machine");
       }
     }
   }
@@ -118,13 +118,15 @@ class Judge {
     const std::string& wanted = expected_.config.cluster.network_interface;
     const std::string all = fmt::format("{}", fmt::join(facts.interfaces, ", "));
     if (wanted.empty()) {
-      if (facts.interfaces.empty()) found_.warn("interfaces", facts.rank, "none is up, not even loopback");
+      if (facts.interfaces.empty()) {
+        found_.warn("interfaces", facts.rank, "no network interface is up, not even loopback");
+      }
       if (!facts.interfaces.empty()) found_.ok("interfaces", facts.rank, all);
     } else if (facts.place.address.empty()) {
       found_.problem("interfaces", facts.rank, facts.place.why,
-                     fmt::format("cluster.network_interface = \"{}\": there are {}", wanted, all));
+                     fmt::format("change cluster.network_interface = \"{}\"; available interfaces: {}", wanted, all));
     } else {
-      found_.ok("interfaces", facts.rank, fmt::format("{} is {}", wanted, facts.place.address));
+      found_.ok("interfaces", facts.rank, fmt::format("{} has address {}", wanted, facts.place.address));
     }
   }
 
@@ -138,52 +140,53 @@ class Judge {
   void name(const Facts& facts) {
     const std::vector<std::string>& addresses = facts.name_addresses;
     const std::string leads = addresses.empty()
-                                  ? facts.place.host + " leads nowhere"
-                                  : fmt::format("{} leads to {}", facts.place.host, fmt::join(addresses, ", "));
+                                  ? facts.place.host + " does not resolve"
+                                  : fmt::format("{} resolves to {}", facts.place.host, fmt::join(addresses, ", "));
     if (!expected_.config.cluster.network_interface.empty()) {
       found_.ok("name", facts.rank, leads + "; cluster.network_interface is used instead");
     } else if (is_one_network_) {
       const bool leads_out = !std::ranges::all_of(addresses, is_loopback);
       found_.ok("name", facts.rank,
-                leads + (leads_out ? "" : "; between machines the address towards the store is used"));
+                leads + (leads_out ? "" : "; multi-node jobs use the local address of the route to the store"));
     } else if (const std::string address = reached_at(facts.place); !address.empty()) {
-      found_.ok("name", facts.rank, fmt::format("{}; other machines are given {}", leads, address));
+      found_.ok("name", facts.rank, fmt::format("{}; other machines connect to {}", leads, address));
     } else {
-      found_.problem("name", facts.rank, leads + (addresses.empty() ? "" : ", where other machines cannot reach it"),
-                     "cluster.network_interface, or the machine's line in /etc/hosts");
+      found_.problem("name", facts.rank, leads + (addresses.empty() ? "" : ", which other machines cannot reach"),
+                     "set cluster.network_interface, or correct the machine's line in /etc/hosts");
     }
   }
 
   void ports(const Facts& facts) {
     const std::uint32_t each = ports_of_rank(expected_.config);
     const std::uint32_t all = each * facts.local_size;
-    const std::string need = facts.local_size > 1 ? fmt::format("{} ranks take up to {}", facts.local_size, all)
-                                                  : fmt::format("a rank takes up to {}", each);
+    const std::string need = facts.local_size > 1
+                                 ? fmt::format("{} workers need up to {} ports", facts.local_size, all)
+                                 : fmt::format("a worker needs up to {} port{}", each, each == 1 ? "" : "s");
     if (facts.ports.empty()) {
-      found_.ok("ports", facts.rank, need + ", chosen by the system; cluster.ports names a range for a firewall");
+      found_.ok("ports", facts.rank, need + ", chosen by the system; behind a firewall, set a range in cluster.ports");
       return;
     }
     const auto counted = std::ranges::find_if(
         ranks_, [&](const Facts& one) { return one.ports_lacking > 0 && one.place.network == facts.place.network; });
     if (counted == ranks_.end()) {
-      found_.ok("ports", facts.rank, fmt::format("{} of {}, and so many are free", need, facts.ports));
+      found_.ok("ports", facts.rank, fmt::format("{} in {}, and enough are free", need, facts.ports));
     } else {
       found_.problem("ports", facts.rank,
-                     fmt::format("{} of {}, which has {} free", need, facts.ports, all - counted->ports_lacking),
-                     "a wider range in cluster.ports");
+                     fmt::format("{} in {}, which has {} free", need, facts.ports, all - counted->ports_lacking),
+                     "set a wider range in cluster.ports");
     }
   }
 
   void store(const Facts& facts) {
     if (!facts.store_problem.empty()) {
-      found_.problem("store", facts.rank, facts.store_problem, "cluster.store, or concerto-launch --rendezvous");
+      found_.problem("store", facts.rank, facts.store_problem, "check cluster.store or concerto-launch --rendezvous");
     } else if (facts.store.empty()) {
-      found_.ok("store", facts.rank, "one process needs none");
+      found_.ok("store", facts.rank, "not needed for a single process");
     } else {
       constexpr double kSlow_ms = 100.0;
-      const std::string what = fmt::format("{} answers in {:.1f} ms", facts.store, facts.store_ms);
+      const std::string what = fmt::format("{} responds in {:.1f} ms", facts.store, facts.store_ms);
       if (facts.store_ms > kSlow_ms) {
-        found_.warn("store", facts.rank, what, "a store nearer to the ranks; heartbeats take that long");
+        found_.warn("store", facts.rank, what, "use a store nearer to the workers; every heartbeat has this latency");
       } else {
         found_.ok("store", facts.rank, what);
       }
@@ -192,30 +195,34 @@ class Judge {
 
   void certificates(const Facts& facts) {
     for (const CertificateFacts& one : facts.certificates) {
-      const std::string mend = one.what == kRanksCertificate ? "the clocks of the machines" : "a new certificate";
+      const std::string mend =
+          one.what == kRanksCertificate ? "synchronize the clocks of the machines" : "install a new certificate";
       if (!one.problem.empty()) {
-        found_.problem("certificates", facts.rank, fmt::format("{}: {}", one.what, one.problem), "security");
+        found_.problem("certificates", facts.rank, fmt::format("{}: {}", one.what, one.problem),
+                       "check the certificate files in the [security] section");
       } else if (one.hours_left <= 0.0) {
-        found_.problem("certificates", facts.rank, fmt::format("{} has ended {:.0f} h ago", one.what, -one.hours_left),
+        found_.problem("certificates", facts.rank, fmt::format("{} expired {:.0f} h ago", one.what, -one.hours_left),
                        mend);
       } else if (one.hours_until_begin > 0.0) {
         found_.problem("certificates", facts.rank,
-                       fmt::format("{} begins in {:.1f} h", one.what, one.hours_until_begin), mend);
+                       fmt::format("{} becomes valid in {:.1f} h", one.what, one.hours_until_begin), mend);
       } else if (one.hours_left < kHoursOfADay) {
-        found_.warn("certificates", facts.rank, fmt::format("{} ends in {:.1f} h", one.what, one.hours_left), mend);
+        found_.warn("certificates", facts.rank, fmt::format("{} expires in {:.1f} h", one.what, one.hours_left), mend);
       } else {
         found_.ok("certificates", facts.rank,
-                  fmt::format("{} is good for {:.0f} days", one.what, std::floor(one.hours_left / kHoursOfADay)));
+                  fmt::format("{} is valid for {:.0f} days", one.what, std::floor(one.hours_left / kHoursOfADay)));
       }
     }
   }
 
   std::string way_to_connect() const {
-    if (std::ranges::any_of(ranks_, [](const Facts& one) { return one.ports_lacking > 0; })) return "see ports";
+    if (std::ranges::any_of(ranks_, [](const Facts& one) { return one.ports_lacking > 0; })) {
+      return "see the ports check";
+    }
     const bool lacks_address = std::ranges::any_of(places_, [](const RankPlace& one) { return one.address.empty(); });
-    if (lacks_address && !expected_.config.cluster.network_interface.empty()) return "see interfaces";
-    if (is_one_network_) return "cluster.network_interface, or the limits of this machine";
-    return "a range in cluster.ports that every firewall lets through, or another cluster.network_interface";
+    if (lacks_address && !expected_.config.cluster.network_interface.empty()) return "see the interfaces check";
+    if (is_one_network_) return "check cluster.network_interface and the resource limits of this machine";
+    return "set cluster.ports to a range that every firewall allows, or change cluster.network_interface";
   }
 
   void links(const Facts& facts) {
@@ -226,10 +233,10 @@ class Judge {
       constexpr double kShare = 0.25;  // of the usual speed
       // Within a machine the speed tells only how busy its processors were.
       if (!leaves(facts, link) || link.megabytes_per_second >= kShare * usual_speed()) continue;
-      found_.warn(
-          "links", facts.rank,
-          fmt::format("with rank {}: {}, where others reach {:.0f} MB/s", link.peer, text_of(link), usual_speed()),
-          "the cable, switch or interface of one of the two");
+      found_.warn("links", facts.rank,
+                  fmt::format("with rank {}: {}, while the median link reaches {:.0f} MB/s", link.peer, text_of(link),
+                              usual_speed()),
+                  "check the cables, switches and network interfaces of both machines");
     }
   }
 
@@ -249,7 +256,7 @@ class Judge {
     }
     if (slowest == nullptr) return;
     found_.ok("links", of->rank,
-              fmt::format("{} measured; the slowest, ranks {} and {}: {}", count, of->rank, slowest->peer,
+              fmt::format("{} measured; the slowest is between ranks {} and {}: {}", count, of->rank, slowest->peer,
                           text_of(*slowest)));
   }
   static std::string text_of(const LinkFacts& link) {
@@ -278,12 +285,13 @@ class Judge {
     constexpr double kCertificates_ms = 3'600'000.0;
     constexpr double kLogs_ms = 1'000.0;
     const double least = std::max(0.0, std::abs(facts.clock_offset_ms) - facts.clock_uncertainty_ms);
-    const std::string what =
-        fmt::format("{:+.1f} ms from rank 0's, give or take {:.1f}", facts.clock_offset_ms, facts.clock_uncertainty_ms);
+    const std::string what = fmt::format("offset from rank 0 is {:+.1f} ms (+/- {:.1f} ms)", facts.clock_offset_ms,
+                                         facts.clock_uncertainty_ms);
     if (least >= kCertificates_ms) {
-      found_.problem("clock", facts.rank, what + "; certificates are refused beyond an hour", "NTP");
+      found_.problem("clock", facts.rank, what + "; certificates are rejected if the offset exceeds one hour",
+                     "synchronize the clocks with NTP");
     } else if (least >= kLogs_ms) {
-      found_.warn("clock", facts.rank, what + "; times in logs do not compare", "NTP");
+      found_.warn("clock", facts.rank, what + "; log timestamps are not comparable", "synchronize the clocks with NTP");
     } else if (is_one_network_ || facts.place.network != places_.front().network) {  // else it is rank 0's own
       found_.ok("clock", facts.rank, what);
     }
@@ -298,9 +306,9 @@ class Judge {
       found_.ok("gpu", facts.rank, found);
     } else if (backend == "cuda") {
       found_.problem("gpu", facts.rank, fmt::format("{}; {}", found, facts.cuda_obstacle),
-                     "compute.backend = \"cpu\", or a machine with a GPU");
+                     "set compute.backend = \"cpu\", or use a machine with a GPU");
     } else {
-      const std::string need = backend == "auto" ? "auto takes the cpu" : "not asked for";
+      const std::string need = backend == "auto" ? "backend auto uses the CPU" : "no GPU is required";
       found_.ok("gpu", facts.rank, fmt::format("{}; {}: {}", found, need, facts.cuda_obstacle));
     }
   }
@@ -311,11 +319,11 @@ class Judge {
     const bool is_there = facts.nccl_obstacle.empty();
     if (collectives == "nccl" && !is_there) {
       found_.problem("nccl", facts.rank, fmt::format("{}; {}", version, facts.nccl_obstacle),
-                     "cluster.collectives = \"gloo\", or NCCL and a GPU for each rank");
+                     "set cluster.collectives = \"gloo\", or provide NCCL and one GPU per worker");
     } else if (is_there) {
       found_.ok("nccl", facts.rank, version);
     } else {
-      found_.ok("nccl", facts.rank, fmt::format("{}; {}; ranks do without it", version, facts.nccl_obstacle));
+      found_.ok("nccl", facts.rank, fmt::format("{}; {}; NCCL is not used", version, facts.nccl_obstacle));
     }
   }
 
@@ -323,50 +331,53 @@ class Judge {
     const unsigned named = expected_.config.compute.threads;
     const std::string fitting = describe(ThreadChoice{facts.threads, facts.threads_reason});
     if (named > facts.threads) {
-      found_.warn("threads", facts.rank, fmt::format("compute.threads = {}, but there is time for {}", named, fitting),
-                  "compute.threads = 0");
+      found_.warn("threads", facts.rank,
+                  fmt::format("compute.threads = {}, but the available CPUs support only {}", named, fitting),
+                  "set compute.threads = 0");
     } else {
-      found_.ok("threads", facts.rank, named == 0 ? fitting : describe(ThreadChoice{named, "compute.threads says so"}));
+      found_.ok("threads", facts.rank, named == 0 ? fitting : describe(ThreadChoice{named, "set by compute.threads"}));
     }
   }
 
   void memory(const Facts& facts) {
     const std::string within = facts.memory_limit > 0 ? " within a limit of " + bytes_text(facts.memory_limit) : "";
     if (facts.memory_needed == 0) {
-      found_.ok("memory", facts.rank, bytes_text(facts.memory_available) + " are available" + within);
+      found_.ok("memory", facts.rank, bytes_text(facts.memory_available) + " available" + within);
       return;
     }
-    const std::string each = facts.local_size > 1 ? fmt::format(" on each of {} ranks", facts.local_size) : "";
+    const std::string each = facts.local_size > 1 ? fmt::format(" for each of {} workers", facts.local_size) : "";
     const std::uint64_t limit = expected_.config.compute.memory_limit_bytes;
     const std::uint64_t of_rank = facts.memory_held + facts.memory_needed;
     const std::uint64_t of_machine = facts.memory_needed * facts.local_size;
-    const std::string need = fmt::format("{} takes about {} more", facts.memory_of, bytes_text(facts.memory_needed));
+    const std::string need = fmt::format("{} needs about {} more", facts.memory_of, bytes_text(facts.memory_needed));
     if (limit > 0 && of_rank > limit) {
-      found_.problem("memory", facts.rank, fmt::format("{}, beyond compute.memory_limit_bytes = {}", need, limit),
-                     fmt::format("compute.memory_limit_bytes of at least {}, or a lower model.rank",
+      found_.problem("memory", facts.rank,
+                     fmt::format("{}, which exceeds compute.memory_limit_bytes = {}", need, limit),
+                     fmt::format("raise compute.memory_limit_bytes to at least {}, or lower model.rank",
                                  limit_that_fits(facts.memory_held, facts.memory_needed)));
     } else if (of_machine > facts.memory_available) {
       found_.problem(
           "memory", facts.rank,
-          fmt::format("{}{}, and {} are available{}", need, each, bytes_text(facts.memory_available), within),
-          fmt::format("a lower model.rank, {}or {}", each.empty() ? "" : "fewer ranks a machine, ",
-                      within.empty() ? "a machine with more memory" : "a higher limit for the container or job"));
+          fmt::format("{}{}, but only {} is available{}", need, each, bytes_text(facts.memory_available), within),
+          fmt::format(
+              "lower model.rank, {}or {}", each.empty() ? "" : "run fewer workers per machine, ",
+              within.empty() ? "use a machine with more memory" : "raise the memory limit of the container or job"));
     } else {
       found_.ok("memory", facts.rank,
-                fmt::format("{}{}, of {}{}", need, each, bytes_text(facts.memory_available), within));
+                fmt::format("{}{}; {} is available{}", need, each, bytes_text(facts.memory_available), within));
     }
   }
 
   void open_files(const Facts& facts) {
     const std::uint64_t need = open_files_needed(expected_.ranks);
-    const std::string what = fmt::format("up to {} may be needed, {} are allowed", need, facts.open_files);
+    const std::string what = fmt::format("up to {} may be needed, and the limit is {}", need, facts.open_files);
     if (facts.open_files >= need) {
       found_.ok("open files", facts.rank, what);
     } else if (facts.open_files_most >= need) {
-      found_.problem("open files", facts.rank, what, fmt::format("ulimit -n {}, before concerto-launch", need));
+      found_.problem("open files", facts.rank, what, fmt::format("run ulimit -n {} before concerto-launch", need));
     } else {
       found_.problem("open files", facts.rank, what,
-                     fmt::format("nofile in /etc/security/limits.conf of at least {}", need));
+                     fmt::format("raise nofile in /etc/security/limits.conf to at least {}", need));
     }
   }
 
@@ -375,14 +386,14 @@ class Judge {
     const auto [mine, firsts] = std::ranges::mismatch(facts.data_parts, first.data_parts);
     if (!facts.data_problem.empty()) {
       found_.problem("data", facts.rank, facts.data_problem,
-                     "the path, the rights or the content of the file on " + facts.place.host);
+                     "check the path, permissions and contents of the file on " + facts.place.host);
     } else if (facts.meeting_problem.empty() && mine != facts.data_parts.end() && firsts != first.data_parts.end()) {
       found_.problem("data", facts.rank,
-                     fmt::format("{} on {} ({}) is not the same as on {} ({})", mine->key, facts.place.host,
+                     fmt::format("{} on {} ({}) differs from the file on {} ({})", mine->key, facts.place.host,
                                  mine->words, first.place.host, firsts->words),
-                     "the same file on every machine");
+                     "use the same file on every machine");
     } else {
-      found_.ok("data", facts.rank, expected_.config.data.train + " is there");
+      found_.ok("data", facts.rank, expected_.config.data.train + " exists");
     }
   }
 
@@ -392,7 +403,7 @@ class Judge {
     if (first.rank != 0) return;
     if (!first.output_problem.empty()) {
       found_.problem("output", 0, first.output_problem,
-                     first.output_problem.starts_with("output.report") ? "output.report" : "output.model");
+                     first.output_problem.starts_with("output.report") ? "check output.report" : "check output.model");
       return;
     }
     const bool is_seen = std::ranges::all_of(ranks_, &Facts::is_output_shared);
@@ -400,12 +411,12 @@ class Judge {
     for (const Facts& facts : ranks_) {
       if (is_seen) {
         found_.ok("output", facts.rank,
-                  expected_.config.output.model + " can be written" + (have_looked ? ", and is shared" : ""));
+                  expected_.config.output.model + " can be written" + (have_looked ? " and is shared" : ""));
       } else if (!facts.is_output_shared) {
-        found_.warn(
-            "output", facts.rank,
-            fmt::format("cannot see {} of {}; rank 0 will write the model there", first.disk.folder, first.place.host),
-            "none is needed; to have the model on every machine, output.model in a folder that all share");
+        found_.warn("output", facts.rank,
+                    fmt::format("cannot access {} on {}; rank 0 will write the model there", first.disk.folder,
+                                first.place.host),
+                    "optional: to have the model on every machine, set output.model to a path in a shared directory");
       }
     }
     disk(first);
@@ -437,8 +448,8 @@ class Judge {
       found_.ok("encryption", 0,
                 between == 0 ? "factors do not leave the machine"
                 : links.in_the_clear.empty()
-                    ? fmt::format("factors go encrypted over {}, by {}", over, links.collectives)
-                    : fmt::format("factors go in the clear over {}, which is allowed", over));
+                    ? fmt::format("factors are sent encrypted over {} (collectives: {})", over, links.collectives)
+                    : fmt::format("factors are sent unencrypted over {}, which the configuration allows", over));
     } catch (const Error& error) {
       found_.problem("encryption", 0, fmt::format("{}: {}", error.where(), without_advice(error.message())),
                      way_to_encrypt());
@@ -453,7 +464,7 @@ class Judge {
     if (config.cluster.collectives == "gloo" || config.cluster.collectives == "nccl") {
       steps.emplace_back(R"(cluster.collectives = "channel")");
     }
-    return fmt::format("{}", fmt::join(steps, ", and "));
+    return steps.empty() ? std::string() : fmt::format("set {}", fmt::join(steps, " and "));
   }
 
   bool is_whole() const { return ranks_.size() == expected_.ranks && expected_.ranks > 1; }

@@ -21,7 +21,7 @@ void print_machines(std::ostream& out, const Expectations& expected, const std::
   std::map<std::string, std::vector<Rank>> machines;
   for (const Facts& facts : ranks) machines[facts.place.network].push_back(facts.rank);
   const std::string come = ranks.size() < expected.ranks ? fmt::format("{} of ", ranks.size()) : "";
-  out << fmt::format("{}{} on {}\n", come, counted(expected.ranks, "rank"), counted(machines.size(), "machine"));
+  out << fmt::format("{}{} on {}\n", come, counted(expected.ranks, "worker"), counted(machines.size(), "machine"));
   if (machines.size() == 1) return;
   for (const Facts& facts : ranks) {
     const RankPlace& place = facts.place;
@@ -58,7 +58,7 @@ void print_page(std::ostream& out, const Expectations& expected, const std::vect
     const bool names_ranks = expected.ranks > 1 && (finding.level != Level::kOk || is_of_some);
     out << fmt::format("{:<8} {:<13} {}{}\n", to_string(finding.level), finding.check,
                        names_ranks ? ranks_text(finding.ranks) + ": " : "", finding.what);
-    if (!finding.mend.empty()) out << fmt::format("{:<8} {:<13} mend: {}\n", "", "", finding.mend);
+    if (!finding.mend.empty()) out << fmt::format("{:<8} {:<13} fix: {}\n", "", "", finding.mend);
   }
   const auto count = [&](Level level) {
     return static_cast<std::size_t>(std::ranges::count(findings, level, &Finding::level));

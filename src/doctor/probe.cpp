@@ -135,7 +135,7 @@ class Marker {
  public:
   Marker(const std::string& model, const std::string& job, bool is_mine)
       : path_(absolute_place(model).parent_path() / (".concerto-doctor-" + job)), is_mine_(is_mine) {
-    if (is_mine_) std::ofstream(path_) << "of concerto doctor\n";
+    if (is_mine_) std::ofstream(path_) << "temporary file of concerto doctor\n";
   }
   ~Marker() {
     std::error_code ignored;

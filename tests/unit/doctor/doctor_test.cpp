@@ -37,7 +37,7 @@ Facts healthy(Rank rank = 0) {
   facts.memory_available = std::uint64_t{8} << 30;
   facts.memory_held = std::uint64_t{10} << 20;
   facts.memory_needed = std::uint64_t{1} << 30;
-  facts.memory_of = "training at rank 64";
+  facts.memory_of = "training with 64 factors";
   facts.cuda_obstacle = "no GPU";
   facts.store = "etcd at http://e:1";
   facts.store_ms = 1.0;
@@ -90,9 +90,10 @@ TEST(Doctor, AnInterfaceThatIsNotThere) {
   Facts facts = healthy();
   facts.place.address = "";
   facts.place.why = "no such interface";
-  EXPECT_THAT(trouble(expected, {facts}),
-              ElementsAre(finding(Level::kProblem, "interfaces", {0}, "no such interface",
-                                  "cluster.network_interface = \"eth9\": there are lo 127.0.0.1, eth0 10.0.0.1")));
+  EXPECT_THAT(
+      trouble(expected, {facts}),
+      ElementsAre(finding(Level::kProblem, "interfaces", {0}, "no such interface",
+                          "cluster.network_interface = \"eth9\"; available interfaces: lo 127.0.0.1, eth0 10.0.0.1")));
 }
 
 TEST(Doctor, ANameThatOthersCannotUseMattersBetweenMachines) {
@@ -100,14 +101,15 @@ TEST(Doctor, ANameThatOthersCannotUseMattersBetweenMachines) {
   looped.name_addresses = {"127.0.1.1"};
   looped.place.address = "127.0.1.1";
   EXPECT_THAT(trouble(expecting(2), {healthy(0), looped}),
-              ElementsAre(finding(Level::kProblem, "name", {1}, "h1 leads to 127.0.1.1, where other machines cannot",
-                                  "cluster.network_interface, or the machine's line in /etc/hosts")));
+              ElementsAre(finding(Level::kProblem, "name", {1}, "h1 resolves to 127.0.1.1, which other machines cannot",
+                                  "cluster.network_interface, or correct the machine's line in /etc/hosts")));
   looped.rank = 0;
   EXPECT_THAT(trouble(expecting(), {looped}), IsEmpty());
   Facts guest = healthy(1);
   guest.place.network = "another";
   guest.place.store_at = "10.0.0.9";
-  EXPECT_THAT(judge(expecting(2), {looped, guest}), Contains(finding(Level::kOk, "name", {0}, "given 10.0.0.9", "")));
+  EXPECT_THAT(judge(expecting(2), {looped, guest}),
+              Contains(finding(Level::kOk, "name", {0}, "connect to 10.0.0.9", "")));
   Facts beside = looped;
   beside.rank = 1;
   EXPECT_THAT(trouble(expecting(2), {looped, beside}), IsEmpty());  // one machine
@@ -120,7 +122,8 @@ TEST(Doctor, PortsOfAllRanksOfAMachine) {
     facts.local_size = 2;
     facts.ports = "7000-7003";
   }
-  EXPECT_THAT(judge(expecting(2), ranks), Contains(finding(Level::kOk, "ports", {0, 1}, "up to 4 of 7000-7003", "")));
+  EXPECT_THAT(judge(expecting(2), ranks),
+              Contains(finding(Level::kOk, "ports", {0, 1}, "up to 4 ports in 7000-7003", "")));
   ranks[0].ports_lacking = 1;
   EXPECT_THAT(trouble(expecting(2), ranks),
               ElementsAre(finding(Level::kProblem, "ports", {0, 1}, "has 3 free", "cluster.ports")));
@@ -143,23 +146,23 @@ TEST(Doctor, Certificates) {
                         {"/c.pem", -1.0, 240.0, ""},
                         {"/d.pem", 0.5, 100.0, ""},
                         {"/e.pem", 0.0, 0.0, "no certificate (PEM)"}};
-  EXPECT_THAT(trouble(expecting(), {facts}),
-              ElementsAre(finding(Level::kProblem, "certificates", {0}, "/a.pem has ended 2 h ago", "new certificate"),
-                          finding(Level::kProblem, "certificates", {0}, "/d.pem begins in 0.5 h", "new certificate"),
-                          finding(Level::kProblem, "certificates", {0}, "/e.pem: no certificate (PEM)", "security"),
-                          finding(Level::kWarning, "certificates", {0}, "/b.pem ends in 3.0 h", "new certificate")));
+  EXPECT_THAT(
+      trouble(expecting(), {facts}),
+      ElementsAre(finding(Level::kProblem, "certificates", {0}, "/a.pem expired 2 h ago", "new certificate"),
+                  finding(Level::kProblem, "certificates", {0}, "/d.pem becomes valid in 0.5 h", "new certificate"),
+                  finding(Level::kProblem, "certificates", {0}, "/e.pem: no certificate (PEM)", "security"),
+                  finding(Level::kWarning, "certificates", {0}, "/b.pem expires in 3.0 h", "new certificate")));
 }
 
 TEST(Doctor, Links) {
   std::vector<Facts> ranks{healthy(0), healthy(1), healthy(2)};
   ranks[0].links = {{1, 0.1, 1000.0}, {2, 0.1, 100.0}};
   ranks[1].links = {{2, 0.1, 1100.0}};
-  EXPECT_THAT(trouble(expecting(3), ranks), ElementsAre(finding(Level::kWarning, "links", {0},
-                                                                "with rank 2: 0.10 ms, 100 MB/s, where others reach "
-                                                                "1000 MB/s",
-                                                                "cable")));
+  EXPECT_THAT(trouble(expecting(3), ranks),
+              ElementsAre(finding(Level::kWarning, "links", {0},
+                                  "with rank 2: 0.10 ms, 100 MB/s, while the median link reaches 1000 MB/s", "cable")));
   EXPECT_THAT(judge(expecting(3), ranks),
-              Contains(finding(Level::kOk, "links", {0}, "3 measured; the slowest, ranks 0 and 2", "")));
+              Contains(finding(Level::kOk, "links", {0}, "3 measured; the slowest is between ranks 0 and 2", "")));
   ranks[2].links_problem = "with rank 1: the connection ended";
   EXPECT_THAT(trouble(expecting(3), ranks), Contains(finding(Level::kProblem, "links", {2}, "ended", "firewall")));
 }
@@ -175,7 +178,7 @@ TEST(Doctor, ClocksWithinWhatCouldBeMeasured) {
   EXPECT_THAT(with(900.0, 1.0), IsEmpty());
   EXPECT_THAT(with(-1'500.0, 600.0), IsEmpty());
   EXPECT_THAT(with(-1'500.0, 1.0), ElementsAre(finding(Level::kWarning, "clock", {1}, "-1500.0 ms", "NTP")));
-  EXPECT_THAT(with(4e6, 1.0), ElementsAre(finding(Level::kProblem, "clock", {1}, "beyond an hour", "NTP")));
+  EXPECT_THAT(with(4e6, 1.0), ElementsAre(finding(Level::kProblem, "clock", {1}, "exceeds one hour", "NTP")));
 }
 
 TEST(Doctor, AGpuMattersWhereItIsAskedFor) {
@@ -193,7 +196,7 @@ TEST(Doctor, AGpuMattersWhereItIsAskedFor) {
       Contains(finding(Level::kOk, "gpu", {0}, "NVRM version: 580, for CUDA up to 13.0, CUDA runtime 12.8", "")));
   expected.config.compute.backend = "auto";
   EXPECT_THAT(judge(expected, {healthy()}),
-              Contains(finding(Level::kOk, "gpu", {0}, "no NVIDIA driver; auto takes the cpu: no GPU", "")));
+              Contains(finding(Level::kOk, "gpu", {0}, "no NVIDIA driver; backend auto uses the CPU: no GPU", "")));
 }
 
 TEST(Doctor, NcclMattersWhereItIsAskedFor) {
@@ -202,7 +205,7 @@ TEST(Doctor, NcclMattersWhereItIsAskedFor) {
   facts.nccl = "2.28.9";
   facts.nccl_obstacle = "device 0: no device";
   EXPECT_THAT(judge(expected, {facts}),
-              Contains(finding(Level::kOk, "nccl", {0}, "2.28.9; device 0: no device; ranks do without it", "")));
+              Contains(finding(Level::kOk, "nccl", {0}, "2.28.9; device 0: no device; NCCL is not used", "")));
   expected.config.cluster.collectives = "nccl";
   EXPECT_THAT(trouble(expected, {facts}),
               ElementsAre(finding(Level::kProblem, "nccl", {0}, "2.28.9; device 0: no device",
@@ -215,24 +218,25 @@ TEST(Doctor, MemoryOfARankAndOfItsMachine) {
   Expectations expected = expecting();
   expected.config.compute.memory_limit_bytes = std::uint64_t{1} << 30;  // what is held already is too much
   EXPECT_THAT(trouble(expected, {healthy()}),
-              ElementsAre(finding(Level::kProblem, "memory", {0}, "beyond compute.memory_limit_bytes = 1073741824",
-                                  "compute.memory_limit_bytes of at least 1087000000")));
+              ElementsAre(finding(Level::kProblem, "memory", {0}, "exceeds compute.memory_limit_bytes = 1073741824",
+                                  "compute.memory_limit_bytes to at least 1087000000")));
   Facts crowded = healthy();
   crowded.local_size = 9;
-  EXPECT_THAT(trouble(expecting(), {crowded}),
-              ElementsAre(finding(Level::kProblem, "memory", {0}, "on each of 9 ranks, and 8.0 GiB are available",
-                                  "fewer ranks a machine")));
+  EXPECT_THAT(
+      trouble(expecting(), {crowded}),
+      ElementsAre(finding(Level::kProblem, "memory", {0}, "for each of 9 workers, but only 8.0 GiB is available",
+                          "fewer workers per machine")));
 }
 
 TEST(Doctor, OpenFilesGrowWithRanks) {
   EXPECT_LT(open_files_needed(1), open_files_needed(64));
   Facts facts = healthy();
   facts.open_files = 16;
-  EXPECT_THAT(trouble(expecting(), {facts}), ElementsAre(finding(Level::kProblem, "open files", {0}, "16 are allowed",
-                                                                 "ulimit -n 68, before concerto-launch")));
+  EXPECT_THAT(trouble(expecting(), {facts}), ElementsAre(finding(Level::kProblem, "open files", {0}, "the limit is 16",
+                                                                 "ulimit -n 68 before concerto-launch")));
   facts.open_files_most = 16;
   EXPECT_THAT(trouble(expecting(), {facts}),
-              ElementsAre(finding(Level::kProblem, "open files", {0}, "16 are allowed", "limits.conf")));
+              ElementsAre(finding(Level::kProblem, "open files", {0}, "the limit is 16", "limits.conf")));
 }
 
 TEST(Doctor, DataAndOutput) {
@@ -254,12 +258,13 @@ TEST(Doctor, TheFileThatDiffersIsNamed) {
   std::vector<Facts> ranks{healthy(0), healthy(1), healthy(2)};
   for (Facts& facts : ranks) facts.data_parts = {{"data.train", 1, "90 entries"}, {"data.test", 2, "10 entries"}};
   ranks[2].data_parts[1] = {"data.test", 3, "9 entries"};
-  EXPECT_THAT(trouble(expecting(3), ranks),
-              ElementsAre(finding(Level::kProblem, "data", {2},
-                                  "data.test on h2 (9 entries) is not the same as on h0 (10 entries)", "same file")));
+  EXPECT_THAT(
+      trouble(expecting(3), ranks),
+      ElementsAre(finding(Level::kProblem, "data", {2},
+                          "data.test on h2 (9 entries) differs from the file on h0 (10 entries)", "same file")));
   std::ostringstream page;
   print_page(page, expecting(3), ranks, judge(expecting(3), ranks));
-  EXPECT_THAT(page.str(), AllOf(HasSubstr("  rank 2 on h2\n"), HasSubstr("ranks 0-1: train is there\n")));
+  EXPECT_THAT(page.str(), AllOf(HasSubstr("  rank 2 on h2\n"), HasSubstr("ranks 0-1: train exists\n")));
 }
 
 TEST(Doctor, ADiskThatIsTooSmall) {
@@ -311,7 +316,7 @@ TEST(Doctor, AdviceLeadsToEncryptionAndNeverAwayFromIt) {
   const std::vector<Finding> found = trouble(expected, ranks);
   ASSERT_EQ(found.size(), 1U);
   EXPECT_THAT(found[0].what, Not(HasSubstr("trusted_fabric")));
-  EXPECT_EQ(found[0].mend, R"(security.plain_channel = false, and cluster.collectives = "channel")");
+  EXPECT_EQ(found[0].mend, R"(set security.plain_channel = false and cluster.collectives = "channel")");
   expected.config.security.plain_channel = false;
   expected.config.cluster.collectives = "channel";
   EXPECT_THAT(trouble(expected, ranks), IsEmpty());
@@ -321,9 +326,9 @@ TEST(Doctor, EncryptionThatIsRequiredAndRanksThatDidNotCome) {
   Expectations expected = expecting(2);
   expected.config.security.require_encryption = true;
   EXPECT_THAT(judge(expected, {healthy(0), healthy(1)}),
-              Contains(finding(Level::kOk, "encryption", {0}, "encrypted over 1 link, by channel", "")));
+              Contains(finding(Level::kOk, "encryption", {0}, "encrypted over 1 link (collectives: channel)", "")));
   EXPECT_THAT(trouble(expecting(3), {healthy(0), healthy(2)}),
-              ElementsAre(finding(Level::kProblem, "ranks", {1}, "did not come", "")));
+              ElementsAre(finding(Level::kProblem, "ranks", {1}, "did not report", "")));
 }
 
 TEST(Doctor, FactsGoThroughTheStoreAndBack) {
