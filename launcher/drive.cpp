@@ -82,7 +82,9 @@ class Loop {
     if (options_.log_folder.empty()) return;
     std::error_code error;
     std::filesystem::create_directories(options_.log_folder, error);
-    if (error) throw Error(ErrorCode::kIo, "cannot be made: " + error.message(), options_.log_folder.string());
+    if (error) {
+      throw Error(ErrorCode::kIo, "cannot create the directory: " + error.message(), options_.log_folder.string());
+    }
     for (const Rank rank : options_.supervisor.ranks) open_log(rank);
   }
 
@@ -224,7 +226,7 @@ class Loop {
       std::ranges::sort(held.ranks);
       show({held.ranks.front(), OutputStream::kErr, held.text});
       if (held.ranks.size() == 1) continue;
-      say(fmt::format("{}: the same error as rank {}", numbered("rank", {held.ranks.begin() + 1, held.ranks.end()}),
+      say(fmt::format("{}: same error as rank {}", numbered("rank", {held.ranks.begin() + 1, held.ranks.end()}),
                       held.ranks.front()));
     }
   }
@@ -305,7 +307,8 @@ class Loop {
   void take(const StoreGone& event) {
     // The words of the store (store_service.cpp). Ranks that were asked to stop would stop the others too.
     if (event.evidence.find(" is revoked: ") != std::string::npos) {
-      const std::string words = "this launcher is cut off, and the job goes on without its ranks: " + event.evidence;
+      const std::string words =
+          "this launcher lost access to the job, which continues without the workers on this node: " + event.evidence;
       return supervisor_.withdraw(launcher_failure(services_.seat().node, 1, words), now());
     }
     is_store_gone_ = true;
@@ -412,7 +415,7 @@ class Loop {
       log.file.pump();
       if (log.file.error() != 0 && !log.is_reported) {
         log.is_reported = true;
-        say(fmt::format("{}: cannot be written: {}; it is not whole", log.file.path(),
+        say(fmt::format("{}: cannot write: {}; the log is incomplete", log.file.path(),
                         std::strerror(log.file.error())));
       }
     }
@@ -420,7 +423,8 @@ class Loop {
 
   void say_how_it_ended() {
     if (out_.is_broken()) {
-      say(fmt::format("error: standard output: cannot be written: {}; it is not whole", std::strerror(out_.error())));
+      say(fmt::format("error: standard output: cannot write: {}; the output is incomplete",
+                      std::strerror(out_.error())));
     }
     if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_begun() && !recovery_.view().is_done()) {
       advise(*finish_->failure);
@@ -431,12 +435,13 @@ class Loop {
 
   /// From here a store that is gone looks like one from which this machine alone is cut off.
   void advise(const JobFailure& failure) {
-    constexpr const char* kResume = "`concerto train --resume` goes on from the last finished snapshot";
+    constexpr const char* kResume = "use `concerto train --resume` to resume from the last complete checkpoint";
     const bool is_launcher_killed = failure.rank == kNoRank && failure.status == ExitStatus{true, SIGKILL}.code();
     if (is_launcher_killed) {
       say(kResume);
     } else if (is_store_gone_) {
-      say(fmt::format("the job ends with its store, unless only this launcher was cut off; {}", kResume));
+      say(fmt::format("the store is unreachable, so the job has ended unless only this launcher was disconnected; {}",
+                      kResume));
     }
   }
 

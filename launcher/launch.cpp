@@ -80,7 +80,7 @@ int with_errors_reported(const Body& body) {
   } catch (const Error& error) {
     return failed(error.what(), exit_status(error.code()));
   } catch (const std::bad_alloc&) {
-    return failed("memory: the system gives no more", 1);
+    return failed("memory: out of memory", 1);
   } catch (const std::exception& error) {
     return failed(error.what(), 1);
   }
@@ -104,8 +104,8 @@ void check_joining(const LaunchPlan& plan, const Machine& machine) {
   if (assignment.nodes == 1 || is_etcd(assignment.rendezvous) || !plan.options.join_file.empty()) return;
   if (!join_token(machine).empty()) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("is needed with {} launchers: the file with the token by which they join; or give each the "
-                          "same token of --new-join-token in {}",
+              fmt::format("required with {} launchers; pass a path on a shared file system, or give every launcher the "
+                          "same token from --new-join-token in {}",
                           assignment.nodes, kJoinTokenVariable),
               "--join-file");
 }
@@ -150,10 +150,12 @@ void allow_connections(const Assignment& assignment) {
   const std::uint64_t needed = std::uint64_t{assignment.nodes} + assignment.world_size() + 32;
   const std::uint64_t allowed = raise_descriptor_limit(8 * needed);
   if (allowed >= needed || assignment.node_rank > 0 || is_etcd(assignment.rendezvous)) return;
-  throw Error(ErrorCode::kIo,
-              fmt::format("{} launchers and {} ranks need {} in launcher 0, and {} are allowed; raise ulimit -Hn",
-                          assignment.nodes, assignment.world_size(), needed, allowed),
-              "open files");
+  throw Error(
+      ErrorCode::kIo,
+      fmt::format(
+          "with {} launchers and {} workers, launcher 0 needs {} open files, but the limit is {}; raise ulimit -Hn",
+          assignment.nodes, assignment.world_size(), needed, allowed),
+      "open files");
 }
 
 RecoveryOptions recovery_of(const LaunchPlan& plan, const JobSeat& seat) {
@@ -174,8 +176,9 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   const JobSeat seat = services->seat();
   const bool has_own_limits = plan.options.max_restarts || plan.options.min_ranks || plan.options.max_ranks;
   if (has_own_limits && !plan.options.joins && seat.policy != plan.policy) {
-    std::cerr << fmt::format("{}: launcher 0 has other --max-restarts, --min-ranks or --max-ranks; its are used\n",
-                             kName);
+    std::cerr << fmt::format(
+        "{}: --max-restarts, --min-ranks or --max-ranks differs from launcher 0; using the values of launcher 0\n",
+        kName);
   }
   take_seat(plan, seat);
   DriveOptions options;
@@ -217,7 +220,7 @@ int launch(const std::vector<std::string>& arguments) {
     LaunchPlan seated = plan;
     take_seat(seated, {plan.policy, plan.assignment.node_rank});
     print_plan(seated, machine, std::cout);
-    if (!std::cout.flush()) throw Error(ErrorCode::kIo, "cannot be written", "standard output");
+    if (!std::cout.flush()) throw Error(ErrorCode::kIo, "write failed", "standard output");
     return 0;
   }
   check_joining(plan, machine);

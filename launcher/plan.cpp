@@ -47,12 +47,12 @@ JobPolicy policy_of(const LauncherOptions& options, const Assignment& assignment
                          options.min_ranks.value_or(0), options.max_ranks.value_or(std::max(2 * ranks, ranks + 8))};
   if (policy.min_ranks > ranks) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("must be at most the {} that the job starts with, not {}", ranks, policy.min_ranks),
+                fmt::format("must be at most the initial number of workers ({}), not {}", ranks, policy.min_ranks),
                 "--min-ranks");
   }
   if (policy.max_ranks < ranks) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("must be at least the {} that the job starts with, not {}", ranks, policy.max_ranks),
+                fmt::format("must be at least the initial number of workers ({}), not {}", ranks, policy.max_ranks),
                 "--max-ranks");
   }
   return policy;
@@ -70,7 +70,8 @@ LaunchPlan make_plan(const LauncherOptions& options, const Machine& machine, con
   plan.program = program;
   plan.notices = assignment.notices;
   if (!options.control_file.empty() && is_etcd(assignment.rendezvous)) {
-    plan.notices.emplace_back("--control-file is not used with etcd: `concerto job` takes the name and --rendezvous");
+    plan.notices.emplace_back(
+        "--control-file is ignored with etcd; pass the job name and --rendezvous to `concerto job` instead");
   }
   const DevicePlan devices = plan_devices(options.devices, machine.environment, machine.devices, assignment.local_rank,
                                           assignment.ranks_per_node, assignment.local_size);
@@ -156,9 +157,9 @@ ProcessSpec process_of(const LaunchPlan& plan, const RankPlan& rank, const Machi
 
 void print_plan(const LaunchPlan& plan, const Machine& machine, std::ostream& out) {
   const Assignment& assignment = plan.assignment;
-  out << fmt::format("job         {}\n", assignment.job.empty() ? "as launcher 0 names it" : assignment.job);
+  out << fmt::format("job         {}\n", assignment.job.empty() ? "chosen by launcher 0" : assignment.job);
   if (plan.options.joins) {
-    out << fmt::format("ranks       {}, with the lowest numbers that are free in the running job\n", plan.ranks.size());
+    out << fmt::format("workers     {}, with the lowest free ranks of the running job\n", plan.ranks.size());
     out << fmt::format("program     {}\n", plan.program);
     return;
   }
@@ -166,10 +167,10 @@ void print_plan(const LaunchPlan& plan, const Machine& machine, std::ostream& ou
   out << fmt::format("ranks       {} to {} of {}\n", plan.ranks.front().job.rank, plan.ranks.back().job.rank,
                      assignment.world_size());
   if (!assignment.rendezvous.empty()) out << fmt::format("rendezvous  {}\n", assignment.rendezvous);
-  const std::string store = is_etcd(assignment.rendezvous)  ? "etcd, at the rendezvous"
-                            : assignment.rendezvous.empty() ? "in this launcher, at a free port of 127.0.0.1"
-                            : assignment.node_rank == 0     ? "in this launcher, at the rendezvous"
-                                                            : "in launcher 0, at the rendezvous";
+  const std::string store = is_etcd(assignment.rendezvous)  ? "etcd, at the rendezvous address"
+                            : assignment.rendezvous.empty() ? "in this launcher, on a free port of 127.0.0.1"
+                            : assignment.node_rank == 0     ? "in this launcher, at the rendezvous address"
+                                                            : "in launcher 0, at the rendezvous address";
   out << fmt::format("store       {}\n", store);
   if (!plan.options.join_file.empty()) out << fmt::format("join file   {}\n", plan.options.join_file);
   out << fmt::format("program     {}\n", plan.program);
@@ -179,15 +180,15 @@ void print_plan(const LaunchPlan& plan, const Machine& machine, std::ostream& ou
   out << fmt::format("grace       {} s\n", static_cast<double>(plan.options.grace.count()) / 1000.0);
   out << fmt::format("restarts    up to {}, then {}\n", plan.policy.max_restarts,
                      plan.policy.min_ranks == 0
-                         ? "a loss ends the job"
-                         : fmt::format("on with fewer ranks, down to {}", plan.policy.min_ranks));
+                         ? "the job fails if a worker is lost"
+                         : fmt::format("continue with fewer workers (at least {})", plan.policy.min_ranks));
   if (plan.options.time_limit.count() > 0) {
     out << fmt::format("time limit  {} s\n", static_cast<double>(plan.options.time_limit.count()) / 1000.0);
   }
   if (!plan.options.log_folder.empty()) out << fmt::format("logs        {}\n", plan.options.log_folder);
   for (const RankPlan& rank : plan.ranks) {
     const std::string processors = rank.processors.empty() ? "any" : fmt::format("{}", to_ranges(rank.processors));
-    out << fmt::format("\nrank {}: device {}, processors {}\n", rank.job.rank, rank.device.value_or("not chosen"),
+    out << fmt::format("\nrank {}: device {}, CPU cores {}\n", rank.job.rank, rank.device.value_or("not assigned"),
                        processors);
     for (const auto& [name, value] : additions(rank, rank.job, machine)) out << fmt::format("  {}={}\n", name, value);
   }

@@ -1,9 +1,9 @@
-# A Concerto run as an Indexed Job. Name your image below, and change settings.yaml. Then:
+# Runs Concerto as a Kubernetes Indexed Job. Set your image below and edit settings.yaml. Then run:
 #
 #   concerto-launch --new-join-token | kubectl create secret generic concerto-join --from-file=token=/dev/stdin
 #   kubectl apply -k launcher/kubernetes
 #
-# docs/clusters.md says how logs are read, and what has been run.
+# See docs/clusters.md for how to read the logs and for what has been tested.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 images:
@@ -16,14 +16,14 @@ patches:
   - path: policy.yaml
   - path: settings.yaml
 replacements:
-  # The number of pods is said once.
+  # Copy the number of pods from spec.completions, so that you set it only once.
   - source: {kind: Job, fieldPath: spec.completions}
     targets:
       - select: {kind: Job}
         fieldPaths:
           - spec.parallelism
           - spec.template.spec.containers.[name=launcher].env.[name=CONCERTO_NNODES].value
-  # All names follow a namePrefix or nameSuffix in this file.
+  # Copy the Job name, so that a namePrefix or nameSuffix in this file applies everywhere.
   - source: {kind: Job, fieldPath: metadata.name}
     targets:
       - select: {kind: Service}
@@ -33,7 +33,7 @@ replacements:
         fieldPaths:
           - spec.template.spec.subdomain
           - spec.template.spec.containers.[name=launcher].env.[name=CONCERTO_JOB].value
-      # First NAME:PORT, then NAME-0. before it.
+      # Build NAME-0.NAME:PORT in two steps: set the host to NAME, then prepend "NAME-0.".
       - select: {kind: Job}
         fieldPaths:
           - spec.template.spec.containers.[name=launcher].env.[name=CONCERTO_RENDEZVOUS].value

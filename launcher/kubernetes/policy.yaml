@@ -1,19 +1,19 @@
-# What holds for every run: when it is tried again, its token, and its rights. A patch of train.yaml.
+# Patch for train.yaml with the settings that all runs share: retry policy, join token and security context.
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: concerto-train
 spec:
-  # A pod that is lost is replaced and joins the run again. When the run fails, as with the loss of pod 0, all pods do,
-  # and it begins anew. The first rule that matches decides. What
-  # matches none counts towards backoffLimit: 1 (a peer or a disk is lost), 4, 130 and 143 (SIGTERM), 137 (killed).
+  # A lost pod is replaced and rejoins the run. If the run fails, for example because pod 0 is lost, all pods fail and
+  # the run starts again. The first matching rule applies. Exit statuses that match no rule count towards backoffLimit:
+  # 1 (lost peer or disk), 4, 130 and 143 (stopped by a signal such as SIGTERM), and 137 (killed).
   podFailurePolicy:
     rules:
       - action: Ignore
         onPodConditions:
           - type: DisruptionTarget
             status: "True"
-      # These would come again: wrong input or too little memory, a model that is not good enough, the time limit.
+      # A retry would fail again: invalid input or too little memory (2), failed quality check (3), time limit (124).
       - action: FailJob
         onExitCodes:
           containerName: launcher
@@ -36,7 +36,7 @@ spec:
             capabilities:
               drop: [ALL]
           env:
-            # Not on the shared volume: file shares such as Azure Files or EFS do not keep a file's mode and owner.
+            # Not on the shared volume, because file shares such as Azure Files or EFS do not preserve modes and owners.
             - name: CONCERTO_JOIN_FILE
               value: /run/concerto-join/token
           volumeMounts:
@@ -49,7 +49,7 @@ spec:
         - name: join
           secret:
             secretName: concerto-join
-            optional: false  # the default, but podman 4.3 needs it said
-            defaultMode: 288  # 0440: for fsGroup
+            optional: false  # the default, but podman 4.3 requires an explicit value
+            defaultMode: 288  # 0440, so that fsGroup can read the token
         - name: tmp
           emptyDir: {}

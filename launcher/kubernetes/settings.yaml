@@ -1,23 +1,23 @@
-# What differs from run to run: a patch of train.yaml.
+# Patch for train.yaml with the settings that you change for each run.
 apiVersion: batch/v1
 kind: Job
 metadata:
   name: concerto-train
 spec:
   completions: 2
-  # Failed pods are counted, one for a loss that the run survives, and all of them for each retry.
+  # Counts failed pods: one for each lost pod that the run recovers from, and all pods for each retry of the run.
   backoffLimit: 4
   template:
     spec:
       containers:
         - name: launcher
-          # A node keeps the image that it has of a tag: give every new image a new one.
+          # Nodes cache images by tag, so give every new image a new tag.
           imagePullPolicy: IfNotPresent
-          # Without --fail-on-sigterm an eviction may complete the Job, with a model of fewer epochs.
-          # With "--min-ranks", the others do not take on the ranks of a lost pod until its replacement comes.
+          # Without --fail-on-sigterm, an eviction may mark the Job as complete with a partly trained model.
+          # With --min-ranks, the other pods do not restart a lost pod's workers while waiting for its replacement.
           command: ["concerto-launch", "--nproc-per-node", "2", "--grace", "60", "--fail-on-sigterm",
                     "--", "concerto", "train", "run.toml"]
-          # Requests equal limits: the slowest rank sets the pace, and a rank that runs out of memory ends the run.
+          # Keep requests equal to limits: the slowest worker sets the pace, and running out of memory ends the run.
           resources:
             requests:
               cpu: "2"
@@ -25,7 +25,7 @@ spec:
             limits:
               cpu: "2"
               memory: 4Gi
-              # With the image concerto-cuda: as many as --nproc-per-node.
+              # With the concerto-cuda image, set this to the value of --nproc-per-node.
               nvidia.com/gpu: null
       volumes:
         - name: data

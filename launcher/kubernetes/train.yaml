@@ -1,13 +1,14 @@
-# A Concerto run on Kubernetes: an Indexed Job, one pod a node with a launcher in it, and a headless Service that gives
-# pod 0 a name before it is ready. It is the base of kustomization.yaml, which adds the token as a Secret, and retries.
+# Runs Concerto on Kubernetes: an Indexed Job with one launcher per pod, and a headless Service that gives pod 0 a DNS
+# name before the pod is ready. kustomization.yaml builds on this file and adds retries and a Secret for the join token.
 #
-# By itself it needs a volume (ReadWriteMany) that keeps modes and owners, for the join file, and where a pod fails the
-# job fails. Change: image, command, completions = parallelism = CONCERTO_NNODES, resources, the claim of the volume.
+# You can also apply this file directly. The join file then needs a ReadWriteMany volume that preserves file modes and
+# owners, and the job fails if any pod fails. Edit the image, the command, the resources and the volume claim, and set
+# completions, parallelism and CONCERTO_NNODES to the number of pods.
 #
 #   kubectl apply -f launcher/kubernetes/train.yaml
 #
-# Kubernetes sets JOB_COMPLETION_INDEX; the launcher takes its node rank from it, and the rest from the variables below.
-# docs/clusters.md says how logs are read, and what has been run.
+# The launcher reads its node rank from JOB_COMPLETION_INDEX, which Kubernetes sets, and its other settings from the
+# variables below. See docs/clusters.md for how to read the logs and for what has been tested.
 apiVersion: v1
 kind: Service
 metadata:
@@ -34,13 +35,13 @@ spec:
     spec:
       subdomain: concerto-train
       restartPolicy: Never
-      # After SIGTERM the last complete epoch must be written within this time. Longer than --grace.
+      # Time allowed for saving the last complete epoch after SIGTERM. Must be longer than --grace.
       terminationGracePeriodSeconds: 120
       automountServiceAccountToken: false
-      # A Service named concerto-... would set variables that begin as Concerto's own do.
+      # Otherwise a Service named concerto-* would set CONCERTO_* variables, which can clash with Concerto's own.
       enableServiceLinks: false
       securityContext:
-        # Lets the image's user write to the volume, where its driver follows this.
+        # Lets the image's user write to the volume, if the volume driver supports fsGroup.
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
       containers:
@@ -56,7 +57,7 @@ spec:
               value: "2"
             - name: CONCERTO_RENDEZVOUS
               value: concerto-train-0.concerto-train:29500
-            # Written by pod 0 for its user alone, read by the others: the volume must be one that all pods share.
+            # Pod 0 creates this file with mode 600 and the other pods read it, so all pods must share the volume.
             - name: CONCERTO_JOIN_FILE
               value: /data/.concerto-train-join
           ports:
@@ -73,7 +74,7 @@ spec:
         - name: data
           persistentVolumeClaim:
             claimName: concerto-data
-        # NCCL needs more than a container's 64 MiB. What is used of it counts as the container's memory.
+        # NCCL needs more than the default 64 MiB of shared memory. Usage counts towards the container's memory limit.
         - name: shm
           emptyDir:
             medium: Memory

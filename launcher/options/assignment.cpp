@@ -24,7 +24,7 @@ T chosen(const char* option, const std::optional<T>& wanted, const T& told, cons
   if (!wanted) return told;
   if (scheduler != nullptr && *wanted != told) {
     assignment.notices.push_back(
-        fmt::format("{} {} is used, though {} says {}", option, *wanted, scheduler->name, told));
+        fmt::format("{} {} overrides the value {} from {}", option, *wanted, told, scheduler->name));
   }
   return *wanted;
 }
@@ -43,7 +43,7 @@ std::optional<SchedulerView> read_scheduler(const LauncherOptions& options, cons
   } catch (const Error& error) {
     if (!is_explicit(options)) throw;
     notices.push_back(
-        fmt::format("options are used alone, as the scheduler's variables make no sense: {}", error.what()));
+        fmt::format("ignoring the scheduler's environment variables, which are invalid: {}", error.what()));
     return std::nullopt;
   }
 }
@@ -53,8 +53,8 @@ void check_step(const LauncherOptions& options, const EnvironmentVariables& vari
   const std::uint32_t nodes = slurm_nodes_without_step(variables);
   if (nodes <= 1 || options.nodes) return;
   throw bad("SLURM_JOB_NUM_NODES",
-            fmt::format("this Slurm job has {} nodes, but srun has not started the launcher: use srun "
-                        "--ntasks-per-node=1 concerto-launch ..., or say --nnodes 1",
+            fmt::format("this Slurm job has {} nodes, but the launcher was not started with srun; use srun "
+                        "--ntasks-per-node=1 concerto-launch ..., or pass --nnodes 1",
                         nodes));
 }
 
@@ -64,11 +64,9 @@ void choose_ranks(const LauncherOptions& options, const SchedulerView* scheduler
   if (scheduler == nullptr || !scheduler->one_rank) return;
   if (assignment.ranks_per_node > 1) {
     if (is_explicit(options)) return;
-    throw bad(
-        "--nproc-per-node",
-        fmt::format("{} starts several tasks a node, then each launcher starts one rank; use --ntasks-per-node=1, "
-                    "or leave --nproc-per-node out",
-                    scheduler->name));
+    throw bad("--nproc-per-node", fmt::format("{} runs several tasks per node, so each launcher can start only one "
+                                              "worker; use --ntasks-per-node=1, or omit --nproc-per-node",
+                                              scheduler->name));
   }
   assignment.local_rank = scheduler->one_rank->local_rank;
   assignment.local_size = scheduler->one_rank->local_size;
@@ -87,11 +85,11 @@ Assignment assign_late(const LauncherOptions& options) {
   assignment.job = options.job;
   assignment.rendezvous = options.rendezvous.value_or("");
   if (is_etcd(assignment.rendezvous) && assignment.job.empty()) {
-    throw bad("--job", "is needed with --join and etcd: it names the job to join");
+    throw bad("--job", "required with --join and etcd; pass the name of the job to join");
   }
   if (options.nodes || options.node_rank || options.max_restarts || options.min_ranks || options.max_ranks) {
     assignment.notices.emplace_back(
-        "--join follows the job: --nnodes, --node-rank, --max-restarts, --min-ranks and --max-ranks are not used");
+        "--nnodes, --node-rank, --max-restarts, --min-ranks and --max-ranks are ignored with --join");
   }
   choose_ranks(options, nullptr, assignment);
   return assignment;
@@ -112,19 +110,20 @@ Assignment assign(const LauncherOptions& options, const EnvironmentVariables& va
       chosen("--node-rank", options.node_rank, scheduler != nullptr ? scheduler->node_rank : 0U, scheduler, assignment);
   choose_ranks(options, scheduler, assignment);
   if (assignment.node_rank >= assignment.nodes) {
-    throw bad("--node-rank", fmt::format("must be below --nnodes: {} of {}", assignment.node_rank, assignment.nodes));
+    throw bad("--node-rank",
+              fmt::format("must be less than --nnodes ({}), not {}", assignment.nodes, assignment.node_rank));
   }
   constexpr std::uint64_t kMostRanks = 1U << 20U;
   if (std::uint64_t{assignment.nodes} * assignment.ranks_per_node > kMostRanks) {
-    throw bad("--nproc-per-node", fmt::format("{} launchers of {} ranks are too many: at most {}", assignment.nodes,
-                                              assignment.ranks_per_node, kMostRanks));
+    throw bad("--nproc-per-node", fmt::format("{} launchers with {} workers each exceed the limit of {} workers",
+                                              assignment.nodes, assignment.ranks_per_node, kMostRanks));
   }
   if (options.rendezvous && is_etcd(*options.rendezvous)) {
     if (assignment.nodes > 1 && assignment.job.empty()) {
-      throw bad("--job", "is needed with etcd and several launchers: it is how they find each other");
+      throw bad("--job", "required with etcd and several launchers; pass the same job name to each launcher");
     }
     if (assignment.nodes > 1 && scheduler == nullptr && !options.node_rank) {
-      throw bad("--node-rank", fmt::format("is needed with --nnodes {}", assignment.nodes));
+      throw bad("--node-rank", fmt::format("required with --nnodes {}", assignment.nodes));
     }
     assignment.rendezvous = *options.rendezvous;
     return assignment;
@@ -132,10 +131,10 @@ Assignment assign(const LauncherOptions& options, const EnvironmentVariables& va
   const std::string told = told_rendezvous(scheduler);
   if (assignment.nodes > 1) {
     if (scheduler == nullptr && !options.node_rank) {
-      throw bad("--node-rank", fmt::format("is needed with --nnodes {}", assignment.nodes));
+      throw bad("--node-rank", fmt::format("required with --nnodes {}", assignment.nodes));
     }
     if (!options.rendezvous && told.empty()) {
-      throw bad("--rendezvous", fmt::format("is needed with --nnodes {}", assignment.nodes));
+      throw bad("--rendezvous", fmt::format("required with --nnodes {}", assignment.nodes));
     }
     assignment.rendezvous = chosen("--rendezvous", options.rendezvous, told, scheduler, assignment);
   } else {

@@ -29,12 +29,13 @@ std::vector<std::string> wanted_list(const std::string& wanted, std::uint32_t lo
   std::vector<std::string> sorted = names;
   std::ranges::sort(sorted);
   if (sorted.front().empty() || std::ranges::adjacent_find(sorted) != sorted.end()) {
-    throw Error(ErrorCode::kBadInput, fmt::format("must be a list of different devices, not '{}'", wanted),
-                "--devices");
+    throw Error(ErrorCode::kBadInput, fmt::format("must be a list of distinct devices, not '{}'", wanted), "--devices");
   }
   if (names.size() < local_size) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("lists {} devices for {} ranks on this machine", names.size(), local_size), "--devices");
+                fmt::format("must list a device for each of the {} workers on this node, but lists {}", local_size,
+                            names.size()),
+                "--devices");
   }
   return names;
 }
@@ -67,7 +68,7 @@ DevicePlan plan_devices(const std::string& wanted, const EnvironmentVariables& v
   // A scheduler that gives each task a device of its own shows it only that one: nothing is shared then.
   const bool is_own = count == 1 && names.size() == 1;
   if (names.size() < local_size && !is_own) {
-    plan.notices.push_back(fmt::format("{} ranks share {} device{} on this machine; with NCCL each needs its own",
+    plan.notices.push_back(fmt::format("{} workers share {} GPU{} on this node; NCCL requires one GPU per worker",
                                        local_size, names.size(), names.size() == 1 ? "" : "s"));
   }
   return plan;

@@ -16,12 +16,12 @@ std::optional<SchedulerView> read_kubernetes(const EnvironmentVariables& variabl
   if (!text_of(variables, kIndex)) return std::nullopt;
   SchedulerView view;
   view.name = "Kubernetes";
-  view.nodes = required_number(variables, kNodes,
-                               "JOB_COMPLETION_INDEX is: set it to the job's completions in its description", 1);
+  view.nodes =
+      required_number(variables, kNodes, "JOB_COMPLETION_INDEX is set; use the value of the Job's spec.completions", 1);
   view.node_rank = required_number(variables, kIndex, "", 0, view.nodes - 1);
   view.rendezvous = text_of(variables, kMeeting);
   if (view.nodes > 1 && !view.rendezvous) {
-    throw Error(ErrorCode::kBadInput, "is not set, though CONCERTO_NNODES is above 1: set it to JOB-0.SERVICE:PORT",
+    throw Error(ErrorCode::kBadInput, "must be set when CONCERTO_NNODES is greater than 1; use JOB-0.SERVICE:PORT",
                 kMeeting);
   }
   if (const auto job = text_of(variables, "CONCERTO_JOB")) {

@@ -20,37 +20,49 @@
 namespace concerto {
 namespace {
 
-constexpr const char* kAbout =
-    "concerto-launch [OPTIONS] -- PROGRAM [ARGUMENTS]\n\n"
-    "Starts the ranks of a Concerto run, here or as part of a job on several machines, passes their output and "
-    "signals\n"
-    "on, starts again those that are lost, and ends them all when one fails.";
+constexpr const char* kAbout = R"(Launch and supervise the workers of a distributed Concerto job.
+
+  concerto-launch [OPTIONS] -- PROGRAM [ARGUMENTS]
+
+Runs PROGRAM once for each worker on this node. A job on several nodes has one launcher on each node. The launcher
+forwards output and signals, restarts lost workers, and stops all workers if the job fails.
+)";
 
 constexpr const char* kFooter = R"(Examples:
+  # Train with 4 workers on this machine
   concerto-launch --nproc-per-node 4 -- concerto train run.toml
-  srun --ntasks-per-node=1 concerto-launch --nproc-per-node 8 -- concerto train run.toml
-  srun -n 8 concerto-launch -- concerto train run.toml
+  # Under Slurm, with 8 workers on each node
+  srun --ntasks-per-node=1 concerto-launch --nproc-per-node 8 --join-file job.token -- concerto train run.toml
+  # Add a worker to a running job
   concerto-launch --join --job NAME -- concerto train run.toml
+  # Show what would be started
   concerto-launch --dry-run --nproc-per-node 2 -- concerto train run.toml
 
-Under Slurm (srun) and in a Kubernetes Indexed Job, nodes, node rank and rendezvous come from the environment;
-options win over it. Launchers of one job also need --join-file or CONCERTO_JOIN_TOKEN, or with etcd --job.
-Rank r of a machine gets the r-th visible GPU and an equal share of the processors.
-Each rank finds in its environment who it is: CONCERTO_JOB,
-CONCERTO_RANK, CONCERTO_WORLD_SIZE, CONCERTO_LOCAL_RANK, CONCERTO_LOCAL_SIZE, CONCERTO_NODE_RANK, CONCERTO_INCARNATION,
-CONCERTO_STORE, CONCERTO_CREDENTIALS; with etcd the files that were named here, as CONCERTO_STORE_AUTHORITY,
-CONCERTO_STORE_CERTIFICATE, CONCERTO_STORE_KEY, CONCERTO_STORE_CREDENTIALS; and CONCERTO_JOINS where the run has begun.
+Under Slurm (srun) and in a Kubernetes Indexed Job, the number of nodes, the node rank and the rendezvous address are
+read from the environment; options take precedence. If srun starts several tasks per node, each launcher starts one
+worker. A job with several launchers also needs --join-file or CONCERTO_JOIN_TOKEN, or --job if it uses etcd.
 
-Ctrl-C and SIGTERM are passed on to the ranks and waited for; a second one kills them.
-Exit status: 0 if all ranks ended with 0, or the job survived those that did not; otherwise that of the rank that
-failed first (128 + signal where it was ended by one, 130 on Ctrl-C); 124 when the time limit was over; 2 where the
-command is wrong; 1 where the system refused something.)";
+By default, each worker on a node gets one of the visible GPUs and an equal share of the CPU cores.
+
+The launcher sets these variables for each worker: CONCERTO_JOB, CONCERTO_RANK, CONCERTO_WORLD_SIZE,
+CONCERTO_LOCAL_RANK, CONCERTO_LOCAL_SIZE, CONCERTO_NODE_RANK, CONCERTO_INCARNATION, CONCERTO_STORE and
+CONCERTO_CREDENTIALS. With etcd, it passes the --store-* files as CONCERTO_STORE_AUTHORITY, CONCERTO_STORE_CERTIFICATE,
+CONCERTO_STORE_KEY and CONCERTO_STORE_CREDENTIALS. CONCERTO_JOINS is set for a worker that joins a running job.
+
+Ctrl-C and SIGTERM are forwarded to the workers, and the launcher waits for them to exit. A second signal kills them.
+
+Exit status:
+  0      all workers succeeded, or the job recovered from the failures
+  1      system error
+  2      invalid command line
+  124    --time-limit was reached
+  other  the status of the first worker that failed; 128 + N if signal N ended it (130 for Ctrl-C))";
 
 CLI::Validator whole(std::uint32_t lowest, std::uint32_t highest) {
   const auto problem = [lowest, highest](const std::string& text) -> std::string {
     const auto number = whole_number(text);
     if (number && *number >= lowest && *number <= highest) return {};
-    return fmt::format("must be a whole number from {} to {}, not {}", lowest, highest, text);
+    return fmt::format("must be an integer from {} to {}, not {}", lowest, highest, text);
   };
   return {problem, ""};
 }
@@ -62,7 +74,7 @@ void add_seconds(CLI::App& program, const char* name, Time& value, const char* h
     char* end = nullptr;
     const double seconds = std::strtod(text.c_str(), &end);
     if (text.empty() || *end != '\0' || !std::isfinite(seconds) || seconds < 0.0 || seconds > kMost) {
-      throw Error(ErrorCode::kBadInput, fmt::format("must be a number of seconds of at least 0, not {}", text), name);
+      throw Error(ErrorCode::kBadInput, fmt::format("must be a non-negative number of seconds, not {}", text), name);
     }
     value = std::chrono::milliseconds(std::llround(seconds * 1000.0));
   };
@@ -98,43 +110,44 @@ void add_store_files(CLI::App& program, LauncherOptions& options) {
         ->envname(variable);
   };
   StoreFiles& files = options.store_files;
-  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "etcd: certificate authority (PEM)");
-  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "etcd: certificate to show (PEM)");
-  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "etcd: its private key (PEM)");
+  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "CA certificate for verifying etcd (PEM)");
+  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "TLS client certificate for etcd (PEM)");
+  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "Private key of --store-certificate (PEM)");
   add("--store-credentials", "CONCERTO_STORE_CREDENTIALS", files.credentials,
-      "etcd: USER:PASSWORD, in a file of mode 0600");
+      "File with USER:PASSWORD for etcd; must have mode 600");
   program.add_flag("--trusted-fabric", options.is_trusted_fabric,
-                   "etcd on another machine without certificates: nobody listens on this network");
+                   "Allow a remote etcd without TLS; use only on a trusted network");
 }
 
 void add_membership(CLI::App& program, LauncherOptions& options) {
   program
       .add_option("--max-restarts", options.max_restarts,
-                  "how often, in the whole job, a rank of a run that has died by a signal or with its machine is "
-                  "started again (default 3 times the ranks)")
+                  "Maximum number of worker restarts in the whole job. A worker is restarted if a signal\n"
+                  "kills it or its node is lost (default: 3 times the number of workers)")
       ->type_name("N")
       ->check(whole(0, 1'000'000'000));
   program
       .add_option("--min-ranks", options.min_ranks,
-                  "go on with fewer ranks, down to so many, when a machine is lost or no restart is left")
+                  "Continue with fewer workers, but at least M, if a node is lost or no restarts are left")
       ->type_name("M")
       ->check(whole(1, kHighestMaxRanks));
   program
       .add_option("--max-ranks", options.max_ranks,
-                  "to which --join may let the job grow (default twice the ranks, at least 8 more)")
+                  "Maximum number of workers, including those added with --join\n"
+                  "(default: twice the initial number or 8 more, whichever is larger)")
       ->type_name("M")
       ->check(whole(1, kHighestMaxRanks));
   program.add_flag("--join", options.joins,
-                   "add ranks to a job that runs: by a token of `concerto job token`, or by --job, with etcd or on the "
-                   "machine of launcher 0");
+                   "Add workers to a running job. Needs a token from `concerto job token`; with etcd or on\n"
+                   "the node of launcher 0, pass --job instead");
   program
-      .add_option(
-          "--control-file", options.control_file,
-          "where launcher 0 keeps what `concerto job` needs to reach the job (default: found by the job's name)")
+      .add_option("--control-file", options.control_file,
+                  "File in which launcher 0 stores the address and secret that `concerto job` uses\n"
+                  "(default: a path derived from the job name)")
       ->type_name("FILE");
   program
       .add_option("--certificate-life", options.certificate_life_s,
-                  "of the certificates of ranks and launchers, which are renewed in time (default 7 days)")
+                  "Lifetime of the job's TLS certificates, which are renewed automatically (default: 7 days)")
       ->type_name("SECONDS")
       ->check(whole(static_cast<std::uint32_t>(std::chrono::seconds(kShortestCertificateLife).count()),
                     static_cast<std::uint32_t>(std::chrono::seconds(kAuthorityLife).count())));
@@ -143,63 +156,66 @@ void add_membership(CLI::App& program, LauncherOptions& options) {
 void declare(CLI::App& program, LauncherOptions& options) {
   constexpr std::uint32_t kMostNodes = 65'536;
   constexpr std::uint32_t kMostRanks = 4'096;
-  program.add_option("--nproc-per-node", options.ranks_per_node, "ranks to start on this machine (default 1)")
+  program.add_option("--nproc-per-node", options.ranks_per_node, "Number of workers on this node (default: 1)")
       ->type_name("K")
       ->check(whole(1, kMostRanks));
-  program.add_option("--nnodes", options.nodes, "launchers of the job (default 1)")
+  program.add_option("--nnodes", options.nodes, "Number of nodes, each with one launcher (default: 1)")
       ->type_name("N")
       ->check(whole(1, kMostNodes));
-  program.add_option("--node-rank", options.node_rank, "which of them this is, from 0")
+  program.add_option("--node-rank", options.node_rank, "Index of this launcher, from 0 to N-1")
       ->type_name("I")
       ->check(whole(0, kMostNodes - 1));
   program
       .add_option("--rendezvous", options.rendezvous,
-                  "where launcher 0 is met, and where it listens; or etcd://HOST:PORT[,HOST:PORT...], where all meet")
+                  "Address at which launcher 0 listens, or etcd://HOST:PORT[,HOST:PORT...] to use etcd")
       ->type_name("HOST:PORT")
       ->envname("CONCERTO_RENDEZVOUS");
   program
-      .add_option(
-          "--join-file", options.join_file,
-          "holds the token by which launchers join: launcher 0 writes it, for its user alone, the others read it, "
-          "or its line from CONCERTO_JOIN_TOKEN; one with a token of --new-join-token is only read, and needs mode 600 "
-          "or a read-only mount")
+      .add_option("--join-file", options.join_file,
+                  "File with the token that launchers need to join the job. Launcher 0 creates it with mode\n"
+                  "600; the others read it, or take its contents from CONCERTO_JOIN_TOKEN. A file with a\n"
+                  "token from --new-join-token is only read, and needs mode 600 or a read-only mount")
       ->type_name("FILE")
       ->envname("CONCERTO_JOIN_FILE");
   program.add_flag("--new-join-token")
-      ->description("print a token to give to every launcher, the first too, in CONCERTO_JOIN_TOKEN or as --join-file");
+      ->description(
+          "Print a new join token and exit. Give the token to every launcher, including launcher 0,\n"
+          "in CONCERTO_JOIN_TOKEN or --join-file");
   add_membership(program, options);
   add_store_files(program, options);
   add_seconds(program, "--join-limit", options.join_limit,
-              "until every launcher must have come, and a rank that starts later have joined (default 300)");
+              "Timeout for launchers and for restarted or added workers to join (default: 300)");
   add_seconds(program, "--lost-after", options.lost_after,
-              "until a launcher that is not heard of counts as lost (default 5; up to 25 above 100 launchers)");
+              "Time without a heartbeat after which a launcher is considered lost\n"
+              "(default: 5, rising to 25 in jobs with more than 100 launchers)");
   add_seconds(program, "--store-silence", options.store_silence,
-              "until an etcd that does not answer counts as lost (default 60)");
-  program.add_option("--job", options.job, "name of the job: letters, digits, '-' and '_'")->type_name("NAME");
+              "Time without a response after which etcd is considered lost (default: 60)");
+  program.add_option("--job", options.job, "Job name (letters, digits, '-' and '_')")->type_name("NAME");
   program
-      .add_option(
-          "--devices", options.devices,
-          "GPUs: auto (the visible ones), none, or a list such as 0,1,4,5: rank r of this machine gets the r-th")
+      .add_option("--devices", options.devices,
+                  "GPUs to assign to the workers on this node, in order: auto (all visible GPUs), none,\n"
+                  "or a list such as 0,1,4,5 (default: auto)")
       ->type_name("LIST");
   program
       .add_option("--bind", options.bind,
-                  "processors: auto (an equal share for each rank, unless a CPU quota is set), or none")
+                  "CPU binding: auto (an equal share of the cores for each worker, unless a CPU quota is\n"
+                  "set) or none (default: auto)")
       ->type_name("HOW")
       ->check(CLI::IsMember({"auto", "none"}));
-  program.add_option("--log-dir", options.log_folder, "also append each rank's output to DIR/rank-R.log")
+  program.add_option("--log-dir", options.log_folder, "Also append each worker's output to DIR/rank-R.log")
       ->type_name("DIR");
   program
       .add_option("--log-size", options.log_size_mib,
-                  "at which a log becomes rank-R.log.1; three older ones are kept; 0: never (default 64)")
+                  "Rotate a log at this size and keep three old logs; 0 disables rotation (default: 64)")
       ->type_name("MIB")
       ->check(whole(0, 1U << 20U));
-  add_seconds(
-      program, "--grace", options.grace,
-      "after SIGTERM, when a rank has failed, before SIGKILL (default 10; up to 600 while a rank keeps its epoch)");
-  add_seconds(program, "--time-limit", options.time_limit, "for the whole job; 0: none (default)");
+  add_seconds(program, "--grace", options.grace,
+              "Time between SIGTERM and SIGKILL when workers are stopped after a failure\n"
+              "(default: 10, or up to 600 while a worker is saving its last epoch)");
+  add_seconds(program, "--time-limit", options.time_limit, "Stop the job after this time (default: 0, no limit)");
   program.add_flag("--fail-on-sigterm", options.fails_on_sigterm,
-                   "end with 143 where SIGTERM to any launcher has stopped the job, so that a scheduler tries again");
-  program.add_flag("--dry-run", options.is_dry_run, "say what would be started, start nothing");
+                   "Exit with status 143 if SIGTERM to any launcher stops the job, so that a scheduler retries");
+  program.add_flag("--dry-run", options.is_dry_run, "Print what would be started and exit");
 }
 
 }  // namespace
@@ -219,19 +235,21 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
       program.exit(error, out, out);
       return std::nullopt;
     }
-    throw Error(ErrorCode::kBadInput, one_line(error.what()) + " (see --help; the program to run comes behind --)",
+    throw Error(ErrorCode::kBadInput, one_line(error.what()) + " (see --help; put the program to run after --)",
                 "command line");
   }
   if (program.count("--new-join-token") > 0) {
-    if (words.size() > 1) throw Error(ErrorCode::kBadInput, "only prints a token: give it alone", "--new-join-token");
+    if (words.size() > 1) {
+      throw Error(ErrorCode::kBadInput, "cannot be combined with other arguments", "--new-join-token");
+    }
     out << format_advance_token({draw_join_secret()}) << '\n';
-    if (!out.flush()) throw Error(ErrorCode::kIo, "cannot be written", "standard output");
+    if (!out.flush()) throw Error(ErrorCode::kIo, "write failed", "standard output");
     return std::nullopt;
   }
   options.is_grace_given = program.count("--grace") > 0;
   if (dashes != words.end()) options.command.assign(dashes + 1, words.end());
   if (options.command.empty()) {
-    throw Error(ErrorCode::kBadInput, "no program to run: concerto-launch [OPTIONS] -- PROGRAM [ARGUMENTS]",
+    throw Error(ErrorCode::kBadInput, "no program to run; usage: concerto-launch [OPTIONS] -- PROGRAM [ARGUMENTS]",
                 "command line");
   }
   if (!options.job.empty() && !is_job_name(options.job)) {
@@ -246,7 +264,7 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
   }
   if (options.rendezvous) options.rendezvous = checked_rendezvous(*options.rendezvous);
   if (options.store_files.certificate.empty() != options.store_files.private_key.empty()) {
-    throw Error(ErrorCode::kBadInput, "--store-certificate and --store-key go together",
+    throw Error(ErrorCode::kBadInput, "--store-certificate and --store-key must be used together",
                 options.store_files.certificate.empty() ? "--store-key" : "--store-certificate");
   }
   return options;

@@ -29,9 +29,9 @@ std::vector<std::string_view> split_names(std::string_view text, const std::stri
   bool is_inside = false;
   for (std::size_t i = 0; i <= text.size(); ++i) {
     const char c = i < text.size() ? text[i] : ',';
-    if (i == text.size() && is_inside) throw bad(where, fmt::format("'{}' has a bracket that is not closed", text));
+    if (i == text.size() && is_inside) throw bad(where, fmt::format("'{}' has an unclosed bracket", text));
     if ((c == '[' && is_inside) || (c == ']' && !is_inside)) {
-      throw bad(where, fmt::format("'{}' has brackets that do not match", text));
+      throw bad(where, fmt::format("'{}' has mismatched brackets", text));
     }
     if (c == '[') is_inside = true;
     if (c == ']') is_inside = false;
@@ -55,7 +55,9 @@ std::vector<std::string> expand_numbers(std::string_view text, const std::string
     const auto low = whole_number(low_text);
     const auto high = whole_number(high_text);
     if (!low || !high || *low > *high) throw bad(where, fmt::format("'{}' is not a range of numbers", part));
-    if (*high - *low >= kMostNames - std::min(kMostNames, numbers.size())) throw bad(where, "has too many names");
+    if (*high - *low >= kMostNames - std::min(kMostNames, numbers.size())) {
+      throw bad(where, "the list has too many names");
+    }
     for (std::uint64_t number = *low; number <= *high; ++number) {
       numbers.push_back(fmt::format("{:0{}}", number, low_text.size()));
     }
@@ -73,7 +75,7 @@ std::vector<std::string> expand_name(std::string_view text, const std::string& w
     if (open == std::string_view::npos) break;
     const std::size_t close = text.find(']', open);
     const std::vector<std::string> numbers = expand_numbers(text.substr(open + 1, close - open - 1), where);
-    if (names.size() * numbers.size() > kMostNames) throw bad(where, "has too many names");
+    if (names.size() * numbers.size() > kMostNames) throw bad(where, "the list has too many names");
     std::vector<std::string> longer;
     longer.reserve(names.size() * numbers.size());
     for (const std::string& name : names) {
@@ -109,7 +111,7 @@ std::vector<std::string> expand_host_list(std::string_view text, const std::stri
   std::vector<std::string> names;
   for (const std::string_view part : split_names(text, where)) {
     std::vector<std::string> more = expand_name(part, where);
-    if (names.size() + more.size() > kMostNames) throw bad(where, "has too many names");
+    if (names.size() + more.size() > kMostNames) throw bad(where, "the list has too many names");
     std::ranges::move(more, std::back_inserter(names));
   }
   return names;
@@ -127,7 +129,7 @@ std::vector<std::uint32_t> expand_tasks_per_node(std::string_view text, const st
     if (!tasks || !times || *tasks == 0 || *times == 0) {
       throw bad(where, fmt::format("'{}' is not a number of tasks", part));
     }
-    if (counts.size() + *times > kMostNames) throw bad(where, "has too many nodes");
+    if (counts.size() + *times > kMostNames) throw bad(where, "the list has too many nodes");
     counts.insert(counts.end(), *times, *tasks);
   }
   return counts;
@@ -141,7 +143,7 @@ std::uint32_t slurm_nodes_without_step(const EnvironmentVariables& variables) {
 
 std::optional<SchedulerView> read_slurm(const EnvironmentVariables& variables) {
   if (!is_step(variables)) return std::nullopt;
-  constexpr const char* kWhy = "SLURM_PROCID is: srun sets both";
+  constexpr const char* kWhy = "SLURM_PROCID is set; start the launcher with srun, which sets both";
   const std::string tasks_name = first_set(variables, "SLURM_STEP_NUM_TASKS", "SLURM_NTASKS");
   const std::uint32_t tasks = required_number(variables, tasks_name, kWhy, 1);
   const std::uint32_t task = required_number(variables, "SLURM_PROCID", kWhy, 0, tasks - 1);
@@ -151,9 +153,9 @@ std::optional<SchedulerView> read_slurm(const EnvironmentVariables& variables) {
   const std::string nodes_name = first_set(variables, "SLURM_STEP_NUM_NODES", "SLURM_NNODES");
   std::optional<std::uint32_t> nodes = number_of(variables, nodes_name, 1, tasks);
   if (!nodes && !hosts.empty()) nodes = static_cast<std::uint32_t>(hosts.size());
-  if (!nodes) throw bad(nodes_name, fmt::format("is not set, though {}", kWhy));
+  if (!nodes) throw bad(nodes_name, fmt::format("must be set when {}", kWhy));
   if (!hosts.empty() && hosts.size() < *nodes) {
-    throw bad(nodes_name, fmt::format("says {} nodes, but the list of nodes has {}", *nodes, hosts.size()));
+    throw bad(nodes_name, fmt::format("the value is {}, but the node list has only {}", *nodes, hosts.size()));
   }
   const std::uint32_t node = number_of(variables, "SLURM_NODEID", 0, *nodes - 1).value_or(0);
 
@@ -180,7 +182,8 @@ std::optional<SchedulerView> read_slurm(const EnvironmentVariables& variables) {
     if (counts.size() == *nodes && sum == tasks) local_size = counts[node];
   }
   if (local >= local_size) {
-    throw bad("SLURM_LOCALID", fmt::format("is {}, but this node has {} tasks", local, local_size));
+    throw bad("SLURM_LOCALID",
+              fmt::format("must be less than the number of tasks on this node ({}), not {}", local_size, local));
   }
   view.one_rank = {local, local_size};
   return view;

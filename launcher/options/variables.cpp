@@ -28,15 +28,15 @@ std::optional<std::uint32_t> number_of(const EnvironmentVariables& variables, st
   if (!text) return std::nullopt;
   const auto number = whole_number(*text);
   if (number && *number >= lowest && *number <= highest) return number;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("must be a whole number from {} to {}, not '{}'", lowest, highest, *text), std::string(name));
+  throw Error(ErrorCode::kBadInput, fmt::format("must be an integer from {} to {}, not '{}'", lowest, highest, *text),
+              std::string(name));
 }
 
 std::uint32_t required_number(const EnvironmentVariables& variables, std::string_view name, std::string_view why,
                               std::uint32_t lowest, std::uint32_t highest) {
   const auto number = number_of(variables, name, lowest, highest);
   if (number) return *number;
-  throw Error(ErrorCode::kBadInput, fmt::format("is not set, though {}", why), std::string(name));
+  throw Error(ErrorCode::kBadInput, fmt::format("must be set when {}", why), std::string(name));
 }
 
 }  // namespace concerto

@@ -40,7 +40,7 @@ int watch_over(pid_t launcher, const sigset_t& signals, const std::function<void
     }
     for (const DeadProcess& dead : collect_dead_children([](pid_t) {})) {
       if (dead.id != launcher) continue;
-      if (dead.status.is_signal) report("the launcher was killed; what is left of the job is killed, too");
+      if (dead.status.is_signal) report("the launcher was killed; killing its remaining processes");
       kill_descendants(kCleaning_ms);
       return dead.status.code();
     }
@@ -51,14 +51,14 @@ int watch_over(pid_t launcher, const sigset_t& signals, const std::function<void
 
 int run_guarded(const std::function<int(Descriptor guard)>& body, const std::function<void(const char* line)>& report) {
   std::array<int, 2> ends{};
-  if (pipe2(ends.data(), O_CLOEXEC) != 0) throw io_error("be made", "a pipe");
+  if (pipe2(ends.data(), O_CLOEXEC) != 0) throw io_error("create a pipe", "launcher");
   Descriptor reading(ends[0]);
   Descriptor writing(ends[1]);
   const sigset_t signals = blocked_signals();
   sigprocmask(SIG_BLOCK, &signals, nullptr);
   become_subreaper();
   const pid_t launcher = fork();
-  if (launcher < 0) throw io_error("be started", "the launcher's process");
+  if (launcher < 0) throw io_error("create a process", "launcher");
   if (launcher == 0) {
     writing.reset();
     setpgid(0, 0);

@@ -33,10 +33,10 @@ std::string MemoryKills::explain_kill() {
   constexpr std::uint64_t kNoLimit = std::uint64_t{1} << 60U;  // version 1 says about 2^63 for none, version 2 "max"
   std::uint64_t least = kNoLimit;
   for (const ControlGroup& group : groups_) least = std::min(least, memory_limit_bytes(group));
-  if (least == kNoLimit) return "out of memory, killed by the kernel; start fewer ranks on this machine";
+  if (least == kNoLimit) return "out of memory, killed by the kernel; start fewer workers on this node";
   return fmt::format(
-      "out of memory, killed at the limit of {} MiB of its container or control group; raise it, or start "
-      "fewer ranks there",
+      "out of memory, killed at the limit of {} MiB of its container or cgroup; raise the limit or start fewer workers "
+      "on this node",
       least >> 20U);
 }
 

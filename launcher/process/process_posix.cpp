@@ -166,7 +166,7 @@ Result<std::string> find_program(const std::string& name, const std::string& sea
     if (::stat(name.c_str(), &status) != 0) {
       return Failure{FailureKind::kRefused, fmt::format("{}: {}", name, std::strerror(errno))};
     }
-    return Failure{FailureKind::kRefused, fmt::format("{}: is not a program that may be run", name)};
+    return Failure{FailureKind::kRefused, fmt::format("{}: not an executable file", name)};
   }
   std::string_view rest = search_path;
   while (!name.empty()) {
@@ -185,10 +185,12 @@ Result<StartedProcess> start_process(const ProcessSpec& spec) {
   auto err = make_pipe();
   auto report = make_pipe();
   const Descriptor empty(::open("/dev/null", O_RDONLY | O_CLOEXEC));
-  if (!out || !err || !report || !empty) return refused_by_system("no descriptor");
+  if (!out || !err || !report || !empty) return refused_by_system("cannot create a file descriptor");
   auto report_end = moved_up(report->writing.get());
   auto credentials = spec.credentials < 0 ? Descriptor() : moved_up(spec.credentials);
-  if (!report_end || (spec.credentials >= 0 && !credentials)) return refused_by_system("no descriptor");
+  if (!report_end || (spec.credentials >= 0 && !credentials)) {
+    return refused_by_system("cannot create a file descriptor");
+  }
   report->writing.reset();
 
   std::vector<std::string> arguments = spec.command;
@@ -212,7 +214,7 @@ Result<StartedProcess> start_process(const ProcessSpec& spec) {
   setup.processors = spec.processors.empty() ? nullptr : &processors;
   setup.parent = ::getpid();
   const pid_t child = ::fork();
-  if (child < 0) return refused_by_system("no process");
+  if (child < 0) return refused_by_system("cannot create a process");
   if (child == 0) become(setup);
   ::setpgid(child, child);  // here too: the child may not have come so far when it is first signalled
   report_end.reset();

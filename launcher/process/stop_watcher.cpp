@@ -20,7 +20,7 @@ StopWatcher::StopWatcher(const Descriptor& guard, Ending ending)
   sigemptyset(&set);
   for (const int number : {SIGINT, SIGTERM, SIGHUP}) sigaddset(&set, number);
   signals_ = Descriptor(signalfd(-1, &set, SFD_CLOEXEC));
-  if (!signals_ || !dismissed_) throw io_error("be made", "a descriptor for signals");
+  if (!signals_ || !dismissed_) throw io_error("create a file descriptor for signals", "launcher");
   thread_ = std::thread([this, how = std::move(ending)] { watch(how); });
 }
 

@@ -76,21 +76,24 @@ void AuditScribe::try_to_open(Store& store) {
     const std::scoped_lock lock(mutex_);
     log_.emplace(path_, name_, "job " + job_, Log(warn_of_audit), AuditLog::Open::kContinue);
     for (const AuditEvent& event : std::exchange(waiting_, {})) log_->add(event);
-    if (dropped_ > 0) log_->add({"gap", name_, fmt::format("{} events came before the log was open", dropped_)});
+    if (dropped_ > 0) {
+      log_->add({"gap", name_, fmt::format("{} events were dropped before the log was opened", dropped_)});
+    }
   } catch (const Error& error) {
     if (std::exchange(retry_at_, std::chrono::steady_clock::now() + kReopenAfter)) return;
-    warn_of_audit(LogLevel::kWarning, fmt::format("the audit log is NOT kept for now: {}", error.what()));
+    warn_of_audit(LogLevel::kWarning, fmt::format("the audit log is NOT being written: {}", error.what()));
     (void)store.put(run_keys::kAuditFailure, error.what());
     return;
   }
-  if (retry_at_) warn_of_audit(LogLevel::kInfo, "the audit log is kept again");
+  if (retry_at_) warn_of_audit(LogLevel::kInfo, "the audit log is being written again");
   (void)store.erase(run_keys::kAuditFailure);
 }
 
 void AuditScribe::follow(const Roster& roster) {
   if (roster.epoch <= followed_ || path_.empty()) return;
   followed_ = roster.epoch;
-  add({event_of_change(roster.change), "the ranks", fmt::format("roster {}: {}", roster.epoch, describe(roster))});
+  add({event_of_change(roster.change), "the ranks",
+       fmt::format("membership view {}: {}", roster.epoch, describe(roster))});
 }
 
 void AuditScribe::collect(Store& store) {

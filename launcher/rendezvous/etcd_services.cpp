@@ -60,8 +60,8 @@ class EtcdServices final : public StoreServices {
   void require_running_job(const ServiceOptions& options) {
     const auto list = [this] { return working_launchers(*client_); };
     if (!patiently("listing launchers", options.store_silence, options.pause, list).empty()) return;
-    throw Error(ErrorCode::kBadInput, "no job " + job_ + " runs at " + address_ + "; check --job, or start it first",
-                "--join");
+    throw Error(ErrorCode::kBadInput,
+                "no job " + job_ + " is running at " + address_ + "; check --job, or start the job first", "--join");
   }
   /// Ranks show etcd what the configuration or the launcher's options name.
   Descriptor credentials_of(Rank /*rank*/, Incarnation /*incarnation*/) override { return {}; }

@@ -92,7 +92,7 @@ void Gatekeeper::take_roster(const Roster& roster) {
   if (!revokes_ || (roster.change != RosterChange::kLost && roster.change != RosterChange::kLeft)) return;
   const Identity gone{job_, Role::kRank, roster.subject.rank, roster.subject.incarnation};
   write_at(std::chrono::system_clock::now() + kRankIsRevokedAfter,
-           {revocation_key(gone), fmt::format("its incarnation {} is no longer a member", gone.incarnation)});
+           {revocation_key(gone), fmt::format("incarnation {} is no longer a member", gone.incarnation)});
 }
 
 void Gatekeeper::write_due(Store& store) {

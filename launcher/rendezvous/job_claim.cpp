@@ -56,7 +56,7 @@ JobClaim::JobClaim(Store& store, const Assignment& assignment, const ClaimLimits
     : store_(store), limits_(limits), shape_(shape_of(assignment)), holder_(this_process()) {
   take_name(assignment);
   keeper_ = std::jthread([this](const std::stop_token& stop) { keep(stop); });
-  patiently("erasing what an earlier run has left", limits_.store_silence, limits_.pause,
+  patiently("deleting the keys of an earlier run", limits_.store_silence, limits_.pause,
             [this] { return erase_all(); });
   if (assignment.nodes == 1) return;
   patiently("announcing the job", limits_.store_silence, limits_.pause,
@@ -131,15 +131,15 @@ void JobClaim::take_name(const Assignment& assignment) {
   const Clock::time_point end = Clock::now() + limits_.patience;
   for (;;) {
     const std::string holder =
-        patiently("taking the job's name", limits_.store_silence, limits_.pause, [this] { return hold(); });
+        patiently("claiming the job name", limits_.store_silence, limits_.pause, [this] { return hold(); });
     if (has_name_) return;
     if (Clock::now() >= end) {
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("job {} is running already: {} has the name; give this run another one{}", assignment.job,
-                              holder, assignment.nodes > 1 ? ", or this launcher a --node-rank of its own" : ""),
+                  fmt::format("job {} is already running ({}); choose another job name{}", assignment.job, holder,
+                              assignment.nodes > 1 ? ", or give this launcher a unique --node-rank" : ""),
                   "--job");
     }
-    limits_.pause(fmt::format("the name {}, which {} has as launcher 0", assignment.job, holder));
+    limits_.pause(fmt::format("the job name {}, which is in use by another launcher 0 ({})", assignment.job, holder));
   }
 }
 
@@ -192,7 +192,7 @@ void await_claim(Store& store, const Assignment& assignment, std::chrono::millis
   std::optional<Revision> first_seen;
   for (;;) {
     const auto found = store.get(kOpen);
-    std::string reason = fmt::format("nobody holds job {}", assignment.job);
+    std::string reason = fmt::format("no launcher has registered job {}", assignment.job);
     if (!found.ok()) {
       reason = found.failure().message;
     } else {
@@ -201,9 +201,9 @@ void await_claim(Store& store, const Assignment& assignment, std::chrono::millis
       if (written != 0 && written != *first_seen) return require_shape(store, found.value()->value, assignment);
       if (written != 0) {
         const auto twin = host_of_launcher(store, assignment.node_rank);
-        reason = twin ? fmt::format("job {} is running already, with --node-rank {} on {}", assignment.job,
+        reason = twin ? fmt::format("job {} is already running with --node-rank {} on {}", assignment.job,
                                     assignment.node_rank, *twin)
-                      : fmt::format("what is there of job {} may be left over", assignment.job);
+                      : fmt::format("the keys of job {} may be left over from an earlier run", assignment.job);
       }
     }
     if (Clock::now() >= end) {

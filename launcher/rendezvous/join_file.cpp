@@ -21,7 +21,7 @@ namespace {
 /// More than a token takes: whatever else lies there is not read.
 constexpr off_t kMostBytes = 4'096;
 constexpr std::string_view kOtherWay =
-    "give every launcher a token of concerto-launch --new-join-token, in CONCERTO_JOIN_TOKEN or on a read-only mount";
+    "give every launcher a token from concerto-launch --new-join-token, in CONCERTO_JOIN_TOKEN or on a read-only mount";
 
 Failure refused(const std::filesystem::path& path, std::string_view why) {
   return {FailureKind::kRefused, fmt::format("{}: {}", path.string(), why)};
@@ -33,7 +33,7 @@ bool is_on_read_only_mount(const std::filesystem::path& path) {
 }
 
 std::optional<std::string> objection_to_open(const Descriptor& file, const struct stat& facts) {
-  if (!S_ISREG(facts.st_mode)) return "is not a regular file";
+  if (!S_ISREG(facts.st_mode)) return "not a regular file";
   struct statvfs mount {};
   const bool is_read_only = ::fstatvfs(file.get(), &mount) == 0 && (mount.f_flag & ST_RDONLY) != 0;
   return objection_to({facts.st_uid, facts.st_mode, is_read_only}, ::geteuid());
@@ -65,12 +65,12 @@ bool is_replaceable(const std::filesystem::path& path) {
 /// By errno.
 Failure unopened(const std::filesystem::path& path) {
   const int error = errno;
-  if (error == ELOOP) return refused(path, "is a symbolic link, which is followed on a read-only mount alone");
+  if (error == ELOOP) return refused(path, "the file is a symbolic link, which is allowed only on a read-only mount");
   if (error != ENOENT && error != ESTALE) return refused(path, std::strerror(error));
   return {FailureKind::kUnreachable,
-          fmt::format("{}: {}; launcher 0 keeps it until each --node-rank is taken; without a shared file system, put "
-                      "its line into CONCERTO_JOIN_TOKEN; a job that runs already is entered with --join and the line "
-                      "of concerto job token",
+          fmt::format("{}: {}; launcher 0 creates this file and removes it when all launchers have joined; without a "
+                      "shared file system, copy its contents into CONCERTO_JOIN_TOKEN; to join a running job, use "
+                      "--join with a token from `concerto job token`",
                       path.string(), std::strerror(error))};
 }
 
@@ -83,11 +83,14 @@ AnyToken parse_any_token(const std::string& text, const std::string& where) {
 
 std::optional<std::string> objection_to(const JoinFileFacts& facts, uid_t user) {
   if (facts.owner != user && !(facts.is_mounted_read_only && facts.owner == 0)) {
-    return fmt::format("belongs to another user; where the file system keeps no owners, {}", kOtherWay);
+    return fmt::format("the file belongs to another user; if the file system does not support ownership, {}",
+                       kOtherWay);
   }
   if ((facts.mode & (facts.is_mounted_read_only ? 022U : 077U)) != 0) {
     return fmt::format(
-        "may be read or written by others; it must have mode 600; where the file system keeps no modes, {}", kOtherWay);
+        "the file can be read or written by others; it must have mode 600; if the file system does not support "
+        "permissions, {}",
+        kOtherWay);
   }
   return std::nullopt;
 }
@@ -95,8 +98,8 @@ std::optional<std::string> objection_to(const JoinFileFacts& facts, uid_t user) 
 void write_join_file(const std::filesystem::path& path, const JoinToken& token) {
   if (!is_replaceable(path)) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("{} exists and cannot be read as a token, so it is left as it is; name a new file, or a "
-                            "readable one that holds the line of --new-join-token alone",
+                fmt::format("{} already exists and cannot be read as a join token, so it was not overwritten; specify "
+                            "a new file, or a readable file that contains only a token from --new-join-token",
                             path.string()),
                 "--join-file");
   }
@@ -105,14 +108,14 @@ void write_join_file(const std::filesystem::path& path, const JoinToken& token) 
   Descriptor out(::open(temporary.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600));
   if (!out) {
     throw Error(ErrorCode::kIo,
-                fmt::format("cannot write: {}; choose another place, or {}", std::strerror(errno), kOtherWay),
+                fmt::format("cannot write: {}; choose another location, or {}", std::strerror(errno), kOtherWay),
                 path.string());
   }
   // Before the secret is in it. Another owner does no harm to whoever copies the line.
   struct stat facts {};
   if (::fstat(out.get(), &facts) == 0 && (facts.st_mode & 077U) != 0) {
     ::unlink(temporary.c_str());
-    throw Error(ErrorCode::kIo, fmt::format("its file system does not keep mode 600; {}", kOtherWay), path.string());
+    throw Error(ErrorCode::kIo, fmt::format("the file system does not support mode 600; {}", kOtherWay), path.string());
   }
   const std::string text = format_join_token(token) + '\n';
   std::size_t done = 0;
@@ -136,13 +139,15 @@ Result<AnyToken> read_join_file(const std::filesystem::path& path) {
   struct stat facts {};
   if (!in || ::fstat(in.get(), &facts) != 0) return unopened(path);
   if (const auto objection = objection_to_open(in, facts)) return refused(path, *objection);
-  if (facts.st_size > kMostBytes) return Failure{FailureKind::kCorrupt, path.string() + ": is too long for a token"};
+  if (facts.st_size > kMostBytes) {
+    return Failure{FailureKind::kCorrupt, path.string() + ": the file is too large to be a join token"};
+  }
   std::string text(static_cast<std::size_t>(facts.st_size), '\0');
   std::size_t done = 0;
   while (done < text.size()) {
     const ssize_t count = ::read(in.get(), text.data() + done, text.size() - done);
     if (count < 0 && errno == EINTR) continue;
-    if (count <= 0) return Failure{FailureKind::kCorrupt, path.string() + ": cannot be read whole"};
+    if (count <= 0) return Failure{FailureKind::kCorrupt, path.string() + ": cannot read the whole file"};
     done += static_cast<std::size_t>(count);
   }
   try {

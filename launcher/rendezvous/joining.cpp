@@ -41,7 +41,7 @@ Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assi
   if (const auto* token = std::get_if<JoinToken>(&given)) {
     if (!is_of_another_job(given, assignment)) return *token;
     return Failure{FailureKind::kMismatch,
-                   fmt::format("the join token is of job {}, not {}", token->job, assignment.job)};
+                   fmt::format("the join token is for job {}, not {}", token->job, assignment.job)};
   }
   const Result<ShownJob> shown = look_at_job(assignment.rendezvous, limit);
   if (!shown) return with_port_named(shown.failure(), assignment.rendezvous);
@@ -62,7 +62,7 @@ Result<JoinedJob> try_to_join(const JoinApplicant& applicant, const Result<AnyTo
   Result<JoinedCredentials> joined = applicant.ask(token.value(), limit);
   if (!joined && joined.failure().kind == FailureKind::kMismatch &&
       std::holds_alternative<AdvanceToken>(given.value())) {
-    return Failure{FailureKind::kLost, token.value().address + ": another launcher 0 has just taken its place"};
+    return Failure{FailureKind::kLost, token.value().address + ": another launcher 0 has just started at this address"};
   }
   if (!joined) return with_port_named(joined.failure(), token.value().address);
   return JoinedJob{token.value().job, std::move(joined).value()};
@@ -76,14 +76,15 @@ std::pair<AnyToken, const char*> late_token_of(const ServiceOptions& options) {
     if (given) return {given.value(), "--join-file"};
     const bool is_missing = given.failure().kind == FailureKind::kUnreachable;
     throw Error(ErrorCode::kBadInput,
-                is_missing ? options.join_file.string() + " is not there; write the line of concerto job token into it"
+                is_missing ? options.join_file.string() +
+                                 " does not exist; save the output of `concerto job token` in this file"
                            : given.failure().message,
                 "--join-file");
   }
   if (options.assignment.job.empty() && options.control_file.empty()) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("needs the line of concerto job token in {} or --join-file; on the machine of launcher 0, "
-                            "--job or --control-file will do",
+                fmt::format("a join token is required; pass the output of `concerto job token` in {} or --join-file, "
+                            "or use --job or --control-file on the node of launcher 0",
                             kJoinTokenVariable),
                 "--join");
   }
@@ -97,7 +98,8 @@ JoinedJob join_late(const ServiceOptions& options) {
   const auto [given, source] = late_token_of(options);
   const bool is_advance = std::holds_alternative<AdvanceToken>(given);
   if (is_advance && options.assignment.rendezvous.empty()) {
-    throw Error(ErrorCode::kBadInput, "is needed with a token made in advance, which names no address", "--rendezvous");
+    throw Error(ErrorCode::kBadInput, "required with a token from --new-join-token, which contains no address",
+                "--rendezvous");
   }
   const JoinApplicant applicant(JoinPurpose::kLate);
   const auto end = std::chrono::steady_clock::now() + options.join_limit;
@@ -109,7 +111,8 @@ JoinedJob join_late(const ServiceOptions& options) {
     // Only a token made in advance can be older than its job.
     if ((!is_advance && failure.kind == FailureKind::kUnreachable) || std::chrono::steady_clock::now() >= end) {
       throw Error(ErrorCode::kIo,
-                  "the job has ended, or its launcher 0 cannot be reached from here: " + failure.message, "--join");
+                  "the job has ended, or its launcher 0 cannot be reached from this node: " + failure.message,
+                  "--join");
     }
     options.pause("launcher 0: " + failure.message);
   }
@@ -160,8 +163,9 @@ JoinedJob join_job(const ServiceOptions& options) {
     }
     const bool is_stale = kind == FailureKind::kMismatch;
     if (is_stale) {
-      reason += fmt::format("; the join file is left over from another job, or {}",
-                            is_other_job ? "the launchers differ in --job" : "two launchers have --node-rank 0");
+      reason +=
+          fmt::format("; the join file is left over from another job, or {}",
+                      is_other_job ? "the launchers have different --job values" : "two launchers have --node-rank 0");
     }
     if (left().count() <= 0) {
       throw Error(is_stale ? ErrorCode::kBadInput : ErrorCode::kIo,

@@ -14,8 +14,8 @@ std::optional<std::string> other_first_launcher(const std::string& rendezvous, c
   const Result<ShownJob> shown = look_at_job(rendezvous, limit);
   if (!shown || shown.value().fingerprint == own_fingerprint) return std::nullopt;
   return fmt::format(
-      "another launcher 0, of job {}, answers at {}; each launcher needs a --node-rank of its own, and "
-      "each job a port",
+      "another launcher 0 (job {}) is already listening at {}; give each launcher a unique --node-rank and each job "
+      "its own port",
       shown.value().job, rendezvous);
 }
 

@@ -62,7 +62,7 @@ JobFailure parse_job_failure(const std::string& text) {
     return {json.at("node").get<std::uint32_t>(), json.at("rank").get<Rank>(), json.at("status").get<int>(),
             json.at("message").get<std::string>(), json.at("last_lines").get<std::vector<std::string>>()};
   } catch (const nlohmann::json::exception& error) {
-    throw Error(ErrorCode::kCorrupt, "not what a launcher says of a failure", kFailureKey, error.what());
+    throw Error(ErrorCode::kCorrupt, "the failure record is corrupt", kFailureKey, error.what());
   }
 }
 
@@ -113,7 +113,7 @@ class PeerLink::Impl {
     for (const StoreEntry& entry : listing.entries) take(entry.key, &entry.value);
     seen_ = listing.revision;
     watch_ = required("watching launchers", [&] { return store_.watch(kPrefix, seen_); });
-    required("saying that this launcher is there", [&] { return take_lease(); });
+    required("registering this launcher", [&] { return take_lease(); });
     judge_.answered(link_time());
     writer_ = std::thread([this] { write(); });
     watcher_ = std::thread([this] { watch(); });
@@ -162,13 +162,13 @@ class PeerLink::Impl {
     if (options_.is_late) options_.node = options_.nodes;
     for (;; ++options_.node) {
       seat_ = fmt::format("seats/{}", options_.node);
-      const SwapOutcome seat = patiently("taking a seat", patience, options_.pause,
+      const SwapOutcome seat = patiently("claiming the node rank", patience, options_.pause,
                                          [&] { return store_.compare_and_swap(seat_, 0, occupant_); });
       if (seat.swapped || !seat.present || seat.present->value == occupant_) return;
       if (options_.is_late) continue;
       const std::string& other = seat.present->value;
       throw Error(ErrorCode::kBadInput,
-                  fmt::format("{} is launcher {} of this job already; each launcher needs a number of its own",
+                  fmt::format("{} is already launcher {} of this job; give each launcher a unique --node-rank",
                               other.substr(0, other.find('\n')), options_.node),
                   "--node-rank");
     }
@@ -202,12 +202,12 @@ class PeerLink::Impl {
     }
     if (is_alone()) return;
     const bool is_peer = is_embedded() && options_.node > 0;
-    tell(StoreGone{
-        is_peer, is_peer ? evidence : fmt::format("the job's store, {}, is lost: {}", store_.description(), evidence)});
+    tell(StoreGone{is_peer,
+                   is_peer ? evidence : fmt::format("lost the job's store ({}): {}", store_.description(), evidence)});
   }
 
   [[nodiscard]] std::string unheard() const {
-    return fmt::format("nothing was heard of it for {} s (killed, out of memory, or cut off)",
+    return fmt::format("no heartbeat for {} s (killed, out of memory or disconnected)",
                        in_seconds(options_.lost_after));
   }
 
@@ -281,7 +281,7 @@ class PeerLink::Impl {
     if (!seat) return seat.failure();
     if (!seat.value() || seat.value()->value != occupant_) {
       return Failure{FailureKind::kConflict,
-                     "it has lost its contents, or the job has ended while this launcher was cut off"};
+                     "the store has lost its data, or the job ended while this launcher was disconnected"};
     }
     const auto lease = take_lease();
     return lease ? Result<void>() : lease.failure();
@@ -335,7 +335,7 @@ class PeerLink::Impl {
     if (what != "left") return;
     left_.insert(*node);
     tell(PeerLeft{*node});
-    if (*node == 0 && options_.node > 0 && is_embedded()) store_is_gone("it has ended");
+    if (*node == 0 && options_.node > 0 && is_embedded()) store_is_gone("launcher 0 has exited");
   }
 
   void take_presence(std::uint32_t node, const std::string* host) {
@@ -357,12 +357,12 @@ class PeerLink::Impl {
     if (std::exchange(health_, health) == health) return;
     const double limit = in_seconds(options_.store_silence.value_or(Tick{0}));
     if (health == StoreHealth::kLost) {
-      store_is_gone(is_embedded() ? unheard() : fmt::format("it has not answered for {} s (--store-silence)", limit));
+      store_is_gone(is_embedded() ? unheard() : fmt::format("no response for {} s (--store-silence)", limit));
     } else if (health == StoreHealth::kSilent) {
-      tell(StoreWavers{true,
-                       fmt::format("waiting for {}, which does not answer, up to {} s", store_.description(), limit)});
+      tell(StoreWavers{
+          true, fmt::format("waiting for {}, which is not responding (timeout {} s)", store_.description(), limit)});
     } else {
-      tell(StoreWavers{false, store_.description() + " answers again"});
+      tell(StoreWavers{false, store_.description() + " is responding again"});
       // The old connection may be dead without knowing it.
       auto anew = store_.watch(kPrefix, seen_);
       lock.lock();
@@ -379,7 +379,7 @@ class PeerLink::Impl {
       // A watch of etcd may be behind, and show the end of a lease before the new one.
       const auto present = is_embedded() ? std::optional<StoreEntry>() : store_.get(key_of(node, "alive"));
       if (!present) return;
-      if (!present.value()) tell(PeerLost{node, unheard() + (is_embedded() ? ", or it is revoked" : "")});
+      if (!present.value()) tell(PeerLost{node, unheard() + (is_embedded() ? ", or its access was revoked" : "")});
       lock.lock();
       judge_.forget(node);
     }
@@ -389,7 +389,7 @@ class PeerLink::Impl {
     is_late_ = true;
     for (std::uint32_t node = 0; node < options_.nodes; ++node) {
       if (joined_.contains(node)) continue;
-      tell(PeerLost{node, fmt::format("it has not joined within {} s", in_seconds(options_.join_limit))});
+      tell(PeerLost{node, fmt::format("the node has not joined within {} s", in_seconds(options_.join_limit))});
     }
   }
 

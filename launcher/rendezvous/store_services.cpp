@@ -19,7 +19,7 @@ Descriptor in_memory(const std::string& text) {
   Descriptor memory(::memfd_create("concerto-credentials", MFD_CLOEXEC));
   if (!memory || ::write(memory.get(), text.data(), text.size()) != static_cast<ssize_t>(text.size()) ||
       ::lseek(memory.get(), 0, SEEK_SET) != 0) {
-    throw io_error("be kept in memory", "credentials of a rank");
+    throw io_error("create an in-memory file", "worker credentials");
   }
   return memory;
 }

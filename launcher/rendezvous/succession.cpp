@@ -54,7 +54,7 @@ bool await_succession(Store& store, const ServiceOptions& options) {
     if (living.empty()) return false;
     // An embedded store that answers is a launcher that lives.
     if (is_certain || (!has_twin && !is_etcd(options.assignment.rendezvous))) return !has_twin;
-    options.pause(fmt::format("the job to go on without its earlier launcher {}, or to end", node));
+    options.pause(fmt::format("the job to end or to continue without the previous launcher {}", node));
   }
   return false;
 }
@@ -67,13 +67,14 @@ AgreedPolicy agree_on_policy(Store& store, const ServiceOptions& options) {
         patiently("reading the job's policy", options.join_limit, options.pause, [&] { return store.get(kPolicyKey); });
     if (found) {
       if (const auto policy = parse_policy(found->value)) return {.policy = *policy, .revision = found->created};
-      throw Error(ErrorCode::kCorrupt, "not what a launcher of this version writes", kPolicyKey);
+      throw Error(ErrorCode::kCorrupt, "the job policy is corrupt or was written by another version", kPolicyKey);
     }
     if (std::chrono::steady_clock::now() >= end) {
-      throw Error(ErrorCode::kIo, "launcher 0 has not opened the job; check that it runs, and has this version",
+      throw Error(ErrorCode::kIo,
+                  "launcher 0 has not started the job; check that launcher 0 is running and has the same version",
                   "--rendezvous");
     }
-    options.pause("launcher 0 to open the job");
+    options.pause("launcher 0 to start the job");
   }
 }
 

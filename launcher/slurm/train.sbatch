@@ -1,30 +1,32 @@
 #!/usr/bin/env bash
-# A Concerto run under Slurm: one launcher on each node, as many ranks on each as RANKS_PER_NODE says.
+# Runs Concerto under Slurm, with one launcher and RANKS_PER_NODE workers (default: 1) on each node.
 #
 #   RANKS_PER_NODE=8 sbatch --nodes=2 --cpus-per-task=32 launcher/slurm/train.sbatch concerto train run.toml
 #
-# A task is a launcher, so --cpus-per-task is what the ranks of one node share; --exclusive gives them the whole node.
-# For GPUs add --gpus-per-node, as many as ranks. LAUNCH_OPTIONS="--min-ranks 8" gives the launchers more options.
+# Each Slurm task is a launcher, so the workers on a node share --cpus-per-task. Use --exclusive to give them the whole
+# node. For GPUs, set --gpus-per-node to the number of workers per node. Pass extra concerto-launch options in
+# LAUNCH_OPTIONS, for example LAUNCH_OPTIONS="--min-ranks 8".
 #
-# Options of sbatch win over the lines below. concerto-launch reads node, rank and host list from what srun sets in the
-# environment; it needs neither MPI nor PMI. Log files: one for the job, and logs/JOB/rank-R.log for each rank.
+# Options on the sbatch command line override the directives below. concerto-launch reads the node rank and the host
+# list from the variables that srun sets; it needs neither MPI nor PMI. The job has one log file, and each worker also
+# logs to logs/JOB/rank-R.log.
 #
-# Launchers of several nodes join by a file in the folder that the job was submitted from, which the nodes must share;
-# the first of them is met at the name that Slurm has for its node, or at CONCERTO_RENDEZVOUS (HOST:PORT) if it is set.
+# On several nodes, the launchers exchange a join token through a file in the submit directory, which all nodes must
+# share. The rendezvous address is the Slurm name of the first node, or CONCERTO_RENDEZVOUS (HOST:PORT) if it is set.
 #
-# What has been run: this very file, by tests/e2e/deployment/slurm_test.py, on Slurm 22.05 with one and with two nodes, both of them
-# on one machine. Not run: GPUs, several machines, other versions of Slurm.
+# Tested by tests/e2e/deployment/slurm_test.py on Slurm 22.05, with one and two nodes on a single machine.
+# Not tested with GPUs, separate machines or other Slurm versions.
 #SBATCH --job-name=concerto
 #SBATCH --nodes=1
 #SBATCH --ntasks-per-node=1
-# The least; as --cpus-per-task it would also be the most, against --exclusive and --cpus-per-gpu.
+# Only a minimum. --cpus-per-task would also be a maximum, and would conflict with --exclusive and --cpus-per-gpu.
 #SBATCH --mincpus=2
 #SBATCH --output=%x-%j.log
-# A job that is requeued begins anew, and keeps the log of its earlier lives.
+# A requeued job starts again and appends to the log of its earlier attempts.
 #SBATCH --open-mode=append
-# Two minutes before the time limit, the launcher gets SIGTERM and passes it on: training keeps its last epoch.
+# Send SIGTERM two minutes before the time limit, so that the workers can save the last complete epoch.
 #SBATCH --signal=TERM@120
-# The job outlives a node that fails, as the run does.
+# Keep the job running if a node fails, because Concerto can recover from that.
 #SBATCH --no-kill
 set -euo pipefail
 
@@ -32,22 +34,22 @@ set -euo pipefail
 
 ranks=${RANKS_PER_NODE:-1}
 if [ "${SLURM_CPUS_PER_TASK:-$SLURM_CPUS_ON_NODE}" -lt "$ranks" ]; then
-  echo "warning: a node has fewer CPUs than its $ranks ranks: give sbatch --cpus-per-task=$ranks or more" >&2
+  echo "warning: a node has fewer CPUs than its $ranks workers; pass --cpus-per-task=$ranks or more to sbatch" >&2
 fi
 
 read -ra options <<<"${LAUNCH_OPTIONS:-}"
-# --cpus-per-task: since Slurm 22.05 srun does not take it from the job, and may bind a launcher to one CPU.
-# --kill-on-bad-exit: when a task fails, Slurm ends the others, whatever state they are in.
-# The status of srun, and so of the job, is the highest of the tasks.
+# --cpus-per-task: since Slurm 22.05, srun does not inherit this from the job and may bind a launcher to one CPU.
+# --kill-on-bad-exit: if a task fails, Slurm stops the other tasks, even unresponsive ones.
+# The exit status of srun, and therefore of the job, is the highest status of any task.
 step=(srun --ntasks-per-node=1 --kill-on-bad-exit=1 --no-kill
   ${SLURM_CPUS_PER_TASK:+"--cpus-per-task=$SLURM_CPUS_PER_TASK"})
-# --join-file: one for each life of the job, since a node that failed leaves its own behind.
+# --join-file: each attempt of the job uses a new file, because a failed node leaves the old file behind.
 life=$SLURM_JOB_ID-${SLURM_RESTART_COUNT:-0}
 launcher=(concerto-launch --nproc-per-node "$ranks" --log-dir "logs/$SLURM_JOB_ID"
   --join-file "$SLURM_SUBMIT_DIR/.concerto-join-$life" "${options[@]}" -- "$@")
 
-# Whether the job survives a launcher that was killed or cut off is for the others to say, not for Slurm.
-# A file in the place of the shell's name takes the launcher's own status.
+# Hide the failure of a killed or disconnected launcher from Slurm; the other launchers decide if the job continues.
+# If $0 is a file name instead of "sh", the launcher's real exit status is written to that file.
 # shellcheck disable=SC2016
 dispensable='trap : INT TERM HUP; "$@"; s=$?; [ "$0" = sh ] || echo $s >"$0"; exit $((s == 1 || s > 128 ? 0 : s))'
 if [[ "${CONCERTO_RENDEZVOUS:-} ${LAUNCH_OPTIONS:-}" != *etcd://* ]]; then
@@ -55,7 +57,7 @@ if [[ "${CONCERTO_RENDEZVOUS:-} ${LAUNCH_OPTIONS:-}" != *etcd://* ]]; then
   exec "${step[@]}" sh -c '[ "$SLURM_PROCID" != 0 ] || exec "$@"; '"$dispensable" sh "${launcher[@]}"
 fi
 
-# With etcd the first launcher too may be lost, and the last to end knows how the job has.
+# With etcd, the job can also survive the loss of launcher 0. The last launcher to exit reports the job's status.
 status_file=$SLURM_SUBMIT_DIR/.concerto-status-$life
 trap 'rm -f "$status_file"' EXIT
 trap : INT TERM HUP

@@ -104,12 +104,15 @@ void JobRecovery::heed_signal(int number, Tick now) {
   });
   if (leave_) {
     const ExitStatus status{.is_signal = true, .value = number};
-    const std::string words = fmt::format("interrupted by {} before its ranks had left", signal_name(number));
+    const std::string words =
+        fmt::format("interrupted by {} before the workers on this node had left the job", signal_name(number));
     supervisor_->withdraw(launcher_failure(options_.node, status.code(), words), now);
   } else if (is_joiner && takes_part && do_others_train) {
     leave_ = {.signal = number, .request = {}, .refusal = {}};
     options_.entries = 0;
-    supervisor_->notice(signal_name(number) + ": the ranks here hand over and leave; again to end them at once");
+    supervisor_->notice(
+        signal_name(number) +
+        ": the workers on this node are handing over their work and leaving; send it again to kill them");
   } else if (!takes_part || !supervisor_->ask_others_to_stop(number)) {
     supervisor_->signalled(number, now);
   }
@@ -195,8 +198,8 @@ void JobRecovery::tick(Tick now) {
   supervisor_->expect_lives(true, now);
   if (view_.gone_nodes().contains(options_.node)) {
     supervisor_->withdraw(launcher_failure(options_.node, 1,
-                                           "this launcher was cut off or stood still for longer than --lost-after, and "
-                                           "the job has gone on without it; --join brings it back"),
+                                           "this launcher was disconnected or suspended for longer than --lost-after, "
+                                           "and the job has continued without it; use --join to rejoin"),
                           now);
   }
   if (held_signal_ != 0 && knows_last_members(now)) heed_signal(std::exchange(held_signal_, 0), now);
@@ -239,7 +242,7 @@ bool JobRecovery::judge_unread(const Case& one, Tick now) {
   if (has_local(Local::State::kRunning)) return false;
   // A launcher that has stood still takes the store for silent until it has asked again.
   if (!is_due(one.reading.since + kReadingPatience, now)) return false;
-  supervisor_->notice("the store does not answer this launcher: the job may have gone on without it");
+  supervisor_->notice("the store is not responding; the job may have continued without this launcher");
   supervisor_->withdraw(supervisor_->failure_of(one.rank, one.status), now);
   return true;
 }
@@ -280,7 +283,7 @@ void JobRecovery::judge_exit(const Case& one, Tick now) {
   } else if (!local.is_killed) {
     local.may_be_cut_off = is_shut_out(one.status);
     if (view_.is_done() && view_.is_member(local.life)) {
-      supervisor_->notice(fmt::format("warning: {} when the run was done", local.loss->message));
+      supervisor_->notice(fmt::format("warning: {} after the run had finished", local.loss->message));
     }
   }
   supervisor_->exited(one.rank, {}, now);
@@ -328,7 +331,7 @@ void JobRecovery::end_outsiders(Tick now) {
       local.kill_at = kill_at;
       const bool is_waited_for = view_.has_left(local.life) || !(view_.is_done() || supervisor_->is_failing());
       if (is_waited_for && !is_due(kill_at, now)) continue;
-      supervisor_->notice(fmt::format("rank {} is no member of the run any more and has not ended: killing it", rank));
+      supervisor_->notice(fmt::format("rank {} is no longer a member of the run but has not exited; killing it", rank));
       local.may_be_cut_off = !local.stopped_at;
     }
     local.is_killed = true;
@@ -349,7 +352,7 @@ void JobRecovery::end_stuck_lives(Tick now) {
     if (local.state != Local::State::kRunning || local.is_killed) continue;
     const std::string why = why_stuck(local, now);
     if (why.empty()) continue;
-    supervisor_->notice(fmt::format("rank {} {}: killing it", rank, why));
+    supervisor_->notice(fmt::format("rank {} {}; killing it", rank, why));
     local.is_killed = true;
     supervisor_->kill(rank, now);
   }
@@ -359,17 +362,17 @@ void JobRecovery::end_stuck_lives(Tick now) {
 std::string JobRecovery::why_stuck(const Local& local, Tick now) {
   const bool has_joined = view_.has_joined(local.life);
   if (local.stopped_at && is_due(*local.stopped_at + options_.stop_patience, now)) {
-    if (!has_joined) return "stays stopped and has not joined";
-    if (view_.is_done()) return "stays stopped though the run is done";
-    if (supervisor_->is_failing()) return "stays stopped though the job has failed";
+    if (!has_joined) return "is suspended and has not joined";
+    if (view_.is_done()) return "is still suspended after the run has finished";
+    if (supervisor_->is_failing()) return "is still suspended after the job has failed";
     if (unheeded_since_ && is_due(*unheeded_since_ + options_.fencing_grace, now)) {
-      return "stays stopped, and no other member is left to go on";
+      return "is suspended, and no other worker is left to continue";
     }
   }
   if (has_joined || !open_since_ || !start_took_) return {};
   const Tick limit = options_.join_limit + 2 * *start_took_;
   if (!is_due(std::max(local.since, *open_since_) + limit, now)) return {};
-  return fmt::format("has not joined within {} s (--join-limit gives it longer)", limit.count() / 1000);
+  return fmt::format("has not joined within {} s (raise --join-limit to wait longer)", limit.count() / 1000);
 }
 
 void JobRecovery::fail_without_members(Tick now) {
@@ -386,7 +389,7 @@ void JobRecovery::fail_without_members(Tick now) {
     if (is_over || last == nullptr) last = &posting;
   }
   if (last == nullptr) return;
-  supervisor_->notice("no rank of the run is left; --resume goes on from the last finished snapshot");
+  supervisor_->notice("no workers are left; use --resume to resume from the last complete checkpoint");
   supervisor_->fail_job(loss_of(*last), now);
 }
 

@@ -86,19 +86,20 @@ void JobRecovery::fill(const Posting& posting, Tick now) {
   const std::uint32_t most = options_.policy.max_restarts;
   const Remedy remedy = remedy_for(posting);
   if (remedy == Remedy::kNone && !is_closing()) {
-    const std::string used_up = fmt::format("no restart is left (--max-restarts {})", most);
-    fail_at_limit(posting, view_.restarts() < most ? "it cannot be started again" : used_up, now);
+    const std::string used_up = fmt::format("no restarts are left (--max-restarts {})", most);
+    fail_at_limit(posting, view_.restarts() < most ? "the worker cannot be restarted" : used_up, now);
     return;
   }
   declare_dead(posting.life, loss);
   if (is_closing()) return;
   if (remedy == Remedy::kDrop) {
     propose({.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
-            loss + "; the job goes on without it");
+            loss + "; the job continues without it");
   } else if (posting.node == options_.node) {
-    std::string words = fmt::format("{}; starting it again (restart {} of {})", loss, view_.restarts() + 1, most);
+    std::string words = fmt::format("{}; restarting it (restart {} of {})", loss, view_.restarts() + 1, most);
     if (is_running(posting.life)) {
-      words += fmt::format(" once its process has ended, or is killed in {} s", options_.fencing_grace.count() / 1000);
+      words += fmt::format(" after the old process exits; that process will be killed in {} s",
+                           options_.fencing_grace.count() / 1000);
     }
     propose({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank}, std::move(words));
   } else {
@@ -119,23 +120,24 @@ void JobRecovery::adopt(const Posting& posting, Tick now) {
                                               [&](std::uint32_t node) { return std::pair(loads[node], node) < own; });
     if (!is_due(since + kAdoptionTurn * std::min(static_cast<int>(before), kAdoptionTurns), now)) return;
     propose({.kind = LedgerRecord::Kind::kRestart, .node = options_.node, .rank = rank},
-            fmt::format("starting rank {} here, as its launcher is lost (restart {} of {})", rank, view_.restarts() + 1,
-                        options_.policy.max_restarts));
+            fmt::format("starting rank {} on this node because its launcher is lost (restart {} of {})", rank,
+                        view_.restarts() + 1, options_.policy.max_restarts));
   } else if (is_due(since + kAdoptionLimit, now)) {
     if (view_.strength() <= options_.policy.min_ranks) {
-      fail_at_limit(posting, "no launcher has a GPU for it", now);
+      fail_at_limit(posting, "no node has a free GPU for the worker", now);
       return;
     }
     propose({.kind = LedgerRecord::Kind::kDrop, .node = options_.node, .rank = rank},
-            fmt::format("no launcher has a GPU for rank {}: the job goes on without it; --join adds a machine", rank));
+            fmt::format("no node has a free GPU for rank {}, so the job continues without it; use --join to add a node",
+                        rank));
   }
 }
 
 void JobRecovery::fail_at_limit(const Posting& posting, const std::string& limit, Tick now) {
   JobFailure failure = loss_of(posting);
   const Rank least = options_.policy.min_ranks;
-  failure.message += least == 0 ? fmt::format("; {}, and no --min-ranks lets the job go on with fewer", limit)
-                                : fmt::format("; {}, and too few ranks remain (--min-ranks {})", limit, least);
+  failure.message += least == 0 ? fmt::format("; {}; set --min-ranks to let the job continue with fewer workers", limit)
+                                : fmt::format("; {}, and too few workers remain (--min-ranks {})", limit, least);
   supervisor_->fail_job(std::move(failure), now);
 }
 
@@ -145,14 +147,14 @@ void JobRecovery::enter(Tick now) {
     supervisor_->fail_job(launcher_failure(options_.node, exit_status(code), std::move(why)), now);
   };
   if (is_closing()) {
-    if (std::exchange(options_.entries, 0) > 0) supervisor_->notice("the job is ending: no rank joins it any more");
+    if (std::exchange(options_.entries, 0) > 0) supervisor_->notice("the job is ending and no longer accepts workers");
   } else if (options_.entries == 0) {
     if (!supervisor_->is_guest() || expects_lives() || locals_.empty()) return;
     if (has_local(Local::State::kRunning) || has_local(Local::State::kExited)) return;
     if (const std::optional<JobFailure>& loss = locals_.begin()->second.loss) supervisor_->fail_job(*loss, now);
   } else if (!view_.has_begun()) {
     if (is_due(began_at_ + options_.join_limit, now)) {
-      refuse(ErrorCode::kIo, "--join: the job has not begun to train within --join-limit");
+      refuse(ErrorCode::kIo, "--join: the job did not start training within --join-limit");
     }
   } else if (!proposal_) {
     // The lowest rank writes model and report, by its own command and working directory.
@@ -160,12 +162,12 @@ void JobRecovery::enter(Tick now) {
     const std::vector<Rank> free = view_.free_ranks(options_.entries, from);
     if (free.size() == options_.entries) {
       propose({.kind = LedgerRecord::Kind::kEntry, .node = options_.node, .rank = free.front()},
-              fmt::format("joining the job with rank {}", free.front()));
+              fmt::format("joining the job as rank {}", free.front()));
       return;
     }
     const std::string why =
-        fmt::format("the job has room for {} more ranks, not {}: it was started with --max-ranks {}", free.size(),
-                    options_.entries, options_.policy.max_ranks);
+        fmt::format("the job has room for {} more worker{}, not {}, because it was started with --max-ranks {}",
+                    free.size(), free.size() == 1 ? "" : "s", options_.entries, options_.policy.max_ranks);
     options_.entries = 0;
     locals_.empty() ? refuse(ErrorCode::kBadInput, "--nproc-per-node: " + why) : supervisor_->notice(why);
   }

@@ -109,7 +109,7 @@ std::string Supervisor::name_of(std::uint32_t node) const {
 }
 
 std::string Supervisor::ranks_of(std::uint32_t node) const {
-  if (!late_nodes_.empty() || !given_up_nodes_.empty()) return "its ranks";  // the ledger knows which
+  if (!late_nodes_.empty() || !given_up_nodes_.empty()) return "its workers";  // the ledger knows which
   std::vector<Rank> ranks(options_.ranks.size());
   std::iota(ranks.begin(), ranks.end(), static_cast<Rank>(node * ranks.size()));
   return numbered("rank", ranks);
@@ -254,7 +254,7 @@ void Supervisor::signalled(int number, Tick now) {
   const int passed_on = number == SIGHUP ? SIGTERM : number;
   const std::size_t running = count(Member::State::kRunning);
   if (is_guest_) {
-    const std::string words = fmt::format("interrupted by {} before a rank had joined", signal_name(number));
+    const std::string words = fmt::format("interrupted by {} before any worker had joined", signal_name(number));
     withdraw(launcher_failure(options_.node, kSignalBase + passed_on, words), now);
   } else if (is_stop_announced_ && stop_signal_ == 0 && (has_published_end_ || phase_ == Phase::kStopping)) {
     stop_signal_ = passed_on;  // all launchers are stopped in turn: others may still be writing the model
@@ -273,13 +273,13 @@ void Supervisor::signalled(int number, Tick now) {
     phase_ = Phase::kAskedToStop;
     if (passed_on == SIGTERM) is_terminated_ = true;
     stop_signal_ = passed_on;
-    effects_.push_back(Notice{fmt::format("{}: passed on to {} rank{}; again to end {} at once", signal_name(number),
+    effects_.push_back(Notice{fmt::format("{}: forwarded to {} worker{}; send it again to kill {}", signal_name(number),
                                           running, running == 1 ? "" : "s", running == 1 ? "it" : "them")});
     signal_all(passed_on);
     if (peers() > 0) effects_.push_back(PublishStopping{number});
   } else if (phase_ != Phase::kKilling) {
     if (stop_signal_ == 0) stop_signal_ = passed_on;
-    effects_.push_back(Notice{fmt::format("{} again: ending every rank at once", signal_name(number))});
+    effects_.push_back(Notice{fmt::format("{} received again; killing all workers", signal_name(number))});
     kill_all(now);
   }
   finish_if_done(now);
@@ -306,7 +306,7 @@ void Supervisor::job_failed(const JobFailure& failure, Tick now) {
   if (!was_failing) {
     // Why is said once, at the end.
     if (count(Member::State::kRunning) > 0) {
-      effects_.push_back(Notice{fmt::format("the job has failed: stopping {}", ranks_of(options_.node))});
+      effects_.push_back(Notice{fmt::format("the job has failed; stopping {}", ranks_of(options_.node))});
     }
     if (phase_ == Phase::kRunning) {
       stop_all(now);
@@ -323,8 +323,8 @@ void Supervisor::node_stopping(std::uint32_t node, int signal, bool is_run) {
   stopping_nodes_.emplace(node, signal);
   if (signal == SIGTERM || signal == SIGHUP) is_terminated_ = true;
   if (is_over_ || node == options_.node || std::exchange(is_stop_announced_, true) || stop_signal_ != 0) return;
-  effects_.push_back(Notice{fmt::format("{} got {} and stops {}{}", name_of(node), signal_name(signal), ranks_of(node),
-                                        is_run ? "; this stops the whole job" : "")});
+  effects_.push_back(Notice{fmt::format("{} received {} and is stopping {}{}", name_of(node), signal_name(signal),
+                                        ranks_of(node), is_run ? "; this stops the whole job" : "")});
 }
 
 void Supervisor::node_heard(std::uint32_t node, Tick now) {
@@ -352,15 +352,15 @@ void Supervisor::node_lost(std::uint32_t node, const std::string& evidence, Tick
   if (is_over_ || node == options_.node) return;
   if (!ended_nodes_.contains(node) && has_ended_unheard_) {
     effects_.push_back(Notice{fmt::format(
-        "warning: {} is gone since the store was silent; how its ranks ended is not known", name_of(node))});
+        "warning: {} disappeared while the store was unreachable; the exit status of its workers is unknown",
+        name_of(node))});
   } else if (!ended_nodes_.contains(node)) {
     JobFailure loss{node, kNoRank, kRefused, {}, {}};
-    loss.message = absent_nodes_.contains(node)
-                       ? fmt::format(
-                             "{}; check that its launcher was started with --node-rank {}, what it says, and that it "
-                             "reaches {}; or raise --join-limit",
-                             evidence, node, options_.rendezvous)
-                       : fmt::format("its launcher is lost, with {}: {}", ranks_of(node), evidence);
+    loss.message = absent_nodes_.contains(node) ? fmt::format(
+                                                      "{}; check that its launcher was started with --node-rank {}, "
+                                                      "reports no error and can reach {}, or raise --join-limit",
+                                                      evidence, node, options_.rendezvous)
+                                                : fmt::format("lost the launcher and {}: {}", ranks_of(node), evidence);
     note_loss(loss);
     fail(loss, now);
   }
@@ -379,7 +379,7 @@ void Supervisor::store_gone(bool is_first_launcher, const std::string& evidence,
   JobFailure loss{options_.node, kNoRank, kRefused, evidence, {}};
   if (is_first_launcher) {
     loss.node = 0;
-    loss.message = fmt::format("its launcher is lost, with {} and the job's store: {}", ranks_of(0), evidence);
+    loss.message = fmt::format("lost the launcher, {} and the job's store: {}", ranks_of(0), evidence);
     note_loss(loss);
   }
   is_store_away_ = true;
@@ -395,7 +395,7 @@ void Supervisor::tick(Tick now) {
     time_limit_at_.reset();
     const auto seconds = static_cast<double>(options_.time_limit.count()) / 1000.0;
     if (is_anyone_running || is_gathering() || expects_lives_ || (!late_nodes_.empty() && !working_nodes().empty())) {
-      fail({options_.node, kNoRank, kTimedOut, fmt::format("the time limit of {} s is over", seconds), {}}, now);
+      fail({options_.node, kNoRank, kTimedOut, fmt::format("the time limit of {} s was reached", seconds), {}}, now);
     }
   }
   if (is_gathering() && now >= remind_at_) {
@@ -405,13 +405,13 @@ void Supervisor::tick(Tick now) {
                            numbered("launcher", {absent_nodes_.begin(), absent_nodes_.end()}), options_.rendezvous)});
   }
   if (kill_at_ && now >= *kill_at_ && options_.keeping_grace > Tick{0} && is_anyone_keeping()) {
-    effects_.push_back(
-        Notice{fmt::format("a rank still writes its last epoch: waiting up to {} s more (--grace sets a limit)",
-                           options_.keeping_grace.count() / 1000)});
+    effects_.push_back(Notice{
+        fmt::format("a worker is still saving its last epoch; waiting up to {} s more (set --grace to limit the wait)",
+                    options_.keeping_grace.count() / 1000)});
     kill_at_ = now + std::exchange(options_.keeping_grace, Tick{0});
   }
   if (kill_at_ && now >= *kill_at_) {
-    if (is_anyone_running) effects_.push_back(Notice{"the grace period is over: ending every rank at once"});
+    if (is_anyone_running) effects_.push_back(Notice{"the grace period has expired; killing all workers"});
     kill_all(now);
   }
   if (give_up_at_ && now >= *give_up_at_) give_up_on_survivors(now);
@@ -423,8 +423,9 @@ std::string Supervisor::give_up_on(Rank rank) {
   Member& member = running(rank);
   member.state = Member::State::kOver;
   member.is_given_up = true;
-  return fmt::format("rank {} (process {}) does not even end by SIGKILL and is left: it hangs in the system", rank,
-                     member.process);
+  return fmt::format(
+      "rank {} (process {}) did not exit after SIGKILL and is stuck in the kernel; no longer waiting for it", rank,
+      member.process);
 }
 
 void Supervisor::give_up_on_survivors(Tick now) {
@@ -464,14 +465,16 @@ void Supervisor::finish_if_done(Tick now) {
   is_over_ = true;
   if (!failure_ && ended_nodes_.size() < peers()) {
     effects_.push_back(
-        Notice{"warning: the ranks here have ended well; without the store it is not known how the others have"});
+        Notice{"warning: the workers on this node succeeded, but the store is unreachable, so the status of the other "
+               "workers is unknown"});
   }
   int status = failure_ ? failure_->status : 0;
   // Stopped before every rank was there: the job has not been done, whatever those that ran say.
   if (!failure_ && next_to_spawn_ < options_.ranks.size()) status = kSignalBase + stop_signal_;
   if (options_.fails_on_sigterm && is_terminated_) {
     status = kSignalBase + SIGTERM;
-    effects_.push_back(Notice{fmt::format("the job was stopped by SIGTERM: status {} (--fail-on-sigterm)", status)});
+    effects_.push_back(
+        Notice{fmt::format("the job was stopped by SIGTERM; exiting with status {} (--fail-on-sigterm)", status)});
   }
   if (peers() > 0 && options_.node > 0) effects_.push_back(PublishLeft{});
   std::erase_if(losses_, [this](const JobFailure& loss) { return failure_ && loss.node == failure_->node; });

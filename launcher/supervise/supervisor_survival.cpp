@@ -63,7 +63,7 @@ bool Supervisor::ask_others_to_stop(int number) {
   if (is_over_ || !has_published_end_ || is_stopping() || is_store_away_ || working_nodes().empty()) return false;
   phase_ = Phase::kAskedToStop;
   stop_signal_ = number == SIGINT ? SIGINT : SIGTERM;
-  notice(fmt::format("{}: passed on to the other launchers", signal_name(number)));
+  notice(fmt::format("{}: forwarded to the other launchers", signal_name(number)));
   effects_.emplace_back(PublishStopping{number});
   return true;
 }
@@ -79,7 +79,7 @@ void Supervisor::stop_for_others() {
 bool Supervisor::finish_alone() {
   if (!is_withdrawn_ && (!is_departing_ || failure_)) return false;
   if (!is_withdrawn_) {
-    notice("all ranks here have left; the job goes on without this launcher");
+    notice("all workers on this node have left; the job continues without this launcher");
     effects_.emplace_back(PublishEnded{});
     effects_.emplace_back(PublishLeft{});
   }

@@ -56,7 +56,8 @@ std::vector<Witness::Change> Witness::review(const Roster& roster,
     if (is_stopped(suspect)) {
       shared[suspect] = "its process is stopped";
     } else if (is_silent(suspect.first, observer)) {
-      shared[suspect] = fmt::format("no heartbeat in the store during {} of rank {}", kMissedHeartbeats, observer);
+      shared[suspect] = fmt::format("no heartbeat in the store during the last {} heartbeats of rank {}",
+                                    kMissedHeartbeats, observer);
     }
   }
   std::vector<Change> changes;

@@ -98,10 +98,10 @@ TEST(Options, AStoreOfItsOwn) {
   EXPECT_EQ(plan.ranks.front().job.store_files, options.store_files);
   EXPECT_THAT(parse_error({"--rendezvous", "etcd://a", "--", "x"}), HasSubstr("etcd://HOST:PORT[,HOST:PORT...]"));
   EXPECT_THAT(parse_error({"--store-key", "k", "--", "x"}),
-              StartsWith("--store-key: --store-certificate and --store-key go together"));
+              StartsWith("--store-key: --store-certificate and --store-key must be used together"));
   const auto nameless = parsed({"--rendezvous", "etcd://a:1", "--nnodes", "2", "--node-rank", "1", "--", "x"});
   EXPECT_THAT(error_of([&] { return make_plan(nameless, machine, "drawn", "/bin/x"); }),
-              StartsWith("--job: is needed with etcd and several launchers"));
+              StartsWith("--job: required with etcd and several launchers"));
 }
 
 TEST(Options, HelpAndVersionRunNothing) {
@@ -116,10 +116,11 @@ TEST(Options, HelpAndVersionRunNothing) {
 TEST(Options, MistakesAreOneLine) {
   EXPECT_THAT(parse_error({}), HasSubstr("no program to run"));
   EXPECT_THAT(parse_error({"--"}), HasSubstr("no program to run"));
-  EXPECT_THAT(parse_error({"concerto", "train"}), HasSubstr("comes behind --"));
-  EXPECT_THAT(parse_error({"--nproc-per-node", "0", "--", "x"}), HasSubstr("must be a whole number from 1 to 4096"));
-  EXPECT_THAT(parse_error({"--nproc-per-node", "-1", "--", "x"}), HasSubstr("must be a whole number"));
-  EXPECT_THAT(parse_error({"--grace", "-1", "--", "x"}), StartsWith("--grace: must be a number of seconds"));
+  EXPECT_THAT(parse_error({"concerto", "train"}), HasSubstr("program to run after --"));
+  EXPECT_THAT(parse_error({"--nproc-per-node", "0", "--", "x"}), HasSubstr("must be an integer from 1 to 4096"));
+  EXPECT_THAT(parse_error({"--nproc-per-node", "-1", "--", "x"}), HasSubstr("must be an integer"));
+  EXPECT_THAT(parse_error({"--grace", "-1", "--", "x"}),
+              StartsWith("--grace: must be a non-negative number of seconds"));
   EXPECT_THAT(parse_error({"--time-limit", "soon", "--", "x"}), StartsWith("--time-limit: "));
   EXPECT_THAT(parse_error({"--grace", "nan", "--", "x"}), StartsWith("--grace: "));
   EXPECT_THAT(parse_error({"--job", "a b", "--", "x"}), StartsWith("--job: must be 1 to 64 letters"));
@@ -157,10 +158,10 @@ TEST(Devices, ALauncherOfOneRankAmongSeveral) {
 TEST(Devices, FewerThanRanksAreSharedWithANotice) {
   const DevicePlan plan = plan_devices("auto", {}, 2, 0, 3, 3);
   EXPECT_THAT(visible(plan), ElementsAre("0", "1", "0"));
-  EXPECT_THAT(plan.notices, ElementsAre("3 ranks share 2 devices on this machine; with NCCL each needs its own"));
+  EXPECT_THAT(plan.notices, ElementsAre("3 workers share 2 GPUs on this node; NCCL requires one GPU per worker"));
   const auto list_error = [](const char* list) { return error_of([&] { return plan_devices(list, {}, 8, 0, 3, 3); }); };
-  EXPECT_EQ(list_error("0,1"), "--devices: lists 2 devices for 3 ranks on this machine");
-  EXPECT_THAT(list_error("0,0,1"), StartsWith("--devices: must be a list of different devices"));
+  EXPECT_EQ(list_error("0,1"), "--devices: must list a device for each of the 3 workers on this node, but lists 2");
+  EXPECT_THAT(list_error("0,0,1"), StartsWith("--devices: must be a list of distinct devices"));
   EXPECT_THAT(list_error("0,,1"), StartsWith("--devices: must be a list"));
 }
 
@@ -264,7 +265,7 @@ TEST(Plan, IsPrintedInFull) {
   print_plan(plan, machine, out);
   for (const char* text : {"job         night\n", "ranks       0 to 1 of 2\n", "store       in this launcher",
                            "command     sh -c x\n", "time limit  1.5 s\n", "logs        logs\n",
-                           "rank 1: device 1, processors 2-3\n", "  CONCERTO_RANK=1\n", "  CUDA_VISIBLE_DEVICES=1\n"}) {
+                           "rank 1: device 1, CPU cores 2-3\n", "  CONCERTO_RANK=1\n", "  CUDA_VISIBLE_DEVICES=1\n"}) {
     EXPECT_THAT(out.str(), HasSubstr(text));
   }
 }
@@ -286,8 +287,8 @@ TEST(Options, OfLongRuns) {
   EXPECT_EQ(options.log_size_mib, 5U);
   EXPECT_EQ(options.store_silence, std::chrono::seconds(90));
   EXPECT_EQ(parse_error({"--store-silence", "0", "--", "sh"}), "--store-silence: must be at least 1 second");
-  EXPECT_THAT(parse_error({"--log-size", "1G", "--", "sh"}), HasSubstr("--log-size: must be a whole number"));
-  EXPECT_EQ(parse_error({"--new-join-token", "--", "sh"}), "--new-join-token: only prints a token: give it alone");
+  EXPECT_THAT(parse_error({"--log-size", "1G", "--", "sh"}), HasSubstr("--log-size: must be an integer"));
+  EXPECT_EQ(parse_error({"--new-join-token", "--", "sh"}), "--new-join-token: cannot be combined with other arguments");
 }
 
 }  // namespace

@@ -45,9 +45,9 @@ TEST(SlurmHostList, ExpandsRangesListsAndPlainNames) {
 }
 
 TEST(SlurmHostList, AnswersNonsense) {
-  EXPECT_EQ(host_error("n[1-3"), "LIST: 'n[1-3' has a bracket that is not closed");
-  EXPECT_EQ(host_error("n1-3]"), "LIST: 'n1-3]' has brackets that do not match");
-  EXPECT_THAT(host_error("n[1[2]]"), HasSubstr("do not match"));
+  EXPECT_EQ(host_error("n[1-3"), "LIST: 'n[1-3' has an unclosed bracket");
+  EXPECT_EQ(host_error("n1-3]"), "LIST: 'n1-3]' has mismatched brackets");
+  EXPECT_THAT(host_error("n[1[2]]"), HasSubstr("mismatched"));
   EXPECT_THAT(host_error(""), HasSubstr("empty name"));
   EXPECT_THAT(host_error("a,,b"), HasSubstr("empty name"));
   EXPECT_THAT(host_error("a,"), HasSubstr("empty name"));
@@ -147,18 +147,19 @@ TEST(Slurm, NonsenseIsNamed) {
     return error_of([&] { return read_slurm(variables); });
   };
   EXPECT_EQ(error_with(launcher_a_node(), "SLURM_PROCID", "3"),
-            "SLURM_PROCID: must be a whole number from 0 to 2, not '3'");
+            "SLURM_PROCID: must be an integer from 0 to 2, not '3'");
   EXPECT_THAT(error_with(launcher_a_node(), "SLURM_PROCID", "x"), StartsWith("SLURM_PROCID: "));
   EXPECT_EQ(error_with(launcher_a_node(), "SLURM_NTASKS", nullptr),
-            "SLURM_NTASKS: is not set, though SLURM_PROCID is: srun sets both");
+            "SLURM_NTASKS: must be set when SLURM_PROCID is set; start the launcher with srun, which sets both");
   EXPECT_THAT(error_with(launcher_a_node(), "SLURM_NTASKS", "0"), StartsWith("SLURM_NTASKS: "));
   EXPECT_THAT(error_with(launcher_a_node(), "SLURM_LOCALID", nullptr), StartsWith("SLURM_LOCALID: "));
   EXPECT_THAT(error_with(launcher_a_node(), "SLURM_NODEID", "3"), StartsWith("SLURM_NODEID: "));
   EXPECT_THAT(error_with(launcher_a_node(), "SLURM_NNODES", "4"), StartsWith("SLURM_NNODES: "));
   EXPECT_EQ(error_with(launcher_a_node(), "SLURM_JOB_NODELIST", "n1"),
-            "SLURM_NNODES: says 3 nodes, but the list of nodes has 1");
+            "SLURM_NNODES: the value is 3, but the node list has only 1");
   EXPECT_THAT(error_with(launcher_a_node(), "SLURM_JOB_NODELIST", "n["), StartsWith("SLURM_JOB_NODELIST: "));
-  EXPECT_EQ(error_with(launcher_a_rank(), "SLURM_LOCALID", "2"), "SLURM_LOCALID: is 2, but this node has 2 tasks");
+  EXPECT_EQ(error_with(launcher_a_rank(), "SLURM_LOCALID", "2"),
+            "SLURM_LOCALID: must be less than the number of tasks on this node (2), not 2");
   EXPECT_THAT(error_with(launcher_a_rank(), "SLURM_STEP_TASKS_PER_NODE", "3(y2)"),
               StartsWith("SLURM_STEP_TASKS_PER_NODE: "));
 }
@@ -185,12 +186,10 @@ TEST(Kubernetes, NonsenseIsNamed) {
     variables[name] = value;
     return error_of([&] { return read_kubernetes(variables); });
   };
-  EXPECT_THAT(error_with("CONCERTO_NNODES", ""),
-              StartsWith("CONCERTO_NNODES: is not set, though JOB_COMPLETION_INDEX"));
-  EXPECT_THAT(error_with("CONCERTO_NNODES", "2"),
-              StartsWith("JOB_COMPLETION_INDEX: must be a whole number from 0 to 1"));
+  EXPECT_THAT(error_with("CONCERTO_NNODES", ""), StartsWith("CONCERTO_NNODES: must be set when JOB_COMPLETION_INDEX"));
+  EXPECT_THAT(error_with("CONCERTO_NNODES", "2"), StartsWith("JOB_COMPLETION_INDEX: must be an integer from 0 to 1"));
   EXPECT_THAT(error_with("JOB_COMPLETION_INDEX", "first"), StartsWith("JOB_COMPLETION_INDEX: "));
-  EXPECT_THAT(error_with("CONCERTO_RENDEZVOUS", ""), StartsWith("CONCERTO_RENDEZVOUS: is not set"));
+  EXPECT_THAT(error_with("CONCERTO_RENDEZVOUS", ""), StartsWith("CONCERTO_RENDEZVOUS: must be set"));
   EXPECT_THAT(error_with("CONCERTO_JOB", "a b"), StartsWith("CONCERTO_JOB: "));
 }
 
@@ -226,7 +225,7 @@ TEST(Assignment, BothWaysOfSlurm) {
   EXPECT_EQ(by_rank.local_rank, 1U);
   EXPECT_EQ(by_rank.local_size, 2U);
   EXPECT_THAT(error_of([] { return assign(options_of(2), launcher_a_rank()); }),
-              StartsWith("--nproc-per-node: Slurm job 17 starts several tasks a node"));
+              StartsWith("--nproc-per-node: Slurm job 17 runs several tasks per node"));
 }
 
 TEST(Assignment, OptionsWinWithANotice) {
@@ -239,8 +238,9 @@ TEST(Assignment, OptionsWinWithANotice) {
   EXPECT_EQ(assignment.nodes, 5U);
   EXPECT_EQ(assignment.rendezvous, "elsewhere:1");
   EXPECT_EQ(assignment.job, "mine");
-  EXPECT_THAT(assignment.notices, ElementsAre("--nnodes 5 is used, though Slurm job 17 says 3",
-                                              "--rendezvous elsewhere:1 is used, though Slurm job 17 says n1:20017"));
+  EXPECT_THAT(assignment.notices,
+              ElementsAre("--nnodes 5 overrides the value 3 from Slurm job 17",
+                          "--rendezvous elsewhere:1 overrides the value n1:20017 from Slurm job 17"));
 }
 
 TEST(Assignment, OptionsThatSayAllNeedNoScheduler) {
@@ -251,13 +251,14 @@ TEST(Assignment, OptionsThatSayAllNeedNoScheduler) {
   variables["SLURM_NTASKS"] = "many";
   const Assignment assignment = assign(options, variables);
   EXPECT_EQ(assignment.nodes, 1U);
-  EXPECT_THAT(assignment.notices, ElementsAre(HasSubstr("SLURM_NTASKS: must be a whole number")));
+  EXPECT_THAT(assignment.notices, ElementsAre(HasSubstr("SLURM_NTASKS: must be an integer")));
 }
 
 TEST(Assignment, ABatchScriptWithoutSrunIsAnswered) {
   const EnvironmentVariables batch = {{"SLURM_JOB_ID", "17"}, {"SLURM_JOB_NUM_NODES", "3"}};
-  EXPECT_THAT(error_of([&] { return assign(options_of(), batch); }),
-              StartsWith("SLURM_JOB_NUM_NODES: this Slurm job has 3 nodes, but srun has not started the launcher"));
+  EXPECT_THAT(
+      error_of([&] { return assign(options_of(), batch); }),
+      StartsWith("SLURM_JOB_NUM_NODES: this Slurm job has 3 nodes, but the launcher was not started with srun"));
   LauncherOptions options = options_of();
   options.nodes = 1;
   EXPECT_EQ(assign(options, batch).nodes, 1U);
@@ -267,14 +268,14 @@ TEST(Assignment, ABatchScriptWithoutSrunIsAnswered) {
 TEST(Assignment, WhatIsMissingOrTooMuchIsNamed) {
   LauncherOptions options = options_of();
   options.nodes = 2;
-  EXPECT_EQ(error_of([&] { return assign(options, {}); }), "--node-rank: is needed with --nnodes 2");
+  EXPECT_EQ(error_of([&] { return assign(options, {}); }), "--node-rank: required with --nnodes 2");
   options.node_rank = 1;
-  EXPECT_EQ(error_of([&] { return assign(options, {}); }), "--rendezvous: is needed with --nnodes 2");
+  EXPECT_EQ(error_of([&] { return assign(options, {}); }), "--rendezvous: required with --nnodes 2");
   options.node_rank = 2;
-  EXPECT_EQ(error_of([&] { return assign(options, {}); }), "--node-rank: must be below --nnodes: 2 of 2");
+  EXPECT_EQ(error_of([&] { return assign(options, {}); }), "--node-rank: must be less than --nnodes (2), not 2");
   options.nodes = 65'536;
   options.ranks_per_node = 4'096;
-  EXPECT_THAT(error_of([&] { return assign(options, {}); }), HasSubstr("are too many: at most 1048576"));
+  EXPECT_THAT(error_of([&] { return assign(options, {}); }), HasSubstr("exceed the limit of 1048576"));
 }
 
 }  // namespace

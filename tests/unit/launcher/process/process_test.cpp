@@ -57,7 +57,7 @@ TEST(Process, ProgramsAreFoundAsAShellDoes) {
   EXPECT_EQ(find_program("/bin/sh", "").value(), "/bin/sh");
   EXPECT_THAT(find_program("sh", "/nowhere").failure().message, HasSubstr("sh: no such program in PATH"));
   EXPECT_THAT(find_program("", "/bin").failure().message, HasSubstr("no such program in PATH"));
-  EXPECT_THAT(find_program("/bin", "").failure().message, HasSubstr("is not a program that may be run"));
+  EXPECT_THAT(find_program("/bin", "").failure().message, HasSubstr("not an executable file"));
   EXPECT_THAT(find_program("./no/such", "").failure().message, HasSubstr("No such file or directory"));
 }
 

@@ -147,7 +147,7 @@ TEST_F(EmbeddedServicesTest, AFirstLauncherThatIsReplacedBetweenLookAndRequestIs
   std::string said;
   joining.pause = [&](const std::string& awaited) { said += awaited; };
   EXPECT_EQ(make_job_services(joining)->store(), next->store());
-  EXPECT_THAT(said, ::testing::HasSubstr("another launcher 0 has just taken its place"));
+  EXPECT_THAT(said, ::testing::HasSubstr("another launcher 0 has just started at this address"));
 }
 
 }  // namespace

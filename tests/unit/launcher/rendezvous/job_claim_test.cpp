@@ -84,16 +84,16 @@ TEST_F(JobClaimTest, ALivingHolderIsNamed) {
   const JobClaim claim(*store_, assignment_, limits_);
   limits_.patience = milliseconds(1);
   const std::string error = error_of([&] { const JobClaim other(*store_, assignment_, limits_); });
-  EXPECT_THAT(error, HasSubstr("--job: job job is running already: process "));
-  EXPECT_THAT(error, HasSubstr("has the name; give this run another one"));
+  EXPECT_THAT(error, HasSubstr("--job: job job is already running (process "));
+  EXPECT_THAT(error, HasSubstr("); choose another job name"));
 }
 
 TEST_F(JobClaimTest, WhatNobodyWritesAnewIsNotJoined) {
   ASSERT_TRUE(store_->put("job/open", "2 launchers and 2 ranks").ok());
-  EXPECT_THAT(await(2, milliseconds(1)), HasSubstr("what is there of job job may be left over"));
+  EXPECT_THAT(await(2, milliseconds(1)), HasSubstr("the keys of job job may be left over"));
   ASSERT_TRUE(store_->erase("job/open").ok());
   EXPECT_THAT(await(2, milliseconds(1)),
-              HasSubstr("--rendezvous: launcher 0 was not found within 0.001 s: nobody holds job"));
+              HasSubstr("--rendezvous: launcher 0 was not found within 0.001 s: no launcher has registered job"));
 }
 
 TEST_F(JobClaimTest, ANameWhoseLeaseHasEndedIsTakenAgainAndClearedUp) {

@@ -128,7 +128,7 @@ TEST_F(PeerLinkTest, WhoDoesNotComeIsLost) {
   Launcher second = launcher(1, 3);
   Launcher first = launcher(0, 3, milliseconds(100));
   first.listen(1);
-  EXPECT_THAT(first.heard, ElementsAre("lost 2: it has not joined within 0.1 s"));
+  EXPECT_THAT(first.heard, ElementsAre("lost 2: the node has not joined within 0.1 s"));
   EXPECT_FALSE(first.link->have_all_joined());
 }
 
@@ -137,7 +137,7 @@ TEST_F(PeerLinkTest, AStoreThatIsGoneIsTheJobsFailure) {
   hub_.set_reachable("store:1", false);
   hub_.cut("store:1");
   second.listen(1);
-  EXPECT_THAT(second.heard, ElementsAre(StartsWith("gone: nothing was heard of it for 1 s")));
+  EXPECT_THAT(second.heard, ElementsAre(StartsWith("gone: no heartbeat for 1 s")));
 }
 
 TEST_F(PeerLinkTest, TwoOfOneNumberAreRefused) {
@@ -157,7 +157,7 @@ TEST_F(PeerLinkTest, TheEndOfTheFirstIsKnownWithoutWaitingForItsStore) {
   Launcher second = launcher(1, 2, kPatience, 20 * kPatience);
   first.link->publish_left();
   second.listen(2);
-  EXPECT_THAT(second.heard, ElementsAre("left 0", "gone: it has ended"));
+  EXPECT_THAT(second.heard, ElementsAre("left 0", "gone: launcher 0 has exited"));
 }
 
 TEST_F(PeerLinkTest, WhoComesBackToAnotherRunDoesNotTakePartInIt) {
@@ -166,7 +166,7 @@ TEST_F(PeerLinkTest, WhoComesBackToAnotherRunDoesNotTakePartInIt) {
   ASSERT_TRUE(first.store->put("seats/1", "another").ok());
   ASSERT_TRUE(first.store->revoke(first.store->get("launchers/1/alive").value().value().lease).ok());
   second.listen(1);
-  EXPECT_THAT(second.heard, ElementsAre(::testing::EndsWith("the job has ended while this launcher was cut off")));
+  EXPECT_THAT(second.heard, ElementsAre(::testing::EndsWith("the job ended while this launcher was disconnected")));
   EXPECT_FALSE(first.store->get("launchers/1/alive").value());
 }
 

@@ -72,7 +72,7 @@ TEST_F(GatheringTest, AMachineWhoseLossMadeRanksFailIsNamedThoughTheyWereFaster)
   supervisor.node_heard(2, {});
   supervisor.node_lost(3, "no word", {});
   EXPECT_THAT(the<Finish>(supervisor).losses,
-              ::testing::ElementsAre(JobFailure{3, kNoRank, 1, "its launcher is lost, with rank 3: no word", {}}));
+              ::testing::ElementsAre(JobFailure{3, kNoRank, 1, "lost the launcher and rank 3: no word", {}}));
   EXPECT_EQ(supervisor.name_of(3), "node 3 (d)");
 }
 
@@ -105,7 +105,7 @@ TEST_F(GatheringTest, ASilentStoreFailsOnlyAJobWhoseRanksStillRun) {
 TEST_F(GatheringTest, LaunchersThatAreStoppedInTurnLetTheModelBeWritten) {
   Supervisor supervisor = training(1);
   supervisor.node_stopping(0, SIGTERM);
-  EXPECT_EQ(the<Notice>(supervisor).text, "node 0 (a) got SIGTERM and stops rank 0");
+  EXPECT_EQ(the<Notice>(supervisor).text, "node 0 (a) received SIGTERM and is stopping rank 0");
   supervisor.exited(1, {}, {});
   supervisor.signalled(SIGTERM, {});
   for (const std::uint32_t node : {0U, 2U, 3U}) supervisor.node_ended(node, {});

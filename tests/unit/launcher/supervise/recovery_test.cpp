@@ -44,7 +44,7 @@ TEST(JobRecovery, RestartsThenDropsThenFails) {
   job.lose(2, {.value = 139});  // as a shell tells of SIGSEGV
   EXPECT_THAT(job.roster.ranks(), ElementsAre(0, 1, 3));
   job.lose(0);
-  EXPECT_THAT(job.failure, HasSubstr("(--max-restarts 1), and too few ranks remain (--min-ranks 3)"));
+  EXPECT_THAT(job.failure, HasSubstr("(--max-restarts 1), and too few workers remain (--min-ranks 3)"));
   EXPECT_FALSE(job.store.contains(run_keys::death(0, 1)));
   EXPECT_THAT(job.conclude(), ElementsAre(137, 137));
 }

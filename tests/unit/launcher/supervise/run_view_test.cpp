@@ -63,7 +63,7 @@ TEST(Witness, SharesASuspicionOnlyOnEvidenceOfItsOwn) {
   for (const Rank rank : {0U, 1U, 0U, 0U}) witness.take(run_keys::heartbeat(rank), false);
   EXPECT_EQ(review(false), "");
   witness.take(run_keys::heartbeat(0), false);
-  EXPECT_EQ(review(false), "no heartbeat in the store during 3 of rank 0");
+  EXPECT_EQ(review(false), "no heartbeat in the store during the last 3 heartbeats of rank 0");
   witness.take(run_keys::heartbeat(1), false);
   EXPECT_EQ(review(false), "taken back");
   EXPECT_EQ(review(true), "its process is stopped");

@@ -206,7 +206,7 @@ TEST(Supervisor, TheTimeLimitStopsTheJobWithItsOwnStatus) {
   supervisor.tick(Tick{2'500});
   EXPECT_THAT(log_of(supervisor), ElementsAre("SIGTERM 0"));
   supervisor.exited(0, kGood, Tick{2'600});
-  EXPECT_THAT(log_of(supervisor), ElementsAre("finish 124: the time limit of 2.5 s is over"));
+  EXPECT_THAT(log_of(supervisor), ElementsAre("finish 124: the time limit of 2.5 s was reached"));
 }
 
 TEST(Supervisor, AProcessThatSurvivesSigkillIsNamedAndLeft) {
