@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Draws a result of `bench/run speed sgd` as the README's chart: each peer's time of an epoch beside Concerto's.
+"""Draw the README's speed chart, which compares the epoch times of Concerto and other libraries.
 
     bench/chart.py RESULT.json > docs/speed.svg
 """
@@ -56,7 +56,7 @@ def chart(cases: Cases, threads: int) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("result", type=pathlib.Path)
+    parser.add_argument("result", type=pathlib.Path, help="JSON file written by `bench/run speed sgd`")
     path = parser.parse_args().result
     try:
         result = json.loads(path.read_text())

@@ -31,6 +31,7 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION science)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "libcurl4 (>= 7.85.0)")  # loaded when etcd is used, which dpkg-shlibdeps cannot see
-set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "Learns from ratings and clicks what users and items have in common, and
-recommends from that; on all cores of a machine, or on several machines.")
+set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "Matrix factorization engine for recommender systems")
+set(CPACK_DEBIAN_PACKAGE_DESCRIPTION "Concerto trains ALS, implicit ALS, iALS++ and SGD models on ratings or implicit
+feedback, on one machine or across a cluster, and serves recommendations.")
 include(CPack)
