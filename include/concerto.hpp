@@ -1,4 +1,4 @@
-// Concerto as a library: who met what goes in, a model that recommends comes out.
+// The Concerto library: trains matrix factorization models on user-item interactions and recommends items.
 //
 //   concerto::Config config = concerto::default_config("implicit");
 //   config.model.rank = 128;
@@ -7,8 +7,9 @@
 //   for (const auto& [item, score] : model.recommend("ann", 10, &plays)) std::cout << item << '\n';
 //   model.save("plays.model");
 //
-// Ids are texts, as files have them. What is wrong with an argument or a file throws Error, which names it. Models are
-// those of the program `concerto`.
+// User and item ids are strings, written as in the input file. An invalid argument or file throws concerto::Error,
+// which names it. In comments, Error{kBadInput} means an Error whose code() is ErrorCode::kBadInput. The library and
+// the `concerto` command use the same model format.
 #pragma once
 
 #include "concerto/base/error.hpp"

@@ -1,4 +1,4 @@
-// Who met what: entries of users and items, from files, from calls, or from arrays.
+// User-item interactions, read from a file, added one at a time, or taken from arrays.
 #pragma once
 
 #include <cstddef>
@@ -13,35 +13,55 @@
 
 namespace concerto {
 
-/// The users or the items of many entries, one for each.
+/// A column of user ids or item ids, with one element for each interaction.
 struct IdArray {
-  std::vector<std::uint32_t> values;  ///< ids that are numbers, or places in `names`
-  std::vector<std::string> names;     ///< distinct, in any order; empty: ids are numbers
-  /// Rows or columns of a matrix: ids are indices from 0, and there are so many, with entries or without. 0: not so.
+  std::vector<std::uint32_t> values;  ///< Numeric ids, or indices into `names` if `names` is not empty.
+  std::vector<std::string> names;     ///< The distinct string ids, in any order. Empty for numeric ids.
+  /// The number of rows or columns, if the ids are 0-based indices of a matrix. The count includes rows or columns
+  /// without interactions. 0 if the ids are not matrix indices.
   std::uint32_t count = 0;
 };
 
-/// Entries of users and items. 12 bytes each, and the ids.
+/// User-item interactions, each with an optional value and timestamp.
+///
+/// Uses 12 bytes for each interaction, 8 more for a timestamp, and the memory of the distinct ids.
 class Ratings {
  public:
+  /// Creates an empty set of interactions.
   Ratings();
   ~Ratings();
   Ratings(Ratings&&) noexcept;
   Ratings& operator=(Ratings&&) noexcept;
 
-  /// Any file that `concerto train` reads. `layout` says of it what is not found by itself: format, columns, separator,
-  /// header, missing, encoding. `threads`: 0 for all processors. Error{kBadInput, kCorrupt, kIo}.
+  /// Reads the interactions in a file, in any file format that `concerto train` reads.
+  ///
+  /// @param file     the input file
+  /// @param layout   overrides what is otherwise detected. Only format, columns, separator, header, missing and
+  ///                 encoding are used.
+  /// @param threads  the number of threads; 0 uses all CPU cores
+  /// @throws Error{kBadInput, kCorrupt, kIo} if the file is missing, malformed or unreadable
+  /// @throws Error{kUnsupported} for a directory written by `concerto prepare`
   [[nodiscard]] static Ratings read(const std::filesystem::path& file, const DataConfig& layout = {},
                                     std::uint32_t threads = 0);
 
-  /// `values` is empty where each entry counts 1; `times`, in seconds, where nothing is known of them. Error{kBadInput}
-  /// for lengths that differ, a value that is no finite number, and an id that is not there.
+  /// Creates interactions from parallel arrays, with one element for each interaction.
+  ///
+  /// @param users   the user ids
+  /// @param items   the item ids
+  /// @param values  the ratings or weights, or empty if every interaction has the value 1
+  /// @param times   the timestamps in seconds, or empty if they are unknown
+  /// @throws Error{kBadInput} if the lengths differ, a value is not finite, an id is out of range, or a name is empty
+  ///         or repeated
   [[nodiscard]] static Ratings from(IdArray users, IdArray items, std::vector<float> values = {},
                                     std::vector<std::int64_t> times = {});
 
-  /// Error{kBadInput} for an empty id, a value that is no finite number, and one other than 1 beside entries without
-  /// values.
+  /// Adds one interaction.
+  ///
+  /// @throws Error{kBadInput} if an id is empty or `value` is not finite, or if `value` is not 1 and the interactions
+  ///         came from read() or from() without values
   void add(std::string_view user, std::string_view item, float value = 1.0F);
+
+  /// Returns the number of interactions, including duplicates.
   [[nodiscard]] std::size_t size() const noexcept;
 
  private:

@@ -1,4 +1,4 @@
-// What a trained model answers.
+// A trained model: recommendations, similar items, explanations and evaluation.
 #pragma once
 
 #include <cstddef>
@@ -20,72 +20,157 @@ namespace concerto {
 struct Model;
 struct RawRatings;
 
+/// An item id with a score, a similarity or a contribution to a score.
 struct ScoredItem {
   std::string item;
   double score = 0.0;
 };
 
-/// Lists of several users, one after the other.
+/// Recommendations for a batch of users, as two row-major matrices of shape (users, count).
+///
+/// The results for each user are sorted by descending score.
 struct RowLists {
-  std::size_t count = 0;        ///< places of each, best first
-  std::vector<RowIndex> items;  ///< kNoRow where there are no more
-  std::vector<float> scores;
+  std::size_t count = 0;        ///< The number of results for each user.
+  std::vector<RowIndex> items;  ///< Item rows, padded with kNoRow if a user has fewer results.
+  std::vector<float> scores;    ///< The score of each element of `items`.
 };
 
-/// A trained model. Calls from several threads wait for each other.
+/// A trained model. It is thread-safe, but concurrent queries run one at a time.
 class Recommender {
  public:
   ~Recommender();
   Recommender(Recommender&&) noexcept;
   Recommender& operator=(Recommender&&) noexcept;
 
-  /// A model directory, of this library or of the program; MODEL@NAME for one of its versions.
-  /// Error{kBadInput, kCorrupt}.
+  /// Opens a model that save() or the `concerto` command wrote. The model does not contain its training data.
+  ///
+  /// @param model    the model directory, or MODEL@NAME for one of its versions
+  /// @param compute  the backend and the number of threads for queries
+  /// @throws Error{kBadInput} if there is no such model, Error{kCorrupt} if its files are corrupt, and
+  ///         Error{kOutOfMemory} if it does not fit in memory
   [[nodiscard]] static Recommender open(const std::filesystem::path& model, const ComputeConfig& compute = {});
-  /// Writes the directory whole, or leaves what stands there. Error{kBadInput} where that holds versions.
+
+  /// Writes the model to a directory atomically, replacing an existing model. A failure leaves the old model intact.
+  ///
+  /// @throws Error{kBadInput} if the directory contains model versions or other files, and Error{kIo} if writing fails
   void save(const std::filesystem::path& model) const;
-  /// Adds the version `tag` to the directory and makes it current (model/versions.hpp). Error{kBadInput} where the tag
-  /// is taken or is no name; an empty one is none.
+
+  /// Adds the model to a directory as a new version and makes that version current (see model/versions.hpp).
+  ///
+  /// @param model  the model directory
+  /// @param tag    the name of the version. An empty tag saves the model without a version.
+  /// @throws Error{kBadInput} if the tag is invalid or already exists, and Error{kIo} if writing fails
   void save(const std::filesystem::path& model, const std::string& tag) const;
 
-  /// The best items for a user, best first, without those that `seen` has of them. Error{kBadInput} for a user who is
-  /// not known.
+  /// Recommends items to one user. Takes O(items * rank) time.
+  ///
+  /// @param user   the user id
+  /// @param count  the maximum number of items to return
+  /// @param seen   interactions to exclude, usually the training data. If null, nothing is excluded.
+  /// @return       the items, sorted by descending score
+  /// @throws Error{kBadInput} if the model does not know the user
   [[nodiscard]] std::vector<ScoredItem> recommend(std::string_view user, std::size_t count,
                                                   const Ratings* seen = nullptr) const;
-  /// The same for many at once, which is faster by far: a list for each user, in the order asked.
+
+  /// Recommends items to a batch of users, which is much faster than one call for each user.
+  ///
+  /// @param users  the user ids
+  /// @param count  the maximum number of items to return for each user
+  /// @param seen   interactions to exclude, usually the training data. If null, nothing is excluded.
+  /// @return       one list for each user, in the order of `users`. Items are sorted by descending score.
+  /// @throws Error{kBadInput} if the model does not know one of the users
   [[nodiscard]] std::vector<std::vector<ScoredItem>> recommend(const std::vector<std::string>& users, std::size_t count,
                                                                const Ratings* seen = nullptr) const;
-  /// The same for users whom the model need not know, from what they have met: (user, list), by ascending id. Who has
-  /// met nothing that the model knows gets an empty list.
+
+  /// Recommends items to users who need not be in the training data (fold-in).
+  ///
+  /// @param histories  the interactions of these users. Their items are not recommended; unknown items are ignored.
+  /// @param count      the maximum number of items to return for each user
+  /// @return           one (user, items) pair for each user, sorted by user id. Items are sorted by descending score.
+  ///                   The list is empty if the model knows none of the user's items.
+  /// @throws Error{kBadInput} if `histories` is empty
   [[nodiscard]] std::vector<std::pair<std::string, std::vector<ScoredItem>>> recommend_from(const Ratings& histories,
                                                                                             std::size_t count) const;
-  /// Items whose factors point in the most similar direction, with cosines.
+
+  /// Finds the items whose factors have the highest cosine similarity to those of an item.
+  ///
+  /// @param item   the item id
+  /// @param count  the maximum number of items to return
+  /// @return       the items with their similarities, most similar first, without `item` itself
+  /// @throws Error{kBadInput} if the model does not know the item
   [[nodiscard]] std::vector<ScoredItem> similar(std::string_view item, std::size_t count) const;
-  /// What each of a user's entries adds to the score of an item, most first. They add up to the score of the user
-  /// folded in from these entries, less the mean and the item's bias.
+
+  /// Computes how much each given interaction of a user contributes to the score of an item.
+  ///
+  /// The contributions add up to the score of the user folded in from these interactions, minus the mean and the
+  /// item's bias. Takes O(rank^3) time, plus O(items * rank^2) for implicit feedback.
+  ///
+  /// @param user     the user id, which the model need not know
+  /// @param item     the item whose score is explained
+  /// @param entries  interactions that include those of `user`
+  /// @return         the user's items with their contributions, largest first
+  /// @throws Error{kBadInput} if the model does not know `item`, or knows none of the user's items in `entries`
   [[nodiscard]] std::vector<ScoredItem> explain(std::string_view user, std::string_view item,
                                                 const Ratings& entries) const;
-  /// The same from the entries it was trained on. Error{kBadInput} of a model that was opened, which has none.
+
+  /// Computes how much each training interaction of a user contributes to the score of an item.
+  ///
+  /// @return the user's items with their contributions, largest first. They add up to the score of the user folded in
+  ///         from these interactions, minus the mean and the item's bias.
+  /// @throws Error{kBadInput} if the model does not know the user or the item, or if it came from open() and so has no
+  ///         training data
   [[nodiscard]] std::vector<ScoredItem> explain(std::string_view user, std::string_view item) const;
-  /// Metrics on held-out entries, by name; `trained` is left out of rankings. Names are those of evaluate.metrics.
+
+  /// Computes metrics on held-out interactions.
+  ///
+  /// @param held_out  the test set
+  /// @param trained   the interactions that ranking metrics exclude, usually the training set
+  /// @param metrics   names as in evaluate.metrics, such as "rmse" or "recall@20". If empty, the metrics are rmse and
+  ///                  mae for ratings, and recall@20 and ndcg@20 for implicit feedback.
+  /// @return          a (name, value) pair for each metric
+  /// @throws Error{kBadInput} if a metric is unknown or `held_out` is empty, or if a ranking metric is requested and
+  ///         the model knows none of the held-out users
   [[nodiscard]] std::vector<std::pair<std::string, double>> evaluate(const Ratings& held_out, const Ratings& trained,
                                                                      const std::vector<std::string>& metrics) const;
-  /// The same without what the model was trained on. Error{kBadInput} of a model that was opened.
+
+  /// Computes metrics on held-out interactions. Ranking metrics exclude the model's own training interactions.
+  ///
+  /// @param held_out  the test set
+  /// @param metrics   names as in evaluate.metrics, or empty for the default metrics of the objective
+  /// @return          a (name, value) pair for each metric
+  /// @throws Error{kBadInput} if the model came from open() and so has no training data, or if the metrics are unknown
+  ///         or cannot be computed on `held_out`
   [[nodiscard]] std::vector<std::pair<std::string, double>> evaluate(const Ratings& held_out,
                                                                      const std::vector<std::string>& metrics) const;
-  /// Those of the test part that config.data.split held out; empty without one.
+
+  /// Returns (name, value) for each metric on the test set that config.data.split held out, or nothing without one.
   [[nodiscard]] std::vector<std::pair<std::string, double>> metrics() const;
 
-  // The model itself and its rows, for programs that have ids of their own kind.
+  // Access by row index, for programs that manage their own ids.
 
-  /// Factors and ids by row, as long as this is there.
+  /// Returns the factors and the ids by row. The reference is valid for the lifetime of this Recommender.
   [[nodiscard]] const Model& model() const noexcept;
-  /// What it was trained on: a row of items for each user; no rows of a model that was opened. 8 bytes an entry, 4
-  /// without values.
+
+  /// Returns a view of the training interactions: a CSR matrix of shape (users, items), indexed by model rows.
+  ///
+  /// The Recommender keeps this matrix in memory, at 8 bytes for each interaction, or 4 without values. The matrix has
+  /// no rows if the model came from open().
   [[nodiscard]] CompressedRows trained() const noexcept;
-  /// Entries in the rows of the model; those that it does not know are left out. Their values do not count.
+
+  /// Converts interactions to a CSR matrix of shape (users, items), indexed by model rows.
+  ///
+  /// Values are ignored, and interactions with an unknown user or item are dropped.
   [[nodiscard]] CompressedMatrix rows_of(const Ratings& entries) const;
-  /// The best of `among`, ascending rows of items, or of all where it is empty. `seen` has the rows of the model.
+
+  /// Recommends items to a batch of users, with model rows in place of ids.
+  ///
+  /// @param users  the rows of the users
+  /// @param count  the maximum number of items for each user
+  /// @param seen   interactions to exclude, with a row for every user of the model, as from trained() or rows_of().
+  ///               If null, nothing is excluded.
+  /// @param among  the rows of the candidate items in ascending order, or empty for all items
+  /// @return       the results in the order of `users`. RowLists::count is at most the number of candidates.
+  /// @throws Error{kBadInput} if a row in `users` or `among` is out of range
   [[nodiscard]] RowLists recommend_rows(std::span<const RowIndex> users, std::size_t count,
                                         const CompressedRows* seen = nullptr,
                                         std::span<const RowIndex> among = {}) const;

@@ -1,4 +1,4 @@
-// From entries to a model, and to settings that suit them.
+// Training a model on interactions in memory, and searching for hyperparameters.
 #pragma once
 
 #include <cstdint>
@@ -16,37 +16,68 @@
 
 namespace concerto {
 
-/// Is called after each epoch; returning false ends the training and keeps that epoch.
+/// A callback that runs after each epoch, with the number of that epoch (from 1) and the total number of epochs.
+/// Returning false ends training and keeps the model of that epoch.
 using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 
-/// Trains as `concerto train` does. Of `config.data` the keys that choose files have no meaning here; those that say
-/// how entries count do, and split and validation as a share. Settings that are as default_config has them may follow
-/// from the data. A stop is heeded within an epoch, and keeps the last complete one.
-/// Error{kBadInput, kUnsupported, kOutOfMemory}, and kCancelled where a stop leaves nothing.
+/// Trains a model as `concerto train` does. Copies the interactions.
+///
+/// @param ratings   the training data
+/// @param config    the configuration. Hyperparameters that still have their values from default_config() may be chosen
+///                  from the data. In config.data, the keys that locate or parse the training file are ignored. The
+///                  keys that filter or merge interactions apply, as do split and a validation fraction.
+/// @param on_epoch  called after each epoch; may be empty
+/// @param stop      ends training without waiting for the current epoch, and keeps the last complete epoch
+/// @throws Error{kBadInput} if the data or the configuration is invalid, or if training diverges
+/// @throws Error{kUnsupported} for a setting that the library does not support, such as a test or validation file,
+///         checkpoints or an audit log
+/// @throws Error{kOutOfMemory} if training does not fit in memory
+/// @throws Error{kCancelled} if `stop` is requested before the first epoch is complete
 [[nodiscard]] Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch = {},
                                 const std::stop_token& stop = {});
-/// The same in less memory: the entries are given away.
+
+/// Trains a model as `concerto train` does. Takes ownership of the interactions, which avoids a copy and saves memory.
+///
+/// The other parameters and the errors are those of train(const Ratings&, ...).
 [[nodiscard]] Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch = {},
                                 const std::stop_token& stop = {});
 
-/// Defaults for an objective, "explicit" or "implicit", of which those that may follow from the data will.
+/// Returns the default configuration for an objective. Data-dependent hyperparameters that the caller leaves unchanged
+/// are chosen during training.
+///
+/// @param objective  "explicit" for ratings or "implicit" for implicit feedback
+/// @throws Error{kBadInput} for any other objective
 [[nodiscard]] Config default_config(std::string_view objective = "explicit");
 
-/// How long a search may take: it ends at the first of the two.
+/// The limits of a hyperparameter search. The search ends at the first limit that it reaches.
 struct SearchBudget {
-  std::uint64_t epochs = 60;
-  double seconds = std::numeric_limits<double>::infinity();
+  std::uint64_t epochs = 60;                                 ///< Training epochs of all trials together.
+  double seconds = std::numeric_limits<double>::infinity();  ///< Wall-clock time.
 };
-/// A trial of the search.
+
+/// The result of one trial of a hyperparameter search.
 struct SearchTrial {
-  std::vector<std::pair<std::string, std::string>> settings;  ///< ("model.regularization", "0.05")
-  std::uint32_t epochs = 0;
-  double score = 0.0;  ///< by the metric
-  double seconds = 0.0;
+  /// The hyperparameters as (key, value) pairs, such as ("model.regularization", "0.05").
+  std::vector<std::pair<std::string, std::string>> settings;
+  std::uint32_t epochs = 0;  ///< The number of epochs that the scored model was trained for.
+  double score = 0.0;        ///< The value of the metric on the validation set.
+  double seconds = 0.0;      ///< The duration of the trial.
 };
-/// The settings with which entries that are held out are foretold best, as `concerto tune` looks for them: `config`
-/// with those keys changed that it leaves open. `metric`: the first of evaluate.metrics where it is empty. Each trial
-/// is told as it ends. Error as of train; kCancelled where the budget or a stop allows no trial.
+
+/// Searches for the hyperparameters that score best on a validation set, as `concerto tune` does.
+///
+/// The regularization and the implicit feedback weight are always searched, starting from their values in `config`. The
+/// rank and the solver are searched only if `config` leaves them unset.
+///
+/// @param ratings   the training data, from which the validation set is split
+/// @param config    the starting configuration, as for train()
+/// @param budget    the limits of the search. The first trial runs even if it exceeds them.
+/// @param metric    the metric to optimize, or empty for the first of evaluate.metrics
+/// @param on_trial  called after each trial; may be empty
+/// @param stop      ends the search, which then returns the best result so far
+/// @return          `config` with the best hyperparameters, ready for train()
+/// @throws Error{kBadInput, kUnsupported, kOutOfMemory} for the same reasons as train()
+/// @throws Error{kCancelled} if `stop` is requested before the first trial is complete
 [[nodiscard]] Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget = {},
                                    const std::string& metric = {},
                                    const std::function<void(const SearchTrial&)>& on_trial = {},
