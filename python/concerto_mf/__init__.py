@@ -1,4 +1,23 @@
-"""Low-rank factorization of clicks and ratings by the engine of Concerto."""
+"""Matrix factorization for recommender systems, on the Concerto engine.
+
+`Factorization` is a scikit-learn style estimator for ratings and implicit feedback. It accepts files, data frames,
+sparse matrices and arrays, and uses the same model format as the `concerto` command.
+`concerto_mf.als.AlternatingLeastSquares` is a drop-in replacement for the ALS model of the `implicit` library.
+
+Attributes
+----------
+__version__ : str
+    The version of the package and its engine.
+
+Examples
+--------
+>>> from concerto_mf import Factorization
+>>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+>>> model = Factorization("implicit", rank=2).fit(likes)
+>>> items, scores = model.recommend("ann", n=1)
+>>> items.tolist()
+['keemun']
+"""
 
 from __future__ import annotations
 
@@ -13,7 +32,7 @@ __all__ = ["Factorization", "__version__"]
 
 
 def __getattr__(name: str) -> Any:
-    """Loads the class when it is first asked for."""
+    """Import `Factorization` on first use."""
     if name != "Factorization":
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
     from .factorization import Factorization

@@ -41,7 +41,7 @@ def read_entries(data: Any, values: Any, columns: Mapping[str, Any] | None,
     """
     if isinstance(data, (str, os.PathLike)):
         if values is not None:
-            raise ValueError(f"y: the file {name} has the values")
+            raise ValueError(f"y must be None if {name} is a file; the values are read from the file")
         return _read_file(os.fspath(data), columns, settings, name)
     if hasattr(data, "tocoo"):
         return _of_matrix(data, values, settings.get("model.objective") == "implicit", name)
@@ -50,8 +50,9 @@ def read_entries(data: Any, values: Any, columns: Mapping[str, Any] | None,
         own_values = times = None
     elif own_values is None and values is None and settings.get("model.objective") == "explicit" and len(users):
         has_others = len(getattr(data, "columns", ())) > 2
-        raise ValueError(f"{name}: there are no values, from which objective=\"explicit\" learns; " + (
-            "say which column has them by columns={\"value\": NAME}" if has_others else "clicks are for \"implicit\""))
+        raise ValueError(f"{name} has no values, but objective=\"explicit\" needs ratings; " + (
+            "select the rating column with columns={\"value\": NAME}" if has_others
+            else "use objective=\"implicit\" for implicit feedback such as clicks"))
     return _of_columns(users, items, own_values, times, values, name)
 
 
@@ -64,7 +65,7 @@ def _needed(columns: Mapping[str, Any] | None, only_pairs: bool, has_values: boo
 def pairs_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tuple[Any, Any]:
     """Users and items of an array or a data frame."""
     if isinstance(data, (str, os.PathLike)) or hasattr(data, "tocoo"):
-        raise ValueError(f"{name} is to be an array or a data frame of users and items, not {type(data).__name__}")
+        raise ValueError(f"{name} must be an array or a data frame of users and items, not {type(data).__name__}")
     users, items, _, _ = _columns_of(data, _needed(columns, True, True), name)
     return users, items
 
@@ -72,12 +73,12 @@ def pairs_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tuple[A
 def _read_file(path: str, columns: Mapping[str, Any] | None, settings: Mapping[str, _engine.SettingValue],
                name: str) -> Entries:
     if not os.path.exists(path):
-        raise FileNotFoundError(f"{name}: there is no {path}")
+        raise FileNotFoundError(f"{name}: {path} does not exist")
     if path.lower().endswith((".parquet", ".pq")):
         try:
             import pyarrow.parquet
         except ImportError as error:
-            raise ImportError("Parquet files are read by pyarrow; pip install pyarrow") from error
+            raise ImportError("reading Parquet files requires pyarrow; run pip install pyarrow") from error
         table = pyarrow.parquet.read_table(path)
         return _of_columns(*_columns_of(table, columns, path), None, path)
     layout = {key: value for key, value in settings.items() if key.startswith("data.") or key == "compute.threads"}
@@ -88,11 +89,11 @@ def _read_file(path: str, columns: Mapping[str, Any] | None, settings: Mapping[s
 def _of_matrix(matrix: Any, values: Any, drops_zeros: bool, name: str) -> Entries:
     """Rows are users and columns items, whether they have entries or not; entries of one place add up."""
     if values is not None:
-        raise ValueError(f"y: the matrix {name} has the values")
+        raise ValueError(f"y must be None if {name} is a sparse matrix; the values are taken from the matrix")
     if matrix.ndim != 2:
-        raise ValueError(f"{name} has {matrix.ndim} dimensions; rows are users and columns items")
+        raise ValueError(f"{name} must have 2 dimensions (users, items), not {matrix.ndim}")
     if max(matrix.shape) >= _MOST:
-        raise ValueError(f"{name} has the shape {matrix.shape}, which is too large")
+        raise ValueError(f"{name} is too large: its shape is {matrix.shape}, but dimensions must be less than {_MOST}")
     rows = matrix.tocsr()
     has_zeros = drops_zeros and not rows.data.all()
     if not rows.has_canonical_format or has_zeros:
@@ -114,7 +115,7 @@ def _columns_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tupl
     """User, item, value and time of each entry; the last two may be None."""
     unknown = set(columns or {}) - set(_ROLES)
     if unknown:
-        raise ValueError(f"columns: {sorted(unknown)[0]!r} is none of {', '.join(_ROLES)}")
+        raise ValueError(f"columns: unknown key {sorted(unknown)[0]!r}; valid keys are {', '.join(_ROLES)}")
     if type(data).__module__.startswith("polars") and hasattr(data, "collect"):
         data = data.collect()
     if isinstance(data, tuple):
@@ -126,11 +127,11 @@ def _columns_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tupl
         if rows.dtype.names:
             return _of_frame(_Fields(rows), columns, name)
         if rows.ndim != 2:
-            raise ValueError(f"{name} is to be a file, a sparse matrix, a data frame, or rows of user and item; not "
+            raise ValueError(f"{name} must be a path, a sparse matrix, a data frame or (user, item) rows, not "
                              f"{type(data).__name__} of shape {rows.shape}")
         parts = list(rows.T)
     if not 2 <= len(parts) <= 4:
-        raise ValueError(f"{name} has {len(parts)} columns; they are user, item, and perhaps value and time")
+        raise ValueError(f"{name} has {len(parts)} columns; expected user, item, and optionally value and time")
     parts += [None] * (4 - len(parts))
     return parts[0], parts[1], parts[2], parts[3]
 
@@ -151,7 +152,7 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple
     labels = list(frame.column_names if hasattr(frame, "column_names") else frame.columns)
     names = [str(label) for label in labels]
     if len(set(labels)) < len(labels):
-        raise ValueError(f"{name} has two columns of the name {next(one for one in labels if labels.count(one) > 1)!r}")
+        raise ValueError(f"{name} has two columns named {next(one for one in labels if labels.count(one) > 1)!r}")
     parts = [frame[label] for label in labels]
     if len(parts) >= 2 and len(parts[0]) == 0:
         return [], [], None, None
@@ -161,7 +162,8 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple
     *places, is_by_place = _engine.find_columns(names, rows, *wanted)
     if is_by_place and len(labels) > 2:
         taken = ", ".join(f"{role} = {labels[place]}" for role, place in zip(_ROLES, places, strict=True) if place >= 0)
-        warnings.warn(f"{name}: columns are taken by their order: {taken}; columns={{...}} names others", stacklevel=5)
+        warnings.warn(f"{name}: columns were assigned by position ({taken}); pass columns={{...}} to choose others",
+                      stacklevel=5)
     user, item, value, time = (None if place < 0 else parts[place] for place in places)
     return user, item, value, time
 
@@ -205,11 +207,11 @@ def _floats(values: Any, name: str) -> npt.NDArray[np.float32]:
     try:
         floats = np.ascontiguousarray(values, dtype=np.float32)
     except (TypeError, ValueError) as error:
-        raise ValueError(f"{name}: values are to be numbers ({error})") from error
+        raise ValueError(f"{name}: values must be numbers ({error})") from error
     if floats.ndim == 2 and floats.shape[1] == 1:
         floats = floats[:, 0].copy()
     if floats.ndim != 1:
-        raise ValueError(f"{name}: values have the shape {floats.shape}; there is to be one for each entry")
+        raise ValueError(f"{name}: values must have shape (n_interactions,), not {floats.shape}")
     _refuse_missing(~np.isfinite(floats), f"{name}: values")
     return floats
 
@@ -229,7 +231,7 @@ def _seconds(times: Any, name: str) -> npt.NDArray[np.int64]:
             return np.where(missing, np.iinfo(np.int64).min, np.where(missing, 0, stamps).astype(np.int64))
         return stamps.astype("datetime64[s]").astype(np.int64)
     except (TypeError, ValueError) as error:
-        raise ValueError(f"{name}: times are to be numbers or dates ({error})") from error
+        raise ValueError(f"{name}: timestamps must be numbers or dates ({error})") from error
 
 
 def _ids(column: Any, name: str) -> tuple[_engine.Ids, bool]:
@@ -246,15 +248,15 @@ def _ids(column: Any, name: str) -> tuple[_engine.Ids, bool]:
         column = names[codes]
     values = np.asarray(column)
     if values.ndim != 1:
-        raise ValueError(f"{name} have the shape {values.shape}; there is to be one for each entry")
+        raise ValueError(f"{name} must have shape (n_interactions,), not {values.shape}")
     if values.dtype.kind == "f":
         _refuse_missing(np.isnan(values), name)
         if (np.abs(values) >= _EXACT).any():
-            raise ValueError(f"{name} are floating-point numbers too large to be exact, such as "
-                             f"{values[np.abs(values) >= _EXACT][0]}; give whole numbers or texts")
+            raise ValueError(f"{name} include floating-point ids that are too large to be exact, such as "
+                             f"{values[np.abs(values) >= _EXACT][0]}; pass ids as integers or strings")
         if (values != np.floor(values)).any():
-            raise ValueError(f"{name} are numbers with a fraction, such as {values[values != np.floor(values)][0]}; "
-                             "ids are whole numbers or texts")
+            raise ValueError(f"{name} include fractional ids, such as {values[values != np.floor(values)][0]}; "
+                             "ids must be integers or strings")
         values = values.astype(np.int64)
     if values.dtype.kind in "iu":
         if len(values) == 0 or (values.min() >= 0 and values.max() < _MOST):
@@ -270,8 +272,8 @@ def _ids(column: Any, name: str) -> tuple[_engine.Ids, bool]:
 
 def _refuse_missing(missing: npt.NDArray[np.bool_], name: str) -> None:
     if missing.any():
-        raise ValueError(f"{name}: {int(missing.sum())} entries have none, the first at {int(missing.argmax())} "
-                         "from 0; leave them out, as by dropna()")
+        raise ValueError(f"{name}: missing or invalid in {int(missing.sum())} of {len(missing)} interactions, first at "
+                         f"position {int(missing.argmax())}; drop these interactions, for example with dropna()")
 
 
 def _categories(column: Any) -> tuple[npt.NDArray[np.int64], npt.NDArray[Any]] | None:

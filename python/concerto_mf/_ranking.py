@@ -30,7 +30,7 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
     """
     queries = np.atleast_2d(floats(factors))
     if queries.shape[1] != candidates.shape[1]:
-        raise ValueError(f"factors of users and items differ in length: {queries.shape[1]} and {candidates.shape[1]}")
+        raise ValueError(f"user and item factors have different lengths: {queries.shape[1]} and {candidates.shape[1]}")
     if among is not None:
         among = _chosen(among, hidden, candidates.shape[0], name)
     excluded = _excluded(seen, hidden, among, len(queries), candidates.shape[0])
@@ -55,11 +55,11 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
 def _chosen(among: Any, hidden: Any, known: int, name: str) -> Any:
     """Ids in ascending order, from ids or a mask."""
     if hidden is not None and len(hidden):
-        raise ValueError(f"{name} and filter_{name} exclude each other")
+        raise ValueError(f"{name} and filter_{name} cannot be used together")
     chosen = np.asarray(among)
     chosen = np.flatnonzero(chosen) if chosen.dtype == bool else np.sort(chosen.astype(np.int64))
     if chosen.size and (chosen[0] < 0 or chosen[-1] >= known):
-        raise IndexError(f"{name}: the model knows ids from 0 to {known - 1}")
+        raise IndexError(f"{name}: ids must be between 0 and {known - 1}")
     return chosen
 
 
@@ -92,7 +92,7 @@ def _excluded(seen: Any, hidden: Any, among: Any, queries: int, width: int) -> A
     """What stands last, as a CSR matrix over the candidates, or None."""
     if seen is not None and seen.shape[1] != width:
         if seen.shape[1] > width:
-            raise ValueError(f"user_items has {seen.shape[1]} columns, but the model knows {width} items")
+            raise ValueError(f"user_items has {seen.shape[1]} columns, but the model has only {width} items")
         seen = scipy.sparse.csr_matrix((seen.data, seen.indices, seen.indptr), shape=(queries, width))
     if seen is not None and among is not None:
         seen = seen[:, among]
@@ -100,7 +100,7 @@ def _excluded(seen: Any, hidden: Any, among: Any, queries: int, width: int) -> A
         return seen
     columns = np.unique(np.asarray(hidden))
     if columns[0] < 0 or columns[-1] >= width:
-        raise IndexError(f"filter_items: the model knows ids from 0 to {width - 1}")
+        raise IndexError(f"filter_items: ids must be between 0 and {width - 1}")
     offsets = np.arange(queries + 1) * len(columns)
     all_hidden = scipy.sparse.csr_matrix((np.ones(offsets[-1], dtype=np.float32), np.tile(columns, queries), offsets),
                                          shape=(queries, width))

@@ -13,7 +13,7 @@ from ._engine import SparseRows
 
 
 class ParameterWarning(Warning):
-    """Something that was given works, and slower than it could."""
+    """Issued if an argument is valid but slow to use, such as a sparse matrix that has to be converted to CSR."""
 
 
 def is_csr(matrix: Any) -> bool:
@@ -36,7 +36,7 @@ def require_csr(matrix: Any, name: str) -> Any:
     ready = _ready(matrix)
     if ready is None:
         raise ValueError(
-            f"{name} is to be a CSR matrix of SciPy, not {type(matrix).__name__}; matrix.tocsr() makes one")
+            f"{name} must be a SciPy CSR matrix, not {type(matrix).__name__}; convert it with tocsr()")
     return ready
 
 
@@ -46,9 +46,9 @@ def as_csr(matrix: Any, name: str) -> Any:
     if ready is not None:
         return ready
     if not scipy.sparse.issparse(matrix):
-        raise ValueError(f"{name} is to be a sparse matrix of SciPy, not {type(matrix).__name__}")
+        raise ValueError(f"{name} must be a SciPy sparse matrix, not {type(matrix).__name__}")
     given: Any = matrix
-    warnings.warn(f"{name} is {given.format}, and is copied into a CSR matrix", ParameterWarning, stacklevel=3)
+    warnings.warn(f"{name} is in {given.format} format, so it is copied to CSR", ParameterWarning, stacklevel=3)
     return given.tocsr()
 
 
@@ -60,7 +60,7 @@ def _check_places(matrix: Any, name: str) -> None:
     if is_right and len(columns):
         is_right = bool(columns.min() >= 0 and columns.max() < matrix.shape[1])
     if not is_right:
-        raise ValueError(f"{name} is damaged: its indices do not fit its shape {matrix.shape}")
+        raise ValueError(f"{name} is corrupt: its indices do not match its shape {matrix.shape}")
 
 
 def to_engine(matrix: Any, name: str, with_values: bool = True, columns: int | None = None) -> SparseRows:

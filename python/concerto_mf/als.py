@@ -1,7 +1,10 @@
-"""Alternating least squares over clicks, in the manner of the library implicit.
+"""Alternating least squares for implicit feedback, compatible with the `implicit` library.
 
-A program that was written for `implicit.als.AlternatingLeastSquares` works after changing the import. Rows of a matrix
-are users, columns items, and a value says how sure it is that the user likes the item; below 0, that they do not.
+A program written for `implicit.als.AlternatingLeastSquares` works after changing the import. Matrices have a row for
+each user and a column for each item, and ids are row or column indices. A positive value is the confidence that the
+user likes the item, and a negative value is the confidence that the user dislikes it.
+
+The module also exports `ParameterWarning`, which is issued if a sparse matrix has to be converted to CSR.
 """
 
 from __future__ import annotations
@@ -17,6 +20,7 @@ import numpy.typing as npt
 import scipy.linalg
 
 from . import _engine
+from ._factors import check_ids, list_length, norms, take_rows
 from ._progress import bar
 from ._ranking import rank
 from ._sparse import ParameterWarning, as_csr, floats, require_csr, to_engine
@@ -32,32 +36,63 @@ _SAVED = ("factors", "regularization", "alpha", "use_native", "use_cg", "cg_step
 
 
 class ModelFitError(ValueError):
-    """A matrix or settings from which no finite factors come."""
+    """Raised if the training matrix or the trained factors contain NaN or infinite values."""
 
 
 _FEW = 16  # rows that are solved here, with the products of all rows that are kept
 
 
 class AlternatingLeastSquares:
-    """Factors of users and items that score what a user may like.
+    """Implicit ALS (Hu, Koren and Volinsky, 2008) with a conjugate gradient solver (Takacs, Pilaszy and Tikk, 2011).
 
-    Source: Hu, Koren and Volinsky 2008; solved by conjugate gradient as in Takacs, Pilaszy and Tikk 2011.
+    Parameters
+    ----------
+    factors : int, default=100
+        The number of factors.
+    regularization : float, default=0.01
+        The L2 penalty on the factors.
+    alpha : float, default=1.0
+        The confidence of an interaction is its value times `alpha`. An unobserved pair has the confidence 1.
+    dtype : floating-point data type, default=numpy.float32
+        The type of the factor arrays. The engine always computes in float32.
+    use_native : bool, default=True
+        Ignored; accepted for compatibility with `implicit`.
+    use_cg : bool, default=True
+        Whether to solve each row with `cg_steps` conjugate gradient steps instead of exactly.
+    use_gpu : bool, default=False
+        Must be False, because this package runs on the CPU only.
+    iterations : int, default=15
+        The number of ALS iterations. Each one updates all users and then all items.
+    calculate_training_loss : bool, default=False
+        Whether to compute the loss after each iteration, for the progress bar and the callback.
+    num_threads : int, default=0
+        The number of threads, at most 1024. 0 uses all CPU cores that the process may run on, within its CPU quota.
+    random_state : int, numpy.random.Generator, numpy.random.RandomState or None, default=None
+        The seed or generator for the initial factors.
 
-    Args:
-        factors: how many a user and an item have.
-        regularization: penalty of each factor's square.
-        alpha: confidences are the values of the matrix times this.
-        dtype: of the arrays of factors. The engine computes in float32.
-        use_native: has no effect; the engine always computes.
-        use_cg: a few steps of conjugate gradient for each row, rather than its exact solution.
-        use_gpu: has to be False.
-        iterations: how often all users and all items are solved.
-        calculate_training_loss: measure the loss after each iteration.
-        num_threads: 0 for every processor that this process may use, within its CPU quota.
-        random_state: a seed, or a generator of NumPy, for the first factors.
+    Attributes
+    ----------
+    user_factors : ndarray of shape (n_users, factors)
+        The user factors, or None before `fit`.
+    item_factors : ndarray of shape (n_items, factors)
+        The item factors, or None before `fit`.
+    cg_steps : int
+        The number of conjugate gradient steps for each row, initially 3.
+    fit_callback : callable or None
+        The callback that `fit` uses if none is passed, initially None.
 
-    Attributes:
-        user_factors, item_factors: arrays of shape (users, factors) and (items, factors); None before `fit`.
+    Examples
+    --------
+    >>> from scipy.sparse import csr_matrix
+    >>> clicks = csr_matrix([[1, 0, 0, 0], [1, 1, 0, 0], [0, 0, 1, 1], [0, 0, 1, 0]])
+    >>> model = AlternatingLeastSquares(factors=2, random_state=1)
+    >>> model.fit(clicks, show_progress=False)
+    >>> ids, scores = model.recommend(0, clicks[0], N=1)
+    >>> ids.tolist()
+    [1]
+    >>> ids, scores = model.recommend([0, 3], clicks[[0, 3]], N=1)
+    >>> ids.tolist()
+    [[1], [3]]
     """
 
     def __init__(self, factors: int = 100, regularization: float = 0.01, alpha: float = 1.0,
@@ -65,13 +100,13 @@ class AlternatingLeastSquares:
                  iterations: int = 15, calculate_training_loss: bool = False, num_threads: int = 0,
                  random_state: Any = None) -> None:
         if use_gpu:
-            raise ValueError("use_gpu: this package computes on the processor")
+            raise ValueError("use_gpu=True is not supported; this package runs on the CPU only")
         self.factors = factors
         self.regularization = regularization
         self.alpha = alpha
         self.dtype = np.dtype(dtype)
         if not np.issubdtype(self.dtype, np.floating):
-            raise TypeError(f"dtype is to be of floating point, not {self.dtype}")
+            raise TypeError(f"dtype must be a floating-point type, not {self.dtype}")
         self.use_native = use_native
         self.use_cg = use_cg
         self.cg_steps = 3
@@ -88,20 +123,31 @@ class AlternatingLeastSquares:
     # -- training --
 
     def fit(self, user_items: Any, show_progress: bool = True, callback: Callback | None = None) -> None:
-        """Trains on a sparse matrix of shape (users, items).
+        """Train the model, continuing from its current factors if it has any.
 
-        Goes on from the factors that are there, if there are any. Ctrl-C ends it and leaves the factors as they were,
-        or as the last callback found them.
+        Ctrl-C stops training and leaves the factors as they were before the call, or at the last callback.
 
-        Args:
-            user_items: CSR without a copy; other formats with a warning.
-            show_progress: a bar by tqdm, where that is installed.
-            callback: called after each iteration with its number, its seconds and the loss or None; it finds the
-                factors of that iteration in the model.
+        Parameters
+        ----------
+        user_items : sparse matrix of shape (n_users, n_items)
+            The confidence values. A CSR matrix with sorted int32 indices and float32 values is not copied. Other
+            sparse formats are converted with a `ParameterWarning`.
+        show_progress : bool, default=True
+            Whether to show a progress bar. Has no effect unless `tqdm` is installed.
+        callback : callable or None, default=None
+            Called as `callback(iteration, seconds, loss)` after each iteration, when the model has the new factors.
+            `iteration` starts at 0, and `loss` is None unless `calculate_training_loss` is set.
+
+        Raises
+        ------
+        ModelFitError
+            If `user_items` or the trained factors contain NaN or infinite values.
+        ValueError
+            If a parameter is invalid, or if the shape of `user_items` does not match the current factors.
         """
         matrix = as_csr(user_items, "user_items")
         if not np.isfinite(matrix.data).all():
-            raise ModelFitError("user_items has values that are no finite numbers")
+            raise ModelFitError("user_items contains NaN or infinite values")
         settings = self._settings()
         users, items = self._first_factors(matrix.shape)
         alternation = _engine.Alternation(to_engine(matrix, "user_items"), users, items, settings)
@@ -121,23 +167,62 @@ class AlternatingLeastSquares:
         self._take_factors(alternation)
 
     def recalculate_user(self, userid: Any, user_items: Any) -> Any:
-        """Exact factors of users from their rows, with the items as they are. Nothing is stored.
+        """Solve exactly for user factors with the item factors fixed (fold-in). The model does not change.
 
-        Returns an array of shape (factors,) for one id, else (users, factors).
+        Parameters
+        ----------
+        userid : int or array-like of shape (n_queries,)
+            The user ids. Only their number matters, so they may be new.
+        user_items : sparse matrix of shape (n_queries, n_items)
+            One row of interactions for each id.
+
+        Returns
+        -------
+        factors : ndarray of shape (factors,) or (n_queries, factors)
+            The factors of one user or of each user.
         """
         return self._solve(userid, user_items, "item_factors", "user_items")
 
     def recalculate_item(self, itemid: Any, item_users: Any) -> Any:
-        """The same of items, from a matrix with a row of users for each."""
+        """Solve exactly for item factors with the user factors fixed (fold-in). The model does not change.
+
+        Parameters
+        ----------
+        itemid : int or array-like of shape (n_queries,)
+            The item ids. Only their number matters, so they may be new.
+        item_users : sparse matrix of shape (n_queries, n_users)
+            One row of interactions for each id.
+
+        Returns
+        -------
+        factors : ndarray of shape (factors,) or (n_queries, factors)
+            The factors of one item or of each item.
+        """
         return self._solve(itemid, item_users, "user_factors", "item_users")
 
     def partial_fit_users(self, userids: Sequence[int], user_items: Any) -> None:
-        """Stores `recalculate_user` of these users, also of new ones behind the last."""
+        """Recalculate and store the factors of some users, with the item factors fixed.
+
+        Parameters
+        ----------
+        userids : array-like of shape (n_queries,)
+            The user ids. An id beyond the last row extends `user_factors`; rows in between are zero.
+        user_items : sparse matrix of shape (n_queries, n_items)
+            One row of interactions for each id.
+        """
         self.user_factors = self._with_rows(self.user_factors, userids, self.recalculate_user(userids, user_items))
         self._XtX = None
 
     def partial_fit_items(self, itemids: Sequence[int], item_users: Any) -> None:
-        """The same of items."""
+        """Recalculate and store the factors of some items, with the user factors fixed.
+
+        Parameters
+        ----------
+        itemids : array-like of shape (n_queries,)
+            The item ids. An id beyond the last row extends `item_factors`; rows in between are zero.
+        item_users : sparse matrix of shape (n_queries, n_users)
+            One row of interactions for each id.
+        """
         self.item_factors = self._with_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
         self._YtY = None
 
@@ -146,64 +231,137 @@ class AlternatingLeastSquares:
     def recommend(self, userid: Any, user_items: Any, N: int = 10,  # noqa: N803, as implicit has it
                   filter_already_liked_items: bool = True, filter_items: Any = None, recalculate_user: bool = False,
                   items: Any = None) -> Lists:
-        """The best items of one user or of many.
+        """Recommend the top items to one user or a batch of users.
 
-        Args:
-            userid: an id, or an array of them.
-            user_items: a CSR matrix with a row for each id, in that order.
-            N: the length of a list.
-            filter_already_liked_items: what the rows have stands last, with the lowest score.
-            filter_items: so do these, for all.
-            recalculate_user: factors are solved from the rows, rather than taken from the model.
-            items: rank only these.
+        As in `implicit`, filtered items get the lowest float32 score and still appear if there are too few others.
 
-        Returns:
-            ids and scores, the highest first: arrays of shape (N,), or (users, N). Places for which there is no item
-            have id and score 0.
+        Parameters
+        ----------
+        userid : int or array-like of shape (n_queries,)
+            The user ids. An id out of range raises `IndexError`, unless `recalculate_user` is set.
+        user_items : CSR matrix of shape (n_queries, n_items)
+            One row for each id, in the same order. Used only by `filter_already_liked_items` and `recalculate_user`.
+        N : int, default=10
+            The number of items for each user. With `items`, at most that many are returned.
+        filter_already_liked_items : bool, default=True
+            Whether to filter the items in the user's row of `user_items`.
+        filter_items : array-like of int or None, default=None
+            Items to filter for all users.
+        recalculate_user : bool, default=False
+            Whether to compute the user factors from `user_items` instead of using the stored ones.
+        items : array-like or None, default=None
+            The candidate items, as ids or a boolean mask. Cannot be combined with `filter_items`.
+
+        Returns
+        -------
+        ids : ndarray of int of shape (N,) or (n_queries, N)
+            The item ids, sorted by descending score. Padded with 0 if the model has fewer than `N` items.
+        scores : ndarray of float32, with the shape of `ids`
+            The scores, padded with 0.
         """
         self._fitted()
         rows = None
         if filter_already_liked_items or recalculate_user:
             rows = self._rows_for(userid, user_items, "user_items")
         factors = (self.recalculate_user(userid, rows) if recalculate_user
-                   else _take(self.user_factors, userid, "userid"))
+                   else take_rows(self.user_factors, userid, "userid"))
         seen = rows if filter_already_liked_items else None
-        return rank(factors, self.item_factors, _count(N), seen, filter_items, items, "items", False, self.num_threads)
+        count = list_length(N)
+        return rank(factors, self.item_factors, count, seen, filter_items, items, "items", False, self.num_threads)
 
     def similar_items(self, itemid: Any, N: int = 10, recalculate_item: bool = False,  # noqa: N803
                       item_users: Any = None, filter_items: Any = None, items: Any = None) -> Lists:
-        """Items whose factors point in the most similar direction, with cosines; the item itself is first."""
+        """Find the items with the highest cosine similarity to one item or a batch of items.
+
+        Parameters
+        ----------
+        itemid : int or array-like of shape (n_queries,)
+            The item ids.
+        N : int, default=10
+            The number of results for each item.
+        recalculate_item : bool, default=False
+            Whether to compute the factors of `itemid` from `item_users` instead of using the stored ones.
+        item_users : sparse matrix of shape (n_queries, n_users) or None, default=None
+            One row of interactions for each id. Required if `recalculate_item` is set.
+        filter_items : array-like of int or None, default=None
+            Items to filter, as in `recommend`.
+        items : array-like or None, default=None
+            The candidate items, as ids or a boolean mask. Cannot be combined with `filter_items`.
+
+        Returns
+        -------
+        ids : ndarray of int of shape (N,) or (n_queries, N)
+            The item ids, most similar first. The item itself is included, and is normally first.
+        scores : ndarray of float32, with the shape of `ids`
+            The cosine similarities.
+        """
         self._fitted()
         factors = (self.recalculate_item(itemid, item_users) if recalculate_item
-                   else _take(self.item_factors, itemid, "itemid"))
-        return rank(factors, self.item_factors, _count(N), None, filter_items, items, "items", True, self.num_threads)
+                   else take_rows(self.item_factors, itemid, "itemid"))
+        count = list_length(N)
+        return rank(factors, self.item_factors, count, None, filter_items, items, "items", True, self.num_threads)
 
     def similar_users(self, userid: Any, N: int = 10, filter_users: Any = None,  # noqa: N803
                       users: Any = None) -> Lists:
-        """The same of users."""
+        """Find the users with the highest cosine similarity to one user or a batch of users.
+
+        Parameters
+        ----------
+        userid : int or array-like of shape (n_queries,)
+            The user ids.
+        N : int, default=10
+            The number of results for each user.
+        filter_users : array-like of int or None, default=None
+            Users to filter. They get the lowest float32 score.
+        users : array-like or None, default=None
+            The candidate users, as ids or a boolean mask. Cannot be combined with `filter_users`.
+
+        Returns
+        -------
+        ids : ndarray of int of shape (N,) or (n_queries, N)
+            The user ids, most similar first. The user itself is included, and is normally first.
+        scores : ndarray of float32, with the shape of `ids`
+            The cosine similarities.
+        """
         self._fitted()
-        factors = _take(self.user_factors, userid, "userid")
-        return rank(factors, self.user_factors, _count(N), None, filter_users, users, "users", True, self.num_threads)
+        factors = take_rows(self.user_factors, userid, "userid")
+        count = list_length(N)
+        return rank(factors, self.user_factors, count, None, filter_users, users, "users", True, self.num_threads)
 
     def explain(self, userid: int, user_items: Any, itemid: int, user_weights: Any = None,
                 N: int = 10) -> tuple[float, list[tuple[int, float]], Any]:  # noqa: N803
-        """What each entry of a user adds to the score of an item.
+        """Compute how much each interaction of a user contributes to the score of an item.
 
-        Args:
-            user_items: the whole matrix, of which the row `userid` is read.
-            user_weights: the third value of an earlier call for this user, which saves most of the work.
+        Parameters
+        ----------
+        userid : int
+            The user id.
+        user_items : CSR matrix of shape (n_users, n_items)
+            The whole matrix. Only the row `userid` is read.
+        itemid : int
+            The id of the item whose score is explained.
+        user_weights : tuple or None, default=None
+            The `user_weights` that an earlier call returned for this user. Passing them saves most of the work.
+        N : int, default=10
+            The maximum number of contributions.
 
-        Returns:
-            The score of the exactly solved user, the N items that add most with what they add, and the weights.
+        Returns
+        -------
+        score : float
+            The score of the item, with the user's factors solved exactly from the row.
+        contributions : list of tuple
+            `(itemid, contribution)` pairs, largest first, without items that have a negative value.
+        user_weights : tuple
+            The Cholesky factorization of the user's linear system.
         """
         self._fitted()
         matrix = require_csr(user_items, "user_items")
         if not 0 <= userid < matrix.shape[0]:
-            raise IndexError(f"userid: user_items has no row {userid}; give the whole matrix")
-        _check_ids(itemid, self.item_factors.shape[0], "itemid")
+            raise IndexError(f"userid: user_items has no row {userid}; pass the whole matrix")
+        check_ids(itemid, self.item_factors.shape[0], "itemid")
         row = slice(matrix.indptr[userid], matrix.indptr[userid + 1])
         liked = matrix.indices[row]
-        _check_ids(liked, self.item_factors.shape[0], "user_items")
+        check_ids(liked, self.item_factors.shape[0], "user_items")
         confidence = self.alpha * matrix.data[row].astype(np.float64)
         factors = self.item_factors[liked].astype(np.float64)
         if user_weights is None:
@@ -216,24 +374,47 @@ class AlternatingLeastSquares:
 
     def recommend_all(self, user_items: Any, N: int = 10,  # noqa: N803
                       filter_already_liked_items: bool = True, filter_items: Any = None) -> npt.NDArray[np.int32]:
-        """Ids alone, for the users of all rows."""
+        """Recommend the top items to every user in a matrix.
+
+        Parameters
+        ----------
+        user_items : CSR matrix of shape (n_users, n_items)
+            The interactions. Row `i` belongs to user `i`.
+        N : int, default=10
+            The number of items for each user.
+        filter_already_liked_items : bool, default=True
+            Whether to filter the items in the user's row, as in `recommend`.
+        filter_items : array-like of int or None, default=None
+            Items to filter for all users.
+
+        Returns
+        -------
+        ids : ndarray of int32 of shape (n_users, N)
+            The item ids, sorted by descending score.
+        """
         users = np.arange(user_items.shape[0])
         return self.recommend(users, user_items, N, filter_already_liked_items, filter_items)[0]
 
     @property
     def user_norms(self) -> Any:
-        """Length of each user's factors; 1e-10 for none."""
-        return _lengths(self._fitted().user_factors)
+        """The L2 norm of each user's factors, of shape (n_users,). A norm of 0 is replaced by 1e-10."""
+        return norms(self._fitted().user_factors)
 
     @property
     def item_norms(self) -> Any:
-        """The same of items."""
-        return _lengths(self._fitted().item_factors)
+        """The L2 norm of each item's factors, of shape (n_items,). A norm of 0 is replaced by 1e-10."""
+        return norms(self._fitted().item_factors)
 
     # -- keeping --
 
     def save(self, fileobj_or_path: str | os.PathLike[str] | io.BufferedIOBase) -> None:
-        """Writes an .npz file that `load` reads, and implicit too."""
+        """Write the factors and the parameters to an .npz file that `load` and `implicit` can read.
+
+        Parameters
+        ----------
+        fileobj_or_path : str, path-like or binary file
+            The destination. The suffix ".npz" is appended to a path that lacks it.
+        """
         kept: dict[str, Any] = {name: getattr(self, name) for name in _SAVED}
         if not isinstance(self.random_state, int):
             del kept["random_state"]  # a generator is no part of a model
@@ -242,7 +423,18 @@ class AlternatingLeastSquares:
 
     @classmethod
     def load(cls, fileobj_or_path: str | os.PathLike[str] | io.BufferedIOBase) -> AlternatingLeastSquares:
-        """A model that `save` wrote, here or in implicit."""
+        """Read a model that this class or `implicit` saved.
+
+        Parameters
+        ----------
+        fileobj_or_path : str, path-like or binary file
+            The .npz file. A path must include the suffix.
+
+        Returns
+        -------
+        model : AlternatingLeastSquares
+            The model with its factors and parameters.
+        """
         model = cls()
         with np.load(fileobj_or_path, allow_pickle=False) as kept:
             for name, value in kept.items():
@@ -255,7 +447,7 @@ class AlternatingLeastSquares:
     def _take_factors(self, alternation: _engine.Alternation) -> None:
         users, items = alternation.users(), alternation.items()
         if not (np.isfinite(users).all() and np.isfinite(items).all()):
-            raise ModelFitError("factors are no longer finite; raise regularization, or lower the values of user_items")
+            raise ModelFitError("the factors became NaN or infinite; raise regularization, or scale down user_items")
         self.user_factors = users.astype(self.dtype, copy=False)
         self.item_factors = items.astype(self.dtype, copy=False)
         self._XtX = self._YtY = None
@@ -265,9 +457,9 @@ class AlternatingLeastSquares:
         for name, least in (("regularization", 0.0), ("alpha", 0.0)):
             value = float(getattr(self, name))
             if not (np.isfinite(value) and value >= least):
-                raise ValueError(f"{name} is to be a number of at least {least:g}, not {value}")
+                raise ValueError(f"{name} must be a finite number of at least {least:g}, not {value}")
         if not 0 <= int(self.num_threads) <= 1024:
-            raise ValueError(f"num_threads is to be from 0 to 1024, not {self.num_threads}")
+            raise ValueError(f"num_threads must be between 0 and 1024, not {self.num_threads}")
         return _engine.Settings(float(self.regularization), float(self.alpha), steps, int(self.num_threads))
 
     def _system(self, side: str, factors: Factors, confidence: Any) -> Any:
@@ -281,13 +473,13 @@ class AlternatingLeastSquares:
 
     def _fitted(self) -> AlternatingLeastSquares:
         if self.user_factors is None or self.item_factors is None:
-            raise ValueError("this model is not trained yet; call fit first")
+            raise ValueError("this model is not fitted yet; call fit first")
         return self
 
     def _first_factors(self, shape: tuple[int, int]) -> tuple[npt.NDArray[np.float32], npt.NDArray[np.float32]]:
         """Those that are there, or small random ones."""
         if int(self.factors) < 1:
-            raise ValueError(f"factors is to be at least 1, not {self.factors}")
+            raise ValueError(f"factors must be at least 1, not {self.factors}")
         state = self.random_state
         if isinstance(state, np.random.RandomState):
             draw = np.random.default_rng(state.randint(2**31))
@@ -299,8 +491,8 @@ class AlternatingLeastSquares:
             if known is None:
                 known = draw.random((count, self.factors), dtype=np.float32) * np.float32(0.01)
             elif known.shape != (count, self.factors):
-                raise ValueError(f"user_items has the shape {shape}, but {name} of this model {known.shape}; "
-                                 "set user_factors and item_factors to None to begin anew")
+                raise ValueError(f"user_items has shape {shape}, but {name} has shape {known.shape}; "
+                                 "set user_factors and item_factors to None to train from scratch")
             found.append(floats(known))
         return found[0], found[1]
 
@@ -308,7 +500,7 @@ class AlternatingLeastSquares:
         rows = require_csr(matrix, name)
         count = 1 if np.ndim(ids) == 0 else len(ids)
         if rows.shape[0] != count:
-            raise ValueError(f"{name} has {rows.shape[0]} rows for {count} ids; give a row for each, such as "
+            raise ValueError(f"{name} has {rows.shape[0]} rows for {count} ids; pass one row for each id, such as "
                              f"{name}[ids]")
         return rows
 
@@ -316,7 +508,7 @@ class AlternatingLeastSquares:
         fixed = getattr(self._fitted(), side)
         rows = self._rows_for(ids, as_csr(matrix, name), name)
         if rows.shape[1] > fixed.shape[0]:
-            raise ValueError(f"{name} has {rows.shape[1]} columns, but the model knows {fixed.shape[0]}")
+            raise ValueError(f"{name} has {rows.shape[1]} columns, but the model expects at most {fixed.shape[0]}")
         solved = self._solve_few(rows, side, name) if rows.shape[0] <= _FEW else None
         if solved is None:
             solved = _engine.solve_rows(to_engine(rows, name, columns=fixed.shape[0]), floats(fixed), self._settings(0))
@@ -343,7 +535,7 @@ class AlternatingLeastSquares:
 
     def _with_rows(self, factors: Factors, ids: Sequence[int], rows: Factors) -> Factors:
         if np.min(ids) < 0:
-            raise IndexError("ids are numbers from 0")
+            raise IndexError("ids must be non-negative integers")
         last = int(np.max(ids))
         if last >= factors.shape[0]:
             more = np.zeros((last + 1 - factors.shape[0], factors.shape[1]), dtype=self.dtype)
@@ -354,39 +546,35 @@ class AlternatingLeastSquares:
 
 def calculate_loss(user_items: Any, user_factors: npt.ArrayLike, item_factors: npt.ArrayLike, regularization: float,
                    num_threads: int = 0) -> float:
-    """The weighted squared error of all pairs, with the penalty, over the sum of their confidences.
+    """Compute the implicit ALS training loss, in O(nnz * factors + (n_users + n_items) * factors^2) time.
 
-    Costs a pass over the entries and factors^2 for each user and item.
+    Parameters
+    ----------
+    user_items : sparse matrix of shape (n_users, n_items)
+        The confidence values, already multiplied by `alpha`.
+    user_factors : array-like of shape (n_users, factors)
+        The user factors.
+    item_factors : array-like of shape (n_items, factors)
+        The item factors.
+    regularization : float
+        The L2 penalty on the factors.
+    num_threads : int, default=0
+        The number of threads. 0 uses all available CPU cores.
+
+    Returns
+    -------
+    loss : float
+        The confidence-weighted squared error of all user-item pairs plus the penalty, divided by the total confidence.
+
+    Examples
+    --------
+    >>> from scipy.sparse import csr_matrix
+    >>> calculate_loss(csr_matrix([[1, 0], [0, 1]]), [[1.0], [0.0]], [[1.0], [0.0]], regularization=0.0)
+    0.25
     """
     matrix = as_csr(user_items, "user_items")
     users, items = floats(user_factors), floats(item_factors)
     if (len(users), len(items)) != matrix.shape or users.shape[1] != items.shape[1]:
-        raise ValueError(f"factors of the shapes {users.shape} and {items.shape} do not fit user_items, {matrix.shape}")
+        raise ValueError(f"the factors have shapes {users.shape} and {items.shape}, but user_items has {matrix.shape}")
     settings = _engine.Settings(float(regularization), 1.0, 0, num_threads)
     return _engine.Alternation(to_engine(matrix, "user_items"), users, items, settings).loss()
-
-
-def _count(count: Any) -> int:
-    if count != int(count) or count < 0:
-        raise ValueError(f"N is to be a whole number from 0, not {count}")
-    return int(count)
-
-
-def _lengths(factors: Factors) -> Any:
-    lengths = np.linalg.norm(factors, axis=1)
-    lengths[lengths == 0] = 1e-10
-    return lengths
-
-
-def _check_ids(ids: Any, known: int, name: str) -> None:
-    wanted = np.asarray(ids)
-    if wanted.size and not np.issubdtype(wanted.dtype, np.integer):
-        raise IndexError(f"{name}: ids are whole numbers, not {wanted.dtype}")
-    if wanted.size and (wanted.min() < 0 or wanted.max() >= known):
-        raise IndexError(f"{name}: the model knows ids from 0 to {known - 1}")
-
-
-def _take(factors: Factors, ids: Any, name: str) -> Any:
-    """Rows by ids; IndexError that names the argument for those that are not there."""
-    _check_ids(ids, factors.shape[0], name)
-    return factors[np.asarray(ids)]

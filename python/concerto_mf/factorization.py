@@ -1,65 +1,83 @@
-"""Models of ratings and clicks, from data as people have it, after scikit-learn's rules."""
+"""A scikit-learn style matrix factorization estimator for ratings and implicit feedback."""
 
 from __future__ import annotations
 
 import json
 import os
 from collections.abc import Iterable, Mapping
-from typing import Any, ClassVar
+from typing import Any
 
 import numpy as np
 import numpy.typing as npt
 
-from . import _engine
+from . import _engine, _trained
 from ._entries import pairs_of, read_entries
 from ._progress import bar
+from ._settings import KEYS, engine_settings, parse_number, tuned_parameters
+from ._trained import as_id, id_type, list_length, listed
 
 __all__ = ["Factorization", "NotFittedError"]
 
-_NO_ROW = np.uint32(2**32 - 1)
-_PAIRS = 1 << 18  # predicted at a time
-
 
 class NotFittedError(ValueError, AttributeError):
-    """Something was asked of a model before it was trained."""
+    """Raised if a model is used before it is fitted."""
 
 
 class Factorization:
-    """Factors of users and items, by the engine and with the models of the program `concerto`.
+    """Matrix factorization of ratings or implicit feedback, trained by ALS, iALS++ or SGD.
 
-    Entries go in as a path (any file that `concerto train` reads, or Parquet), a data frame of pandas or polars, a
-    sparse matrix of SciPy whose rows are users, or an array of rows `user, item` or `user, item, value`. Ids are texts
-    or numbers, and come back as what they were.
+    Ids are strings or integers, and are returned with the same type. The `concerto` command uses the same model format.
+    After `fit`, the properties that end in an underscore, such as `user_factors_`, contain the learned model.
 
-    Args:
-        objective: "explicit" for ratings, "implicit" for clicks, plays or purchases.
-        solver: "als", "subspace" or "sgd"; None for what suits the objective.
-        rank: how many factors a user and an item have; with None `tune` looks for it too.
-        epochs: passes over the data.
-        regularization: penalty of large factors.
-        alpha: implicit only: entries weigh 1 + alpha * value, others 1.
-        unobserved_weight: implicit only, in place of alpha: entries weigh 1, others this.
-        seed: of the first factors, and of what is drawn.
-        threads: 0 for every processor that this process may use, within its CPU quota.
-        columns: names of the columns by role ("user", "item", "value", "time"), where they are not found by themselves.
-        settings: any other key of the configuration, such as {"solver.cg_steps": 5}.
-        progress: show a bar by tqdm, where that is installed.
+    Parameters
+    ----------
+    objective : {"explicit", "implicit"}, default="explicit"
+        Use "explicit" for ratings and "implicit" for implicit feedback, such as clicks, plays or purchases.
+    solver : {"als", "subspace", "sgd"} or None, default=None
+        The algorithm; "subspace" is iALS++, and "sgd" supports only ratings. None selects "sgd" for ratings, unless
+        `regularization` or an ALS setting is set, and "als" otherwise.
+    rank : int or None, default=64
+        The number of factors. None also means 64, but lets `tune` try larger values.
+    epochs : int or None, default=None
+        The number of passes over the data. None selects 10 to 20, depending on the objective and the solver.
+    regularization : float or None, default=None
+        The L2 penalty on the factors. None chooses it from the data. Setting it turns off all data-dependent defaults:
+        the other hyperparameters then have fixed defaults, and a model of ratings has no biases by default.
+    alpha : float or None, default=None
+        For implicit feedback: an interaction has the weight `1 + alpha * value`, and an unobserved pair has the
+        weight 1. If None, values are ignored by default. Cannot be combined with `unobserved_weight`.
+    unobserved_weight : float or None, default=None
+        For implicit feedback: the weight of an unobserved pair; an interaction has the weight 1. None chooses it
+        from the data.
+    seed : int, default=1
+        The random seed of the initial factors and of the order of SGD updates.
+    threads : int, default=0
+        The number of threads. 0 uses all CPU cores that the process may run on, within its CPU quota.
+    columns : dict or None, default=None
+        Maps "user", "item", "value" and "time" to columns of a file or data frame. None detects the columns.
+    settings : dict or None, default=None
+        Other configuration keys and their values, such as `{"solver.cg_steps": 5}`.
+    progress : bool, default=False
+        Whether `fit` and `tune` show a progress bar. Has no effect unless `tqdm` is installed.
 
-        What is None is chosen to fit the data.
+    Attributes
+    ----------
+    trials_ : list of dict
+        Set by `tune`. Each trial has the keys "settings", "epochs", "score" and "seconds".
 
-    Attributes:
-        user_factors_, item_factors_: arrays of shape (users, rank) and (items, rank), read-only, without a copy.
-        user_ids_, item_ids_: whose rows these are.
-        user_biases_, item_biases_: one for each row; empty for a model without.
-        mean_: of the ratings; 0 for an implicit model.
-        metrics_: those of what {"data.split.test": 0.1} held out.
+    Examples
+    --------
+    >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+    >>> model = Factorization("implicit", rank=2).fit(likes)
+    >>> model.recommend("ann", n=1)[0].tolist()
+    ['keemun']
+    >>> [item for item, cosine in model.similar("bancha", n=1)]
+    ['sencha']
+    >>> model.evaluate([("ann", "keemun")], metrics="recall@1")
+    {'recall@1': 1.0}
     """
 
-    _KEYS: ClassVar[dict[str, str]] = {
-        "objective": "model.objective", "solver": "solver.kind", "rank": "model.rank", "epochs": "solver.epochs",
-        "regularization": "model.regularization", "alpha": "model.alpha",
-        "unobserved_weight": "model.unobserved_weight", "seed": "model.seed", "threads": "compute.threads"}
-    _PARAMETERS = (*_KEYS, "columns", "settings", "progress")
+    _PARAMETERS = (*KEYS, "columns", "settings", "progress")
 
     def __init__(self, objective: str = "explicit", solver: str | None = None, rank: int | None = 64, *,
                  epochs: int | None = None, regularization: float | None = None, alpha: float | None = None,
@@ -82,14 +100,36 @@ class Factorization:
     # -- scikit-learn --
 
     def get_params(self, deep: bool = True) -> dict[str, Any]:
-        """The arguments of the constructor as they are now."""
+        """Get the parameters of the constructor.
+
+        Parameters
+        ----------
+        deep : bool, default=True
+            Ignored; accepted for compatibility with scikit-learn.
+
+        Returns
+        -------
+        params : dict
+            The current value of each parameter by name.
+        """
         return {name: getattr(self, name) for name in self._PARAMETERS}
 
     def set_params(self, **params: Any) -> Factorization:
-        """Changes some. ValueError for a name that the constructor does not have."""
+        """Set parameters of the constructor.
+
+        Parameters
+        ----------
+        **params : dict
+            The new values by name. An unknown name raises `ValueError`.
+
+        Returns
+        -------
+        self : Factorization
+            The estimator.
+        """
         for name, value in params.items():
             if name not in self._PARAMETERS:
-                raise ValueError(f"{name!r} is no parameter; there are {', '.join(self._PARAMETERS)}")
+                raise ValueError(f"unknown parameter {name!r}; valid parameters are {', '.join(self._PARAMETERS)}")
             setattr(self, name, value)
         return self
 
@@ -109,15 +149,32 @@ class Factorization:
     # -- training --
 
     def fit(self, X: Any, y: Any = None) -> Factorization:  # noqa: N803, as scikit-learn has it
-        """Trains anew. Ctrl-C ends that within a second or so, and leaves the model that was there.
+        """Train a new model. Ctrl-C stops training within about a second and keeps the previous model.
 
-        Args:
-            X: the entries.
-            y: their values, where X has none.
+        Parameters
+        ----------
+        X : path, data frame, sparse matrix, array-like or tuple
+            The interactions: a Parquet file or any file that `concerto train` reads; a pandas or polars data frame;
+            a SciPy sparse matrix of shape (n_users, n_items); an array or list of rows `(user, item)`,
+            `(user, item, value)` or `(user, item, value, time)`; or a tuple of such columns.
+        y : array-like of shape (n_interactions,), default=None
+            The values, which replace those in `X`. Must be None if `X` is a path or a sparse matrix.
+
+        Returns
+        -------
+        self : Factorization
+            The fitted estimator.
+
+        Raises
+        ------
+        ValueError
+            If the data or a parameter is invalid, or if training diverges.
+        MemoryError
+            If training would need more memory than is available.
         """
         entries = read_entries(X, y, self.columns, dict(self._settings()), "X")
         if len(entries.ratings) == 0:
-            raise ValueError("X has no entries")
+            raise ValueError("X has no interactions")
         with bar(None, self.progress) as shown:
             def tell(epoch: int, epochs: int) -> None:
                 shown.total = epochs
@@ -129,23 +186,43 @@ class Factorization:
 
     def tune(self, X: Any, y: Any = None, *, metric: str | None = None,  # noqa: N803
              epochs: int = 60, seconds: float = float("inf")) -> Factorization:
-        """Looks for settings with which held-out entries are foretold best, and sets them. Then call `fit`.
+        """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
 
-        Only what is None is searched. That ends after `epochs` of training or `seconds`. `trials_` has what was tried.
-        What is found suits the objective; for another one begin with a new object.
+        The regularization and the implicit feedback weight are always searched, starting from their current values.
+        The rank and the solver are searched only if None. The result is stored in the parameters and `settings`, and
+        is specific to the objective; use a new estimator for another objective.
+
+        Parameters
+        ----------
+        X : path, data frame, sparse matrix, array-like or tuple
+            The interactions, as in `fit`.
+        y : array-like of shape (n_interactions,), default=None
+            The values, as in `fit`.
+        metric : str or None, default=None
+            The metric to optimize, as in `evaluate`. None uses the first of the setting "evaluate.metrics", which by
+            default is "rmse" for ratings and "recall@20" for implicit feedback.
+        epochs : int, default=60
+            The budget of training epochs for all trials together.
+        seconds : float, default=inf
+            The time budget. The search ends when either budget is used up, but always runs one trial.
+
+        Returns
+        -------
+        self : Factorization
+            The estimator with the new parameters and `trials_`.
         """
         if epochs < 1:
-            raise ValueError(f"epochs is to be at least 1, not {epochs}")
+            raise ValueError(f"epochs must be at least 1, not {epochs}")
         trials: list[dict[str, Any]] = []
         ratings = self._entries(X, y, "X")
         with bar(None, self.progress) as shown:
             def tell(trial: dict[str, Any]) -> None:
-                trial["settings"] = {key: _number(text) for key, text in trial["settings"].items()}
+                trial["settings"] = {key: parse_number(text) for key, text in trial["settings"].items()}
                 trials.append(trial)
                 shown.set_postfix({"score": trial["score"]})
                 shown.update(1)
             found = _engine.tune(ratings, self._settings(), epochs, seconds, metric or "", tell)
-        self._take_settings(found)
+        self.set_params(**tuned_parameters(found, self.settings))
         self.trials_ = trials
         return self
 
@@ -153,37 +230,50 @@ class Factorization:
 
     def recommend(self, users: Any, n: int = 10, *, exclude: Any = True,
                   items: Any = None) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
-        """The best items of one user or of many; many at once are faster by far.
+        """Recommend the top items to one user or a batch of users. A batch is much faster than a loop.
 
-        Args:
-            users: an id, or a sequence of ids.
-            n: how many for each.
-            exclude: what a user is not to get: True for what the model was trained on, or entries as for `fit`. False:
-                nothing is left out. A model that was opened does not know what it was trained on.
-            items: ids to choose from; those that the model does not know are left out.
+        Parameters
+        ----------
+        users : id or array-like of shape (n_queries,)
+            The user ids. The model must know all of them; see `knows` and `recommend_from`.
+        n : int, default=10
+            The maximum number of items for each user.
+        exclude : bool or interactions, default=True
+            The user-item pairs not to recommend: True for the training data, False for none, or interactions as in
+            `fit`, which replace the training data.
+        items : array-like or None, default=None
+            The ids of the candidate items, or None for all. Unknown ids are ignored.
 
-        Returns:
-            ids and scores, best first: of one user arrays of at most n places; of many of shape (users, n), where
-            places for which there is no item have the id None (-1 among numbers) and the score NaN.
+        Returns
+        -------
+        ids : ndarray of shape (k,) or (n_queries, k)
+            The item ids, sorted by descending score; k is at most `n`. In a batch, short rows are padded with None,
+            or with -1 if the ids are integers.
+        scores : ndarray of float32, with the shape of `ids`
+            The scores, padded with NaN.
+
+        Raises
+        ------
+        ValueError
+            If the model does not know one of `users` or knows none of `items`, or if `exclude` is True for an opened
+            or unpickled model, which does not contain its training data.
+
+        Examples
+        --------
+        >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+        >>> model = Factorization("implicit", rank=2).fit(likes)
+        >>> ids, scores = model.recommend(["ann", "gus"], n=2, items=["keemun", "bancha"])
+        >>> ids.tolist()
+        [['keemun', 'bancha'], ['keemun', None]]
         """
         model = self._fitted()
-        users = _listed(users)
+        users = listed(users)
         is_one = np.ndim(users) == 0
-        rows = self._rows(True, [users] if is_one else users)
-        if (rows == _NO_ROW).any():
-            unknown = np.asarray([users] if is_one else users)[rows == _NO_ROW]
-            raise ValueError(f"users: the model does not know {_some(unknown)}; knows(users) tells who is known, and "
-                             "recommend_from takes people by what they have met")
-        among = np.empty(0, dtype=np.uint32)
-        if items is not None:
-            among = self._rows(False, _listed(items))
-            among = np.unique(among[among != _NO_ROW])
-            if not len(among):
-                raise ValueError("items: the model knows none of them")
+        rows, among = _trained.user_rows(model, [users] if is_one else users), _trained.candidate_rows(model, items)
         if exclude is True:
-            _require_entries(model)
+            _trained.require_entries(model)
         met = None if isinstance(exclude, bool) else self._entries(exclude, None, "exclude", only_pairs=True)
-        places, scores = model.recommend(rows, _count(n), exclude is True, met, among)
+        places, scores = model.recommend(rows, list_length(n), exclude is True, met, among)
         has_nothing = np.isin(rows, model.unused(True))  # users of a matrix without entries
         places[has_nothing], scores[has_nothing] = -1, np.nan
         ids = self.item_ids_
@@ -194,74 +284,163 @@ class Factorization:
         return np.append(ids, np.asarray([missing], dtype=ids.dtype))[places], scores
 
     def knows(self, users: Any) -> npt.NDArray[np.bool_]:
-        """Which of these ids are users of the model."""
-        known: npt.NDArray[np.bool_] = self._rows(True, _listed(users)) != _NO_ROW
+        """Check which users the model knows.
+
+        Parameters
+        ----------
+        users : array-like of shape (n_queries,)
+            The user ids.
+
+        Returns
+        -------
+        known : ndarray of bool of shape (n_queries,)
+            True for each id that is in `user_ids_`.
+        """
+        known: npt.NDArray[np.bool_] = _trained.rows_of(self._fitted(), True, listed(users)) != _trained.NO_ROW
         return known
 
     def recommend_from(self, histories: Any, n: int = 10) -> dict[Any, list[tuple[Any, float]]]:
-        """The same for people whom the model need not know, from what they have met: entries as for `fit`.
+        """Recommend items to users who need not be in the training data (fold-in). The model does not change.
 
-        Returns a list of (item, score) for each; an empty one for who has met nothing that the model knows.
+        Parameters
+        ----------
+        histories : path, data frame, sparse matrix, array-like or tuple
+            The interactions of these users, as in `fit`. Their items are not recommended; unknown items are ignored.
+        n : int, default=10
+            The maximum number of items for each user.
+
+        Returns
+        -------
+        recommendations : dict
+            Maps each user to a list of `(item, score)`, best first, which is empty if none of their items is known.
+
+        Examples
+        --------
+        >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+        >>> model = Factorization("implicit", rank=2).fit(likes)
+        >>> [item for item, score in model.recommend_from([("zoe", "sencha")], n=1)["zoe"]]
+        ['bancha']
         """
-        lists = self._fitted().recommend_from(self._entries(histories, None, "histories"), _count(n))
-        user, item = (self._id_type(ids) for ids in (self.user_ids_, self.item_ids_))
-        return {_as(user, name): [(_as(item, one), score) for one, score in best] for name, best in lists}
+        lists = self._fitted().recommend_from(self._entries(histories, None, "histories"), list_length(n))
+        user, item = (id_type(ids) for ids in (self.user_ids_, self.item_ids_))
+        return {as_id(user, name): [(as_id(item, one), score) for one, score in best] for name, best in lists}
 
     def similar(self, item: Any, n: int = 10) -> list[tuple[Any, float]]:
-        """Items whose factors point in the most similar direction, with cosines."""
-        if np.ndim(_listed(item)) != 0:
-            raise ValueError("item is to be one id")
-        kind = self._id_type(self.item_ids_)
-        return [(_as(kind, name), cosine) for name, cosine in self._fitted().similar(str(item), _count(n))]
+        """Find the items with the highest cosine similarity to an item.
+
+        Parameters
+        ----------
+        item : str or int
+            The item id. An unknown item raises `ValueError`.
+        n : int, default=10
+            The maximum number of items.
+
+        Returns
+        -------
+        neighbors : list of tuple
+            `(item, similarity)` pairs, most similar first, without the item itself.
+        """
+        if np.ndim(listed(item)) != 0:
+            raise ValueError("item must be a single id")
+        kind = id_type(self.item_ids_)
+        return [(as_id(kind, name), cosine) for name, cosine in self._fitted().similar(str(item), list_length(n))]
 
     def explain(self, user: Any, item: Any, entries: Any = None) -> list[tuple[Any, float]]:
-        """What each entry of a user adds to the score of an item, most first.
+        """Compute how much each interaction of a user contributes to the score of an item.
 
-        `entries` are those that the model was trained on where none are given.
+        Parameters
+        ----------
+        user : str or int
+            The user id. The model need not know the user if `entries` is given.
+        item : str or int
+            The id of the item whose score is explained.
+        entries : interactions or None, default=None
+            Interactions as in `fit` that include the user's. None uses the training data, which an opened or
+            unpickled model does not have.
+
+        Returns
+        -------
+        contributions : list of tuple
+            `(item, contribution)` pairs, largest first. They add up to the score of the folded-in user, minus the
+            mean and the item's bias.
         """
         given = None if entries is None else self._entries(entries, None, "entries")
-        kind = self._id_type(self.item_ids_)
-        return [(_as(kind, name), adds) for name, adds in self._fitted().explain(str(user), str(item), given)]
+        kind = id_type(self.item_ids_)
+        return [(as_id(kind, name), adds) for name, adds in self._fitted().explain(str(user), str(item), given)]
 
     def predict(self, X: Any) -> npt.NDArray[np.float32]:  # noqa: N803
-        """The score of each pair in rows `user, item` of an array or a data frame; for a model of ratings, the rating.
+        """Predict the score of user-item pairs. For a model of ratings, the score is the predicted rating.
 
-        Who or what the model does not know adds nothing to the mean.
+        Parameters
+        ----------
+        X : data frame, array-like of shape (n_pairs, 2) or tuple
+            The `(user, item)` rows, or a tuple of the two columns. Value and time columns are ignored.
+
+        Returns
+        -------
+        scores : ndarray of float32 of shape (n_pairs,)
+            `mean_` plus both biases plus the dot product of the factors. An unknown user or item contributes nothing.
+
+        Examples
+        --------
+        >>> ratings = [("ann", "Alien", 5), ("ann", "Heat", 1), ("bob", "Alien", 4), ("bob", "Heat", 2)]
+        >>> model = Factorization("explicit", rank=2).fit(ratings)
+        >>> liked, disliked, unknown = model.predict([("ann", "Alien"), ("ann", "Heat"), ("zoe", "Up")]).tolist()
+        >>> liked > disliked, unknown
+        (True, 3.0)
         """
         users, items = pairs_of(X, self.columns, "X")
-        rows = [self._rows(True, users), self._rows(False, items)]
-        scores = np.full(len(rows[0]), self.mean_, dtype=np.float32)
-        for place, biases in zip(rows, (self.user_biases_, self.item_biases_), strict=True):
-            if len(biases):
-                known = place != _NO_ROW
-                scores[known] += biases[place[known]]
-        both = np.flatnonzero((rows[0] != _NO_ROW) & (rows[1] != _NO_ROW))
-        for begin in range(0, len(both), _PAIRS):
-            some = both[begin:begin + _PAIRS]
-            scores[some] += np.einsum("ij,ij->i", self.user_factors_[rows[0][some]], self.item_factors_[rows[1][some]])
-        return scores
+        return _trained.scores_of(self._fitted(), users, items)
 
     def evaluate(self, X: Any, y: Any = None, *, exclude: Any = True,  # noqa: N803
                  metrics: str | Iterable[str] = ()) -> dict[str, float]:
-        """Metrics on held-out entries, such as "rmse", "recall@20" or "ndcg@10"; by default two that fit the objective.
+        """Compute metrics on held-out interactions.
 
-        `exclude` is what rankings leave out, as in `recommend`: the entries that the model was trained on.
+        Parameters
+        ----------
+        X : path, data frame, sparse matrix, array-like or tuple
+            The held-out interactions, as in `fit`.
+        y : array-like of shape (n_interactions,), default=None
+            The values, as in `fit`.
+        exclude : bool or interactions, default=True
+            The user-item pairs that ranking metrics exclude, as in `recommend`.
+        metrics : str or iterable of str, default=()
+            Any of "rmse", "mae", "recall@K", "recall_capped@K", "precision@K", "ndcg@K", "hr@K" and "coverage@K".
+            The default is "rmse" and "mae" for ratings, and "recall@20" and "ndcg@20" for implicit feedback.
+
+        Returns
+        -------
+        values : dict
+            The value of each metric by name.
         """
         model = self._fitted()
         wanted = [metrics] if isinstance(metrics, str) else list(metrics)
         if set(wanted) <= {"rmse", "mae"} if wanted else not model.is_implicit():
             exclude = False  # errors of ratings leave nothing out
         if exclude is True:
-            _require_entries(model)
+            _trained.require_entries(model)
         trained = None if exclude is True else _engine.Ratings()
         if not isinstance(exclude, bool):
             trained = self._entries(exclude, None, "exclude", only_pairs=True)
         return dict(model.evaluate(self._entries(X, y, "X"), trained, wanted))
 
     def score(self, X: Any, y: Any = None) -> float:  # noqa: N803
-        """How well entries are foretold, more being better: the RMSE of ratings below zero, the recall@20 of clicks."""
+        """Score held-out interactions for model selection with scikit-learn. Higher is better.
+
+        Parameters
+        ----------
+        X : path, data frame, array-like or tuple
+            The held-out interactions, as in `fit`. A sparse matrix is rejected, because slicing loses its user ids.
+        y : array-like of shape (n_interactions,), default=None
+            The values, as in `fit`.
+
+        Returns
+        -------
+        score : float
+            The negative RMSE for ratings, or recall@20 without the training interactions for implicit feedback.
+        """
         if hasattr(X, "tocoo"):
-            raise ValueError("X: a part of a matrix does not tell whose rows it has; give rows of user and item")
+            raise ValueError("X: a slice of a sparse matrix loses its user ids; pass (user, item) rows instead")
         if self._fitted().is_implicit():
             return self.evaluate(X, y, metrics=["recall@20"])["recall@20"]
         return -self.evaluate(X, y, metrics=["rmse"])["rmse"]
@@ -270,49 +449,79 @@ class Factorization:
 
     @property
     def user_factors_(self) -> npt.NDArray[np.float32]:
+        """The user factors: a read-only float32 view of shape (n_users, rank), in the order of `user_ids_`."""
         return self._fitted().factors(True)
 
     @property
     def item_factors_(self) -> npt.NDArray[np.float32]:
+        """The item factors: a read-only float32 view of shape (n_items, rank), in the order of `item_ids_`."""
         return self._fitted().factors(False)
 
     @property
     def user_biases_(self) -> npt.NDArray[np.float32]:
+        """The user biases, of shape (n_users,) in the order of `user_ids_`. Empty if the model has no biases."""
         return self._fitted().biases(True)
 
     @property
     def item_biases_(self) -> npt.NDArray[np.float32]:
+        """The item biases, of shape (n_items,) in the order of `item_ids_`. Empty if the model has no biases."""
         return self._fitted().biases(False)
 
     @property
     def mean_(self) -> float:
+        """The mean of the training ratings, or 0 for implicit feedback."""
         return self._fitted().mean()
 
     @property
     def metrics_(self) -> dict[str, float]:
+        """The metrics on the test set that `settings={"data.split.test": 0.1}` holds out. Empty without a test set."""
         return dict(self._fitted().metrics())
 
     @property
     def user_ids_(self) -> npt.NDArray[Any]:
+        """The user id of each row of `user_factors_`: a read-only array of shape (n_users,), not sorted."""
         return self._ids(True)
 
     @property
     def item_ids_(self) -> npt.NDArray[Any]:
+        """The item id of each row of `item_factors_`: a read-only array of shape (n_items,), not sorted."""
         return self._ids(False)
 
     # -- keeping --
 
     def save(self, path: str | os.PathLike[str], *, tag: str | None = None) -> None:
-        """Writes a model directory, which `open` reads, and the program `concerto` too. Whole, or not at all.
+        """Atomically write a model directory that `open` and the `concerto` command can read.
 
-        With a tag it adds a version of that name to the directory, and makes it current. ValueError where the tag is
-        taken, or where the directory holds versions and no tag is given.
+        Parameters
+        ----------
+        path : str or path-like
+            The directory. Its parent must exist. Without `tag`, an existing model is replaced.
+        tag : str or None, default=None
+            If set, add the model to the directory as a version with this name, and make it the current version.
+
+        Raises
+        ------
+        ValueError
+            If `tag` is invalid or already exists, or if the directory contains versions and `tag` is None.
         """
         self._fitted().save(os.fsdecode(path), tag or "")
 
     @classmethod
     def open(cls, path: str | os.PathLike[str], *, threads: int = 0) -> Factorization:
-        """A model that `save` or `concerto train` wrote; "folder@name" for one of its versions."""
+        """Open a model that `save` or `concerto train` wrote. It does not contain its training data.
+
+        Parameters
+        ----------
+        path : str or path-like
+            The model directory, or "directory@name" for one of its versions.
+        threads : int, default=0
+            The number of threads. 0 uses all available CPU cores.
+
+        Returns
+        -------
+        model : Factorization
+            A fitted estimator. Only the parameters `objective`, `solver` and `rank` are restored from the directory.
+        """
         engine_model = _engine.Recommender.open(os.fsdecode(path), threads)
         model = cls(threads=threads)
         model._model, model._has_numbers, model._known_ids = engine_model, (None, None), {}
@@ -331,140 +540,31 @@ class Factorization:
     def __getstate__(self) -> dict[str, Any]:
         state = {name: value for name, value in self.__dict__.items() if name not in ("_model", "_known_ids")}
         if hasattr(self, "_model"):
-            import tempfile
-            from pathlib import Path
-            with tempfile.TemporaryDirectory() as folder:
-                self.save(Path(folder, "model"))
-                state["_files"] = {file.name: file.read_bytes() for file in Path(folder, "model").iterdir()}
+            state["_files"] = _trained.files_of(self._model)
         return state
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         files = state.pop("_files", None)
         self.__dict__.update(state, _known_ids={})
         if files is not None:
-            import tempfile
-            from pathlib import Path
-            with tempfile.TemporaryDirectory() as folder:
-                for name, content in files.items():
-                    Path(folder, name).write_bytes(content)
-                self._model = _engine.Recommender.open(folder, self.threads)
+            self._model = _trained.open_files(files, self.threads)
 
     # -- within --
 
     def _fitted(self) -> _engine.Recommender:
         model: _engine.Recommender | None = self.__dict__.get("_model")
         if model is None:
-            raise NotFittedError("this model is not trained yet; call fit first")
+            raise NotFittedError("this model is not fitted yet; call fit first")
         return model
 
     def _settings(self) -> list[tuple[str, _engine.SettingValue]]:
-        """Keys of the configuration, as the engine takes them."""
-        found = {key: getattr(self, name) for name, key in self._KEYS.items() if getattr(self, name) is not None}
-        for key, value in (self.settings or {}).items():
-            if value is None:
-                continue
-            if key in found:
-                name = next(name for name, known in self._KEYS.items() if known == key)
-                raise ValueError(f"settings: {key} is the parameter {name}")
-            found[key] = value
-        return [(key, _plain(key, value)) for key, value in found.items()]
-
-    def _take_settings(self, found: list[tuple[str, _engine.SettingValue]]) -> None:
-        """Takes over what a search has chosen."""
-        parameters = {key: name for name, key in self._KEYS.items()}
-        others = dict(self.settings or {})
-        for key, value in found:
-            if key in parameters:
-                setattr(self, parameters[key], value)
-            elif key.startswith(("model.", "solver.")):
-                others[key] = value
-        self.settings = others or None
+        return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings)
 
     def _entries(self, data: Any, values: Any, name: str, only_pairs: bool = False) -> _engine.Ratings:
         return read_entries(data, values, self.columns, dict(self._settings()), name, only_pairs).ratings
 
-    def _rows(self, of_users: bool, ids: Any) -> npt.NDArray[np.uint32]:
-        """Rows of ids; _NO_ROW for those that the model does not know."""
-        model = self._fitted()
-        wanted = np.asarray(ids)
-        if wanted.dtype.kind == "i" or (wanted.dtype.kind == "u" and (wanted.size == 0 or wanted.max() < 2**63)):
-            return model.rows_of_numbers(of_users, np.ascontiguousarray(wanted, dtype=np.int64).ravel())
-        return model.rows_of_texts(of_users, [str(one) for one in wanted.ravel().tolist()])
-
     def _ids(self, of_users: bool) -> npt.NDArray[Any]:
-        """By row: numbers if they came as such, else texts."""
         model = self._fitted()
         if of_users not in self._known_ids:
-            ids = model.ids(of_users)
-            has_numbers = self._has_numbers[0 if of_users else 1]
-            if isinstance(ids, list):
-                if has_numbers is None:  # a file, where small numbers are numbers
-                    has_numbers = all(text.isdecimal() and text == str(int(text)) for text in ids)
-                known = _numbers(ids) if has_numbers else np.asarray(ids, dtype=object)
-            else:
-                known = ids if has_numbers is not False else np.asarray(ids.astype(str), dtype=object)
-            known.setflags(write=False)
-            self._known_ids[of_users] = known
+            self._known_ids[of_users] = _trained.ids_of(model, of_users, self._has_numbers[0 if of_users else 1])
         return self._known_ids[of_users]
-
-    @staticmethod
-    def _id_type(ids: npt.NDArray[Any]) -> type:
-        return str if len(ids) and isinstance(ids[0], str) else int
-
-
-def _require_entries(model: _engine.Recommender) -> None:
-    if not model.knows_entries():
-        raise ValueError("exclude: a model that was opened or unpickled does not know what it was trained on; give "
-                         "those entries, or False to leave out nothing")
-
-
-def _as(kind: type, text: str) -> Any:
-    """An id as it came; beside numbers there may be texts that the model does not know."""
-    return int(text) if kind is int and text.removeprefix("-").isdecimal() else text
-
-
-def _numbers(texts: list[str]) -> npt.NDArray[Any]:
-    """As whole numbers of 64 bits, or as Python's where they are longer."""
-    numbers = [int(text) for text in texts]
-    fits = all(-2**63 <= number < 2**63 for number in numbers)
-    return np.asarray(numbers, dtype=np.int64 if fits else object)
-
-
-def _plain(key: str, value: Any) -> _engine.SettingValue:
-    """NumPy's scalars as Python's."""
-    if isinstance(value, np.generic):
-        value = value.item()
-    if isinstance(value, tuple):
-        value = list(value)
-    if not isinstance(value, (bool, int, float, str, list)):
-        raise ValueError(f"settings: {key} is to be a number, a text, True or False, not {value!r}; keys have their "
-                         "table before them, such as \"solver.cg_steps\"")
-    plain: _engine.SettingValue = value
-    return plain
-
-
-def _listed(ids: Any) -> Any:
-    """Sets and the like as lists; one id stays one."""
-    is_one = isinstance(ids, (str, bytes)) or not isinstance(ids, Iterable)
-    return ids if is_one or hasattr(ids, "__array__") else list(ids)
-
-
-def _number(text: str) -> int | float | str:
-    """A setting as it is given."""
-    for kind in (int, float):
-        try:
-            return kind(text)
-        except ValueError:
-            pass
-    return text
-
-
-def _count(n: Any) -> int:
-    if n != int(n) or n < 0:
-        raise ValueError(f"n is to be a whole number from 0, not {n}")
-    return int(n)
-
-
-def _some(ids: npt.NDArray[Any]) -> str:
-    return repr(ids[0].item() if hasattr(ids[0], "item") else ids[0]) + (f" and {len(ids) - 1} more" if len(ids) > 1
-                                                                        else "")

@@ -91,7 +91,7 @@ def test_takes_data_in_every_shape(tmp_path):
 def test_missing_ids_are_named_whatever_stands_for_them():
     for column in (pd.array([1, None, 3], dtype="Int64"), pd.array(["a", None, "c"], dtype="string"),
                    [1.0, np.nan, 3.0], ["a", None, "c"], pd.Categorical(["a", None, "c"])):
-        with pytest.raises(ValueError, match="users: 1 entries have none, the first at 1"):
+        with pytest.raises(ValueError, match="users: missing or invalid in 1 of 3 interactions, first at position 1"):
             Factorization().fit(pd.DataFrame({"user": column, "item": [1, 2, 3], "rating": 1.0}))
     frame = plays().assign(note=pd.array(["new", None] * (len(plays()) // 2), dtype="string"))
     assert len(trained(frame).user_ids_) == 60
@@ -125,7 +125,7 @@ def test_times_are_read(tmp_path):
         metrics = model.fit(frame.assign(timestamp=times)).metrics_
         expected = expected or metrics
         assert metrics == expected and metrics
-    with pytest.raises(ValueError, match="times are to be numbers or dates"):
+    with pytest.raises(ValueError, match="timestamps must be numbers or dates"):
         model.fit(frame.assign(timestamp="soon"))
 
 
@@ -145,7 +145,7 @@ def test_columns_are_found_by_name_or_named():
     numbered = odd.rename(columns={"rating": 0, "b": 1, "a": 2, "device": 3})
     model = Factorization(rank=2, columns={"user": 2, "item": 1, "value": 0}).fit(numbered)
     assert sorted(model.user_ids_) == ["ann", "bob"] and model.mean_ == pytest.approx(3.0)
-    with pytest.raises(ValueError, match="two columns of the name 'x'"):
+    with pytest.raises(ValueError, match="two columns named 'x'"):
         Factorization().fit(pd.DataFrame([[1, 2, 3]], columns=["user", "x", "x"]))
 
 
@@ -184,9 +184,9 @@ def test_the_constructor_only_stores():
     assert clone(model).get_params() == model.get_params()
     with pytest.raises(ValueError, match=r"model\.rank must be a whole number"):
         model.fit(plays())
-    with pytest.raises(ValueError, match="'ranks' is no parameter"):
+    with pytest.raises(ValueError, match="unknown parameter 'ranks'"):
         model.set_params(ranks=3)
-    with pytest.raises(ValueError, match=r"model\.rank is the parameter rank"):
+    with pytest.raises(ValueError, match=r"model\.rank is already set by the parameter rank"):
         Factorization(settings={"model.rank": 3}).fit(plays())
     with pytest.raises(ValueError, match=r"did you mean solver\.cg_steps"):
         trained(settings={"solver.cgsteps": 3})
@@ -240,16 +240,16 @@ def test_is_kept_in_files_and_pickles(tmp_path):
     expected = model.recommend("u5", 3, exclude=False)[0]
     for again in (opened, pickle.loads(pickle.dumps(model))):
         assert list(again.recommend("u5", 3, exclude=False)[0]) == list(expected)
-        with pytest.raises(ValueError, match="does not know what it was trained on"):
+        with pytest.raises(ValueError, match="does not contain its training data"):
             again.recommend("u5")
-        with pytest.raises(ValueError, match="exclude: a model that was opened"):
+        with pytest.raises(ValueError, match="exclude: an opened or unpickled model"):
             again.evaluate(named(plays()))
     assert list(copy.copy(model).recommend("u5", 1)[0]) == list(model.recommend("u5", 1)[0])
     rated = Factorization(rank=2).fit(ratings())
     again = pickle.loads(pickle.dumps(rated))
     assert again.score(ratings()) == pytest.approx(rated.score(ratings()))
     assert set(again.evaluate(ratings())) == {"rmse", "mae"}
-    with pytest.raises(ValueError, match="there is no"):
+    with pytest.raises(ValueError, match="absent does not exist"):
         Factorization.open(tmp_path / "absent")
 
 
@@ -314,24 +314,25 @@ def test_shares_models_with_the_program(tmp_path):
 def test_mistakes_name_the_argument(tmp_path):
     model = trained()
     for call, message in [
-            (lambda: Factorization().fit([1, 2, 3]), "X is to be a file, a sparse matrix"),
+            (lambda: Factorization().fit([1, 2, 3]), "X must be a path, a sparse matrix"),
             (lambda: Factorization().fit(np.ones((3, 7))), "X has 7 columns"),
-            (lambda: Factorization().fit(pd.DataFrame({"user": [], "item": []})), "X has no entries"),
-            (lambda: trained(pd.DataFrame({"user": ["a", None], "item": ["x", "y"]})), "users: 1 entries"),
-            (lambda: Factorization().fit([("a", "x", "much")]), "values are to be numbers"),
+            (lambda: Factorization().fit(pd.DataFrame({"user": [], "item": []})), "X has no interactions"),
+            (lambda: trained(pd.DataFrame({"user": ["a", None], "item": ["x", "y"]})), "users: missing .* in 1 of 2"),
+            (lambda: Factorization().fit([("a", "x", "much")]), "values must be numbers"),
             (lambda: trained([(1.5, 2)]), "fraction"),
-            (lambda: Factorization().fit([(1, 2, 3.0), (1, 3, np.nan)]), "values: 1 entries have none, the first at 1"),
-            (lambda: Factorization().fit(plays(), [1.0]), "more or fewer"),
-            (lambda: Factorization().fit(plays()), 'clicks are for "implicit"'),
-            (lambda: trained(settings={"solver": {"epochs": 3}}), "solver is to be a number, a text"),
-            (lambda: model.similar([1, 2]), "item is to be one id"),
+            (lambda: Factorization().fit([(1, 2, 3.0), (1, 3, np.nan)]),
+             "values: missing or invalid in 1 of 2 interactions, first at position 1"),
+            (lambda: Factorization().fit(plays(), [1.0]), "values: the length differs"),
+            (lambda: Factorization().fit(plays()), 'use objective="implicit"'),
+            (lambda: trained(settings={"solver": {"epochs": 3}}), "solver must be a number, a string"),
+            (lambda: model.similar([1, 2]), "item must be a single id"),
             (lambda: Factorization("guess").fit(plays()), "is not one of explicit, implicit"),
-            (lambda: Factorization().recommend(1), "not trained yet"),
+            (lambda: Factorization().recommend(1), "not fitted yet"),
             (lambda: model.recommend([5, 12345]), "does not know 12345"),
-            (lambda: model.recommend(5, -1), "n is to be a whole number"),
-            (lambda: model.recommend(5, items=["x"]), "knows none of them"),
+            (lambda: model.recommend(5, -1), "n must be a non-negative integer"),
+            (lambda: model.recommend(5, items=["x"]), "knows none of these items"),
             (lambda: model.similar("x"), "does not know the item x"),
-            (lambda: model.score(sp.csr_matrix((60, 40))), "does not tell whose rows"),
+            (lambda: model.score(sp.csr_matrix((60, 40))), "loses its user ids"),
             (lambda: Factorization(alpha=1.0, unobserved_weight=1.0, objective="implicit").fit(plays()),
              "excludes model.unobserved_weight; give one of them"),
     ]:
@@ -340,7 +341,7 @@ def test_mistakes_name_the_argument(tmp_path):
     with pytest.raises(FileNotFoundError, match=r"absent\.csv"):
         Factorization().fit(tmp_path / "absent.csv")
     hidden = ratings().rename(columns={"rating": "mark"}).assign(genre="x")[["user", "item", "genre", "mark"]]
-    with pytest.raises(ValueError, match="which column has them"):
+    with pytest.raises(ValueError, match="select the rating column"):
         Factorization().fit(hidden)
     with pytest.warns(UserWarning, match="user = b, item = a, value = c"):
         Factorization(rank=2).fit(pd.DataFrame({"b": [1, 2], "a": [3, 4], "c": [1.5, 2.5]}))

@@ -1,0 +1,132 @@
+"""Helpers of `Factorization` for a trained model of the engine: ids and rows, predictions, and pickling."""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Iterable
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from ._engine import Recommender
+
+NO_ROW = np.uint32(2**32 - 1)
+_PAIRS = 1 << 18  # predicted at a time
+
+
+def rows_of(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.uint32]:
+    """Returns the row of each id, or NO_ROW for an id that the model does not know."""
+    wanted = np.asarray(ids)
+    if wanted.dtype.kind == "i" or (wanted.dtype.kind == "u" and (wanted.size == 0 or wanted.max() < 2**63)):
+        return model.rows_of_numbers(of_users, np.ascontiguousarray(wanted, dtype=np.int64).ravel())
+    return model.rows_of_texts(of_users, [str(one) for one in wanted.ravel().tolist()])
+
+
+def user_rows(model: Recommender, users: Any) -> npt.NDArray[np.uint32]:
+    """Returns the row of each user. Raises ValueError if the model does not know one."""
+    rows = rows_of(model, True, users)
+    if (rows == NO_ROW).any():
+        raise ValueError(f"users: the model does not know {_some(np.asarray(users)[rows == NO_ROW])}; check ids with "
+                         "knows(users), or use recommend_from for new users")
+    return rows
+
+
+def candidate_rows(model: Recommender, items: Any) -> npt.NDArray[np.uint32]:
+    """Returns the sorted rows of the known `items`. For None the result is empty, which means all items."""
+    if items is None:
+        return np.empty(0, dtype=np.uint32)
+    rows = rows_of(model, False, listed(items))
+    known: npt.NDArray[np.uint32] = np.unique(rows[rows != NO_ROW])
+    if not len(known):
+        raise ValueError("items: the model knows none of these items")
+    return known
+
+
+def ids_of(model: Recommender, of_users: bool, has_numbers: bool | None) -> npt.NDArray[Any]:
+    """Returns the id of each row as a read-only array: integers if they were given as such, otherwise strings."""
+    ids = model.ids(of_users)
+    if isinstance(ids, list):
+        if has_numbers is None:  # a file, where small numbers are numbers
+            has_numbers = all(text.isdecimal() and text == str(int(text)) for text in ids)
+        known = _numbers(ids) if has_numbers else np.asarray(ids, dtype=object)
+    else:
+        known = ids if has_numbers is not False else np.asarray(ids.astype(str), dtype=object)
+    known.setflags(write=False)
+    return known
+
+
+def scores_of(model: Recommender, users: Any, items: Any) -> npt.NDArray[np.float32]:
+    """Returns the score of each user-item pair. An unknown user or item adds nothing to the mean."""
+    rows = [rows_of(model, True, users), rows_of(model, False, items)]
+    scores = np.full(len(rows[0]), model.mean(), dtype=np.float32)
+    for place, biases in zip(rows, (model.biases(True), model.biases(False)), strict=True):
+        if len(biases):
+            known = place != NO_ROW
+            scores[known] += biases[place[known]]
+    both = np.flatnonzero((rows[0] != NO_ROW) & (rows[1] != NO_ROW))
+    for begin in range(0, len(both), _PAIRS):
+        some = both[begin:begin + _PAIRS]
+        scores[some] += np.einsum("ij,ij->i", model.factors(True)[rows[0][some]], model.factors(False)[rows[1][some]])
+    return scores
+
+
+def require_entries(model: Recommender) -> None:
+    """Raises ValueError unless the model still has its training interactions."""
+    if not model.knows_entries():
+        raise ValueError("exclude: an opened or unpickled model does not contain its training data; pass the "
+                         "training interactions as exclude, or exclude=False to exclude nothing")
+
+
+def files_of(model: Recommender) -> dict[str, bytes]:
+    """Returns the name and the content of each file of the model directory."""
+    import tempfile
+    from pathlib import Path
+    with tempfile.TemporaryDirectory() as folder:
+        model.save(os.path.join(folder, "model"), "")
+        return {file.name: file.read_bytes() for file in Path(folder, "model").iterdir()}
+
+
+def open_files(files: dict[str, bytes], threads: int) -> Recommender:
+    """Opens a model from the result of `files_of`."""
+    import tempfile
+    from pathlib import Path
+    with tempfile.TemporaryDirectory() as folder:
+        for name, content in files.items():
+            Path(folder, name).write_bytes(content)
+        return Recommender.open(folder, threads)
+
+
+def id_type(ids: npt.NDArray[Any]) -> type:
+    """Returns str or int."""
+    return str if len(ids) and isinstance(ids[0], str) else int
+
+
+def as_id(kind: type, text: str) -> Any:
+    """Converts an id back to its original type. A string that is not an integer stays a string."""
+    return int(text) if kind is int and text.removeprefix("-").isdecimal() else text
+
+
+def listed(ids: Any) -> Any:
+    """Converts sets and other iterables to lists. Arrays and single ids stay as they are."""
+    is_one = isinstance(ids, (str, bytes)) or not isinstance(ids, Iterable)
+    return ids if is_one or hasattr(ids, "__array__") else list(ids)
+
+
+def list_length(n: Any) -> int:
+    """Checks the argument `n`."""
+    if n != int(n) or n < 0:
+        raise ValueError(f"n must be a non-negative integer, not {n}")
+    return int(n)
+
+
+def _numbers(texts: list[str]) -> npt.NDArray[Any]:
+    """Converts to 64-bit integers, or to Python integers if one does not fit."""
+    numbers = [int(text) for text in texts]
+    fits = all(-2**63 <= number < 2**63 for number in numbers)
+    return np.asarray(numbers, dtype=np.int64 if fits else object)
+
+
+def _some(ids: npt.NDArray[Any]) -> str:
+    return repr(ids[0].item() if hasattr(ids[0], "item") else ids[0]) + (f" and {len(ids) - 1} more" if len(ids) > 1
+                                                                        else "")
