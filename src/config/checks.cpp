@@ -21,12 +21,12 @@ class Checker {
 
   void data() const {
     if (given("data.split") && !given("data.split.test")) {
-      fail("data.split", "data.split needs a share, such as {test = 0.1}");
+      fail("data.split", "data.split needs the fraction to hold out, such as {test = 0.1}");
     }
     if (given("data.test") && given("data.split")) excludes("data.test", "data.split");
     if (config_.data.validation_share > 0.0 && config_.data.split &&
         config_.data.validation_share + config_.data.split->test >= 1.0) {
-      fail("data.validation", "data.validation and data.split.test leave nothing to train on");
+      fail("data.validation", "data.validation and data.split.test together leave no training data");
     }
   }
 
@@ -40,7 +40,8 @@ class Checker {
       if (config_.model.biases) fail("model.biases", "model.biases needs model.objective = \"explicit\"");
       if (config_.solver.kind == "sgd") {
         fail("solver.kind",
-             "solver.kind = \"sgd\" needs model.objective = \"explicit\"; als and subspace serve implicit");
+             "solver.kind = \"sgd\" needs model.objective = \"explicit\"; for implicit feedback use \"als\" or "
+             "\"subspace\"");
       }
     }
     if (given("model.half_life")) {
@@ -52,7 +53,8 @@ class Checker {
     if (given("model.confidence") && !config_.model.alpha)
       fail("model.confidence", "model.confidence needs model.alpha");
     if (given("model.values") && config_.model.values == "ignore" && config_.model.alpha) {
-      fail("model.values", "model.values = \"ignore\" contradicts model.alpha, which weights entries by their values");
+      fail("model.values",
+           "model.values = \"ignore\" contradicts model.alpha, which weights interactions by their values");
     }
     if (given("model.bias_regularization") && !config_.model.biases) {
       fail("model.bias_regularization", "model.bias_regularization needs model.biases = true");
@@ -74,24 +76,26 @@ class Checker {
       fail("solver.accelerate", "solver.accelerate needs solver.kind = \"als\"");
     }
     if (solver.accelerate && solver.momentum > 0.0) {
-      fail("solver.accelerate", "solver.accelerate chooses the momentum itself; leave out solver.momentum");
+      fail("solver.accelerate", "solver.accelerate chooses the momentum itself; remove solver.momentum");
     }
     if (solver.kind == "als" && solver.inner == "cholesky" && config_.model.rank > kHighestCholeskyRank) {
-      fail("solver.inner", fmt::format("solver.inner = \"cholesky\" ends at rank {}, not {}; use solver.inner = \"cg\" "
-                                       "or solver.kind = \"subspace\"",
-                                       kHighestCholeskyRank, config_.model.rank));
+      fail("solver.inner",
+           fmt::format("solver.inner = \"cholesky\" supports at most {} factors, not {}; use solver.inner = \"cg\" "
+                       "or solver.kind = \"subspace\"",
+                       kHighestCholeskyRank, config_.model.rank));
     }
     if (solver.stop_after > 0 && !given("data.validation")) {
-      fail("solver.stop_after", "solver.stop_after needs data.validation, a file or a share of the training entries");
+      fail("solver.stop_after", "solver.stop_after needs data.validation, a file or a fraction of the training data");
     }
     if (solver.refit && !given("data.validation")) {
-      fail("solver.refit", "solver.refit needs data.validation, by which the number of epochs is found");
+      fail("solver.refit", "solver.refit needs data.validation to find the number of epochs");
     }
     if (given("solver.stop_metric") && solver.stop_after == 0) {
       fail("solver.stop_metric", "solver.stop_metric needs solver.stop_after");
     }
     if (solver.stop_after > 0 && config_.evaluate.every == 0) {
-      fail("solver.stop_after", "solver.stop_after needs evaluations; evaluate.every = 0 makes none before the end");
+      fail("solver.stop_after",
+           "solver.stop_after needs evaluations during training, but evaluate.every = 0 turns them off");
     }
   }
 
@@ -106,7 +110,7 @@ class Checker {
       fail(table + ".max_lag", fmt::format("{0}.max_lag needs {0}.level = \"bounded\"", table));
     }
     if (config.hot.max_lag > 0 && !given(table + ".hot.rows")) {
-      fail(table + ".hot.max_lag", fmt::format("{0}.hot.max_lag needs {0}.hot.rows, a share such as 0.01", table));
+      fail(table + ".hot.max_lag", fmt::format("{0}.hot.max_lag needs {0}.hot.rows, a fraction such as 0.01", table));
     }
   }
 
@@ -119,7 +123,9 @@ class Checker {
     table_level("replication.items", config_.replication.items);
     table_level("replication.users", config_.replication.users);
     if (config_.replication.users.hot.rows > 0.0 && config_.solver.kind == "sgd") {
-      fail("replication.users.hot.rows", "with sgd no rank reads the users of another; use [replication.items.hot]");
+      fail("replication.users.hot.rows",
+           "SGD workers do not read each other's user factors, so hot users have no effect; use "
+           "[replication.items.hot]");
     }
     if (!config_.replication.is_asynchronous()) {
       const ReplicationConfig usual;
@@ -156,26 +162,30 @@ class Checker {
     const std::string& store = config_.cluster.store;
     if (store != "embedded" && !(store.starts_with("etcd://") && addresses::is_store(store))) {
       fail("cluster.store",
-           fmt::format(R"(cluster.store is "embedded" or "etcd://HOST:PORT[,HOST:PORT...]", not "{}")", store));
+           fmt::format(R"(cluster.store must be "embedded" or "etcd://HOST:PORT[,HOST:PORT...]", not "{}")", store));
     }
     if (const std::string& at = config_.cluster.channel_reached_at; !at.empty()) {
       if (!addresses::is_store("embedded://" + at)) {
-        fail("cluster.channel_reached_at", fmt::format("cluster.channel_reached_at is HOST:PORT, not \"{}\"", at));
+        fail("cluster.channel_reached_at", fmt::format("cluster.channel_reached_at must be HOST:PORT, not \"{}\"", at));
       }
     }
     if (const std::string& ports = config_.cluster.ports; !ports.empty()) {
       if (!addresses::parse_ports(ports)) {
-        fail("cluster.ports",
-             fmt::format(R"(cluster.ports is FIRST-LAST from 1 to 65535, such as "29400-29499", not "{}")", ports));
+        fail(
+            "cluster.ports",
+            fmt::format(
+                R"(cluster.ports must be a range FIRST-LAST of ports from 1 to 65535, such as "29400-29499", not "{}")",
+                ports));
       }
       if (config_.cluster.channel_port != 0) {
-        fail("cluster.ports", "cluster.ports and cluster.channel_port both say where ranks listen; keep one of them");
+        fail("cluster.ports",
+             "cluster.ports and cluster.channel_port both choose the ports of the workers; set only one of them");
       }
     }
     if (config_.security.certificate.empty() != config_.security.private_key.empty()) {
       const bool has_key = config_.security.certificate.empty();
       fail(has_key ? "security.private_key" : "security.certificate",
-           "security.certificate and security.private_key go together");
+           "security.certificate and security.private_key must be set together");
     }
   }
 
@@ -188,7 +198,7 @@ class Checker {
     const auto report = std::filesystem::path(config_.output.report).lexically_normal();
     if (model == report) fail("output.report", "output.report and output.model are the same path");
     if (report.parent_path() == model) {
-      fail("output.report", "output.report lies in output.model, which is written as a whole");
+      fail("output.report", "output.report is inside output.model, which training replaces; choose another path");
     }
   }
 
@@ -196,7 +206,7 @@ class Checker {
     const OutputConfig& output = config_.output;
     if (output.snapshots.empty()) {
       const auto need_folder = [&](const std::string& key, bool is_usual) {
-        if (given(key) && !is_usual) fail(key, key + " needs output.snapshots, a folder");
+        if (given(key) && !is_usual) fail(key, key + " needs output.snapshots, the checkpoint directory");
       };
       const OutputConfig usual;
       need_folder("output.snapshot_every", output.snapshot_every == usual.snapshot_every);
@@ -211,19 +221,21 @@ class Checker {
       return !other.empty() && normal(output.snapshots).starts_with(normal(other));
     };
     if (lies_in(output.model)) {
-      fail("output.snapshots", "output.snapshots lies in output.model, which is written as a whole; put it beside it");
+      fail("output.snapshots", "output.snapshots is inside output.model, which training replaces; choose another path");
     }
-    if (lies_in(output.report)) fail("output.snapshots", "output.snapshots lies in output.report, which is a file");
+    if (lies_in(output.report)) fail("output.snapshots", "output.snapshots is inside output.report, which is a file");
   }
 
   /// Held against a step's CPU time, which is that of one thread.
   void emulation() const {
     const EmulationConfig& emulation = config_.emulation;
     if (emulation.pace > 0.0 && config_.compute.threads != 1) {
-      fail("emulation.pace", "emulation.pace needs compute.threads = 1: a step is paced by the CPU time of its thread");
+      fail("emulation.pace",
+           "emulation.pace needs compute.threads = 1, because a step is paced by the CPU time of its thread");
     }
     if (emulation.pace > 0.0 && config_.compute.backend == "cuda") {
-      fail("emulation.pace", "emulation.pace needs compute.backend = \"cpu\": a step on a GPU takes no CPU time");
+      fail("emulation.pace",
+           "emulation.pace needs compute.backend = \"cpu\", because a step on a GPU takes no CPU time");
     }
     if (emulation.slow_ranks > 0 && emulation.pace == 0.0) {
       fail("emulation.slow_ranks", "emulation.slow_ranks needs emulation.pace");
@@ -243,7 +255,7 @@ class Checker {
 
   [[noreturn]] void excludes(std::string_view key, std::string_view other) const {
     const std::string& place = places_.find(other)->second;  // empty where there is no file
-    fail(key, fmt::format("{} excludes {}{}; give one of them", key, other,
+    fail(key, fmt::format("{} cannot be combined with {}{}; set only one of them", key, other,
                           place.empty() ? place : fmt::format(" ({})", place)));
   }
 

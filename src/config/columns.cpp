@@ -25,11 +25,11 @@ ColumnsConfig parse_columns(const std::string& text, const std::string& option) 
                                                 &std::pair<std::string_view, std::string ColumnsConfig::*>::first);
     if (known == kColumns.end() || equals + 1 >= one.size()) {
       throw Error(ErrorCode::kBadInput,
-                  "columns are given by name or by number, such as user=userId,item=2,value=3,time=4",
+                  "expected columns by name or by number, such as user=userId,item=2,value=3,time=4",
                   fmt::format("{} {}", option, text));
     }
     if (!(columns.*known->second).empty()) {
-      throw Error(ErrorCode::kBadInput, fmt::format("names the {} twice", known->first),
+      throw Error(ErrorCode::kBadInput, fmt::format("the {} column is given twice", known->first),
                   fmt::format("{} {}", option, text));
     }
     columns.*known->second = std::string(one.substr(equals + 1));

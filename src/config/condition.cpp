@@ -30,21 +30,21 @@ class ConditionReader {
     Condition condition;
     condition.text = std::string(text_);
     condition.metric = std::string(word());
-    if (condition.metric.empty()) fail("begins with no metric");
+    if (condition.metric.empty()) fail("expected a metric at the start");
     if (!condition.is_of_size()) (void)parse_metric(condition.metric);
     condition.relation = relation();
     read_limit(condition);
     if (condition.is_of_size() && condition.reference == Condition::Reference::kPopularity) {
-      fail(fmt::format("compares {} with popularity, which has none", condition.metric));
+      fail(fmt::format("the number of {} cannot be compared with popularity", condition.metric));
     }
-    if (!rest_.empty()) fail(fmt::format("has \"{}\" at its end", rest_));
+    if (!rest_.empty()) fail(fmt::format("unexpected \"{}\" at the end", rest_));
     return condition;
   }
 
  private:
   [[noreturn]] void fail(const std::string& problem) const {
     throw Error(ErrorCode::kBadInput,
-                problem + R"(; conditions are such as "recall@20 >= 0.95 * previous" or "rmse < popularity")",
+                problem + R"(; a condition looks like "recall@20 >= 0.95 * previous" or "rmse < popularity")",
                 fmt::format("condition \"{}\"", text_));
   }
 
@@ -70,7 +70,7 @@ class ConditionReader {
     for (const auto& [token, relation] : kRelations) {
       if (take(token)) return relation;
     }
-    fail("has none of <, <=, > and >= after the metric");
+    fail("expected <, <=, > or >= after the metric");
   }
 
   std::optional<double> number() {
@@ -88,12 +88,12 @@ class ConditionReader {
     skip_space();
     if (name == "previous") return Condition::Reference::kPrevious;
     if (name == "popularity") return Condition::Reference::kPopularity;
-    fail(fmt::format("compares with \"{}\", which is neither a number nor previous or popularity", name));
+    fail(fmt::format("expected a number, previous or popularity, found \"{}\"", name));
   }
 
   double needed_number(std::string_view after) {
     const auto value = number();
-    if (!value) fail(fmt::format("has no number after {}", after));
+    if (!value) fail(fmt::format("expected a number after {}", after));
     return *value;
   }
 

@@ -41,7 +41,7 @@ double parse_duration(const std::string& text, const std::string& where) {
   }
   throw Error(
       ErrorCode::kBadInput,
-      fmt::format("\"{}\" is no length of time above 0, such as \"90 days\"; units are seconds (s), minutes (m), "
+      fmt::format("\"{}\" is not a positive duration such as \"90 days\"; the units are seconds (s), minutes (m), "
                   "hours (h), days (d), weeks (w), months and years (y)",
                   text),
       where);
@@ -53,7 +53,7 @@ SnapshotInterval parse_snapshot_interval(const std::string& text) {
   const char* const end = text.data() + text.size();
   if (std::from_chars(text.data(), end, epochs).ptr == end && epochs > 0) return {.epochs = epochs};
   throw Error(ErrorCode::kBadInput,
-              fmt::format(R"("{}" is neither a number of epochs above 0 nor a time such as "60s")", text));
+              fmt::format(R"("{}" is neither a positive number of epochs nor a duration such as "60s")", text));
 }
 
 }  // namespace concerto

@@ -6,9 +6,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/nearest.hpp"
 
 #include "config/keys.hpp"
+#include "config/suggestions.hpp"
 #include "config/unnamed.hpp"
 #include "config/values.hpp"
 
@@ -28,15 +28,12 @@ bool is_table_name(std::string_view name) {
   const bool is_table = std::holds_alternative<TableMark>(entry.value);
   if (is_planned(entry.name)) {
     throw Error(ErrorCode::kUnsupported,
-                is_table ? fmt::format("table [{}] is not served by this version yet", entry.name)
-                         : fmt::format("{} is not served by this version yet", entry.name),
+                is_table ? fmt::format("this version does not support the table [{}]", entry.name)
+                         : fmt::format("this version does not support {}", entry.name),
                 entry.where);
   }
-  if (is_table) {
-    fail(entry,
-         fmt::format("unknown table [{}]; did you mean [{}]?", entry.name, nearest_word(entry.name, table_names())));
-  }
-  fail(entry, fmt::format("unknown key {}; did you mean {}?", entry.name, nearest_key(entry.name, key_names())));
+  if (is_table) fail(entry, fmt::format("unknown table [{}]{}", entry.name, table_hint(entry.name)));
+  fail(entry, fmt::format("unknown key {}{}", entry.name, key_hint(entry.name)));
 }
 
 /// Is it a table that exists? Anything but a table under a table's name, and unknown names, throw.

@@ -35,15 +35,15 @@ constexpr std::array<Words, 4> kCollectives{"auto", "gloo", "channel", "nccl"};
 /// The highest port, less ranks.
 constexpr std::uint32_t kMostPort = 60'000;
 constexpr double kInfinity = std::numeric_limits<double>::infinity();
-constexpr Range kShare{0.0, 1.0, true, true, "above 0 and below 1"};
-constexpr Range kNotNegative{0.0, kInfinity, false, true, "a finite number, at least 0"};
+constexpr Range kShare{0.0, 1.0, true, true, "a number above 0 and below 1"};
+constexpr Range kNotNegative{0.0, kInfinity, false, true, "a finite number of at least 0"};
 constexpr Range kPositive{0.0, kInfinity, true, true, "a finite number above 0"};
 constexpr Range kFinite{-kInfinity, kInfinity, true, true, "a finite number"};
-constexpr Range kExponent{0.0, 10.0, false, false, "from 0 to 10"};
-constexpr Range kAtLeastOne{1.0, kInfinity, false, true, "a finite number, at least 1"};
-constexpr Range kShareOrAll{0.0, 1.0, true, false, "above 0 and at most 1"};
-constexpr Range kUpToHalf{0.0, 0.5, false, false, "a share from 0 to 0.5, such as 0.01"};
-constexpr Range kBelowOne{0.0, 1.0, false, true, "at least 0 and below 1"};
+constexpr Range kExponent{0.0, 10.0, false, false, "a number from 0 to 10"};
+constexpr Range kAtLeastOne{1.0, kInfinity, false, true, "a finite number of at least 1"};
+constexpr Range kShareOrAll{0.0, 1.0, true, false, "a number above 0 and at most 1"};
+constexpr Range kUpToHalf{0.0, 0.5, false, false, "a fraction from 0 to 0.5"};
+constexpr Range kBelowOne{0.0, 1.0, false, true, "a number of at least 0 and below 1"};
 
 constexpr std::uint32_t kMostEpochs = 1'000'000;
 constexpr std::uint32_t kMostCount = 1'000'000'000;
@@ -100,274 +100,322 @@ auto& at_split(Config& config) {
 const std::vector<KeyRule>& rules() {
   static const std::vector<KeyRule> kRules{
       {"data.train", TextKey{at<&Config::data, &DataConfig::train>},
-       "the ratings to train on: a file or a prepared directory; required"},
+       "The training data: a file, a directory of part files, or a prepared directory. Required."},
       {"data.test", TextKey{at<&Config::data, &DataConfig::test>},
-       "held-out ratings: a file, or a prepared directory for its test part; excludes data.split"},
+       "The test set: a file, or a prepared directory that contains one. Cannot be combined with data.split."},
       {"data.split.test", RealKey{at_split<&SplitConfig::test>, kShare},
-       "hold out this share of data.train instead of a file; required in data.split"},
+       "The fraction of data.train to hold out as the test set. Required if any key of data.split is set."},
       {"data.split.by", WordKey{at_split<&SplitConfig::by>, kSplits},
-       "random: of all entries; user: of each user's entries; last: each user's latest (needs times)"},
-      {"data.split.seed", LongCountKey{at_split<&SplitConfig::seed>, kMostInteger}, "of the random choice"},
+       "How the test set is chosen: \"random\" samples from all interactions, \"user\" samples from each user's "
+       "interactions, and \"last\" takes each user's latest interactions, which needs timestamps."},
+      {"data.split.seed", LongCountKey{at_split<&SplitConfig::seed>, kMostInteger}, "The random seed of the split."},
       {"data.validation",
        FileOrShareKey{at<&Config::data, &DataConfig::validation_file>, at<&Config::data, &DataConfig::validation_share>,
                       kShare},
-       "a file, or a share of the training entries, that early stopping watches"},
+       "The validation set for early stopping: a file, or the fraction of the training data to hold out."},
       {"data.format", WordKey{at<&Config::data, &DataConfig::format>, kFormats},
-       "of the input files; auto recognizes each"},
+       "The format of the data files. With \"auto\" it is detected for each file."},
       {"data.columns.user", ColumnKey{at_columns<&ColumnsConfig::user>},
-       "text files: the column of users, by its name in the header or its number from 1; by default found by itself"},
-      {"data.columns.item", ColumnKey{at_columns<&ColumnsConfig::item>}, "likewise the column of items"},
-      {"data.columns.value", ColumnKey{at_columns<&ColumnsConfig::value>}, "likewise the column of ratings or counts"},
-      {"data.columns.time", ColumnKey{at_columns<&ColumnsConfig::time>}, "likewise the column of times"},
+       "The user column of text files, as a name from the header or a number starting at 1. Detected by default."},
+      {"data.columns.item", ColumnKey{at_columns<&ColumnsConfig::item>},
+       "The item column of text files, as a name or a number. Detected by default."},
+      {"data.columns.value", ColumnKey{at_columns<&ColumnsConfig::value>},
+       "The column of ratings or counts in text files, as a name or a number. Detected by default."},
+      {"data.columns.time", ColumnKey{at_columns<&ColumnsConfig::time>},
+       "The timestamp column of text files, as a name or a number. Detected by default."},
       {"data.separator", TextKey{at<&Config::data, &DataConfig::separator>},
-       "text files: what stands between fields: comma, semicolon, tab, space, pipe, colons, or the character itself; "
-       "by default recognized"},
+       "The field separator of text files: \"comma\", \"semicolon\", \"tab\", \"space\", \"pipe\", \"colons\" (::), or "
+       "the character itself. Detected by default."},
       {"data.header", WordKey{at<&Config::data, &DataConfig::header>, kHeaders},
-       "text files: does the first line name the columns? auto: recognized"},
+       "Whether the first line of a text file contains the column names. With \"auto\" this is detected."},
       {"data.encoding", TextKey{at<&Config::data, &DataConfig::encoding>},
-       "text files: how characters are written, such as latin1 or shift_jis; by default recognized"},
+       "The character encoding of text files, such as \"latin1\" or \"shift_jis\". By default UTF-8, UTF-16 and "
+       "Windows-1252 are detected."},
       {"data.missing", WordKey{at<&Config::data, &DataConfig::missing>, kMissing},
-       "text files: lines without an id or a value are an error, or left out (skip); keep: words such as NULL are ids"},
+       "How to handle lines without an id or a value: \"error\" rejects the file, \"skip\" drops and counts the lines, "
+       "and \"keep\" treats words such as NULL as ordinary ids."},
       {"data.duplicates", WordKey{at<&Config::data, &DataConfig::duplicates>, kDuplicates},
-       "what becomes of entries of the same user and item; last: the newest; by default sum if implicit, else last"},
+       "How to combine repeated interactions of the same user and item. \"last\" keeps the newest one and "
+       "\"last_line\" the last one in the file. The default is \"sum\" for implicit feedback and \"last\" for "
+       "ratings."},
       {"data.min_value", OptionalRealKey{at<&Config::data, &DataConfig::min_value>, kFinite},
-       "entries below this value are dropped"},
+       "Drops interactions whose value is below this number."},
       {"data.min_count", CountKey{at<&Config::data, &DataConfig::min_count>, 1, kMostCount},
-       "leave out items with fewer entries than this: with one or two, an item may top lists by chance"},
+       "Drops items with fewer interactions than this. An item with only one or two can reach the top of the "
+       "recommendations by chance."},
       {"data.users", LongCountKey{at<&Config::data, &DataConfig::users>, kMaxRows},
-       "the number of users where ids are integers from 0; 0: taken from the data"},
-      {"data.items", LongCountKey{at<&Config::data, &DataConfig::items>, kMaxRows}, "the number of items, likewise"},
+       "The number of users, if ids are integers starting at 0. With 0 the number is taken from the data."},
+      {"data.items", LongCountKey{at<&Config::data, &DataConfig::items>, kMaxRows},
+       "The number of items, if ids are integers starting at 0. With 0 the number is taken from the data."},
       {"model.objective", WordKey{at<&Config::model, &ModelConfig::objective>, kObjectives},
-       "explicit: fit the values of observed entries; implicit: the whole matrix counts"},
+       "\"explicit\" predicts the observed ratings. \"implicit\" ranks items from implicit feedback, and treats "
+       "unobserved pairs as weak negatives."},
       {"model.rank", CountKey{at<&Config::model, &ModelConfig::rank>, 1, kHighestRank},
-       "the length of a factor vector, 1 to 65,536"},
+       "The number of factors, which is the dimension of the embeddings. More factors usually give a better model and "
+       "take more time and memory."},
       {"model.biases", FlagKey{at<&Config::model, &ModelConfig::biases>},
-       "a bias for each user and item; explicit only; by default true unless the regularization is given"},
+       "Whether to learn a bias for each user and item. Explicit objective only. The default is true, or false if "
+       "model.regularization is set."},
       {"model.bias_regularization",
        OptionalRealKey{at<&Config::model, &ModelConfig::bias_regularization>, kNotNegative},
-       "of the biases; by default from the data, or model.regularization where that is given"},
+       "The L2 penalty on the biases. By default it is chosen from the data, or equals model.regularization if that is "
+       "set."},
       {"model.regularization", OptionalRealKey{at<&Config::model, &ModelConfig::regularization>, kNotNegative},
-       "the penalty on squared factors; by default from the data. Where it is given, the other keys that follow "
-       "from the data have fixed defaults instead"},
+       "The L2 penalty on the factors. Raise it if the model overfits. By default it is chosen from the data. Setting "
+       "it turns off all data-dependent defaults, and the other hyperparameters then have fixed defaults."},
       {"model.regularization_exponent",
        OptionalRealKey{at<&Config::model, &ModelConfig::regularization_exponent>, kExponent},
-       "a row with n entries is penalized n^exponent times; by default 0.6 if explicit, 1 if implicit, 0 with "
-       "model.alpha; 1 or 0 where the regularization is given"},
+       "The penalty of a user or item with n interactions is multiplied by n to this power. The default is 0.6 for "
+       "ratings, 1 for implicit feedback, and 0 with model.alpha. If model.regularization is set, it is 1, or 0 with "
+       "model.alpha."},
       {"model.values", WordKey{at<&Config::model, &ModelConfig::values>, kValues},
-       "implicit, with unobserved_weight: ignore the values (each is 1) or weight entries by them; alpha uses them, or "
-       "1 where the data has none"},
+       "For implicit feedback: \"ignore\" gives every interaction the weight 1, and \"weight\" uses its value as the "
+       "weight. With model.alpha the values are always used, or 1 if the data has none."},
       {"model.unobserved_weight", OptionalRealKey{at<&Config::model, &ModelConfig::unobserved_weight>, kNotNegative},
-       "implicit: the weight of every unobserved pair; by default from the data; 0.1 where the regularization "
-       "is given; none with model.alpha"},
+       "For implicit feedback: the weight of each unobserved pair. By default it is chosen from the data, or is 0.1 if "
+       "model.regularization is set. Cannot be combined with model.alpha."},
       {"model.alpha", OptionalRealKey{at<&Config::model, &ModelConfig::alpha>, kNotNegative},
-       "implicit: confidence grows by alpha with the value; excludes model.unobserved_weight"},
+       "For implicit feedback: how fast the confidence grows with the value of an interaction, as in the implicit "
+       "library and Spark. Cannot be combined with model.unobserved_weight."},
       {"model.confidence", WordKey{at<&Config::model, &ModelConfig::confidence>, kConfidences},
-       "with model.alpha: one_plus is 1 + alpha * abs(value), product is alpha * abs(value)"},
+       "The confidence formula for model.alpha: \"one_plus\" is 1 + alpha * abs(value), and \"product\" is alpha * "
+       "abs(value)."},
       {"model.nonnegative", FlagKey{at<&Config::model, &ModelConfig::nonnegative>},
-       "factors of at least 0; solver.kind = \"sgd\" only"},
+       "Whether to keep all factors non-negative. Needs solver.kind = \"sgd\"."},
       {"model.seed", LongCountKey{at<&Config::model, &ModelConfig::seed>, kMostInteger},
-       "of the initial factors and of the order of SGD"},
+       "The random seed of the initial factors and of the order of SGD updates."},
       {"model.init_stddev", RealKey{at<&Config::model, &ModelConfig::init_stddev>, kPositive},
-       "standard deviation of initial factors, divided by sqrt(rank); by default from the data, or 0.1"},
+       "The initial factors are sampled with this standard deviation, divided by sqrt(rank). By default it is chosen "
+       "from the data for ratings, and is otherwise 0.1."},
       {"model.warm_start", TextKey{at<&Config::model, &ModelConfig::warm_start>},
-       "a model directory to start from instead"},
+       "A model directory whose factors are used as the initial factors."},
       {"model.half_life", TextKey{at<&Config::model, &ModelConfig::half_life>},
-       "implicit: an entry so much older than the newest one, such as \"90 days\", counts half as much; needs times"},
+       "For implicit feedback: the age, such as \"90 days\", at which the weight of an interaction is halved. Age is "
+       "measured from the newest interaction. Needs timestamps."},
       {"solver.kind", WordKey{at<&Config::solver, &SolverConfig::kind>, kSolvers},
-       "als: alternating least squares; subspace: the same by slices of the rank; sgd: explicit only; by default als, "
-       "but sgd if explicit and neither the regularization nor a key of als is given"},
+       "The algorithm: \"als\" is alternating least squares, \"subspace\" is iALS++, and \"sgd\" is stochastic "
+       "gradient descent, for ratings only. The default is \"sgd\" for ratings, unless model.regularization or a key "
+       "that only ALS uses is set. Otherwise it is \"als\"."},
       {"solver.inner", WordKey{at<&Config::solver, &SolverConfig::inner>, kInners},
-       "als: how rows are solved; cholesky is exact and ends at rank 1,024"},
+       "How ALS solves each row: approximately by conjugate gradient, or exactly by Cholesky factorization, which "
+       "supports at most 1,024 factors."},
       {"solver.cg_steps", CountKey{at<&Config::solver, &SolverConfig::cg_steps>, 1, 1000},
-       "cg: steps a row in each half-sweep"},
+       "The number of conjugate gradient steps for each row in each sweep. More steps are slower and closer to the "
+       "exact solution."},
       {"solver.cg_tolerance", RealKey{at<&Config::solver, &SolverConfig::cg_tolerance>, kBelowOne},
-       "cg: a row takes no more steps once its residual is this share of its first one; 0: all of cg_steps"},
+       "Conjugate gradient stops for a row when its residual has fallen to this fraction of the initial one. With 0 it "
+       "always takes solver.cg_steps steps."},
       {"solver.slice", CountKey{at<&Config::solver, &SolverConfig::slice>, 1, kHighestRank},
-       "subspace: columns solved together"},
+       "The block size of iALS++: the number of factors that the subspace solver updates together."},
       {"solver.momentum", RealKey{at<&Config::solver, &SolverConfig::momentum>, kBelowOne},
-       "als: extrapolation after each half-sweep; 0: none"},
+       "For ALS: extrapolates the factors by this fraction of their change after each sweep. 0 turns it off."},
       {"solver.accelerate", FlagKey{at<&Config::solver, &SolverConfig::accelerate>},
-       "als: momentum that grows and fades over the epochs, so that fewer are needed"},
+       "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed."},
       {"solver.epochs", CountKey{at<&Config::solver, &SolverConfig::epochs>, 1, kMostEpochs},
-       "passes over the data; by default 20 for sgd, 10 for other explicit solvers, else 15; 15 where "
-       "the regularization is given"},
+       "The number of passes over the data. The default is 20 for SGD, 10 for other solvers on ratings, and 15 for "
+       "implicit feedback. If model.regularization is set, it is 15."},
       {"solver.learning_rate", RealKey{at<&Config::solver, &SolverConfig::learning_rate>, kPositive},
-       "sgd: of the first epoch; by default 0.08, or 0.05 where the regularization is given"},
+       "The learning rate of SGD in the first epoch. The default is 0.08, or 0.05 if model.regularization is set."},
       {"solver.decay", RealKey{at<&Config::solver, &SolverConfig::decay>, kNotNegative},
-       "sgd: the rate of epoch e (from 0) is learning_rate / (1 + decay e); by default 0.1, or 0 where the "
-       "regularization or the learning rate is given"},
+       "The learning rate of SGD in epoch e, counted from 0, is learning_rate / (1 + decay * e). The default is 0.1, "
+       "or 0 if model.regularization or solver.learning_rate is set."},
       {"solver.value_scale", RealKey{at<&Config::solver, &SolverConfig::value_scale>, kPositive},
-       "sgd: learns as if values were divided by this, so that a learning rate suits ratings of any scale; by default "
-       "their standard deviation, or 1 where the regularization or the learning rate is given"},
+       "SGD learns as if the ratings were divided by this number, so that one learning rate suits any rating scale. "
+       "The default is their standard deviation, or 1 if model.regularization or solver.learning_rate is set."},
       {"solver.stop_after", CountKey{at<&Config::solver, &SolverConfig::stop_after>, 0, kMostEpochs},
-       "stop after this many epochs without improvement on data.validation; 0: never"},
+       "Early stopping: training ends after this many epochs without improvement on data.validation. 0 turns it off."},
       {"solver.stop_metric", MetricKey{at<&Config::solver, &SolverConfig::stop_metric>},
-       "what stop_after watches; by default the first of evaluate.metrics"},
+       "The metric that early stopping monitors. The default is the first of evaluate.metrics."},
       {"solver.refit", FlagKey{at<&Config::solver, &SolverConfig::refit>},
-       "once the best epoch is found, train again for so many on training and validation entries together; one process "
-       "only"},
+       "Whether to train again on the training and validation sets together, for the best number of epochs. Not "
+       "available with several workers."},
       {"compute.backend", WordKey{at<&Config::compute, &ComputeConfig::backend>, kBackends},
-       "auto: the GPU where one can run, else the cpu, and the log says why; reference is slow and the specification"},
+       "Where to compute. \"auto\" uses a GPU if one is usable and the CPU otherwise, and logs the reason. "
+       "\"reference\" is a slow, simple implementation that the others are tested against."},
       {"compute.threads", CountKey{at<&Config::compute, &ComputeConfig::threads>, 0, kMostThreads},
-       "0: every processor this process may use, within its CPU quota"},
+       "The number of threads. 0 uses all cores that the process may run on, within its CPU quota."},
       {"compute.deterministic", FlagKey{at<&Config::compute, &ComputeConfig::deterministic>},
-       "the same bytes each time and for any number of ranks, at a price; one process on the cpu always is"},
+       "Whether results must be bit-identical between runs and for any number of workers, which can cost time. One "
+       "process on a CPU is always deterministic."},
       {"compute.gather", WordKey{at<&Config::compute, &ComputeConfig::gather>, kGathers},
-       "cuda: the precision factors are read in; bf16 halves the bytes, fp32 does not round"},
+       "The precision in which the CUDA backend reads factors. \"bf16\" halves the memory traffic, and \"fp32\" avoids "
+       "rounding."},
       {"compute.memory_limit_bytes",
        LongCountKey{at<&Config::compute, &ComputeConfig::memory_limit_bytes>, kMostInteger},
-       "of host memory: refuse to start what needs more; 0: what the machine has available"},
+       "A run that is predicted to need more host memory than this is rejected before it starts. With 0 the limit is "
+       "the available memory."},
       {"replication.level", WordKey{at<&Config::replication, &ReplicationConfig::level>, kLevels},
-       "of several ranks: strong, every step reads exactly what one process would show it; bounded, what it reads is "
-       "at "
-       "most max_lag sweeps behind that; eventual, at once, whatever is there"},
+       "The consistency level of distributed training. \"strong\" is synchronous: every step reads the same factors as "
+       "in one process. \"bounded\" allows a staleness of up to replication.max_lag sweeps. \"eventual\" is "
+       "asynchronous: a step never waits."},
       {"replication.max_lag", CountKey{at<&Config::replication, &ReplicationConfig::max_lag>, 0, 1'000'000},
-       "bounded: sweeps that a block may be behind when a step reads it"},
+       "For level \"bounded\": the largest staleness that a worker tolerates, in sweeps. A worker waits if the factors "
+       "that it needs are older. Raise it to wait less for slow workers, at the price of computing with older "
+       "factors."},
       {"replication.collective", WordKey{at<&Config::replication, &ReplicationConfig::collective>, kMoves},
-       "als: gather solved factors, or Gram partials of items with users kept apart; auto: the fewer bytes"},
+       "What synchronous ALS workers exchange: the solved \"factors\", or partial Gram matrices of the items "
+       "(\"grams\"), so that user factors need not be sent. \"auto\" chooses the one with less traffic."},
       {"replication.rounds", CountKey{at<&Config::replication, &ReplicationConfig::rounds>, 0, 4096},
-       "als, subspace: steps of a rank in each half-sweep; the rows of one travel while the next is solved; 0: 16, or "
-       "fewer (at least 4) where they would be too short to be worth an exchange"},
+       "For ALS and iALS++: the number of steps into which a worker divides a sweep. The results of one step are sent "
+       "while the next is computed. With 0 there are 16 steps, or as few as 4 if they would be very short."},
       {"replication.digest_every", CountKey{at<&Config::replication, &ReplicationConfig::digest_every>, 0, kMostEpochs},
-       "epochs between comparisons of all copies on all ranks; 0: never"},
+       "The number of epochs between checks that all workers have identical factors. 0 turns the check off."},
       {"replication.replicas", CountKey{at<&Config::replication, &ReplicationConfig::replicas>, 1, 1024, "all"},
-       "copies of rows that not all ranks read (users under sgd), the owner's included, or \"all\"; so many ranks less "
-       "one can be lost at once without losing such a row"},
+       "The number of workers that hold each user's factors under SGD, including the owner. Up to one less than this "
+       "number can fail at once without losing factors."},
       {"replication.window_kib", CountKey{at<&Config::replication, &ReplicationConfig::window_kib>, 64, kMostWindowKib},
-       "bounded, eventual: KiB of blocks on their way to one rank and not acknowledged yet; bandwidth times twice the "
-       "round trip is enough, and with more, newer versions queue in the network behind older ones"},
+       "For asynchronous training: the most data in KiB that may be in flight to one worker without acknowledgement. "
+       "Bandwidth times twice the round-trip time is enough. With more, new versions queue behind old ones in the "
+       "network."},
       {"replication.precision", WordKey{at<&Config::replication, &ReplicationConfig::precision>, kPrecisions},
-       "bounded, eventual: how factors of als and subspace travel; int16: half the bytes, each row in steps of its "
-       "own, "
-       "off by at most 2^-15 of its largest value; fp32 does not round; sgd, and tables that are strong, never do"},
+       "For asynchronous ALS and iALS++: the precision in which factors are sent. \"int16\" halves the traffic, with "
+       "an error of at most 2^-15 of the largest value in each row. SGD, and a factor matrix at level \"strong\", "
+       "always use \"fp32\"."},
       {"replication.sample_seconds",
        RealKey{at<&Config::replication, &ReplicationConfig::sample_seconds>, kNotNegative},
-       "bounded, eventual: between samples of how far the ranks' copies are from the owners' (the report's "
-       "consistency_index); 0: never"},
+       "For asynchronous training: the seconds between measurements of how much the replicas differ (consistency_index "
+       "in the report). 0 turns them off."},
       {"replication.items.level", WordKey{at_items<&TableReplicationConfig::level>, kTableLevels},
-       "bounded, eventual: how far behind steps may read items; same: as replication.level says"},
+       "A separate consistency level for the item factors; \"same\" follows replication.level, which must be "
+       "\"bounded\" or \"eventual\" to use any other value."},
       {"replication.items.max_lag", CountKey{at_items<&TableReplicationConfig::max_lag>, 0, 1'000'000},
-       "items that are bounded by a level of their own"},
+       "The staleness bound of the item factors, in sweeps, if replication.items.level is \"bounded\"."},
       {"replication.users.level", WordKey{at_users<&TableReplicationConfig::level>, kTableLevels},
-       "likewise users; where one of the tables is strong, every step reads both as under strong"},
-      {"replication.users.max_lag", CountKey{at_users<&TableReplicationConfig::max_lag>, 0, 1'000'000}, "likewise"},
+       "A separate consistency level for the user factors. If either factor matrix is \"strong\", both are read "
+       "synchronously."},
+      {"replication.users.max_lag", CountKey{at_users<&TableReplicationConfig::max_lag>, 0, 1'000'000},
+       "The staleness bound of the user factors, in sweeps, if replication.users.level is \"bounded\"."},
       {"replication.control", WordKey{at<&Config::replication, &ReplicationConfig::control>, kControls},
-       "who decides the level: fixed; manual, an operator, also from strong on; sentinel, which bounds drift (level is "
-       "then eventual unless it is given); auto, the run itself, which starts as bounded"},
+       "How the level can change during a run. \"fixed\" makes no automatic changes. \"manual\" lets an operator "
+       "change it, even if the run starts as \"strong\". \"sentinel\" bounds the drift of replicas, and makes "
+       "\"eventual\" the default level. \"auto\" starts as \"bounded\" and chooses the level from measurements."},
       {"replication.placement", WordKey{at<&Config::replication, &ReplicationConfig::placement>, kPlacements},
-       "who owns a block: ring, all ranks equal shares; leased, blocks move from slow ranks to fast ones"},
+       "How blocks of rows are assigned to workers. \"ring\" gives all workers equal shares, and \"leased\" moves "
+       "blocks from slow workers to fast ones."},
       {"replication.sentinel.max_drift", RealKey{at_sentinel<&SentinelConfig::max_drift>, kPositive},
-       "how far a copy of a block may be from its owner's, as a share of that one's norm"},
+       "The largest allowed distance between a replica of a block and the owner's copy, relative to the norm of the "
+       "owner's copy."},
       {"replication.sentinel.within_ms", CountKey{at_sentinel<&SentinelConfig::within_ms>, 10, kMostMilliseconds},
-       "no step reads a copy that has been further off for longer; several round trips at least"},
+       "No step reads a replica that has exceeded max_drift for longer than this many milliseconds. Set it to at least "
+       "four round-trip times."},
       {"replication.sentinel.max_loss_gap", RealKey{at_sentinel<&SentinelConfig::max_loss_gap>, kPositive},
-       "by which share a rank's copies may have a higher loss on a fixed sample than the owners'"},
+       "The fraction by which the loss of a worker's replicas on a fixed sample may exceed the loss of the owners' "
+       "copies."},
       {"replication.items.hot.rows", RealKey{at_hot<&ReplicationConfig::items, &HotRowsConfig::rows>, kUpToHalf},
-       "the share of items, those with most entries, that travel first as blocks of their own; 0: none"},
+       "The fraction of the items, starting with the most popular, whose factors are solved and sent first. 0 turns "
+       "this off."},
       {"replication.items.hot.max_lag",
        CountKey{at_hot<&ReplicationConfig::items, &HotRowsConfig::max_lag>, 0, 1'000'000},
-       "sweeps that these may be behind, whatever the level of the other items"},
+       "The staleness bound of these popular items, in sweeps, whatever the level of the other items."},
       {"replication.users.hot.rows", RealKey{at_hot<&ReplicationConfig::users, &HotRowsConfig::rows>, kUpToHalf},
-       "likewise users; not with sgd, where no rank reads those of another"},
+       "The fraction of the users, starting with the most active, whose factors are solved and sent first. Not "
+       "available with SGD."},
       {"replication.users.hot.max_lag",
-       CountKey{at_hot<&ReplicationConfig::users, &HotRowsConfig::max_lag>, 0, 1'000'000}, "likewise"},
+       CountKey{at_hot<&ReplicationConfig::users, &HotRowsConfig::max_lag>, 0, 1'000'000},
+       "The staleness bound of these active users, in sweeps."},
       {"cluster.store", TextKey{at<&Config::cluster, &ClusterConfig::store>},
-       "where ranks meet: embedded, the store that the launcher names; or etcd://HOST:PORT[,HOST:PORT...], which must "
-       "be the launcher's --rendezvous too"},
+       "The key-value store for rendezvous and membership: \"embedded\" for the launcher's own, or "
+       "\"etcd://HOST:PORT[,HOST:PORT...]\", which must equal the launcher's --rendezvous."},
       {"cluster.collectives", WordKey{at<&Config::cluster, &ClusterConfig::collectives>, kCollectives},
-       "what connects the ranks: gloo (TCP); channel (TLS); nccl, which needs a GPU for each rank (not yet run on a "
-       "device); auto: channel where encryption is required of links between machines, nccl where each rank computes "
-       "on a GPU of its own and NCCL is found, else gloo, and the log says why"},
+       "The transport between workers: \"gloo\" is TCP, \"channel\" is TLS, and \"nccl\" needs a GPU for each worker "
+       "(not yet run on a GPU). \"auto\" chooses \"channel\" if links between machines must be encrypted, \"nccl\" if "
+       "each worker has its own GPU and NCCL is found, and otherwise \"gloo\"."},
       {"cluster.network_interface", TextKey{at<&Config::cluster, &ClusterConfig::network_interface>},
-       "of gloo and channel, such as \"eth0\"; by default the one that the machine's name leads to, or loopback within "
-       "one machine; NCCL chooses for itself, or by NCCL_SOCKET_IFNAME"},
+       "The network interface for Gloo and TLS channels, such as \"eth0\". The default is the one that the host name "
+       "resolves to, or loopback on a single machine. NCCL chooses its own, or follows NCCL_SOCKET_IFNAME."},
       {"cluster.channel_port", CountKey{at<&Config::cluster, &ClusterConfig::channel_port>, 0, kMostPort},
-       "rank r listens for channels at this port + r, for messages of levels but strong at this port + ranks + r; 0: "
-       "at "
-       "any"},
+       "The first of a series of fixed ports. Rank r listens for TLS channels on this port + r, and for asynchronous "
+       "messages on this port + workers + r. With 0 the system chooses the ports."},
       {"cluster.channel_reached_at", TextKey{at<&Config::cluster, &ClusterConfig::channel_reached_at>},
-       "HOST:PORT, if others reach rank r's channels not where it listens but at PORT + r (PORT + ranks + r) of HOST: "
-       "a "
-       "relay, a forwarded port"},
+       "The HOST:PORT of a relay or port forwarding through which workers reach each other. Rank r is reached at the "
+       "same offsets from PORT as for cluster.channel_port."},
       {"cluster.meet_limit_ms", CountKey{at<&Config::cluster, &ClusterConfig::meet_limit_ms>, 1, kMostMilliseconds},
-       "how long ranks wait for each other at the start"},
+       "How long workers wait for each other at the rendezvous, in milliseconds."},
       {"cluster.operation_limit_ms",
        CountKey{at<&Config::cluster, &ClusterConfig::operation_limit_ms>, 1, kMostMilliseconds},
-       "how long a rank waits for the others in one exchange"},
+       "The timeout of one collective operation, in milliseconds."},
       {"cluster.heartbeat_ms", CountKey{at<&Config::cluster, &ClusterConfig::heartbeat_ms>, 10, kMostMilliseconds},
-       "between signs of life"},
+       "The interval between heartbeats, in milliseconds."},
       {"cluster.dead_after_ms", CountKey{at<&Config::cluster, &ClusterConfig::dead_after_ms>, 100, kMostMilliseconds},
-       "a rank without a sign of life for so long is dead"},
+       "A worker without a heartbeat for this many milliseconds is considered dead."},
       {"cluster.stalled_after_ms",
        CountKey{at<&Config::cluster, &ClusterConfig::stalled_after_ms>, 100, kMostMilliseconds},
-       "a rank that others wait for, and that solves no row and moves no byte for so long, is stalled"},
+       "A worker is considered stalled if others wait for it and it makes no progress for this many milliseconds."},
       {"cluster.store_silence_ms",
        CountKey{at<&Config::cluster, &ClusterConfig::store_silence_ms>, 100, kMostMilliseconds},
-       "how long a run waits for an etcd that does not answer"},
+       "How long a run waits for an unresponsive etcd, in milliseconds."},
       {"cluster.ports", TextKey{at<&Config::cluster, &ClusterConfig::ports>},
-       "the ports of which each rank takes free ones, such as \"29400-29499\"; by default any"},
+       "The range of ports on which workers listen, such as \"29400-29499\". By default the system chooses the ports."},
       {"security.require_encryption", FlagKey{at<&Config::security, &SecurityConfig::require_encryption>},
-       "refuse what would send factors between machines in the clear"},
+       "Whether to reject a run that would send unencrypted factors between machines."},
       {"security.trusted_fabric", FlagKey{at<&Config::security, &SecurityConfig::trusted_fabric>},
-       "allow it all the same: nobody listens on this network"},
+       "Declares the network trusted, which allows unencrypted traffic even with security.require_encryption."},
       {"security.plain_channel", FlagKey{at<&Config::security, &SecurityConfig::plain_channel>},
-       "channels among ranks are not encrypted, and peers are believed who they say they are"},
+       "Turns off encryption and authentication of the channels between workers."},
       {"security.authority", TextKey{at<&Config::security, &SecurityConfig::authority>},
-       "of etcd: file of the certificate authority (PEM); by default the launcher's --store-authority, else the "
-       "system's"},
+       "A PEM file with the certificate authority of etcd. The default is the launcher's --store-authority, or else "
+       "the system's authorities."},
       {"security.certificate", TextKey{at<&Config::security, &SecurityConfig::certificate>},
-       "of etcd: file of the certificate that ranks show; by default the launcher's --store-certificate"},
+       "A PEM file with the client certificate that workers present to etcd. The default is the launcher's "
+       "--store-certificate."},
       {"security.private_key", TextKey{at<&Config::security, &SecurityConfig::private_key>},
-       "of etcd: file of its private key; by default the launcher's --store-key"},
+       "A PEM file with the private key of security.certificate. The default is the launcher's --store-key."},
       {"security.credentials", TextKey{at<&Config::security, &SecurityConfig::credentials>},
-       "of etcd: file of mode 0600 with USER:PASSWORD; by default the launcher's --store-credentials"},
+       "A file of mode 0600 that contains USER:PASSWORD for etcd. The default is the launcher's --store-credentials."},
       {"security.at_rest_key", TextKey{at<&Config::security, &SecurityConfig::at_rest_key>},
-       "encrypts the model and snapshots, and opens encrypted data: a key file, or \"command:\" and what prints the "
-       "key"},
+       "The key that encrypts the model and checkpoints and decrypts prepared data: a key file, or \"command:\" "
+       "followed by a shell command that prints the key."},
       {"security.audit_log", TextKey{at<&Config::security, &SecurityConfig::audit_log>},
-       "file to which joins, refusals, changes and snapshots are added, chained and signed"},
+       "A file to which signed records of joins, denied requests, changes and checkpoints are appended."},
       {"evaluate.metrics", MetricListKey{at<&Config::evaluate, &EvaluateConfig::metrics>},
-       "such as [\"rmse\", \"recall@20\"]; by default rmse and mae if explicit, else recall@20 and ndcg@20"},
+       "The metrics to compute, such as [\"rmse\", \"recall@20\"]. The default is rmse and mae for ratings, and "
+       "recall@20 and ndcg@20 for implicit feedback."},
       {"evaluate.every", CountKey{at<&Config::evaluate, &EvaluateConfig::every>, 0, kMostEpochs},
-       "epochs between evaluations; 0: only at the end"},
+       "The number of epochs between evaluations. With 0 only the final model is evaluated."},
       {"evaluate.sampled_users", CountKey{at<&Config::evaluate, &EvaluateConfig::sampled_users>, 0, kMostCount},
-       "between epochs, rank the test part for about so many users; at the end it is ranked for all; 0: always for "
-       "all"},
+       "During training, ranking metrics on the test set are estimated from about this many users; 0 uses all. The "
+       "final evaluation always uses all users."},
       {"evaluate.clip", WordKey{at<&Config::evaluate, &EvaluateConfig::clip>, kClips},
-       "range: predictions are clipped to the range of training values"},
+       "With \"range\", predictions are clipped to the range of the training ratings."},
       {"evaluate.item_to_item", FlagKey{at<&Config::evaluate, &EvaluateConfig::item_to_item>},
-       "rank the test part by likeness of items too, a simple model that is hard to beat; one process only"},
+       "Whether to also evaluate an item-to-item baseline, which is harder to beat than popularity. Not available with "
+       "several workers."},
       {"output.model", TextKey{at<&Config::output, &OutputConfig::model>},
-       "the directory the model is written to; required"},
+       "The directory to write the model to. Required."},
       {"output.report", TextKey{at<&Config::output, &OutputConfig::report>},
-       "a file for the report of the run (JSON); by default none"},
+       "A file to write a JSON report of the run to. By default no report is written."},
       {"output.publish_if", ConditionListKey{at<&Config::output, &OutputConfig::publish_if>},
-       "write the model only if all of these hold, such as [\"recall@20 >= 0.95 * previous\", \"rmse < popularity\"]; "
-       "previous is the model that stands there, measured on the same test part; else the exit status is 3"},
+       "Conditions that the new model must satisfy to be published, such as [\"recall@20 >= 0.95 * previous\", \"rmse "
+       "< popularity\"]. Here previous is the existing model, evaluated on the same test set. If a condition fails, "
+       "the exit status is 3."},
       {"output.versions", TextKey{at<&Config::output, &OutputConfig::versions>},
-       "a folder to which each rank of several writes its blocks as they change, with times, for judging quality over "
-       "time afterwards; by default none"},
+       "A directory in which each worker logs every version of its blocks with a timestamp, so that quality over time "
+       "can be computed afterwards. It is unrelated to the named model versions of output.tag."},
       {"output.tag", TextKey{at<&Config::output, &OutputConfig::tag>},
-       "the name of this version in output.model, which then holds several; by default a plain model"},
+       "Stores the model under this version name inside output.model, next to earlier versions. By default the model "
+       "replaces the existing one."},
       {"output.snapshots", TextKey{at<&Config::output, &OutputConfig::snapshots>},
-       "a folder for snapshots, from which `concerto train --resume` goes on; by default none are taken"},
+       "The checkpoint directory, from which concerto train --resume continues. By default no checkpoints are "
+       "written."},
       {"output.snapshot_every", IntervalKey{at<&Config::output, &OutputConfig::snapshot_every>},
-       "between snapshots: a number of epochs, or a time such as \"60s\""},
+       "The checkpoint interval: a number of epochs, or a duration such as \"60s\"."},
       {"output.snapshot_keep", CountKey{at<&Config::output, &OutputConfig::snapshot_keep>, 1, kMostEpochs},
-       "the newest so many snapshots stay"},
+       "The number of checkpoints to keep. Older ones are deleted."},
       {"emulation.pace", RealKey{at<&Config::emulation, &EmulationConfig::pace>, kNotNegative},
-       "ranks on one machine that take the time of machines of their own: each step lasts at least so many times its "
-       "CPU time; needs compute.threads = 1; 0: as long as it takes"},
+       "Stretches each step to this multiple of its CPU time, so that workers that share cores behave as if each had "
+       "its own machine. Needs compute.threads = 1. 0 turns it off."},
       {"emulation.slow_ranks", CountKey{at<&Config::emulation, &EmulationConfig::slow_ranks>, 0, kMostSlowRanks},
-       "the last so many ranks are slow"},
+       "The number of emulated stragglers. These are the workers with the highest ranks."},
       {"emulation.slow_factor", RealKey{at<&Config::emulation, &EmulationConfig::slow_factor>, kAtLeastOne},
-       "how many times longer a slow rank's steps last"},
+       "How many times longer the steps of a straggler take."},
       {"emulation.slow_share", RealKey{at<&Config::emulation, &EmulationConfig::slow_share>, kShareOrAll},
-       "in which share of half-sweeps, drawn for each slow rank; the same under every level"},
-      {"emulation.seed", LongCountKey{at<&Config::emulation, &EmulationConfig::seed>, kMostInteger}, "of that draw"},
+       "The fraction of sweeps in which a straggler is slow. They are sampled for each straggler, in the same way at "
+       "every consistency level."},
+      {"emulation.seed", LongCountKey{at<&Config::emulation, &EmulationConfig::seed>, kMostInteger},
+       "The random seed that selects the slow sweeps."},
       {"emulation.phases", PhaseListKey{at<&Config::emulation, &EmulationConfig::phases>},
-       "who is slow from which second of training on: tables of from_seconds, slow_ranks, slow_factor, slow_share, and "
-       "first_slow_rank where it is not the last ranks"},
+       "Changes the stragglers during training. Each table has from_seconds, slow_ranks, slow_factor and slow_share, "
+       "and optionally first_slow_rank if the stragglers are not the highest ranks."},
   };
   return kRules;
 }

@@ -14,10 +14,10 @@ constexpr std::size_t kMostShown = 80;  // of a text
 
 std::string type_name(const Value& value) {
   struct Namer {
-    std::string operator()(bool) const { return "true or false"; }
-    std::string operator()(std::int64_t) const { return "a whole number"; }
+    std::string operator()(bool) const { return "a boolean"; }
+    std::string operator()(std::int64_t) const { return "an integer"; }
     std::string operator()(double) const { return "a number"; }
-    std::string operator()(const std::string&) const { return "text"; }
+    std::string operator()(const std::string&) const { return "a string"; }
     std::string operator()(const Foreign& foreign) const { return foreign.type; }
     std::string operator()(const List&) const { return "a list"; }
     std::string operator()(const TableMark&) const { return "a table"; }

@@ -37,7 +37,7 @@ struct Entry {
   std::uint32_t line = 0;
 };
 
-/// What a message calls the type of a value: "text", "a whole number", ...
+/// What a message calls the type of a value: "a string", "an integer", ...
 [[nodiscard]] std::string type_name(const Value& value);
 /// The value as a message shows it: `"cg"`, `0.5`; empty for lists, tables and foreign values.
 [[nodiscard]] std::string shown(const Value& value);

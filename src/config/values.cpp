@@ -8,11 +8,11 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/nearest.hpp"
 #include "concerto/config/condition.hpp"
 #include "concerto/config/snapshot_interval.hpp"
 #include "concerto/train/metrics.hpp"
 
+#include "config/suggestions.hpp"
 #include "config/text.hpp"
 
 namespace concerto::config {
@@ -31,39 +31,37 @@ class Reader {
  public:
   Reader(const KeyRule& rule, const Entry& entry, Config& config) : rule_(rule), entry_(entry), config_(config) {}
 
-  void operator()(const TextKey& key) const { key.at(config_) = text("text"); }
+  void operator()(const TextKey& key) const { key.at(config_) = text("a string"); }
 
   void operator()(const ColumnKey& key) const {
     if (std::holds_alternative<std::int64_t>(entry_.value)) {
       key.at(config_) = fmt::format("{}", count(1, kMostColumns));
     } else {
-      key.at(config_) = text("a column's name, or its number counted from 1");
+      key.at(config_) = text("a column name, or a column number starting at 1");
     }
   }
 
   void operator()(const IntervalKey& key) const {
     const auto* epochs = std::get_if<std::int64_t>(&entry_.value);
     key.at(config_) =
-        epochs != nullptr ? std::to_string(*epochs) : text("a number of epochs or a time such as \"60s\"");
+        epochs != nullptr ? std::to_string(*epochs) : text("a number of epochs or a duration such as \"60s\"");
     check([&] { (void)parse_snapshot_interval(key.at(config_)); });
   }
 
   void operator()(const WordKey& key) const {
-    const std::string& word = text("text");
+    const std::string& word = text("a string");
     for (const std::string_view known : key.words) {
       if (word == known) {
         key.at(config_) = word;
         return;
       }
     }
-    const bool is_control = entry_.name == "replication.level" && (word == "auto" || word == "sentinel");
-    fail(fmt::format("{} is not one of {}; did you mean {}\"{}\"?", shown(entry_.value), fmt::join(key.words, ", "),
-                     is_control ? "replication.control = " : "",
-                     is_control ? word : std::string(nearest_word(word, key.words))));
+    fail(fmt::format("{} is not one of {}{}", shown(entry_.value), fmt::join(key.words, ", "),
+                     value_hint(entry_.name, word, key.words)));
   }
 
   void operator()(const MetricKey& key) const {
-    const std::string& name = text("a metric's name");
+    const std::string& name = text("a metric name");
     check([&] { (void)parse_metric(name); });
     key.at(config_) = name;
   }
@@ -89,7 +87,7 @@ class Reader {
   void operator()(const CountKey& key) const {
     const std::string* word = std::get_if<std::string>(&entry_.value);
     if (word != nullptr && !key.word.empty()) {
-      if (*word != key.word) fail(fmt::format("must be a whole number or \"{}\"", key.word));
+      if (*word != key.word) fail(fmt::format("must be an integer or \"{}\"", key.word));
       key.at(config_) = key.highest;
       return;
     }
@@ -105,7 +103,7 @@ class Reader {
     if (const std::string* file = std::get_if<std::string>(&entry_.value)) {
       key.file(config_) = *file;
     } else {
-      key.share(config_) = real(key.range, "a file's name or a share");
+      key.share(config_) = real(key.range, "a file name or a fraction");
     }
   }
 
@@ -118,12 +116,13 @@ class Reader {
     phases.clear();
     for (const Scalar& element : *list) {
       const Record* record = std::get_if<Record>(&element);
-      if (record == nullptr) fail(fmt::format("must be {}; an element of it is no table", kWanted));
+      if (record == nullptr) fail(fmt::format("must be {}, but one element is not a table", kWanted));
       const double before = phases.empty() ? -1.0 : phases.back().from_seconds;
       phases.push_back({.from_seconds = before});
       for (const auto& [name, value] : *record) read_of_phase(phases.size(), name, value);
       if (phases.back().from_seconds > before) continue;
-      fail(fmt::format("needs from_seconds in phase {}, later than that of any phase before it", phases.size()));
+      fail(fmt::format("needs from_seconds in phase {}, and it must be later than in the previous phase",
+                       phases.size()));
     }
   }
 
@@ -134,7 +133,8 @@ class Reader {
     if (rule == rules.end()) {
       std::vector<std::string_view> names;
       for (const KeyRule& known : rules) names.push_back(known.name);
-      fail(fmt::format("has the unknown key {} in phase {}; a phase has {}", name, number, fmt::join(names, ", ")));
+      fail(fmt::format("has the unknown key {} in phase {}; the keys of a phase are {}", name, number,
+                       fmt::join(names, ", ")));
     }
     const std::string called = fmt::format("{}: {} of phase {}", rule_.name, name, number);
     assign({called, rule->kind, {}}, {name, widened<Value>(value), entry_.where}, config_);
@@ -153,7 +153,7 @@ class Reader {
   [[nodiscard]] const std::string& text(std::string_view wanted) const {
     const std::string* found = std::get_if<std::string>(&entry_.value);
     if (found == nullptr) wrong_type(wanted);
-    if (found->find('\0') != std::string::npos) fail("has a NUL character in it");
+    if (found->find('\0') != std::string::npos) fail("contains a NUL character");
     return *found;
   }
 
@@ -163,7 +163,7 @@ class Reader {
     std::vector<std::string> found;
     for (const Scalar& element : *list) {
       const std::string* one = std::get_if<std::string>(&element);
-      if (one == nullptr) fail(fmt::format("must be {}; an element of it is not text", wanted));
+      if (one == nullptr) fail(fmt::format("must be {}, but one element is not a string", wanted));
       found.push_back(*one);
     }
     return found;
@@ -175,13 +175,13 @@ class Reader {
     try {
       parse();
     } catch (const Error& error) {
-      fail(fmt::format("is wrong: {}", one_line(error.what())));
+      fail(fmt::format("is invalid: {}", one_line(error.what())));
     }
   }
 
   [[nodiscard]] std::uint64_t count(std::uint64_t lowest, std::uint64_t highest) const {
     const std::int64_t* number = std::get_if<std::int64_t>(&entry_.value);
-    if (number == nullptr) wrong_type("a whole number");
+    if (number == nullptr) wrong_type("an integer");
     if (*number < 0 || static_cast<std::uint64_t>(*number) < lowest || static_cast<std::uint64_t>(*number) > highest) {
       fail(fmt::format("must be from {} to {}, not {}", lowest, grouped(highest), *number));
     }

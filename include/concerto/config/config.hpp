@@ -223,7 +223,7 @@ enum class ConfigUse {
 /// Reads a TOML file and applies `overrides` in order ("table.key=value", the value in TOML syntax; a bare word is
 /// text, `a,b` is a list where the key takes one; nothing after `=` puts the key back to its default). Relative paths
 /// in the file are relative to the working directory. Validates: every problem is Error{kBadInput} naming file and line
-/// (or the override) and, for an unknown key, the nearest known one. What the design names and this version does not
+/// (or the override) and, for an unknown key, a likely candidate. What the design names and this version does not
 /// serve yet (block_rows) is Error{kUnsupported}. Defaults that depend
 /// on other keys are filled in as by resolve_defaults.
 [[nodiscard]] Config load_config(const std::filesystem::path& file, const std::vector<std::string>& overrides,
@@ -256,7 +256,7 @@ using Settings = std::vector<std::pair<std::string, SettingValue>>;
 [[nodiscard]] Config as_given(const Config& config, const Config& defaults);
 
 /// One row for each key: "table.key", its default as TOML text ("" where there is none: the key is required or absent
-/// by default), and one line of help. The table of defaults in the documentation is tested against it.
+/// by default), and one line of help. The manual's key reference is generated from it.
 struct ConfigKey {
   std::string name;
   std::string default_text;

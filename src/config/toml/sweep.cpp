@@ -10,9 +10,9 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/base/nearest.hpp"
 
 #include "config/keys.hpp"
+#include "config/suggestions.hpp"
 #include "config/text.hpp"
 #include "config/toml/document.hpp"
 
@@ -47,8 +47,8 @@ class Reader {
     for (const Member& member : table.members) {
       if (std::find(known.begin(), known.end(), member.name) != known.end()) continue;
       fail(member.where,
-           fmt::format("unknown key {}{}; did you mean {}?", member.name,
-                       title.empty() ? std::string() : fmt::format(" of {}", title), nearest_word(member.name, known)));
+           fmt::format("unknown key {}{}{}", member.name, title.empty() ? std::string() : fmt::format(" in {}", title),
+                       config::name_hint(member.name, known)));
     }
   }
 
@@ -67,8 +67,8 @@ class Reader {
     const Member* member = find(name);
     if (member == nullptr) return;
     const std::string* given = std::get_if<std::string>(&member->value);
-    if (given == nullptr) wrong_type(*member, "text");
-    if (given->find('\0') != std::string::npos) fail(member->where, fmt::format("{} has a NUL character in it", name));
+    if (given == nullptr) wrong_type(*member, "a string");
+    if (given->find('\0') != std::string::npos) fail(member->where, fmt::format("{} contains a NUL character", name));
     value = *given;
   }
 
@@ -92,7 +92,7 @@ class Reader {
     const Member* member = find(name);
     if (member == nullptr) return;
     const std::int64_t* number = std::get_if<std::int64_t>(&member->value);
-    if (number == nullptr) wrong_type(*member, "a whole number");
+    if (number == nullptr) wrong_type(*member, "an integer");
     if (*number < lowest || *number > highest) {
       fail(member->where, fmt::format("{} must be from {} to {}, not {}", name, lowest, highest, *number));
     }
@@ -126,7 +126,8 @@ class Reader {
     if (list == nullptr) wrong_type(*member, "a list of settings, such as [\"solver.epochs=12\"]");
     for (const config::Scalar& element : *list) {
       const std::string* setting = std::get_if<std::string>(&element);
-      if (setting == nullptr) fail(member->where, "settings must be a list of texts; one of them is not text");
+      if (setting == nullptr)
+        fail(member->where, "settings must be a list of strings, but one element is not a string");
       check_setting(*setting, member->where);
       value.push_back(*setting);
     }
@@ -156,17 +157,16 @@ class Reader {
 
   static void check_setting(const std::string& setting, const std::string& where) {
     if (setting.find('=') == std::string::npos) {
-      fail(where, fmt::format("a setting is written table.key=value, not {}", config::shown(setting)));
+      fail(where, fmt::format("a setting must have the form table.key=value, not {}", config::shown(setting)));
     }
     const std::string name = config::override_name(setting);
     const auto tables = config::table_names();
     if (is_decided_by_runner(setting, false)) {
-      fail(where, fmt::format("{} is decided by the runner and cannot be set", name));
+      fail(where, fmt::format("{} cannot be set, because concerto bench sets it for each run", name));
     }
     const bool is_table = std::find(tables.begin(), tables.end(), name) != tables.end();
     if (is_table || config::find_rule(name) != nullptr || config::is_planned(name)) return;
-    fail(where,
-         fmt::format("unknown key {} in a setting; did you mean {}?", name, nearest_key(name, config::key_names())));
+    fail(where, fmt::format("unknown key {} in a setting{}", name, config::key_hint(name)));
   }
 
   const TableNode& table_;
@@ -174,16 +174,15 @@ class Reader {
 };
 
 constexpr config::Range kPositive{0.0, kInfinity, true, true, "a finite number above 0"};
-constexpr config::Range kNotNegative{0.0, kInfinity, false, true, "a finite number, at least 0"};
-constexpr config::Range kShare{0.0, 1.0, true, true, "above 0 and below 1"};
+constexpr config::Range kNotNegative{0.0, kInfinity, false, true, "a finite number of at least 0"};
+constexpr config::Range kShare{0.0, 1.0, true, true, "a number above 0 and below 1"};
 
 /// `names`: that are allowed besides.
 void require_level(const SweepCase& of, const std::string& level, const std::string& where,
                    std::vector<std::string_view> names = {}) {
   for (const SweepLevel& one : of.levels) names.push_back(one.name);
   if (std::find(names.begin(), names.end(), level) != names.end()) return;
-  fail(where, fmt::format("case {} has no level {}; did you mean {}?", of.name, config::shown(level),
-                          nearest_word(level, names)));
+  fail(where, fmt::format("case {} has no level {}{}", of.name, config::shown(level), config::name_hint(level, names)));
 }
 
 std::vector<SweepLevel> read_levels(const Reader& parent, std::string_view title) {
@@ -195,7 +194,7 @@ std::vector<SweepLevel> read_levels(const Reader& parent, std::string_view title
     SweepLevel level;
     reader.required_name("name", level.name);
     if (!names.insert(level.name).second) {
-      fail(reader.where("name"), fmt::format("level {} is there twice", level.name));
+      fail(reader.where("name"), fmt::format("level {} is defined twice", level.name));
     }
     reader.settings(level.settings);
     levels.push_back(std::move(level));
@@ -213,12 +212,13 @@ SweepLimit read_limit(const TableNode& table, const SweepCase& of) {
   if (reader.find("against") != nullptr) require_level(of, limit.against, reader.where("against"), {kBestFixed});
   if (limit.against == limit.level) {
     fail(reader.where("against"),
-         fmt::format("{} is held against itself; name another level, or {}", limit.level, kBestFixed));
+         fmt::format("{} cannot be compared with itself; set against to another level or to {}", limit.level,
+                     kBestFixed));
   }
   if (limit.level == of.baseline && limit.against.empty()) {
-    fail(reader.where("level"), fmt::format("{} is the baseline, which is held against itself", limit.level));
+    fail(reader.where("level"), fmt::format("{} is the baseline and cannot be compared with itself", limit.level));
   }
-  if (reader.find("at_most") == nullptr) fail(reader.where("at_most"), "limits at_most is required");
+  if (reader.find("at_most") == nullptr) fail(reader.where("at_most"), "each limit needs at_most");
   reader.real(kPositive, "at_most", limit.at_most);
   if (reader.find("aim") != nullptr) {
     reader.real(kPositive, "aim", limit.aim.emplace());
@@ -238,7 +238,7 @@ SweepNetwork::Phase read_network_phase(const TableNode& table, const SweepNetwor
   SweepNetwork::Phase phase{0.0, network.delay_ms, network.jitter_ms, network.rate_mbit};
   reader.real(kNotNegative, "from_seconds", phase.from_seconds);
   if (!network.phases.empty() && phase.from_seconds <= network.phases.back().from_seconds) {
-    fail(where, fmt::format("from_seconds must rise from phase to phase, but {} follows {}", phase.from_seconds,
+    fail(where, fmt::format("from_seconds must increase from phase to phase, but {} follows {}", phase.from_seconds,
                             network.phases.back().from_seconds));
   }
   reader.real(kNotNegative, "delay_ms", phase.delay_ms);
@@ -257,7 +257,8 @@ SweepNetwork read_network(const TableNode& table) {
   reader.real(kNotNegative, "rate_mbit", network.rate_mbit);
   reader.real(kNotNegative, "compute_to_bytes", network.compute_to_bytes);
   if (network.compute_to_bytes > 0.0 && network.rate_mbit == 0.0) {
-    fail(reader.where("compute_to_bytes"), "compute_to_bytes needs rate_mbit: without it bytes take no time");
+    fail(reader.where("compute_to_bytes"),
+         "compute_to_bytes needs rate_mbit, because transfers take no time without a rate");
   }
   for (const TableNode& phase : reader.tables("phases")) network.phases.push_back(read_network_phase(phase, network));
   return network;
@@ -267,7 +268,7 @@ SweepNetwork read_network(const TableNode& table) {
 void check_network_settings(const std::vector<std::string>& settings, const std::string& where) {
   for (const std::string& setting : settings) {
     if (!is_decided_by_runner(setting, true)) continue;
-    fail(where, fmt::format("{} is decided by the runner where a case has a network, and cannot be set",
+    fail(where, fmt::format("{} cannot be set in a case with a network, because concerto bench sets it for each run",
                             config::override_name(setting)));
   }
 }
@@ -288,7 +289,7 @@ SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vecto
   one.levels = read_levels(reader, "[[case.level]]");
   if (one.levels.empty()) one.levels = levels;
   if (one.levels.empty()) {
-    fail(table.where, fmt::format("case {} has no levels: give [[case.level]], or [[level]] for all cases", one.name));
+    fail(table.where, fmt::format("case {} has no levels; add [[case.level]], or [[level]] for all cases", one.name));
   }
   require_level(one, one.baseline, reader.where("baseline"));
   for (const TableNode& limit : reader.tables("limits")) {
@@ -301,7 +302,7 @@ SweepCase read_case(const TableNode& table, const Sweep& sweep, const std::vecto
   if (const TableNode* network = reader.table("network")) {
     one.network = read_network(*network);
     if (one.epoch_seconds > 0.0 && one.network->compute_to_bytes > 0.0) {
-      fail(reader.where("epoch_seconds"), "epoch_seconds and compute_to_bytes both set the pace; leave one out");
+      fail(reader.where("epoch_seconds"), "epoch_seconds and compute_to_bytes both set the pace; remove one of them");
     }
     check_network_settings(sweep.settings, reader.where("network"));
     check_network_settings(one.settings, reader.where("settings"));
@@ -329,7 +330,7 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
       fail(std::string(name), fmt::format("{} is required: {}", key, what));
     }
   };
-  require("name", "what the sweep is called");
+  require("name", "the name of the sweep");
   reader.required_name("name", sweep.name);
   reader.text("about", sweep.about);
   reader.count("repeats", 1, kMostRepeats, sweep.repeats);
@@ -343,7 +344,7 @@ Sweep parse_sweep(std::string_view text, std::string_view name) {
   for (const TableNode& table : reader.tables("case")) {
     sweep.cases.push_back(read_case(table, sweep, levels));
     if (!names.insert(sweep.cases.back().name).second) {
-      fail(table.where, fmt::format("case {} is there twice", sweep.cases.back().name));
+      fail(table.where, fmt::format("case {} is defined twice", sweep.cases.back().name));
     }
   }
   if (sweep.cases.empty()) fail(reader.where("case"), "case is an empty list");

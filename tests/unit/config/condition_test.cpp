@@ -49,7 +49,7 @@ TEST(Condition, MayBeOfTheSizeOfTheData) {
   EXPECT_TRUE(condition.is_of_size());
   EXPECT_EQ(condition.limit(1000.0), 900.0);
   EXPECT_FALSE(parse_condition("rmse < 1").is_of_size());
-  EXPECT_THAT(refusal("users > popularity"), HasSubstr("compares users with popularity, which has none"));
+  EXPECT_THAT(refusal("users > popularity"), HasSubstr("the number of users cannot be compared with popularity"));
 }
 
 TEST(Condition, HoldsAtTheLimitOnlyWhereItSaysSo) {
@@ -65,14 +65,14 @@ TEST(Condition, HoldsAtTheLimitOnlyWhereItSaysSo) {
 }
 
 TEST(Condition, WhatIsWrongIsNamed) {
-  EXPECT_THAT(refusal("recall@20 0.2"), HasSubstr("has none of <, <=, > and >= after the metric"));
+  EXPECT_THAT(refusal("recall@20 0.2"), HasSubstr("expected <, <=, > or >= after the metric"));
   EXPECT_THAT(refusal("rmse < yesterday"), HasSubstr("compares with \"yesterday\""));
-  EXPECT_THAT(refusal("rmse < 0.9 * 2"), HasSubstr("neither a number nor previous or popularity"));
-  EXPECT_THAT(refusal("rmse < previous +"), HasSubstr("has no number after +"));
-  EXPECT_THAT(refusal("rmse < 0.9 please"), HasSubstr("has \"please\" at its end"));
+  EXPECT_THAT(refusal("rmse < 0.9 * 2"), HasSubstr("expected a number, previous or popularity"));
+  EXPECT_THAT(refusal("rmse < previous +"), HasSubstr("expected a number after +"));
+  EXPECT_THAT(refusal("rmse < 0.9 please"), HasSubstr("unexpected \"please\" at the end"));
   EXPECT_THAT(refusal("loss < 0.9"), HasSubstr("loss"));
-  EXPECT_THAT(refusal("< 0.9"), HasSubstr("begins with no metric"));
-  EXPECT_THAT(refusal(""), HasSubstr("such as \"recall@20 >= 0.95 * previous\""));
+  EXPECT_THAT(refusal("< 0.9"), HasSubstr("expected a metric at the start"));
+  EXPECT_THAT(refusal(""), HasSubstr("looks like \"recall@20 >= 0.95 * previous\""));
 }
 
 TEST(Condition, DrawnConditionsAreReadAsTheyWereWritten) {

@@ -37,7 +37,7 @@ TEST(HotKeys, AreAShareAndALag) {
   EXPECT_EQ(config.replication.items.hot.rows, 0.01);
   EXPECT_EQ(config.replication.items.hot.max_lag, 1U);
   EXPECT_THAT(error_of(hot), HasSubstr("run.toml:6: replication.items.hot.rows needs replication.level"));
-  EXPECT_THAT(error_of("", {"replication.items.hot.rows=100"}), HasSubstr("a share from 0 to 0.5"));
+  EXPECT_THAT(error_of("", {"replication.items.hot.rows=100"}), HasSubstr("a fraction from 0 to 0.5"));
   EXPECT_THAT(error_of("", {"replication.items.hot.max_lag=1"}), HasSubstr("needs replication.items.hot.rows"));
 }
 
@@ -56,10 +56,10 @@ TEST(PhaseKeys, ComeBackAsTheyWereGiven) {
 TEST(PhaseKeys, AMistakeIsNamedWithItsPhase) {
   const auto error = [](const std::string& phases) { return error_of("", {"emulation.phases=" + phases}); };
   EXPECT_THAT(error("3"), HasSubstr("must be a list of tables"));
-  EXPECT_THAT(error("[3]"), HasSubstr("an element of it is no table"));
+  EXPECT_THAT(error("[3]"), HasSubstr("one element is not a table"));
   EXPECT_THAT(error("[{slow_ranks = 1}]"), HasSubstr("needs from_seconds in phase 1"));
-  EXPECT_THAT(error("[{from_seconds = 2}, {from_seconds = 2}]"), HasSubstr("in phase 2, later than"));
-  EXPECT_THAT(error("[{from = 2}]"), HasSubstr("unknown key from in phase 1; a phase has from_seconds, "));
+  EXPECT_THAT(error("[{from_seconds = 2}, {from_seconds = 2}]"), HasSubstr("in phase 2, and it must be later than"));
+  EXPECT_THAT(error("[{from = 2}]"), HasSubstr("unknown key from in phase 1; the keys of a phase are from_seconds, "));
   EXPECT_THAT(error("[{from_seconds = 2, slow_factor = 0}]"), HasSubstr("slow_factor of phase 1 must be"));
   EXPECT_THAT(error("[{from_seconds = 2}]"), HasSubstr("needs emulation.pace"));
 }

@@ -46,22 +46,22 @@ INSTANTIATE_TEST_SUITE_P(
     WrongType, ConfigError,
     testing::Values(
         Case{"TextForNumber", "[model]\nrank = \"64\"\n",
-             "run.toml:6: model.rank must be a whole number, not text (\"64\")"},
+             "run.toml:6: model.rank must be an integer, not a string (\"64\")"},
         Case{"FractionForCount", "[model]\nrank = 64.0\n",
-             "run.toml:6: model.rank must be a whole number, not a number (64.0)"},
+             "run.toml:6: model.rank must be an integer, not a number (64.0)"},
         Case{"NumberForFlag", "[model]\nbiases = 1\n",
-             "run.toml:6: model.biases must be true or false, not a whole number (1)"},
-        Case{"NumberForText", "report = 7\n", "run.toml:5: output.report must be text, not a whole number (7)"},
+             "run.toml:6: model.biases must be true or false, not an integer (1)"},
+        Case{"NumberForText", "report = 7\n", "run.toml:5: output.report must be a string, not an integer (7)"},
         Case{"FlagForNumber", "[model]\nregularization = true\n",
              "run.toml:6: model.regularization must be a number, not true or false (true)"},
         Case{"TableForKey", "[model.rank]\nx = 1\n", "run.toml:5: model.rank is a key, not a table"},
         Case{"DateForWord", "[model]\nobjective = 2024-01-31\n",
-             "run.toml:6: model.objective must be text, not a date or time"},
+             "run.toml:6: model.objective must be a string, not a date or time"},
         Case{"TextForList", "[evaluate]\nmetrics = \"rmse\"\n",
-             "run.toml:6: evaluate.metrics must be a list of metrics, such as [\"rmse\"], not text (\"rmse\")"},
-        Case{
-            "NumberInList", "[evaluate]\nmetrics = [\"rmse\", 3]\n",
-            "run.toml:6: evaluate.metrics must be a list of metrics, such as [\"rmse\"]; an element of it is not text"},
+             "run.toml:6: evaluate.metrics must be a list of metrics, such as [\"rmse\"], not a string (\"rmse\")"},
+        Case{"NumberInList", "[evaluate]\nmetrics = [\"rmse\", 3]\n",
+             "run.toml:6: evaluate.metrics must be a list of metrics, such as [\"rmse\"], but one element is not a "
+             "string"},
         Case{"ListForTable", "[[model]]\nrank = 3\n", "run.toml:5: model must be a table, not a list"},
         Case{"TableWithinTable", "compute.x = 3\n",
              "run.toml:5: unknown table [output.compute]; did you mean [compute]?"}),
@@ -75,18 +75,19 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"RankNegative", "[model]\nrank = -1\n", "run.toml:6: model.rank must be from 1 to 65,536, not -1"},
         Case{"EpochsZero", "[solver]\nepochs = 0\n", "run.toml:6: solver.epochs must be from 1 to 1,000,000, not 0"},
         Case{"Nan", "[model]\nregularization = nan\n",
-             "run.toml:6: model.regularization must be a finite number, at least 0, not nan"},
+             "run.toml:6: model.regularization must be a finite number of at least 0, not nan"},
         Case{"Infinity", "[model]\nregularization = inf\n",
-             "run.toml:6: model.regularization must be a finite number, at least 0, not inf"},
+             "run.toml:6: model.regularization must be a finite number of at least 0, not inf"},
         Case{"NegativeRegularization", "[model]\nregularization = -0.5\n",
-             "run.toml:6: model.regularization must be a finite number, at least 0, not -0.5"},
+             "run.toml:6: model.regularization must be a finite number of at least 0, not -0.5"},
         Case{"MomentumOne", "[solver]\nmomentum = 1\n",
              "run.toml:6: solver.momentum must be at least 0 and below 1, not 1"},
         Case{"RateZero", "[solver]\nlearning_rate = 0.0\n",
              "run.toml:6: solver.learning_rate must be a finite number above 0, not 0.0"},
         Case{"ShareOne", "[data.split]\ntest = 1.0\n",
-             "run.toml:6: data.split.test must be above 0 and below 1, not 1.0"},
-        Case{"ShareZero", "[data.split]\ntest = 0\n", "run.toml:6: data.split.test must be above 0 and below 1, not 0"},
+             "run.toml:6: data.split.test must be a number above 0 and below 1, not 1.0"},
+        Case{"ShareZero", "[data.split]\ntest = 0\n",
+             "run.toml:6: data.split.test must be a number above 0 and below 1, not 0"},
         Case{"SeedNegative", "[model]\nseed = -3\n",
              "run.toml:6: model.seed must be from 0 to 9,223,372,036,854,775,807, not -3"},
         Case{"Threads", "[compute]\nthreads = 5000\n", "run.toml:6: compute.threads must be from 0 to 4,096, not 5000"},
@@ -98,21 +99,25 @@ INSTANTIATE_TEST_SUITE_P(
     Contradiction, ConfigError,
     testing::Values(
         Case{"AlphaAndUnobserved", "[model]\nobjective = \"implicit\"\nunobserved_weight = 0.1\nalpha = 2\n",
-             "run.toml:8: model.alpha excludes model.unobserved_weight (run.toml:7); give one of them"},
+             "run.toml:8: model.alpha cannot be combined with model.unobserved_weight (run.toml:7); set only one of "
+             "them"},
         Case{"SplitWithoutShare", "[data.split]\nby = \"user\"\n",
-             "run.toml:5: data.split needs a share, such as {test = 0.1}"},
-        Case{"EmptySplit", "[data.split]\n", "run.toml:5: data.split needs a share, such as {test = 0.1}"},
+             "run.toml:5: data.split needs the fraction to hold out, such as {test = 0.1}"},
+        Case{"EmptySplit", "[data.split]\n",
+             "run.toml:5: data.split needs the fraction to hold out, such as {test = 0.1}"},
         Case{"BiasesImplicit", "[model]\nobjective = \"implicit\"\nbiases = true\n",
              "run.toml:7: model.biases needs model.objective = \"explicit\""},
         Case{"SgdImplicit", "[model]\nobjective = \"implicit\"\n[solver]\nkind = \"sgd\"\n",
-             "run.toml:8: solver.kind = \"sgd\" needs model.objective = \"explicit\"; als and subspace serve implicit"},
+             "run.toml:8: solver.kind = \"sgd\" needs model.objective = \"explicit\"; for implicit feedback use "
+             "\"als\" or \"subspace\""},
         Case{"AlphaExplicit", "[model]\nalpha = 1\n", "run.toml:6: model.alpha needs model.objective = \"implicit\""},
         Case{"UnobservedExplicit", "[model]\nunobserved_weight = 1\n",
              "run.toml:6: model.unobserved_weight needs model.objective = \"implicit\""},
         Case{"ConfidenceWithoutAlpha", "[model]\nobjective = \"implicit\"\nconfidence = \"product\"\n",
              "run.toml:7: model.confidence needs model.alpha"},
         Case{"ValuesIgnoredWithAlpha", "[model]\nobjective = \"implicit\"\nalpha = 1\nvalues = \"ignore\"\n",
-             "run.toml:8: model.values = \"ignore\" contradicts model.alpha, which weights entries by their values"},
+             "run.toml:8: model.values = \"ignore\" contradicts model.alpha, which weights interactions by their "
+             "values"},
         Case{"BiasRegularization", "[model]\nbias_regularization = 1\nbiases = false\n",
              "run.toml:6: model.bias_regularization needs model.biases = true"},
         Case{"Nonnegative", "[model]\nnonnegative = true\n[solver]\nkind = \"als\"\n",
@@ -122,14 +127,15 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"ToleranceOfCholesky", "[solver]\ninner = \"cholesky\"\ncg_tolerance = 0.1\n",
              "run.toml:7: solver.cg_tolerance needs solver.kind = \"als\" and solver.inner = \"cg\""},
         Case{"TwoMomenta", "[solver]\nmomentum = 0.3\naccelerate = true\n",
-             "run.toml:7: solver.accelerate chooses the momentum itself; leave out solver.momentum"},
+             "run.toml:7: solver.accelerate chooses the momentum itself; remove solver.momentum"},
         Case{"Momentum", "[solver]\nkind = \"sgd\"\nmomentum = 0.3\n",
              "run.toml:7: solver.momentum needs solver.kind = \"als\""},
         Case{"CholeskyRank", "[model]\nrank = 1025\n[solver]\ninner = \"cholesky\"\n",
-             "run.toml:8: solver.inner = \"cholesky\" ends at rank 1024, not 1025; use solver.inner = \"cg\" or "
+             "run.toml:8: solver.inner = \"cholesky\" supports at most 1024 factors, not 1025; use solver.inner = "
+             "\"cg\" or "
              "solver.kind = \"subspace\""},
         Case{"StopAfter", "[solver]\nstop_after = 3\n",
-             "run.toml:6: solver.stop_after needs data.validation, a file or a share of the training entries"},
+             "run.toml:6: solver.stop_after needs data.validation, a file or a fraction of the training data"},
         Case{"StopMetric", "[solver]\nstop_metric = \"rmse\"\n",
              "run.toml:6: solver.stop_metric needs solver.stop_after"},
         Case{"Pace", "[emulation]\npace = 2.5\n",
@@ -139,14 +145,15 @@ INSTANTIATE_TEST_SUITE_P(
 
 TEST(ConfigErrors, ContradictionsAcrossOverrides) {
   EXPECT_EQ(error_of("", {"data.test=a.txt", "data.split.test=0.1"}),
-            "--set data.test=a.txt: data.test excludes data.split (--set data.split.test=0.1); give one of them");
+            "--set data.test=a.txt: data.test cannot be combined with data.split (--set data.split.test=0.1); set only "
+            "one of them");
   EXPECT_EQ(error_of("[data.split]\ntest = 0.5\n", {"data.validation=0.5"}),
-            "--set data.validation=0.5: data.validation and data.split.test leave nothing to train on");
+            "--set data.validation=0.5: data.validation and data.split.test together leave no training data");
   EXPECT_EQ(error_of("[solver]\nstop_after = 3\n", {"data.validation=0.5", "evaluate.every=0"}),
-            "run.toml:6: solver.stop_after needs evaluations; evaluate.every = 0 makes none before the end");
+            "run.toml:6: solver.stop_after needs evaluations during training, but evaluate.every = 0 turns them off");
   EXPECT_EQ(error_of("report = \"./out\"\n"), "run.toml:5: output.report and output.model are the same path");
   EXPECT_EQ(error_of("report = \"out/report.json\"\n"),
-            "run.toml:5: output.report lies in output.model, which is written as a whole");
+            "run.toml:5: output.report is inside output.model, which training replaces; choose another path");
 }
 
 TEST(ConfigErrors, HighRanksOfOtherSolversAreFine) {
@@ -160,11 +167,11 @@ TEST(ConfigErrors, Overrides) {
   EXPECT_EQ(error_of("", {"rank=3"}), "--set rank=3: unknown key rank; did you mean model.rank?");
   EXPECT_EQ(error_of("", {"model.rank=0"}), "--set model.rank=0: model.rank must be from 1 to 65,536, not 0");
   EXPECT_EQ(error_of("", {"model.rank=many"}),
-            "--set model.rank=many: model.rank must be a whole number, not text (\"many\")");
-  EXPECT_EQ(error_of("", {"model.rank"}), "--set model.rank: an override is written table.key=value");
-  EXPECT_EQ(error_of("", {"=3"}), "--set =3: an override is written table.key=value");
+            "--set model.rank=many: model.rank must be an integer, not a string (\"many\")");
+  EXPECT_EQ(error_of("", {"model.rank"}), "--set model.rank: expected table.key=value, such as model.rank=128");
+  EXPECT_EQ(error_of("", {"=3"}), "--set =3: expected table.key=value, such as model.rank=128");
   EXPECT_EQ(error_of("", {"evaluate.metrics=[rmse"}), "--set evaluate.metrics=[rmse: the value is not valid TOML");
-  EXPECT_EQ(error_of("", {"model=3"}), "--set model=3: model must be a table, not a whole number");
+  EXPECT_EQ(error_of("", {"model=3"}), "--set model=3: model must be a table, not an integer");
   EXPECT_EQ(error_of("", {"modle.rank="}), "--set modle.rank=: unknown key modle.rank; did you mean model.rank?");
   EXPECT_EQ(error_of("", {"data.split=0.1"}), "--set data.split=0.1: data.split must be a table, not a number");
 }
@@ -231,29 +238,31 @@ TEST(ConfigErrors, LevelsOfTables) {
 TEST(ConfigErrors, TablesOfLaterVersions) {
   const auto unsupported = [](const std::string& text) { return error_of(text, {}, ErrorCode::kUnsupported); };
   EXPECT_EQ(unsupported("[replication]\nblock_rows = 2\n"),
-            "run.toml:6: replication.block_rows is not served by this version yet");
+            "run.toml:6: this version does not support replication.block_rows");
 }
 
 TEST(ConfigErrors, ReplicasAreANumberOrAll) {
   EXPECT_EQ(error_of("[replication]\nreplicas = \"some\"\n", {}),
-            R"(run.toml:6: replication.replicas must be a whole number or "all")");
+            R"(run.toml:6: replication.replicas must be an integer or "all")");
 }
 
 TEST(ConfigErrors, StoresAndTheirFiles) {
   EXPECT_EQ(error_of("[cluster]\nstore = \"etcd://here\"\n", {}),
-            R"(run.toml:6: cluster.store is "embedded" or "etcd://HOST:PORT[,HOST:PORT...]", not "etcd://here")");
+            R"(run.toml:6: cluster.store must be "embedded" or "etcd://HOST:PORT[,HOST:PORT...]", not "etcd://here")");
   EXPECT_EQ(error_of("", {"cluster.store=embedded://here:1"}),
-            R"(--set cluster.store=embedded://here:1: cluster.store is "embedded" or )"
+            R"(--set cluster.store=embedded://here:1: cluster.store must be "embedded" or )"
             R"("etcd://HOST:PORT[,HOST:PORT...]", not "embedded://here:1")");
   EXPECT_EQ(error_of("[security]\nprivate_key = \"key.pem\"\n", {}),
-            "run.toml:6: security.certificate and security.private_key go together");
+            "run.toml:6: security.certificate and security.private_key must be set together");
 }
 
 TEST(ConfigErrors, PortsAreOneRangeAndSaidOnce) {
-  EXPECT_EQ(error_of("[cluster]\nports = \"9-8\"\n"),
-            R"(run.toml:6: cluster.ports is FIRST-LAST from 1 to 65535, such as "29400-29499", not "9-8")");
-  EXPECT_EQ(error_of("[cluster]\nports = \"8-9\"\nchannel_port = 7\n"),
-            "run.toml:6: cluster.ports and cluster.channel_port both say where ranks listen; keep one of them");
+  EXPECT_EQ(
+      error_of("[cluster]\nports = \"9-8\"\n"),
+      R"(run.toml:6: cluster.ports must be a range FIRST-LAST of ports from 1 to 65535, such as "29400-29499", not "9-8")");
+  EXPECT_EQ(
+      error_of("[cluster]\nports = \"8-9\"\nchannel_port = 7\n"),
+      "run.toml:6: cluster.ports and cluster.channel_port both choose the ports of the workers; set only one of them");
 }
 
 TEST(ConfigErrors, SyntaxNamesLineAndColumn) {
@@ -267,13 +276,12 @@ TEST(ConfigErrors, SyntaxNamesLineAndColumn) {
 }
 
 TEST(ConfigErrors, WhatIsNoConfigurationAtAll) {
-  EXPECT_EQ(error_of(std::string(9000, '#')), "run.toml:5: a line of more than 8192 bytes");
+  EXPECT_EQ(error_of(std::string(9000, '#')), "run.toml:5: the line is longer than 8192 bytes");
   std::string big;
   while (big.size() < (std::size_t{1} << 20)) big += "# a line\n";
-  EXPECT_EQ(error_of(big),
-            "run.toml: " + std::to_string(kRequired.size() + big.size()) + " bytes are too many for a configuration");
-  EXPECT_EQ(error_of("[model]\nwarm_start = \"a\\u0000b\"\n"),
-            "run.toml:6: model.warm_start has a NUL character in it");
+  EXPECT_EQ(error_of(big), "run.toml: the text has " + std::to_string(kRequired.size() + big.size()) +
+                               " bytes, but a configuration may have at most 1 MiB");
+  EXPECT_EQ(error_of("[model]\nwarm_start = \"a\\u0000b\"\n"), "run.toml:6: model.warm_start contains a NUL character");
 }
 
 TEST(ConfigErrors, StayOneLineWhateverTheTextHolds) {
@@ -285,7 +293,7 @@ TEST(ConfigErrors, StayOneLineWhateverTheTextHolds) {
   const std::string metric = error_of("[evaluate]\nmetrics = [\"a\\nb\"]\n");
   EXPECT_EQ(metric.find('\n'), std::string::npos) << metric;
   EXPECT_EQ(error_of("[model]\nrank = \"" + std::string(100, 'x') + "\"\n"),
-            "run.toml:6: model.rank must be a whole number, not text (\"" + std::string(80, 'x') + "...\")");
+            "run.toml:6: model.rank must be an integer, not a string (\"" + std::string(80, 'x') + "...\")");
 }
 
 TEST(ConfigErrors, AQuotedKeyWithADotIsNoKeyOfATable) {
@@ -309,8 +317,8 @@ TEST(ConfigErrors, Files) {
     }
     return std::string("no error");
   };
-  EXPECT_EQ(message("no/such/run.toml"), "no/such/run.toml: there is no such configuration file");
-  EXPECT_EQ(message("/"), "/: is a directory, not a file");
+  EXPECT_EQ(message("no/such/run.toml"), "no/such/run.toml: no such configuration file");
+  EXPECT_EQ(message("/"), "/: expected a configuration file, found a directory");
 }
 
 }  // namespace

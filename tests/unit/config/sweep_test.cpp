@@ -133,7 +133,7 @@ INSTANTIATE_TEST_SUITE_P(
     testing::Values(
         Case{"Key", kRequired + "repeat = 3\n" + kCase, "sweep.toml:3: unknown key repeat; did you mean repeats?"},
         Case{"Syntax", "name = \n", "sweep.toml:1:8: Error while parsing key-value pair: expected value, saw '\\n'"},
-        Case{"NoName", "train = \"x\"\n" + kCase, "sweep.toml: name is required: what the sweep is called"},
+        Case{"NoName", "train = \"x\"\n" + kCase, "sweep.toml: name is required: the name of the sweep"},
         Case{"NoTrain", "name = \"x\"\n" + kCase, "sweep.toml: train is required: the configuration file of each run"},
         Case{"NoCase", kRequired, "sweep.toml: case is required: at least one [[case]]"},
         Case{"CaseIsNoList", kRequired + "[case]\nname = \"x\"\n",
@@ -142,9 +142,9 @@ INSTANTIATE_TEST_SUITE_P(
              "sweep.toml:1: name must be 1 to 64 letters, digits, '-' and '_', not \"a/b\""},
         Case{"Repeats", kRequired + "repeats = 0\n" + kCase, "sweep.toml:3: repeats must be from 1 to 1000, not 0"},
         Case{"RepeatsText", kRequired + "repeats = \"five\"\n" + kCase,
-             "sweep.toml:3: repeats must be a whole number, not text (\"five\")"},
+             "sweep.toml:3: repeats must be an integer, not a string (\"five\")"},
         Case{"Within", kRequired + "target_within = 1\n" + kCase,
-             "sweep.toml:3: target_within must be above 0 and below 1, not 1"}),
+             "sweep.toml:3: target_within must be a number above 0 and below 1, not 1"}),
     kName);
 
 INSTANTIATE_TEST_SUITE_P(
@@ -153,14 +153,14 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"Key", kRequired + "settings = [\"model.rnak=3\"]\n" + kCase,
              "sweep.toml:3: unknown key model.rnak in a setting; did you mean model.rank?"},
         Case{"NoValue", kRequired + "settings = [\"model.rank\"]\n" + kCase,
-             "sweep.toml:3: a setting is written table.key=value, not \"model.rank\""},
+             "sweep.toml:3: a setting must have the form table.key=value, not \"model.rank\""},
         Case{"NoText", kRequired + "settings = [3]\n" + kCase,
-             "sweep.toml:3: settings must be a list of texts; one of them is not text"},
+             "sweep.toml:3: settings must be a list of strings, but one element is not a string"},
         Case{"NoList", kRequired + "settings = \"model.rank=3\"\n" + kCase,
              "sweep.toml:3: settings must be a list of settings, such as [\"solver.epochs=12\"], not text "
              "(\"model.rank=3\")"},
         Case{"Runners", kRequired + kCase + "[[case]]\nname = \"b\"\nsettings = [\"output.model=x\"]\n",
-             "sweep.toml:10: output.model is decided by the runner and cannot be set"},
+             "sweep.toml:10: output.model cannot be set, because concerto bench sets it for each run"},
         Case{"RunnersOfANetwork",
              kRequired + "[[case]]\nname = \"b\"\nnetwork = {delay_ms = 1}\nsettings = [\"cluster.channel_port=9\"]\n" +
                  "level = [{name = \"strong\"}]\n",
@@ -173,12 +173,12 @@ INSTANTIATE_TEST_SUITE_P(
     testing::Values(
         Case{"Key", kRequired + kCase + "[[case]]\nname = \"b\"\nlimit = []\n",
              "sweep.toml:10: unknown key limit of [[case]]; did you mean limits?"},
-        Case{"Twice", kRequired + kCase + kCase, "sweep.toml:8: case one is there twice"},
+        Case{"Twice", kRequired + kCase + kCase, "sweep.toml:8: case one is defined twice"},
         Case{"NoName", kRequired + "[[case]]\nranks = 2\n", "sweep.toml:3: [[case]] name is required"},
         Case{"NoLevels", kRequired + "[[case]]\nname = \"b\"\n",
-             "sweep.toml:3: case b has no levels: give [[case.level]], or [[level]] for all cases"},
+             "sweep.toml:3: case b has no levels; add [[case.level]], or [[level]] for all cases"},
         Case{"LevelTwice", kRequired + kCase + "[[case.level]]\nname = \"strong\"\n",
-             "sweep.toml:9: level strong is there twice"},
+             "sweep.toml:9: level strong is defined twice"},
         Case{"Baseline", kRequired + "[[case]]\nname = \"b\"\nbaseline = \"storng\"\nlevel = [{name = \"strong\"}]\n",
              "sweep.toml:5: case b has no level \"storng\"; did you mean strong?"},
         Case{"DefaultBaseline", kRequired + "[[case]]\nname = \"b\"\nlevel = [{name = \"eventual\"}]\n",
@@ -192,11 +192,11 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"LimitOfTheBaseline",
              kRequired + "[[case]]\nname = \"b\"\nlimits = [{level = \"strong\", at_most = 1}]\n" +
                  "level = [{name = \"strong\"}]\n",
-             "sweep.toml:5: strong is the baseline, which is held against itself"},
+             "sweep.toml:5: strong is the baseline and cannot be compared with itself"},
         Case{"LimitWithoutNumber",
              kRequired + "[[case]]\nname = \"b\"\nlimits = [{level = \"e\"}]\n" +
                  "level = [{name = \"strong\"}, {name = \"e\"}]\n",
-             "sweep.toml:5: limits at_most is required"},
+             "sweep.toml:5: each limit needs at_most"},
         Case{"AimAboveLimit",
              kRequired + "[[case]]\nname = \"b\"\nlimits = [{level = \"e\", at_most = 0.5, aim = 0.6}]\n" +
                  "level = [{name = \"strong\"}, {name = \"e\"}]\n",
@@ -205,9 +205,9 @@ INSTANTIATE_TEST_SUITE_P(
              "sweep.toml:5: unknown key delay of network; did you mean delay_ms?"},
         Case{"ComputingToNoBytes",
              kRequired + "[[case]]\nname = \"b\"\nnetwork = {compute_to_bytes = 1}\nlevel = [{name = \"strong\"}]\n",
-             "sweep.toml:5: compute_to_bytes needs rate_mbit: without it bytes take no time"},
+             "sweep.toml:5: compute_to_bytes needs rate_mbit, because transfers take no time without a rate"},
         Case{"NetworkIsNoTable", kRequired + "[[case]]\nname = \"b\"\nnetwork = 3\nlevel = [{name = \"strong\"}]\n",
-             "sweep.toml:5: network must be a table, not a whole number (3)"}),
+             "sweep.toml:5: network must be a table, not an integer (3)"}),
     kName);
 
 TEST(LoadSweep, NamesAFileThatIsNotThere) {
@@ -215,7 +215,7 @@ TEST(LoadSweep, NamesAFileThatIsNotThere) {
     (void)load_sweep("no/such.toml");
     FAIL();
   } catch (const Error& error) {
-    EXPECT_STREQ(error.what(), "no/such.toml: there is no such sweep file");
+    EXPECT_STREQ(error.what(), "no/such.toml: no such sweep file");
   }
 }
 
@@ -239,13 +239,13 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"NoTime", sweep_with_case_keys("network = {phases = [{delay_ms = 1}]}"),
              "sweep.toml:6: a phase needs from_seconds: the time since training began"},
         Case{"TimeFalls", sweep_with_case_keys("network = {phases = [{from_seconds = 2}, {from_seconds = 1}]}"),
-             "sweep.toml:6: from_seconds must rise from phase to phase, but 1 follows 2"},
+             "sweep.toml:6: from_seconds must increase from phase to phase, but 1 follows 2"},
         Case{"TwoPaces", sweep_with_case_keys("epoch_seconds = 1\nnetwork = {rate_mbit = 1, compute_to_bytes = 1}"),
-             "sweep.toml:6: epoch_seconds and compute_to_bytes both set the pace; leave one out"},
+             "sweep.toml:6: epoch_seconds and compute_to_bytes both set the pace; remove one of them"},
         Case{"AgainstNothing", sweep_with_case_keys("limits = [{level = 'auto', against = 'best_fixed', at_most = 1}]"),
              "sweep.toml:6: case b has no level \"best_fixed\"; did you mean best-fixed?"},
         Case{"AgainstItself", sweep_with_case_keys("limits = [{level = 'auto', against = 'auto', at_most = 1}]"),
-             "sweep.toml:6: auto is held against itself; name another level, or best-fixed"}),
+             "sweep.toml:6: auto cannot be compared with itself; set against to another level or to best-fixed"}),
     kName);
 
 }  // namespace

@@ -1,0 +1,25 @@
+// Hints for a key, table or value that does not exist. A name is suggested only if it is a likely misspelling, or if
+// implicit, Spark, LightFM, Surprise, scikit-learn or the literature use the given name for the same thing.
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+
+namespace concerto::config {
+
+/// Returns the key that `name` probably means, or an empty view. The name may lack its table, or have the wrong one.
+[[nodiscard]] std::string_view meant_key(std::string_view name);
+
+// Each of the following returns the end of an error message, such as "; did you mean model.rank?". Without a likely
+// candidate, it lists the valid names or is empty.
+
+[[nodiscard]] std::string key_hint(std::string_view name);
+[[nodiscard]] std::string table_hint(std::string_view name);
+/// For a value of `key`, which takes one of the words in `known`. The caller lists these.
+[[nodiscard]] std::string value_hint(std::string_view key, std::string_view value,
+                                     std::span<const std::string_view> known);
+/// For any other name that must be one of `known`.
+[[nodiscard]] std::string name_hint(std::string_view name, std::span<const std::string_view> known);
+
+}  // namespace concerto::config
