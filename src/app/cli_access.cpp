@@ -5,139 +5,166 @@ namespace concerto::cli {
 namespace {
 
 void add_job_place(CLI::App& command, JobPlace& place) {
-  auto* file =
-      command.add_option("--control-file", place.control_file, "as given to launcher 0; NAME may then be left out");
-  auto* access =
-      command.add_option("--access-file", place.access_file, "of concerto job grant; NAME may then be left out")
-          ->excludes(file);
-  command.add_option("--rendezvous", place.rendezvous, "etcd://HOST:PORT[,HOST:PORT...] of a job in etcd")
+  auto* file = command.add_option("--control-file", place.control_file,
+                                  "The control file that the first launcher was given. NAME is then optional");
+  auto* access = command
+                     .add_option("--access-file", place.access_file,
+                                 "An access file from concerto job grant. NAME is then optional")
+                     ->excludes(file);
+  command.add_option("--rendezvous", place.rendezvous, "Address of the job's etcd: etcd://HOST:PORT[,HOST:PORT...]")
       ->excludes(file)
       ->excludes(access);
   const auto add = [&command](const char* name, const char* variable, std::string& path, const char* help) {
     command.add_option(name, path, help)->envname(variable);
   };
   StoreFiles& files = place.store_files;
-  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "etcd: certificate authority (PEM)");
-  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "etcd: certificate to show (PEM)");
-  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "etcd: its private key (PEM)");
-  add("--store-credentials", "CONCERTO_STORE_CREDENTIALS", files.credentials, "etcd: file with USER:PASSWORD");
-  command.add_flag("--trusted-fabric", place.is_trusted_fabric, "etcd on another machine without certificates");
+  add("--store-authority", "CONCERTO_STORE_AUTHORITY", files.authority, "Certificate authority of etcd (PEM file)");
+  add("--store-certificate", "CONCERTO_STORE_CERTIFICATE", files.certificate, "Client certificate for etcd (PEM file)");
+  add("--store-key", "CONCERTO_STORE_KEY", files.private_key, "Private key of the client certificate (PEM file)");
+  add("--store-credentials", "CONCERTO_STORE_CREDENTIALS", files.credentials, "File with USER:PASSWORD for etcd");
+  command.add_flag("--trusted-fabric", place.is_trusted_fabric,
+                   "Allow an unencrypted connection to an etcd on another machine");
 }
 
 }  // namespace
 
 void add_job(CLI::App& program, JobArguments& arguments) {
-  CLI::App& command = *program.add_subcommand(
-      "job", "Look at a running job, set its level, let ranks and readers in or out, or roll it back");
-  command.add_option("ACTION", arguments.action, "one of those below")->required();
-  command.add_option("NAME", arguments.words, "name of the job, then what the action takes");
+  CLI::App& command = *program.add_subcommand("job", "Inspect and control a running distributed job");
+  command.add_option("ACTION", arguments.action, "One of the actions below")->required();
+  command.add_option("NAME", arguments.words, "Name of the job, followed by the arguments of the action");
   add_job_place(command, arguments.place);
   command.add_option("--expires", arguments.expires,
-                     "token, grant: seconds for which it is good, or a time such as 30d; by default 1h, 1d");
-  command.add_option("--out", arguments.out, "grant: access file to write; init: folder for the passwords");
-  command.add_flag("--apply", arguments.applies, "init: do what is printed");
-  command.add_option("--table", arguments.table, "level: only of items, or of users");
-  command.add_option("--max-lag", arguments.max_lag, "level bounded: sweeps that a copy may be behind")
+                     "For token and grant: the lifetime, in seconds or as a duration such as 30d. The default is 1h "
+                     "for a token and 1d for an access file");
+  command.add_option("--out", arguments.out,
+                     "For grant: the access file to write. For init: the directory for the passwords");
+  command.add_flag("--apply", arguments.applies,
+                   "For init: create the users and roles instead of printing the commands");
+  command.add_option("--table", arguments.table, "For level: change only the level of items or of users");
+  command.add_option("--max-lag", arguments.max_lag, "For level bounded: the largest staleness, in sweeps")
       ->check(whole(0, kMost32));
-  command.add_flag("--json", arguments.is_json, "list, status: one line of JSON");
+  command.add_flag("--json", arguments.is_json, "For list and status: print one line of JSON");
   command.footer(
       "Actions:\n"
-      "  list                    your jobs whose launcher 0 runs here, without etcd or --control-file\n"
-      "  status NAME             its stage, level and ranks, and how they have changed\n"
-      "  level NAME LEVEL        strong, bounded or eventual from the next sweep on; auto: the run chooses again\n"
-      "  token NAME              a line for CONCERTO_JOIN_TOKEN or --join-file of one concerto-launch --join\n"
-      "  leave NAME RANK         the rank hands its blocks over and ends\n"
-      "  rollback NAME SNAPSHOT  training goes on from that snapshot\n"
-      "  grant NAME ROLE         an access file for a reader or an operator, with --out\n"
-      "  access NAME             the readers, operators and launchers that were let in\n"
-      "  revoke NAME ROLE/NUMBER  cuts a reader, an operator or a launcher off\n"
-      "  init NAME               prints the users and roles that etcd needs for the job; --apply makes them\n\n"
-      "level, leave and rollback wait until it is done; Ctrl-C withdraws what the job has not begun.\n"
-      "Exit status: 2 if there is no such job or it refuses, 1 if it does not answer or ends first.");
+      "  list                     List your jobs that were started on this machine without etcd or --control-file\n"
+      "  status NAME              Show the stage, consistency level and workers of a job, and their history\n"
+      "  level NAME LEVEL         Switch to strong, bounded or eventual; auto returns the choice to the job\n"
+      "  token NAME               Print a single-use token for concerto-launch --join\n"
+      "  leave NAME RANK          Let a worker hand over its blocks and exit\n"
+      "  rollback NAME SNAPSHOT   Continue training from a checkpoint\n"
+      "  grant NAME ROLE          Write an access file for a reader or an operator to --out\n"
+      "  access NAME              List the readers, operators and launchers that were admitted\n"
+      "  revoke NAME ROLE/NUMBER  Revoke the access of a reader, an operator or a launcher\n"
+      "  init NAME                Print the etcd users and roles that the job needs\n\n"
+      "Examples:\n"
+      "  concerto job status night\n"
+      "  concerto job level night bounded --max-lag 4\n\n"
+      "The actions level, leave and rollback wait for completion. Ctrl-C cancels a request that has not started.\n"
+      "The exit status is 2 if the job does not exist or rejects the request, and 1 if it does not respond or\n"
+      "ends first.");
 }
 
 void add_serve(CLI::App& program, ServeArguments& arguments) {
   constexpr std::uint64_t kMostCount = 10'000'000;
   CLI::App& command =
-      *program.add_subcommand("serve", "Answer over HTTP, from a model or from a job that is still training");
+      *program.add_subcommand("serve", "Serve recommendations over HTTP, from a model or a running job");
   const auto add = [&command](const char* name, auto& value, const char* help) {
     return command.add_option(name, value, help)->capture_default_str();
   };
-  command.add_option("SOURCE", arguments.source, "model directory or MODEL@VERSION; or the NAME of a running job");
-  add("--listen", arguments.listen, "HOST:PORT; beyond loopback only with the next three. Port 0: any");
-  add("--certificate", arguments.certificate, "for TLS: the server's certificates (PEM)");
-  add("--private-key", arguments.private_key, "for TLS: their key (PEM)");
-  add("--tokens", arguments.tokens, "file of concerto token: only who sends one of them is answered");
-  add("--audit-log", arguments.audit_log, "file to which refusals and an operator's reads are added");
-  add("--exclude", arguments.exclude, "entries whose items are not recommended again");
-  add("--items-file", arguments.items_file, "list only items of this file: an id a line, or a table");
-  add("--exclude-items-file", arguments.exclude_items_file, "list no item of this file");
+  command.add_option("SOURCE", arguments.source, "Model directory, MODEL@VERSION, or the name of a running job");
+  add("--listen", arguments.listen,
+      "HOST:PORT to listen on; port 0 chooses a free port. An address other than loopback needs --certificate, "
+      "--private-key and --tokens");
+  add("--certificate", arguments.certificate, "TLS certificate chain of the server (PEM file)");
+  add("--private-key", arguments.private_key, "Private key of the certificate (PEM file)");
+  add("--tokens", arguments.tokens, "Token file from concerto token. Requests must then carry one of its tokens");
+  add("--audit-log", arguments.audit_log, "File in which denied requests and requests by operators are recorded");
+  add("--exclude", arguments.exclude,
+      "Do not recommend items that the user has interacted with in this file, usually the training data");
+  add("--items-file", arguments.items_file,
+      "Recommend only the items in this file, which has one id per line or an item column");
+  add("--exclude-items-file", arguments.exclude_items_file, "Never recommend the items in this file");
   add_min_count(command, arguments.min_count);
-  add("--cache", arguments.cache, "memory for factors, such as 1GiB; the rest is read when needed. Job: for users");
-  add("--max-body", arguments.most_body, "the largest body of a request");
-  add("--max-list", arguments.most_list, "the longest list, batch and top")->check(whole(1, kMostCount));
-  add("--max-connections", arguments.most_connections, "for one more, a silent one is closed")
+  add("--cache", arguments.cache,
+      "Memory for factors, such as 1GiB; other factors are read on demand. For a running job this limits only the user "
+      "factors");
+  add("--max-body", arguments.most_body, "Maximum size of a request body");
+  add("--max-list", arguments.most_list, "Maximum length of an id list or a batch, and the maximum of top")
       ->check(whole(1, kMostCount));
-  add("--rate", arguments.rate, "requests a second of each token or address; 0: any number")
+  add("--max-connections", arguments.most_connections,
+      "Maximum number of connections. Beyond it, the connection that has been idle longest is closed")
+      ->check(whole(1, kMostCount));
+  add("--rate", arguments.rate, "Maximum requests per second for each token or client address; 0 means no limit")
       ->check(whole(0, kMostCount));
-  add("--time-limit", arguments.time_limit, "to send a request, to answer it, and to take the answer; each");
-  add("--refresh", arguments.refresh, "job: between two fetches of the items, for the level eventual");
-  add("--snapshots", arguments.snapshots, "job: the folder of its snapshots on this machine, for at=SNAPSHOT");
+  add("--time-limit", arguments.time_limit,
+      "Timeout that applies separately to receiving a request, computing the response, and sending it");
+  add("--refresh", arguments.refresh, "For a running job: how often the item factors are fetched at level eventual");
+  add("--snapshots", arguments.snapshots,
+      "For a running job: the path of its checkpoint directory on this machine, for requests with at=");
   add_job_place(command, arguments.job);
   add_layout(command, "--input-format", arguments.files);
   add_threads(command, arguments.compute);
   command.footer(
       "Example:\n"
-      "  concerto serve tea.model --exclude teas.txt &\n"
-      "  curl 'localhost:8080/recommend?user=ann&top=3'\n\n"
-      "The page at / explains every request. A model that is replaced is served within a second or two.\n"
-      "SIGTERM and Ctrl-C end it with status 0, as does the end of the job's training.");
+      "  concerto serve my.model --exclude ratings.csv &\n"
+      "  curl 'localhost:8080/recommend?user=1&top=3'\n\n"
+      "The page at / documents every request. If the model is replaced, the new one is served within about two\n"
+      "seconds. The server exits with status 0 on SIGTERM or Ctrl-C, or when the job finishes training.");
 }
 
 void add_token(CLI::App& program, TokenArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("token", "Make, list and revoke the tokens of serve's clients");
-  command.add_option("ACTION", arguments.action, "one of those below")->required();
-  command.add_option("FILE", arguments.file, "as given to serve --tokens; it holds digests, not the tokens")
+  CLI::App& command = *program.add_subcommand("token", "Create, list and revoke access tokens for serve");
+  command.add_option("ACTION", arguments.action, "One of the actions below")->required();
+  command
+      .add_option("FILE", arguments.file, "The file for serve --tokens. It stores hashes, not the tokens themselves")
       ->required();
-  command.add_option("NAME", arguments.name, "whose token it is");
-  command.add_option("--role", arguments.role, "new: reader, or operator, who may also read metrics")
+  command.add_option("NAME", arguments.name, "Name of the client that uses the token");
+  command.add_option("--role", arguments.role, "For new: reader, or operator, which may also read /metrics")
       ->capture_default_str();
-  command.add_option("--expires", arguments.expires, "new: for how long it is good")->capture_default_str();
-  command.add_option("--out", arguments.out, "new: write it to this new file, which only you can read");
+  command.add_option("--expires", arguments.expires, "For new: the lifetime of the token")->capture_default_str();
+  command.add_option("--out", arguments.out, "For new: write the token to a new file that only you can read");
   command.footer(
       "Actions:\n"
-      "  new FILE NAME     prints a new token, this once\n"
-      "  list FILE         names, roles and when they expire\n"
-      "  revoke FILE NAME  a running server refuses it within two seconds");
+      "  new FILE NAME     Create a token and print it; it cannot be shown again\n"
+      "  list FILE         List the names, roles and expiry times\n"
+      "  revoke FILE NAME  Revoke a token; a running server rejects it within two seconds\n\n"
+      "Example:\n"
+      "  concerto token new tokens shop --out shop.token");
 }
 
 void add_audit(CLI::App& program, AuditArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("audit", "Verify that an audit log is as it was written");
-  command.add_option("ACTION", arguments.action, "the one below")->required();
-  command.add_option("LOG", arguments.log, "as security.audit_log or --audit-log names it")->required();
+  CLI::App& command = *program.add_subcommand("audit", "Verify that an audit log has not been altered");
+  command.add_option("ACTION", arguments.action, "The only action is verify")->required();
+  command.add_option("LOG", arguments.log, "The audit log (security.audit_log or --audit-log)")->required();
   command
       .add_option("--report", arguments.reports,
-                  "a run's report, or the output of job status --json or of serve; may be given often")
+                  "A file with a hash of the log to compare with: a run's report, or the saved output of job status "
+                  "--json or of serve. Can be repeated")
       ->allow_extra_args(false);
   command.footer(
       "Actions:\n"
-      "  verify LOG  finds records that were changed, lost or moved; with --report also a log that was written anew\n\n"
-      "Exit status: 2 if it finds any.");
+      "  verify LOG  Find records that were changed, removed or reordered\n\n"
+      "With --report, this also detects a log that was rewritten completely.\n\n"
+      "Example:\n"
+      "  concerto audit verify night.audit --report report.json\n\n"
+      "The exit status is 2 if the log was altered.");
 }
 
 void add_key(CLI::App& program, KeyArguments& arguments) {
-  CLI::App& command =
-      *program.add_subcommand("key", "Make a key for encryption at rest, or change that of stored files");
-  command.add_option("ACTION", arguments.action, "one of those below")->required();
-  command.add_option("PATH", arguments.paths, "a key file; or models, prepared directories and folders of snapshots")
+  CLI::App& command = *program.add_subcommand("key", "Create and rotate keys for encryption at rest");
+  command.add_option("ACTION", arguments.action, "One of the actions below")->required();
+  command.add_option("PATH", arguments.paths, "A key file, or models, prepared directories and checkpoint directories")
       ->required();
-  command.add_option("--to", arguments.to, "change: the new key; the old one is --at-rest-key");
+  command.add_option("--to", arguments.to, "For change: the new key. Pass the old one as --at-rest-key");
   command.footer(
       "Actions:\n"
-      "  new FILE                 writes a key that only you can read\n"
-      "  show PATH...             which key a file holds, or which keys open a folder's files\n"
-      "  change PATH... --to KEY  only headers are written; after an interruption, run it again\n\n"
-      "What a lost key has encrypted is lost for good.");
+      "  new FILE                 Write a new key to a file that only you can read\n"
+      "  show PATH...             Identify the key in a key file, or the keys that open a directory\n"
+      "  change PATH... --to KEY  Switch to a new key by rewriting the file headers; repeat it if interrupted\n\n"
+      "Examples:\n"
+      "  concerto key new new.key\n"
+      "  concerto key change my.model --at-rest-key old.key --to new.key\n\n"
+      "If you lose a key, the files that it encrypted cannot be recovered.");
 }
 
 }  // namespace concerto::cli

@@ -1,7 +1,10 @@
 // See cli_options.hpp.
 #include "app/cli_options.hpp"
 
+#include <array>
 #include <charconv>
+#include <cmath>
+#include <cstdlib>
 #include <system_error>
 
 #include <fmt/format.h>
@@ -9,6 +12,34 @@
 #include "concerto/data/reader.hpp"
 
 namespace concerto::cli {
+namespace {
+
+constexpr const char* kLayoutGroup = "Input file options";
+constexpr const char* kColumnsHelp =
+    "Columns of text files, by name or by number, such as user=userId,item=2,value=3,time=4";
+
+struct LayoutOption {
+  const char* flag;
+  const char* key;
+  std::string DataConfig::*member;
+  const char* help;
+};
+
+constexpr auto kLayoutOptions = std::to_array<LayoutOption>({
+    {"--separator", "data.separator", &DataConfig::separator,
+     "Field separator: comma, semicolon, tab, space, pipe, colons, or the character itself"},
+    {"--header", "data.header", &DataConfig::header, "Whether the first line has the column names: yes, no or auto"},
+    {"--encoding", "data.encoding", &DataConfig::encoding,
+     "Character encoding, as iconv names it. UTF-8, UTF-16 and Windows-1252 are detected"},
+    {"--missing", "data.missing", &DataConfig::missing,
+     "What to do with lines that lack an id or a value: error, skip, or keep (treat words such as NULL as ids)"},
+});
+
+std::string format_help() {
+  return fmt::format("Format of the data files: {}", fmt::join(file_format_names(), ", "));
+}
+
+}  // namespace
 
 CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest) {
   const auto problem = [lowest, highest](const std::string& text) -> std::string {
@@ -16,34 +47,87 @@ CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest) {
     const char* const end = text.data() + text.size();
     const auto [stop, error] = std::from_chars(text.data(), end, number);
     if (error == std::errc{} && stop == end && number >= lowest && number <= highest) return {};
-    return fmt::format("must be a whole number from {} to {}, not {}", lowest, highest, text);
+    return fmt::format("must be an integer from {} to {}, not {}", lowest, highest, text);
   };
   return {problem, ""};
 }
 
+CLI::Validator real(bool (*holds)(double), const char* limits) {
+  const auto problem = [holds, limits](const std::string& text) -> std::string {
+    char* end = nullptr;
+    const double number = std::strtod(text.c_str(), &end);
+    if (!text.empty() && *end == '\0' && std::isfinite(number) && holds(number)) return {};
+    return fmt::format("must be a number{}, not {}", limits, text);
+  };
+  return {problem, ""};
+}
+
+CLI::Validator any_number() {
+  return real([](double) { return true; }, "");
+}
+
 void add_layout(CLI::App& command, const char* format_option, DataConfig& files) {
-  command.add_option(format_option, files.format,
-                     fmt::format("format of data files: {}", fmt::join(file_format_names(), ", ")));
-  command.add_option_function<std::string>(
-      "--columns", [&files](const std::string& text) { files.columns = parse_columns(text, "--columns"); },
-      "columns of text files by name or number, such as user=userId,item=2,value=3,time=4");
-  command.add_option("--separator", files.separator,
-                     "what stands between fields: comma, semicolon, tab, space, pipe, colons, or the character itself");
-  command.add_option("--header", files.header, "does the first line name the columns? yes, no or auto");
-  command.add_option("--encoding", files.encoding,
-                     "encoding of text files, as iconv names it; UTF-8, UTF-16 and Windows-1252 are recognized");
-  command.add_option("--missing", files.missing,
-                     "lines without an id or a value: error, or skip them; keep: words such as NULL are ids");
+  command.add_option(format_option, files.format, format_help())->group(kLayoutGroup);
+  const auto set_columns = [&files](const std::string& text) { files.columns = parse_columns(text, "--columns"); };
+  command.add_option_function<std::string>("--columns", set_columns, kColumnsHelp)->group(kLayoutGroup);
+  for (const LayoutOption& option : kLayoutOptions) {
+    command.add_option(option.flag, files.*option.member, option.help)->group(kLayoutGroup);
+  }
+}
+
+void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags) {
+  add_key_flag(command, "--format", "data.format", format_help(), flags)->group(kLayoutGroup);
+  const auto set_columns = [&flags](const std::string& text) {
+    const auto set = [&flags](const char* key, const std::string& column) {
+      if (!column.empty()) flags.push_back({"--columns", key, column});
+    };
+    const ColumnsConfig columns = parse_columns(text, "--columns");
+    set("data.columns.user", columns.user);
+    set("data.columns.item", columns.item);
+    set("data.columns.value", columns.value);
+    set("data.columns.time", columns.time);
+  };
+  command.add_option_function<std::string>("--columns", set_columns, kColumnsHelp)->group(kLayoutGroup);
+  for (const LayoutOption& option : kLayoutOptions) {
+    add_key_flag(command, option.flag, option.key, option.help, flags)->group(kLayoutGroup);
+  }
+}
+
+CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, const std::string& help,
+                          std::vector<config::KeyFlag>& flags) {
+  const auto set = [&flags, flag, key](const std::string& value) { flags.push_back({flag, key, value}); };
+  return command.add_option_function<std::string>(flag, set, fmt::format("{} ({})", help, key));
+}
+
+void add_overrides(CLI::App& command, std::vector<std::string>& overrides) {
+  command
+      .add_option("--set", overrides,
+                  "Set a configuration key, such as model.regularization=0.05. Can be repeated. "
+                  "concerto train --list-keys describes all keys")
+      ->type_name("KEY=VALUE")
+      ->allow_extra_args(false);
 }
 
 void add_threads(CLI::App& command, ComputeConfig& compute) {
-  command.add_option("--threads", compute.threads, "threads; 0: as many as processors and CPU quota allow")
+  command.add_option("--threads", compute.threads, "Number of threads. The default, 0, uses all available cores")
       ->check(whole(0, kMost32));
 }
 
+void add_backend(CLI::App& command, ComputeConfig& compute) {
+  add_threads(command, compute);
+  command.add_option("--backend", compute.backend, "Where to compute: auto, cpu, cuda or reference");
+  command.add_option("--gather", compute.gather, "Precision in which the CUDA backend reads factors: bf16 or fp32")
+      ->capture_default_str();
+}
+
 void add_min_count(CLI::App& command, std::uint32_t& count) {
-  command.add_option("--min-count", count, "only items with at least so many training entries")
+  command.add_option("--min-count", count, "List only items with at least this many training interactions")
       ->check(whole(1, kMost32));
+}
+
+void add_strict(CLI::App& command, bool& is_strict) {
+  command.add_flag("--strict", is_strict,
+                   "Exit with status 2, instead of warning, if a file clearly belongs to another data set");
 }
 
 }  // namespace concerto::cli

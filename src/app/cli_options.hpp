@@ -1,24 +1,63 @@
-// Options that several commands have, and the commands that cli_access.cpp declares.
+// The declarations of all commands, and the options that several of them share.
 #pragma once
 
 #include <cstdint>
 #include <limits>
+#include <string>
+#include <vector>
 
 #include <CLI/CLI.hpp>
 
 #include "app/commands/access.hpp"
+#include "app/commands/commands.hpp"
+#include "app/commands/snapshot.hpp"
 
 namespace concerto::cli {
 
 inline constexpr std::uint64_t kMost32 = std::numeric_limits<std::uint32_t>::max();
+inline constexpr std::uint64_t kMost64 = std::numeric_limits<std::uint64_t>::max();
+inline constexpr const char* kModelHelp = "Model directory, or MODEL@VERSION";
+inline constexpr const char* kMinValueHelp = "Drop interactions with a value below this number";
 
 /// Digits alone: CLI11 wraps a negative number around and prints limits of types.
 [[nodiscard]] CLI::Validator whole(std::uint64_t lowest, std::uint64_t highest);
+/// A number for which `holds` is true; `limits` says the same in words.
+[[nodiscard]] CLI::Validator real(bool (*holds)(double), const char* limits);
+[[nodiscard]] CLI::Validator any_number();
+
 /// How text files are laid out, where that is not found by itself.
 void add_layout(CLI::App& command, const char* format_option, DataConfig& files);
+/// The same options as flags for the keys of the table [data].
+void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags);
+/// Adds an option that sets a configuration key.
+CLI::Option* add_key_flag(CLI::App& command, const char* flag, const char* key, const std::string& help,
+                          std::vector<config::KeyFlag>& flags);
+void add_overrides(CLI::App& command, std::vector<std::string>& overrides);
 void add_threads(CLI::App& command, ComputeConfig& compute);
+void add_backend(CLI::App& command, ComputeConfig& compute);
 void add_min_count(CLI::App& command, std::uint32_t& count);
+void add_strict(CLI::App& command, bool& is_strict);
 
+// cli_training.cpp
+void add_inspect(CLI::App& program, InspectArguments& arguments);
+void add_prepare(CLI::App& program, PrepareArguments& arguments);
+void add_synth(CLI::App& program, SynthArguments& arguments);
+void add_train(CLI::App& program, TrainArguments& arguments);
+void add_tune(CLI::App& program, TuneArguments& arguments);
+void add_evaluate(CLI::App& program, EvaluateArguments& arguments);
+void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arguments);
+void add_doctor(CLI::App& program, DoctorArguments& arguments);
+void add_bench(CLI::App& program, BenchArguments& arguments);
+void add_bench_page(CLI::App& program, BenchPageArguments& arguments);
+
+// cli_models.cpp
+void add_recommend(CLI::App& program, RecommendArguments& arguments);
+void add_similar(CLI::App& program, SimilarArguments& arguments);
+void add_explain(CLI::App& program, ExplainArguments& arguments);
+void add_export(CLI::App& program, ExportArguments& arguments);
+void add_versions(CLI::App& program, VersionsArguments& arguments);
+
+// cli_access.cpp
 void add_job(CLI::App& program, JobArguments& arguments);
 void add_serve(CLI::App& program, ServeArguments& arguments);
 void add_token(CLI::App& program, TokenArguments& arguments);

@@ -10,7 +10,9 @@
 #include "concerto/config/config.hpp"
 #include "concerto/data/synth.hpp"
 
+#include "app/output/list_output.hpp"
 #include "app/process/log.hpp"
+#include "config/toml/run_settings.hpp"
 
 namespace concerto {
 
@@ -18,22 +20,22 @@ namespace concerto {
 [[nodiscard]] std::string text_override(const std::string& key, const std::string& text);
 
 struct TrainArguments {
-  std::string config;
-  std::vector<std::string> overrides;
-  std::string report;   ///< overrides output.report
-  bool refit = false;   ///< sets solver.refit
-  bool resume = false;  ///< goes on from the newest snapshot
+  config::RunSettings settings;
+  bool lists_keys = false;  ///< Call run_list_keys instead of training.
+  std::string report;       ///< overrides output.report
+  bool refit = false;       ///< sets solver.refit
+  bool resume = false;      ///< goes on from the newest snapshot
 };
 /// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 where SIGTERM ended the run and
 /// a model that stood there was left.
 [[nodiscard]] int run_train(const TrainArguments& arguments, Console& console);
+void run_list_keys(Console& console);
 
 struct TuneArguments {
-  std::string config;
-  std::vector<std::string> overrides;
+  config::RunSettings settings;
   std::string budget = "10 minutes";  ///< a length of time, or "60 epochs"
   std::string metric;                 ///< to choose by; empty: the first of evaluate.metrics
-  std::string out;                    ///< empty: CONFIG with .tuned.toml at its end
+  std::string out;                    ///< empty: named after the input, with .tuned.toml
   std::string page;                   ///< empty: likewise with .html
 };
 void run_tune(const TuneArguments& arguments, Console& console);
@@ -68,7 +70,6 @@ struct RecommendArguments {
   std::string exclude;
   std::optional<double> min_value;  ///< of the history; absent: as in training
   std::uint32_t top = 10;
-  std::string format = "tsv";           ///< "tsv", "json"
   DataConfig files = as_in_training();  ///< how they are laid out
   ComputeConfig compute;
   std::string items_file;          ///< only these items; empty: all
@@ -78,8 +79,8 @@ struct RecommendArguments {
   std::string fallback = "none";   ///< "popular": what users get of whom the model has nothing
   std::string clip = "none";       ///< "range": scores as ratings within the range of training values
   std::uint32_t min_count = 1;     ///< training entries that an item has at least
-  std::string out;                 ///< a file; empty: standard output
   bool is_strict = false;          ///< as in EvaluateArguments
+  ListArguments list;
 };
 void run_recommend(const RecommendArguments& arguments, Console& console);
 
@@ -89,7 +90,7 @@ struct ExplainArguments {
   std::string item;
   std::string history;  ///< the user's entries; empty: the training file that the model remembers
   std::uint32_t top = 10;
-  std::string format = "tsv";
+  ListArguments list;
   DataConfig files = as_in_training();
   ComputeConfig compute;
 };
@@ -99,9 +100,8 @@ struct SimilarArguments {
   std::string model;
   std::vector<std::string> items;  ///< lists of ids; one word "all" means every item
   std::uint32_t top = 10;
-  std::string format = "tsv";
-  std::uint32_t min_count = 1;  ///< as in RecommendArguments, like the next
-  std::string out;
+  std::uint32_t min_count = 1;  ///< as in RecommendArguments
+  ListArguments list;
   ComputeConfig compute;
 };
 void run_similar(const SimilarArguments& arguments, Console& console);

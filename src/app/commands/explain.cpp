@@ -12,6 +12,7 @@
 #include "concerto/model/model.hpp"
 
 #include "app/commands/commands.hpp"
+#include "app/output/list_output.hpp"
 #include "app/output/lists.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
@@ -35,7 +36,7 @@ std::string history_of(const Model& model, const std::string& given) {
   if (std::filesystem::exists(trained_on)) return trained_on;
   throw Error(
       ErrorCode::kBadInput,
-      fmt::format("name a file with the user's entries: the data that the model was trained on, {}, is not there",
+      fmt::format("the training data of the model, {}, no longer exists; pass a file with the user's interactions",
                   trained_on),
       "--history");
 }
@@ -61,18 +62,19 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
   }
   const CompressedRows rows = all.view();
   if (!row || rows.count(*row) == 0) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("{} has no entries of {}; name a file that has some by --history", file, arguments.user),
-                "--user");
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("{} has no interactions of user {}; pass a file that has some as --history", file, arguments.user),
+        "--user");
   }
   const auto items = rows.row_columns(*row);
   const auto values = rows.row_values(*row);
   return {{items.begin(), items.end()}, {values.begin(), values.end()}};
 }
 
-void write_entries(std::ostream& out, const ExplainArguments& arguments, const Model& model,
+void write_entries(ListOutput& out, const ExplainArguments& arguments, const Model& model,
                    const ExplainedScore& explained, std::span<const ExplainedScore::Entry> shown) {
-  const ListFormat format = parse_list_format(arguments.format);
+  const ListFormat format = out.format();
   std::string text;
   const char separator = format == ListFormat::kCsv ? ',' : '\t';
   for (const ExplainedScore::Entry& entry : shown) {
@@ -88,16 +90,17 @@ void write_entries(std::ostream& out, const ExplainArguments& arguments, const M
     text = fmt::format("{{\"user\": {}, \"item\": {}, \"score\": {:.6g}, \"base\": {:.6g}, \"entries\": [{}]}}\n",
                        json_quote(arguments.user), json_quote(arguments.item), explained.score, explained.base, text);
   }
-  out << text << std::flush;
+  out.stream() << text;
+  out.finish();
 }
 
 }  // namespace
 
 void run_explain(const ExplainArguments& arguments, Console& console) {
-  (void)parse_list_format(arguments.format);
+  ListOutput out(arguments.list, {"item", "adds"}, {}, console);
   const Model model = open_model(arguments.model, "MODEL", 1);
   const RowIndex item =
-      rows_of({arguments.item}, model.item_ids, "--item", "nothing can be said of an item without any").front();
+      rows_of({arguments.item}, model.item_ids, "--item", "such an item has no score to explain").front();
   require_memory(std::uint64_t{model.items.rank()} * model.items.rank() * sizeof(double), {},
                  fmt::format("explaining at rank {}", model.items.rank()), "");
   Engine engine(arguments.compute, console.log);
@@ -105,12 +108,12 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   const ExplainedScore explained = explain_score(model, entries.items, entries.values, item, engine.pool());
   const std::size_t count = explained.entries.size();
   const auto shown = std::span(explained.entries).first(std::min<std::size_t>(count, arguments.top));
-  write_entries(console.out, arguments, model, explained, shown);
+  write_entries(out, arguments, model, explained, shown);
   double of_shown = 0.0;
   for (const ExplainedScore::Entry& entry : shown) of_shown += entry.adds;
   console.log.info(fmt::format(
-      "score {:.6g}: {}{:.6g} from these {} of {} entries, {:.6g} from the others", explained.score,
-      model.objective.is_implicit() ? std::string() : fmt::format("{:.6g} whoever the user is, ", explained.base),
+      "score {:.6g}: {}{:.6g} from these {} of {} interactions, {:.6g} from the others", explained.score,
+      model.objective.is_implicit() ? std::string() : fmt::format("{:.6g} independent of the user, ", explained.base),
       of_shown, shown.size(), count, explained.score - explained.base - of_shown));
 }
 

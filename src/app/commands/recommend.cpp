@@ -41,19 +41,21 @@ void check_arguments(const RecommendArguments& arguments) {
   const int ways =
       (arguments.users.empty() ? 0 : 1) + (arguments.users_file.empty() ? 0 : 1) + (arguments.history.empty() ? 0 : 1);
   if (ways != 1) {
-    throw Error(ErrorCode::kBadInput, "give one of --users, --users-file and --history", "recommend");
+    throw Error(ErrorCode::kBadInput, "pass exactly one of --users, --users-file and --history", "recommend");
   }
   if (arguments.min_value && arguments.history.empty()) {
-    throw Error(ErrorCode::kBadInput, "says which entries of a history count; give --history", "--min-value");
+    throw Error(ErrorCode::kBadInput, "this option filters the interactions of --history; pass --history too",
+                "--min-value");
   }
   if (arguments.fallback != "none" && arguments.fallback != "popular") {
-    throw Error(ErrorCode::kBadInput, "is popular or none", "--fallback " + arguments.fallback);
+    throw Error(ErrorCode::kBadInput, "must be popular or none", "--fallback " + arguments.fallback);
   }
   if (arguments.clip != "none" && arguments.clip != "range") {
-    throw Error(ErrorCode::kBadInput, "is none or range", "--clip " + arguments.clip);
+    throw Error(ErrorCode::kBadInput, "must be none or range", "--clip " + arguments.clip);
   }
   if (arguments.clip == "range" && arguments.scores == "share") {
-    throw Error(ErrorCode::kBadInput, "is for ratings, and --scores share has none", "--clip range");
+    throw Error(ErrorCode::kBadInput,
+                "clipping applies to predicted ratings and cannot be combined with --scores share", "--clip range");
   }
   if (!arguments.users_file.empty()) require_data(arguments.users_file, "--users-file");
   if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
@@ -67,11 +69,12 @@ ScoreKind parse_scores(const RecommendArguments& arguments, const Model& model) 
   const bool is_clipped = arguments.clip == "range";
   if (arguments.scores == "share") return ScoreKind::kShare;
   if (!arguments.scores.empty() && arguments.scores != "rating") {
-    throw Error(ErrorCode::kBadInput, "is rating or share", "--scores " + arguments.scores);
+    throw Error(ErrorCode::kBadInput, "must be rating or share", "--scores " + arguments.scores);
   }
   if (arguments.scores.empty() && !is_clipped) return ScoreKind::kModel;
   if (!model.objective.is_implicit()) return ScoreKind::kRating;
-  throw Error(ErrorCode::kBadInput, "needs a model of ratings, and this one is of clicks; --scores share suits it",
+  throw Error(ErrorCode::kBadInput,
+              "the model was trained on implicit feedback and does not predict ratings; use --scores share",
               is_clipped ? "--clip range" : "--scores rating");
 }
 
@@ -80,13 +83,13 @@ void take_users_of(const std::string& file, const Model& model, bool has_fallbac
   IdList list = read_id_list(file, model.user_ids, Side::kUsers);
   log.info(fmt::format("{}: {} users, {}", file, list.match.ids, list.read_as));
   if (list.rows.empty() && !has_fallback) {
-    throw Error(ErrorCode::kBadInput, "names no user that the model knows; ids are written as in the training data",
+    throw Error(ErrorCode::kBadInput, "the model knows none of these users; write the ids as in the training data",
                 "--users-file " + file);
   }
   if (has_fallback) {
     log_unknown_ids(file, list.match, {}, log);
   } else if (list.match.unknown > 0) {
-    log.warn(fmt::format("{}: the model does not know {} of its {} users, who are left out, such as {}", file,
+    log.warn(fmt::format("{}: the model does not know {} of its {} users, such as {}; they are skipped", file,
                          list.match.unknown, list.match.ids, list.unknown.front()));
   }
   queries.rows = std::move(list.rows);
@@ -107,8 +110,7 @@ void set_unusable_apart(Queries& queries) {
 }
 
 void write_recommendations(const Model& model, const Queries& queries, std::vector<RowIndex> items,
-                           const RecommendArguments& arguments, Engine& engine, std::ostream& out) {
-  const ListFormat format = parse_list_format(arguments.format);
+                           const RecommendArguments& arguments, Engine& engine, ListOutput& out) {
   const ScoreKind scores = parse_scores(arguments, model);
   const ItemRanking ranking(model, std::move(items), engine.backend());
   const CompressedRows seen = queries.seen != nullptr ? queries.seen->view() : CompressedRows{};
@@ -127,19 +129,18 @@ void write_recommendations(const Model& model, const Queries& queries, std::vect
         }
         offset = 0.0;
       }
-      write_list(out, format, queries.ids->text(rows[i]), std::span(lists.candidates).subspan(i * k, k), own, offset,
-                 model.item_ids);
+      write_list(out.stream(), out.format(), queries.ids->text(rows[i]), std::span(lists.candidates).subspan(i * k, k),
+                 own, offset, model.item_ids);
     }
   });
 }
 
 /// For those of whom the model has nothing.
 void write_popular(const PopularItems& popular, const Model& model, const Queries& queries,
-                   const RecommendArguments& arguments, std::ostream& out) {
-  const ListFormat format = parse_list_format(arguments.format);
+                   const RecommendArguments& arguments, ListOutput& out) {
   const auto write = [&](const std::string& user, std::span<const RowIndex> seen) {
     const PopularItems::List list = popular.best(seen, arguments.top);
-    write_list(out, format, user, list.items, list.scores, 0.0, model.item_ids);
+    write_list(out.stream(), out.format(), user, list.items, list.scores, 0.0, model.item_ids);
   };
   for (const RowIndex user : queries.unusable) {
     write(queries.ids->text(user),
@@ -154,20 +155,20 @@ void write_popular(const PopularItems& popular, const Model& model, const Querie
 
 void log_left_out(std::size_t count, bool has_fallback, const Log& log) {
   if (count == 0) return;
-  const std::string who = fmt::format("{} users have no entries that the model can use", count);
+  const std::string who = fmt::format("{} users have no interactions that the model can use", count);
   if (has_fallback) {
-    log.info(who + ": they get popular items");
+    log.info(who + "; they get the most popular items");
   } else {
-    log.warn(who + " and are left out; --fallback popular lists popular items for them");
+    log.warn(who + " and are skipped; pass --fallback popular to give them the most popular items");
   }
 }
 
 }  // namespace
 
 void run_recommend(const RecommendArguments& arguments, Console& console) {
-  (void)parse_list_format(arguments.format);  // what is wrong is said before anything is read
+  (void)parse_list_format(arguments.list.format);  // what is wrong is said before anything is read
   check_arguments(arguments);
-  ListOutput out(arguments.out,
+  ListOutput out(arguments.list, {"user", "item", "score"},
                  {{"MODEL", arguments.model},
                   {"--users-file", arguments.users_file},
                   {"--history", arguments.history},
@@ -193,7 +194,7 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
     const bool everyone = arguments.users == std::vector<std::string>{"all"};
     queries.rows = everyone ? model.user_ids.used_rows()
                             : rows_of(arguments.users, model.user_ids, "--users",
-                                      "recommend from entries of theirs in a file, with --history",
+                                      "pass a file with their interactions as --history",
                                       has_fallback ? &queries.unknown : nullptr);
   }
   Engine engine(arguments.compute, console.log);
@@ -237,8 +238,8 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   }
   set_unusable_apart(queries);
   log_left_out(queries.unusable.size(), has_fallback, console.log);
-  write_recommendations(model, queries, std::move(items), arguments, engine, out.stream());
-  if (popular) write_popular(*popular, model, queries, arguments, out.stream());
+  write_recommendations(model, queries, std::move(items), arguments, engine, out);
+  if (popular) write_popular(*popular, model, queries, arguments, out);
   out.finish();
 }
 

@@ -15,22 +15,22 @@
 namespace concerto {
 
 void run_similar(const SimilarArguments& arguments, Console& console) {
-  const ListFormat format = parse_list_format(arguments.format);
-  ListOutput out(arguments.out, {{"MODEL", arguments.model}}, console);
+  ListOutput out(arguments.list, {"item", "similar_item", "cosine"}, {{"MODEL", arguments.model}}, console);
   const Model model = open_model(arguments.model, "MODEL", 2);
   std::vector<RowIndex> items = choose_items(model, {"", "", arguments.min_count}, console.log);
   const bool are_all = arguments.items == std::vector<std::string>{"all"} && !model.item_ids.find("all");
   const std::vector<RowIndex> queries =
       are_all ? model.item_ids.used_rows()
-              : rows_of(arguments.items, model.item_ids, "--items", "train on data that has some");
+              : rows_of(arguments.items, model.item_ids, "--items", "train on data that includes this item");
   Engine engine(arguments.compute, console.log);
   const ItemRanking ranking(model, std::move(items), engine.backend());
   const std::uint32_t k = std::min(arguments.top, ranking.size());
   in_batches(queries, k, [&](std::span<const RowIndex> rows) {
     const TopKResult lists = ranking.most_similar(rows, k);
     for (std::size_t i = 0; i < rows.size(); ++i) {
-      write_list(out.stream(), format, model.item_ids.text(rows[i]), std::span(lists.candidates).subspan(i * k, k),
-                 std::span(lists.scores).subspan(i * k, k), 0.0, model.item_ids);
+      write_list(out.stream(), out.format(), model.item_ids.text(rows[i]),
+                 std::span(lists.candidates).subspan(i * k, k), std::span(lists.scores).subspan(i * k, k), 0.0,
+                 model.item_ids);
     }
   });
   out.finish();

@@ -1,4 +1,4 @@
-// `concerto tune CONFIG.toml`: looks for better settings on a part of the training data, and writes them as a
+// `concerto tune DATA|CONFIG`: looks for better settings on a part of the training data, and writes them as a
 // configuration. The test part is never looked at.
 #include <algorithm>
 #include <chrono>
@@ -19,6 +19,7 @@
 #include "app/output/progress.hpp"
 #include "app/output/summary.hpp"
 #include "app/process/signals.hpp"
+#include "base/shell_word.hpp"
 #include "library/setting_search.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
@@ -48,7 +49,8 @@ SearchBudget parse_budget(const std::string& text) {
   try {
     budget.seconds = parse_duration(text, "--budget");
   } catch (const Error&) {
-    throw Error(ErrorCode::kBadInput, "is a length of time, such as 90s, 10m or 1h, or \"60 epochs\"",
+    throw Error(ErrorCode::kBadInput,
+                "must be a duration such as 90s, 10m or 1h, or a number of epochs such as \"60 epochs\"",
                 "--budget " + text);
   }
   return budget;
@@ -66,19 +68,27 @@ constexpr std::string_view kFirstWords = "# Settings by `concerto tune`: ";
 void require_own(const std::string& file) {
   if (!fs::exists(file) || read_file(file).starts_with(kFirstWords)) return;
   throw Error(ErrorCode::kBadInput,
-              "is there, and `concerto tune` did not write it; say by --out where the settings go", file);
+              "the file exists and was not written by concerto tune; pass --out to choose where the configuration goes",
+              file);
 }
 
-Targets targets_of(const TuneArguments& arguments, const Config& config) {
+/// Returns "ratings" for data/ratings.csv.gz, so that results are named after the data, in the working directory.
+std::string stem_of_data(const std::string& data) {
+  const std::string name = absolute_place(data).filename().string();
+  return name.substr(0, name.find('.', 1));
+}
+
+Targets targets_of(const TuneArguments& arguments, const Config& config, const std::string& config_file) {
   Targets targets{arguments.out, arguments.page};
   if (targets.config.empty()) {
-    targets.config = fs::path(arguments.config).replace_extension(".tuned.toml").string();
+    targets.config = config_file.empty() ? stem_of_data(config.data.train) + ".tuned.toml"
+                                         : fs::path(config_file).replace_extension(".tuned.toml").string();
     require_own(targets.config);
   }
   if (targets.page.empty()) targets.page = fs::path(targets.config).replace_extension(".html").string();
   require_file_target(targets.config, "--out");
   require_file_target(targets.page, "--page");
-  std::vector<NamedPath> inputs = {{"CONFIG", arguments.config},
+  std::vector<NamedPath> inputs = {{"CONFIG", config_file},
                                    {"data.train", config.data.train},
                                    {"data.test", config.data.test},
                                    {"data.validation", config.data.validation_file},
@@ -104,12 +114,11 @@ void require_validation(const Config& config) {
   const bool is_named = !config.data.validation_file.empty();
   const bool is_split_by_time = config.data.split && config.data.split->by == "last";
   if (is_named || is_split_by_time || !Dataset::is_prepared(config.data.train)) return;
-  throw Error(
-      ErrorCode::kBadInput,
-      fmt::format("{} is a prepared directory, of which no part can be kept for validation; give the file that it "
-                  "was made from, or entries to validate on as data.validation",
-                  config.data.train),
-      "data.train");
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("{} is a prepared directory, from which no validation set can be split; pass the original "
+                          "data file, or set data.validation to a file",
+                          config.data.train),
+              "data.train");
 }
 
 /// The table of trials, a line each as they end.
@@ -136,7 +145,7 @@ class TrialTable {
 
 /// The settings as `train` takes them.
 std::string tuned_toml(const Config& config, const Metric& metric, double score) {
-  return fmt::format("{}{} {:.5g} on a validation part.\n\n{}", kFirstWords, metric.name, score,
+  return fmt::format("{}{} {:.5g} on the validation set.\n\n{}", kFirstWords, metric.name, score,
                      config_to_toml(config));
 }
 
@@ -146,14 +155,18 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   const Clock::time_point begin = Clock::now();
   const SearchBudget budget = parse_budget(arguments.budget);
-  const Config config = with_warm_shape(load_config(arguments.config, arguments.overrides));
+  config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny);
+  std::string& model = given.config.output.model;  // for the configuration that is written
+  if (model.empty()) model = stem_of_data(given.config.data.train) + ".model";
+  const Config config = with_warm_shape(given.config);
   const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for what is read
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
-  const Targets targets = targets_of(arguments, config);
+  const Targets targets = targets_of(arguments, config, given.file);
   require_data(config.data.train, "data.train");
   require_validation(config);
-  if (!config.output.snapshots.empty()) console.log.info("output.snapshots is for train: trials take none");
+  if (!config.output.snapshots.empty())
+    console.log.info("output.snapshots is ignored, because trials write no checkpoints");
   Engine engine(config.compute, console.log);
 
   const DataConfig source = search_data(config);
@@ -168,15 +181,15 @@ void run_tune(const TuneArguments& arguments, Console& console) {
     signals.leaves("the best settings so far are kept");
   });
   if (outcome.trials.empty()) {
-    throw Error(ErrorCode::kCancelled, "stopped before the first trial had ended; nothing is kept", "tune");
+    throw Error(ErrorCode::kCancelled, "stopped before the first trial finished; nothing was written", "tune");
   }
 
   const tune::Trial& best = outcome.trials[outcome.best];
   const tune::Space& whole = search.whole_space();
   write_file(targets.config, tuned_toml(whole.at(best.point), metric, best.score));
   tune::PageFacts facts;
-  facts.title = arguments.config;
-  facts.data = fmt::format("{}: {} entries to train on, {} to validate", config.data.train, data.train.entries(),
+  facts.title = given.file.empty() ? config.data.train : given.file;
+  facts.data = fmt::format("{}: {} training and {} validation interactions", config.data.train, data.train.entries(),
                            data.validation->entries());
   facts.metric = metric.name;
   facts.higher_is_better = metric.higher_is_better();
@@ -186,14 +199,15 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   write_file(targets.page, tune::page_of(space, outcome, facts));
 
   const std::string from = best.point == tune::Point{}
-                               ? std::string("that of the first settings; none was clearly better")
-                               : fmt::format("it was {:.5g} with the first settings", outcome.first_settings().score);
+                               ? std::string("no trial was clearly better than the initial settings")
+                               : fmt::format("the initial settings scored {:.5g}", outcome.first_settings().score);
   console.out << fmt::format("\nbest of {} trials in {}: trial {}, {} {:.5g}; {}\n", outcome.trials.size(),
                              duration_text(facts.seconds), outcome.best + 1, metric.name, best.score, from);
-  if (outcome.is_settled) console.out << "smaller steps would change less than chance does, so the search ended\n";
+  if (outcome.is_settled) console.out << "the search ended early, because smaller steps would be lost in the noise\n";
   print_row(console.out, "settings", targets.config);
   print_row(console.out, "page", targets.page);
-  console.out << fmt::format("\nconcerto train {}\n", targets.config) << std::flush;
+  console.out << fmt::format("\nTo train with these settings, run:\n  concerto train {}\n", shell_path(targets.config))
+              << std::flush;
 }
 
 }  // namespace concerto

@@ -39,6 +39,7 @@ struct DataFacts {
   std::uint64_t below_min_value = 0;
   std::uint64_t of_rare_items = 0;
   double mean = 0.0;
+  std::string first_user{};  ///< an id for the example at the end of the summary
 };
 
 /// Training once more, on validation entries too.

@@ -7,6 +7,7 @@
 
 #include "app/output/progress.hpp"
 #include "app/output/summary.hpp"
+#include "base/shell_word.hpp"
 
 namespace concerto {
 namespace {
@@ -30,7 +31,7 @@ std::string outcome(const Config& config, const TrainReport& report) {
   }
   line += ", " + duration_text(report.total_seconds);
   if (publication.fate == Fate::kPartial) {
-    line += fmt::format("; SIGTERM ended the run, and {} is as it was", config.output.model);
+    line += fmt::format("; SIGTERM ended the run, and {} is unchanged", config.output.model);
   }
   return line;
 }
@@ -51,6 +52,20 @@ std::string level_changes_line(const DialFacts& facts) {
                      facts.changes.size(), facts.changes.size() == 1 ? "" : "s", duration_text(cost));
 }
 
+/// A command that can be pasted into a shell. A command that prints a key may contain a secret, so it is not repeated.
+std::string recommend_command(const Config& config, const TrainReport& report) {
+  const std::string& user = report.data.first_user;
+  const auto is_control = [](unsigned char letter) { return letter < ' ' || letter == 0x7F; };
+  const bool is_printable = !user.empty() && std::ranges::none_of(user, is_control);
+  std::string command = fmt::format("concerto recommend {} --users{}{} --exclude {}",
+                                    shell_path(report.publication.model.string()), user.starts_with('-') ? "=" : " ",
+                                    is_printable ? shell_word(user) : "all", shell_path(config.data.train));
+  if (const std::string& key = config.security.at_rest_key; !key.empty()) {
+    command += " --at-rest-key " + (key.starts_with("command:") ? "KEY" : shell_path(key));
+  }
+  return command;
+}
+
 }  // namespace
 
 void print_summary(const Config& config, const TrainReport& report, Console& console) {
@@ -60,39 +75,43 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     return;  // the log has said what went wrong
   }
   out << fmt::format(
-      "trained {} at rank {}: {} epochs in {} ({} an epoch, {} updates/s)\n", config.solver.kind, config.model.rank,
-      report.epochs.size(), duration_text(train_seconds(report.epochs)),
+      "trained {} with {} factors: {} epochs in {} ({} per epoch, {} updates/s)\n", config.solver.kind,
+      config.model.rank, report.epochs.size(), duration_text(train_seconds(report.epochs)),
       duration_text(seconds_per_epoch(report.epochs)),
       count_text(static_cast<double>(report.data.train_entries) / std::max(seconds_per_epoch(report.epochs), 1e-9)));
   if (report.ended == "stopped") out << fmt::format("stopped on request; epoch {} is kept\n", report.kept_epoch);
-  if (report.ended == "early") out << fmt::format("stopped early; epoch {} is kept, the best\n", report.kept_epoch);
+  if (report.ended == "early") out << fmt::format("stopped early; the best epoch, {}, is kept\n", report.kept_epoch);
   if (report.membership && !report.membership->changes.empty()) {
     const MembershipFacts& facts = *report.membership;
-    out << fmt::format("ranks: {} lost, {} joined, {} left, {} at the end{}\n", facts.ranks_lost, facts.ranks_joined,
+    out << fmt::format("workers: {} lost, {} joined, {} left, {} at the end{}\n", facts.ranks_lost, facts.ranks_joined,
                        facts.ranks_left, facts.members.size(),
                        facts.rollbacks > 0 ? fmt::format("; rollbacks: {}", facts.rollbacks) : "");
   }
   if (report.replication && !report.replication->dial.changes.empty())
     out << level_changes_line(report.replication->dial);
   if (report.refit) {
-    out << fmt::format("trained again for {} epochs, on {} training and validation entries\n",
+    out << fmt::format("trained again for {} epochs, on {} training and validation interactions\n",
                        report.refit->epochs.size(), report.refit->train_entries);
   }
   if (report.test) {
-    out << "\non the test part:\n";
+    out << "\non the test set:\n";
     print_metrics(out, *report.test,
                   {{"popularity", report.popularity ? &*report.popularity : nullptr},
                    {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr},
                    {"previous", report.publication.previous ? &*report.publication.previous : nullptr}});
   }
   if (report.validation) {
-    out << "\non the validation part:\n";
+    out << "\non the validation set:\n";
     print_metrics(out, *report.validation, {});
   }
   out << '\n';
   if (!report.publication.model.empty()) print_row(out, "model", report.publication.model.string());
   if (!config.output.report.empty()) print_row(out, "report", config.output.report);
-  if (report.publication.fate != Fate::kPublished) out << outcome(config, report) << '\n';
+  if (report.publication.fate == Fate::kPublished) {
+    out << "\nTo get recommendations, run:\n  " << recommend_command(config, report) << '\n';
+  } else {
+    out << outcome(config, report) << '\n';
+  }
   out << std::flush;
 }
 

@@ -8,7 +8,7 @@
 
 namespace concerto {
 
-/// The last line says what became of the model; with --quiet it is the only one.
+/// Ends with a command to try next or, if the model was not published, with the reason. With --quiet it is one line.
 void print_summary(const Config& config, const TrainReport& report, Console& console);
 
 }  // namespace concerto

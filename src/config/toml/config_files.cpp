@@ -1,14 +1,24 @@
 // Files and overrides become a Config.
+#include <algorithm>
+#include <filesystem>
+#include <optional>
 #include <string>
 #include <string_view>
+#include <system_error>
 #include <variant>
 #include <vector>
 
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
 #include "concerto/config/config.hpp"
 
 #include "config/given.hpp"
 #include "config/keys.hpp"
+#include "config/text.hpp"
 #include "config/toml/document.hpp"
+#include "config/toml/run_settings.hpp"
 
 namespace concerto {
 namespace {
@@ -41,7 +51,95 @@ void add_override(const std::string& text, config::Given& given) {
   }
 }
 
+void add_flag(const config::KeyFlag& flag, config::Given& given) {
+  const std::string where = fmt::format("{} {}", flag.flag, config::one_line(flag.value));
+  if (flag.key == "data.test") given.reset("data.split", where);  // Each replaces the other's setting in the file.
+  if (flag.key == "data.split.test") given.reset("data.test", where);
+  const BareWords bare_words = bare_words_of(config::find_rule(flag.key));
+  config::Entry entry{.name = flag.key, .value = flag.value, .where = where};
+  if (bare_words != BareWords::kText) {
+    entry.value = config::read_override(flag.key + "=" + flag.value, bare_words).front().value;
+  }
+  given.add_with_table(entry);
+}
+
+/// Does a line start one of our tables, or set one of their keys? No line of a data file does.
+bool is_line_of_configuration(std::string_view line) {
+  line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
+  const bool is_heading = line.starts_with('[');
+  if (is_heading) line.remove_prefix(1);
+  const std::size_t end = line.find(is_heading ? ']' : '=');
+  if (end == std::string_view::npos) return false;
+  const std::string_view name = line.substr(0, end);
+  const auto tables = config::table_names();
+  return name.find_first_of(",;\t") == std::string_view::npos &&
+         std::ranges::find(tables, name.substr(0, name.find_first_of(". "))) != tables.end();
+}
+
+bool has_line_of_configuration(std::string_view text) {
+  for (std::size_t begin = 0; begin < text.size();) {
+    const std::size_t end = std::min(text.find('\n', begin), text.size());
+    if (is_line_of_configuration(text.substr(begin, end - begin))) return true;
+    begin = end + 1;
+  }
+  return false;
+}
+
+bool is_configuration(const std::filesystem::path& input, const std::vector<std::string>& overrides) {
+  namespace fs = std::filesystem;
+  std::error_code ignored;
+  const fs::file_status status = fs::status(input, ignored);
+  if (fs::is_directory(status)) return false;
+  if (input.extension() == ".toml") return true;
+  if (!fs::exists(status)) {
+    throw Error(ErrorCode::kBadInput, "no such file; pass a data file or a TOML configuration", input.string());
+  }
+  if (!fs::is_regular_file(status)) return true;  // Data cannot be read from a pipe.
+  if (fs::file_size(input, ignored) > config::kMostDocumentBytes) return false;
+  const std::string text = read_file(input);
+  try {
+    if (!config::read_document(text, input.string()).empty()) return true;
+  } catch (const Error&) {
+    return has_line_of_configuration(text);
+  }
+  // A file of nothing but comments could be either.
+  return std::ranges::any_of(overrides, [](const std::string& one) {
+    const std::string name = config::override_name(one);
+    return name == "data.train" || name == "data";
+  });
+}
+
 }  // namespace
+
+config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse use) {
+  const std::string& input = settings.input;
+  const std::string file = !input.empty() && is_configuration(input, settings.overrides) ? input : std::string();
+  Given given;
+  if (!file.empty()) {
+    for (const Entry& entry : read_document(read_document_file(file, "configuration"), file)) given.add(entry);
+  } else if (!input.empty()) {
+    given.add({.name = "data.train", .value = input, .where = one_line(input)});
+  }
+  for (const KeyFlag& flag : settings.flags) add_flag(flag, given);
+  for (const std::string& one : settings.overrides) add_override(one, given);
+  if (!file.empty()) {
+    RunConfig run{given.config(use, file), file};
+    if (run.config.data.train.empty()) check_complete(run.config, file);
+    return run;
+  }
+  const std::string where = "command line";
+  RunConfig run{given.config(ConfigUse::kAny, where), file};
+  if (run.config.data.train.empty()) {
+    throw Error(ErrorCode::kBadInput, "pass a data file or a configuration file, or set data.train (see --help)",
+                where);
+  }
+  if (use == ConfigUse::kTraining && run.config.output.model.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                "pass --out with the directory to write the model to, such as --out my.model (or set output.model)",
+                where);
+  }
+  return run;
+}
 
 Config parse_config(std::string_view text, std::string_view name, const std::vector<std::string>& overrides,
                     ConfigUse use) {

@@ -18,7 +18,6 @@
 namespace concerto::config {
 namespace {
 
-constexpr std::size_t kMostBytes = std::size_t{1} << 20;
 constexpr std::size_t kMostLineBytes = 8192;
 
 std::string_view trimmed(std::string_view text) {
@@ -79,15 +78,16 @@ void flatten(const toml::table& table, const std::string& prefix, int depth, std
 }
 
 void check_size(std::string_view text, std::string_view name) {
-  if (text.size() > kMostBytes) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} bytes are too many for a configuration", text.size()),
+  if (text.size() > kMostDocumentBytes) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the text has {} bytes, but a configuration may have at most 1 MiB", text.size()),
                 std::string(name));
   }
   std::size_t line = 1;
   for (std::size_t begin = 0; begin < text.size(); ++line) {
     const std::size_t end = std::min(text.find('\n', begin), text.size());
     if (end - begin > kMostLineBytes) {
-      throw Error(ErrorCode::kBadInput, fmt::format("a line of more than {} bytes", kMostLineBytes),
+      throw Error(ErrorCode::kBadInput, fmt::format("the line is longer than {} bytes", kMostLineBytes),
                   fmt::format("{}:{}", name, line));
     }
     begin = end + 1;
@@ -169,12 +169,15 @@ std::string read_document_file(const std::filesystem::path& file, std::string_vi
   std::error_code error;
   const std::filesystem::file_status status = std::filesystem::status(file, error);
   if (!std::filesystem::exists(status)) {
-    throw Error(ErrorCode::kBadInput, fmt::format("there is no such {} file", what), name);
+    throw Error(ErrorCode::kBadInput, fmt::format("no such {} file", what), name);
   }
-  if (std::filesystem::is_directory(status)) throw Error(ErrorCode::kBadInput, "is a directory, not a file", name);
+  if (std::filesystem::is_directory(status)) {
+    throw Error(ErrorCode::kBadInput, fmt::format("expected a {} file, found a directory", what), name);
+  }
   const std::uintmax_t bytes = std::filesystem::file_size(file, error);
-  if (!error && bytes > kMostBytes) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} bytes are too many for a {}", bytes, what), name);
+  if (!error && bytes > kMostDocumentBytes) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the file has {} bytes, but a {} file may have at most 1 MiB", bytes, what), name);
   }
   return read_file(file);
 }
@@ -186,7 +189,7 @@ std::string override_place(std::string_view text) {
 std::string override_name(const std::string& text) {
   const std::string_view name = trimmed(std::string_view(text).substr(0, text.find('=')));
   if (text.find('=') == std::string::npos || name.empty()) {
-    throw Error(ErrorCode::kBadInput, "an override is written table.key=value", override_place(text));
+    throw Error(ErrorCode::kBadInput, "expected table.key=value, such as model.rank=128", override_place(text));
   }
   return one_line(name);
 }

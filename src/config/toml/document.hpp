@@ -12,6 +12,8 @@
 
 namespace concerto::config {
 
+inline constexpr std::size_t kMostDocumentBytes = std::size_t{1} << 20U;
+
 /// Every table and key of a TOML text, in the order of their lines (a table before its members). A syntax error is
 /// Error{kBadInput} with file, line and column.
 [[nodiscard]] std::vector<Entry> read_document(std::string_view text, std::string_view name);

@@ -8,6 +8,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/shell_word.hpp"
 #include "data/text/header.hpp"
 #include "data/text/parse_number.hpp"
 #include "data/text/text_fields.hpp"
@@ -66,25 +67,6 @@ constexpr std::string_view kFromMatrix =
 constexpr std::string_view kFromCells =
     "python3 -c 'import anndata, scipy.sparse, sys; scipy.sparse.save_npz(sys.argv[2], "
     "scipy.sparse.csr_matrix(anndata.read_h5ad(sys.argv[1]).X))' FILE FILE.npz";
-
-/// A path as one word of a shell's command.
-std::string shell_word(const std::string& path) {
-  const auto is_plain = [](char character) {
-    return (character >= 'a' && character <= 'z') || (character >= 'A' && character <= 'Z') ||
-           (character >= '0' && character <= '9') || "/._-+=,@%"sv.find(character) != std::string_view::npos;
-  };
-  std::string safe = path.starts_with('-') ? "./" + path : path;
-  if (std::all_of(safe.begin(), safe.end(), is_plain)) return safe;
-  std::string word = "'";
-  for (const char character : safe) {
-    if (character == '\'') {
-      word += "'\\''";
-    } else {
-      word += character;
-    }
-  }
-  return word + "'";
-}
 
 /// `prefix` is in lower case.
 bool begins_with(std::string_view text, std::string_view prefix) {
@@ -205,7 +187,7 @@ void refuse_with_command(const std::filesystem::path& file, const std::string& w
   constexpr std::string_view kFile = "FILE";
   const std::string program = fmt::format("python3 -c '{}' FILE FILE.csv", command);
   if (command.starts_with("import ")) command = program;
-  const std::string word = shell_word(file.string());
+  const std::string word = shell_path(file.string());
   std::string line;
   for (std::size_t at = command.find(kFile); at != std::string_view::npos; at = command.find(kFile)) {
     line.append(command.substr(0, at)).append(word);

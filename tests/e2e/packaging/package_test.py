@@ -46,8 +46,8 @@ class PackageTest(unittest.TestCase):
 
     def test_each_command_has_a_page(self):
         pages = {path.name.split(".")[0] for path in (self.root / "usr/share/man/man1").iterdir()}
-        listed = run(self.root / "usr/bin/concerto", "--help").split("Subcommands:")[1].split("\n\n")[0]
-        commands = {f"concerto-{line.split()[0]}" for line in listed.splitlines() if line.strip()}
+        listed = run(self.root / "usr/bin/concerto", "--help").split("Training commands:")[1].split("Example:")[0]
+        commands = {f"concerto-{line.split()[0]}" for line in listed.splitlines() if line.startswith(" ")}
         self.assertEqual(pages, commands | {"concerto", "concerto-launch"})
         page = (self.root / "usr/share/man/man1/concerto-recommend.1").read_text()
         self.assertIn(".TH CONCERTO-RECOMMEND", page)

@@ -54,11 +54,11 @@ TEST_F(CliTest, WrongArguments) {
   expect_refused({"train"}, "CONFIG");
   expect_refused({"train", "a.toml", "--sett", "x=1"}, "--sett");
   expect_refused({"train", path("missing.toml")}, "missing.toml");
-  expect_refused({"evaluate", path("none"), "--data", "x"}, "there is no " + path("none"));
+  expect_refused({"evaluate", path("none"), "--data", "x"}, path("none") + " does not exist");
   expect_refused({"recommend", path("none")}, "--users");
   expect_refused({"export", path("none"), "--format", "csv", "--out", path("o")}, "--format csv");
   expect_refused({"synth", "--out", path("no/such/place")}, path("no/such"));
-  expect_refused({"inspect", path("nothing")}, "there is no " + path("nothing"));
+  expect_refused({"inspect", path("nothing")}, path("nothing") + " does not exist");
   expect_refused({"inspect", scratch_.string()}, "neither a model nor prepared data");
 }
 
@@ -73,14 +73,14 @@ TEST_F(CliTest, NumbersOutOfRangeAreRefusedInPlainWords) {
   };
   for (const char* value : {"nan", "inf", "much", ""}) refused(prepare, "--min-value", value, "number");
   refused({"evaluate", path("m"), "--data", path("d")}, "--min-value", "nan", "number");
-  refused({"recommend", path("m")}, "--top", "0", "whole number from 1 to 4294967295");
-  refused({"similar", path("m"), "--items", "1"}, "--top", "2.5", "whole number from 1 to 4294967295");
-  refused({"inspect", path("m")}, "--threads", "-1", "whole number from 0 to 4294967295");
-  refused(prepare, "--users", "-5", "whole number from 0 to 4294967295");
-  refused(prepare, "--memory-limit", "-1", "whole number from 0 to 18446744073709551615");
+  refused({"recommend", path("m")}, "--top", "0", "integer from 1 to 4294967295");
+  refused({"similar", path("m"), "--items", "1"}, "--top", "2.5", "integer from 1 to 4294967295");
+  refused({"inspect", path("m")}, "--threads", "-1", "integer from 0 to 4294967295");
+  refused(prepare, "--users", "-5", "integer from 0 to 4294967295");
+  refused(prepare, "--memory-limit", "-1", "integer from 0 to 18446744073709551615");
   refused(prepare, "--split", "1", "number above 0 and below 1");
-  refused(synth, "--seed", "-1", "whole number from 0 to 18446744073709551615");
-  refused(synth, "--users", "0", "whole number from 1 to 4294967294");
+  refused(synth, "--seed", "-1", "integer from 0 to 18446744073709551615");
+  refused(synth, "--users", "0", "integer from 1 to 4294967294");
   refused(synth, "--zipf", "-0.5", "number of at least 0");
   refused(synth, "--test-share", "1", "number of at least 0 and below 1");
   std::vector<std::string> weighted = prepare;
@@ -217,7 +217,7 @@ TEST_F(CliTest, EvaluationMergesAsTrainingDid) {
     return value;
   };
   EXPECT_GT(rmse(evaluated.out), 0.0) << evaluated.err;
-  EXPECT_EQ(rmse(evaluated.out), rmse(trained.out.substr(trained.out.find("on the test part:"))));
+  EXPECT_EQ(rmse(evaluated.out), rmse(trained.out.substr(trained.out.find("on the test set:"))));
 }
 
 TEST_F(CliTest, UnknownIdsAreNamed) {
@@ -245,14 +245,14 @@ TEST_F(CliTest, PreparedDataIsMeasuredOnItsTestPart) {
   const auto metrics = [&](const std::vector<std::string>& settings) {
     const Finished finished = run(train_arguments(settings));
     EXPECT_EQ(finished.status, 0) << finished.err;
-    const std::size_t begin = finished.out.find("on the test part:");
+    const std::size_t begin = finished.out.find("on the test set:");
     return finished.out.substr(begin, finished.out.find("model  ", begin) - begin);
   };
   const std::string train = "data.train=" + path("split");
   EXPECT_EQ(metrics({train, "data.test=" + path("split")}), metrics({train}));
   for (const char* key : {"data.test=", "data.validation="}) {
     const auto arguments = train_arguments({"data.train=" + path("whole"), key + path("whole")});
-    expect_refused(arguments, path("whole") + ": was prepared without a test part");
+    expect_refused(arguments, path("whole") + ": the prepared directory has no test set");
   }
 }
 
@@ -270,7 +270,7 @@ TEST_F(CliTest, UsersFoldedInAreNotMeasuredOnPreparedData) {
   ASSERT_EQ(run({"prepare", path("ratings.txt"), "--out", path("prepared"), "--split", "0.2"}).status, 0);
   write("history.txt", "77 1 3\n77 2 4\n");
   expect_refused({"evaluate", path("model"), "--data", path("prepared"), "--history", path("history.txt")},
-                 "--history: folds in users that the model does not know");
+                 "--history: cannot evaluate folded-in users");
 }
 
 TEST_F(CliTest, ValuesAreNotAskedForWhereNoneAreUsed) {
@@ -284,8 +284,8 @@ TEST_F(CliTest, ValuesAreNotAskedForWhereNoneAreUsed) {
   EXPECT_EQ(run(evaluate).status, 0) << run(evaluate).err;
   std::vector<std::string> rating = evaluate;
   rating.back() = "recall@5,rmse";
-  expect_refused(rating, "has no column of values");
-  expect_refused({"recommend", path("model"), "--history", path("clicks.txt")}, "has no column of values");
+  expect_refused(rating, "no value column found");
+  expect_refused({"recommend", path("model"), "--history", path("clicks.txt")}, "no value column found");
 }
 
 TEST_F(CliTest, RankingNeedsWhatToExclude) {
@@ -307,7 +307,7 @@ TEST_F(CliTest, TrainingIsRefusedBeforeItBegins) {
   expect_refused(args("model.warm_start=" + path("nothing")), "model.warm_start");
   std::filesystem::create_directory(path("foreign"));
   write("foreign/precious.txt", "keep me");
-  expect_refused(args("output.model=" + path("foreign")), "may replace");
+  expect_refused(args("output.model=" + path("foreign")), "does not look like output of this command");
   EXPECT_TRUE(std::filesystem::exists(path("foreign/precious.txt")));
 }
 
@@ -315,7 +315,7 @@ TEST_F(CliTest, DataIsAFileOrAPreparedDirectory) {
   train_model();
   ASSERT_EQ(mkfifo(path("pipe").c_str(), 0600), 0);
   for (const std::string& place : {path("pipe"), scratch_.string(), std::string("/dev/null")}) {
-    const std::string words = place + " is neither a regular file nor prepared data";
+    const std::string words = place + " is neither a regular file nor a prepared directory";
     for (const char* key : {"data.train", "data.test", "data.validation"}) {
       std::string setting = std::string(key) + "=" + place;
       expect_refused(train_arguments({setting}), std::string(key) + ": " + words);
@@ -326,7 +326,7 @@ TEST_F(CliTest, DataIsAFileOrAPreparedDirectory) {
     expect_refused({"recommend", path("model"), "--history", place}, "--history: " + words);
     if (place != scratch_) expect_refused({"inspect", place}, "PATH: " + words);
   }
-  expect_refused({"inspect", path("ratings.txt/model")}, "PATH: there is no ");
+  expect_refused({"inspect", path("ratings.txt/model")}, "PATH: " + path("ratings.txt/model") + " does not exist");
   expect_refused({"similar", path("ratings.txt"), "--items", "1"}, "MODEL: ");
 }
 
@@ -342,13 +342,13 @@ TEST_F(CliTest, NoInputIsOverwritten) {
   };
   const auto refused = [&](const std::vector<std::string>& words, const std::string& place, const std::string& input) {
     expect_refused(words, place + ": writing ");
-    expect_refused(words, "would overwrite what " + input + " reads");
+    expect_refused(words, "would overwrite the input " + input + " (");
   };
   refused(with(arguments, "--report", path("run.toml")), "output.report", "CONFIG");
   refused(with(arguments, "--report", path("link.txt")), "output.report", "data.test");
   refused(with(arguments, "--report", path("prepared/report.json")), "output.report", "data.train");
   refused(with(arguments, "--set", "output.model=" + path("prepared/model")), "output.model", "data.train");
-  expect_refused(with(arguments, "--report", path("model/report.json")), "lies in output.model");
+  expect_refused(with(arguments, "--report", path("model/report.json")), "is inside output.model");
   expect_refused(with(arguments, "--report", path("prepared")), "is a directory");
   const std::vector<std::string> evaluate = {"evaluate", path("model"), "--data", path("ratings.txt")};
   refused(with(evaluate, "--report", path("./model/../link.txt")), "--report", "--data");
@@ -366,15 +366,15 @@ TEST_F(CliTest, APartThatCannotBeMeasuredIsNamedBeforeTraining) {
   const std::string strangers = path("strangers.txt");
   for (const std::string key : {"data.test", "data.validation"}) {
     const auto arguments = train_arguments({key + "=" + strangers, "evaluate.metrics=rmse,recall@5"});
-    expect_refused(arguments, key + ": no held-out user is known");
+    expect_refused(arguments, key + ": the model knows none of the held-out users");
     EXPECT_THAT(run(arguments).err, testing::Not(HasSubstr("epoch 1")));
   }
   expect_refused(train_arguments({"data.validation=" + strangers, "evaluate.metrics=rmse", "solver.stop_after=1",
                                   "solver.stop_metric=ndcg@5"}),
-                 "data.validation: no held-out user is known");
+                 "data.validation: the model knows none of the held-out users");
   expect_refused(
       {"evaluate", path("model"), "--data", strangers, "--exclude", path("ratings.txt"), "--metrics", "recall@5"},
-      "--data " + strangers + ": no held-out user is known");
+      "--data " + strangers + ": the model knows none of the held-out users");
 }
 
 TEST_F(CliTest, TheReportOfAnEvaluationRecordsItsOptions) {

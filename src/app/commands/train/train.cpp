@@ -1,4 +1,4 @@
-// `concerto train CONFIG.toml`: data in, model and report out.
+// `concerto train DATA|CONFIG`: data in, model and report out.
 //
 // Everything that can be refused is refused before training: configuration, paths, memory, disk, data. The model is
 // written before the report, so a report tells of a model that is there.
@@ -39,7 +39,7 @@ void begin_without_warm_start(Config& config, const Log& log) {
   std::string& start = config.model.warm_start;
   if (start.empty() || !is_same_place(start, config.output.model)) return;
   if (has_versions(start) ? is_model(start) : std::filesystem::exists(start)) return;
-  log.info(fmt::format("there is no {} yet to start from", start));
+  log.info(fmt::format("{} does not exist yet, so training starts from random factors", start));
   start.clear();
 }
 
@@ -47,7 +47,7 @@ void begin_without_warm_start(Config& config, const Log& log) {
 void warn_of_no_place_beside(const std::string& model, const Log& log) {
   const std::filesystem::path partial = std::filesystem::absolute(partial_path(model));
   if (!has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
-  log.warn(fmt::format("after SIGTERM or a lost rank the last epoch cannot be kept in {}; make {} writable",
+  log.warn(fmt::format("after SIGTERM or a worker failure, the last epoch could not be saved in {}; make {} writable",
                        partial.string(), partial.parent_path().string()));
 }
 
@@ -67,10 +67,11 @@ std::string text_override(const std::string& key, const std::string& text) {
 
 int run_train(const TrainArguments& arguments, Console& console) {
   StopSignals signals(console.err);
-  std::vector<std::string> overrides = arguments.overrides;
+  config::RunSettings settings = arguments.settings;
+  std::vector<std::string>& overrides = settings.overrides;
   if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
-  Config config = load_config(arguments.config, overrides);
+  auto [config, config_file] = config::load_run_config(settings);
   const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for all that the run reads and writes
   const std::optional<JobEnvironment> job = job_of_this_process();
   const bool joins = job && job->joins;
@@ -79,16 +80,18 @@ int run_train(const TrainArguments& arguments, Console& console) {
   const TrainOptions options = train_options(config);  // what is wrong with them is said before data is read
   // What a rank that joins finds at the outputs is the work of its own run.
   const bool is_first = !job || (job->rank == 0 && !joins);
-  check_paths(config, arguments.config, is_first);
+  check_paths(config, config_file, is_first);
   if (is_first) require_key_to_follow(config.output.model, key);
   if (key && !config.output.versions.empty()) {
-    throw Error(ErrorCode::kUnsupported, "would hold factors in plain files; leave it out where there is a key at rest",
+    throw Error(ErrorCode::kUnsupported,
+                "the version log would contain unencrypted factors; remove this setting if you use encryption at rest",
                 "output.versions");
   }
   if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
   if (is_first) require_own_snapshots(config.output, arguments.resume);
   if (arguments.resume && !config.output.versions.empty()) {
-    throw Error(ErrorCode::kUnsupported, "is the log of a whole run; leave it out with --resume", "output.versions");
+    throw Error(ErrorCode::kUnsupported,
+                "the version log must cover a whole run; remove this setting if you pass --resume", "output.versions");
   }
   if (key && is_first) warn_of_what_stays_plain(config, console.log);
   Engine engine(config.compute, console.log, job ? job->local_size : 1);

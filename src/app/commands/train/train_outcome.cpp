@@ -1,6 +1,8 @@
 // The end of a run: judging, telling, reporting.
 #include "app/commands/train/train_outcome.hpp"
 
+#include <algorithm>
+
 #include <fmt/format.h>
 
 #include "concerto/base/file.hpp"
@@ -23,6 +25,12 @@ MachineFacts machine_facts(Engine& engine) {
   machine.memory_bytes = physical_memory_bytes();
   machine.backend = engine.backend().description();
   return machine;
+}
+
+std::string first_user(const IdMap& users) {
+  const auto rows = users.row_order();
+  const auto row = std::ranges::find_if(rows, [&](RowIndex one) { return users.is_used(one); });
+  return row == rows.end() ? std::string() : users.text(*row);
 }
 
 std::string ending(const TrainResult& result) {
@@ -62,13 +70,13 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
   if (publication.fate == Fate::kPublished) {
     remove_partial(model, log);
   } else {
-    log.warn(fmt::format("SIGTERM ended the run: {} is as it was, and the last complete epoch is in {}", model,
+    log.warn(fmt::format("SIGTERM ended the run; {} is unchanged, and the last complete epoch is in {}", model,
                          publication.model.string()));
   }
 }
 
 AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication) {
-  if (!is_written(publication.fate, output)) return {"model", "train", "none is written to " + output.model};
+  if (!is_written(publication.fate, output)) return {"model", "train", "no model was written to " + output.model};
   return {"model", "train", publication.model.string()};
 }
 
@@ -82,7 +90,8 @@ DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const Shar
           counts.merged_duplicates,
           counts.below_min_value,
           counts.of_rare_items,
-          0.0};
+          0.0,
+          first_user(train.users())};
 }
 
 void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report) {

@@ -29,8 +29,8 @@ class ProgramOnCuda : public test::ProgramTest {
 TEST_F(ProgramOnCuda, AutoTakesTheGpuAndSaysSo) {
   const Finished finished = train({"output.report=" + path("report.json")});
   ASSERT_EQ(finished.status, 0) << finished.err;
-  EXPECT_THAT(finished.err, HasSubstr("runs on cuda: "));
-  EXPECT_THAT(finished.err, HasSubstr(" bf16 gathers (auto: there is a GPU)\n"));
+  EXPECT_THAT(finished.err, HasSubstr("running on cuda: "));
+  EXPECT_THAT(finished.err, HasSubstr(" bf16 gathers (auto: found a GPU)\n"));
   EXPECT_THAT(text("/machine/backend"), testing::StartsWith("cuda: "));
   EXPECT_EQ(text("/machine/instruction_set"), "cuda");
   const double ratings = 2 * (400 * 8.0 + 30 * 8.0);
@@ -48,7 +48,7 @@ TEST_F(ProgramOnCuda, TheConfigurationReachesTheBackend) {
 TEST_F(ProgramOnCuda, TheOtherBackendsCanStillBeAskedFor) {
   const Finished finished = train({"output.report=" + path("report.json"), "compute.backend=cpu"});
   ASSERT_EQ(finished.status, 0) << finished.err;
-  EXPECT_THAT(finished.err, HasSubstr("runs on cpu: "));
+  EXPECT_THAT(finished.err, HasSubstr("running on cpu: "));
   EXPECT_EQ(number("/final/device_bytes"), 0);
 }
 
@@ -84,7 +84,7 @@ TEST_F(ProgramOnCuda, ModelsAreMeasuredAndRankedByIt) {
     const Finished cpu = on({"--backend", "cpu"});
     const Finished cuda = on({"--backend", "cuda", "--gather", "fp32"});
     EXPECT_EQ(cuda.status, 0) << cuda.err;
-    EXPECT_THAT(cuda.err, HasSubstr("runs on cuda: "));
+    EXPECT_THAT(cuda.err, HasSubstr("running on cuda: "));
     EXPECT_THAT(cuda.err, HasSubstr("fp32 gathers"));
     EXPECT_EQ(std::count(cuda.out.begin(), cuda.out.end(), '\n'), std::count(cpu.out.begin(), cpu.out.end(), '\n'));
     EXPECT_EQ(on({"--backend", "cuda"}).status, 0);
@@ -101,17 +101,17 @@ TEST_F(ProgramOnCuda, WhatDoesNotFitIsRefusedBeforeWorkStarts) {
   ASSERT_EQ(refused.errors().size(), 1U) << refused.err;
   EXPECT_THAT(
       refused.errors()[0],
-      testing::ContainsRegex("GPU memory: training 131072 users and 20 items with 400 entries at rank 8192 "
-                             "needs about 6.* GiB, the GPU has 4.0 GiB free, .* GiB too much; lower model.rank, "
-                             "or use compute.backend = \"cpu\""));
+      testing::ContainsRegex("GPU memory: training 131072 users and 20 items with 400 interactions at rank 8192 "
+                             "needs about 6.* GiB, but the GPU has only 4.0 GiB free [(].* GiB short[)]; "
+                             "lower model.rank, or set compute.backend = \"cpu\""));
   EXPECT_FALSE(std::filesystem::exists(path("model")));
 
   std::vector<std::string> automatic = large;
   automatic.push_back("compute.memory_limit_bytes=1000000000");  // so that the cpu does not begin either
   const Finished moved = train(automatic);
   EXPECT_EQ(moved.status, 2);
-  EXPECT_THAT(moved.err, testing::ContainsRegex(
-                             "runs on cpu: .*not on the GPU: training .* needs about .*, the GPU has 4.0 GiB free"));
+  EXPECT_THAT(moved.err, testing::ContainsRegex("running on cpu: .*not on the GPU: training .* needs about .*, "
+                                                "but the GPU has only 4.0 GiB free"));
   ASSERT_EQ(moved.errors().size(), 1U) << moved.err;
   EXPECT_THAT(moved.errors()[0], HasSubstr("compute.memory_limit_bytes"));
 }

@@ -137,7 +137,7 @@ TEST(Memory, TooLittleIsAnErrorThatSaysNeedHaveAndRemedy) {
     FAIL() << "no error";
   } catch (const Error& error) {
     EXPECT_EQ(error.code(), ErrorCode::kOutOfMemory);
-    EXPECT_THAT(error.what(), testing::ContainsRegex("needs about .* TiB more, .* are available.*; lower model.rank"));
+    EXPECT_THAT(error.what(), testing::ContainsRegex("needs about .* TiB more, .* is available.*; lower model.rank"));
   }
   EXPECT_NO_THROW(require_memory(1000, {}, "this", "that"));
 }
@@ -150,7 +150,7 @@ TEST(Memory, ALowLimitIsToBeRaisedNotTheMachine) {
     EXPECT_THAT(
         error.what(),
         testing::ContainsRegex(
-            "0 bytes are left of --memory-limit = 1; use less data or raise --memory-limit to at least [0-9]+$"));
+            "0 bytes is left under --memory-limit = 1; use less data or raise --memory-limit to at least [0-9]+$"));
   }
 }
 
@@ -199,7 +199,7 @@ TEST(Memory, SamplesOfTheConsistencyIndexTakeSoMuchAtMost) {
 TEST(Memory, AShortageOnTheGpuIsSaidInOneSentence) {
   EXPECT_EQ(device_shortage(4096, 4096, "training"), "");
   EXPECT_EQ(device_shortage(4608, 3072, "training"),
-            "training needs about 4.5 KiB, the GPU has 3.0 KiB free, 1.5 KiB too much");
+            "training needs about 4.5 KiB, but the GPU has only 3.0 KiB free (1.5 KiB short)");
 }
 
 TEST(Machine, FactsAreThere) {

@@ -1,0 +1,75 @@
+// Suggests a command or an option only if it is a likely misspelling or a common synonym.
+#include "app/cli_mistakes.hpp"
+
+#include <algorithm>
+#include <span>
+#include <string_view>
+
+#include <fmt/format.h>
+
+#include "concerto/base/nearest.hpp"
+
+#include "config/suggestions.hpp"
+
+namespace concerto::cli {
+namespace {
+
+std::string question(std::string_view meant) {
+  return meant.empty() ? std::string() : fmt::format("; did you mean {}?", meant);
+}
+
+/// Returns the known word that `word` misspells, abbreviates or extends, or an empty view.
+std::string_view closest(const std::string& word, const std::vector<std::string>& known) {
+  constexpr std::size_t kShortestAbbreviation = 4;
+  const std::vector<std::string_view> views(known.begin(), known.end());
+  if (const std::string_view likely = likely_word(word, views); !likely.empty()) return likely;
+  const auto found = std::ranges::find_if(views, [&](std::string_view one) {
+    return word.starts_with(one) || (word.size() >= kShortestAbbreviation && one.starts_with(word));
+  });
+  return found == views.end() ? std::string_view() : *found;
+}
+
+std::string command_hint(const std::string& word, const std::vector<std::string>& known) {
+  if (word == "fit") return question("train");
+  if (word == "checkpoint" || word == "checkpoints") return question("snapshot");
+  const std::string_view meant = closest(word, known);
+  return meant.empty() ? fmt::format("; the commands are {}", fmt::join(known, ", ")) : question(meant);
+}
+
+/// In a command with --set, the option may be the name of a key. The help of a flag for a key ends with that key.
+std::string key_option_hint(const CLI::App& command, const std::string& option) {
+  const std::string_view key = config::meant_key(option.substr(2));
+  if (key.empty() || command.get_option_no_throw("--set") == nullptr) return {};
+  for (const CLI::Option* known : command.get_options()) {
+    if (known->get_description().ends_with(fmt::format("({})", key))) return question(known->get_name());
+  }
+  return question(fmt::format("--set {}=VALUE", key));
+}
+
+}  // namespace
+
+std::string unknown_word(const CLI::App& program, const std::vector<std::string>& words) {
+  std::vector<std::string> commands;
+  for (const CLI::App* command : program.get_subcommands({})) commands.push_back(command->get_name());
+  const auto named = std::ranges::find_if(words, [](const std::string& word) { return !word.starts_with('-'); });
+  if (named == words.end()) return {};
+  if (std::ranges::find(commands, *named) == commands.end()) {
+    return fmt::format("unknown command {}{}", *named, command_hint(*named, commands));
+  }
+  const CLI::App& command = *program.get_subcommand(*named);
+  std::vector<std::string> options{"quiet"};
+  for (const CLI::Option* option : command.get_options()) {
+    for (const std::string& name : option->get_lnames()) options.push_back(name);
+  }
+  for (const std::string& word : std::span(named, words.end())) {
+    const std::string option = word.substr(0, word.find('='));
+    if (!option.starts_with("--") || option.size() == 2) continue;
+    if (std::ranges::find(options, option.substr(2)) != options.end()) continue;
+    const std::string_view meant = closest(option.substr(2), options);
+    return fmt::format("{} has no option {}{}", *named, option,
+                       meant.empty() ? key_option_hint(command, option) : question(fmt::format("--{}", meant)));
+  }
+  return {};
+}
+
+}  // namespace concerto::cli

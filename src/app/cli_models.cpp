@@ -1,0 +1,142 @@
+// The options and help texts of the commands that use a trained model.
+#include <fmt/format.h>
+
+#include "app/cli_options.hpp"
+
+namespace concerto::cli {
+namespace {
+
+/// Commas are left to the command, which knows the ids that have some.
+CLI::Option* add_ids(CLI::App& command, const char* name, std::vector<std::string>& ids, const char* side) {
+  const std::string help =
+      fmt::format("{} ids separated by commas, or all. Repeat the option for ids that contain commas", side);
+  return command.add_option(name, ids, help)->allow_extra_args(false);
+}
+
+void add_top(CLI::App& command, std::uint32_t& top, const char* help) {
+  command.add_option("--top", top, help)->check(whole(1, kMost32))->capture_default_str();
+}
+
+void add_list_format(CLI::App& command, ListArguments& list) {
+  command.add_option("--format", list.format, "Output format: tsv, csv, or json (one object per line)")
+      ->capture_default_str();
+  command.add_flag("--write-header", list.writes_header, "Write the column names as the first line of tsv or csv");
+}
+
+void add_list_output(CLI::App& command, ListArguments& list) {
+  add_list_format(command, list);
+  command
+      .add_option("--out", list.out,
+                  "Write to this file, atomically, instead of standard output. Its name does not change the format")
+      ->type_name("FILE");
+}
+
+}  // namespace
+
+void add_recommend(CLI::App& program, RecommendArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("recommend", "Print the top-N recommendations for users");
+  const auto add_file = [&command](const char* name, std::string& file, const char* help) {
+    command.add_option(name, file, help)->type_name("FILE");
+  };
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  add_ids(command, "--users", arguments.users, "User");
+  add_file("--users-file", arguments.users_file,
+           "Recommend to the users in this file, which has one id per line or a user column. Unknown users are skipped "
+           "with a warning");
+  add_file("--history", arguments.history,
+           "Recommend to the users in this file from the interactions in it (fold-in). They need not be in the model");
+  add_top(command, arguments.top, "Number of items for each user");
+  add_file("--exclude", arguments.exclude,
+           "Do not recommend items that the user has interacted with in this file, usually the training data");
+  add_file("--items-file", arguments.items_file,
+           "Recommend only the items in this file, which has one id per line or an item column");
+  add_file("--exclude-items-file", arguments.exclude_items_file, "Never recommend the items in this file");
+  add_min_count(command, arguments.min_count);
+  command.add_option("--fallback", arguments.fallback,
+                     "Set to popular to give the most popular items to users that the model does not know");
+  command.add_option("--scores", arguments.scores,
+                     "Print other scores: rating clips them to the range of the training ratings, and share prints the "
+                     "fraction of all items that score lower for the user");
+  command.add_option("--clip", arguments.clip, "--clip range is the same as --scores rating");
+  command
+      .add_option("--min-value", arguments.min_value,
+                  "Fold in only interactions with at least this value. The default is the one used in training")
+      ->check(any_number());
+  add_list_output(command, arguments.list);
+  add_strict(command, arguments.is_strict);
+  add_backend(command, arguments.compute);
+  add_layout(command, "--input-format", arguments.files);
+  command.footer(
+      "Each line of the output has a user, an item and a score.\n\n"
+      "Examples:\n"
+      "  concerto recommend my.model --users 1,2 --top 5 --exclude ratings.csv\n"
+      "  concerto recommend my.model --users all --exclude ratings.csv --format csv --write-header --out top.csv\n"
+      "  concerto recommend my.model --history new-users.csv");
+}
+
+void add_similar(CLI::App& program, SimilarArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("similar", "Print the most similar items, by cosine similarity");
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  add_ids(command, "--items", arguments.items, "Item")->required();
+  add_top(command, arguments.top, "Number of similar items for each item");
+  add_min_count(command, arguments.min_count);
+  add_list_output(command, arguments.list);
+  add_backend(command, arguments.compute);
+  command.footer(
+      "Each line of the output has an item, a similar item, and the cosine of their embeddings.\n\n"
+      "Example:\n"
+      "  concerto similar my.model --items 260 --top 5");
+}
+
+void add_explain(CLI::App& program, ExplainArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("explain", "Show which interactions led to a recommendation");
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  command.add_option("--user", arguments.user, "User id")->required();
+  command.add_option("--item", arguments.item, "Id of the item whose score is explained")->required();
+  command.add_option("--history", arguments.history, "The user's interactions. The default is the training data")
+      ->type_name("FILE");
+  add_top(command, arguments.top, "Number of interactions to show");
+  add_list_format(command, arguments.list);
+  add_backend(command, arguments.compute);
+  add_layout(command, "--input-format", arguments.files);
+  command.footer(
+      "Each line of the output has an item that the user interacted with, and its contribution to the score.\n"
+      "The contributions add up to the score that recommend --history would give.\n\n"
+      "Example:\n"
+      "  concerto explain my.model --user 1 --item 318");
+}
+
+void add_export(CLI::App& program, ExportArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("export", "Export the user and item embeddings");
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  command.add_option("--format", arguments.format, "Output format: npy, safetensors or text")->required();
+  command.add_option("--out", arguments.out, "Directory to write, or a file for safetensors")
+      ->type_name("PATH")
+      ->required();
+  command.footer(
+      "Example:\n"
+      "  concerto export my.model --format npy --out factors");
+}
+
+void add_versions(CLI::App& program, VersionsArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("versions", "List, compare and switch the versions of a model");
+  command.add_option("MODEL", arguments.model, "Model directory that was written with output.tag")->required();
+  command.add_option("ACTION", arguments.action, "One of the actions below. The default is list");
+  command.add_option("NAME", arguments.names, "Version names");
+  command.add_option("--ids", arguments.ids, "For diff: the number of added and of removed ids to show")
+      ->check(whole(0, kMost32))
+      ->capture_default_str();
+  command.add_flag("--json", arguments.is_json, "Print one line of JSON");
+  command.footer(
+      "Actions:\n"
+      "  list            List the versions, and mark the current one\n"
+      "  diff A [B]      Compare the settings, data, metrics and ids of A with B or the current version\n"
+      "  use NAME        Verify a version and make it current\n"
+      "  back            Return to the version that was current before\n"
+      "  remove NAME...  Delete versions other than the current one\n\n"
+      "In other commands, MODEL means the current version and MODEL@NAME any version.\n\n"
+      "Example:\n"
+      "  concerto versions my.model diff 2026-01-30");
+}
+
+}  // namespace concerto::cli

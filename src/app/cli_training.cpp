@@ -1,0 +1,277 @@
+// The options and help texts of the commands that read data, train, evaluate and benchmark.
+#include "concerto/base/ids.hpp"
+
+#include "app/cli_options.hpp"
+
+namespace concerto::cli {
+namespace {
+
+constexpr const char* kSplitHelp = "Hold out this fraction of the data as the test set, such as 0.1";
+constexpr const char* kSplitByHelp =
+    "How to choose the test set: random, user (a fraction of each user's interactions) or last (each user's latest)";
+
+/// Adds the input and the settings that `train` and `tune` share.
+void add_run_settings(CLI::App& command, config::RunSettings& settings) {
+  const auto add = [&](const char* flag, const char* type, const char* key, const char* help) {
+    return add_key_flag(command, flag, key, help, settings.flags)->type_name(type);
+  };
+  add("--objective", "TEXT", "model.objective",
+      "explicit to predict ratings, which is the default, or implicit to rank items from clicks, plays or purchases");
+  add("--factors", "UINT", "model.rank", "Number of factors; the default is 64");
+  add("--epochs", "UINT", "solver.epochs", "Number of passes over the data");
+  auto* split = add("--split", "FLOAT", "data.split.test", kSplitHelp);
+  add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
+  add("--split-seed", "UINT", "data.split.seed", "Random seed of the split");
+  add("--test", "FILE", "data.test", "File with the test set")->excludes(split);
+  add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
+  add("--threads", "UINT", "compute.threads", "Number of threads; the default is all available cores");
+  add("--backend", "TEXT", "compute.backend", "Where to compute: auto, cpu, cuda or reference");
+  add_overrides(command, settings.overrides);
+  add_layout(command, settings.flags);
+  command.add_option("INPUT", settings.input,
+                     "The training data (DATA), or a TOML configuration file (CONFIG). Options override the "
+                     "configuration, and --set overrides both");
+}
+
+}  // namespace
+
+void add_inspect(CLI::App& program, InspectArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("inspect", "Describe a data file or a model");
+  command.add_option("PATH", arguments.path, "Data file, prepared directory, model directory or MODEL@VERSION")
+      ->required();
+  command.add_flag("--json", arguments.is_json, "Print one line of JSON");
+  add_threads(command, arguments.compute);
+  add_layout(command, "--format", arguments.files);
+  command.footer(
+      "For a data file, this shows how it was parsed and how many users, items and interactions it has.\n"
+      "For a model, it shows the configuration, the metrics, and when the model was trained.\n\n"
+      "Examples:\n"
+      "  concerto inspect ratings.csv\n"
+      "  concerto inspect my.model --json");
+}
+
+void add_prepare(CLI::App& program, PrepareArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("prepare", "Convert a data file to a binary form that loads quickly");
+  command.add_option("DATA", arguments.data.train, "Data file")->required();
+  command.add_option("--out", arguments.out, "Directory to write")->type_name("DIR")->required();
+  auto* implicit = command.add_flag("--implicit", arguments.is_implicit, "Prepare the data as implicit feedback");
+  command
+      .add_option("--values", arguments.values, "Whether to ignore the values or use them as weights: ignore or weight")
+      ->needs(implicit);
+  command.add_option("--duplicates", arguments.data.duplicates,
+                     "How to combine repeated interactions: sum, last, last_line, keep or error. The default is sum "
+                     "with --implicit, and otherwise last");
+  command.add_option("--min-value", arguments.data.min_value, kMinValueHelp)->check(any_number());
+  command.add_option("--min-count", arguments.data.min_count, "Drop items with fewer interactions than this")
+      ->check(whole(1, kMost32));
+  command.add_flag("--keep-times", arguments.keep_times, "Keep the timestamps, so that train can split by time");
+  command.add_option("--users", arguments.data.users, "Number of users, if ids are integers starting at 0")
+      ->check(whole(0, kMaxRows));
+  command.add_option("--items", arguments.data.items, "Number of items, if ids are integers starting at 0")
+      ->check(whole(0, kMaxRows));
+  command.add_option("--test", arguments.data.test, "File with a test set to store with the data")->type_name("FILE");
+  const auto split = [&arguments]() -> SplitConfig& {
+    if (!arguments.data.split) arguments.data.split.emplace();
+    return *arguments.data.split;
+  };
+  auto* share = command.add_option_function<double>(
+      "--split", [split](double value) { split().test = value; }, kSplitHelp);
+  share->check(real([](double number) { return number > 0.0 && number < 1.0; }, " above 0 and below 1"));
+  command
+      .add_option_function<std::string>(
+          "--split-by", [split](const std::string& by) { split().by = by; }, kSplitByHelp)
+      ->needs(share);
+  command
+      .add_option_function<std::uint64_t>(
+          "--split-seed", [split](std::uint64_t seed) { split().seed = seed; }, "Random seed of the split")
+      ->needs(share)
+      ->check(whole(0, kMost64));
+  command
+      .add_option("--memory-limit", arguments.compute.memory_limit_bytes,
+                  "Memory limit in bytes; larger data is sorted on disk. The default is the available memory")
+      ->check(whole(0, kMost64));
+  add_threads(command, arguments.compute);
+  add_layout(command, "--format", arguments.data);
+  command.footer(
+      "Example:\n"
+      "  concerto prepare ratings.csv --split 0.1 --out ratings.prepared\n"
+      "  concerto train ratings.prepared --out my.model");
+}
+
+void add_synth(CLI::App& program, SynthArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("synth", "Generate synthetic data from a known model");
+  SynthOptions& options = arguments.options;
+  const auto add = [&command](const char* name, auto& value, const char* help, const CLI::Validator& validator) {
+    command.add_option(name, value, help)->capture_default_str()->check(validator);
+  };
+  const CLI::Validator not_negative = real([](double number) { return number >= 0.0; }, " of at least 0");
+  add("--users", options.users, "Number of users", whole(1, kMaxRows - 1));
+  add("--items", options.items, "Number of items", whole(1, kMaxRows - 1));
+  add("--entries", options.entries, "Number of interactions, including the test set", whole(1, kMost64));
+  add("--rank", options.rank, "Number of factors of the true model", whole(1, 8192));
+  command.add_option("--out", arguments.out, "Directory to write")->type_name("DIR")->required();
+  add("--zipf", options.zipf_exponent, "Exponent of the power law of item popularity", not_negative);
+  add("--activity", options.activity_sigma, "Standard deviation of the logarithm of user activity", not_negative);
+  add("--mean", options.mean, "Mean rating", any_number());
+  add("--signal", options.signal_stddev, "Standard deviation of the true scores", not_negative);
+  add("--noise", options.noise_stddev, "Standard deviation of the noise", not_negative);
+  add("--test-share", options.test_share, "Fraction of the interactions that go into test.txt",
+      real([](double number) { return number >= 0.0 && number < 1.0; }, " of at least 0 and below 1"));
+  command.add_flag("--implicit", options.is_implicit, "Generate implicit feedback, without values");
+  add("--seed", options.seed, "Random seed", whole(0, kMost64));
+  add_threads(command, arguments.compute);
+  command.footer(
+      "Example:\n"
+      "  concerto synth --users 2000 --items 800 --entries 100000 --rank 8 --out generated\n"
+      "  concerto train generated/train.txt --test generated/test.txt --out my.model");
+}
+
+void add_train(CLI::App& program, TrainArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("train", "Train a model from a data file or a configuration file");
+  add_key_flag(command, "--out", "output.model", "Directory to write the model to", arguments.settings.flags)
+      ->type_name("DIR");
+  add_run_settings(command, arguments.settings);
+  command.add_option("--report", arguments.report, "Write a JSON report to this file (output.report)")
+      ->type_name("FILE");
+  command.add_flag("--refit", arguments.refit,
+                   "After early stopping, train again on the training and validation sets together (solver.refit)");
+  command.add_flag("--resume", arguments.resume, "Resume from the newest intact checkpoint in output.snapshots");
+  command.add_flag("--list-keys", arguments.lists_keys, "Describe all configuration keys and exit");
+  command.footer(
+      "Hyperparameters that you do not set are chosen from the data.\n\n"
+      "Examples:\n"
+      "  concerto train ratings.csv --out my.model\n"
+      "  concerto train clicks.csv --objective implicit --factors 128 --split 0.1 --out my.model\n"
+      "  concerto train run.toml --set solver.kind=als\n\n"
+      "Ctrl-C stops training and saves the last complete epoch; a second Ctrl-C exits at once. SIGTERM also\n"
+      "stops training, but never replaces an existing model: the epoch is then saved as MODEL.partial.\n\n"
+      "The exit status is 3 if a condition of output.publish_if fails, and 4 if SIGTERM left the existing\n"
+      "model in place.");
+}
+
+void add_tune(CLI::App& program, TuneArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("tune", "Search for better hyperparameters on a validation set");
+  command.add_option("--budget", arguments.budget, "How long to search, such as 90s, 10m, 1h or \"60 epochs\"")
+      ->capture_default_str();
+  command.add_option("--metric", arguments.metric, "Metric to optimize. The default is the first of evaluate.metrics");
+  command
+      .add_option("--out", arguments.out,
+                  "Configuration file to write. By default it is named after the input, and ends in .tuned.toml")
+      ->type_name("FILE");
+  command.add_option("--page", arguments.page, "HTML report to write. By default it is next to the configuration")
+      ->type_name("FILE");
+  add_run_settings(command, arguments.settings);
+  command.footer(
+      "The search varies the regularization, its exponent, and the weight of unobserved pairs (or alpha).\n"
+      "It also varies the number of factors unless you set it, and the solver unless you set it or the\n"
+      "regularization. The validation set is split from the training data, unless data.validation is a\n"
+      "file. The test set is never used. Ctrl-C ends the search and keeps the best settings so far.\n\n"
+      "Example:\n"
+      "  concerto tune ratings.csv --budget 2m\n"
+      "  concerto train ratings.tuned.toml --out my.model");
+}
+
+void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("evaluate", "Compute the metrics of a model on a test set");
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  command.add_option("--data", arguments.data, "The test set: a file, or a prepared directory that contains one")
+      ->type_name("FILE")
+      ->required();
+  command
+      .add_option("--exclude", arguments.exclude,
+                  "The training data, whose items are left out of each user's ranking. Ranking metrics need it")
+      ->type_name("FILE");
+  command
+      .add_option("--history", arguments.history,
+                  "Interactions from which users that are new to the model are folded in")
+      ->type_name("FILE");
+  command.add_option("--metrics", arguments.metrics, "Metrics, such as rmse,mae,recall@20,ndcg@20,coverage@100")
+      ->delimiter(',');
+  command
+      .add_option("--min-value", arguments.min_value,
+                  "Drop interactions with a value below this number. The default is the one used in training")
+      ->check(any_number());
+  command.add_option("--clip", arguments.clip, "Set to range to clip predictions to the range of the training ratings");
+  command.add_flag("--item-to-item", arguments.item_to_item,
+                   "Also evaluate an item-to-item baseline, which is harder to beat than popularity");
+  command.add_option("--report", arguments.report, "Write a JSON report to this file")->type_name("FILE");
+  add_strict(command, arguments.is_strict);
+  add_backend(command, arguments.compute);
+  add_layout(command, "--format", arguments.files);
+  command.footer(
+      "Each metric is shown next to that of a popularity baseline.\n\n"
+      "Example:\n"
+      "  concerto evaluate my.model --data test.csv --exclude train.csv --metrics recall@20,ndcg@20");
+}
+
+void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("snapshot", "List, verify and roll back training checkpoints");
+  command.add_option("ACTION", action, "One of the actions below")->required();
+  command.add_option("FOLDER", arguments.folder, "The checkpoint directory (output.snapshots)")->required();
+  command.add_option("NAME", arguments.name, "Name or number of a checkpoint");
+  command.add_flag("--json", arguments.is_json, "Print JSON");
+  command.add_option("--audit-log", arguments.audit_log, "Record a rollback in this audit log")->type_name("FILE");
+  command.footer(
+      "Actions:\n"
+      "  list FOLDER           List the checkpoints\n"
+      "  show FOLDER [NAME]    Describe a checkpoint, by default the newest\n"
+      "  verify FOLDER [NAME]  Verify the checksums of a checkpoint, by default of all\n"
+      "  rollback FOLDER NAME  Make train --resume continue from this checkpoint\n\n"
+      "Examples:\n"
+      "  concerto snapshot list my.snapshots\n"
+      "  concerto snapshot rollback my.snapshots 7\n\n"
+      "The exit status is 2 if verify finds a corrupt checkpoint.");
+}
+
+void add_doctor(CLI::App& program, DoctorArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("doctor", "Check that a machine or a cluster is ready for training");
+  command.add_option("CONFIG", arguments.config,
+                     "TOML configuration file, whose data, memory needs, store and output paths are checked too");
+  add_overrides(command, arguments.overrides);
+  command.add_flag("--json", arguments.is_json, "Print one line of JSON");
+  command.footer(
+      "Under concerto-launch it checks every worker and the connection between every pair of workers, and\n"
+      "rank 0 prints the result.\n\n"
+      "Examples:\n"
+      "  concerto doctor run.toml\n"
+      "  concerto-launch --nproc-per-node 4 -- concerto doctor run.toml\n\n"
+      "The exit status is 1 if there is a problem. Warnings do not change it.");
+}
+
+void add_bench(CLI::App& program, BenchArguments& arguments) {
+  constexpr std::uint64_t kMostRepeats = 1000;
+  CLI::App& command = *program.add_subcommand("bench", "Benchmark the consistency levels against each other");
+  command.add_option("SWEEP", arguments.sweep, "TOML file with the cases, and the levels to compare in each")
+      ->required();
+  command.add_option("--out", arguments.out, "New or empty directory for the results. The default is NAME.bench")
+      ->type_name("DIR");
+  command.add_option("--case", arguments.cases, "Run only this case. Can be repeated")->allow_extra_args(false);
+  command.add_option("--level", arguments.levels, "Run only this level and the baseline. Can be repeated")
+      ->allow_extra_args(false);
+  command.add_option("--repeats", arguments.repeats, "Number of runs of each level. The default comes from the file")
+      ->check(whole(1, kMostRepeats));
+  add_overrides(command, arguments.overrides);
+  command.footer(
+      "Runs are started with concerto-launch, one at a time. The result of a run is the time it needs to\n"
+      "reach the final quality of the baseline, divided by the baseline's own time in the same repeat.\n"
+      "DIR/results.json and DIR/index.html are updated after each run, and DIR/runs keeps the logs and\n"
+      "reports. If the machine is too busy for the emulated pace, the run is marked void, ignored, and\n"
+      "repeated once at the end of its case.\n\n"
+      "Examples:\n"
+      "  concerto bench configs/consistency-sweep.toml\n"
+      "  concerto bench configs/consistency-sweep.toml --case one-slow --repeats 1 --out try\n\n"
+      "Ctrl-C ends the current run and keeps the finished ones; a second Ctrl-C exits at once.\n"
+      "The exit status is 1 if a run failed.");
+}
+
+void add_bench_page(CLI::App& program, BenchPageArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("bench-page", "Create an HTML page from the results of bench");
+  command.add_option("RESULTS", arguments.results, "The results.json that concerto bench wrote")->required();
+  command.add_option("--out", arguments.out, "HTML file to write")->type_name("FILE")->required();
+  command.footer(
+      "The page is a single file that works offline. The benchmark does not need to be finished.\n\n"
+      "Example:\n"
+      "  concerto bench-page try/results.json --out results.html");
+}
+
+}  // namespace concerto::cli

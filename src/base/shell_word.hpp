@@ -1,0 +1,28 @@
+// Quoting for the shell commands that messages suggest.
+#pragma once
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+
+namespace concerto {
+
+/// Returns `text` as one word of a shell command, in quotes only if it needs them.
+[[nodiscard]] inline std::string shell_word(const std::string& text) {
+  const auto is_plain = [](char character) {
+    return (character >= 'a' && character <= 'z') || (character >= 'A' && character <= 'Z') ||
+           (character >= '0' && character <= '9') ||
+           std::string_view("/._-+=,@%").find(character) != std::string_view::npos;
+  };
+  if (!text.empty() && std::ranges::all_of(text, is_plain)) return text;
+  std::string word = "'";
+  for (const char character : text) word += character == '\'' ? std::string("'\\''") : std::string(1, character);
+  return word + "'";
+}
+
+/// Returns a path as one word of a shell command that no program takes for an option.
+[[nodiscard]] inline std::string shell_path(const std::string& path) {
+  return shell_word(path.starts_with('-') ? "./" + path : path);
+}
+
+}  // namespace concerto

@@ -1,0 +1,34 @@
+// The settings of a run as a command line gives them: a configuration file or a data file, flags, and --set.
+#pragma once
+
+#include <string>
+#include <vector>
+
+#include "concerto/config/config.hpp"
+
+namespace concerto::config {
+
+/// A flag that stands for a key, as `--factors 32` stands for model.rank.
+struct KeyFlag {
+  std::string flag;
+  std::string key;
+  std::string value;
+};
+
+struct RunSettings {
+  std::string input;                   ///< a configuration file, the training data, or empty
+  std::vector<KeyFlag> flags;          ///< They override the file.
+  std::vector<std::string> overrides;  ///< "table.key=value"; they override the file and the flags.
+};
+
+struct RunConfig {
+  Config config;
+  std::string file;  ///< the configuration file; empty if there is none
+};
+
+/// Decides what the input is, and combines all settings. The input is a configuration if it is valid TOML, a pipe, or
+/// named *.toml, or if it has a line that starts one of Concerto's tables or sets one of its keys. Otherwise it is
+/// data.train. The errors are those of load_config, and data.train is required whatever `use` is.
+[[nodiscard]] RunConfig load_run_config(const RunSettings& settings, ConfigUse use = ConfigUse::kTraining);
+
+}  // namespace concerto::config
