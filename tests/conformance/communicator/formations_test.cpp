@@ -12,6 +12,7 @@
 #include <vector>
 
 #include <gmock/gmock.h>
+#include <sys/prctl.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -174,6 +175,7 @@ class FormationsWithVictim : public Formations {
     const pid_t victim = fork();
     CONCERTO_CHECK(victim >= 0, "no process");
     if (victim > 0) return victim;
+    prctl(PR_SET_PDEATHSIG, SIGKILL);  // If the test crashes, a stopped orphan would keep its output open.
     sigevent event{};
     event.sigev_notify = SIGEV_SIGNAL;
     event.sigev_signo = signal;
