@@ -100,7 +100,7 @@ def help_flags(programs: answers.Programs, folder: pathlib.Path) -> set[tuple[st
     """(program and command, flag) of everything that --help lists."""
     found = set()
     top = answers.run(programs, ["concerto", "--help"], folder).stdout
-    commands = re.findall(r"^  ([a-z-]+) ", top[top.index("Subcommands:"):], re.MULTILINE)
+    commands = re.findall(r"^  ([a-z][a-z-]*)  ", top[top.index("commands:"):], re.MULTILINE)
     for words in [["concerto-launch"], ["concerto"], *(["concerto", command] for command in commands)]:
         text = answers.run(programs, [*words, "--help"], folder).stdout
         found |= {(" ".join(words), flag) for line in re.findall(r"^  (-.*)$", text, re.MULTILINE)
@@ -116,8 +116,7 @@ def check_accepted(accepted: list[list[str]], flags: set[tuple[str, str]], sourc
         named |= {(" ".join(words), word) for word in call if word.startswith("--")}
     missing = sorted(flag for flag in flags - named if flag[1] not in ("--help", "--version"))
     assert not missing, f"in no call: {missing}"
-    keys = re.findall(r"^\| `([a-z_.]+\.[a-z_]+)`", (source / "configs/README.md").read_text(encoding="ascii").split(
-        "## Sweeps")[0], re.MULTILINE)
+    keys = re.findall(r"^### `(.*)`", (source / "docs/reference/keys.md").read_text(encoding="ascii"), re.MULTILINE)
     given = {word.split("=")[0] for call in accepted for word in call}
     missing = sorted(set(keys) - given)
     assert keys and not missing, f"in no call: {missing}"
