@@ -31,7 +31,7 @@ def predicted(bench, data, settings, ranks_, rounds, link_bytes):
     """Seconds of an epoch as the cost model has them, from the time of one rank alone, which is measured now."""
     model = bench.concerto.program.with_name("bench_cluster_model")
     if not model.exists():
-        raise Skip(f"{model} is not there: build with CONCERTO_BUILD_BENCH")
+        raise Skip(f"{model} is missing; build with CONCERTO_BUILD_BENCH")
     alone = Concerto(bench.concerto.program, 1).train(bench.work / "ranks-alone", settings)[1]
     solver = "cholesky" if settings["solver.inner"] == "cholesky" else settings["solver.cg_steps"]
     told = run_process([model, "epoch", data, ranks_, rounds, settings["model.rank"], solver, epoch(alone), MESSAGE_SECONDS,
@@ -133,7 +133,7 @@ def channel(bench):
     """A channel over TLS on loopback against a bare stream of Asio and OpenSSL: frames of 256 KB, in turn."""
     program = bench.concerto.program.with_name("bench_channel")
     if not program.exists():
-        raise Skip(f"{program} is not there: build with CONCERTO_BUILD_BENCH")
+        raise Skip(f"{program} is missing; build with CONCERTO_BUILD_BENCH")
     rounds = json.loads(run_process([program, 2 * bench.rounds + 1]).output)
     return [comparison("channel over TLS, frames of 256 KB on loopback, against a bare Asio/TLS stream", "MB/s",
                        rounds["channel"], rounds["bare"], False, frames=rounds["frames"])]

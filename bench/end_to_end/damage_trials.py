@@ -110,7 +110,7 @@ class Scene:
         """The run must go on from this snapshot, to the undisturbed run's model."""
         train = self.train.replace("=new", "=resumed")  # a killed run may have published its version
         finished = self.run_well(f"{train} --resume", fault)
-        require(f"read snapshot {snapshot}:" in finished.stderr, f"it has not taken {snapshot}", finished)
+        require(f"read checkpoint {snapshot}:" in finished.stderr, f"it has not taken {snapshot}", finished)
         require(self.exported() == self.new, "the model is not the undisturbed run's", finished)
         return finished
 
@@ -161,6 +161,6 @@ class Scene:
         if self.newest(finished) == THIRD:
             return "the new snapshot"
         reason = "No space left on device" if error == "enospc" else "Input/output error"
-        warnings = re.findall(f"a snapshot is not written.*{reason}", finished.stderr)
+        warnings = re.findall(f"a checkpoint was not written.*{reason}", finished.stderr)
         require(len(warnings) == 1, "there is not exactly one warning with the reason", finished)
         return "a warning, and the snapshot before"

@@ -63,8 +63,8 @@ def losses(case: Case, number: int, ranks: list[int]) -> Row:
             begin = time.monotonic()
             job.signal(rank, number)
             row["detected"].append(job.time_of(f"rank {rank} is lost", begin) - begin)
-            row["training_again"].append(job.time_of("training goes on", begin, RANKS - 1) - begin)
-            job.time_of(AN_EPOCH, job.time_of(f"training goes on with {RANKS} ranks", begin, RANKS))
+            row["training_again"].append(job.time_of("training continues", begin, RANKS - 1) - begin)
+            job.time_of(AN_EPOCH, job.time_of(f"training continues with {RANKS} workers", begin, RANKS))
         if job.stop()["membership"]["ranks_lost"] != len(ranks):
             raise job.failure(f"the report does not count {len(ranks)} losses")
     return row
@@ -75,7 +75,7 @@ def join(case: Case) -> Row:
     with case.job(ENDLESS) as job:
         begin = time.monotonic()
         with running(Job(case.programs, job.folder, ["--join"], case.settings(ENDLESS))) as late:
-            trains = late.time_of("training goes on")
+            trains = late.time_of("training continues")
             job.time_of(AN_EPOCH, trains, 3)
             membership = job.stop()["membership"]
             epochs = [found[0] for _, line in job.lines if (found := re.search(AN_EPOCH, line))]

@@ -122,7 +122,7 @@ def read_speed(bench, ordered):
     """MB/s of lines to columns of ids and values, by one core."""
     kernels = bench.concerto.program.with_name("bench_kernels")
     if not kernels.exists():
-        raise Skip(f"{kernels} is not there: build with CONCERTO_BUILD_BENCH")
+        raise Skip(f"{kernels} is missing; build with CONCERTO_BUILD_BENCH")
     told = run_process([kernels, "--benchmark_filter=^read_text/threads:1/", "--benchmark_format=json"],
                        {"CONCERTO_BENCH_TEXT": str(ordered)}, cores=1)
     return json.loads(told.output)["benchmarks"][0]["bytes_per_second"] / 1e6

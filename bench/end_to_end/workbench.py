@@ -33,14 +33,14 @@ class Bench:
 
     def need_libmf(self) -> Libmf:
         if self.libmf is None:
-            raise Skip("LIBMF is not there: give --libmf PATH of mf-train")
+            raise Skip("LIBMF is missing; pass --libmf PATH of mf-train")
         return self.libmf
 
     def need_jobs(self, *modules: str, script: str = "numpy_jobs.py") -> PythonJobs:
         """Jobs by the Python of --peers-python, or else by the one that runs this."""
         jobs = PythonJobs(self.peers_python or sys.executable, self.threads, script)
         if not jobs.has("numpy", *modules):
-            raise Skip(f"a Python with numpy {' '.join(modules)} is not there: give --peers-python PATH")
+            raise Skip(f"a Python with numpy {' '.join(modules)} is missing; pass --peers-python PATH")
         return jobs
 
     def peer_jobs(self, peer: str, script: str) -> PythonJobs:
@@ -52,7 +52,7 @@ class Bench:
         """A data file, unpacked in the work folder (peers read plain text)."""
         source = self.data / name
         if not source.exists():
-            raise Skip(f"data file {name} is not there: give --data FOLDER")
+            raise Skip(f"data file {name} is missing; pass --data FOLDER")
         if source.suffix != ".gz":
             return source
         unpacked = self.work / name.removesuffix(".gz").replace("/", "-")

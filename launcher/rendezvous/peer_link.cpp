@@ -202,8 +202,9 @@ class PeerLink::Impl {
     }
     if (is_alone()) return;
     const bool is_peer = is_embedded() && options_.node > 0;
-    tell(StoreGone{is_peer,
-                   is_peer ? evidence : fmt::format("lost the job's store ({}): {}", store_.description(), evidence)});
+    tell(StoreGone{is_peer, is_peer
+                                ? evidence
+                                : fmt::format("lost the rendezvous store ({}): {}", store_.description(), evidence)});
   }
 
   [[nodiscard]] std::string unheard() const {

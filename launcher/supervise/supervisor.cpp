@@ -379,7 +379,7 @@ void Supervisor::store_gone(bool is_first_launcher, const std::string& evidence,
   JobFailure loss{options_.node, kNoRank, kRefused, evidence, {}};
   if (is_first_launcher) {
     loss.node = 0;
-    loss.message = fmt::format("lost the launcher, {} and the job's store: {}", ranks_of(0), evidence);
+    loss.message = fmt::format("lost the launcher, {} and the rendezvous store: {}", ranks_of(0), evidence);
     note_loss(loss);
   }
   is_store_away_ = true;

@@ -136,7 +136,7 @@ def test_columns_are_found_by_name_or_named():
     assert sorted(model.user_ids_) == ["ann", "bob"] and sorted(model.item_ids_) == ["x", "y"]
     assert model.mean_ == pytest.approx(3.0)
     odd = frame.rename(columns={"userId": "a", "movieId": "b"})
-    with pytest.raises(ValueError, match=r"no column is known to be the user.*columns"):
+    with pytest.raises(ValueError, match=r"cannot identify the user column.*columns"):
         Factorization(rank=2).fit(odd)
     named_so = {"user": "a", "item": "b", "value": "rating"}
     model = Factorization(rank=2, columns=named_so).fit(odd)
@@ -182,7 +182,7 @@ def test_the_constructor_only_stores():
     model = Factorization("implicit", rank="many", settings=settings)
     assert model.settings is settings
     assert clone(model).get_params() == model.get_params()
-    with pytest.raises(ValueError, match=r"model\.rank must be a whole number"):
+    with pytest.raises(ValueError, match=r"model\.rank must be an integer"):
         model.fit(plays())
     with pytest.raises(ValueError, match="unknown parameter 'ranks'"):
         model.set_params(ranks=3)
@@ -276,11 +276,11 @@ def test_a_folder_holds_versions(tmp_path):
     models[2].save(folder)
     models[3].save(folder, tag="monday")
     models[4].save(folder, tag="tuesday")
-    with pytest.raises(ValueError, match="holds versions"):
+    with pytest.raises(ValueError, match="contains model versions"):
         models[2].save(folder)
-    with pytest.raises(ValueError, match="has a version monday already"):
+    with pytest.raises(ValueError, match="version monday already exists"):
         models[2].save(folder, tag="monday")
-    with pytest.raises(ValueError, match="has no version friday"):
+    with pytest.raises(ValueError, match="no version named friday"):
         Factorization.open(f"{folder}@friday")
     for end, rank in (("@untagged", 2), ("@monday", 3), ("@tuesday", 4), ("", 4)):
         assert np.array_equal(Factorization.open(f"{folder}{end}").item_factors_, models[rank].item_factors_)
@@ -334,7 +334,7 @@ def test_mistakes_name_the_argument(tmp_path):
             (lambda: model.similar("x"), "does not know the item x"),
             (lambda: model.score(sp.csr_matrix((60, 40))), "loses its user ids"),
             (lambda: Factorization(alpha=1.0, unobserved_weight=1.0, objective="implicit").fit(plays()),
-             "excludes model.unobserved_weight; give one of them"),
+             "cannot be combined with model.unobserved_weight; set only one of them"),
     ]:
         with pytest.raises(ValueError, match=message):
             call()

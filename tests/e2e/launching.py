@@ -26,7 +26,7 @@ def clean_environment(**more):
 
 def without_reminders(err):
     """What a launcher has said, less what it says only on a slow machine."""
-    return re.sub(r"(?m)^concerto-launch: (waiting for .*|etcd at .* answers again)\n", "", err)
+    return re.sub(r"(?m)^concerto-launch: (waiting for .*|etcd at .* is responding again)\n", "", err)
 
 
 def is_alive(process):

@@ -7,7 +7,7 @@
 namespace concerto {
 
 struct AuditEvent {
-  std::string kind;  ///< a word of docs/security.md: "joined", "refused", "snapshot"
+  std::string kind;  ///< a word of docs/access.md: "joined", "refused", "snapshot"
   std::string by;    ///< who did or decided it: "operator 7", "rank 2"
   std::string what;  ///< one line; any bytes
 };

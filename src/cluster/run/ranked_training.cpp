@@ -232,7 +232,7 @@ std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
 void RankedTraining::run(const TrainObserver& observer, const Publish& publish) {
   if (!job_.joins) {
     const std::string why = group_->links(roster()).why_not_nccl;
-    log_.info(fmt::format("rank {} of {} has met the others; communicating over {}{}", job_.rank, founders_,
+    log_.info(fmt::format("rank {} of {} completed the rendezvous; communicating over {}{}", job_.rank, founders_,
                           facts_.collectives, why.empty() ? "" : fmt::format(" (not NCCL: {})", why)));
   }
   for (bool is_done = false; !is_done;) {

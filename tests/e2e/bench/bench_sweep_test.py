@@ -157,7 +157,8 @@ class BenchSweepTest(ProgramTest):
         # Nothing is overwritten.
         again = self.call("bench", "sweep.toml", "--out", "out")
         self.assertEqual(again.returncode, 2)
-        self.assertIn("--out: out holds results of the sweep tiny; give another directory, or empty it", again.stderr)
+        self.assertIn("--out: out already contains results of the sweep tiny; choose another directory or empty this",
+                      again.stderr)
 
     def test_over_a_slow_network(self):
         self.make_data()
@@ -170,8 +171,8 @@ class BenchSweepTest(ProgramTest):
         self.assertEqual(case["levels"][1]["max_lag"], 1)
         refused = self.call("bench", "sweep.toml", "--out", "other", "--set", "cluster.collectives=gloo")
         self.assertEqual(refused.returncode, 2)
-        self.assertIn("sweep.toml: case slow-network, level strong: cluster.collectives: a network needs "
-                      'cluster.collectives = "channel": other connections do not pass it', refused.stderr)
+        self.assertIn("sweep.toml: case slow-network, level strong: cluster.collectives: an emulated network requires "
+                      'cluster.collectives = "channel", because other connections bypass it', refused.stderr)
         self.assertFalse((self.scratch / "other").exists())
 
     def test_a_pace_is_found_for_a_network(self):
@@ -180,7 +181,7 @@ class BenchSweepTest(ProgramTest):
         shown = self.call("bench", "sweep.toml", "--case", "paced")
         [case] = self.results("tiny.bench")["cases"]
         self.assertGreater(case["pace"], 0.0)
-        self.assertRegex(shown.stderr, r"paced: steps last [0-9.e+-]+ times their CPU time")
+        self.assertRegex(shown.stderr, r"paced: each step is paced to [0-9.e+-]+ times its CPU time")
         folder = self.scratch / "tiny.bench/runs/paced/pace"
         self.assertEqual(sorted(path.name for path in folder.iterdir()), ["report.json", "run.log"])
 
@@ -205,7 +206,8 @@ class BenchSweepTest(ProgramTest):
             self.assertEqual(auto["runs"][0]["decisions"][part], report["replication"][part])
         refused = self.call("bench", "sweep.toml", "--case", "alike", "--level", "auto")
         self.assertEqual(refused.returncode, 2)
-        self.assertIn("--level auto: no case to be run has such a level; there are eventual, strong", refused.stderr)
+        self.assertIn("--level auto: no such level in the selected cases; their levels are eventual, strong",
+                      refused.stderr)
 
     def test_prepared_data_bring_their_test_part(self):
         self.make_data()
@@ -254,7 +256,7 @@ class BenchSweepTest(ProgramTest):
             (("repeats = 1", "repeat = 1"), "sweep.toml:3: unknown key repeat; did you mean repeats?"),
             (('"model.regularization=0.06"', '"model.regularisation=0.06"'),
              "sweep.toml:6: unknown key model.regularisation in a setting; did you mean model.regularization?"),
-            (("run.toml", "none.toml"), "case alike, level strong: none.toml: there is no such configuration file"),
+            (("run.toml", "none.toml"), "case alike, level strong: none.toml: no such configuration file"),
             (("replication.level=eventual", "replication.level=evental"), "case alike, level eventual: --set "
              'replication.level=evental: replication.level "evental" is not one of strong, bounded, eventual'),
         ):
@@ -264,13 +266,14 @@ class BenchSweepTest(ProgramTest):
             self.assertIn(message.replace("sweep.toml", "wrong.toml"), finished.stderr)
             self.assertFalse((self.scratch / "other").exists())
         finished = self.call("bench", "sweep.toml", "--case", "alke")
-        self.assertIn("--case alke: the sweep has no such case; it has alike, slow-network", finished.stderr)
+        self.assertIn("--case alke: no such case; the cases of the sweep are alike, slow-network", finished.stderr)
         finished = self.call("bench", "sweep.toml", "--set", "data.test=")
         self.assertIn("a sweep needs data.test or data.split", finished.stderr)
         for setting, message in (
-            ("output.model=x", "--set output.model=x: is decided by the runner of case alike and cannot be set"),
-            ("cluster.channel_port=9", "is decided by the runner of case slow-network and cannot be set"),
-            ("cluster.store=etcd://127.0.0.1:1", "cluster.store: the runs of a sweep meet at a store of their launcher's"),
+            ("output.model=x", "--set output.model=x: this key cannot be overridden, because "
+             "`concerto bench` sets it for case alike"),
+            ("cluster.channel_port=9", "cannot be overridden, because `concerto bench` sets it for case slow-network"),
+            ("cluster.store=etcd://127.0.0.1:1", "cluster.store: a sweep supports only the launcher's embedded store"),
             ("model.rnak=3", "unknown key model.rnak; did you mean model.rank?"),
         ):
             finished = self.call("bench", "sweep.toml", "--set", setting)
@@ -288,7 +291,7 @@ class BenchSweepTest(ProgramTest):
         finished = subprocess.run([alone, "bench", "sweep.toml"], cwd=self.scratch, text=True, capture_output=True,
                                   env=environment, timeout=60)
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("concerto-launch: is needed to start ranks", finished.stderr)
+        self.assertIn("concerto-launch: the launcher is required to start workers", finished.stderr)
 
 
 if __name__ == "__main__":

@@ -43,7 +43,7 @@ class AccessTest(ElasticJobsTest):
     def grant(self, role, file, *options):
         """Its number."""
         said = self.control("grant", role, "--out", file, *options).stdout
-        return re.match(rf"{file} is {role}/(\d+) until ", said)[1]
+        return re.match(rf"{file} authenticates {role}/(\d+) until ", said)[1]
 
     def by(self, file, *words, status=0):
         return self.call(PROGRAM, "job", *words, "--access-file", file, status=status)
@@ -67,8 +67,8 @@ class AccessTest(ElasticJobsTest):
         for words in (("token",), ("grant", "operator", "--out", "more")):
             self.assertIn("only the job's owner", self.by("operator", *words, status=2).stderr)
         self.assertIn("level is bounded", self.by("operator", "level", "bounded").stdout)
-        self.assertIn("the job's own", self.by("operator", "revoke", "operator/0", status=2).stderr)
-        self.assertIn("has no reader/1", self.control("revoke", "reader/1", status=2).stderr)
+        self.assertIn("belongs to the job itself", self.by("operator", "revoke", "operator/0", status=2).stderr)
+        self.assertIn("reader/1 is not a known identity", self.control("revoke", "reader/1", status=2).stderr)
         self.by("operator", "revoke", f"reader/{reader}")
         self.assertIn("is revoked", self.by("reader", "status", status=2).stderr)
         self.assertRegex(self.control("access").stdout,
@@ -91,17 +91,17 @@ class AccessTest(ElasticJobsTest):
         late = self.start_launcher(["--join", "--nproc-per-node", 1], *AUDITED,
                                    environment=clean_environment(CONCERTO_JOIN_TOKEN=token))
         job.await_line("rank 2 has joined")
-        self.assertIn("has been used already", self.refusal_of_token(token))
+        self.assertIn("has already been used", self.refusal_of_token(token))
         launcher = re.search(r"(launcher/\d+) +-  node 1 on ", self.control("access").stdout)[1]
         self.control("revoke", launcher)
-        self.assertIn("this launcher is cut off", late.await_end(1))
+        self.assertIn("this launcher lost access to the job", late.await_end(1))
         self.assert_gone(*self.await_files("pid.2"))
         self.await_record("revoked: .*rank 2")
-        job.await_line("the run has 2 ranks")
+        job.await_line("the run has 2 workers")
         job.await_epoch()
         job.stop()
         name = launcher.replace("/", " ")
-        self.assert_records(f"admitted: .*{name}", "joined: .*rank 2", "refused: .*has been used already",
+        self.assert_records(f"admitted: .*{name}", "joined: .*rank 2", "refused: .*has already been used",
                             f"revoked: .*{name}", "lost: .*rank 2")
         self.verify("report.json")
 
@@ -118,7 +118,7 @@ class AccessTest(ElasticJobsTest):
         try:
             self.control("revoke", launcher)
             self.await_record("revoked: .*rank 2")
-            job.await_line("the run has 2 ranks")
+            job.await_line("the run has 2 workers")
         finally:
             os.kill(frozen, signal.SIGCONT)
         late.await_end(1)
@@ -137,12 +137,12 @@ class AccessTest(ElasticJobsTest):
         foreign = self.call(PROGRAM, "job", "token", "--control-file", "other").stdout.strip()
         other.terminate()
         other.wait()
-        self.assertIn("is of job", self.control("status", "--access-file", "theirs", status=2).stderr)
+        self.assertIn("belongs to job", self.control("status", "--access-file", "theirs", status=2).stderr)
         # As if this job listened where the other did.
         ours, theirs = ((self.scratch / name).read_text().split("\n") for name in ("ours", "theirs"))
         (self.scratch / "theirs").write_text("\n".join(ours[:4] + theirs[4:]))
         self.by("theirs", "level", "eventual", status=2)
-        self.assertIn("is not this job's", self.refusal_of_token(
+        self.assertIn("does not match this job", self.refusal_of_token(
             self.control("token").stdout.partition("&secret=")[0] + "&secret=" + foreign.partition("&secret=")[2]))
         self.await_record(f"revoked: .*operator {brief}: its certificate has expired")
         self.assertIn("has expired", self.by("brief", "status", status=2).stderr)
@@ -150,7 +150,8 @@ class AccessTest(ElasticJobsTest):
         self.assertIn("has expired", self.refusal_of_token(re.sub(r"expires=\d+", "expires=4000000000", token)))
         job.stop()
         self.assertEqual(self.read_json("report.json")["replication"]["changes"], [])
-        self.assert_records("refused: .*no TLS session", "refused: .*is not this job's", "refused: .*token has expired")
+        self.assert_records("refused: .*TLS handshake with .* failed",
+                            "refused: .*does not match this job", "refused: .*token has expired")
 
     def test_the_log_has_losses_snapshots_and_rollbacks_and_shows_every_change_to_it(self):
         job = self.start_training(*SNAPSHOTS, ranks=3)
@@ -163,7 +164,7 @@ class AccessTest(ElasticJobsTest):
         self.assertIn("so far", self.verify("status.json").stdout)
         job.stop()
         self.assert_records("founded: ", "lost: .*rank 0", "rollback: ", "model: .*out/model", "read: operator 0")
-        self.assertIn("is whole", self.verify("report.json", "status.json").stdout)
+        self.assertIn("is intact", self.verify("report.json", "status.json").stdout)
         lines = (self.scratch / "audit.log").read_text().splitlines(keepends=True)
         first_end = next(at for at, line in enumerate(lines) if '"closed"' in line) + 1
         for name, damaged in (("changed", [line.replace('"lost"', '"left"') for line in lines]),
@@ -189,7 +190,7 @@ class AccessTest(ElasticJobsTest):
         (self.scratch / "audit.log").unlink()
         self.train(0, *settings, *SNAPSHOTS, "output.snapshots=others")
         self.verify("report.json")
-        self.assertIn("written anew", self.verify("first.json", status=2).stderr)
+        self.assertIn("the log was rewritten", self.verify("first.json", status=2).stderr)
 
     def test_a_job_runs_with_the_users_that_init_makes_in_etcd(self):
         if etcd_process.why_not():
@@ -198,7 +199,8 @@ class AccessTest(ElasticJobsTest):
         etcd = etcd_process.Etcd()
         self.addCleanup(etcd.remove)
         name, reach = self.scratch.name, ("--rendezvous", etcd.address)
-        self.assertRegex(self.control("init", *reach).stdout, f"(?s)etcdctl user add {name}-reader.*Nothing was done")
+        self.assertRegex(self.control("init", *reach).stdout,
+                         f"(?s)etcdctl user add {name}-reader.*Nothing was changed")
         self.assertNotIn("users", etcd.post("/v3/auth/user/list"))
         self.control("init", *reach, "--apply", "--out", "logins")
         etcd.ask_for_passwords()
@@ -209,7 +211,7 @@ class AccessTest(ElasticJobsTest):
         job = self.start_training(f"security.credentials={login['rank']}", ranks=3,
                                   options=(*ELASTIC, *reach_as["launcher"]))
         self.assertIn("strong", self.control("status", *reach_as["reader"]).stdout)
-        self.assertIn("refuses", self.control("level", "eventual", *reach_as["reader"], status=2).stderr)
+        self.assertIn("request denied", self.control("level", "eventual", *reach_as["reader"], status=2).stderr)
         self.control("level", "bounded", *reach_as["operator"])
         self.signal_rank(2)
         self.await_record("lost: .*rank 2")

@@ -87,7 +87,7 @@ class ClusterTest(LaunchingTest):
                     finished = self.train(ranks)
                     self.assertEqual(finished.returncode, 0, finished.stderr)
                     self.assertEqual(self.files_of_model(), expected)
-                    self.assertIn(f"its rows by {ranks} of {ranks} ranks", finished.stderr)
+                    self.assertIn(f"its rows by {ranks} of {ranks} workers", finished.stderr)
                     report = json.loads((self.scratch / "report.json").read_text())
                     replication = report["replication"]
                     for name, value in popularity.items():
@@ -105,7 +105,7 @@ class ClusterTest(LaunchingTest):
                 finished = self.train(2, "--set", f"cluster.collectives={collectives}", "--set",
                                       f"security.plain_channel={plain}")
                 self.assertEqual(finished.returncode, 0, finished.stderr)
-                self.assertIn(f"{collectives} connects them", finished.stderr)
+                self.assertIn(f"communicating over {collectives}", finished.stderr)
                 self.assertEqual("is NOT encrypted" in finished.stderr, plain == "true", finished.stderr)
                 replication = json.loads((self.scratch / "report.json").read_text())["replication"]
                 self.assertEqual((replication["collectives"], replication["encrypted"]), (collectives, True))
@@ -158,7 +158,7 @@ class ClusterTest(LaunchingTest):
         self.assertEqual(self.command(relay, "cut"), "ok")
         finished = self.train(2, *options, "--set", "cluster.meet_limit_ms=3000")
         self.assertNotEqual(finished.returncode, 0)
-        self.assertRegex(finished.stderr, r"no connection with rank [01] in time")
+        self.assertRegex(finished.stderr, r"timed out connecting to rank [01]")
 
     def test_sgd_rotates_over_ranks_with_the_quality_of_one_process(self):
         self.configure(kind="sgd", epochs=20)
@@ -244,8 +244,8 @@ class ClusterTest(LaunchingTest):
         finished = self.train(3)
         # Whichever rank ends first decides the status: the damaged one's 2, or 1 of one that was told.
         self.assertIn(finished.returncode, (1, 2), finished.stderr)
-        place = r"data/train/by_item.columns: is altered: the checksum of rows \d+ to \d+ differs"
-        told = re.findall(rf"\[rank (\d)\] concerto: error: meeting the other ranks: rank (\d) gave up: {place}",
+        place = r"data/train/by_item.columns: file is corrupt: the checksum of rows \d+ to \d+ does not match"
+        told = re.findall(rf"\[rank (\d)\] concerto: error: rendezvous: rank (\d) failed: {place}",
                           finished.stderr)
         # It tells the others before it says so itself, and the launcher may end it in between.
         damaged = {blamed for _, blamed in told} | set(re.findall(rf"\[rank (\d)\] concerto: error: {place}",
@@ -279,7 +279,7 @@ class ClusterTest(LaunchingTest):
                                f"case $CONCERTO_RANK in 1) exec unshare --mount sh -c 'mount -t tmpfs none out && exec "
                                f"{train}';; *) exec {train};; esac")
         self.assertEqual(finished.returncode, 0, finished.stderr)
-        self.assertIn("its rows by 2 of 3 ranks", finished.stderr)
+        self.assertIn("its rows by 2 of 3 workers", finished.stderr)
         written = {path.name: path.read_bytes() for path in (self.scratch / "out" / "model").iterdir()}
         self.assertEqual(written, expected)
         self.assertEqual([path.name for path in (self.scratch / "out").iterdir()], ["model"])
@@ -328,7 +328,7 @@ class ClusterTest(LaunchingTest):
                 _, err = process.communicate(timeout=60)
                 self.assertEqual(process.returncode, 128 + 9)
                 self.assertIn(f"rank 1 (process {ranks[1]}) ended with signal 9", err)
-                self.assertEqual(err.count("the last complete one, is kept in model"), 1, err)
+                self.assertEqual(err.count("the last complete epoch, was saved to model"), 1, err)
 
     def test_a_stopped_rank_is_named_by_the_others(self):
         for kind in ("als", "sgd"):
@@ -346,7 +346,7 @@ class ClusterTest(LaunchingTest):
                 self.assertNotEqual(process.returncode, 0)
                 self.assertRegex(err, r"rank 2 is dead: (no heartbeat for|its lease in the store)")
                 self.assertLess(time.monotonic() - began, 60)
-                self.assertIn("the last complete one, is kept in model", err)
+                self.assertIn("the last complete epoch, was saved to model", err)
 
     def test_ranks_publish_as_one_process_does(self):
         self.configure()
@@ -355,7 +355,7 @@ class ClusterTest(LaunchingTest):
         old = self.files_of_model()
         finished = self.train(2, *condition, "--set", "model.regularization=20")
         self.assertEqual(finished.returncode, 3, finished.stderr)
-        self.assertIn("model is not replaced: ", finished.stderr)
+        self.assertIn("model was not replaced: ", finished.stderr)
         self.assertEqual(self.files_of_model(), old)
         final = json.loads((self.scratch / "report.json").read_text())["final"]
         self.assertEqual((final["published"], [one["holds"] for one in final["conditions"]]), (False, [False, True]))

@@ -83,7 +83,7 @@ class EpochsTest(ElasticJobsTest):
         job = self.start_job(2, MANUAL, "emulation.pace=20", options=("--max-restarts", 1, "--min-ranks", 1))
         job.await_line("epoch 5/")
         self.signal_rank(0)
-        job.await_line("goes on with 2 ranks")
+        job.await_line("continues with 2 workers")
         job.await_line(r"\[rank 0\].*epoch \d+/")
         self.assertEqual(job.stop().count("epoch 1/"), 1)
         self.assertGreaterEqual(len(self.report()["epochs"]), 5)

@@ -124,8 +124,8 @@ class LaunchersTest(EtcdTest):
         self.await_files("here")
         (status, _, err), = self.results(self.start_launcher(0, "true", nodes=1))
         self.assertEqual(status, 2)
-        self.assertRegex(err, r"\Aconcerto-launch: error: --job: job night is running already: process \d+ on \S+ has the "
-                              r"name; give this run another one\n\Z")
+        self.assertRegex(err, r"\Aconcerto-launch: error: --job: job night is already running \(process \d+ on \S+\); "
+                              r"choose another job name\n\Z")
         running.send_signal(signal.SIGTERM)
         self.assertEqual(self.results(running)[0][0], 143)
 
@@ -137,7 +137,7 @@ class LaunchersTest(EtcdTest):
             os.kill(launcher, signal.SIGKILL)
         (_, _, _), (status, _, err) = self.results(first, second)
         self.assertEqual(status, 1)
-        self.assertIn(f"error: node 0 ({HOST}): its launcher is lost, with rank 0: nothing was heard of it for 1 s", err)
+        self.assertIn(f"error: node 0 ({HOST}): lost the launcher and rank 0: no heartbeat for 1 s", err)
         self.assert_gone(*ranks)
 
     def test_a_failure_reaches_all(self):
@@ -151,7 +151,8 @@ class LaunchersTest(EtcdTest):
         first = self.start_launcher(0, "exec sleep 1000")
         for status, _, err in self.results(self.start_launcher(1, "true", "--nproc-per-node", 3), first):
             self.assertEqual(status, 2)
-            self.assertIn("launcher 0 has --nproc-per-node 1, launcher 1 has --nproc-per-node 3; give all", err)
+            self.assertIn("launcher 0 has --nproc-per-node 1, launcher 1 has --nproc-per-node 3; all launchers must",
+                          err)
 
     def test_two_of_one_number_and_ctrl_c_while_waiting(self):
         first, second = [self.start_launcher(node, "true", nodes=3) for node in (0, 1)]
@@ -159,7 +160,7 @@ class LaunchersTest(EtcdTest):
                                     for node in (0, 1)), "two to join")
         (status, _, err), = self.results(self.start_launcher(1, "true", nodes=3))
         self.assertEqual(status, 2)
-        self.assertRegex(err, r"error: --node-rank: process \d+ on \S+ is launcher 1 of this job already")
+        self.assertRegex(err, r"error: --node-rank: process \d+ on \S+ is already launcher 1 of this job")
         second.send_signal(signal.SIGINT)
         (_, _, err), (status, _, _) = self.results(first, second)
         self.assertEqual(status, 130)
@@ -168,7 +169,7 @@ class LaunchersTest(EtcdTest):
     def test_several_launchers_need_a_name(self):
         finished = self.launch("--nnodes", 2, "--node-rank", 0, "--rendezvous", self.etcd.address, "--", "true")
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("error: --job: is needed with etcd and several launchers", finished.stderr)
+        self.assertIn("error: --job: required with etcd and several launchers", finished.stderr)
 
     def test_nobody_at_the_address(self):
         port, = etcd_process.free_ports(1)
@@ -188,13 +189,13 @@ class SilenceTest(EtcdTest):
         name = f"etcd at http://127.0.0.1:{self.etcd.port}"
         for status, _, err in self.results(*hasty):
             self.assertEqual(status, 1)
-            self.assertIn(f"the job's store, {name}, is lost: it has not answered for 3 s (--store-silence)\n", err)
-            self.assertNotIn("launcher is lost", err)
+            self.assertIn(f"lost the rendezvous store ({name}): no response for 3 s (--store-silence)\n", err)
+            self.assertNotIn("lost the launcher", err)
         for process in patient:
-            self.await_words(process, f"waiting for {name}, which does not answer, up to 600 s")
+            self.await_words(process, f"waiting for {name}, which is not responding (timeout 600 s)")
         self.etcd.process.send_signal(signal.SIGCONT)
         for process in patient:
-            self.await_words(process, f"{name} answers again")
+            self.await_words(process, f"{name} is responding again")
         self.await_that(lambda: "/concerto/night/keys/job/holder" in self.etcd.keys(), "the name to be taken again")
         (self.scratch / "go").touch()
         self.assertEqual(self.results(*patient), [(0, "", "")] * 2)
@@ -233,13 +234,14 @@ class TrainingTest(EtcdTest):
             finished = self.train("--set", "cluster.collectives=channel", "--set", f"replication.level={level}",
                                   "--set", "compute.deterministic=false", launcher=("--rendezvous", self.etcd.address))
             self.assertEqual(finished.returncode, 0, finished.stderr)
-            self.assertIn("channel connects them", finished.stderr)
+            self.assertIn("communicating over channel", finished.stderr)
             self.assertNotIn("NOT encrypted", finished.stderr)
 
     def test_a_store_that_is_not_the_launchers_is_refused(self):
         finished = self.train("--set", f"cluster.store={self.etcd.address}")
         self.assertEqual(finished.returncode, 2, finished.stderr)
-        self.assertRegex(finished.stderr, rf"error: cluster.store: is {self.etcd.address}, but the launcher's is embedded://"
+        self.assertRegex(finished.stderr, rf"error: cluster.store: the configured store is {self.etcd.address}, "
+                                          r"but the launcher uses embedded://"
                                           rf"\S+; start the job with concerto-launch --rendezvous {self.etcd.address}\n")
 
     def test_a_rank_without_a_launcher_takes_the_configured_store(self):
@@ -287,7 +289,7 @@ class CertificatesTest(TrainingTest):
         self.assertTrue((self.scratch / "model" / "manifest.json").exists())
 
     def test_what_does_not_fit_is_refused(self):
-        refusal = f"etcd at https://127.0.0.1:{self.etcd.tls_port} refuses: "
+        refusal = f"etcd at https://127.0.0.1:{self.etcd.tls_port} rejected the request: "
         for more in ({"authority": "other"}, {"certificate": "stranger"}):
             finished = self.train_with(**more)
             self.assertEqual(finished.returncode, 1, finished.stderr)
@@ -322,22 +324,25 @@ class PasswordsTest(TrainingTest):
         self.assertTrue((self.scratch / "model" / "manifest.json").exists())
         finished = self.train_as(login, job="another")
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("error: --store-credentials: etcd's user may not use /concerto/another/: ", finished.stderr)
+        self.assertIn("error: --store-credentials: the etcd user may not use /concerto/another/: ", finished.stderr)
 
     def test_a_wrong_password(self):
         wrong = self.private("wrong", "trainer:left\n")
         finished = self.train_as(wrong)
         self.assertEqual(finished.returncode, 2)
-        self.assertIn(f"error: --store-credentials: etcd refuses the user or the password in {wrong}: ", finished.stderr)
+        self.assertIn(f"error: --store-credentials: etcd rejected the user name or password in {wrong}: ",
+                      finished.stderr)
         self.assertNotIn("left", finished.stderr)
         finished = self.train_as(self.private("login", "trainer:right\n"), "--set", f"security.credentials={wrong}")
         self.assertEqual(finished.returncode, 2)
-        self.assertIn(f"error: security.credentials: etcd refuses the user or the password in {wrong}: ", finished.stderr)
+        self.assertIn(f"error: security.credentials: etcd rejected the user name or password in {wrong}: ",
+                      finished.stderr)
 
     def test_no_password(self):
         finished = self.train(launcher=("--rendezvous", self.etcd.address))
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("error: --store-credentials: etcd asks for a user and a password, and no file is named: ",
+        self.assertIn("error: --store-credentials: etcd requires a user name and password, "
+                      "but no credentials file was specified: ",
                       finished.stderr)
 
     def test_a_file_that_others_can_read(self):
@@ -345,7 +350,7 @@ class PasswordsTest(TrainingTest):
         login.chmod(0o644)
         finished = self.train_as(login)
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("can be read or written by others", finished.stderr)
+        self.assertIn("is accessible to other users", finished.stderr)
 
 
 if __name__ == "__main__":

@@ -35,7 +35,7 @@ class HotRowsTest(ElasticJobsTest):
         while job.await_epoch() < 8:
             pass
         self.signal_rank(1)
-        job.await_line("training goes on with 2 ranks")
+        job.await_line("training continues with 2 workers")
         job.await_line(r"snapshot .*written")
         self.signal_rank(0)
         job.await_end(1, 137)

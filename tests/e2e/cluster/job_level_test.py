@@ -40,7 +40,7 @@ class JobLevelTest(ElasticJobsTest):
 
     def turn_every_way(self, *settings):
         job = self.start_training(3, *MANUAL, "emulation.slow_ranks=1", "emulation.slow_factor=2", *settings)
-        self.assertEqual(self.control("level", "strong").stdout, "level is strong already\n")
+        self.assertEqual(self.control("level", "strong").stdout, "level is already strong\n")
         levels = ["eventual", "bounded", "strong", "bounded", "eventual", "strong"]
         told = [self.set_level(job, level) for level in levels]
         report = self.stop_for_report(job)
@@ -72,7 +72,8 @@ class JobLevelTest(ElasticJobsTest):
         self.assertEqual(status["users"], {"level": "bounded", "max_lag": 5, "steps": 16})
         self.assertEqual((status["control"], status["placement"], len(status["changes"])), ("fixed", "ring", 2))
         self.assertIn(f"level      {setting}\n", self.control("status").stdout)
-        self.assertIn("items are eventual and users strong", self.control("level", "strong", "--table", "users").stdout)
+        self.assertIn("items are eventual and users are strong",
+                      self.control("level", "strong", "--table", "users").stdout)
         self.set_level(job, "bounded", "--table", "users")
         self.assertIn('replication.control = "auto"', self.control("level", "auto", status=2).stderr)
         replication = self.stop_for_report(job)["replication"]
@@ -92,7 +93,7 @@ class JobLevelTest(ElasticJobsTest):
         job.await_line("rank 0 has joined", since=0)
         self.set_level(job, "bounded", "--max-lag", 1)
         self.control("rollback", snapshot)
-        self.assertEqual(self.control("level", "bounded").stdout, "level is bounded (max_lag 1) already\n")
+        self.assertEqual(self.control("level", "bounded").stdout, "level is already bounded (max_lag 1)\n")
         self.set_level(job, "strong")
         report = self.stop_for_report(job)
         changes = report["replication"]["changes"]
@@ -125,7 +126,7 @@ class JobLevelTest(ElasticJobsTest):
     def test_a_run_whose_level_cannot_change_says_how_to_start_one(self):
         in_turn = (*PACED, "replication.placement=leased", "solver.kind=sgd")
         for ranks, settings, remedy in ((2, PACED, 'replication.control = "manual"'), (1, MANUAL, "two or more"),
-                                        (3, in_turn, "write items in turn")):
+                                        (3, in_turn, "take turns updating items")):
             job = self.start_training(ranks, *settings, f"output.model=of-{ranks}", options=("--max-ranks", 3))
             self.assertIn(remedy, self.control("level", "eventual", status=2).stderr)
             self.assertEqual(self.status()["level"], "strong")
@@ -133,11 +134,11 @@ class JobLevelTest(ElasticJobsTest):
 
     def test_bad_words_are_refused_before_the_job_is_looked_for(self):
         for words, problem in (("", "and a LEVEL"), ("weak", "not 'weak'"), ("strong --table rows", "not 'rows'"),
-                               ("eventual --max-lag 1", "goes with the level bounded"),
+                               ("eventual --max-lag 1", "applies only to the level bounded"),
                                ("bounded --max-lag -1", "--max-lag"), ("bounded --max-lag 1000001", "at most"),
-                               ("auto --table items", "both tables")):
+                               ("auto --table items", "both factor matrices")):
             self.assertIn(problem, self.control("level", *words.split(), status=2).stderr)
-        self.assertIn("go with level", self.control("status", "--table", "items", status=2).stderr)
+        self.assertIn("apply only to level", self.control("status", "--table", "items", status=2).stderr)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM, SECONDS, LaunchingTest, children_of, clean_environment
 
 PACED = ("emulation.pace=50", "cluster.dead_after_ms=60000")
-MET = "has met the others"
+MET = "completed the rendezvous"
 
 
 class ControlFileTest(LaunchingTest):
@@ -56,7 +56,7 @@ class ControlFileTest(LaunchingTest):
         self.assertEqual(json.loads(self.job("status", name, "--json")),
                          {"job": name, "stage": "launched", "members": [], "changes": []})
         self.assertRegex(self.job("token", name), rf"\Aconcerto-join://{found['address']}/{name}\?\S+\n\Z")
-        self.assertIn("have not met", self.job("leave", name, 0, status=2))
+        self.assertIn("have not started training", self.job("leave", name, 0, status=2))
         self.stop(running)
         self.assertEqual(list(self.scratch.rglob("*")), [self.folder])
         self.assertIn("no such job", self.job("token", name, status=2))
@@ -85,13 +85,13 @@ class ControlFileTest(LaunchingTest):
         file.write_text("notes")
         self.assertEqual(self.launch(*named, "--", "true").returncode, 2)
         self.assertEqual(file.read_text(), "notes")
-        self.assertIn("is no control file", self.job("status", *named, status=2))
+        self.assertIn("not a control file", self.job("status", *named, status=2))
         file.write_text(text)
         file.chmod(0o644)
         self.assertIn("mode 600", self.job("status", *named, status=2))
         file.chmod(0o600)
         self.assertEqual(self.launch("--join", *named, "--", "true").returncode, 1)  # and leaves the file
-        self.assertIn("is stale", self.job("status", *named, status=2))
+        self.assertIn("stale control file", self.job("status", *named, status=2))
         self.assertEqual(self.launch(*named, "--", PROGRAM, "job", "status", *named).returncode, 0)
         self.assertEqual(list(self.scratch.iterdir()), [])
 
@@ -101,12 +101,12 @@ class ControlFileTest(LaunchingTest):
         for folder in (self.folder, self.scratch / "no" / "parent"):
             done = self.launch("--", "ls", self.folder, environment=clean_environment(CONCERTO_CONTROL_DIR=str(folder)))
             self.assertEqual((done.returncode, done.stdout, done.stderr), (0, "", ""))
-        self.assertIn("cannot be written", self.launch("--control-file", "no/parent", "--", "true").stderr)
+        self.assertIn("cannot write", self.launch("--control-file", "no/parent", "--", "true").stderr)
 
     def test_wrong_words_are_one_error(self):
-        for words, said in [("stop night", "no action stop"), ("status", "NAME"), ("leave night", "RANK"),
-                            ("leave night 1x", "not '1x'"), ("rollback night a/b", "without its folder"),
-                            ("status a/b", "--control-file"), ("list night", "no NAME"),
+        for words, said in [("stop night", "unknown job action 'stop'"), ("status", "NAME"), ("leave night", "RANK"),
+                            ("leave night 1x", "not '1x'"), ("rollback night a/b", "without the directory"),
+                            ("status a/b", "--control-file"), ("list night", "does not accept a NAME"),
                             ("token night --json", "--json"), ("status night --rendezvous here", "etcd://")]:
             self.assertIn(said, self.job(*words.split(), status=2))
 
@@ -137,11 +137,11 @@ class RunningJobTest(ElasticJobsTest):
         self.assertEqual([(one["process"], one["host"]) for one in self.members()],
                          [(process, os.uname().nodename) for process in self.await_files("pid.0", "pid.1", "pid.2")])
         self.await_that(lambda: job.await_epoch() and self.members()[0]["epoch"], "an epoch in the status")
-        self.assertIn("has been used already", self.start_launcher(["--join", "--join-file", token]).await_end(2))
-        self.assertIn("its ranks are 0, 1, 2", self.control("leave", 7, status=2).stderr)
+        self.assertIn("has already been used", self.start_launcher(["--join", "--join-file", token]).await_end(2))
+        self.assertIn("the current ranks are 0, 1, 2", self.control("leave", 7, status=2).stderr)
         self.assertEqual(self.control("leave", 2).stdout, "rank 2 has left\n")
         late.await_end(0)
-        self.assertRegex(self.control("status").stdout, "(?s)training, 2 ranks.*rank 2 has joined.*rank 2 has left")
+        self.assertRegex(self.control("status").stdout, "(?s)training, 2 workers.*rank 2 has joined.*rank 2 has left")
         job.stop()
 
     def test_a_rollback_is_done_or_refused(self):
@@ -166,7 +166,7 @@ class RunningJobTest(ElasticJobsTest):
             first.await_epoch()
         self.signal_rank(1)
         first.await_line("rank 1 has joined")
-        second.await_line("training goes on with 2 ranks")
+        second.await_line("training continues with 2 workers")
         self.assertEqual(self.lives(*reach), [(0, 1), (1, 2)])
         return first, second
 

@@ -45,7 +45,7 @@ class LeasesTest(ElasticJobsTest):
         moved_in = job.await_epoch()
         while job.await_epoch() < moved_in + 25:
             pass
-        self.assertNotIn("training goes on", job.stop())
+        self.assertNotIn("training continues", job.stop())
         losses = [epoch["loss"] for epoch in self.read_json("report.json")["epochs"] if epoch["loss"]]
         self.assertLess(losses[-1], 1.05 * max(losses[-6:-1]), "the last one is measured on the model")
 
@@ -55,7 +55,7 @@ class LeasesTest(ElasticJobsTest):
         while job.await_epoch() < 25:
             pass
         self.signal_rank(0, signal.SIGKILL)
-        job.await_line(r"\[rank 0\].*training goes on with 3 ranks")
+        job.await_line(r"\[rank 0\].*training continues with 3 workers")
         for _ in range(3):
             job.await_line(r"\[rank 0\].*epoch \d+/")
         job.stop()

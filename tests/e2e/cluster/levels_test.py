@@ -174,7 +174,7 @@ class LevelsTest(LaunchingTest):
             alone = subprocess.run([PROGRAM, "train", "run.toml", "--set", option], cwd=self.scratch, text=True,
                                    capture_output=True, timeout=60, env=clean_environment())
             self.assertEqual(alone.returncode, 2)
-            self.assertIn(f"{key} is for runs that concerto-launch starts", alone.stderr)
+            self.assertIn(f"{key} requires a run started by concerto-launch", alone.stderr)
 
     def test_a_killed_rank_is_named_and_nothing_is_half_written(self):
         (self.scratch / "run.toml").write_text(CONFIG.format(kind="als", epochs=100000))
@@ -188,7 +188,7 @@ class LevelsTest(LaunchingTest):
         self.assertEqual(process.returncode, 128 + signal.SIGKILL, err)
         self.assertIn("rank 1", err)
         self.assertIn("signal 9", err)
-        self.assertRegex(out + err, r"rank 1 (is dead|ended|gave up|did not)")
+        self.assertRegex(out + err, r"rank 1 (is dead|ended|failed|did not)")
         self.assertEqual([p.name for p in self.scratch.iterdir() if "model" in p.name], ["model"])
 
     def test_a_stop_keeps_what_all_have(self):
@@ -231,20 +231,20 @@ class LevelsTest(LaunchingTest):
             with self.subTest(level=level):
                 process, address = self.start_unreached(level, 2, "--set", "cluster.meet_limit_ms=3000")
                 for line in process.stderr:
-                    if "has met the others" in line:
+                    if "completed the rendezvous" in line:
                         break
                 began = time.monotonic()
                 out, err = process.communicate(timeout=30)
                 self.assertLess(time.monotonic() - began, 5)
                 self.assertEqual(process.returncode, 1, err)
-                self.assertRegex(err, rf"rank 1 could not connect with rank 0 at {address} within 3.0 s: "
+                self.assertRegex(err, rf"rank 1 could not connect to rank 0 at {address} within 3.0 s: "
                                       "Connection refused")
                 self.assertFalse((self.scratch / "model").exists())
 
     def test_a_stop_before_ranks_are_connected_ends_at_once_and_keeps_nothing(self):
         process, _ = self.start_unreached("bounded", 3)
         for line in process.stderr:
-            if "has met the others" in line:
+            if "completed the rendezvous" in line:
                 break
         time.sleep(0.5)
         began = time.monotonic()
@@ -252,7 +252,7 @@ class LevelsTest(LaunchingTest):
         out, err = process.communicate(timeout=30)
         self.assertLess(time.monotonic() - began, 3)
         self.assertEqual(process.returncode, 130, err)
-        self.assertIn("stopped before all ranks were connected; nothing is kept", err)
+        self.assertIn("stopped before all workers were connected; nothing was saved", err)
         self.assertFalse((self.scratch / "model").exists())
 
     def test_what_needs_strong_says_so(self):

@@ -93,8 +93,8 @@ class TwoMachinesTest(LaunchingTest):
             for status, _, err in self.on_both(*wanted, "--set", f"cluster.collectives={collectives}", "--set",
                                                f"security.plain_channel={plain}"):
                 self.assertEqual(status, 2, err)
-                self.assertIn(f"security.require_encryption: {said} send factors in the clear over 198.18.77.1 - "
-                              "198.18.77.2; set security.trusted_fabric = true if nobody listens on that network", err)
+                self.assertIn(f"security.require_encryption: {said} send factors unencrypted over 198.18.77.1 - "
+                              "198.18.77.2; set security.trusted_fabric = true if that network is trusted", err)
         factors = []
         for options, expected in (((), ("channel", 2, True, [])),
                                   (("--set", "security.trusted_fabric=true"),
@@ -117,14 +117,14 @@ class TwoMachinesTest(LaunchingTest):
         self.configure(epochs=1)
         (status, page, _), (other, rest, _) = self.on_both(PROGRAM, "doctor", "run.toml")
         self.assertEqual((status, other, rest), (0, 0, ""), page)
-        self.assertIn("2 ranks on 2 machines\n", page)
-        self.assertRegex(page, r"ok       interfaces    link0 is 198\.18\.77\.1\n")
-        self.assertRegex(page, r"ok       links         1 measured; the slowest, ranks 0 and 1: ")
-        self.assertRegex(page, r"ok       encryption    factors go in the clear over 1 link, which is allowed\n")
+        self.assertIn("2 workers on 2 machines\n", page)
+        self.assertRegex(page, r"ok       interfaces    link0 has address 198\.18\.77\.1\n")
+        self.assertRegex(page, r"ok       links         1 measured; the slowest is between ranks 0 and 1: ")
+        self.assertRegex(page, r"ok       encryption    factors are sent unencrypted over 1 link, which .* allows\n")
         (status, page, _), _ = self.on_both(PROGRAM, "doctor", "run.toml", "--set", "security.require_encryption=true")
         self.assertEqual(status, 0, page)
         self.assertRegex(page, r"ok       links         1 measured; ")
-        self.assertRegex(page, r"ok       encryption    factors go encrypted over 1 link, by channel\n")
+        self.assertRegex(page, r"ok       encryption    factors are sent encrypted over 1 link .*: channel\)\n")
         (status, page, _), _ = self.on_both(PROGRAM, "doctor", "run.toml", "--set", "cluster.network_interface=")
         self.assertEqual(status, 0, page)
         self.assertRegex(page, r"ok       links         1 measured; ")
@@ -141,7 +141,7 @@ class TwoMachinesTest(LaunchingTest):
         for process in processes:
             _, err = process.communicate(timeout=100)
             self.assertNotEqual(process.returncode, 0, err)
-            self.assertRegex(err, r"rank [01] is dead|node [01]|the store is gone|heartbeat")
+            self.assertRegex(err, r"rank [01] is dead|node [01]|the rendezvous store was lost|heartbeat")
         self.assertTrue((self.scratch / "model" / "manifest.json").exists())
 
 

@@ -95,13 +95,13 @@ class NcclTest(LaunchingTest):
     def test_auto_is_gloo_where_ranks_compute_on_the_cpu(self):
         finished = self.train(2)
         self.assertEqual(finished.returncode, 0, finished.stderr)
-        self.assertRegex(finished.stderr, "gloo connects them")
+        self.assertRegex(finished.stderr, "communicating over gloo")
 
     def test_ranks_that_share_a_device_say_so(self):
         finished = self.train(2, *NCCL, devices="none")
         self.assertEqual(finished.returncode, 2, finished.stderr)
         self.assertRegex(finished.stderr, r'cluster.collectives = "nccl": ranks 0 and 1 on \S+ share the GPU at '
-                                          r"0000:00:00.0, and NCCL connects only ranks with one each")
+                                          r"0000:00:00.0, but NCCL requires a separate GPU for each worker")
 
     def test_where_nccl_cannot_be_used_is_said_with_the_reason(self):
         library = self.scratch / "lib" / "libnccl.so.2"
@@ -110,7 +110,7 @@ class NcclTest(LaunchingTest):
         finished = self.train(2, *NCCL)
         self.assertNotEqual(finished.returncode, 0, finished.stderr)
         self.assertRegex(finished.stderr,
-                         r'cluster.collectives = "nccl": rank 0 on \S+: libnccl.so.2 has no ncclGetVersion')
+                         r'cluster.collectives = "nccl": rank 0 on \S+: libnccl.so.2 does not export ncclGetVersion')
         self.assertFalse((self.scratch / "model").exists())
 
     def test_a_killed_rank_ends_the_run_and_is_named(self):

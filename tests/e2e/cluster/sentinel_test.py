@@ -19,23 +19,23 @@ class SentinelTest(ElasticJobsTest):
     def freeze_until_mended(self, job, rank, watcher):
         """Again if the others had just stopped for want of a permit: then nothing drifts."""
         sign = None
-        while sign != "is forced":
+        while sign != "forcing synchronization":
             self.signal_rank(rank, signal.SIGSTOP)
-            sign = job.await_line(rf"\[rank {watcher}\].*sentinel: .*(is forced|begins no step)")[1]
+            sign = job.await_line(rf"\[rank {watcher}\].*sentinel: .*(forcing synchronization|is paused until)")[1]
             self.signal_rank(rank, signal.SIGCONT)
-            if sign != "is forced":
-                sign = job.await_line(r"is forced|epoch \d+/")[0]
-        job.await_line(rf"\[rank {watcher}\].*has made all copies equal")
+            if sign != "forcing synchronization":
+                sign = job.await_line(r"forcing synchronization|epoch \d+/")[0]
+        job.await_line(rf"\[rank {watcher}\].*made all replicas identical")
 
     def test_drift_is_mended_by_the_first_watcher_and_by_its_successor(self):
         job = self.start_job(3, *WATCHED, options=("--max-restarts", 0, "--min-ranks", 1))
-        job.await_line("sentinel: rank 0 watches")
+        job.await_line("sentinel: rank 0 is monitoring drift")
         job.await_epoch()
         job.seen = 0  # a busy machine may have forced a synchronization already
         self.freeze_until_mended(job, 2, watcher=0)
         job.await_epoch()
         self.signal_rank(0)
-        job.await_line("sentinel: rank 1 watches")
+        job.await_line("sentinel: rank 1 is monitoring drift")
         moved = job.seen
         job.await_line(r"\[rank 1\].*epoch \d+/")
         job.seen = moved
@@ -66,8 +66,8 @@ class SentinelTest(ElasticJobsTest):
     def test_limits_without_a_sentinel_and_slow_ranks_that_do_not_exist_get_a_warning(self):
         said = self.train(2, "replication.level=eventual", "replication.sentinel.max_drift=0.01", "solver.epochs=2",
                           "emulation.pace=1", "emulation.slow_ranks=7")
-        self.assertEqual(said.count('bounded only with replication.control = "sentinel"'), 1)
-        self.assertIn("ranks up to 6, but the last one is 1", said)
+        self.assertEqual(said.count('enforced only with replication.control = "sentinel"'), 1)
+        self.assertIn("workers up to rank 6, but the last worker is rank 1", said)
 
     def test_other_runs_are_measured_without_a_message(self):
         for level in ("strong", "eventual"):

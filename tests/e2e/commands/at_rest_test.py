@@ -52,7 +52,7 @@ class AtRestTest(LaunchingTest):
         self.train(*PLAIN, *settings)
 
     def new_key(self, name):
-        return re.search(r"holds the key (\w+)\. .* lost for good", self.call("key", "new", name).stdout)[1]
+        return re.search(r"contains the key (\w+)\. .* cannot be recovered", self.call("key", "new", name).stdout)[1]
 
     def files(self, *folders):
         """Path -> bytes."""
@@ -70,7 +70,7 @@ class AtRestTest(LaunchingTest):
         for folder in folders:
             files = {name: content for name, content in self.files(folder).items() if "current_version" not in name}
             self.assertEqual(self.call("key", "show", folder).stdout,
-                             f"{folder}: {len(files)} files under the key {key or self.key}\n")
+                             f"{folder}: {len(files)} files encrypted under the key {key or self.key}\n")
             for name, content in files.items():
                 for plain in (b"customer", b"regularization", (self.scratch / "key").read_bytes().strip()):
                     self.assertFalse(plain in content, name)
@@ -79,7 +79,7 @@ class AtRestTest(LaunchingTest):
         path = self.scratch / "key"
         text = path.read_text()
         self.assertEqual(path.stat().st_mode & 0o777, 0o600)
-        self.assertEqual(self.call("key", "show", "key").stdout, f"key: holds the key {self.key}\n")
+        self.assertEqual(self.call("key", "show", "key").stdout, f"key: contains the key {self.key}\n")
         self.assertNotEqual(self.new_key("other"), self.key)
         self.call("key", "new", "key", status=2)
         self.assertEqual(path.read_text(), text)
@@ -116,7 +116,7 @@ class AtRestTest(LaunchingTest):
         self.train("--at-rest-key", f"command:echo {secret}", "output.report=report.json")
         self.assertNotIn(secret, (self.scratch / "report.json").read_text())
         self.call(*PREPARE, "--out", "plain-data")
-        self.assertRegex(self.train(*KEY, *PLAIN), "plain-data has .* NOT encrypted")
+        self.assertRegex(self.train(*KEY, *PLAIN), "plain-data contains .* NOT encrypted")
         self.new_key("other")
         self.assertIn("key change", self.train("--at-rest-key", "other", *PLAIN[:2], "output.snapshots=new", status=2))
 
@@ -147,7 +147,7 @@ class AtRestTest(LaunchingTest):
         self.assert_encrypted("model")
         self.assertRegex(self.call("versions", "model", *KEY).stdout, r"(?s)\ba\b.*\bb\b")
         self.assertTrue(self.factors("model@a", *KEY) == self.factors("plain"))
-        self.assertIn("followed by plain files",
+        self.assertIn("the new files would not be",
                       self.train(*PLAIN, "output.snapshots=none", "output.model=model", "output.tag=c", status=2))
         self.assert_encrypted("model")
 
@@ -163,22 +163,22 @@ class AtRestTest(LaunchingTest):
                 with self.subTest(command=command, key=key):
                     err = self.call(*command.split(), *key, status=2).stderr
                     self.assertEqual(err.count("error"), 1, err)
-                    self.assertRegex(err, f"encrypted with the key {self.key}.*If that key is lost, so is the data")
+                    self.assertRegex(err, f"encrypted with key {self.key}.*cannot be recovered without this key")
         self.assertTrue(self.files() == before)
 
     def test_nothing_falls_back_to_plain_files(self):
         self.train_plain()
         self.train(*KEY)
         before = self.files()
-        self.assertIn("followed by plain files", self.call(*PREPARE, "--out", "data", status=2).stderr)
+        self.assertIn("the new files would not be", self.call(*PREPARE, "--out", "data", status=2).stderr)
         for ranks in (0, 2):
-            self.assertIn("followed by plain files",
+            self.assertIn("the new files would not be",
                           self.train(*PLAIN, "output.snapshots=none", "output.model=model", status=2, ranks=ranks))
             self.assertIn("is encrypted",
                           self.train(*PLAIN, "output.snapshots=snaps", "--resume", status=2, ranks=ranks))
         self.train(*PLAIN, "output.snapshots=snaps", status=2)
-        self.assertIn("plain files", self.train("output.versions=blocks", *KEY, status=2, ranks=2))
-        for source, problem in (("command:cat key; exit 3", "status 3"), ("command:true", "gives no key"),
+        self.assertIn("unencrypted factors", self.train("output.versions=blocks", *KEY, status=2, ranks=2))
+        for source, problem in (("command:cat key; exit 3", "status 3"), ("command:true", "not a valid key"),
                                 ("absent", "absent")):
             self.assertIn(problem, self.call(*PREPARE, "--out", "new", "--at-rest-key", source, status=2).stderr)
             self.assertIn(problem, self.train(*PLAIN, "output.model=new", "output.snapshots=none", status=2,
@@ -194,7 +194,7 @@ class AtRestTest(LaunchingTest):
         for content in (altered, (self.scratch / "plain/item_factors.bin").read_bytes()):
             path.write_bytes(content)
             self.assertRegex(self.call("recommend", "model", "--users", "all", *KEY, status=2).stderr,
-                             "item_factors.bin: .*altered")
+                             "item_factors.bin: .*was modified")
 
     def test_a_change_of_the_key_writes_headers_only(self):
         self.train(*KEY)

@@ -92,10 +92,10 @@ class BadInputTest(ProgramTest):
     def test_a_gpu_that_is_not_there(self):
         automatic = self.call("train", "run.toml", *settings(compute={"backend": "auto"}))
         self.assertEqual(automatic.returncode, 0, automatic.stderr)
-        if "runs on cuda: " in automatic.stderr:
+        if "running on cuda: " in automatic.stderr:
             print("SKIPPED: there is a GPU here")
             return
-        reason = re.search(r"runs on cpu: .* \(no GPU: (.+)\)\n", automatic.stderr)
+        reason = re.search(r"running on cpu: .* \(no GPU: (.+)\)\n", automatic.stderr)
         self.assertIsNotNone(reason, automatic.stderr)
         where = f'compute.backend = "cuda": {reason[1]}'
         self.refuse(["train", "run.toml", *settings(compute={"backend": "cuda"}, output={"model": "second"})], [where])

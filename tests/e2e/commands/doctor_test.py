@@ -53,7 +53,7 @@ class DoctorTest(LaunchingTest):
         return finished.stdout
 
     def assert_problem(self, page, check, what, mend):
-        self.assertRegex(page, rf"(?m)^(\[rank 0\] )?problem  {check:<13} .*{what}.*\n(\[rank 0\] )? +mend: .*{mend}")
+        self.assertRegex(page, rf"(?m)^(\[rank 0\] )?problem  {check:<13} .*{what}.*\n(\[rank 0\] )? +fix: .*{mend}")
         self.assertRegex(page, r"[1-9]\d* problems?, \d+ warnings?\n\Z")
 
     def test_alone(self):
@@ -71,19 +71,19 @@ class DoctorTest(LaunchingTest):
         self.assertEqual((page["schema_version"], page["command"], len(page["facts"])), (1, "doctor", 1))
         problems = [one for one in page["findings"] if one["level"] == "problem"]
         self.assertEqual([(one["check"], one["ranks"], one["mend"]) for one in problems],
-                         [("output", [0], "output.model")])
+                         [("output", [0], "check output.model")])
         self.assertIn("nowhere", problems[0]["what"])
 
     def test_one_page_for_all_ranks(self):
         page = self.launch_doctor(3)
         self.assertTrue(all(line.startswith("[rank 0] ") for line in page.splitlines()), page)
-        self.assertIn("[rank 0] 3 ranks on 1 machine\n", page)
-        self.assertRegex(page, r"ok       ranks         all 3 are here\n")
-        self.assertRegex(page, r"ok       store         embedded at 127.0.0.1:\d+ answers in \d+\.\d ms\n")
-        self.assertRegex(page, r"ok       certificates  the certificate of a rank is good for \d+ days\n")
-        self.assertRegex(page, r"links         3 measured; the slowest, ranks \d and \d: \d+\.\d\d ms, \d+ MB/s\n")
-        self.assertRegex(page, r"ok       clock         [-+]\d+\.\d ms from rank 0's, give or take \d+\.\d\n")
-        self.assertRegex(page, r"ok       output        models/model can be written, and is shared\n")
+        self.assertIn("[rank 0] 3 workers on 1 machine\n", page)
+        self.assertRegex(page, r"ok       ranks         all 3 workers joined\n")
+        self.assertRegex(page, r"ok       store         embedded at 127.0.0.1:\d+ responds in \d+\.\d ms\n")
+        self.assertRegex(page, r"ok       certificates  the worker certificate is valid for \d+ days\n")
+        self.assertRegex(page, r"links         3 measured; the slowest .* ranks \d and \d: \d+\.\d\d ms, \d+ MB/s\n")
+        self.assertRegex(page, r"ok       clock         offset from rank 0 is [-+]\d+\.\d ms \(\+/- \d+\.\d ms\)\n")
+        self.assertRegex(page, r"ok       output        models/model can be written and is shared\n")
         self.assertEqual(list((self.scratch / "models").iterdir()), [])  # nothing is left
         facts = json.loads(re.sub(r"(?m)^\[rank 0\] ", "", self.launch_doctor(2, "--json")))["facts"]
         self.assertEqual([one["rank"] for one in facts], [0, 1])
@@ -92,14 +92,14 @@ class DoctorTest(LaunchingTest):
         for page in (self.doctor("--set", "cluster.network_interface=none7", status=1),
                      self.launch_doctor(2, "--set", "cluster.network_interface=none7", status=1)):
             self.assert_problem(page, "interfaces", "'none7'.*no such interface",
-                                r'cluster.network_interface = "none7": there are .*lo 127\.0\.0\.1')
+                                r'cluster.network_interface = "none7"; available interfaces: .*lo 127\.0\.0\.1')
 
     def test_a_memory_limit_that_is_too_low(self):
         for page in (self.doctor("--set", "compute.memory_limit_bytes=1000000", status=1),
                      self.launch_doctor(2, "--set", "compute.memory_limit_bytes=1000000", status=1)):
             self.assert_problem(page, "memory",
-                                "training at rank 12 takes about .*, beyond compute.memory_limit_bytes = 1000000",
-                                r"compute.memory_limit_bytes of at least \d+")
+                                "training with 12 factors needs about .* exceeds compute.memory_limit_bytes = 1000000",
+                                r"compute.memory_limit_bytes to at least \d+")
 
     def test_data_that_is_not_there(self):
         page = self.doctor("--set", "data.train=nothing", status=1)
@@ -109,7 +109,7 @@ class DoctorTest(LaunchingTest):
         finished = self.launch("--nproc-per-node", 2, "--", "sh", "-c",
                                f"ulimit -n 40; exec {PROGRAM} doctor run.toml")
         self.assertEqual(finished.returncode, 1, finished.stderr)
-        self.assert_problem(finished.stdout, "open files", "ranks 0-1: up to 72 may be needed, 40 are allowed",
+        self.assert_problem(finished.stdout, "open files", "ranks 0-1: up to 72 may be needed, and the limit is 40",
                             "nofile")
 
     def test_configurations_that_differ(self):
@@ -121,7 +121,8 @@ class DoctorTest(LaunchingTest):
         self.assertIn("model.rank is 12 on rank 0 and 13 on rank 1", finished.stdout)
 
     def test_keys_at_rest_are_compared_and_not_their_paths(self):
-        ids = [re.search(r"holds the key (\w+)", self.call("key", "new", name).stdout)[1] for name in ("key0", "other")]
+        ids = [re.search(r"contains the key (\w+)", self.call("key", "new", name).stdout)[1]
+               for name in ("key0", "other")]
         secrets = [(self.scratch / name).read_text().strip() for name in ("key0", "other")]
 
         def page_with(key_of_rank_1, status, options=""):
@@ -135,7 +136,7 @@ class DoctorTest(LaunchingTest):
             return finished.stdout
 
         for options in ("", "--json"):
-            self.assertIn("all 2 are here", page_with("key0", 0, options))
+            self.assertIn("all 2 workers joined", page_with("key0", 0, options))
             self.assertRegex(page_with("other", 1, options),
                              f"at_rest_key is .*the key {ids[0]}.* on rank 0 and .*the key {ids[1]}.* on rank 1")
 
@@ -159,7 +160,7 @@ class DoctorTest(LaunchingTest):
                               cwd=self.scratch, capture_output=True, text=True)
         self.assertEqual(made.returncode, 0, made.stderr)
         page = self.doctor("--set", "security.authority=ca.pem")
-        self.assertRegex(page, r"(?m)^warning  certificates  ca.pem ends in 2[34]\.\d h\n +mend: ")
+        self.assertRegex(page, r"(?m)^warning  certificates  ca.pem expires in 2[34]\.\d h\n +fix: ")
 
     def test_a_configuration_that_is_wrong(self):
         finished = self.call("doctor", "run.toml", "--set", "model.rank=0")
@@ -177,7 +178,7 @@ class DoctorWithEtcdTest(DoctorTest):
         cls.addClassCleanup(cls.etcd.remove)
 
     def test_ranks_and_one_that_is_alone(self):
-        words = f"ok       store         etcd at http://127.0.0.1:{self.etcd.port} answers in "
+        words = f"ok       store         etcd at http://127.0.0.1:{self.etcd.port} responds in "
         self.assertIn(words, self.doctor("--set", f"cluster.store={self.etcd.address}"))
         self.assertIn(words, self.launch_doctor(2, launcher=("--rendezvous", self.etcd.address)))
         self.assertEqual(self.etcd.keys(), [])

@@ -47,7 +47,7 @@ class IdsTest(ProgramTest):
 
     def test_ids_without_entries_are_nowhere(self):
         trained = self.train("0 0 5\n0 1 3\n1 0 4\n1 9 1\n4 1 5\n4 9 2\n", "ratings.txt")
-        self.assertIn("3 users, 3 items, 6 training entries", trained.stderr)
+        self.assertIn("3 users, 3 items, 6 training interactions", trained.stderr)
         everyone = self.recommended("--users", "all")
         self.assertEqual([pair for pair in everyone if pair[0] == "4"], everyone[6:])
         self.assertEqual({user for user, _ in everyone}, {"0", "1", "4"})
@@ -56,7 +56,7 @@ class IdsTest(ProgramTest):
         similar = self.run_well("similar", "model", "--items", "9", "--top", "50").splitlines()
         self.assertEqual({line.split("\t")[1] for line in similar}, {"0", "1"})
         for command in (["recommend", "model", "--users", "3"], ["similar", "model", "--items", "5"]):
-            self.assertIn("there are no training entries of", self.call(*command).stderr)
+            self.assertIn("the training set has no interactions for", self.call(*command).stderr)
         for data in ("ratings.txt", "prepared"):
             if data == "prepared":
                 self.run_well("prepare", "ratings.txt", "--out", data)
@@ -78,7 +78,7 @@ class IdsTest(ProgramTest):
         self.write("r.mtx", "%%MatrixMarket matrix coordinate pattern general\n4000000000 4000000000 2\n1 1\n2 2\n")
         refused = self.call("inspect", "r.mtx")
         self.assertEqual(refused.returncode, 2)
-        self.assertRegex(refused.stderr, "declares 4000000000 users.*limit of 64 rows an entry")
+        self.assertRegex(refused.stderr, "declares 4000000000 users.*limit is 64 rows per interaction")
 
     def test_later_files_are_read_by_the_ids_of_the_model(self):
         rows = [("ada", "034545104X", 5), ("ada", "0155061224", 4), ("bob", "034545104X", 3), ("bob", "0155061224", 5),
@@ -88,11 +88,11 @@ class IdsTest(ProgramTest):
         self.assertNotIn(("ada", "0155061224"), self.recommended("--users", "ada", "--exclude", "seen.csv"))
         self.write("others.csv", "eve,1,4\ndan,0155061224,2\n")
         told = self.call("recommend", "model", "--users", "ada", "--exclude", "others.csv").stderr
-        self.assertIn("others.csv: the model does not know any of its 2 users, 1 of its 2 items", told)
+        self.assertIn("others.csv: the model does not know any of the 2 users, 1 of the 2 items", told)
         told = self.call("evaluate", "model", "--data", "others.csv", "--metrics", "rmse").stderr
-        self.assertIn("others.csv: the model does not know any of its 2 users, 1 of its 2 items", told)
+        self.assertIn("others.csv: the model does not know any of the 2 users, 1 of the 2 items", told)
         told = self.train(as_csv([("user", "isbn", "rating"), *rows]), data={"test": "others.csv"}).stderr
-        self.assertIn("others.csv: the model does not know any of its 2 users, 1 of its 2 items", told)
+        self.assertIn("others.csv: the model does not know any of the 2 users, 1 of the 2 items", told)
 
     def test_whole_numbers_may_have_a_point(self):
         self.train("userId,movieId,rating\n1.0,31.0,2\n1.0,29.0,3\n15.0,31.0,4\n15.0,7.0,1\n")
@@ -126,7 +126,7 @@ class IdsTest(ProgramTest):
         rows = [(user, item, 1 + (n * m) % 5) for n, user in enumerate(ODD_USERS) for m, item in enumerate(ODD_ITEMS)]
         trained = self.train(as_csv([("user", "item", "rating"), *rows]))
         self.assertEqual(trained.returncode, 0, trained.stderr)
-        self.assertIn("first entry: user =1+1, item <script>alert(1)</script>", trained.stderr)
+        self.assertIn("first interaction: user =1+1, item <script>alert(1)</script>", trained.stderr)
         said = json.loads(self.run_well("inspect", "ratings.csv", "--json"))
         self.assertEqual((said["user_ids"], said["item_ids"]), (sorted(ODD_USERS), sorted(ODD_ITEMS, key=str.encode)))
         pairs = {(user, item) for user in ODD_USERS for item in ODD_ITEMS}

@@ -51,7 +51,7 @@ class ListsTest(ProgramTest):
         self.assertEqual(list(found), ["u1", "u3", "nobody"])
         self.write("users.txt", "nobody\n")
         _, said = self.lists("--users-file", "users.txt", status=2)
-        self.assertIn("names no user that the model knows", said)
+        self.assertIn("the model knows none of these users", said)
 
     def test_some_items_only(self):
         found, _ = self.lists("--users", "all", "--top", 99)
@@ -60,7 +60,7 @@ class ListsTest(ProgramTest):
         self.assertNotIn("rare", found["u1"])
         self.assertEqual(len(found["u1"]), 16)
         _, said = self.lists("--users", "u1", "--min-count", 1000, status=2)
-        self.assertIn("--min-count 1000: leaves no item to recommend", said)
+        self.assertIn("--min-count 1000: no items are left to recommend", said)
 
     def test_history_and_exclude_together(self):
         self.write("new.csv", "max,g0-1\nmax,g0-2\nmax,g0-3\n")
@@ -74,7 +74,7 @@ class ListsTest(ProgramTest):
         self.write("new.csv", "max,g0-1\nmoe,unheard-of\n")
         found, said = self.lists("--history", "new.csv")
         self.assertEqual(list(found), ["max"])
-        self.assertIn("1 users have no entries that the model can use and are left out", said)
+        self.assertIn("1 users have no interactions that the model can use and are skipped", said)
         found, _ = self.lists("--history", "new.csv", "--fallback", "popular", "--top", 2)
         self.assertEqual(len(found["moe"]), 2)
 
@@ -103,7 +103,7 @@ class ListsTest(ProgramTest):
     def test_a_wrong_exclude_file_is_said_or_refused(self):
         self.write("other.csv", "".join(f"p{k},q{k}\n" for k in range(50)))
         _, said = self.lists("--users", "all", "--exclude", "other.csv")
-        self.assertIn("warning: other.csv: 0 of 50 entries are of users and items that the model has", said)
+        self.assertIn("warning: other.csv: 0 of 50 interactions have a user and an item that are in the model", said)
         _, said = self.lists("--users", "all", "--exclude", "other.csv", "--strict", status=2)
         self.assertIn("concerto: error: --strict: other.csv", said)
         _, said = self.lists("--users", "all", "--exclude", "clicks.csv", "--strict")
@@ -111,14 +111,14 @@ class ListsTest(ProgramTest):
 
     def test_evaluate_says_what_overlaps(self):
         finished = self.call("evaluate", "model", "--data", "clicks.csv", "--exclude", "clicks.csv")
-        self.assertIn("held-out entries are in --exclude clicks.csv too", finished.stderr)
+        self.assertIn("test interactions are also in --exclude clicks.csv", finished.stderr)
         finished = self.call("evaluate", "model", "--data", "clicks.csv", "--exclude", "clicks.csv", "--strict")
         self.assertEqual(finished.returncode, 2)
         self.write("ratings.csv", "".join(f"u{k % 20},i{k % 17},{1 + k % 5}\n" for k in range(340)))
         self.run_well("train", "run.toml", *settings(data={"train": "ratings.csv"}, model={"objective": "explicit"},
                                                      output={"model": "rated"}))
         finished = self.call("evaluate", "rated", "--data", "ratings.csv", "--metrics", "rmse")
-        self.assertIn("the model was trained on about 100 % of the entries of --data ratings.csv", finished.stderr)
+        self.assertIn("the model was trained on about 100% of the interactions in --data ratings.csv", finished.stderr)
 
     def limited(self, *words):
         """A call that may write 900 bytes to a file: what a full disk does."""

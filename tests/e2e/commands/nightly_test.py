@@ -189,9 +189,9 @@ class NightlyTest(ProgramTest):
             10: (self.wrong_exclude, 2, "other.csv", True),
             14: (self.killed, 137, "Killed", False),
             18: (self.full_disk, 1, "shop.model", False),
-            20: (self.half_an_export, 3, "entries >= 0.9 * previous does not hold", False),
+            20: (self.half_an_export, 3, "entries >= 0.9 * previous is not satisfied", False),
             22: (self.nonsense, 3, "recall@20", False),
-            24: (self.other_ids, 3, "knows no user of the test part", False),
+            24: (self.other_ids, 3, "knows no user in the test set", False),
             26: (lambda: self.ended_night(signal.SIGTERM), 4, "shop.model.partial", False),
         }
         for night in range(1, 31):

@@ -55,25 +55,25 @@ class PublishingTest(ProgramTest):
         old = self.digests("model", leave_out=())
         out, err, report = self.train(*condition, *settings(model={"regularization": 30}), status=3)
         self.assertEqual(self.digests("model", leave_out=()), old)
-        self.assertIn("model is not replaced: ", err)
+        self.assertIn("model was not replaced: ", err)
         self.assertIn("previous", out)
         final = report["final"]
         self.assertFalse(final["published"])
         self.assertAlmostEqual(final["previous"]["rmse"], first["final"]["metrics"]["rmse"], places=6)
         self.assertGreater(final["metrics"]["rmse"], 1.02 * final["previous"]["rmse"])
-        self.assertTrue(any("rmse <= 1.02 * previous does not hold" in reason for reason in final["reasons"]))
+        self.assertTrue(any("rmse <= 1.02 * previous is not satisfied" in reason for reason in final["reasons"]))
         # The same settings again are as good as before.
         self.train(*condition)
 
     def test_a_useless_model_is_named_by_its_setting(self):
         _, err, _ = self.train(*settings(model={"regularization": 30}))
-        self.assertIn("warning: popularity alone does better by rmse", err)
+        self.assertIn("warning: the popularity baseline has a better rmse", err)
         self.assertIn("model.regularization (30)", err)
 
     def test_conditions_need_a_test_part_and_sense(self):
         finished = self.call("train", "run.toml", *settings(data={"split": ""}, output={"publish_if": '["rmse < 1"]'}))
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("output.publish_if: is measured on a test part; add data.split.test = 0.1", finished.stderr)
+        self.assertIn("output.publish_if: a test set is required; set data.split.test = 0.1", finished.stderr)
         finished = self.call("train", "run.toml", *settings(output={"publish_if": '["rmse < yesterday"]'}))
         self.assertEqual(finished.returncode, 2)
         self.assertIn('compares with "yesterday"', finished.stderr)
@@ -131,14 +131,14 @@ class PublishingTest(ProgramTest):
                           output={"publish_if": '["rmse < popularity"]'})
         process = self.start("train", "run.toml", "--refit", *ending)
         for line in process.stderr:
-            if "trains again for" in line:
+            if "refitting for" in line:
                 break
         process.send_signal(signal.SIGINT)
         _, err = process.communicate(timeout=120)
         self.assertEqual(process.returncode, 0, err)
         report = json.loads((self.scratch / "report.json").read_text())
         if "refit" not in report:  # else it was faster
-            self.assertIn("the model of the first part is kept", err)
+            self.assertIn("the model from before the refit is kept", err)
         self.assertEqual(report["final"]["conditions"][0]["holds"], True)
         self.assertIn("rmse", report["final"]["popularity"])
 
@@ -147,32 +147,32 @@ class PublishingTest(ProgramTest):
         self.write("ratings.csv", "user,item,rating\n" + "".join(self.lines))
         finished = self.call("train", "run.toml", "--refit", *settings(data={"validation": "validation.csv"}))
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("they have no values", finished.stderr)
+        self.assertIn("the validation file has no values", finished.stderr)
 
     def test_the_first_night_of_a_warm_start_begins_without(self):
         warm = settings(model={"warm_start": "./model"})
         _, err, _ = self.train(*warm)
-        self.assertIn("there is no ./model yet to start from", err)
+        self.assertIn("./model does not exist yet", err)
         _, err, _ = self.train(*warm)
-        self.assertIn("starts from ./model: 400 of 400 users", err)
+        self.assertIn("warm start from ./model: found 400 of 400 users", err)
 
     def test_a_warm_start_knows_no_answers(self):
         _, _, cold = self.train()
         random.Random(1).shuffle(self.lines)
         self.write("ratings.csv", "".join(self.lines))
         _, err, warm = self.train(*settings(model={"warm_start": "model"}, output={"model": "next"}))
-        self.assertIn("starts from model: 400 of 400 users, 120 of 120 items", err)
+        self.assertIn("warm start from model: found 400 of 400 users, 120 of 120 items", err)
         self.assertNotIn("warning", err)
         self.assertAlmostEqual(warm["final"]["metrics"]["rmse"] / cold["final"]["metrics"]["rmse"], 1.0, delta=0.01)
         # With another seed the old model has seen most of the test part, and that is said.
         _, err, _ = self.train(*settings(model={"warm_start": "model"}, data={"split.seed": 77}))
-        self.assertRegex(err, r"the model of model.warm_start was trained on about \d+ % of the entries of the test")
+        self.assertRegex(err, r"the warm-start model was trained on about \d+% of the interactions in the test")
 
     def test_a_warm_start_says_when_nothing_fits(self):
         self.train()
         self.write("ratings.csv", "".join(line.replace("u", "v") for line in self.lines))
         _, err, _ = self.train(*settings(model={"warm_start": "model"}, output={"model": "next"}))
-        self.assertIn("warning: starts from model: 0 of 400 users", err)
+        self.assertIn("warning: warm start from model: found 0 of 400 users", err)
 
     def test_quiet_leaves_one_line(self):
         out, err, _ = self.train("--quiet")
@@ -220,7 +220,7 @@ class PublishingTest(ProgramTest):
     def test_an_unknown_command_names_the_nearest(self):
         finished = self.call("trian", "run.toml")
         self.assertEqual(finished.returncode, 2)
-        self.assertIn("there is no command trian; did you mean train?", finished.stderr)
+        self.assertIn("unknown command trian; did you mean train?", finished.stderr)
 
     @unittest.skipIf(b"__asan_init" in pathlib.Path(PROGRAM).read_bytes(),
                      "SKIPPED: AddressSanitizer takes terabytes of address space")

@@ -50,11 +50,11 @@ class QualityTest(ProgramTest):
         return finished.stderr.splitlines()[-1]
 
     def test_what_was_chosen_is_said_and_gives_the_same_model_when_it_is_named(self):
-        line = re.search(r"settings that fit this data: (.*)", self.train().stderr).group(1)
+        line = re.search(r"hyperparameters chosen from the data: (.*)", self.train().stderr).group(1)
         self.assertIn("model.unobserved_weight = ", line)
         first = self.digests("model")
         named = [word for setting in line.split(", ") for word in ("--set", setting.replace(" ", ""))]
-        self.assertNotIn("settings that fit", self.train(*named).stderr)
+        self.assertNotIn("hyperparameters chosen", self.train(*named).stderr)
         self.assertEqual(self.digests("model"), first)
         report = json.loads(self.run_well("inspect", "clicks.csv", "--json"))
         self.assertEqual(report["entries"], len(self.rows))
@@ -77,7 +77,7 @@ class QualityTest(ProgramTest):
         self.assertIn("test = 0.2", tuned)
         finished = self.call("train", "run.tuned.toml")
         self.assertEqual(finished.returncode, 0, finished.stderr)
-        self.assertNotIn("settings that fit", finished.stderr)
+        self.assertNotIn("hyperparameters chosen", finished.stderr)
         for target in ("run.toml", "clicks.csv", "model"):
             self.refused("tune", "run.toml", "--out", target)
         self.assertIn("clicks.csv", self.refused("tune", "run.toml", "--page", "clicks.csv"))
@@ -160,7 +160,7 @@ class QualityTest(ProgramTest):
         split = settings(data={"split": '{test = 0.2, by = "user"}'})
         out = self.train(*split, *settings(evaluate={"item_to_item": "true"})).stdout
         self.assertRegex(out, r"model +popularity +item-to-item")
-        self.assertNotIn("popularity does better", out)
+        self.assertNotIn("popularity baseline beats", out)
         without_test = settings(evaluate={"item_to_item": "true"})
         self.assertIn("data.split.test", self.refused("train", "run.toml", *without_test))
 

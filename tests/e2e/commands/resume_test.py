@@ -43,7 +43,7 @@ class ResumeTest(TrainingJobsTest):
 
     def test_a_killed_launcher_and_other_numbers_of_ranks(self):
         process = self.start_ranks(3, *SNAPSHOTS, *EXACT, "--resume")
-        self.await_words(process, "there is no snapshot in out/snaps yet")
+        self.await_words(process, "no checkpoint found in out/snaps")
         self.await_words(process, "is written")
         process.kill()
         self.await_end(process, -signal.SIGKILL)
@@ -97,13 +97,13 @@ class ResumeTest(TrainingJobsTest):
         blind = with_own_disk(1)
         self.check_killed_level("solver.kind=sgd", "replication.level=bounded", script=blind)
         err = self.train(3, *SNAPSHOTS, "solver.kind=sgd", "solver.epochs=5", script=blind)
-        self.assertIn("rank 0 writes the snapshots alone", err)
+        self.assertIn("rank 0 writes the checkpoints alone", err)
         self.assert_as_undisturbed(3, "solver.kind=sgd", self.resume(3, "solver.kind=sgd", script=blind))
 
     def test_a_full_disk_costs_the_snapshots_and_not_the_run(self):
         self.require_mounts()
         err = self.train(2, *SNAPSHOTS, *EXACT, "solver.epochs=5", script=with_own_disk(0, "size=12k"))
-        self.assertRegex(err, "warning: a snapshot is not written.*No space left on device")
+        self.assertRegex(err, "warning: a checkpoint was not written.*No space left on device")
         counts = self.read_json("report.json")["snapshots"]
         self.assertEqual((counts["finished"], counts["failed"]), (0, 2))
         self.assert_as_undisturbed(0, *EXACT, "solver.epochs=5")
@@ -113,20 +113,20 @@ class ResumeTest(TrainingJobsTest):
         self.train(0, *run)
         before = self.snapshots()
         for ranks, more, words in (
-                (0, [], "holds snapshots of an earlier run; go on with --resume"),
+                (0, [], "contains checkpoints of an earlier run; pass --resume"),
                 (2, ["--resume", "model.rank=7", "model.seed=2"],
-                 "model.rank was 6 and is 7; model.seed was 1 and is 2"),
+                 "model.rank was 6 and is now 7; model.seed was 1 and is now 2"),
                 (0, ["--resume", "data.train=text/test.txt", "data.test="], "the data was (500 users"),
-                (0, ["--resume", "solver.epochs=1"], "epochs, and solver.epochs is 1")):
+                (0, ["--resume", "solver.epochs=1"], ", but solver.epochs is 1")):
             self.assertIn(words, self.train(ranks, *run, *more, status=2))
-        self.assertIn("--resume: needs output.snapshots", self.train(0, "--resume", status=2))
+        self.assertIn("--resume: output.snapshots is not set", self.train(0, "--resume", status=2))
         self.assertEqual(self.snapshots(), before)
         expected = self.factors()
         part = before[-1] / "part-0.bin"
         part.write_bytes(part.read_bytes()[:-4] + b"torn")
         err = self.train(0, *run, "--resume")
         self.assertRegex(err, f"warning: .*{before[-1].name}")
-        self.assertIn(f"resuming from snapshot {before[-2].name}", err)
+        self.assertIn(f"resuming from checkpoint {before[-2].name}", err)
         self.assertTrue(self.factors() == expected)
 
 

@@ -80,7 +80,7 @@ class SnapshotDiskTest(ProgramTest):
         self.assertEqual((sum(result["outcomes"].values()), result["wrong"]), (24, []))
 
     def test_list_show_and_verify(self):
-        self.assertRegex(self.run_well("snapshot", "list", SNAPSHOTS), f"{SECOND} .* --resume takes this\n{FIRST} ")
+        self.assertRegex(self.run_well("snapshot", "list", SNAPSHOTS), f"{SECOND} .* used by --resume\n{FIRST} ")
         self.assertRegex(self.run_well("snapshot", "show", SNAPSHOTS), r"(?s)epoch +2\n.*model.rank +5\n")
         shown = self.answer("show", 1)
         self.assertEqual((shown["name"], shown["epoch"], shown["config"]["model"]["rank"]), (FIRST, 1, 5))
@@ -89,14 +89,14 @@ class SnapshotDiskTest(ProgramTest):
         part.write_bytes(part.read_bytes()[::-1])
         finished = self.call("snapshot", "verify", SNAPSHOTS)
         self.assertEqual(finished.returncode, 2)
-        self.assertRegex(finished.stdout, f"{SECOND} +damaged: .*part-0.bin: rows 0 to .*\n{FIRST} +whole\n")
+        self.assertRegex(finished.stdout, f"{SECOND} +corrupt: .*part-0.bin: rows 0 to .*\n{FIRST} +intact\n")
         os.truncate(part, 3)
         self.assertEqual(self.answer("list")["resume"], FIRST)
         self.refused("has 3 bytes instead of", "snapshot", "show", SNAPSHOTS, SECOND)
-        self.refused(f"has no snapshot 9; it has {SECOND}, {FIRST}", "snapshot", "rollback", SNAPSHOTS, 9)
-        self.refused("is not a folder", "snapshot", "list", "absent")
-        self.refused("is one snapshot", "snapshot", "verify", f"{SNAPSHOTS}/{FIRST}")
-        self.refused("has no snapshots", "snapshot", "verify", ".")
+        self.refused(f"no checkpoint named 9 (available: {SECOND}, {FIRST})", "snapshot", "rollback", SNAPSHOTS, 9)
+        self.refused("not a directory", "snapshot", "list", "absent")
+        self.refused("is a single checkpoint", "snapshot", "verify", f"{SNAPSHOTS}/{FIRST}")
+        self.refused("contains no checkpoints", "snapshot", "verify", ".")
 
     def test_a_rollback_has_happened_or_has_not(self):
         self.run_well("train", "../run.toml", "--resume", "--set", "output.snapshot_keep=3")
@@ -115,8 +115,8 @@ class SnapshotDiskTest(ProgramTest):
         running = self.start(*train)
         self.assertTrue(any(f"{FIRST} is written" in line for line in running.stderr))
         running.send_signal(signal.SIGSTOP)
-        self.refused("a running job takes its snapshots here", "snapshot", "rollback", "live", 1)
-        self.refused("another run takes its snapshots here", *train, "--resume")
+        self.refused("a running job is writing checkpoints", "snapshot", "rollback", "live", 1)
+        self.refused("another run is writing checkpoints", *train, "--resume")
         self.run_well("snapshot", "verify", "live", 1)
 
 

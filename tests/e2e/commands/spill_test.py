@@ -11,7 +11,7 @@ import unittest
 
 from program import PROGRAM, SECONDS, ProgramTest
 
-THROUGH_DISK = "go through the disk"
+THROUGH_DISK = "spilled to disk"
 IS_SANITIZED = re.search(rb"__[at]san_init", pathlib.Path(PROGRAM).read_bytes()) is not None
 unsanitized = unittest.skipIf(IS_SANITIZED, "SKIPPED: sanitizers have memory of their own")
 
@@ -62,7 +62,7 @@ class SpillTest(ProgramTest):
         self.write("train.csv", self.HEADER + lines(20_000, 1))
         self.run_well(*self.PREPARE, "--out", "out", "--implicit")
         before = self.names(), self.digests("out")
-        for room, words in ((10_000, "do not fit into memory.*make room"), (500_000, "items.ids: cannot write")):
+        for room, words in ((10_000, "do not fit in memory.*free up space"), (500_000, "items.ids: cannot write")):
             def limit_files(room=room):
                 signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
                 resource.setrlimit(resource.RLIMIT_FSIZE, (room, room))

@@ -54,7 +54,7 @@ class ValuesTest(ProgramTest):
         self.train_well("clean.csv")
         clean = self.digests("model")
         log = self.train_well("repeated.csv")
-        self.assertIn(f"{len(older)} entries were duplicates", log)
+        self.assertIn(f"merged {len(older)} duplicate interactions", log)
         self.assertEqual(self.digests("model"), clean)
         self.train_well("repeated.csv", data={"duplicates": "last_line"})
         self.assertNotEqual(self.digests("model"), clean)
@@ -82,7 +82,7 @@ class ValuesTest(ProgramTest):
         self.train_well("once.csv")
         self.table("twice.csv", [*rows, (*rows[0][:2], 1, "05/06/2021")], "user,item,rating,date")
         said = self.train_well("twice.csv")
-        for words in ("03/04/2021", "the last line counts"):
+        for words in ("03/04/2021", "keep the last line"):
             self.assertIn(words, said)
         by_line = self.digests("model")
         self.train_well("twice.csv", data={"duplicates": "last_line"})
@@ -131,11 +131,11 @@ class ValuesTest(ProgramTest):
         self.table("shown.csv", shown, "user,item,clicks")
         implicit = {"objective": "implicit"}
         said = self.train_well("shown.csv", model=implicit)
-        self.assertIn(f"shown.csv: {zeros} entries have a value of 0 or less", said)
+        self.assertIn(f"shown.csv: {zeros} interactions have a value of 0 or less", said)
         self.assertNotIn("warning", self.train_well("shown.csv", model=implicit, data={"min_value": 1}))
         self.assertNotIn("warning", self.train_well("shown.csv", model={**implicit, "alpha": 10}))
         log = self.train_well("shown.csv", model={**implicit, "alpha": 10}, data={"split": "{test = 0.3}"})
-        self.assertIn("entries of the test part have a value of 0 or less", log)
+        self.assertIn("interactions in the test set have a value of 0 or less", log)
 
     def test_an_objective_without_bound_ends_the_run(self):
         self.table("ratings.csv", ratings(), "user,item,rating")
@@ -146,7 +146,7 @@ class ValuesTest(ProgramTest):
         self.table("times.csv", rows, "user,item,rating")
         self.refuse(self.train("times.csv", solver={"kind": "sgd"}, model={"regularization": 0.05}), "epoch",
                     "data.columns", "implicit")
-        self.assertIn("ratings reach 8e+09, as times and ids do", self.train_well("times.csv"))
+        self.assertIn("the largest rating is 8e+09, which looks like a timestamp", self.train_well("times.csv"))
 
     def test_inspect_reads_repeated_pairs_alike(self):
         self.table("ratings.csv", [(1, 10, 1, 200), (1, 10, 5, 100), (2, 10, 3, 50)])

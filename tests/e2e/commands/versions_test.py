@@ -64,8 +64,8 @@ class VersionsTest(ProgramTest):
             return [*said, self.digests("exported")]
         self.train(None)
         plain, files = answers("m"), self.digests("m", leave_out=())
-        self.refused("m has no versions", "inspect", "m@a")
-        self.refused("will be the version untagged", *tagged("untagged"))
+        self.refused("m: the model has no versions", "inspect", "m@a")
+        self.refused("will become version untagged", *tagged("untagged"))
         _, final = self.train("2026-01-31", *settings(model={"rank": 3}))
         self.assertEqual((final["model"], final["tag"], final["published"]), ("m@2026-01-31", "2026-01-31", True))
         self.assertEqual(self.digests("m/versions/untagged", leave_out=()), files)
@@ -74,7 +74,7 @@ class VersionsTest(ProgramTest):
             self.assertNotEqual(new, old)
         self.assertEqual(json.loads(self.run_well("inspect", "m", "--json"))["tag"], "2026-01-31")
         err, _ = self.train("7", *settings(model={"warm_start": "m@untagged"}))
-        self.assertIn("starts from m@untagged: 150 of 150 users", err)
+        self.assertIn("warm start from m@untagged: found 150 of 150 users", err)
 
     def test_conditions_decide_whether_current_moves(self):
         nightly = [*NO_WORSE, *settings(model={"warm_start": "m"})]
@@ -84,12 +84,12 @@ class VersionsTest(ProgramTest):
         _, good = self.train("b", *nightly)
         for tag in "cd":  # d is held against b, not against c
             err, final = self.train(tag, *nightly, *USELESS, status=3)
-            self.assertIn(f"m@{tag} is kept, but not made current: ", err)
+            self.assertIn(f"m@{tag} was saved but not made current: ", err)
             self.assertEqual((final["model"], final["published"]), (f"m@{tag}", False))
             self.assertAlmostEqual(final["previous"]["rmse"], good["metrics"]["rmse"], places=6)
         self.assertRegex(self.run_well("versions", "m"), r"\n\* b +\S+Z +ratings.csv +\d+ +als +4 .* rmse 0\.\d{4}\n")
         self.assertEqual(self.state("use", "d"), ("d", list("abcd")))
-        self.assertEqual(self.run_well("versions", "back", "m"), "m: b is current again\n")
+        self.assertEqual(self.run_well("versions", "back", "m"), "m: b is the current version again\n")
         self.assertEqual(self.state("remove", "a", "m@c"), ("b", list("bd")))
 
     def test_a_difference_has_settings_data_metrics_and_ids(self):
@@ -103,23 +103,23 @@ class VersionsTest(ProgramTest):
         self.assertAlmostEqual(found["metrics"]["rmse"]["from"], first["metrics"]["rmse"], places=6)
         self.assertEqual(found["users"],
                          {"kept": 149, "gained": 1, "lost": 1, "gained_ids": ["new"], "lost_ids": ["u7"]})
-        self.assertIn("items: 59 kept, 1 gained (i3), 0 lost\n", self.run_well("versions", "m", "diff", "b", "a"))
+        self.assertIn("items: 59 kept, 1 added (i3), 0 removed\n", self.run_well("versions", "m", "diff", "b", "a"))
 
     def test_what_would_harm_a_version_is_refused(self):
         self.train("a")
         before = self.names()
-        self.refused("m holds versions", *tagged(None))
-        self.refused("m has a version a already, finished and current", *tagged("a"))
+        self.refused("m: the directory contains model versions", *tagged(None))
+        self.refused("m: version a already exists and is the current version", *tagged("a"))
         self.refused("output.tag", *tagged("../x"))
-        self.refused("m@b names a version", *tagged(None), *settings(output={"model": "m@b"}))
+        self.refused("m@b: cannot write directly to a version", *tagged(None), *settings(output={"model": "m@b"}))
         self.refused("would overwrite", "recommend", "m@a", "--users", "u1", "--out", "m/current_version")
-        self.refused("m has no version b; it has a", "inspect", "m@b")
-        self.refused("the current version stays", "versions", "m", "remove", "a")
-        self.refused("has no version ..", "versions", "m", "remove", "..")
-        self.refused("use takes the name of one version", "versions", "m", "use")
-        self.refused("has no action undo", "versions", "m", "undo")
-        self.refused("there is no such model", "versions", "other")
-        self.assertIn("has a version a already", self.call("doctor", *tagged("a")[1:]).stdout)
+        self.refused("m: no version named b (available: a)", "inspect", "m@b")
+        self.refused("because it is the current version", "versions", "m", "remove", "a")
+        self.refused("no version named ..", "versions", "m", "remove", "..")
+        self.refused("use takes exactly one version name", "versions", "m", "use")
+        self.refused("unknown versions action 'undo'", "versions", "m", "undo")
+        self.refused("no such model", "versions", "other")
+        self.assertIn("version a already exists", self.call("doctor", *tagged("a")[1:]).stdout)
         self.assertIn("m can be written", self.call("doctor", *tagged("b")[1:]).stdout)
         self.assertEqual(self.names(), before)
 
@@ -132,7 +132,7 @@ class VersionsTest(ProgramTest):
             damage()
             for words in (["inspect", "m"], tagged("c"), ["versions", "m", "remove", "a"]):
                 self.refused("`concerto versions m use NAME`", *words)
-            self.refused("holds versions", *tagged(None))
+            self.refused("contains model versions", *tagged(None))
             self.assertIn("\n  a ", self.refused("current_version", "versions", "m"))
             self.run_well("inspect", "m@a")
             self.assertEqual(self.state("use", "a"), ("a", ["a"]))

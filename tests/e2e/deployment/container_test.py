@@ -85,7 +85,7 @@ class ContainerTest(ImageTest):
         process.send_signal(signal.SIGINT)
         status, said = finish()
         self.assertEqual(status, 0, said)
-        self.assertEqual(said.splitlines()[-1], f"run-job: the last complete epoch is kept in {self.scratch}/model")
+        self.assertEqual(said.splitlines()[-1], f"run-job: the last complete epoch is saved in {self.scratch}/model")
         self.assertRegex(said, r"1 thread: .*quota")
         self.assert_is_of_the_reported_epoch("model")
         self.assert_nothing_is_left()
@@ -97,15 +97,15 @@ class ContainerTest(ImageTest):
         self.podman.run("podman", "stop", "job-1")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
-                         (4, "run-job: error: container job-1 (ranks 2 to 3) was stopped by SIGTERM; the older model "
-                             f"stays, and the last complete epoch is kept in {self.scratch}/model.partial"), said)
+                         (4, "run-job: error: container job-1 (ranks 2 to 3) was stopped by SIGTERM; the old model is "
+                             f"unchanged, and the last complete epoch is saved in {self.scratch}/model.partial"), said)
         self.assertTrue(self.files_of("model") == older)
         self.assert_is_of_the_reported_epoch("model.partial")
 
     def test_a_model_that_would_go_with_its_container_is_refused(self):
         finished = self.podman.run(*self.job("--", *TRAIN, "--set", "output.model=/tmp/model"))
         self.assertEqual(finished.returncode, 2, finished.stdout)
-        self.assertRegex(finished.stderr, f"output.model: .*; containers see only {self.scratch}, as /data\n")
+        self.assertRegex(finished.stderr, f"output.model: .*; .* access only {self.scratch}, mounted at /data\n")
         self.assertNotIn("epoch 1/", finished.stdout)
 
     def test_a_container_is_killed_and_nothing_for_it_takes_the_default_route(self):
@@ -132,7 +132,7 @@ class ContainerTest(ImageTest):
         process.send_signal(signal.SIGINT)  # the survivor cannot write the model before it has got over the loss
         status, said = finish()
         self.assertEqual(status, 0, said)
-        self.assertIn("run-job: container job-1 (rank 1) was lost on the way\n", said)
+        self.assertIn("run-job: container job-1 (rank 1) was lost during the job\n", said)
         self.assertEqual(self.report()["membership"]["ranks_lost"], 1)
         self.assert_nothing_is_left()
 
@@ -143,7 +143,7 @@ class ContainerTest(ImageTest):
         finished = self.podman.run(*self.job("--podman=1:--memory=100m --memory-swap=100m", "--", *TRAIN,
                                              "--set", "model.rank=256"))
         self.assertEqual(finished.returncode, 2, finished.stdout)
-        self.assertRegex(finished.stderr, r"\Arun-job: error: container job-1, rank [23]: memory: .* are available")
+        self.assertRegex(finished.stderr, r"\Arun-job: error: container job-1, rank [23]: memory: .* is available")
 
     def test_the_kernel_kills_a_rank_for_its_memory(self):
         greedy = '[ $CONCERTO_RANK = 3 ] || exec sleep 1000; x=x; while :; do x=$x$x; done'
@@ -153,11 +153,11 @@ class ContainerTest(ImageTest):
 
     def test_what_is_wrong_is_said_in_one_line(self):
         for words, status, part in (
-            ((), 2, "give either --example or a command"),
-            ((f"--data={self.scratch}/none", "id"), 2, "none is not a folder"),
-            (("--podman=2:--init", "id"), 2, "the containers are 0 to 1"),
+            ((), 2, "pass either --example or a command"),
+            ((f"--data={self.scratch}/none", "id"), 2, "none is not a directory"),
+            (("--podman=2:--init", "id"), 2, "the container index must be from 0 to 1"),
             (("--memory=8", "id"), 2, "--memory needs a unit"),
-            (("--image=absent", "id"), 1, "build-image makes it"),
+            (("--image=absent", "id"), 1, "build it with launcher/container/build-image"),
             (("--podman=1:--memory=much", "id"), 1, "memory"),
         ):
             finished = self.podman.run(*self.job(*words))

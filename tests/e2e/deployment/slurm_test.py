@@ -172,7 +172,7 @@ class SlurmTest(LaunchingTest):
         lost, survivor = self.await_files(f"launcher{node}", f"launcher{1 - node}")
         self.await_that(lambda: "epoch 1/" in log.read_text(), "an epoch")
         os.kill(lost, signal.SIGKILL)
-        self.await_that(lambda: "the job goes on without it" in log.read_text(), "the verdict")
+        self.await_that(lambda: "the job continues without it" in log.read_text(), "the verdict")
         os.kill(survivor, signal.SIGTERM)
         self.await_that(lambda: "JobState=COMPLETED" in self.cluster.call("scontrol", "show", "job", job).stdout,
                         "the job's success")
@@ -202,7 +202,7 @@ class SlurmTest(LaunchingTest):
         self.await_that(lambda: is_in("COMPLETED", "FAILED"), "the end of the second life")
         text = log.read_text()
         self.assertTrue(is_in("COMPLETED"), text[-4000:])
-        self.assertEqual(text.count("runs on cpu"), 8)  # four ranks, and the log has both lives
+        self.assertEqual(text.count("running on cpu"), 8)  # four ranks, and the log has both lives
         self.assertEqual(len(json.loads((self.scratch / "report.json").read_text())["epochs"]), 3)
         self.assertEqual(list(self.scratch.glob(".concerto-join*")), [])
 

@@ -96,24 +96,25 @@ class ControlGroupTest(SurroundingsTest):
 
     def test_threads_follow_a_quota_and_say_so(self):
         within = self.within_group("cpu", ("cpu.cfs_quota_us", 90000), ("cpu.max", "90000 100000"))
-        reason = r"1 thread: a CPU quota of 0\.9 on \d+ processors?"
-        self.assertRegex(self.call(*within, *TRAIN), rf"runs on cpu: 1 thread.*\n.* {reason}\n")
-        self.assertRegex(self.call(*within, *TWO_RANKS, *TRAIN), rf"\[rank 1\] .* {reason}, shared by 2 ranks\n")
+        reason = r"1 thread: a CPU quota of 0\.9 on \d+ CPU cores?"
+        self.assertRegex(self.call(*within, *TRAIN), rf"running on cpu: 1 thread.*\n.* {reason}\n")
+        self.assertRegex(self.call(*within, *TWO_RANKS, *TRAIN), rf"\[rank 1\] .* {reason}, shared by 2 workers\n")
         self.assertRegex(self.call(*within, PROGRAM, "doctor"), rf"ok +threads +{reason}\n")
-        self.assertIn("runs on cpu: 3 threads", self.call(*within, *TRAIN, "--set", "compute.threads=3"))
+        self.assertIn("running on cpu: 3 threads", self.call(*within, *TRAIN, "--set", "compute.threads=3"))
 
     def test_ranks_that_would_fit_one_at_a_time_are_refused(self):
         large = ("--set", "data.users=500000", "--set", "model.rank=256")
         page, _ = self.begin(*TWO_RANKS, *DOCTOR, *large).communicate(timeout=SECONDS)
-        of_one = float(re.search(r"takes about ([\d.]+) GiB more on each of 2 ranks", page)[1]) * 2**30
+        of_one = float(re.search(r"needs about ([\d.]+) GiB more for each of 2 workers", page)[1]) * 2**30
         if not re.search(r"ok +memory", page):
             self.skip("the machine has less memory than the limit that is to be tested")
         limit = int(1.5 * of_one)
         within = self.within_group("memory", ("memory.limit_in_bytes", limit), ("memory.max", limit))
         said = self.call(*within, *TWO_RANKS, *TRAIN, *large, status=2)
-        self.assertRegex(said, r"error: memory: training .* to each of 2 ranks that share the memory limit of .* GiB "
+        self.assertRegex(said, r"error: memory: training .* to each of the 2 workers that share the memory limit of "
+                               r".* GiB "
                                rf"on {re.escape(os.uname().nodename)}; .*lower model.rank to \d+ or raise that limit")
-        self.assertNotIn("has met the others", said)
+        self.assertNotIn("completed the rendezvous", said)
         self.assertRegex(self.call(*within, *TWO_RANKS, *DOCTOR, *large, status=1),
                          r"problem +memory .* within a limit of ")
 
@@ -125,10 +126,10 @@ class OneMachineTest(SurroundingsTest):
 
     def test_a_small_disk_is_refused_with_advice_that_works(self):
         said = self.call(*self.on_disk(128), *TRAIN, status=2)
-        self.assertRegex(said, r"error: output.model: the model takes .* KiB, and 128.0 KiB are free in /.*/out; ")
+        self.assertRegex(said, r"error: output.model: the model needs .* KiB, and 128.0 KiB is free in /.*/out; ")
         self.assertNotIn("epoch 1", said)
-        self.assertRegex(self.call(*self.on_disk(128), *DOCTOR, status=1), r"problem +disk +the model takes ")
-        more, rank = re.search(r"free (\d+)\.\d KiB there, lower model.rank to (\d+)", said).groups()
+        self.assertRegex(self.call(*self.on_disk(128), *DOCTOR, status=1), r"problem +disk +the model needs ")
+        more, rank = re.search(r"free up (\d+)\.\d KiB, lower model.rank to (\d+)", said).groups()
         self.call(*self.on_disk(128), *TRAIN, "--set", f"model.rank={rank}")
         self.call(*self.on_disk(128 + int(more)), *TRAIN)
 
@@ -139,7 +140,7 @@ class OneMachineTest(SurroundingsTest):
         exact = sum(-(-file.stat().st_size // page) for file in old.iterdir()) * page // 1024
         self.call(*self.on_disk(exact), *TRAIN)
         said = self.call(*self.on_disk(exact + 64, "cp -r old out/model"), *TRAIN, status=2)
-        self.assertIn("the old model stays until the new one is whole", said)
+        self.assertIn("the old model is kept until the new one is complete", said)
 
     def test_doctor_is_a_health_check_for_a_nameless_user_on_a_read_only_root(self):
         self.require_mounts()
@@ -155,10 +156,10 @@ class OneMachineTest(SurroundingsTest):
     def test_a_rank_that_waits_for_the_others_ends_when_it_is_asked_to(self):
         process = self.begin(LAUNCHER, "--grace", "600", *TWO_RANKS[1:],
                              *after('[ "$CONCERTO_RANK" = 0 ] || exec sleep 600'), *TRAIN)
-        self.await_line(process, "training entries")
+        self.await_line(process, "training interactions")
         process.send_signal(signal.SIGTERM)
         said, _ = process.communicate(timeout=SECONDS)
-        self.assertIn("error: stopped before the ranks had met; nothing is kept", said)
+        self.assertIn("error: stopped before the rendezvous was complete; nothing was saved", said)
         self.assertEqual(list((self.scratch / "out").iterdir()), [])
 
 
@@ -197,13 +198,13 @@ class NothingSharedTest(SurroundingsTest):
         first, second = self.on_both(*TRAIN, ranks=2)
         self.assertEqual(re.findall("the model is at (.*)", first), [self.model])
         self.assertEqual(re.findall("the model is at (.*)", second),
-                         [f"{self.model}, in a folder that this machine does not share"])
+                         [f"{self.model}, in a directory that is not shared with this machine"])
         self.assertTrue((self.scratch / "out/model/manifest.json").exists())
 
     def test_also_of_one_that_is_refused_or_partial(self):
         self.call(*TRAIN)
         _, second = self.on_both(*TRAIN, "--set", 'output.publish_if=["rmse <= 0.001"]', status=3)
-        self.assertIn(f"warning: nothing is written to {self.model}: ", second)
+        self.assertIn(f"warning: no model was written to {self.model}: ", second)
         processes = self.begin_on_both(*TRAIN, "--set", "solver.epochs=1000000")
         self.await_line(processes[0], "epoch 2/")
         processes[0].send_signal(signal.SIGTERM)
@@ -211,32 +212,32 @@ class NothingSharedTest(SurroundingsTest):
 
     def test_a_small_disk_of_the_first_ends_both_before_training(self):
         first, second = self.on_both(*TRAIN, on_first="mount -t tmpfs -o size=64k none out", status=2)
-        self.assertIn("error: output.model: the model takes ", first)
-        self.assertNotIn("has met the others", first + second)
+        self.assertIn("error: output.model: the model needs ", first)
+        self.assertNotIn("completed the rendezvous", first + second)
 
     def test_a_held_out_file_that_differs_is_named(self):
         test = self.scratch / "copy/test.txt"
         test.write_text("".join(test.read_text().splitlines(keepends=True)[:-1]))
         self.call(PROGRAM, "prepare", "data/train.txt", "--out", "prepared")
-        self.assertRegex("".join(self.on_both(*TRAIN, status=2)), r"error: data\.test: .*not alike")
+        self.assertRegex("".join(self.on_both(*TRAIN, status=2)), r"error: data\.test: .*do not match")
         said = self.on_both(*TRAIN, "--set", "data.train=prepared", "--set", "data.test=copy/test.txt",
                             "--set", "data.validation=data/test.txt", status=2)
-        self.assertRegex("".join(said), r"error: data\.validation: .*not alike")
+        self.assertRegex("".join(said), r"error: data\.validation: .*do not match")
         page, _ = self.on_both(*DOCTOR, status=1)
-        self.assertRegex(page, r"problem +data +rank 1: data.test on second \(\d+ entries\) is not the same as on ")
+        self.assertRegex(page, r"problem +data +rank 1: data.test on second \(\d+ entries\) differs from the file on ")
 
     def test_doctor_says_one_thing_of_the_folder(self):
         page, _ = self.on_both(*DOCTOR, "--set", "cluster.ports=4711-4715", ranks=2)
         self.assertIn("  ranks 2-3 on second\n", page)
-        self.assertIn(f"first leads to 127.0.1.1; other machines are given {self.machines.addresses[0]}\n", page)
-        self.assertRegex(page, r"ok +ports +2 ranks take up to 4 of 4711-4715, ")
-        self.assertRegex(page, r"warning +output +ranks 2-3: cannot see /.*/out of first; ")
+        self.assertIn(f"first resolves to 127.0.1.1; other machines connect to {self.machines.addresses[0]}\n", page)
+        self.assertRegex(page, r"ok +ports +2 workers need up to 4 ports in 4711-4715, ")
+        self.assertRegex(page, r"warning +output +ranks 2-3: cannot access /.*/out on first; ")
         self.assertNotIn("is shared", page)
 
     def test_doctor_advises_what_encrypts(self):
         page, _ = self.on_both(*DOCTOR, "--set", "security.require_encryption=true",
                                "--set", "cluster.collectives=gloo", status=1)
-        self.assertRegex(page, r'problem +encryption .* in the clear .*\n.* mend: cluster.collectives = "channel"\n')
+        self.assertRegex(page, r'problem +encryption .* in the clear .*\n.* fix: set cluster.collectives = "channel"\n')
         self.assertNotIn("trusted_fabric", page)
 
     def test_doctor_names_the_port_behind_a_firewall(self):
@@ -245,11 +246,11 @@ class NothingSharedTest(SurroundingsTest):
         if subprocess.run([*self.machines.within(0), "nft", rules]).returncode != 0:
             self.skip("a firewall needs nft (nftables)")
         page, _ = self.on_both(*DOCTOR, "--set", "cluster.ports=4712-4719", status=1)
-        self.assertRegex(page, r"problem +links .*first.*471[2-9].*\n.* mend: .*firewall")
+        self.assertRegex(page, r"problem +links .*first.*471[2-9].*\n.* fix: .*firewall")
 
     def test_doctor_counts_free_ports(self):
         page = self.call(*self.machines.within(0), *DOCTOR, "--set", "cluster.ports=4712-4712", status=1)
-        self.assertRegex(page, r"problem +ports +a rank takes up to 2 of 4712-4712, which has 1 free\n")
+        self.assertRegex(page, r"problem +ports +a worker needs up to 2 ports in 4712-4712, which has 1 free\n")
 
 
 if __name__ == "__main__":

@@ -33,7 +33,8 @@ class LauncherAsWitnessTest(ElasticJobsTest):
         job = self.start_job(2, *IDLING, options=["--max-restarts", 0, "--min-ranks", 1])
         job.await_epoch()
         self.signal_rank(0, signal.SIGSTOP)
-        job.await_line(r"rank 0 is lost: no heartbeat for \S+ s at rank 1, and a launcher confirms .* after \S+ s")
+        job.await_line(r"rank 0 is lost: no heartbeat for \S+ s as seen by rank 1, "
+                       r"confirmed by a launcher .* after \S+ s")
         job.await_line(r"\[rank 1\].*epoch \d+/")
         job.stop()
         self.assertEqual(self.read_json("report.json")["membership"]["ranks_lost"], 1)
@@ -49,8 +50,8 @@ class StallTest(ElasticJobsTest):
                                     "cluster.stalled_after_ms=6000", f"replication.level={level}")
                 for level in ("strong", "bounded", "eventual")]
         for job in jobs:
-            job.await_line("rank 2 is lost: alive, but no row solved")
-            job.await_line("training goes on with 2 ranks")
+            job.await_line("rank 2 is lost: alive, but no progress")
+            job.await_line("training continues with 2 workers")
             job.await_epoch()
 
     def test_it_is_found_also_when_the_others_wait_for_it_to_connect_anew(self):
@@ -58,8 +59,8 @@ class StallTest(ElasticJobsTest):
         job.await_epoch()
         time.sleep(3)
         self.signal_rank(1)
-        job.await_line("rank 2 is lost: alive, but no row solved")
-        job.await_line("training goes on with 1 rank")
+        job.await_line("rank 2 is lost: alive, but no progress")
+        job.await_line("training continues with 1 worker")
         job.await_epoch()
 
 
@@ -78,7 +79,7 @@ class SuspensionTest(ElasticJobsTest):
         finally:
             for process in reversed(stopped):
                 os.kill(process, signal.SIGCONT)
-        job.await_line("rank 0 goes on")
+        job.await_line("rank 0 is resuming")
         job.await_epoch()
         job.stop()
 
@@ -129,10 +130,10 @@ class OneMachineTest(RanksByHand):
     def test_a_rank_that_wakes_after_its_expulsion_is_fenced_off(self):
         sleeper, first, second = self.start_run(3)
         sleeper.process.send_signal(signal.SIGSTOP)
-        first.await_line(r"rank 0 is lost: no heartbeat for \S+ s at ranks 1 and 2; expelled after \S+ s")
+        first.await_line(r"rank 0 is lost: no heartbeat for \S+ s as seen by ranks 1 and 2; evicted after \S+ s")
         first.await_epoch()
         sleeper.process.send_signal(signal.SIGCONT)
-        self.assertIn("rank 0 was expelled and is fenced off", sleeper.await_end(1))
+        self.assertIn("rank 0 was evicted and fenced off", sleeper.await_end(1))
         self.assertEqual(self.outputs(), [])
         first.stop()
         second.await_end(0)
@@ -142,26 +143,27 @@ class OneMachineTest(RanksByHand):
         *survivors, victim = self.start_run(3, min_ranks=3)
         victim.process.kill()
         for rank in survivors:
-            self.assertRegex(rank.await_end(1), "rank 2 is dead: .* at ranks 0 and 1, .* 2 of the 3 ranks that --min-r")
+            self.assertRegex(rank.await_end(1),
+                             "rank 2 is dead: .* as seen by ranks 0 and 1, .* 2 of the 3 workers that --min-r")
 
     def test_ranks_pause_while_the_store_is_silent(self):
         ranks = self.start_run(2)
         self.addCleanup(self.etcd.process.send_signal, signal.SIGCONT)
         self.etcd.process.send_signal(signal.SIGSTOP)
         for rank in ranks:
-            rank.await_line(r"rank \d pauses: its lease has not been renewed by etcd")
+            rank.await_line(r"rank \d is pausing: its lease has not been renewed by etcd")
         self.etcd.process.send_signal(signal.SIGCONT)
         for rank in ranks:
-            rank.await_line(r"rank \d goes on")
+            rank.await_line(r"rank \d is resuming")
         ranks[0].await_epoch()
         self.assertNotIn("is lost", ranks[0].stop() + ranks[1].await_end(0))
 
     def test_a_joiner_that_does_not_fit_gets_its_error_and_harms_nobody(self):
         ranks = self.start_run(2)
         for joiner, words in ((self.start_rank(2, 3, "model.rank=5", JOINS=1), "model.rank is 6 on rank 0 and 5 on"),
-                              (self.start_rank(0, 2, "model.rank=5", JOINS=1, INCARNATION=2), "and 5 on this rank"),
-                              (self.start_rank(1, 2, JOINS=1), "rank 1 has been in the run as incarnation 1"),
-                              (self.start_rank(8, 9, JOINS=1), "a run of at most 8 ranks")):
+                              (self.start_rank(0, 2, "model.rank=5", JOINS=1, INCARNATION=2), "and 5 on this worker"),
+                              (self.start_rank(1, 2, JOINS=1), "rank 1 has already been in the run as incarnation 1"),
+                              (self.start_rank(8, 9, JOINS=1), "number of workers in this run is 8")):
             self.assertIn(words, joiner.await_end(2))
         ranks[0].stop()
         ranks[1].await_end(0)
@@ -190,7 +192,7 @@ class JoinerOfAnotherMachineTest(RanksByHand):
 
     def test_collectives_leave_the_loopback_for_it(self):
         founder, joiner = self.start_both()
-        founder.await_line("training goes on with 2 ranks")
+        founder.await_line("training continues with 2 workers")
         founder.stop()
         joiner.await_end(0)
 
@@ -202,7 +204,7 @@ class JoinerOfAnotherMachineTest(RanksByHand):
     def test_one_that_a_firewall_bars_is_never_a_member(self):
         self.machines.open_only("2379")
         founder, joiner = self.start_both("cluster.network_interface=link0")
-        self.assertRegex(joiner.await_end(1), "rank 1 cannot join: it could not connect with rank 0 .* cluster.ports")
+        self.assertRegex(joiner.await_end(1), "rank 1 cannot join: could not connect to rank 0 .* cluster.ports")
         self.assertNotIn("has joined", founder.stop())
 
 

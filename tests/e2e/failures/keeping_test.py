@@ -13,7 +13,7 @@ from elastic_jobs import ElasticJobsTest
 from launching import PROGRAM
 from training_jobs import TrainingJobsTest
 
-KEPT = r"epoch (\d+), the last complete one, is kept in ([\w/.@]+)"
+KEPT = r"epoch (\d+), the last complete epoch, was saved to ([\w/.@]+)"
 
 
 class KeepingTest(TrainingJobsTest):
@@ -41,7 +41,7 @@ class KeepingTest(TrainingJobsTest):
         self.train(0, f"solver.epochs={epoch}", "output.model=whole")
         self.assertTrue(self.factors() == self.factors("whole"))
         _, err = self.await_kept(self.lose(1, "solver.kind=sgd"), "out/model.partial")
-        self.assertIn("which only other ranks had, are solved anew", err)
+        self.assertIn("users that only other workers had, from the item factors", err)
         self.assertEqual(self.outputs(), ["model", "model.partial"])
         self.assertTrue(self.factors() == self.factors("whole"))
 
@@ -95,7 +95,7 @@ class CutOffTest(ElasticJobsTest):
         try:
             self.assert_gone(*self.await_files("pid.1"))
             said = (self.scratch / "said").read_text()
-            self.assertIn("since other ranks may go on without this one", said)
+            self.assertIn("because other workers may continue without this one", said)
             self.assertEqual(self.outputs(), ["model.partial"])
         finally:
             os.kill(launcher, signal.SIGKILL)

@@ -17,7 +17,7 @@ class LateRanksTest(ElasticJobsTest):
     def restart(self, job, rank):
         self.signal_rank(rank)
         job.await_line(rf"\[rank {rank}\].*opening data")
-        job.await_line(rf"\[rank {rank}\].*training goes on")
+        job.await_line(rf"\[rank {rank}\].*training continues")
 
     def assert_as_undisturbed(self, *settings):
         epochs = self.read_json("report.json")["final"]["kept_epoch"]
@@ -29,7 +29,7 @@ class LateRanksTest(ElasticJobsTest):
         job.await_line("epoch 10/")
         for rank in (1, 0):
             self.restart(job, rank)
-        self.assertNotIn("another place", job.stop())
+        self.assertNotIn("different location", job.stop())
         report = self.read_json("report.json")
         membership, final = report["membership"], report["final"]
         self.assertEqual([(one["change"], one["rank"], one["blocks_moved"] > 0) for one in membership["changes"]],
@@ -72,14 +72,14 @@ class LateRanksTest(ElasticJobsTest):
 
     def test_survivors_go_on_with_the_data_that_they_began_with(self):
         job = self.lose_a_rank_after_preparing_other_data(*NO_RESTARTS)
-        job.await_line("training goes on")
+        job.await_line("training continues")
         job.await_epoch()
         job.stop()
         self.assert_as_undisturbed("data.train=before", "data.test=before")
 
     def test_a_new_life_with_other_data_is_refused(self):
         self.assertRegex(self.lose_a_rank_after_preparing_other_data().await_end(2),
-                         "the ranks of this job are not alike: .* may have changed since the job began")
+                         "the workers of this job do not match: .* may have changed since the job started")
         self.assertEqual(self.outputs(), ["model"])
 
     def test_a_rank_that_comes_after_training_changes_nothing(self):
@@ -96,7 +96,7 @@ class LateRanksTest(ElasticJobsTest):
         job.await_line("the model is written")
         (self.scratch / "go").write_text("")
         self.assertEqual(self.await_files("status"), [0], (self.scratch / "said").read_text())
-        self.assertIn("training was over before this rank had joined", (self.scratch / "said").read_text())
+        self.assertIn("training ended before this worker joined", (self.scratch / "said").read_text())
         self.assertEqual(self.read_json("report.json")["membership"]["members"], [0])
         job.await_end(0)
 
@@ -107,7 +107,7 @@ class LateRanksTest(ElasticJobsTest):
         job = self.start_job(2, PACED, options=NO_RESTARTS, script='[ $CONCERTO_RANK = 0 ] || cd other; exec "$@"')
         job.await_line("epoch 2/")
         self.signal_rank(0)
-        job.await_line("training goes on")
+        job.await_line("training continues")
         self.assertRegex(job.stop(), f"warning: .*/other/out/model.*{self.scratch.name}/out/model is NOT updated")
         self.assertTrue(self.factors("other/out/model"))
 

@@ -104,18 +104,19 @@ class OutagesTest(LaunchingTest):
                 self.behind_firewall(ports).start(setting, f"cluster.ports={ports}", ranks=2).expect_end(0)
 
     def test_too_few_ports(self):
-        Job(self).start("cluster.ports=29401-29401").expect_end(1, "cluster.ports: no port of 29401-29401 is free")
+        Job(self).start("cluster.ports=29401-29401").expect_end(
+            1, "cluster.ports: no free port in the range 29401-29401")
 
     def test_a_port_that_cannot_be_reached_is_named_with_its_machine(self):
         ranged = "cluster.ports=29400-29499"
-        cases = (("29400", [], r"\d+: no answer; behind a firewall, .* cluster.ports"),
-                 ("29400, 29499", [ranged], r"29498: no answer; all of cluster.ports \(29400-29499\)"),
-                 ("29400", [ranged, "cluster.collectives=channel"], "29499: no answer; all of"),
+        cases = (("29400", [], r"\d+: no answer; if there is a firewall, .* cluster.ports"),
+                 ("29400, 29499", [ranged], r"29498: no answer; all ports in cluster.ports \(29400-29499\)"),
+                 ("29400", [ranged, "cluster.collectives=channel"], "29499: no answer; all ports in"),
                  ("29400, 29499", [ranged, "cluster.collectives=channel", "replication.level=bounded"],
-                  "29498 within .*; all of"))
+                  "29498 within .*; all ports in"))
         jobs = [(self.behind_firewall(ports).start(*settings), rest) for ports, settings, rest in cases]
         for job, rest in jobs:
-            job.expect_end(1, rf"rank 1 on \S+ could not connect with rank 0 on \S+ at 198\.18\.77\.1:{rest}")
+            job.expect_end(1, rf"rank 1 on \S+ could not connect to rank 0 on \S+ at 198\.18\.77\.1:{rest}")
 
     def test_a_rank_whose_store_is_gone_does_not_wait_to_be_killed(self):
         job = Job(self).start(*ENDLESS)
@@ -123,7 +124,7 @@ class OutagesTest(LaunchingTest):
         job.machines.cut()
         job.launchers[1].terminate()
         self.assertNotEqual(job.launchers[1].wait(SECONDS), 0)
-        self.assertIn("the store is gone", job.said(1))
+        self.assertIn("the rendezvous store was lost", job.said(1))
 
     @unittest.skipIf(why_no_etcd(), why_no_etcd())
     def test_a_run_outlasts_a_restart_of_etcd(self):
@@ -137,7 +138,7 @@ class OutagesTest(LaunchingTest):
         self.assertRaises(subprocess.TimeoutExpired, job.launchers[0].wait, 11)  # launchers withhold blame for 10 s
         job.launchers[0].send_signal(signal.SIGTERM)
         job.expect_end(0)
-        self.assertNotRegex(job.said(0) + job.said(1), "is dead|is gone|is lost")
+        self.assertNotRegex(job.said(0) + job.said(1), "is dead|store was lost|is gone|is lost|lost the |disappeared")
         self.assertTrue((job.folder / "model" / "manifest.json").exists(), job.said(0)[-3000:])
 
     @unittest.skipIf(why_no_etcd(), why_no_etcd())
@@ -146,7 +147,7 @@ class OutagesTest(LaunchingTest):
         etcd = job.start_etcd()
         job.start(*ENDLESS, "security.trusted_fabric=true", "cluster.store_silence_ms=4000").await_words(0, "epoch 3/")
         etcd.kill()
-        job.expect_end(1, r"etcd at \S+ has not answered for .*; cluster.store_silence_ms")
+        job.expect_end(1, r"etcd at \S+ has not responded for .*; increase cluster.store_silence_ms")
         self.assertNotIn("is dead", job.said(0) + job.said(1))
 
 

@@ -82,13 +82,13 @@ class PartitionsTest(ElasticJobsTest):
         self.start_etcd()
         near, far = self.start_both(2, "security.trusted_fabric=true")
         self.machines.drop_arrivals(0, 1)
-        near.await_line("training goes on with 2 ranks")
-        far.await_line("rank 2 pauses")
+        near.await_line("training continues with 2 workers")
+        far.await_line("rank 2 is pausing")
         near.await_line("the launcher of node 1 .* is lost", since=0)
         self.machines.heal()
         said = far.await_end(1)
-        self.assertIn("the job has gone on without it", said)
-        self.assertNotIn("training goes on", said)
+        self.assertIn("the job has continued without it", said)
+        self.assertNotIn("training continues", said)
         self.assertEqual(self.outputs(), [])
         self.assertEqual(sum("ranks/0/collectives/" in key for key in self.keys_of_etcd()), 1, "old ones are erased")
         self.expect_one_model(near, lost=[2, 3])
@@ -97,14 +97,14 @@ class PartitionsTest(ElasticJobsTest):
     def test_a_machine_that_is_not_heard_ends_by_itself(self):
         near, far = self.start_both(1, "replication.level=bounded", "cluster.collectives=channel")
         self.machines.drop_arrivals(0)
-        near.await_line("training goes on with 1 rank")
+        near.await_line("training continues with 1 worker")
         far.await_end(1)
         self.expect_one_model(near, lost=[1])
 
     def test_a_machine_that_hears_nothing_is_left_behind(self):
         near, far = self.start_both(2, "replication.level=eventual", "replication.replicas=all")
         self.machines.drop_arrivals(1)
-        near.await_line("training goes on with 2 ranks")
+        near.await_line("training continues with 2 workers")
         far.await_end(1)
         self.expect_one_model(near, lost=[2, 3])
 
@@ -115,7 +115,7 @@ class PartitionsTest(ElasticJobsTest):
             pass
         self.machines.drop_arrivals(0, 1, ports=ports)
         near.await_line(f"rank 1 is lost: .*{evidence}")
-        far.await_line("rank 1 was expelled")
+        far.await_line("rank 1 was evicted")
         self.expect_one_model(near, lost=[1])
 
     def test_a_cut_between_two_ranks_costs_the_higher(self):
@@ -123,7 +123,7 @@ class PartitionsTest(ElasticJobsTest):
         self.expect_undisturbed_factors()
 
     def test_so_it_does_where_no_port_is_left_for_heartbeats(self):
-        self.cut_between_ranks("30000-30003", "alive, but nothing on its link", "replication.level=bounded",
+        self.cut_between_ranks("30000-30003", "alive, but no traffic on its data", "replication.level=bounded",
                                "cluster.dead_after_ms=4000", "cluster.stalled_after_ms=15000")
 
 

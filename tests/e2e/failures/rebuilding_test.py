@@ -19,7 +19,7 @@ class RebuildingTest(ElasticJobsTest):
         for victim in (1, 0):
             self.signal_rank(victim)
             job.await_line(rf"\[rank {victim}\].*opening data")
-            job.await_line(rf"\[rank {victim}\].*training goes on with 3 ranks")
+            job.await_line(rf"\[rank {victim}\].*training continues with 3 workers")
             job.await_epoch()
         job.stop()
         report = self.read_json("report.json")

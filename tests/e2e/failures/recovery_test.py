@@ -18,7 +18,7 @@ class RecoveryTest(ElasticJobsTest):
         return job
 
     def await_ranks(self, job, count):
-        job.await_line(f"training goes on with {count} rank")
+        job.await_line(f"training continues with {count} worker")
         job.await_epoch()
 
     def compare_with_undisturbed(self, settings, tolerance=None):

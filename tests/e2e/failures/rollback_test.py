@@ -65,7 +65,7 @@ class RollbackTest(ElasticJobsTest):
                              script=script)
         job.await_line("snapshot 000002-.* is written")
         self.control("rollback", 1, status=status)
-        job.await_line("rank 1 cannot read the snapshot to go back to", since=0)
+        job.await_line("rank 1 cannot read the checkpoint for the rollback", since=0)
         return job
 
     def test_any_member_that_can_read_the_snapshot_will_do(self):
@@ -76,7 +76,7 @@ class RollbackTest(ElasticJobsTest):
         self.assert_as_undisturbed()
 
     def test_where_none_can_the_last_epoch_is_kept(self):
-        self.assertIn("no rank can read it any more", self.lose_the_member_that_grants(2, status=1).await_end(1))
+        self.assertIn("no worker can read the checkpoint", self.lose_the_member_that_grants(2, status=1).await_end(1))
         self.assertEqual(self.outputs(), ["model"])
 
     def test_only_a_sound_snapshot_is_gone_back_to(self):
@@ -85,10 +85,10 @@ class RollbackTest(ElasticJobsTest):
         part = self.scratch / "snaps" / damaged / "part-1.bin"
         part.write_bytes(part.read_bytes()[:-4] + b"torn")
         self.assertIn("do not match their checksum", self.control("rollback", damaged, status=2).stderr)
-        self.assertIn("has no snapshot monday", self.control("rollback", "monday", status=2).stderr)
+        self.assertIn("no checkpoint named monday", self.control("rollback", "monday", status=2).stderr)
         number = int(sound.partition("-")[0])
-        self.assertEqual(self.control("rollback", number).stdout, f"rolled back to snapshot {number}\n")
-        job.await_line(f"rolled back to snapshot {number}")
+        self.assertEqual(self.control("rollback", number).stdout, f"rolled back to checkpoint {number}\n")
+        job.await_line(f"rolled back to checkpoint {number}")
         job.await_line(f"epoch {int(sound.rpartition('-')[2]) + 1}/")
         job.stop()
         self.assertEqual(self.read_json("report.json")["membership"]["rollbacks"], 1)
@@ -104,7 +104,7 @@ class RollbackTest(ElasticJobsTest):
         self.assert_gone(*self.await_files("pid.1", "pid.2"))
         newest = max((self.scratch / "snaps").glob("*-epoch-*")).name
         err = self.train(2, *SNAPSHOTS, *EXACT, f"solver.epochs={int(newest.rpartition('-')[2]) + 2}", "--resume")
-        self.assertIn(f"resuming from snapshot {newest}", err)
+        self.assertIn(f"resuming from checkpoint {newest}", err)
         self.assert_as_undisturbed()
 
 

@@ -45,13 +45,13 @@ class TakeOverTest(ElasticJobsTest):
             with self.subTest(solver=solver):
                 job = self.start_trained(3, *level, *solver)
                 self.signal_rank(0)
-                job.await_line(r"\[rank 0\].*training goes on with 3 ranks")
+                job.await_line(r"\[rank 0\].*training continues with 3 workers")
                 epoch = int(job.await_line(r"\[rank 0\].*epoch (\d+)/")[1])
                 while level == EVENTUAL and job.await_epoch() < epoch + TRAINED:  # the others may have been far behind
                     pass
                 report, said = self.finish(job, *solver)
                 self.assertIn("rank 0 is lost", said)
-                self.assertNotIn("no copy is left", said)
+                self.assertNotIn("all replicas of", said)
                 self.assertEqual([change["change"] for change in report["membership"]["changes"]], ["lost", "joined"])
                 if level == BOUNDED:
                     self.assertGreaterEqual(epoch, TRAINED - 4, "the learning rate goes on where it was")
@@ -60,15 +60,16 @@ class TakeOverTest(ElasticJobsTest):
     def test_three_copies_outlast_two_ranks(self):
         job = self.start_trained(4, *BOUNDED, *SGD, "replication.replicas=3", options=NO_RESTARTS)
         self.kill_together(0, 2)
-        job.await_line("training goes on with 2 ranks")
+        job.await_line("training continues with 2 workers")
         report, said = self.finish(job, *SGD)
         self.assertEqual(report["membership"]["ranks_lost"], 2)
-        self.assertNotIn("no copy is left", said)
+        self.assertNotIn("all replicas of", said)
 
     def test_users_without_a_copy_are_recomputed_and_that_is_said(self):
         job = self.start_trained(2, *BOUNDED, *SGD, "replication.replicas=1", options=NO_RESTARTS)
         self.signal_rank(1)
-        blocks = job.await_line(r"no copy is left of (\d+) of the blocks of users: 0 restored .*, \1 recomputed")[1]
+        blocks = job.await_line(
+            r"all replicas of (\d+) of the blocks of users were lost: 0 restored .*, \1 recomputed")[1]
         report, _ = self.finish(job, *SGD)
         self.assertEqual(report["membership"]["blocks_recomputed"], int(blocks))
 
@@ -78,14 +79,14 @@ class TakeOverTest(ElasticJobsTest):
         while not any(self.scratch.glob("snapshots/0*-epoch-*")):
             self.assertLess(job.await_epoch(), 200 * TRAINED, "no snapshot is taken")
         self.signal_rank(0)
-        job.await_line(r"no copy is left of (\d+) of the blocks of users: \1 restored .*, 0 recomputed")
+        job.await_line(r"all replicas of (\d+) of the blocks of users were lost: \1 restored .*, 0 recomputed")
         self.finish(job, *SGD)
 
     def test_a_fifth_rank_takes_its_share_and_no_more(self):
         solver = ("solver.kind=subspace", "solver.slice=3")
         job = self.start_trained(4, *BOUNDED, *solver, "output.versions=versions")
         fifth = self.join(*BOUNDED, *solver, "output.versions=versions")
-        fifth.await_line("training goes on with 5 ranks")
+        fifth.await_line("training continues with 5 workers")
         report, _ = self.finish(job, *solver)
         fifth.await_end(0)
         (change,) = report["membership"]["changes"]
@@ -100,11 +101,11 @@ class TakeOverTest(ElasticJobsTest):
             job.await_line(f"rank {rank} has left")
         report, said = self.finish(job, *SGD)
         self.assertEqual((report["membership"]["ranks_left"], report["membership"]["ranks_lost"]), (2, 0))
-        self.assertNotIn("no copy is left", said)
+        self.assertNotIn("all replicas of", said)
 
     def test_room_for_more_ranks_than_memory_bears_is_refused(self):
         said = self.start_job(2, *EVENTUAL, options=("--max-ranks", 5000)).await_end(2)
-        self.assertIn("must be at most 4096 under the levels bounded and eventual, not 5000", said)
+        self.assertIn("must be at most 4096 at levels bounded and eventual, not 5000", said)
 
 
 if __name__ == "__main__":

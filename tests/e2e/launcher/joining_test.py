@@ -74,7 +74,7 @@ class JoiningTest(LaunchingTest):
         script = '[ -z "$CONCERTO_JOIN_TOKEN" ]'
         first = self.start_on(0, script, token)
         self.assert_ends(self.start_on(1, script, self.new_token()), 2,
-                         f"CONCERTO_JOIN_TOKEN: launcher 0 at {self.rendezvous} was not given this join token")
+                         f"CONCERTO_JOIN_TOKEN: launcher 0 at {self.rendezvous} was not started with this join token")
         self.assert_ends(self.start_on(1, script, token, job="other"), 2, r"--job: .* --job local-\w+, not other\n")
         self.assert_all_end([first, self.start_on(1, script, token)], 0)
         self.assertEqual(list(self.scratch.iterdir()), [])
@@ -100,7 +100,7 @@ class JoiningTest(LaunchingTest):
         stopped = self.start_on(1, token=self.new_token())
         without_file = self.start_on(1, join_file="elsewhere")
         self.await_words(first, f"waiting for launcher 1 to join at {self.rendezvous}")
-        self.assertIn("put its line into CONCERTO_JOIN_TOKEN", self.await_words(without_file, "elsewhere: No such"))
+        self.assertIn("its contents into CONCERTO_JOIN_TOKEN", self.await_words(without_file, "elsewhere: No such"))
         for process in (second, stopped):
             self.await_words(process, f"port {PORT} of {self.machines.addresses[0]} cannot be reached")
         for process in (stopped, without_file):
@@ -138,14 +138,14 @@ class JoiningTest(LaunchingTest):
         first = self.start_on(0)
         self.await_that(self.join.exists, "the join file")
         twins = [self.start_on(machine, node_rank=0, join_file=file) for machine in (0, 1) for file in ("join", "own")]
-        self.assert_all_end(twins, 1, f"another launcher 0, .* answers at {self.rendezvous}; .* --node-rank of its own")
+        self.assert_all_end(twins, 1, f"another launcher 0 .* listening at {self.rendezvous}; .* unique --node-rank")
         self.assert_all_end([first, self.start_on(1)], 0)
 
     def test_a_second_launcher_1_is_told_so(self):
         token = self.new_token()
         running = [self.start_on(machine, UNTIL_GO, token) for machine in (0, 1)]
         self.await_files("rank0", "rank1")
-        self.assert_ends(self.start_on(1, token=token), 1, "launcher 1 has joined already; .* --node-rank of its own")
+        self.assert_ends(self.start_on(1, token=token), 1, "launcher 1 has already joined; .* unique --node-rank")
         (self.scratch / "go").touch()
         self.assert_all_end(running, 0)
 
@@ -155,7 +155,7 @@ class JoiningTest(LaunchingTest):
         second = self.start_on(1, "until [ -e rank0 ]; do sleep 0.05; done; exit 7", token)
         self.await_words(first, "the job has failed")
         successor = self.start_on(1, token=token)
-        self.await_words(successor, "the job there is ending")
+        self.await_words(successor, "the job at this address is shutting down")
         (self.scratch / "go").touch()
         self.assert_all_end([first, second], 7, "ended with status 7")
         self.assert_all_end([self.start_on(0, token=token), successor], 0)
@@ -165,7 +165,7 @@ class JoiningTest(LaunchingTest):
         first, second = [self.start_on(machine, script, fail_on_sigterm="true") for machine in (0, 1)]
         self.await_files("rank0", "rank1")
         second.send_signal(signal.SIGTERM)
-        self.await_words(first, "got SIGTERM")
+        self.await_words(first, "received SIGTERM")
         (self.scratch / "go").touch()
         self.assert_all_end([first, second], 143, "the job was stopped by SIGTERM")
 
@@ -180,10 +180,10 @@ class JoiningTest(LaunchingTest):
         first, second = [self.start_on(machine, script, nproc_per_node=2) for machine in (0, 1)]
         self.await_files("rank0", "rank1", "rank2", "rank3")
         second.send_signal(signal.SIGTERM)
-        self.await_words(first, "node 1 (second) got SIGTERM and stops ranks 2 to 3")
+        self.await_words(first, "node 1 (second) received SIGTERM and is stopping ranks 2 to 3")
         (self.scratch / "go").touch()
         self.assert_ends(first, 0)
-        self.assert_ends(second, 0, "SIGTERM: passed on to 2 ranks")
+        self.assert_ends(second, 0, "SIGTERM: forwarded to 2 workers")
 
     def test_a_machine_that_vanishes_is_named_though_ranks_fail_first(self):
         first, second = [self.start_on(machine, f"{UNTIL_GO}; exit 1", nproc_per_node=2, lost_after=10)
@@ -191,8 +191,8 @@ class JoiningTest(LaunchingTest):
         self.await_files("rank0", "rank1", "rank2", "rank3")
         self.machines.cut()
         (self.scratch / "go").touch()
-        self.assert_ends(first, 1, r"error: node 1 \(second\): its launcher is lost, with ranks 2 to 3: nothing was")
-        self.assert_ends(second, 1, r"error: node 0 \(first\): its launcher is lost, with ranks 0 to 1 and the job's")
+        self.assert_ends(first, 1, r"error: node 1 \(second\): lost the launcher and ranks 2 to 3: no heartbeat")
+        self.assert_ends(second, 1, r"error: node 0 \(first\): lost the launcher, ranks 0 to 1 and the rendezvous")
 
     def test_a_rank_that_the_kernel_kills_for_memory(self):
         lines = pathlib.Path("/proc/self/cgroup").read_text().split()
@@ -212,7 +212,7 @@ class JoiningTest(LaunchingTest):
 
     def test_too_few_descriptors_for_a_thousand_launchers_are_said_first(self):
         self.assert_ends(self.start_on(0, nnodes=1024, before="ulimit -n 1024"), 1,
-                         "open files: 1024 launchers and 1024 ranks need 2080 in launcher 0, and 1024 are allowed")
+                         "open files: with 1024 launchers and 1024 workers, launcher 0 needs 2080 .* limit is 1024")
 
 
 if __name__ == "__main__":

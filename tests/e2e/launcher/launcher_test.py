@@ -57,13 +57,13 @@ class EndingTest(LaunchingTest):
         finished = self.launch_shell(2, "if [ $CONCERTO_RANK = 0 ]; then while [ ! -e deaf ]; do sleep 0.05; done; exit 3; fi\n"
                                         "trap '' TERM; echo $$ > deaf; while :; do sleep 1000; done", "--grace", "0.1")
         self.assertEqual(finished.returncode, 3)
-        self.assertIn("concerto-launch: the grace period is over: ending every rank at once\n", finished.stderr)
+        self.assertIn("concerto-launch: the grace period has expired; killing all workers\n", finished.stderr)
         self.assert_gone(*self.await_files("deaf"))
 
     def test_the_time_limit(self):
         finished = self.launch_shell(1, "sleep 1000", "--time-limit", "0.2")
         self.assertEqual(finished.returncode, 124)
-        self.assertIn("error: the time limit of 0.2 s is over\n", finished.stderr)
+        self.assertIn("error: the time limit of 0.2 s was reached\n", finished.stderr)
 
 
 class SignalTest(LaunchingTest):
@@ -78,7 +78,7 @@ class SignalTest(LaunchingTest):
             process.send_signal(number)
             _, err = process.communicate(timeout=60)
             self.assertEqual(process.returncode, status, err)
-            self.assertIn("passed on to 2 ranks; again to end them at once\n", err)
+            self.assertIn("forwarded to 2 workers; send it again to kill them\n", err)
             self.assert_gone(*ranks)
             for name in ("rank0", "rank1"):
                 (self.scratch / name).unlink()
@@ -94,12 +94,12 @@ class SignalTest(LaunchingTest):
         process, ranks = self.start_deaf_or_not("trap '' INT")
         process.send_signal(signal.SIGINT)
         for line in process.stderr:
-            if "passed on" in line:
+            if "forwarded" in line:
                 break
         # What comes at once is taken for the same wish, so the second is repeated until it is heard.
         self.await_that(lambda: process.poll() is not None or process.send_signal(signal.SIGINT), "the end")
         self.assertEqual(process.returncode, 130)
-        self.assertIn("SIGINT again: ending every rank at once\n", process.stderr.read())
+        self.assertIn("SIGINT received again; killing all workers\n", process.stderr.read())
         self.assert_gone(*ranks)
 
 
@@ -134,7 +134,7 @@ class NothingIsLeftTest(LaunchingTest):
         os.kill(children_of(process.pid)[0], signal.SIGKILL)
         _, err = process.communicate(timeout=60)
         self.assertEqual(process.returncode, 137)
-        self.assertIn("concerto-launch: error: the launcher was killed; what is left of the job is killed, too\n", err)
+        self.assertIn("concerto-launch: error: the launcher was killed; killing its remaining processes\n", err)
         self.assert_gone(*numbers)
 
     def test_when_both_halves_are_killed_the_ranks_die(self):
@@ -211,7 +211,7 @@ class OutputTest(LaunchingTest):
         self.assertEqual(process.stdout.readline(), "[rank 0] y\n")
         process.stdout.close()
         self.assertEqual(process.wait(timeout=60), 128 + signal.SIGPIPE)
-        self.assertIn("standard output: cannot be written: Broken pipe; it is not whole", process.stderr.read())
+        self.assertIn("standard output: cannot write: Broken pipe; the output is incomplete", process.stderr.read())
 
     def test_a_reader_that_does_not_read_blocks_no_signals(self):
         process = self.start("--", "sh", "-c", "echo $$ > rank0; exec yes")
@@ -225,7 +225,7 @@ class OutputTest(LaunchingTest):
         (self.scratch / "file").write_text("")
         finished = self.launch_shell(1, "true", "--log-dir", "file/logs")
         self.assertEqual(finished.returncode, 1)
-        self.assertRegex(finished.stderr, r"\Aconcerto-launch: error: file/logs: cannot be made: .*\n\Z")
+        self.assertRegex(finished.stderr, r"\Aconcerto-launch: error: file/logs: cannot create the directory: .*\n\Z")
 
 
 class PlaceTest(LaunchingTest):
@@ -291,18 +291,18 @@ class CommandLineTest(LaunchingTest):
 
     def test_mistakes_are_one_line_and_status_2(self):
         self.assert_refused("no program to run")
-        self.assert_refused("--nproc-per-node: must be a whole number", "--nproc-per-node", "many", "--", "true")
+        self.assert_refused("--nproc-per-node: must be an integer", "--nproc-per-node", "many", "--", "true")
         self.assert_refused("--frobnicate", "--frobnicate", "--", "true")
         self.assert_refused("no-such-program: no such program in PATH", "--", "no-such-program")
         self.assert_refused("./nothing-here: No such file or directory", "--", "./nothing-here")
-        self.assert_refused("is not a program that may be run", "--", "/etc/passwd")
-        self.assert_refused("--node-rank: is needed", "--nnodes", "2", "--", "true")
-        self.assert_refused("--join-file: is needed with 2 launchers", "--nnodes", "2", "--node-rank", "0", "--rendezvous",
+        self.assert_refused("not an executable file", "--", "/etc/passwd")
+        self.assert_refused("--node-rank: required", "--nnodes", "2", "--", "true")
+        self.assert_refused("--join-file: required with 2 ", "--nnodes", "2", "--node-rank", "0", "--rendezvous",
                             "127.0.0.1:1", "--", "true")
-        self.assert_refused("SLURM_NTASKS: is not set", "--", "true", environment=clean_environment(SLURM_PROCID="0"))
-        self.assert_refused("SLURM_PROCID: must be a whole number", "--", "true",
+        self.assert_refused("SLURM_NTASKS: must be set", "--", "true", environment=clean_environment(SLURM_PROCID="0"))
+        self.assert_refused("SLURM_PROCID: must be an integer", "--", "true",
                             environment=clean_environment(SLURM_PROCID="x", SLURM_NTASKS="1", SLURM_LOCALID="0"))
-        self.assert_refused("CONCERTO_NNODES: is not set", "--", "true",
+        self.assert_refused("CONCERTO_NNODES: must be set", "--", "true",
                             environment=clean_environment(JOB_COMPLETION_INDEX="0"))
 
     def test_a_file_that_the_system_does_not_run(self):
@@ -343,7 +343,8 @@ class CommandLineTest(LaunchingTest):
         finished = self.launch("--dry-run", "--nproc-per-node", 4, "--rendezvous", "h:1", "--", "sh",
                                environment=clean_environment(**by_node))
         self.assertIn("ranks       4 to 7 of 8\n", finished.stdout)
-        self.assertEqual(finished.stderr, "concerto-launch: --rendezvous h:1 is used, though Slurm job 17 says n1:20017\n")
+        self.assertEqual(finished.stderr,
+                         "concerto-launch: --rendezvous h:1 overrides the value n1:20017 from Slurm job 17\n")
 
     def test_kubernetes_variables(self):
         pod = clean_environment(JOB_COMPLETION_INDEX="2", CONCERTO_NNODES="4", CONCERTO_RENDEZVOUS="train-0.train:29500")

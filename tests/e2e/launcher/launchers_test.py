@@ -128,7 +128,7 @@ class SeveralLaunchersTest(LaunchingTest):
         os.kill(children_of(second.pid)[0], signal.SIGKILL)
         (status, _, err), = self.results(first)
         self.assertEqual(status, 1)
-        self.assertIn(f"error: node 1 ({HOST}): its launcher is lost, with rank 1: nothing was heard of it for 1 s", err)
+        self.assertIn(f"error: node 1 ({HOST}): lost the launcher and rank 1: no heartbeat for 1 s", err)
         self.assert_gone(*ranks)
 
     def test_the_first_launcher_killed_ends_the_others(self):
@@ -136,7 +136,7 @@ class SeveralLaunchersTest(LaunchingTest):
         os.kill(children_of(first.pid)[0], signal.SIGKILL)
         (status, _, err), = self.results(second)
         self.assertEqual(status, 1)
-        self.assertIn(f"error: node 0 ({HOST}): its launcher is lost, with rank 0 and the job's store: ", err)
+        self.assertIn(f"error: node 0 ({HOST}): lost the launcher, rank 0 and the rendezvous store: ", err)
         self.assert_gone(*ranks)
 
     def test_ctrl_c_at_one_ends_all(self):
@@ -151,7 +151,7 @@ class SeveralLaunchersTest(LaunchingTest):
         first = self.start_launcher(0, "exec sleep 1000", join_limit=0.3)
         (status, _, err), = self.results(first)
         self.assertEqual(status, 1)
-        self.assertIn("error: node 1: it has not joined within 0.3 s; check that its launcher was started", err)
+        self.assertIn("error: node 1: the node has not joined within 0.3 s; check that its launcher was started", err)
         self.assertFalse(self.join.exists())
 
     def test_nobody_to_join(self):
@@ -189,14 +189,15 @@ class SeveralLaunchersTest(LaunchingTest):
     def test_each_wrong_token_has_an_error_of_its_own(self):
         first = self.start_launcher(0, "exec sleep 1000")
         token = self.token()
-        self.assert_refused("nonsense", "no join token: it does not begin with concerto-join://")
-        self.assert_refused(token[:-3], "the secret is not 64 lower-case hexadecimal digits; was it cut off\\?")
-        self.assert_refused(token[:-64] + "0" * 64, "the secret of the join token is not this job's")
+        self.assert_refused("nonsense", "invalid join token: the token does not start with concerto-join://")
+        self.assert_refused(token[:-3], "the secret is not 64 lower-case hexadecimal digits; "
+                                        "the token may be truncated")
+        self.assert_refused(token[:-64] + "0" * 64, "the secret in the join token does not match this job")
         self.assert_refused(re.sub("authority=.{64}", "authority=" + "0" * 64, token),
-                            "is not of this job: its authority has another fingerprint")
+                            "does not belong to this job: its certificate authority has a different fingerprint")
         (status, _, err), = self.results(self.start_with_token(token, options=("--job", "another")))
         self.assertEqual(status, 2)
-        self.assertRegex(err, r"error: --job: the join token is of job local-\w+, not another")
+        self.assertRegex(err, r"error: --job: the join token is for job local-\w+, not another")
         self.stop(first)
 
     def test_a_launcher_joins_once(self):
@@ -210,7 +211,7 @@ class SeveralLaunchersTest(LaunchingTest):
                         "one to be refused")
         (status, _, err), = self.results(done[0])
         self.assertEqual(status, 2)
-        self.assertRegex(err, "error: CONCERTO_JOIN_TOKEN: .*: launcher 1 has joined already; each launcher needs")
+        self.assertRegex(err, "error: CONCERTO_JOIN_TOKEN: .*: launcher 1 has already joined; each launcher needs")
         self.stop(first)
 
     def test_a_join_file_that_others_can_read_is_refused(self):
@@ -218,13 +219,13 @@ class SeveralLaunchersTest(LaunchingTest):
         self.join.chmod(0o644)
         (status, _, err), = self.results(self.start_launcher(1, "true"))
         self.assertEqual(status, 2)
-        self.assertIn("may be read or written by others; it must have mode 600", err)
+        self.assertIn("can be read or written by others; it must have mode 600", err)
 
     def test_launchers_of_different_plans_do_not_go_together(self):
         first = self.start_launcher(0, "exec sleep 1000")
         for status, _, err in self.results(self.start_launcher(1, "true", nodes=3), first):
             self.assertEqual(status, 2)
-            self.assertIn("launcher 0 has --nnodes 2, launcher 1 has --nnodes 3; give all launchers the same", err)
+            self.assertIn("launcher 0 has --nnodes 2, launcher 1 has --nnodes 3; all launchers must use the same", err)
 
     def test_the_join_file_is_for_its_user_alone(self):
         first = self.start_launcher(0, "exec sleep 1000")

@@ -57,9 +57,9 @@ class LostLaunchersTest(ElasticJobsTest):
         words = (address, "--lost-after", 10)
         first, second = (self.start_node(node, *words, environment=token) for node in (0, 1))
         first.await_epoch()
-        second.await_line("has met the others")
+        second.await_line("completed the rendezvous")
         second.process.kill()
-        first.await_line("starting rank 1 here")
+        first.await_line("starting rank 1 on this node")
         first.await_line("rank 1 has joined")
         successor = self.start_node(1, *words, environment=token)
         first.await_line("rank 2 has joined")
@@ -78,11 +78,11 @@ class LostLaunchersTest(ElasticJobsTest):
         (launcher,) = children_of(first.process.pid)
         os.kill(launcher, signal.SIGSTOP)
         try:
-            second.await_line("the job goes on without it")
+            second.await_line("the job continues without it")
             second.await_epoch()
         finally:
             os.kill(launcher, signal.SIGCONT)
-        self.assertIn("gone on without it", first.await_end(1))
+        self.assertIn("continued without it", first.await_end(1))
         late = self.start_launcher(["--join", "--job", self.scratch.name, "--rendezvous", etcd.address,
                                     "--lost-after", 20], *PACED)
         second.await_line("rank 2 has joined")  # though 0 is free
@@ -109,12 +109,12 @@ class LostLaunchersTest(ElasticJobsTest):
         (launcher,) = children_of(first.process.pid)
         os.kill(launcher, signal.SIGSTOP)  # with the lock of the file
         try:
-            second.await_line("the audit log is NOT kept for now: .*is written by another process")
+            second.await_line("the audit log is NOT being written: .*another process is writing")
             second.await_line("rank 0 is lost", since=0)
         finally:
             os.kill(launcher, signal.SIGKILL)
-        second.await_line("the audit log is kept again", since=0)
-        self.assertEqual(second.stop().count("NOT kept"), 1)
+        second.await_line("the audit log is being written again", since=0)
+        self.assertEqual(second.stop().count("NOT being written"), 1)
         self.call(PROGRAM, "audit", "verify", log, "--report", "report.json")
         records = [json.loads(line) for line in log.read_text().splitlines()]
         events = [(one["event"], one["by"], one["what"]) for one in records]
@@ -135,7 +135,7 @@ class LostLaunchersTest(ElasticJobsTest):
         first.await_epoch()
         members[0].stop()
         os.kill(children_of(first.process.pid)[0], signal.SIGKILL)
-        second.await_line("starting rank 0 here")
+        second.await_line("starting rank 0 on this node")
         second.await_line(r"\[rank 0\].*epoch \d+/")
         second.stop()
         membership = self.read_json("report.json")["membership"]

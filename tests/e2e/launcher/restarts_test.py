@@ -14,10 +14,10 @@ class RestartsTest(ElasticJobsTest):
         self.signal_rank(1)
         job.await_line("rank 1 has joined")
         self.signal_rank(2)
-        job.await_line(r"rank 2 .*SIGKILL\); the job goes on without it")
+        job.await_line(r"rank 2 .*SIGKILL\); the job continues without it")
         self.signal_rank(1)
         said = job.await_end(137)
-        self.assertIn("starting it again (restart 1 of 1)", said)
+        self.assertIn("restarting it (restart 1 of 1)", said)
         self.assertRegex(said, r"error: rank 1 .*SIGKILL.*\(--max-restarts 1\).*\(--min-ranks 2\)")
         self.assert_gone(*self.await_files("pid.0.1", "pid.1.2"))
         self.assertFalse((self.scratch / "pid.2.2").exists())
@@ -36,12 +36,12 @@ class RestartsTest(ElasticJobsTest):
     def test_ranks_that_are_killed_or_stopped_when_the_run_is_done_leave_it_its_status(self):
         script = '"$@"; [ $CONCERTO_RANK = 0 ] && kill -STOP $$; kill -KILL $$'
         said = self.start_job(2, "solver.epochs=2", 'output.publish_if=["rmse >= 100"]', script=script).await_end(3)
-        self.assertIn("rank 0 stays stopped though the run is done: killing it", said)
+        self.assertIn("rank 0 is still suspended after the run has finished; killing it", said)
         self.assert_gone(*self.await_files("pid.0", "pid.1"))
 
     def test_a_crash_after_the_run_is_named(self):
         said = self.start_job(2, "solver.epochs=2", script='"$@"; kill -KILL $$').await_end(0)
-        self.assertRegex(said, r"warning: rank 1 .*SIGKILL\) when the run was done")
+        self.assertRegex(said, r"warning: rank 1 .*SIGKILL\) after the run had finished")
 
     def test_launchers_join_fail_alone_and_leave(self):
         job = self.start_job(2, *PACED, options=["--max-ranks", 3])
@@ -54,17 +54,17 @@ class RestartsTest(ElasticJobsTest):
         self.signal_rank(2)
         job.await_line("rank 2 has joined")
         self.control("leave", 2)
-        self.assertIn("the job goes on without this launcher", late.await_end(0))
+        self.assertIn("the job continues without this launcher", late.await_end(0))
         self.assertNotIn("the launcher of node", job.stop())
 
     def test_a_signal_takes_joined_ranks_out_unless_the_job_needs_them(self):
         job = self.start_job(2, *PACED, options=["--min-ranks", 2])
         job.await_epoch()
         late = self.join(*PACED, ranks=2)
-        job.await_line("training goes on with 4 ranks")
-        self.assertIn("the job goes on without this launcher", late.stop())
+        job.await_line("training continues with 4 workers")
+        self.assertIn("the job continues without this launcher", late.stop())
         needed = self.join(*PACED)
-        needed.await_line("training goes on with 3 ranks")
+        needed.await_line("training continues with 3 workers")
         self.control("leave", 1)
         self.assertRegex(needed.stop(), "rank 2 cannot leave, so the job stops: .*--min-ranks")
         self.assertIn("this stops the whole job", job.await_end(0))

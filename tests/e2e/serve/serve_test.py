@@ -172,7 +172,7 @@ class ServeTest(ProgramTest):
         server = Server(self, "m", "--max-body", "1KB", "--max-list", 20)
         self.assert_refused(server.ask("/recommend", b" " * 1001), 413, "--max-body")
         self.assert_refused(server.ask("/recommend?user=1&top=21"), 422, "--max-list")
-        self.assert_refused(server.ask("/recommend", b"{"), 400, "no JSON")
+        self.assert_refused(server.ask("/recommend", b"{"), 400, "not valid JSON")
         self.assert_refused(server.ask("/nothing"), 404, "/recommend")
         self.assert_refused(server.ask("/recommend", method="DELETE"), 405, "GET or POST")
         self.assert_refused(server.ask("/recommend?user=1", Host="site.example"), 403, "localhost")

@@ -271,10 +271,10 @@ TEST(Doctor, ADiskThatIsTooSmall) {
   Facts facts = healthy();
   facts.model_size = {8, 1024, 0};
   facts.disk = {"/data", true, 8192};
-  EXPECT_THAT(judge(expecting(), {facts}), Contains(finding(Level::kOk, "disk", {0}, "takes 8.0 KiB", "")));
+  EXPECT_THAT(judge(expecting(), {facts}), Contains(finding(Level::kOk, "disk", {0}, "needs 8.0 KiB", "")));
   facts.disk.free_bytes = 4096;
   EXPECT_THAT(trouble(expecting(), {facts}),
-              ElementsAre(finding(Level::kProblem, "disk", {0}, "4.0 KiB are free in /data", "another disk")));
+              ElementsAre(finding(Level::kProblem, "disk", {0}, "4.0 KiB is free in /data", "another disk")));
   facts.disk.may_compress = true;
   EXPECT_THAT(trouble(expecting(), {facts}), ElementsAre(finding(Level::kWarning, "disk", {0}, "compress", "")));
 }

@@ -173,7 +173,7 @@ TEST_F(ModelWriting, ATargetThatMayNotBeReplacedIsRefusedOnAllRanks) {
   fs::create_directories(root_ / "m");
   write_file(root_ / "m" / "thesis.txt", "keep me");
   const auto ended = write(whole_model(false), 2);
-  EXPECT_THAT(ended[0].error, HasSubstr("exists and is nothing that this command may replace"));
+  EXPECT_THAT(ended[0].error, HasSubstr("exists and does not look like output of this command"));
   EXPECT_THAT(ended[1].error, StartsWith("writing the model: rank 0 failed: "));
   EXPECT_EQ(read_file(root_ / "m" / "thesis.txt"), "keep me");
 }
