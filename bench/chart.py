@@ -13,9 +13,9 @@ from typing import Any
 
 ROW = re.compile(r"(ALS epoch, cg|ALS epoch, cholesky|SGD updates), [fk]=(\d+), (.+), against (\w+)")
 SOLVERS = {"ALS epoch, cg": "ALS, conjugate gradient", "ALS epoch, cholesky": "ALS, exact", "SGD updates": "SGD"}
-DATA = {"ml-1m-rank": "MovieLens 1M clicks", "ml-1m": "MovieLens 1M", "synthetic 9M": "9 M entries",
-        "synthetic 90M": "90 M entries"}
-WIDTH, LEFT, LONGEST, BAR = 760, 230, 410, 15
+DATA = {"ml-1m-rank": "MovieLens 1M clicks", "ml-1m": "MovieLens 1M", "synthetic 9M": "9M interactions",
+        "synthetic 90M": "90M interactions"}
+WIDTH, LEFT, LONGEST, BAR = 760, 250, 400, 15
 
 Cases = dict[str, dict[str, dict[str, float]]]  # by solver, data and program
 
@@ -26,7 +26,7 @@ def cases_of(rows: list[dict[str, Any]]) -> Cases:
         if match := ROW.fullmatch(row["name"]):
             solver, rank, data, peer = match.groups()
             of_solver = cases.setdefault(SOLVERS[solver], {})
-            of_solver.setdefault(f"{DATA.get(data, data)}, rank {rank}", {"Concerto": 1.0})[peer] = row["times_better"]
+            of_solver.setdefault(f"{DATA.get(data, data)}, {rank} factors", {"Concerto": 1.0})[peer] = row["times_better"]
     return cases
 
 
@@ -36,7 +36,7 @@ def text(x: float, y: float, words: str, weight: str = "normal") -> str:
 
 def chart(cases: Cases, threads: int) -> str:
     scale = LONGEST / max(max(times.values()) for of_solver in cases.values() for times in of_solver.values())
-    parts = [text(16, 26, f"Time of an epoch, Concerto = 1 ({threads} threads; shorter is better)", "bold")]
+    parts = [text(16, 26, f"Time per epoch relative to Concerto ({threads} threads; shorter is better)", "bold")]
     y = 36
     for solver, of_solver in cases.items():
         parts.append(text(16, y + 16, solver, "bold"))

@@ -155,7 +155,7 @@ const std::vector<KeyRule>& rules() {
        "take more time and memory."},
       {"model.biases", FlagKey{at<&Config::model, &ModelConfig::biases>},
        "Whether to learn a bias for each user and item. Explicit objective only. The default is true, or false if "
-       "model.regularization is set."},
+       "model.regularization or model.nonnegative is set."},
       {"model.bias_regularization",
        OptionalRealKey{at<&Config::model, &ModelConfig::bias_regularization>, kNotNegative},
        "The L2 penalty on the biases. By default it is chosen from the data, or equals model.regularization if that is "
@@ -235,14 +235,16 @@ const std::vector<KeyRule>& rules() {
       {"compute.threads", CountKey{at<&Config::compute, &ComputeConfig::threads>, 0, kMostThreads},
        "The number of threads. 0 uses all cores that the process may run on, within its CPU quota."},
       {"compute.deterministic", FlagKey{at<&Config::compute, &ComputeConfig::deterministic>},
-       "Whether results must be bit-identical between runs and for any number of workers, which can cost time. One "
+       "Whether repeated runs must give bit-identical results, which can cost time. SGD results still depend on the "
+       "number of workers. One "
        "process on a CPU is always deterministic."},
       {"compute.gather", WordKey{at<&Config::compute, &ComputeConfig::gather>, kGathers},
        "The precision in which the CUDA backend reads factors. \"bf16\" halves the memory traffic, and \"fp32\" avoids "
        "rounding."},
       {"compute.memory_limit_bytes",
        LongCountKey{at<&Config::compute, &ComputeConfig::memory_limit_bytes>, kMostInteger},
-       "A run that is predicted to need more host memory than this is rejected before it starts. With 0 the limit is "
+       "The host memory limit of each process. A run that is predicted to exceed it is rejected before it starts. With "
+       "0 the limit is "
        "the available memory."},
       {"replication.level", WordKey{at<&Config::replication, &ReplicationConfig::level>, kLevels},
        "The consistency level of distributed training. \"strong\" is synchronous: every step reads the same factors as "
@@ -257,7 +259,8 @@ const std::vector<KeyRule>& rules() {
        "(\"grams\"), so that user factors need not be sent. \"auto\" chooses the one with less traffic."},
       {"replication.rounds", CountKey{at<&Config::replication, &ReplicationConfig::rounds>, 0, 4096},
        "For ALS and iALS++: the number of steps into which a worker divides a sweep. The results of one step are sent "
-       "while the next is computed. With 0 there are 16 steps, or as few as 4 if they would be very short."},
+       "while the next is computed. If 0, the number is chosen automatically. It is normally 16, and as low as 4 if "
+       "the steps would otherwise be very short."},
       {"replication.digest_every", CountKey{at<&Config::replication, &ReplicationConfig::digest_every>, 0, kMostEpochs},
        "The number of epochs between checks that all workers have identical factors. 0 turns the check off."},
       {"replication.replicas", CountKey{at<&Config::replication, &ReplicationConfig::replicas>, 1, 1024, "all"},
