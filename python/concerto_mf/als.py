@@ -62,7 +62,7 @@ class AlternatingLeastSquares:
     use_gpu : bool, default=False
         Must be False, because this package runs on the CPU only.
     iterations : int, default=15
-        The number of ALS iterations. Each one updates all users and then all items.
+        The number of ALS iterations. Each one updates all user factors and then all item factors.
     calculate_training_loss : bool, default=False
         Whether to compute the loss after each iteration, for the progress bar and the callback.
     num_threads : int, default=0
@@ -125,7 +125,7 @@ class AlternatingLeastSquares:
     def fit(self, user_items: Any, show_progress: bool = True, callback: Callback | None = None) -> None:
         """Train the model, continuing from its current factors if it has any.
 
-        Ctrl-C stops training and leaves the factors as they were before the call, or at the last callback.
+        If you press Ctrl-C, the model keeps the factors from the last callback or, if none ran, from before the call.
 
         Parameters
         ----------
@@ -135,7 +135,7 @@ class AlternatingLeastSquares:
         show_progress : bool, default=True
             Whether to show a progress bar. Has no effect unless `tqdm` is installed.
         callback : callable or None, default=None
-            Called as `callback(iteration, seconds, loss)` after each iteration, when the model has the new factors.
+            Called as `callback(iteration, seconds, loss)` after each iteration, once the factors have been updated.
             `iteration` starts at 0, and `loss` is None unless `calculate_training_loss` is set.
 
         Raises
@@ -172,7 +172,7 @@ class AlternatingLeastSquares:
         Parameters
         ----------
         userid : int or array-like of shape (n_queries,)
-            The user ids. Only their number matters, so they may be new.
+            The user ids. Only the number of ids is used, so the model need not know them.
         user_items : sparse matrix of shape (n_queries, n_items)
             One row of interactions for each id.
 
@@ -189,7 +189,7 @@ class AlternatingLeastSquares:
         Parameters
         ----------
         itemid : int or array-like of shape (n_queries,)
-            The item ids. Only their number matters, so they may be new.
+            The item ids. Only the number of ids is used, so the model need not know them.
         item_users : sparse matrix of shape (n_queries, n_users)
             One row of interactions for each id.
 
@@ -206,7 +206,7 @@ class AlternatingLeastSquares:
         Parameters
         ----------
         userids : array-like of shape (n_queries,)
-            The user ids. An id beyond the last row extends `user_factors`; rows in between are zero.
+            The user ids. An id beyond the last row extends `user_factors`. Any gap is filled with rows of zeros.
         user_items : sparse matrix of shape (n_queries, n_items)
             One row of interactions for each id.
         """
@@ -219,7 +219,7 @@ class AlternatingLeastSquares:
         Parameters
         ----------
         itemids : array-like of shape (n_queries,)
-            The item ids. An id beyond the last row extends `item_factors`; rows in between are zero.
+            The item ids. An id beyond the last row extends `item_factors`. Any gap is filled with rows of zeros.
         item_users : sparse matrix of shape (n_queries, n_users)
             One row of interactions for each id.
         """
@@ -233,7 +233,7 @@ class AlternatingLeastSquares:
                   items: Any = None) -> Lists:
         """Recommend the top items to one user or a batch of users.
 
-        As in `implicit`, filtered items get the lowest float32 score and still appear if there are too few others.
+        As in `implicit`, filtered items get the lowest float32 score. They still appear if too few other items remain.
 
         Parameters
         ----------
@@ -242,11 +242,11 @@ class AlternatingLeastSquares:
         user_items : CSR matrix of shape (n_queries, n_items)
             One row for each id, in the same order. Used only by `filter_already_liked_items` and `recalculate_user`.
         N : int, default=10
-            The number of items for each user. With `items`, at most that many are returned.
+            The number of items for each user. If `items` is given, `N` is capped at the number of candidates.
         filter_already_liked_items : bool, default=True
-            Whether to filter the items in the user's row of `user_items`.
+            Whether to filter out the items in the user's row of `user_items`.
         filter_items : array-like of int or None, default=None
-            Items to filter for all users.
+            Items to filter out for all users.
         recalculate_user : bool, default=False
             Whether to compute the user factors from `user_items` instead of using the stored ones.
         items : array-like or None, default=None
@@ -284,7 +284,7 @@ class AlternatingLeastSquares:
         item_users : sparse matrix of shape (n_queries, n_users) or None, default=None
             One row of interactions for each id. Required if `recalculate_item` is set.
         filter_items : array-like of int or None, default=None
-            Items to filter, as in `recommend`.
+            Items to filter out, as in `recommend`.
         items : array-like or None, default=None
             The candidate items, as ids or a boolean mask. Cannot be combined with `filter_items`.
 
@@ -312,7 +312,7 @@ class AlternatingLeastSquares:
         N : int, default=10
             The number of results for each user.
         filter_users : array-like of int or None, default=None
-            Users to filter. They get the lowest float32 score.
+            Users to filter out. They get the lowest float32 score.
         users : array-like or None, default=None
             The candidate users, as ids or a boolean mask. Cannot be combined with `filter_users`.
 
@@ -337,20 +337,20 @@ class AlternatingLeastSquares:
         userid : int
             The user id.
         user_items : CSR matrix of shape (n_users, n_items)
-            The whole matrix. Only the row `userid` is read.
+            The interactions of all users. Only the row `userid` is read.
         itemid : int
             The id of the item whose score is explained.
         user_weights : tuple or None, default=None
-            The `user_weights` that an earlier call returned for this user. Passing them saves most of the work.
+            The `user_weights` that an earlier call returned for this user. Passing them avoids most of the computation.
         N : int, default=10
             The maximum number of contributions.
 
         Returns
         -------
         score : float
-            The score of the item, with the user's factors solved exactly from the row.
+            The score of the item, with the user's factors computed exactly from their row of `user_items`.
         contributions : list of tuple
-            `(itemid, contribution)` pairs, largest first, without items that have a negative value.
+            `(itemid, contribution)` pairs, largest first. Items with a negative value in `user_items` are omitted.
         user_weights : tuple
             The Cholesky factorization of the user's linear system.
         """
@@ -383,9 +383,9 @@ class AlternatingLeastSquares:
         N : int, default=10
             The number of items for each user.
         filter_already_liked_items : bool, default=True
-            Whether to filter the items in the user's row, as in `recommend`.
+            Whether to filter out the items in the user's row, as in `recommend`.
         filter_items : array-like of int or None, default=None
-            Items to filter for all users.
+            Items to filter out for all users.
 
         Returns
         -------
@@ -564,7 +564,8 @@ def calculate_loss(user_items: Any, user_factors: npt.ArrayLike, item_factors: n
     Returns
     -------
     loss : float
-        The confidence-weighted squared error of all user-item pairs plus the penalty, divided by the total confidence.
+        The sum of the L2 penalty and the confidence-weighted squared error of all user-item pairs. This sum is divided
+        by the total confidence.
 
     Examples
     --------

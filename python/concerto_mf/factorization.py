@@ -26,7 +26,7 @@ class NotFittedError(ValueError, AttributeError):
 class Factorization:
     """Matrix factorization of ratings or implicit feedback, trained by ALS, iALS++ or SGD.
 
-    Ids are strings or integers, and are returned with the same type. The `concerto` command uses the same model format.
+    Ids are strings or integers, and keep their type in results. The `concerto` command uses the same model format.
     After `fit`, the properties that end in an underscore, such as `user_factors_`, contain the learned model.
 
     Parameters
@@ -41,14 +41,15 @@ class Factorization:
     epochs : int or None, default=None
         The number of passes over the data. None selects 10 to 20, depending on the objective and the solver.
     regularization : float or None, default=None
-        The L2 penalty on the factors. None chooses it from the data. Setting it turns off all data-dependent defaults:
-        the other hyperparameters then have fixed defaults, and a model of ratings has no biases by default.
+        The L2 penalty on the factors. None chooses it from the data. If you set it, the other hyperparameters use
+        fixed defaults instead of data-dependent ones, and a rating model has no biases by default.
     alpha : float or None, default=None
         For implicit feedback: an interaction has the weight `1 + alpha * value`, and an unobserved pair has the
         weight 1. If None, values are ignored by default. Cannot be combined with `unobserved_weight`.
     unobserved_weight : float or None, default=None
-        For implicit feedback: the weight of an unobserved pair; an interaction has the weight 1. None chooses it
-        from the data.
+        For implicit feedback: the weight of the loss term that pulls the score of every user-item pair toward 0.
+        An observed pair has a second term, by default of weight 1, that pulls its score toward 1. If None, the
+        unobserved weight is chosen from the data.
     seed : int, default=1
         The random seed of the initial factors and of the order of SGD updates.
     threads : int, default=0
@@ -149,7 +150,7 @@ class Factorization:
     # -- training --
 
     def fit(self, X: Any, y: Any = None) -> Factorization:  # noqa: N803, as scikit-learn has it
-        """Train a new model. Ctrl-C stops training within about a second and keeps the previous model.
+        """Train a new model. Ctrl-C stops training within about a second, leaving the previous model in place.
 
         Parameters
         ----------
@@ -188,9 +189,9 @@ class Factorization:
              epochs: int = 60, seconds: float = float("inf")) -> Factorization:
         """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
 
-        The regularization and the implicit feedback weight are always searched, starting from their current values.
-        The rank and the solver are searched only if None. The result is stored in the parameters and `settings`, and
-        is specific to the objective; use a new estimator for another objective.
+        The search always varies the regularization and the implicit feedback weight, starting from the current values.
+        It varies `rank` and `solver` only if they are None. The best values are stored in the estimator's parameters,
+        including `settings`. They are specific to the objective, so use a new estimator for another objective.
 
         Parameters
         ----------
@@ -199,12 +200,12 @@ class Factorization:
         y : array-like of shape (n_interactions,), default=None
             The values, as in `fit`.
         metric : str or None, default=None
-            The metric to optimize, as in `evaluate`. None uses the first of the setting "evaluate.metrics", which by
-            default is "rmse" for ratings and "recall@20" for implicit feedback.
+            The metric to optimize, as in `evaluate`. None uses the first metric in the setting "evaluate.metrics",
+            by default "rmse" for ratings and "recall@20" for implicit feedback.
         epochs : int, default=60
             The budget of training epochs for all trials together.
         seconds : float, default=inf
-            The time budget. The search ends when either budget is used up, but always runs one trial.
+            The time budget. The search ends when either budget is used up, but always runs at least one trial.
 
         Returns
         -------
@@ -239,8 +240,8 @@ class Factorization:
         n : int, default=10
             The maximum number of items for each user.
         exclude : bool or interactions, default=True
-            The user-item pairs not to recommend: True for the training data, False for none, or interactions as in
-            `fit`, which replace the training data.
+            The user-item pairs not to recommend. True excludes the training data, and False excludes nothing.
+            You can also pass interactions, as in `fit`, to exclude them instead of the training data.
         items : array-like or None, default=None
             The ids of the candidate items, or None for all. Unknown ids are ignored.
 
@@ -255,8 +256,8 @@ class Factorization:
         Raises
         ------
         ValueError
-            If the model does not know one of `users` or knows none of `items`, or if `exclude` is True for an opened
-            or unpickled model, which does not contain its training data.
+            If any of `users` is unknown, or if all of `items` are unknown. Also raised if `exclude` is True for a model
+            loaded by `open` or by unpickling, because such a model does not contain its training data.
 
         Examples
         --------
@@ -305,14 +306,15 @@ class Factorization:
         Parameters
         ----------
         histories : path, data frame, sparse matrix, array-like or tuple
-            The interactions of these users, as in `fit`. Their items are not recommended; unknown items are ignored.
+            The users' interactions, as in `fit`. A user's own items are not recommended. Unknown items are ignored.
         n : int, default=10
             The maximum number of items for each user.
 
         Returns
         -------
         recommendations : dict
-            Maps each user to a list of `(item, score)`, best first, which is empty if none of their items is known.
+            Maps each user to a list of `(item, score)` pairs, best first. The list is empty if the model knows none of
+            the items in the user's history.
 
         Examples
         --------
@@ -355,21 +357,21 @@ class Factorization:
         item : str or int
             The id of the item whose score is explained.
         entries : interactions or None, default=None
-            Interactions as in `fit` that include the user's. None uses the training data, which an opened or
-            unpickled model does not have.
+            Data that includes the user's interactions, in any format that `fit` accepts. None uses the training data,
+            which is not available in a model loaded by `open` or by unpickling.
 
         Returns
         -------
         contributions : list of tuple
-            `(item, contribution)` pairs, largest first. They add up to the score of the folded-in user, minus the
-            mean and the item's bias.
+            `(item, contribution)` pairs, largest first. The contributions add up to the item's score minus `mean_` and
+            the item's bias. For this score, the user's factors are recomputed from the interactions (fold-in).
         """
         given = None if entries is None else self._entries(entries, None, "entries")
         kind = id_type(self.item_ids_)
         return [(as_id(kind, name), adds) for name, adds in self._fitted().explain(str(user), str(item), given)]
 
     def predict(self, X: Any) -> npt.NDArray[np.float32]:  # noqa: N803
-        """Predict the score of user-item pairs. For a model of ratings, the score is the predicted rating.
+        """Predict the score of user-item pairs. For a rating model, the score is the predicted rating.
 
         Parameters
         ----------
@@ -379,7 +381,7 @@ class Factorization:
         Returns
         -------
         scores : ndarray of float32 of shape (n_pairs,)
-            `mean_` plus both biases plus the dot product of the factors. An unknown user or item contributes nothing.
+            `mean_` plus both biases plus the dot product of the factors. The terms of an unknown user or item are 0.
 
         Examples
         --------
@@ -437,7 +439,7 @@ class Factorization:
         Returns
         -------
         score : float
-            The negative RMSE for ratings, or recall@20 without the training interactions for implicit feedback.
+            For ratings, the negative RMSE. For implicit feedback, recall@20 with the training interactions excluded.
         """
         if hasattr(X, "tocoo"):
             raise ValueError("X: a slice of a sparse matrix loses its user ids; pass (user, item) rows instead")
@@ -508,7 +510,7 @@ class Factorization:
 
     @classmethod
     def open(cls, path: str | os.PathLike[str], *, threads: int = 0) -> Factorization:
-        """Open a model that `save` or `concerto train` wrote. It does not contain its training data.
+        """Open a model that `save` or `concerto train` wrote. A saved model does not contain its training data.
 
         Parameters
         ----------

@@ -102,19 +102,19 @@ const std::vector<KeyRule>& rules() {
       {"data.train", TextKey{at<&Config::data, &DataConfig::train>},
        "The training data: a file, a directory of part files, or a prepared directory. Required."},
       {"data.test", TextKey{at<&Config::data, &DataConfig::test>},
-       "The test set: a file, or a prepared directory that contains one. Cannot be combined with data.split."},
+       "The test set: a file, or a prepared directory that contains a test set. Cannot be combined with data.split."},
       {"data.split.test", RealKey{at_split<&SplitConfig::test>, kShare},
        "The fraction of data.train to hold out as the test set. Required if any key of data.split is set."},
       {"data.split.by", WordKey{at_split<&SplitConfig::by>, kSplits},
        "How the test set is chosen: \"random\" samples from all interactions, \"user\" samples from each user's "
-       "interactions, and \"last\" takes each user's latest interactions, which needs timestamps."},
+       "interactions, and \"last\" takes each user's latest interactions. \"last\" requires timestamps."},
       {"data.split.seed", LongCountKey{at_split<&SplitConfig::seed>, kMostInteger}, "The random seed of the split."},
       {"data.validation",
        FileOrShareKey{at<&Config::data, &DataConfig::validation_file>, at<&Config::data, &DataConfig::validation_share>,
                       kShare},
        "The validation set for early stopping: a file, or the fraction of the training data to hold out."},
       {"data.format", WordKey{at<&Config::data, &DataConfig::format>, kFormats},
-       "The format of the data files. With \"auto\" it is detected for each file."},
+       "The format of the data files. If \"auto\", the format of each file is detected automatically."},
       {"data.columns.user", ColumnKey{at_columns<&ColumnsConfig::user>},
        "The user column of text files, as a name from the header or a number starting at 1. Detected by default."},
       {"data.columns.item", ColumnKey{at_columns<&ColumnsConfig::item>},
@@ -127,7 +127,8 @@ const std::vector<KeyRule>& rules() {
        "The field separator of text files: \"comma\", \"semicolon\", \"tab\", \"space\", \"pipe\", \"colons\" (::), or "
        "the character itself. Detected by default."},
       {"data.header", WordKey{at<&Config::data, &DataConfig::header>, kHeaders},
-       "Whether the first line of a text file contains the column names. With \"auto\" this is detected."},
+       "Whether the first line of a text file contains the column names. If \"auto\", the header is detected "
+       "automatically."},
       {"data.encoding", TextKey{at<&Config::data, &DataConfig::encoding>},
        "The character encoding of text files, such as \"latin1\" or \"shift_jis\". By default UTF-8, UTF-16 and "
        "Windows-1252 are detected."},
@@ -135,45 +136,46 @@ const std::vector<KeyRule>& rules() {
        "How to handle lines without an id or a value: \"error\" rejects the file, \"skip\" drops and counts the lines, "
        "and \"keep\" treats words such as NULL as ordinary ids."},
       {"data.duplicates", WordKey{at<&Config::data, &DataConfig::duplicates>, kDuplicates},
-       "How to combine repeated interactions of the same user and item. \"last\" keeps the newest one and "
-       "\"last_line\" the last one in the file. The default is \"sum\" for implicit feedback and \"last\" for "
-       "ratings."},
+       "How to combine repeated interactions of the same user and item. \"last\" keeps the newest interaction, and "
+       "\"last_line\" keeps the one that comes last in the file. The default is \"sum\" for implicit feedback and "
+       "\"last\" for ratings."},
       {"data.min_value", OptionalRealKey{at<&Config::data, &DataConfig::min_value>, kFinite},
        "Drops interactions whose value is below this number."},
       {"data.min_count", CountKey{at<&Config::data, &DataConfig::min_count>, 1, kMostCount},
-       "Drops items with fewer interactions than this. An item with only one or two can reach the top of the "
-       "recommendations by chance."},
+       "Drops items that have fewer than this number of interactions. An item with only one or two interactions can "
+       "reach the top of the recommendations by chance."},
       {"data.users", LongCountKey{at<&Config::data, &DataConfig::users>, kMaxRows},
-       "The number of users, if ids are integers starting at 0. With 0 the number is taken from the data."},
+       "The number of users, if ids are integers starting at 0. If 0, the number is taken from the data."},
       {"data.items", LongCountKey{at<&Config::data, &DataConfig::items>, kMaxRows},
-       "The number of items, if ids are integers starting at 0. With 0 the number is taken from the data."},
+       "The number of items, if ids are integers starting at 0. If 0, the number is taken from the data."},
       {"model.objective", WordKey{at<&Config::model, &ModelConfig::objective>, kObjectives},
        "\"explicit\" predicts the observed ratings. \"implicit\" ranks items from implicit feedback, and treats "
        "unobserved pairs as weak negatives."},
       {"model.rank", CountKey{at<&Config::model, &ModelConfig::rank>, 1, kHighestRank},
-       "The number of factors, which is the dimension of the embeddings. More factors usually give a better model and "
+       "The number of factors, which is the dimension of the embeddings. More factors usually give a better model but "
        "take more time and memory."},
       {"model.biases", FlagKey{at<&Config::model, &ModelConfig::biases>},
        "Whether to learn a bias for each user and item. Explicit objective only. The default is true, or false if "
        "model.regularization or model.nonnegative is set."},
       {"model.bias_regularization",
        OptionalRealKey{at<&Config::model, &ModelConfig::bias_regularization>, kNotNegative},
-       "The L2 penalty on the biases. By default it is chosen from the data, or equals model.regularization if that is "
-       "set."},
+       "The L2 penalty on the biases. By default it is chosen from the data. If model.regularization is set, the "
+       "default is the value of that key."},
       {"model.regularization", OptionalRealKey{at<&Config::model, &ModelConfig::regularization>, kNotNegative},
-       "The L2 penalty on the factors. Raise it if the model overfits. By default it is chosen from the data. Setting "
-       "it turns off all data-dependent defaults, and the other hyperparameters then have fixed defaults."},
+       "The L2 penalty on the factors. Raise it if the model overfits. By default it is chosen from the data. If you "
+       "set this key, the other hyperparameters use fixed defaults instead of defaults chosen from the data."},
       {"model.regularization_exponent",
        OptionalRealKey{at<&Config::model, &ModelConfig::regularization_exponent>, kExponent},
        "The penalty of a user or item with n interactions is multiplied by n to this power. The default is 0.6 for "
-       "ratings, 1 for implicit feedback, and 0 with model.alpha. If model.regularization is set, it is 1, or 0 with "
-       "model.alpha."},
+       "ratings, 1 for implicit feedback, and 0 with model.alpha. If model.regularization is set, the default is 1 for "
+       "both objectives, but still 0 with model.alpha."},
       {"model.values", WordKey{at<&Config::model, &ModelConfig::values>, kValues},
        "For implicit feedback: \"ignore\" gives every interaction the weight 1, and \"weight\" uses its value as the "
-       "weight. With model.alpha the values are always used, or 1 if the data has none."},
+       "weight. If model.alpha is set, the values are always used. If the data has no values, every interaction has "
+       "the value 1."},
       {"model.unobserved_weight", OptionalRealKey{at<&Config::model, &ModelConfig::unobserved_weight>, kNotNegative},
-       "For implicit feedback: the weight of each unobserved pair. By default it is chosen from the data, or is 0.1 if "
-       "model.regularization is set. Cannot be combined with model.alpha."},
+       "For implicit feedback: the weight of each unobserved pair. By default it is chosen from the data. If "
+       "model.regularization is set, the default is 0.1. Cannot be combined with model.alpha."},
       {"model.alpha", OptionalRealKey{at<&Config::model, &ModelConfig::alpha>, kNotNegative},
        "For implicit feedback: how fast the confidence grows with the value of an interaction, as in the implicit "
        "library and Spark. Cannot be combined with model.unobserved_weight."},
@@ -185,8 +187,8 @@ const std::vector<KeyRule>& rules() {
       {"model.seed", LongCountKey{at<&Config::model, &ModelConfig::seed>, kMostInteger},
        "The random seed of the initial factors and of the order of SGD updates."},
       {"model.init_stddev", RealKey{at<&Config::model, &ModelConfig::init_stddev>, kPositive},
-       "The initial factors are sampled with this standard deviation, divided by sqrt(rank). By default it is chosen "
-       "from the data for ratings, and is otherwise 0.1."},
+       "The scale of the random initial factors. Their standard deviation is this value divided by sqrt(model.rank). "
+       "The default is chosen from the data for ratings, and is 0.1 otherwise."},
       {"model.warm_start", TextKey{at<&Config::model, &ModelConfig::warm_start>},
        "A model directory whose factors are used as the initial factors."},
       {"model.half_life", TextKey{at<&Config::model, &ModelConfig::half_life>},
@@ -194,17 +196,17 @@ const std::vector<KeyRule>& rules() {
        "measured from the newest interaction. Needs timestamps."},
       {"solver.kind", WordKey{at<&Config::solver, &SolverConfig::kind>, kSolvers},
        "The algorithm: \"als\" is alternating least squares, \"subspace\" is iALS++, and \"sgd\" is stochastic "
-       "gradient descent, for ratings only. The default is \"sgd\" for ratings, unless model.regularization or a key "
-       "that only ALS uses is set. Otherwise it is \"als\"."},
+       "gradient descent, which supports only ratings. The default is \"sgd\" for ratings, unless model.regularization "
+       "or a key that only ALS uses is set. In all other cases, the default is \"als\"."},
       {"solver.inner", WordKey{at<&Config::solver, &SolverConfig::inner>, kInners},
-       "How ALS solves each row: approximately by conjugate gradient, or exactly by Cholesky factorization, which "
-       "supports at most 1,024 factors."},
+       "How ALS solves the linear system of each user or item: approximately by conjugate gradient (\"cg\"), or "
+       "exactly by Cholesky factorization (\"cholesky\"). Cholesky factorization supports at most 1,024 factors."},
       {"solver.cg_steps", CountKey{at<&Config::solver, &SolverConfig::cg_steps>, 1, 1000},
-       "The number of conjugate gradient steps for each row in each sweep. More steps are slower and closer to the "
-       "exact solution."},
+       "The number of conjugate gradient steps for each row in each sweep. More steps take longer but come closer to "
+       "the exact solution."},
       {"solver.cg_tolerance", RealKey{at<&Config::solver, &SolverConfig::cg_tolerance>, kBelowOne},
-       "Conjugate gradient stops for a row when its residual has fallen to this fraction of the initial one. With 0 it "
-       "always takes solver.cg_steps steps."},
+       "Conjugate gradient stops for a row when its residual has fallen to this fraction of the initial residual. If "
+       "0, the solver always takes solver.cg_steps steps."},
       {"solver.slice", CountKey{at<&Config::solver, &SolverConfig::slice>, 1, kHighestRank},
        "The block size of iALS++: the number of factors that the subspace solver updates together."},
       {"solver.momentum", RealKey{at<&Config::solver, &SolverConfig::momentum>, kBelowOne},
@@ -213,7 +215,7 @@ const std::vector<KeyRule>& rules() {
        "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed."},
       {"solver.epochs", CountKey{at<&Config::solver, &SolverConfig::epochs>, 1, kMostEpochs},
        "The number of passes over the data. The default is 20 for SGD, 10 for other solvers on ratings, and 15 for "
-       "implicit feedback. If model.regularization is set, it is 15."},
+       "implicit feedback. If model.regularization is set, the default is always 15."},
       {"solver.learning_rate", RealKey{at<&Config::solver, &SolverConfig::learning_rate>, kPositive},
        "The learning rate of SGD in the first epoch. The default is 0.08, or 0.05 if model.regularization is set."},
       {"solver.decay", RealKey{at<&Config::solver, &SolverConfig::decay>, kNotNegative},
@@ -221,42 +223,42 @@ const std::vector<KeyRule>& rules() {
        "or 0 if model.regularization or solver.learning_rate is set."},
       {"solver.value_scale", RealKey{at<&Config::solver, &SolverConfig::value_scale>, kPositive},
        "SGD learns as if the ratings were divided by this number, so that one learning rate suits any rating scale. "
-       "The default is their standard deviation, or 1 if model.regularization or solver.learning_rate is set."},
+       "The default is the standard deviation of the ratings, or 1 if model.regularization or solver.learning_rate is "
+       "set."},
       {"solver.stop_after", CountKey{at<&Config::solver, &SolverConfig::stop_after>, 0, kMostEpochs},
        "Early stopping: training ends after this many epochs without improvement on data.validation. 0 turns it off."},
       {"solver.stop_metric", MetricKey{at<&Config::solver, &SolverConfig::stop_metric>},
        "The metric that early stopping monitors. The default is the first of evaluate.metrics."},
       {"solver.refit", FlagKey{at<&Config::solver, &SolverConfig::refit>},
-       "Whether to train again on the training and validation sets together, for the best number of epochs. Not "
-       "available with several workers."},
+       "Whether to train again on the training and validation sets together, for the number of epochs that scored best "
+       "on the validation set. Not available with several workers."},
       {"compute.backend", WordKey{at<&Config::compute, &ComputeConfig::backend>, kBackends},
-       "Where to compute. \"auto\" uses a GPU if one is usable and the CPU otherwise, and logs the reason. "
-       "\"reference\" is a slow, simple implementation that the others are tested against."},
+       "Where to compute. \"auto\" uses a GPU if one is usable and the CPU otherwise. The log gives the reason for the "
+       "choice. \"reference\" is a slow, simple implementation that the other backends are tested against."},
       {"compute.threads", CountKey{at<&Config::compute, &ComputeConfig::threads>, 0, kMostThreads},
        "The number of threads. 0 uses all cores that the process may run on, within its CPU quota."},
       {"compute.deterministic", FlagKey{at<&Config::compute, &ComputeConfig::deterministic>},
-       "Whether repeated runs must give bit-identical results, which can cost time. SGD results still depend on the "
-       "number of workers. One "
-       "process on a CPU is always deterministic."},
+       "Whether repeated runs must give bit-identical results, which can slow down training. SGD results still depend "
+       "on the number of workers. Training in a single process on a CPU is always deterministic."},
       {"compute.gather", WordKey{at<&Config::compute, &ComputeConfig::gather>, kGathers},
        "The precision in which the CUDA backend reads factors. \"bf16\" halves the memory traffic, and \"fp32\" avoids "
        "rounding."},
       {"compute.memory_limit_bytes",
        LongCountKey{at<&Config::compute, &ComputeConfig::memory_limit_bytes>, kMostInteger},
-       "The host memory limit of each process. A run that is predicted to exceed it is rejected before it starts. With "
-       "0 the limit is "
-       "the available memory."},
+       "The host memory limit of each process. A run that is predicted to exceed the limit is rejected before it "
+       "starts. If 0, the limit is the available memory."},
       {"replication.level", WordKey{at<&Config::replication, &ReplicationConfig::level>, kLevels},
        "The consistency level of distributed training. \"strong\" is synchronous: every step reads the same factors as "
-       "in one process. \"bounded\" allows a staleness of up to replication.max_lag sweeps. \"eventual\" is "
-       "asynchronous: a step never waits."},
+       "it would in a single process. \"bounded\" allows a staleness of up to replication.max_lag sweeps. \"eventual\" "
+       "is asynchronous: a step never waits."},
       {"replication.max_lag", CountKey{at<&Config::replication, &ReplicationConfig::max_lag>, 0, 1'000'000},
        "For level \"bounded\": the largest staleness that a worker tolerates, in sweeps. A worker waits if the factors "
-       "that it needs are older. Raise it to wait less for slow workers, at the price of computing with older "
-       "factors."},
+       "that it needs are older. A larger value reduces the waiting for slow workers, but lets workers compute with "
+       "older factors."},
       {"replication.collective", WordKey{at<&Config::replication, &ReplicationConfig::collective>, kMoves},
-       "What synchronous ALS workers exchange: the solved \"factors\", or partial Gram matrices of the items "
-       "(\"grams\"), so that user factors need not be sent. \"auto\" chooses the one with less traffic."},
+       "What synchronous ALS workers exchange: the updated factors (\"factors\"), or partial Gram matrices of the "
+       "items (\"grams\"). With \"grams\", user factors need not be sent. \"auto\" chooses the option that causes less "
+       "traffic."},
       {"replication.rounds", CountKey{at<&Config::replication, &ReplicationConfig::rounds>, 0, 4096},
        "For ALS and iALS++: the number of steps into which a worker divides a sweep. The results of one step are sent "
        "while the next is computed. If 0, the number is chosen automatically. It is normally 16, and as low as 4 if "
@@ -264,34 +266,35 @@ const std::vector<KeyRule>& rules() {
       {"replication.digest_every", CountKey{at<&Config::replication, &ReplicationConfig::digest_every>, 0, kMostEpochs},
        "The number of epochs between checks that all workers have identical factors. 0 turns the check off."},
       {"replication.replicas", CountKey{at<&Config::replication, &ReplicationConfig::replicas>, 1, 1024, "all"},
-       "The number of workers that hold each user's factors under SGD, including the owner. Up to one less than this "
-       "number can fail at once without losing factors."},
+       "For SGD: the number of workers that hold each user's factors, including the owner. With n replicas, up to n - "
+       "1 workers can fail at once without any factors being lost."},
       {"replication.window_kib", CountKey{at<&Config::replication, &ReplicationConfig::window_kib>, 64, kMostWindowKib},
-       "For asynchronous training: the most data in KiB that may be in flight to one worker without acknowledgement. "
-       "Bandwidth times twice the round-trip time is enough. With more, new versions queue behind old ones in the "
-       "network."},
+       "For asynchronous training: the maximum amount of unacknowledged data in flight to one worker, in KiB. A window "
+       "of the bandwidth times twice the round-trip time is enough. With a larger window, new versions of the factors "
+       "queue behind old ones in the network."},
       {"replication.precision", WordKey{at<&Config::replication, &ReplicationConfig::precision>, kPrecisions},
        "For asynchronous ALS and iALS++: the precision in which factors are sent. \"int16\" halves the traffic, with "
-       "an error of at most 2^-15 of the largest value in each row. SGD, and a factor matrix at level \"strong\", "
-       "always use \"fp32\"."},
+       "an error of at most 2^-15 of the largest value in each row. SGD always uses \"fp32\", and so does any factor "
+       "matrix at level \"strong\"."},
       {"replication.sample_seconds",
        RealKey{at<&Config::replication, &ReplicationConfig::sample_seconds>, kNotNegative},
-       "For asynchronous training: the seconds between measurements of how much the replicas differ (consistency_index "
-       "in the report). 0 turns them off."},
+       "For asynchronous training: the interval in seconds between measurements of how much the replicas differ "
+       "(consistency_index in the report). 0 turns the measurements off."},
       {"replication.items.level", WordKey{at_items<&TableReplicationConfig::level>, kTableLevels},
-       "A separate consistency level for the item factors; \"same\" follows replication.level, which must be "
-       "\"bounded\" or \"eventual\" to use any other value."},
+       "A separate consistency level for the item factors. If \"same\", replication.level applies. Any other value "
+       "requires replication.level to be \"bounded\" or \"eventual\"."},
       {"replication.items.max_lag", CountKey{at_items<&TableReplicationConfig::max_lag>, 0, 1'000'000},
        "The staleness bound of the item factors, in sweeps, if replication.items.level is \"bounded\"."},
       {"replication.users.level", WordKey{at_users<&TableReplicationConfig::level>, kTableLevels},
-       "A separate consistency level for the user factors. If either factor matrix is \"strong\", both are read "
-       "synchronously."},
+       "A separate consistency level for the user factors. If either factor matrix has the level \"strong\", both "
+       "matrices are read synchronously."},
       {"replication.users.max_lag", CountKey{at_users<&TableReplicationConfig::max_lag>, 0, 1'000'000},
        "The staleness bound of the user factors, in sweeps, if replication.users.level is \"bounded\"."},
       {"replication.control", WordKey{at<&Config::replication, &ReplicationConfig::control>, kControls},
-       "How the level can change during a run. \"fixed\" makes no automatic changes. \"manual\" lets an operator "
-       "change it, even if the run starts as \"strong\". \"sentinel\" bounds the drift of replicas, and makes "
-       "\"eventual\" the default level. \"auto\" starts as \"bounded\" and chooses the level from measurements."},
+       "How the consistency level can change during a run. \"fixed\" makes no automatic changes. \"manual\" lets an "
+       "operator change the level, even if the run starts as \"strong\". \"sentinel\" limits how far replicas may "
+       "drift from the owners' copies, and makes \"eventual\" the default level. \"auto\" starts as \"bounded\" and "
+       "chooses the level from measurements."},
       {"replication.placement", WordKey{at<&Config::replication, &ReplicationConfig::placement>, kPlacements},
        "How blocks of rows are assigned to workers. \"ring\" gives all workers equal shares, and \"leased\" moves "
        "blocks from slow workers to fast ones."},
@@ -299,39 +302,42 @@ const std::vector<KeyRule>& rules() {
        "The largest allowed distance between a replica of a block and the owner's copy, relative to the norm of the "
        "owner's copy."},
       {"replication.sentinel.within_ms", CountKey{at_sentinel<&SentinelConfig::within_ms>, 10, kMostMilliseconds},
-       "No step reads a replica that has exceeded max_drift for longer than this many milliseconds. Set it to at least "
-       "four round-trip times."},
+       "How long a replica may exceed max_drift, in milliseconds. After this time, no step reads the replica until its "
+       "drift is within the bound again. Set this key to at least four round-trip times."},
       {"replication.sentinel.max_loss_gap", RealKey{at_sentinel<&SentinelConfig::max_loss_gap>, kPositive},
-       "The fraction by which the loss of a worker's replicas on a fixed sample may exceed the loss of the owners' "
-       "copies."},
+       "The largest allowed relative increase in loss when a worker's replicas are used instead of the owners' copies. "
+       "The loss is measured on a fixed sample."},
       {"replication.items.hot.rows", RealKey{at_hot<&ReplicationConfig::items, &HotRowsConfig::rows>, kUpToHalf},
-       "The fraction of the items, starting with the most popular, whose factors are solved and sent first. 0 turns "
-       "this off."},
+       "The fraction of the items that are hot. The hot items are the most popular ones, and their factors are "
+       "computed and sent first. If 0, no items are hot."},
       {"replication.items.hot.max_lag",
        CountKey{at_hot<&ReplicationConfig::items, &HotRowsConfig::max_lag>, 0, 1'000'000},
-       "The staleness bound of these popular items, in sweeps, whatever the level of the other items."},
+       "The staleness bound of the hot (most popular) items, in sweeps. It applies regardless of the consistency level "
+       "of the other items."},
       {"replication.users.hot.rows", RealKey{at_hot<&ReplicationConfig::users, &HotRowsConfig::rows>, kUpToHalf},
-       "The fraction of the users, starting with the most active, whose factors are solved and sent first. Not "
-       "available with SGD."},
+       "The fraction of the users that are hot. The hot users are the most active ones, and their factors are computed "
+       "and sent first. Not available with SGD."},
       {"replication.users.hot.max_lag",
        CountKey{at_hot<&ReplicationConfig::users, &HotRowsConfig::max_lag>, 0, 1'000'000},
-       "The staleness bound of these active users, in sweeps."},
+       "The staleness bound of the hot (most active) users, in sweeps."},
       {"cluster.store", TextKey{at<&Config::cluster, &ClusterConfig::store>},
-       "The key-value store for rendezvous and membership: \"embedded\" for the launcher's own, or "
-       "\"etcd://HOST:PORT[,HOST:PORT...]\", which must equal the launcher's --rendezvous."},
+       "The key-value store for rendezvous and membership: \"embedded\" for the store built into the launcher, or "
+       "\"etcd://HOST:PORT[,HOST:PORT...]\". An etcd address must equal the launcher's --rendezvous."},
       {"cluster.collectives", WordKey{at<&Config::cluster, &ClusterConfig::collectives>, kCollectives},
-       "The transport between workers: \"gloo\" is TCP, \"channel\" is TLS, and \"nccl\" needs a GPU for each worker "
-       "(not yet run on a GPU). \"auto\" chooses \"channel\" if links between machines must be encrypted, \"nccl\" if "
-       "each worker has its own GPU and NCCL is found, and otherwise \"gloo\"."},
+       "The transport between workers: \"gloo\" uses TCP, \"channel\" uses TLS, and \"nccl\" needs a GPU for each "
+       "worker (not yet run on a GPU). \"auto\" chooses \"channel\" if links between machines must be encrypted. "
+       "Otherwise it chooses \"nccl\" if each worker has its own GPU and NCCL is found, and \"gloo\" in all other "
+       "cases."},
       {"cluster.network_interface", TextKey{at<&Config::cluster, &ClusterConfig::network_interface>},
        "The network interface for Gloo and TLS channels, such as \"eth0\". The default is the one that the host name "
-       "resolves to, or loopback on a single machine. NCCL chooses its own, or follows NCCL_SOCKET_IFNAME."},
+       "resolves to, or loopback on a single machine. NCCL chooses its own interface, unless NCCL_SOCKET_IFNAME is "
+       "set."},
       {"cluster.channel_port", CountKey{at<&Config::cluster, &ClusterConfig::channel_port>, 0, kMostPort},
-       "The first of a series of fixed ports. Rank r listens for TLS channels on this port + r, and for asynchronous "
-       "messages on this port + workers + r. With 0 the system chooses the ports."},
+       "The first of a series of fixed ports. If this port is P and there are N workers, rank r listens for TLS "
+       "channels on port P + r, and for asynchronous messages on port P + N + r. If 0, the system chooses the ports."},
       {"cluster.channel_reached_at", TextKey{at<&Config::cluster, &ClusterConfig::channel_reached_at>},
-       "The HOST:PORT of a relay or port forwarding through which workers reach each other. Rank r is reached at the "
-       "same offsets from PORT as for cluster.channel_port."},
+       "The HOST:PORT of a relay or forwarded port through which workers reach each other. With N workers, rank r is "
+       "reached at PORT + r for TLS channels, and at PORT + N + r for asynchronous messages."},
       {"cluster.meet_limit_ms", CountKey{at<&Config::cluster, &ClusterConfig::meet_limit_ms>, 1, kMostMilliseconds},
        "How long workers wait for each other at the rendezvous, in milliseconds."},
       {"cluster.operation_limit_ms",
@@ -340,7 +346,7 @@ const std::vector<KeyRule>& rules() {
       {"cluster.heartbeat_ms", CountKey{at<&Config::cluster, &ClusterConfig::heartbeat_ms>, 10, kMostMilliseconds},
        "The interval between heartbeats, in milliseconds."},
       {"cluster.dead_after_ms", CountKey{at<&Config::cluster, &ClusterConfig::dead_after_ms>, 100, kMostMilliseconds},
-       "A worker without a heartbeat for this many milliseconds is considered dead."},
+       "A worker that sends no heartbeat for this many milliseconds is considered dead."},
       {"cluster.stalled_after_ms",
        CountKey{at<&Config::cluster, &ClusterConfig::stalled_after_ms>, 100, kMostMilliseconds},
        "A worker is considered stalled if others wait for it and it makes no progress for this many milliseconds."},
@@ -356,8 +362,8 @@ const std::vector<KeyRule>& rules() {
       {"security.plain_channel", FlagKey{at<&Config::security, &SecurityConfig::plain_channel>},
        "Turns off encryption and authentication of the channels between workers."},
       {"security.authority", TextKey{at<&Config::security, &SecurityConfig::authority>},
-       "A PEM file with the certificate authority of etcd. The default is the launcher's --store-authority, or else "
-       "the system's authorities."},
+       "A PEM file with the certificate authority of etcd. The default is the launcher's --store-authority, or the "
+       "system's certificate authorities if that option is not set."},
       {"security.certificate", TextKey{at<&Config::security, &SecurityConfig::certificate>},
        "A PEM file with the client certificate that workers present to etcd. The default is the launcher's "
        "--store-certificate."},
@@ -366,23 +372,24 @@ const std::vector<KeyRule>& rules() {
       {"security.credentials", TextKey{at<&Config::security, &SecurityConfig::credentials>},
        "A file of mode 0600 that contains USER:PASSWORD for etcd. The default is the launcher's --store-credentials."},
       {"security.at_rest_key", TextKey{at<&Config::security, &SecurityConfig::at_rest_key>},
-       "The key that encrypts the model and checkpoints and decrypts prepared data: a key file, or \"command:\" "
-       "followed by a shell command that prints the key."},
+       "The key that encrypts the model and checkpoints and decrypts prepared data. Give the path of a key file, or "
+       "\"command:\" followed by a shell command that prints the key."},
       {"security.audit_log", TextKey{at<&Config::security, &SecurityConfig::audit_log>},
-       "A file to which signed records of joins, denied requests, changes and checkpoints are appended."},
+       "The path of the audit log. A signed record is appended whenever a process joins, a request is denied, the job "
+       "changes or a checkpoint is written."},
       {"evaluate.metrics", MetricListKey{at<&Config::evaluate, &EvaluateConfig::metrics>},
        "The metrics to compute, such as [\"rmse\", \"recall@20\"]. The default is rmse and mae for ratings, and "
        "recall@20 and ndcg@20 for implicit feedback."},
       {"evaluate.every", CountKey{at<&Config::evaluate, &EvaluateConfig::every>, 0, kMostEpochs},
-       "The number of epochs between evaluations. With 0 only the final model is evaluated."},
+       "The number of epochs between evaluations. If 0, only the final model is evaluated."},
       {"evaluate.sampled_users", CountKey{at<&Config::evaluate, &EvaluateConfig::sampled_users>, 0, kMostCount},
-       "During training, ranking metrics on the test set are estimated from about this many users; 0 uses all. The "
-       "final evaluation always uses all users."},
+       "During training, ranking metrics on the test set are estimated from about this many users. If 0, all users are "
+       "evaluated. The final evaluation always uses all users."},
       {"evaluate.clip", WordKey{at<&Config::evaluate, &EvaluateConfig::clip>, kClips},
        "With \"range\", predictions are clipped to the range of the training ratings."},
       {"evaluate.item_to_item", FlagKey{at<&Config::evaluate, &EvaluateConfig::item_to_item>},
-       "Whether to also evaluate an item-to-item baseline, which is harder to beat than popularity. Not available with "
-       "several workers."},
+       "Whether to also evaluate an item-to-item baseline, which is harder to beat than the popularity baseline. Not "
+       "available with several workers."},
       {"output.model", TextKey{at<&Config::output, &OutputConfig::model>},
        "The directory to write the model to. Required."},
       {"output.report", TextKey{at<&Config::output, &OutputConfig::report>},
@@ -393,7 +400,7 @@ const std::vector<KeyRule>& rules() {
        "the exit status is 3."},
       {"output.versions", TextKey{at<&Config::output, &OutputConfig::versions>},
        "A directory in which each worker logs every version of its blocks with a timestamp, so that quality over time "
-       "can be computed afterwards. It is unrelated to the named model versions of output.tag."},
+       "can be computed afterwards. This key is unrelated to the named model versions of output.tag."},
       {"output.tag", TextKey{at<&Config::output, &OutputConfig::tag>},
        "Stores the model under this version name inside output.model, next to earlier versions. By default the model "
        "replaces the existing one."},
@@ -405,20 +412,21 @@ const std::vector<KeyRule>& rules() {
       {"output.snapshot_keep", CountKey{at<&Config::output, &OutputConfig::snapshot_keep>, 1, kMostEpochs},
        "The number of checkpoints to keep. Older ones are deleted."},
       {"emulation.pace", RealKey{at<&Config::emulation, &EmulationConfig::pace>, kNotNegative},
-       "Stretches each step to this multiple of its CPU time, so that workers that share cores behave as if each had "
-       "its own machine. Needs compute.threads = 1. 0 turns it off."},
+       "Slows each step down to last this multiple of its CPU time. Workers that share cores then behave as if each "
+       "had its own machine. Needs compute.threads = 1. If 0, steps are not slowed down."},
       {"emulation.slow_ranks", CountKey{at<&Config::emulation, &EmulationConfig::slow_ranks>, 0, kMostSlowRanks},
-       "The number of emulated stragglers. These are the workers with the highest ranks."},
+       "The number of emulated stragglers. These are the workers with the highest numbers."},
       {"emulation.slow_factor", RealKey{at<&Config::emulation, &EmulationConfig::slow_factor>, kAtLeastOne},
-       "How many times longer the steps of a straggler take."},
+       "The factor by which a straggler's steps take longer than normal."},
       {"emulation.slow_share", RealKey{at<&Config::emulation, &EmulationConfig::slow_share>, kShareOrAll},
-       "The fraction of sweeps in which a straggler is slow. They are sampled for each straggler, in the same way at "
-       "every consistency level."},
+       "The fraction of sweeps in which a straggler is slow. The slow sweeps are chosen at random for each straggler. "
+       "The choice does not depend on the consistency level."},
       {"emulation.seed", LongCountKey{at<&Config::emulation, &EmulationConfig::seed>, kMostInteger},
        "The random seed that selects the slow sweeps."},
       {"emulation.phases", PhaseListKey{at<&Config::emulation, &EmulationConfig::phases>},
-       "Changes the stragglers during training. Each table has from_seconds, slow_ranks, slow_factor and slow_share, "
-       "and optionally first_slow_rank if the stragglers are not the highest ranks."},
+       "A list of phases that change the stragglers during training. Each phase is a table with from_seconds, "
+       "slow_ranks, slow_factor and slow_share. Add first_slow_rank if the stragglers are not the workers with the "
+       "highest numbers."},
   };
   return kRules;
 }
