@@ -26,7 +26,8 @@ def cases_of(rows: list[dict[str, Any]]) -> Cases:
         if match := ROW.fullmatch(row["name"]):
             solver, rank, data, peer = match.groups()
             of_solver = cases.setdefault(SOLVERS[solver], {})
-            of_solver.setdefault(f"{DATA.get(data, data)}, {rank} factors", {"Concerto": 1.0})[peer] = row["times_better"]
+            label = f"{DATA.get(data, data)}, {rank} factors"
+            of_solver.setdefault(label, {"Concerto": 1.0})[peer] = row["times_better"]
     return cases
 
 

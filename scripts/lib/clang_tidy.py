@@ -6,6 +6,7 @@ import argparse
 import hashlib
 import os
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -85,7 +86,10 @@ class Tidy:
         self.version = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
 
     def nearest_flags(self, path: Path) -> Flags:
-        return self.commands[max(self.commands, key=lambda other: len(os.path.commonpath([path, other])))]
+        """Guesses the flags of a file that the preset does not compile. It may need the CUDA toolkit's headers."""
+        flags = self.commands[max(self.commands, key=lambda other: len(os.path.commonpath([path, other])))]
+        nvcc = shutil.which("nvcc")
+        return flags | Flags((), (f"-isystem{Path(nvcc).resolve().parents[1] / 'include'}",)) if nvcc else flags
 
     def source_for(self, path: Path) -> Source:
         """Returns what to parse in order to check a file. For a header this is a source that includes it, if any."""
@@ -169,7 +173,7 @@ class Tidy:
         """Separates the sources that do not compile together with the others, and checks both parts."""
         if len(group) == 1:
             source = group[0]
-            needs_nvcc = "cuda" in source.path.relative_to(self.root).parts
+            needs_nvcc = source.path.suffix in (".cu", ".cuh")
             if not (source.has_guessed_flags and (needs_nvcc or "file not found" in errors[0].lines[0])):
                 return errors
             self.say(f"== SKIPPED: {source.path} has no compile command, and does not compile with the flags of its "

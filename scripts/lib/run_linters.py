@@ -159,9 +159,8 @@ def main() -> int:
     arguments = parser.parse_args()
     for commit in (EXEMPT_COMMIT, BASE_COMMIT, arguments.since):
         if not has_commit(ROOT, commit):
-            say(f"SKIPPED: this clone has no commit {commit}, which is needed to tell what is new; "
-                "fetch the whole history")
-            return 0
+            sys.exit(f"this clone has no commit {commit}, which is needed to tell what is new; "
+                     "check the name, or run git fetch --unshallow")
     selection = select(ROOT, arguments.since, [EXEMPT_COMMIT, BASE_COMMIT], arguments.long)
     recorded = [file for file in selection if file.path.startswith(RECORDED_RELEASES)]
     selection = [file for file in selection if file not in recorded]

@@ -36,12 +36,15 @@ std::string command_hint(const std::string& word, const std::vector<std::string>
   return meant.empty() ? fmt::format("; the commands are {}", fmt::join(known, ", ")) : question(meant);
 }
 
-/// In a command with --set, the option may be the name of a key. The help of a flag for a key ends with that key.
-std::string key_option_hint(const CLI::App& command, const std::string& option) {
-  const std::string_view key = config::meant_key(option.substr(2));
-  if (key.empty() || command.get_option_no_throw("--set") == nullptr) return {};
-  for (const CLI::Option* known : command.get_options()) {
-    if (known->get_description().ends_with(fmt::format("({})", key))) return question(known->get_name());
+/// In a command with --set, `name` may also stand for a key. The help of a flag for a key ends with that key.
+std::string option_hint(const CLI::App& command, const std::string& name, const std::vector<std::string>& known) {
+  const std::string_view meant = closest(name, known);
+  const std::string_view key = command.get_option_no_throw("--set") != nullptr ? config::meant_key(name) : "";
+  if (key.empty() || (!meant.empty() && edit_distance(name, meant) == 1)) {
+    return meant.empty() ? std::string() : question(fmt::format("--{}", meant));
+  }
+  for (const CLI::Option* option : command.get_options()) {
+    if (option->get_description().ends_with(fmt::format("({})", key))) return question(option->get_name());
   }
   return question(fmt::format("--set {}=VALUE", key));
 }
@@ -65,9 +68,7 @@ std::string unknown_word(const CLI::App& program, const std::vector<std::string>
     const std::string option = word.substr(0, word.find('='));
     if (!option.starts_with("--") || option.size() == 2) continue;
     if (std::ranges::find(options, option.substr(2)) != options.end()) continue;
-    const std::string_view meant = closest(option.substr(2), options);
-    return fmt::format("{} has no option {}{}", *named, option,
-                       meant.empty() ? key_option_hint(command, option) : question(fmt::format("--{}", meant)));
+    return fmt::format("{} has no option {}{}", *named, option, option_hint(command, option.substr(2), options));
   }
   return {};
 }

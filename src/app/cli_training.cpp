@@ -20,9 +20,9 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   add("--factors", "UINT", "model.rank", "Number of factors; the default is 64");
   add("--epochs", "UINT", "solver.epochs", "Number of passes over the data");
   auto* split = add("--split", "FLOAT", "data.split.test", kSplitHelp);
-  add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
-  add("--split-seed", "UINT", "data.split.seed", "Random seed of the split");
-  add("--test", "FILE", "data.test", "File with the test set")->excludes(split);
+  auto* split_by = add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
+  auto* split_seed = add("--split-seed", "UINT", "data.split.seed", "Random seed of the split");
+  add("--test", "FILE", "data.test", "File with the test set")->excludes(split, split_by, split_seed);
   add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
   add("--threads", "UINT", "compute.threads", "Number of threads; the default is all available cores");
   add("--backend", "TEXT", "compute.backend", "Where to compute: auto, cpu, cuda or reference");

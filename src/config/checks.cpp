@@ -21,7 +21,7 @@ class Checker {
 
   void data() const {
     if (given("data.split") && !given("data.split.test")) {
-      fail("data.split", "data.split needs the fraction to hold out, such as {test = 0.1}");
+      fail("data.split", "data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1");
     }
     if (given("data.test") && given("data.split")) excludes("data.test", "data.split");
     if (config_.data.validation_share > 0.0 && config_.data.split &&

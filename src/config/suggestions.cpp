@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <iterator>
 #include <vector>
 
 #include <fmt/format.h>
@@ -49,7 +50,7 @@ constexpr auto kKeySynonyms = std::to_array<KeySynonyms>({
     {"data.separator", "the field separator", "sep delimiter"},
     {"data.split.test", "the fraction of the data in the test set", "testsize testpercentage"},
     {"data.validation", "the validation set", "validationfraction evalset"},
-    {"evaluate.metrics", "the list of metrics", "evalmetric scoring"},
+    {"evaluate.metrics", "the list of metrics, such as recall@20,", "evalmetric scoring k"},
     {"output.snapshots", "the checkpoint directory", "checkpoint checkpoints checkpointdir"},
     {"output.snapshot_every", "the checkpoint interval", "checkpointinterval checkpointevery"},
     {"replication.level", "the consistency level", "consistency"},
@@ -113,19 +114,32 @@ bool is_misspelling(std::string_view name, std::string_view known) {
   return edit_distance(given, meant) <= std::max<std::size_t>(1, given.size() / 3);
 }
 
-/// Returns the name in `known` that `name` misspells, or an empty view. Dotted names are compared by their last parts.
+std::string_view table_of(std::string_view name) {
+  const std::size_t dot = name.rfind('.');
+  return dot == std::string_view::npos ? std::string_view() : name.substr(0, dot);
+}
+
+/// Returns the name in `known` that `name` misspells, or an empty view. A dotted name may have a misspelled last part
+/// or be in the wrong table, but not both.
 std::string_view misspelled(std::string_view name, std::span<const std::string_view> known) {
   std::vector<std::string_view> close;
   for (const std::string_view one : known) {
-    if (is_misspelling(last_part(name), last_part(one)) || simplified(name) == simplified(one)) close.push_back(one);
+    const bool is_same_table = table_of(name).empty() || is_misspelling(table_of(name), table_of(one));
+    if (is_same_table ? is_misspelling(last_part(name), last_part(one))
+                      : simplified(last_part(name)) == simplified(last_part(one))) {
+      close.push_back(one);
+    }
   }
   return close.empty() ? std::string_view() : nearest_key(name, close);
 }
 
 const KeySynonyms* find_synonyms(std::string_view name) {
-  const auto* const found = std::ranges::find_if(
-      kKeySynonyms, [&](const KeySynonyms& one) { return is_synonym(last_part(name), one.synonyms); });
-  return found == kKeySynonyms.end() ? nullptr : found;
+  const KeySynonyms* found = nullptr;
+  for (const KeySynonyms& one : kKeySynonyms) {
+    const bool is_preferred = found == nullptr || table_of(one.key) == table_of(name);
+    if (is_preferred && is_synonym(last_part(name), one.synonyms)) found = &one;
+  }
+  return found;
 }
 
 std::string valid_names(std::string_view what, std::span<const std::string_view> names) {
@@ -135,6 +149,7 @@ std::string valid_names(std::string_view what, std::span<const std::string_view>
 }  // namespace
 
 std::string_view meant_key(std::string_view name) {
+  if (name == "seed") return "model.seed";  // Three tables have a seed.
   const KeySynonyms* synonyms = find_synonyms(name);
   return synonyms != nullptr ? synonyms->key : misspelled(name, key_names());
 }
@@ -144,17 +159,22 @@ std::string key_hint(std::string_view name) {
     return fmt::format("; {} is {}", synonyms->meaning, synonyms->key);
   }
   if (const std::string_view meant = meant_key(name); !meant.empty()) return fmt::format("; did you mean {}?", meant);
-  const std::string_view table = name.substr(0, name.rfind('.'));
+  const std::string_view table = table_of(name);
   std::vector<std::string_view> siblings;
   for (const std::string_view key : key_names()) {
-    if (key.substr(0, key.rfind('.')) == table) siblings.push_back(last_part(key));
+    if (table_of(key) == table) siblings.push_back(last_part(key));
   }
   return valid_names(fmt::format("keys of [{}]", table), siblings);
 }
 
 std::string table_hint(std::string_view name) {
   const std::string_view meant = misspelled(name, table_names());
-  return meant.empty() ? valid_names("tables", table_names()) : fmt::format("; did you mean [{}]?", meant);
+  if (!meant.empty()) return fmt::format("; did you mean [{}]?", meant);
+  const std::string_view parent = table_of(name);
+  std::vector<std::string_view> siblings;
+  std::ranges::copy_if(table_names(), std::back_inserter(siblings),
+                       [&](std::string_view table) { return table_of(table) == parent; });
+  return siblings.empty() ? fmt::format("; [{}] contains no tables", parent) : valid_names("tables", siblings);
 }
 
 std::string value_hint(std::string_view key, std::string_view value, std::span<const std::string_view> known) {
@@ -167,7 +187,8 @@ std::string value_hint(std::string_view key, std::string_view value, std::span<c
 
 std::string name_hint(std::string_view name, std::span<const std::string_view> known) {
   const std::string_view meant = misspelled(name, known);
-  return meant.empty() ? valid_names("valid names", known) : fmt::format("; did you mean {}?", meant);
+  return meant.empty() ? fmt::format("; expected one of: {}", fmt::join(known, ", "))
+                       : fmt::format("; did you mean {}?", meant);
 }
 
 }  // namespace concerto::config

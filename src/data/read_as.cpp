@@ -65,7 +65,7 @@ std::string describe(const ReadAs& read_as) {
   const auto append_lines = [&](std::uint64_t count, const char* what) {
     if (count > 0) text += fmt::format("; {} line{} {}", count, count == 1 ? "" : "s", what);
   };
-  append_lines(read_as.lines_above, "skipped above the table");
+  append_lines(read_as.lines_above, "skipped before the data");
   append_lines(read_as.skipped_lines, "skipped because of missing fields");
   return text;
 }

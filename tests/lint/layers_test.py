@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Checks every #include against the table of layers below. ARCHITECTURE.md explains it ("What may include what").
+"""Checks every #include against the table of layers below. ARCHITECTURE.md explains it ("Dependency rules").
 
 It reads include lines, not the linker's graph: what a layer names is what it depends on. It does not look at tests/ and
 bench/, which may use everything public.
@@ -61,7 +61,7 @@ FOLDERS = {
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
                        ["src/data/compression", "src/data/text"]),
     "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
-    "src/data/text": (["base", "data"], ["fmt", "utf8proc"], []),
+    "src/data/text": (["base", "data"], ["fmt", "utf8proc"], ["src/base"]),
     "src/model": (["base", "data", "model"], ["fmt", "nlohmann"], []),
     "kernels/reference": (KERNELS, ["fmt"], []),
     "kernels/cpu": (KERNELS, ["fmt", "highway"], []),

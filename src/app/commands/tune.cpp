@@ -1,6 +1,7 @@
 // `concerto tune DATA|CONFIG`: looks for better settings on a part of the training data, and writes them as a
 // configuration. The test part is never looked at.
 #include <algorithm>
+#include <array>
 #include <chrono>
 #include <cstdlib>
 #include <deque>
@@ -74,8 +75,10 @@ void require_own(const std::string& file) {
 
 /// Returns "ratings" for data/ratings.csv.gz, so that results are named after the data, in the working directory.
 std::string stem_of_data(const std::string& data) {
-  const std::string name = absolute_place(data).filename().string();
-  return name.substr(0, name.find('.', 1));
+  const fs::path name = absolute_place(data).filename();
+  const auto is_extension = [&](const char* extension) { return name.extension() == extension; };
+  const bool is_compressed = std::ranges::any_of(std::array{".gz", ".bz2", ".xz", ".zst"}, is_extension);
+  return (is_compressed ? name.stem() : name).stem().string();
 }
 
 Targets targets_of(const TuneArguments& arguments, const Config& config, const std::string& config_file) {
@@ -201,8 +204,9 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const std::string from = best.point == tune::Point{}
                                ? std::string("no trial was clearly better than the initial settings")
                                : fmt::format("the initial settings scored {:.5g}", outcome.first_settings().score);
-  console.out << fmt::format("\nbest of {} trials in {}: trial {}, {} {:.5g}; {}\n", outcome.trials.size(),
-                             duration_text(facts.seconds), outcome.best + 1, metric.name, best.score, from);
+  console.out << fmt::format("\nbest of {} trial{} in {}: trial {}, {} {:.5g}; {}\n", outcome.trials.size(),
+                             outcome.trials.size() == 1 ? "" : "s", duration_text(facts.seconds), outcome.best + 1,
+                             metric.name, best.score, from);
   if (outcome.is_settled) console.out << "the search ended early, because smaller steps would be lost in the noise\n";
   print_row(console.out, "settings", targets.config);
   print_row(console.out, "page", targets.page);

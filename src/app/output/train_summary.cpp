@@ -75,9 +75,9 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     return;  // the log has said what went wrong
   }
   out << fmt::format(
-      "trained {} with {} factors: {} epochs in {} ({} per epoch, {} updates/s)\n", config.solver.kind,
-      config.model.rank, report.epochs.size(), duration_text(train_seconds(report.epochs)),
-      duration_text(seconds_per_epoch(report.epochs)),
+      "trained {} with {} factors: {} epoch{} in {} ({} per epoch, {} updates/s)\n", config.solver.kind,
+      config.model.rank, report.epochs.size(), report.epochs.size() == 1 ? "" : "s",
+      duration_text(train_seconds(report.epochs)), duration_text(seconds_per_epoch(report.epochs)),
       count_text(static_cast<double>(report.data.train_entries) / std::max(seconds_per_epoch(report.epochs), 1e-9)));
   if (report.ended == "stopped") out << fmt::format("stopped on request; epoch {} is kept\n", report.kept_epoch);
   if (report.ended == "early") out << fmt::format("stopped early; the best epoch, {}, is kept\n", report.kept_epoch);

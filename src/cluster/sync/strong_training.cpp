@@ -242,7 +242,7 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
   moves_ = trainer_->moves();
   if (run.successors && !run.successors->empty()) {
     moves_.words +=
-        fmt::format("; replicas of users go to {} of the other ranks after each epoch", run.successors->size());
+        fmt::format("; replicas of users go to {} of the other workers after each epoch", run.successors->size());
   }
   if (outcome.failure) return Ending::kInterrupted;
   return outcome.is_adjourned ? Ending::kAdjourned : Ending::kFinished;

@@ -1,7 +1,7 @@
 // Files and overrides become a Config.
 #include <algorithm>
+#include <charconv>
 #include <filesystem>
-#include <optional>
 #include <string>
 #include <string_view>
 #include <system_error>
@@ -51,29 +51,36 @@ void add_override(const std::string& text, config::Given& given) {
   }
 }
 
+/// Unlike TOML, a command line may write a number as ".1" or "04".
+config::Value number_or_text(const std::string& text) {
+  const auto parses = [&text](auto& number) {
+    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+    return error == std::errc{} && end == text.data() + text.size();
+  };
+  if (std::int64_t integer = 0; parses(integer)) return integer;
+  if (double real = 0.0; parses(real)) return real;
+  return text;
+}
+
 void add_flag(const config::KeyFlag& flag, config::Given& given) {
   const std::string where = fmt::format("{} {}", flag.flag, config::one_line(flag.value));
   if (flag.key == "data.test") given.reset("data.split", where);  // Each replaces the other's setting in the file.
   if (flag.key == "data.split.test") given.reset("data.test", where);
-  const BareWords bare_words = bare_words_of(config::find_rule(flag.key));
-  config::Entry entry{.name = flag.key, .value = flag.value, .where = where};
-  if (bare_words != BareWords::kText) {
-    entry.value = config::read_override(flag.key + "=" + flag.value, bare_words).front().value;
-  }
-  given.add_with_table(entry);
+  const bool is_text = bare_words_of(config::find_rule(flag.key)) == BareWords::kText;
+  given.add_with_table({.name = flag.key, .value = is_text ? flag.value : number_or_text(flag.value), .where = where});
 }
 
 /// Does a line start one of our tables, or set one of their keys? No line of a data file does.
 bool is_line_of_configuration(std::string_view line) {
-  line.remove_prefix(std::min(line.find_first_not_of(" \t"), line.size()));
-  const bool is_heading = line.starts_with('[');
-  if (is_heading) line.remove_prefix(1);
-  const std::size_t end = line.find(is_heading ? ']' : '=');
+  constexpr std::string_view kByteOrderMark = "\xEF\xBB\xBF";
+  if (line.starts_with(kByteOrderMark)) line.remove_prefix(kByteOrderMark.size());
+  const std::size_t end = line.find_first_of("]=");
   if (end == std::string_view::npos) return false;
-  const std::string_view name = line.substr(0, end);
+  std::string name(line.substr(0, end));
+  std::erase_if(name, [](char letter) { return letter == ' ' || letter == '\t'; });
+  if (line[end] == ']') name = name.starts_with('[') ? name.substr(1) : std::string();
   const auto tables = config::table_names();
-  return name.find_first_of(",;\t") == std::string_view::npos &&
-         std::ranges::find(tables, name.substr(0, name.find_first_of(". "))) != tables.end();
+  return config::find_rule(name) != nullptr || std::ranges::find(tables, name) != tables.end();
 }
 
 bool has_line_of_configuration(std::string_view text) {

@@ -33,13 +33,15 @@ namespace {
 
 void check_columns(const TextLayout& layout, const ReadOptions& options, const std::string& file) {
   const bool may_be_set = layout.format == FileFormat::kText;
-  const auto refuse = [&](const char* role, unsigned field) {
+  const auto refuse = [&](const char* role, unsigned field, const char* otherwise = "") {
     const std::string remedy =
         fmt::format("; if the file has one, specify it with data.columns.{0} or --columns {0}=COLUMN", role);
-    throw Error(ErrorCode::kBadInput, fmt::format("no {} column found{}", role, may_be_set ? remedy : ""),
+    throw Error(ErrorCode::kBadInput, fmt::format("no {} column found{}{}", role, may_be_set ? remedy : "", otherwise),
                 place(file, layout.skip_lines + 1, field));
   };
-  if (options.need_values && !layout.has_values()) refuse("value", 3);
+  if (options.need_values && !layout.has_values()) {
+    refuse("value", 3, "; to train on implicit feedback without values, pass --objective implicit");
+  }
   if (options.keep_times && layout.places.time == kNoColumn) refuse("time", 4);
 }
 

@@ -125,7 +125,10 @@ void refuse_other_preparation(const Dataset& dataset, const MergeFacts& merging,
                               const ReadingRules& rules) {
   refuse_other_merging(merging, data, rules);
   if (rules.need_values && !dataset.has_values()) {
-    throw Error(ErrorCode::kBadInput, "the directory was prepared without values, but this run needs them", data.train);
+    throw Error(ErrorCode::kBadInput,
+                "the directory was prepared without values, but this run needs them; to train on implicit feedback "
+                "without values, pass --objective implicit",
+                data.train);
   }
 }
 

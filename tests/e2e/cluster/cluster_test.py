@@ -87,7 +87,7 @@ class ClusterTest(LaunchingTest):
                     finished = self.train(ranks)
                     self.assertEqual(finished.returncode, 0, finished.stderr)
                     self.assertEqual(self.files_of_model(), expected)
-                    self.assertIn(f"its rows by {ranks} of {ranks} workers", finished.stderr)
+                    self.assertIn(f"with rows from {ranks} of {ranks} workers", finished.stderr)
                     report = json.loads((self.scratch / "report.json").read_text())
                     replication = report["replication"]
                     for name, value in popularity.items():
@@ -279,7 +279,7 @@ class ClusterTest(LaunchingTest):
                                f"case $CONCERTO_RANK in 1) exec unshare --mount sh -c 'mount -t tmpfs none out && exec "
                                f"{train}';; *) exec {train};; esac")
         self.assertEqual(finished.returncode, 0, finished.stderr)
-        self.assertIn("its rows by 2 of 3 workers", finished.stderr)
+        self.assertIn("with rows from 2 of 3 workers", finished.stderr)
         written = {path.name: path.read_bytes() for path in (self.scratch / "out" / "model").iterdir()}
         self.assertEqual(written, expected)
         self.assertEqual([path.name for path in (self.scratch / "out").iterdir()], ["model"])

@@ -118,7 +118,12 @@ class FirstModelTest(ProgramTest):
         self.assertIn("with 3 factors", piped.stdout)
 
     def test_a_broken_configuration_is_reported_as_one(self):
-        for name, text in (("a.toml", "x y z\n"), ("b.conf", "[model]\nrank 3\n"), ("c", "data.train = ratings.csv\n")):
+        for name, text in (
+            ("a.toml", "x y z\n"),
+            ("b.conf", "[model]\nrank 3\n"),
+            ("c", "data.train = ratings.csv\n"),
+            ("d", "\ufeff[ model ]\nrank 3\n"),
+        ):
             self.write(name, text)
             self.assertRegex(self.error_of("train", name, "--out", "m"), rf"^{name}:\d+:\d+: ")
 
@@ -126,12 +131,13 @@ class FirstModelTest(ProgramTest):
         (self.scratch / "ratings.gz").write_bytes(gzip.compress(ratings().encode()))
         (self.scratch / "utf16.csv").write_text(ratings(), encoding="utf-16")
         self.write("excel.csv", "sep=;\n" + ratings().replace(",", ";"))
+        self.write("urls.txt", ratings().replace(",", " ").partition("\n")[2] + "data http://example.org/?a=1 3\n")
         self.write("large.csv", ratings(users=range(1, 9000)))
         self.write("model.csv", "model,item,rating\n" + ratings().partition("\n")[2])
         (self.scratch / "parts").mkdir()
         self.write("parts/part-00000", ratings())
         self.run_well("prepare", "ratings.csv", "--out", "prepared")
-        for name in ("ratings.gz", "utf16.csv", "excel.csv", "large.csv", "parts", "prepared"):
+        for name in ("ratings.gz", "utf16.csv", "excel.csv", "urls.txt", "large.csv", "parts", "prepared"):
             self.assertEqual(self.config_of(name, "--out", "m", "--epochs", 1)["data"]["train"], name)
         config = self.config_of("model.csv", "--out", "m", "--columns", "user=model,item=2,value=3", "--header", "yes")
         self.assertEqual(config["data"]["columns"]["user"], "model")
@@ -150,10 +156,25 @@ class FirstModelTest(ProgramTest):
                 ["ratings.csv", "--out", "m", "--split", "0.1", "--test", "test.csv"],
                 "command line: --split excludes --test",
             ),
+            (["ratings.csv", "--out", "m", "--split-by", "user"], "--split-by user: data.split needs"),
+            (
+                ["ratings.csv", "--out", "m", "--split-seed", "3", "--test", "test.csv"],
+                "command line: --split-seed excl",
+            ),
             (["ratings.csv", "--out", "ratings.csv"], "output.model: "),
         ):
             with self.subTest(arguments):
                 self.assertEqual(self.error_of("train", *arguments)[: len(expected)], expected)
+
+    def test_numbers_are_read_as_prepare_reads_them(self):
+        data = self.config_of("ratings.csv", "--out", "m", "--split", ".25", "--min-value", "02")["data"]
+        self.assertEqual((data["split"]["test"], data["min_value"]), (0.25, 2))
+
+    def test_data_without_ratings_gets_the_remedy(self):
+        self.write("clicks.csv", "user,item\n1,2\n")
+        self.run_well("prepare", "clicks.csv", "--implicit", "--out", "prepared")
+        for name in ("clicks.csv", "prepared"):
+            self.assertIn("--objective implicit", self.error_of("train", name, "--out", "m"))
 
     def test_the_summary_ends_with_a_command_that_works(self):
         for first in ("1", "-ann", "$(touch x) 'o neil'"):
@@ -169,11 +190,11 @@ class FirstModelTest(ProgramTest):
         last = self.run_well(
             "tune", "in/plays.2024.csv", "--objective", "implicit", "--factors", 4, "--budget", "20 epochs"
         ).splitlines()[-1]
-        self.assertEqual(last.split(), ["concerto", "train", "plays.tuned.toml"])
-        config = self.config_of("plays.tuned.toml")
+        self.assertEqual(last.split(), ["concerto", "train", "plays.2024.tuned.toml"])
+        config = self.config_of("plays.2024.tuned.toml")
         self.assertEqual(
             (config["model"]["objective"], config["model"]["rank"], config["output"]["model"]),
-            ("implicit", 4, "plays.model"),
+            ("implicit", 4, "plays.2024.model"),
         )
         self.run_well("tune", "ratings.csv", "--budget", "20 epochs", "--out", "best.toml")
         self.assertEqual(self.config_of("best.toml", "--out", "m")["data"]["train"], "ratings.csv")
@@ -186,6 +207,8 @@ class FirstModelTest(ProgramTest):
             ("train --factor 8", "; did you mean --factors?"),
             ("train --lambda 1", "; did you mean --set model.regularization=VALUE?"),
             ("train --quiet --colour", "train has no option --colour"),
+            ("train --seed 1", "; did you mean --set model.seed=VALUE?"),
+            ("train --test-size 0.1", "; did you mean --split?"),
             ("fit", "; did you mean train?"),
             ("eval", "; did you mean evaluate?"),
         ):

@@ -151,7 +151,7 @@ class IdsTest(ProgramTest):
 
     def test_a_slip_is_answered_by_a_question(self):
         self.train("user,item,rating\nada,Das Boot,5\nada,Amelie,4\nbob,Das Boot,3\n")
-        slips = (("recomend model --users ada", "no command recomend; did you mean recommend?"),
+        slips = (("recomend model --users ada", "unknown command recomend; did you mean recommend?"),
                  ("recommend model --user ada", "--user; did you mean --users?"),
                  ("recommend model --users adda", "does not know adda; did you mean ada?"),
                  ("similar model --items amelia", "does not know amelia; did you mean Amelie?"))

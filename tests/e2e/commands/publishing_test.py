@@ -76,7 +76,7 @@ class PublishingTest(ProgramTest):
         self.assertIn("output.publish_if: a test set is required; set data.split.test = 0.1", finished.stderr)
         finished = self.call("train", "run.toml", *settings(output={"publish_if": '["rmse < yesterday"]'}))
         self.assertEqual(finished.returncode, 2)
-        self.assertIn('compares with "yesterday"', finished.stderr)
+        self.assertIn('found "yesterday"', finished.stderr)
         self.assertFalse((self.scratch / "model").exists())
 
     def terminated(self):

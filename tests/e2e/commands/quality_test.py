@@ -111,7 +111,7 @@ class QualityTest(ProgramTest):
         self.assertGreater(shares["u000", "g0-01"], 0.5)
         self.assertGreater(shares["u001", "g1-02"], 0.5)
         self.assertLess(shares["u001", "g0-01"], 0.8)
-        self.assertIn("clicks", self.refused("recommend", "model", "--users", "u000", "--scores", "rating"))
+        self.assertIn("implicit feedback", self.refused("recommend", "model", "--users", "u000", "--scores", "rating"))
         self.write("other.txt", "nothing\nof this\n")
         self.assertIn("other.txt", self.refused("recommend", "model", "--users", "u000", "--items-file", "other.txt"))
         self.run_well("recommend", "model", "--users", "u000", "--exclude-items-file", "other.txt")

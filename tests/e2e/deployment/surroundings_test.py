@@ -237,7 +237,7 @@ class NothingSharedTest(SurroundingsTest):
     def test_doctor_advises_what_encrypts(self):
         page, _ = self.on_both(*DOCTOR, "--set", "security.require_encryption=true",
                                "--set", "cluster.collectives=gloo", status=1)
-        self.assertRegex(page, r'problem +encryption .* in the clear .*\n.* fix: set cluster.collectives = "channel"\n')
+        self.assertRegex(page, r'problem +encryption .* unencrypted .*\n.* fix: set cluster.collectives = "channel"\n')
         self.assertNotIn("trusted_fabric", page)
 
     def test_doctor_names_the_port_behind_a_firewall(self):

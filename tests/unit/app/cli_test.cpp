@@ -51,7 +51,7 @@ TEST_F(CliTest, VersionAndHelp) {
 TEST_F(CliTest, WrongArguments) {
   expect_refused({}, "command line: ");
   expect_refused({"fly"}, "command line: ");
-  expect_refused({"train"}, "CONFIG");
+  expect_refused({"train"}, "pass a data file or a configuration file");
   expect_refused({"train", "a.toml", "--sett", "x=1"}, "--sett");
   expect_refused({"train", path("missing.toml")}, "missing.toml");
   expect_refused({"evaluate", path("none"), "--data", "x"}, path("none") + " does not exist");
@@ -69,20 +69,20 @@ TEST_F(CliTest, NumbersOutOfRangeAreRefusedInPlainWords) {
                            const std::string& words) {
     arguments.push_back(option);
     arguments.push_back(value);
-    expect_refused(arguments, "command line: " + option + ": must be a " + words + ", not " + value);
+    expect_refused(arguments, "command line: " + option + ": must be " + words + ", not " + value);
   };
-  for (const char* value : {"nan", "inf", "much", ""}) refused(prepare, "--min-value", value, "number");
-  refused({"evaluate", path("m"), "--data", path("d")}, "--min-value", "nan", "number");
-  refused({"recommend", path("m")}, "--top", "0", "integer from 1 to 4294967295");
-  refused({"similar", path("m"), "--items", "1"}, "--top", "2.5", "integer from 1 to 4294967295");
-  refused({"inspect", path("m")}, "--threads", "-1", "integer from 0 to 4294967295");
-  refused(prepare, "--users", "-5", "integer from 0 to 4294967295");
-  refused(prepare, "--memory-limit", "-1", "integer from 0 to 18446744073709551615");
-  refused(prepare, "--split", "1", "number above 0 and below 1");
-  refused(synth, "--seed", "-1", "integer from 0 to 18446744073709551615");
-  refused(synth, "--users", "0", "integer from 1 to 4294967294");
-  refused(synth, "--zipf", "-0.5", "number of at least 0");
-  refused(synth, "--test-share", "1", "number of at least 0 and below 1");
+  for (const char* value : {"nan", "inf", "much", ""}) refused(prepare, "--min-value", value, "a number");
+  refused({"evaluate", path("m"), "--data", path("d")}, "--min-value", "nan", "a number");
+  refused({"recommend", path("m")}, "--top", "0", "an integer from 1 to 4294967295");
+  refused({"similar", path("m"), "--items", "1"}, "--top", "2.5", "an integer from 1 to 4294967295");
+  refused({"inspect", path("m")}, "--threads", "-1", "an integer from 0 to 4294967295");
+  refused(prepare, "--users", "-5", "an integer from 0 to 4294967295");
+  refused(prepare, "--memory-limit", "-1", "an integer from 0 to 18446744073709551615");
+  refused(prepare, "--split", "1", "a number above 0 and below 1");
+  refused(synth, "--seed", "-1", "an integer from 0 to 18446744073709551615");
+  refused(synth, "--users", "0", "an integer from 1 to 4294967294");
+  refused(synth, "--zipf", "-0.5", "a number of at least 0");
+  refused(synth, "--test-share", "1", "a number of at least 0 and below 1");
   std::vector<std::string> weighted = prepare;
   weighted.insert(weighted.end(), {"--values", "weight"});
   expect_refused(weighted, "--values requires --implicit");

@@ -28,18 +28,19 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"Key", "[model]\nrnak = 3\n", "run.toml:6: unknown key model.rnak; did you mean model.rank?"},
         Case{"KeyOfAnotherTable", "[solver]\nrank = 3\n",
              "run.toml:6: unknown key solver.rank; did you mean model.rank?"},
-        Case{"TableWithinTable", "[output.x]\n", "run.toml:5: unknown table [output.x]; did you mean [output]?"},
+        Case{"TableWithinTable", "[output.x]\n", "run.toml:5: unknown table [output.x]; [output] contains no tables"},
         Case{"Table", "[modle]\nrank = 3\n", "run.toml:5: unknown table [modle]; did you mean [model]?"},
         Case{"SplitKey", "[data.split]\ntset = 0.1\n",
              "run.toml:6: unknown key data.split.tset; did you mean data.split.test?"},
         Case{"FirstByLine", "[solver]\nzeta = 1\n[compute]\nalpha = 2\n",
-             "run.toml:6: unknown key solver.zeta; did you mean solver.decay?"},
+             "run.toml:6: unknown key solver.zeta; the keys of [solver] are kind, inner, cg_steps, cg_tolerance, "
+             "slice, momentum, accelerate, epochs, learning_rate, decay, value_scale, stop_after, stop_metric, refit"},
         Case{"Objective", "[model]\nobjective = \"implict\"\n",
              "run.toml:6: model.objective \"implict\" is not one of explicit, implicit; did you mean \"implicit\"?"},
         Case{"Solver", "[solver]\nkind = \"asl\"\n",
              "run.toml:6: solver.kind \"asl\" is not one of als, subspace, sgd; did you mean \"als\"?"},
         Case{"Backend", "[compute]\nbackend = \"gpu\"\n",
-             "run.toml:6: compute.backend \"gpu\" is not one of auto, reference, cpu, cuda; did you mean \"cpu\"?"}),
+             "run.toml:6: compute.backend \"gpu\" is not one of auto, reference, cpu, cuda; for a GPU use \"cuda\""}),
     kName);
 
 INSTANTIATE_TEST_SUITE_P(
@@ -53,7 +54,7 @@ INSTANTIATE_TEST_SUITE_P(
              "run.toml:6: model.biases must be true or false, not an integer (1)"},
         Case{"NumberForText", "report = 7\n", "run.toml:5: output.report must be a string, not an integer (7)"},
         Case{"FlagForNumber", "[model]\nregularization = true\n",
-             "run.toml:6: model.regularization must be a number, not true or false (true)"},
+             "run.toml:6: model.regularization must be a number, not a boolean (true)"},
         Case{"TableForKey", "[model.rank]\nx = 1\n", "run.toml:5: model.rank is a key, not a table"},
         Case{"DateForWord", "[model]\nobjective = 2024-01-31\n",
              "run.toml:6: model.objective must be a string, not a date or time"},
@@ -81,7 +82,7 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"NegativeRegularization", "[model]\nregularization = -0.5\n",
              "run.toml:6: model.regularization must be a finite number of at least 0, not -0.5"},
         Case{"MomentumOne", "[solver]\nmomentum = 1\n",
-             "run.toml:6: solver.momentum must be at least 0 and below 1, not 1"},
+             "run.toml:6: solver.momentum must be a number of at least 0 and below 1, not 1"},
         Case{"RateZero", "[solver]\nlearning_rate = 0.0\n",
              "run.toml:6: solver.learning_rate must be a finite number above 0, not 0.0"},
         Case{"ShareOne", "[data.split]\ntest = 1.0\n",
@@ -102,9 +103,9 @@ INSTANTIATE_TEST_SUITE_P(
              "run.toml:8: model.alpha cannot be combined with model.unobserved_weight (run.toml:7); set only one of "
              "them"},
         Case{"SplitWithoutShare", "[data.split]\nby = \"user\"\n",
-             "run.toml:5: data.split needs the fraction to hold out, such as {test = 0.1}"},
+             "run.toml:5: data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1"},
         Case{"EmptySplit", "[data.split]\n",
-             "run.toml:5: data.split needs the fraction to hold out, such as {test = 0.1}"},
+             "run.toml:5: data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1"},
         Case{"BiasesImplicit", "[model]\nobjective = \"implicit\"\nbiases = true\n",
              "run.toml:7: model.biases needs model.objective = \"explicit\""},
         Case{"SgdImplicit", "[model]\nobjective = \"implicit\"\n[solver]\nkind = \"sgd\"\n",
@@ -132,14 +133,14 @@ INSTANTIATE_TEST_SUITE_P(
              "run.toml:7: solver.momentum needs solver.kind = \"als\""},
         Case{"CholeskyRank", "[model]\nrank = 1025\n[solver]\ninner = \"cholesky\"\n",
              "run.toml:8: solver.inner = \"cholesky\" supports at most 1024 factors, not 1025; use solver.inner = "
-             "\"cg\" or "
-             "solver.kind = \"subspace\""},
+             "\"cg\" or solver.kind = \"subspace\""},
         Case{"StopAfter", "[solver]\nstop_after = 3\n",
              "run.toml:6: solver.stop_after needs data.validation, a file or a fraction of the training data"},
         Case{"StopMetric", "[solver]\nstop_metric = \"rmse\"\n",
              "run.toml:6: solver.stop_metric needs solver.stop_after"},
         Case{"Pace", "[emulation]\npace = 2.5\n",
-             "run.toml:6: emulation.pace needs compute.threads = 1: a step is paced by the CPU time of its thread"},
+             "run.toml:6: emulation.pace needs compute.threads = 1, because a step is paced by the CPU time of its "
+             "thread"},
         Case{"SlowRanks", "[emulation]\nslow_ranks = 1\n", "run.toml:6: emulation.slow_ranks needs emulation.pace"}),
     kName);
 
@@ -178,10 +179,10 @@ TEST(ConfigErrors, Overrides) {
 
 TEST(ConfigErrors, Metrics) {
   const std::string unknown = error_of("[evaluate]\nmetrics = [\"rmse\", \"recal@20\"]\n");
-  EXPECT_EQ(unknown.find("run.toml:6: evaluate.metrics is wrong: "), 0U) << unknown;
+  EXPECT_EQ(unknown.find("run.toml:6: evaluate.metrics is invalid: "), 0U) << unknown;
   EXPECT_NE(unknown.find("recal@20"), std::string::npos) << unknown;
   const std::string stop = error_of("[solver]\nstop_metric = \"loss\"\n");
-  EXPECT_EQ(stop.find("run.toml:6: solver.stop_metric is wrong: "), 0U) << stop;
+  EXPECT_EQ(stop.find("run.toml:6: solver.stop_metric is invalid: "), 0U) << stop;
 }
 
 TEST(ConfigErrors, RequiredKeys) {
@@ -209,28 +210,27 @@ TEST(ConfigErrors, LevelsButStrongExcludeWhatRestsOnAllDoingTheSame) {
             "--set solver.accelerate=true: solver.accelerate needs replication.level = \"strong\"");
   EXPECT_EQ(error_of(eventual, {"solver.momentum=0.2"}),
             "--set solver.momentum=0.2: solver.momentum needs replication.level = \"strong\"");
-  EXPECT_EQ(error_of(eventual, {"replication.collective=grams"}),
-            "--set replication.collective=grams: replication.collective = \"grams\" needs replication.level = "
-            "\"strong\"");
+  EXPECT_EQ(
+      error_of(eventual, {"replication.collective=grams"}),
+      "--set replication.collective=grams: replication.collective = \"grams\" needs replication.level = \"strong\"");
   EXPECT_EQ(error_of(eventual, {"replication.max_lag=7"}),
             "--set replication.max_lag=7: replication.max_lag needs replication.level = \"bounded\"");
   EXPECT_EQ(error_of("", {"replication.sample_seconds=0.5"}),
             "--set replication.sample_seconds=0.5: replication.sample_seconds needs replication.level = \"bounded\" or "
             "\"eventual\"");
-  EXPECT_EQ(error_of("", {"replication.window_kib=512"}),
-            "--set replication.window_kib=512: replication.window_kib needs replication.level = \"bounded\" or "
-            "\"eventual\"");
-  EXPECT_EQ(error_of("", {"replication.precision=fp32"}),
-            "--set replication.precision=fp32: replication.precision needs replication.level = \"bounded\" or "
-            "\"eventual\"");
+  EXPECT_EQ(
+      error_of("", {"replication.window_kib=512"}),
+      "--set replication.window_kib=512: replication.window_kib needs replication.level = \"bounded\" or \"eventual\"");
+  EXPECT_EQ(
+      error_of("", {"replication.precision=fp32"}),
+      "--set replication.precision=fp32: replication.precision needs replication.level = \"bounded\" or \"eventual\"");
 }
 
 TEST(ConfigErrors, LevelsOfTables) {
   EXPECT_EQ(error_of("[replication.items]\nlevel = \"bounded\"\n"),
             "run.toml:6: replication.items.level needs replication.level = \"bounded\" or \"eventual\"");
   EXPECT_EQ(error_of("", {"replication.level=eventual", "replication.users.max_lag=3"}),
-            "--set replication.users.max_lag=3: replication.users.max_lag needs replication.users.level = "
-            "\"bounded\"");
+            "--set replication.users.max_lag=3: replication.users.max_lag needs replication.users.level = \"bounded\"");
   EXPECT_EQ(error_of("[replication.items]\nmax_lagg = 2\n"),
             "run.toml:6: unknown key replication.items.max_lagg; did you mean replication.items.max_lag?");
 }
@@ -285,8 +285,8 @@ TEST(ConfigErrors, WhatIsNoConfigurationAtAll) {
 }
 
 TEST(ConfigErrors, StayOneLineWhateverTheTextHolds) {
-  EXPECT_EQ(error_of("[model]\n\"ra\\nnk\" = 3\n"),
-            R"(run.toml:6: unknown key model."ra\u000Ank"; did you mean model.rank?)");
+  EXPECT_THAT(error_of("[model]\n\"ra\\nnk\" = 3\n"),
+              ::testing::StartsWith(R"(run.toml:6: unknown key model."ra\u000Ank"; the keys of [model] are )"));
   EXPECT_EQ(error_of("", {"ra\nnk=3"}), "--set ra?nk=3: unknown key ra?nk; did you mean model.rank?");
   EXPECT_EQ(error_of("[solver]\nkind = \"a\\nls\"\n"),
             R"(run.toml:6: solver.kind "a\u000Als" is not one of als, subspace, sgd; did you mean "als"?)");
@@ -304,7 +304,7 @@ TEST(ConfigErrors, AQuotedKeyWithADotIsNoKeyOfATable) {
 TEST(ConfigErrors, DeepTablesAreRefusedByTheirOutermostUnknown) {
   std::string deep = "[model.a";
   for (int k = 0; k < 4000; ++k) deep += ".a";
-  EXPECT_EQ(error_of(deep + "]\n"), "run.toml:5: unknown table [model.a]; did you mean [model]?");
+  EXPECT_EQ(error_of(deep + "]\n"), "run.toml:5: unknown table [model.a]; [model] contains no tables");
 }
 
 TEST(ConfigErrors, Files) {

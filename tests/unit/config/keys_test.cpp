@@ -59,7 +59,7 @@ TEST(ConfigKeys, FormatsAreThoseOfTheReaders) {
     EXPECT_EQ(parse("", {"data.format=" + format}).data.format, format);
   }
   EXPECT_THAT(error_of("", {"data.format=unheard_of"}),
-              HasSubstr("is not one of auto, text, adjacency, matrix_market, libmf, npz, json_lines;"));
+              HasSubstr("is not one of auto, text, adjacency, matrix_market, libmf, npz, json_lines"));
 }
 
 TEST(ConfigKeys, WritingEveryDefaultOutChangesNothing) {

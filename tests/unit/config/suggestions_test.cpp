@@ -34,6 +34,7 @@ TEST(Suggestions, FindMisspelledMisplacedAndForeignKeys) {
                                        {"solver.learningRate", "solver.learning_rate"},
                                        {"replication.item.level", "replication.items.level"},
                                        {"model.factors", "model.rank"},
+                                       {"evaluate.k", "evaluate.metrics"},
                                        {"no_components", "model.rank"},
                                        {"model.regParam", "model.regularization"},
                                        {"model.lambda", "model.regularization"},
@@ -50,7 +51,8 @@ TEST(Suggestions, EveryKeyMeansItself) {
 }
 
 TEST(Suggestions, UnrelatedNamesGetNone) {
-  for (const char* name : {"model.dropout", "solver.batch_size", "model.x", "data.shuffle", "model.", "", "data.top"}) {
+  for (const char* name :
+       {"model.dropout", "solver.batch_size", "model.x", "data.shuffle", "model.", "", "data.top", "solver.mode"}) {
     EXPECT_EQ(meant_key(name), "") << name;
   }
   EXPECT_THAT(key_hint("compute.colour"), ::testing::StartsWith("; the keys of [compute] are backend, threads, "));

@@ -157,22 +157,22 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"NoText", kRequired + "settings = [3]\n" + kCase,
              "sweep.toml:3: settings must be a list of strings, but one element is not a string"},
         Case{"NoList", kRequired + "settings = \"model.rank=3\"\n" + kCase,
-             "sweep.toml:3: settings must be a list of settings, such as [\"solver.epochs=12\"], not text "
+             "sweep.toml:3: settings must be a list of settings, such as [\"solver.epochs=12\"], not a string "
              "(\"model.rank=3\")"},
         Case{"Runners", kRequired + kCase + "[[case]]\nname = \"b\"\nsettings = [\"output.model=x\"]\n",
              "sweep.toml:10: output.model cannot be set, because concerto bench sets it for each run"},
         Case{"RunnersOfANetwork",
              kRequired + "[[case]]\nname = \"b\"\nnetwork = {delay_ms = 1}\nsettings = [\"cluster.channel_port=9\"]\n" +
                  "level = [{name = \"strong\"}]\n",
-             "sweep.toml:6: cluster.channel_port is decided by the runner where a case has a network, and cannot be "
-             "set"}),
+             "sweep.toml:6: cluster.channel_port cannot be set in a case with a network, because concerto bench sets "
+             "it for each run"}),
     kName);
 
 INSTANTIATE_TEST_SUITE_P(
     Cases, SweepError,
     testing::Values(
         Case{"Key", kRequired + kCase + "[[case]]\nname = \"b\"\nlimit = []\n",
-             "sweep.toml:10: unknown key limit of [[case]]; did you mean limits?"},
+             "sweep.toml:10: unknown key limit in [[case]]; did you mean limits?"},
         Case{"Twice", kRequired + kCase + kCase, "sweep.toml:8: case one is defined twice"},
         Case{"NoName", kRequired + "[[case]]\nranks = 2\n", "sweep.toml:3: [[case]] name is required"},
         Case{"NoLevels", kRequired + "[[case]]\nname = \"b\"\n",
@@ -182,13 +182,13 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"Baseline", kRequired + "[[case]]\nname = \"b\"\nbaseline = \"storng\"\nlevel = [{name = \"strong\"}]\n",
              "sweep.toml:5: case b has no level \"storng\"; did you mean strong?"},
         Case{"DefaultBaseline", kRequired + "[[case]]\nname = \"b\"\nlevel = [{name = \"eventual\"}]\n",
-             "sweep.toml:3: case b has no level \"strong\"; did you mean eventual?"},
+             "sweep.toml:3: case b has no level \"strong\"; expected one of: eventual"},
         Case{"Ranks", kRequired + "[[case]]\nname = \"b\"\nranks = 0\n",
              "sweep.toml:5: ranks must be from 1 to 4096, not 0"},
         Case{"LimitOfNoLevel",
              kRequired + "[[case]]\nname = \"b\"\nlimits = [{level = \"x\", at_most = 1}]\n" +
                  "level = [{name = \"strong\"}]\n",
-             "sweep.toml:5: case b has no level \"x\"; did you mean strong?"},
+             "sweep.toml:5: case b has no level \"x\"; expected one of: strong"},
         Case{"LimitOfTheBaseline",
              kRequired + "[[case]]\nname = \"b\"\nlimits = [{level = \"strong\", at_most = 1}]\n" +
                  "level = [{name = \"strong\"}]\n",
@@ -202,7 +202,8 @@ INSTANTIATE_TEST_SUITE_P(
                  "level = [{name = \"strong\"}, {name = \"e\"}]\n",
              "sweep.toml:5: aim must be at most at_most (0.5), not 0.6"},
         Case{"NetworkKey", kRequired + "[[case]]\nname = \"b\"\nnetwork = {delay = 3}\nlevel = [{name = \"strong\"}]\n",
-             "sweep.toml:5: unknown key delay of network; did you mean delay_ms?"},
+             "sweep.toml:5: unknown key delay in network; expected one of: delay_ms, jitter_ms, rate_mbit, "
+             "compute_to_bytes, phases"},
         Case{"ComputingToNoBytes",
              kRequired + "[[case]]\nname = \"b\"\nnetwork = {compute_to_bytes = 1}\nlevel = [{name = \"strong\"}]\n",
              "sweep.toml:5: compute_to_bytes needs rate_mbit, because transfers take no time without a rate"},
@@ -225,10 +226,9 @@ std::string sweep_with_case_keys(const std::string& keys) {
 }
 
 TEST(SweepPhases, WhatAPhaseDoesNotNameIsTheNetworks) {
-  const Sweep sweep =
-      parse_sweep(sweep_with_case_keys("network = {delay_ms = 5, rate_mbit = 100, "
-                                       "phases = [{from_seconds = 1, rate_mbit = 2}, {from_seconds = 2.5}]}"),
-                  "sweep.toml");
+  const Sweep sweep = parse_sweep(sweep_with_case_keys("network = {delay_ms = 5, rate_mbit = 100, phases = "
+                                                       "[{from_seconds = 1, rate_mbit = 2}, {from_seconds = 2.5}]}"),
+                                  "sweep.toml");
   EXPECT_THAT(sweep.cases.at(0).network.value().phases,
               ElementsAre(testing::FieldsAre(1.0, 5.0, 0.0, 2.0), testing::FieldsAre(2.5, 5.0, 0.0, 100.0)));
 }

@@ -78,7 +78,7 @@ TEST(Versions, APlainModelNeverReplacesThem) {
               }),
               HasSubstr("contains model versions"));
   for (const char* path : {"m", "m/", "m@v1", "m@v2", "m/versions/v1", "m/versions/v2"}) {
-    EXPECT_THAT(message_of([&] { save_model(late, folder / path); }), HasSubstr("(output.tag)")) << path;
+    EXPECT_THAT(message_of([&] { save_model(late, folder / path); }), HasSubstr("set output.tag")) << path;
   }
   EXPECT_THAT(message_of([&] { check_model_target(ModelTarget(folder / "m", "V1", true)); }),
               HasSubstr("version v1 already exists"));

@@ -59,7 +59,7 @@ TEST(Requests, WhatIsWrongIsSaid) {
       {"", "", 422, "user is required"},
       {"usr=1", "", 422, "did you mean user"},
       {"", R"([{"user": 1}, {"usr": 2}])", 422, "batch[1]: "},
-      {"user=1&user=2", "", 422, "twice"},
+      {"user=1&user=2", "", 422, "more than once"},
       {"user=1&top=0", "", 422, "a positive integer"},
       {"user=1&top=5", "", 422, "--max-list"},
       {"user=1&allow=a,b,c,d,e", "", 422, "allow exceeds 4"},

@@ -153,7 +153,7 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
                              [this] { training_.confirm(); }};
     const WritingFacts written = write_model_together(model_, publication.target, training_.trainer().plan(),
                                                       communicator, roster.formed, hooks);
-    writers = fmt::format(", its rows by {} of {} workers", written.writers, steps.ranks());
+    writers = fmt::format(", with rows from {} of {} workers", written.writers, steps.ranks());
     if (!written.is_seen_here) word += ", in a directory that is not shared with this machine";
   }
   tell(word, writers, is_displaced);

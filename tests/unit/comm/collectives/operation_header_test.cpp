@@ -54,9 +54,10 @@ TEST(OperationHeader, AnotherTagOrKindIsNamedWithBothRanks) {
   const auto failure = disagreement(some_header(2), encode(theirs), 5);
   ASSERT_TRUE(failure);
   EXPECT_EQ(failure->kind, FailureKind::kMismatch);
-  EXPECT_EQ(failure->message,
-            "rank 2 is at all-gather (membership 1, step 1099511627776, item partitions, operation 4), but rank 5 at "
-            "barrier (membership 1, step 1099511627776, item partitions, operation 9)");
+  EXPECT_EQ(
+      failure->message,
+      "rank 2 is at all-gather (membership 1, step 1099511627776, item partitions, operation 4), but rank 5 is at "
+      "barrier (membership 1, step 1099511627776, item partitions, operation 9)");
 }
 
 TEST(OperationHeader, WhatDiffersWithinAnOperationIsSaid) {

@@ -91,7 +91,7 @@ TEST_F(TimesReader, OneClearDateTellsWhereTheDayStandsInAll) {
   const Error unclear = error_of_times({"04/04/2021", "03/04/2021"});
   EXPECT_EQ(unclear.code(), ErrorCode::kBadInput);
   EXPECT_THAT(unclear.message(), HasSubstr("03/04/2021"));
-  EXPECT_THAT(unclear.message(), HasSubstr("2021-01-31"));
+  EXPECT_THAT(unclear.message(), HasSubstr("YYYY-MM-DD"));
   const Error both = error_of_times({"13/04/2021", "04/13/2021"});
   EXPECT_THAT(both.message(), HasSubstr("13/04/2021"));
   EXPECT_THAT(both.message(), HasSubstr("04/13/2021"));
