@@ -155,6 +155,8 @@ std::string_view meant_key(std::string_view name) {
 }
 
 std::string key_hint(std::string_view name) {
+  if (name.ends_with('"') && name.find('.', name.find('"')) != std::string_view::npos)
+    return "; a key in quotes cannot name a table";
   if (const KeySynonyms* synonyms = find_synonyms(name)) {
     return fmt::format("; {} is {}", synonyms->meaning, synonyms->key);
   }

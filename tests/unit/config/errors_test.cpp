@@ -298,7 +298,7 @@ TEST(ConfigErrors, StayOneLineWhateverTheTextHolds) {
 
 TEST(ConfigErrors, AQuotedKeyWithADotIsNoKeyOfATable) {
   EXPECT_EQ(error_of("\"model.rank\" = 3\n"),
-            "run.toml:5: unknown key output.\"model.rank\"; did you mean model.rank?");
+            "run.toml:5: unknown key output.\"model.rank\"; a key in quotes cannot name a table");
 }
 
 TEST(ConfigErrors, DeepTablesAreRefusedByTheirOutermostUnknown) {
