@@ -1,6 +1,6 @@
 """Alternating least squares for implicit feedback, compatible with the `implicit` library.
 
-A program written for `implicit.als.AlternatingLeastSquares` works after changing the import. Matrices have a row for
+To port a program from `implicit.als.AlternatingLeastSquares`, change only the import. Matrices have a row for
 each user and a column for each item, and ids are row or column indices. A positive value is the confidence that the
 user likes the item, and a negative value is the confidence that the user dislikes it.
 
@@ -52,13 +52,13 @@ class AlternatingLeastSquares:
     regularization : float, default=0.01
         The L2 penalty on the factors.
     alpha : float, default=1.0
-        The confidence of an interaction is its value times `alpha`. An unobserved pair has the confidence 1.
+        The confidence of an interaction is its value times `alpha`. Unobserved pairs have a confidence of 1.
     dtype : floating-point data type, default=numpy.float32
         The type of the factor arrays. The engine always computes in float32.
     use_native : bool, default=True
         Ignored; accepted for compatibility with `implicit`.
     use_cg : bool, default=True
-        Whether to solve each row with `cg_steps` conjugate gradient steps instead of exactly.
+        If True, update each factor vector with `cg_steps` conjugate gradient steps. If False, use an exact solver.
     use_gpu : bool, default=False
         Must be False, because this package runs on the CPU only.
     iterations : int, default=15
@@ -125,7 +125,7 @@ class AlternatingLeastSquares:
     def fit(self, user_items: Any, show_progress: bool = True, callback: Callback | None = None) -> None:
         """Train the model, continuing from its current factors if it has any.
 
-        If you press Ctrl-C, the model keeps the factors from the last callback or, if none ran, from before the call.
+        After Ctrl-C, the model has the factors that the last callback saw. If no callback ran, the model is unchanged.
 
         Parameters
         ----------
@@ -240,7 +240,7 @@ class AlternatingLeastSquares:
         userid : int or array-like of shape (n_queries,)
             The user ids. An id out of range raises `IndexError`, unless `recalculate_user` is set.
         user_items : CSR matrix of shape (n_queries, n_items)
-            One row for each id, in the same order. Used only by `filter_already_liked_items` and `recalculate_user`.
+            One row for each id, in the same order. Needed only for `filter_already_liked_items` or `recalculate_user`.
         N : int, default=10
             The number of items for each user. If `items` is given, `N` is capped at the number of candidates.
         filter_already_liked_items : bool, default=True
@@ -341,7 +341,7 @@ class AlternatingLeastSquares:
         itemid : int
             The id of the item whose score is explained.
         user_weights : tuple or None, default=None
-            The `user_weights` that an earlier call returned for this user. Passing them avoids most of the computation.
+            The `user_weights` that an earlier call returned for this user. Reusing them saves most of the computation.
         N : int, default=10
             The maximum number of contributions.
 

@@ -26,7 +26,7 @@ class NotFittedError(ValueError, AttributeError):
 class Factorization:
     """Matrix factorization of ratings or implicit feedback, trained by ALS, iALS++ or SGD.
 
-    Ids are strings or integers, and keep their type in results. The `concerto` command uses the same model format.
+    Ids can be strings or integers; results use the same type. The `concerto` command uses the same model format.
     After `fit`, the properties that end in an underscore, such as `user_factors_`, contain the learned model.
 
     Parameters
@@ -34,18 +34,18 @@ class Factorization:
     objective : {"explicit", "implicit"}, default="explicit"
         Use "explicit" for ratings and "implicit" for implicit feedback, such as clicks, plays or purchases.
     solver : {"als", "subspace", "sgd"} or None, default=None
-        The algorithm; "subspace" is iALS++, and "sgd" supports only ratings. None selects "sgd" for ratings, unless
-        `regularization` or an ALS setting is set, and "als" otherwise.
+        The algorithm; "subspace" is iALS++, and "sgd" supports only ratings. If None, ratings use "sgd" and
+        implicit feedback uses "als". Ratings also use "als" if you set `regularization` or an ALS option.
     rank : int or None, default=64
-        The number of factors. None also means 64, but lets `tune` try larger values.
+        The number of factors. If None, `fit` uses 64, and `tune` may try larger values.
     epochs : int or None, default=None
         The number of passes over the data. None selects 10 to 20, depending on the objective and the solver.
     regularization : float or None, default=None
-        The L2 penalty on the factors. None chooses it from the data. If you set it, the other hyperparameters use
-        fixed defaults instead of data-dependent ones, and a rating model has no biases by default.
+        The L2 penalty on the factors. If None, it is chosen from the data. Setting it gives the other hyperparameters
+        fixed defaults instead of data-dependent ones, and turns the biases of a rating model off by default.
     alpha : float or None, default=None
-        For implicit feedback: an interaction has the weight `1 + alpha * value`, and an unobserved pair has the
-        weight 1. If None, values are ignored by default. Cannot be combined with `unobserved_weight`.
+        For implicit feedback: an interaction has a weight of `1 + alpha * value`, and an unobserved pair has a
+        weight of 1. If None, values are ignored by default. Cannot be combined with `unobserved_weight`.
     unobserved_weight : float or None, default=None
         For implicit feedback: the weight of the loss term that pulls the score of every user-item pair toward 0.
         An observed pair has a second term, by default of weight 1, that pulls its score toward 1. If None, the
@@ -150,7 +150,7 @@ class Factorization:
     # -- training --
 
     def fit(self, X: Any, y: Any = None) -> Factorization:  # noqa: N803, as scikit-learn has it
-        """Train a new model. Ctrl-C stops training within about a second, leaving the previous model in place.
+        """Train a new model. Ctrl-C stops training within about a second and keeps the previous model.
 
         Parameters
         ----------
@@ -159,7 +159,7 @@ class Factorization:
             a SciPy sparse matrix of shape (n_users, n_items); an array or list of rows `(user, item)`,
             `(user, item, value)` or `(user, item, value, time)`; or a tuple of such columns.
         y : array-like of shape (n_interactions,), default=None
-            The values, which replace those in `X`. Must be None if `X` is a path or a sparse matrix.
+            The interaction values, which override those in `X`. Must be None if `X` is a path or a sparse matrix.
 
         Returns
         -------
@@ -189,9 +189,9 @@ class Factorization:
              epochs: int = 60, seconds: float = float("inf")) -> Factorization:
         """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
 
-        The search always varies the regularization and the implicit feedback weight, starting from the current values.
+        The search starts from the current values and always varies the regularization and any implicit feedback weight.
         It varies `rank` and `solver` only if they are None. The best values are stored in the estimator's parameters,
-        including `settings`. They are specific to the objective, so use a new estimator for another objective.
+        including `settings`. These values suit only this objective; use a new estimator for another one.
 
         Parameters
         ----------
@@ -203,14 +203,14 @@ class Factorization:
             The metric to optimize, as in `evaluate`. None uses the first metric in the setting "evaluate.metrics",
             by default "rmse" for ratings and "recall@20" for implicit feedback.
         epochs : int, default=60
-            The budget of training epochs for all trials together.
+            The total number of training epochs to spend on all trials.
         seconds : float, default=inf
             The time budget. The search ends when either budget is used up, but always runs at least one trial.
 
         Returns
         -------
         self : Factorization
-            The estimator with the new parameters and `trials_`.
+            This estimator. Its parameters are set to the best values found, and `trials_` lists all trials.
         """
         if epochs < 1:
             raise ValueError(f"epochs must be at least 1, not {epochs}")
@@ -306,7 +306,7 @@ class Factorization:
         Parameters
         ----------
         histories : path, data frame, sparse matrix, array-like or tuple
-            The users' interactions, as in `fit`. A user's own items are not recommended. Unknown items are ignored.
+            The users' interactions, as in `fit`. Items in a history are not recommended. Unknown items are ignored.
         n : int, default=10
             The maximum number of items for each user.
 
@@ -381,7 +381,7 @@ class Factorization:
         Returns
         -------
         scores : ndarray of float32 of shape (n_pairs,)
-            `mean_` plus both biases plus the dot product of the factors. The terms of an unknown user or item are 0.
+            `mean_` plus both biases plus the dot product of the factors. An unknown id has no bias or factors.
 
         Examples
         --------
@@ -476,7 +476,7 @@ class Factorization:
 
     @property
     def metrics_(self) -> dict[str, float]:
-        """The metrics on the test set that `settings={"data.split.test": 0.1}` holds out. Empty without a test set."""
+        """The test metrics. Empty unless a test set is held out, as with `settings={"data.split.test": 0.1}`."""
         return dict(self._fitted().metrics())
 
     @property
