@@ -34,6 +34,8 @@ SUFFIXES = {
 }
 CPP_INCLUDE = re.compile(r"\s*#\s*(include\b|define\s+HWY_TARGET_INCLUDE\b)")
 SHELL_INCLUDE = re.compile(r"\s*((\.|source)\s[^;&|]*$|#\s*shellcheck\s+source)")
+CPP_TOKEN = re.compile(r"""//[^\n]*|/\*.*?\*/|R"(\w*)\(.*?\)\1"|"(?:[^"\\\n]|\\.)*"|\w[\w']*|'(?:[^'\\\n]|\\.)*'|\S""",
+                       re.DOTALL)
 SEARCH_PATH = re.compile(r"sys\.path\b")
 
 
@@ -122,6 +124,20 @@ class Version:
     def equals(self, other: "Version") -> bool:
         return self.content == other.content or self.digest == other.digest
 
+    @cached_property
+    def code(self) -> list[str]:
+        """The tokens of a C++ file, without its comments and with an empty string for each run of string literals."""
+        tokens: list[str] = []
+        for match in CPP_TOKEN.finditer("\n".join(self.lines.values())):
+            token = "" if match[0].startswith(('"', 'R"')) else match[0]
+            is_plain_comment = token.startswith(("//", "/*")) and "NOLINT" not in token
+            if not is_plain_comment and (token or tokens[-1:] != [""]):
+                tokens.append(token)
+        return tokens
+
+    def only_rewords(self, old: "Version") -> bool:
+        return self.language is Language.CPP and self.code == old.code
+
     def similarity(self, other: "Version") -> float:
         shared = sum(min(self.weights[line], other.weights[line]) for line in self.weights.keys() & other.weights)
         return 2 * shared / max(1, self.weights.total() + other.weights.total())
@@ -207,7 +223,8 @@ def select(root: Path, since: str, history: Sequence[str], long: bool = False) -
 
     Files that existed in the commit history[0] are selected with their new and changed lines only. They are followed
     through the other commits of `history`, which finds a file that was first rewritten and then moved. With `long`,
-    all files that were added after history[0] are selected too, except tests.
+    all files that were added after history[0] are selected too, except tests. So are the C++ files in which only strings
+    and comments changed, because a change of wording can touch hundreds of files and clang-tidy is slow.
     """
     before = committed_tree(root, history[0])
     exempt = set(before)
@@ -223,6 +240,8 @@ def select(root: Path, since: str, history: Sequence[str], long: bool = False) -
     for path, version in sorted(now.items()):
         origin = origin_of.get(path)
         is_changed = origin is None or not version.equals(before[origin])
+        if origin is not None and is_changed and not long and version.only_rewords(before[origin]):
+            continue
         if origin is not None and origin in exempt:
             if is_changed and (lines := version.lines_changed_since(before[origin])):
                 selection.append(Selected(path, version.language, lines))

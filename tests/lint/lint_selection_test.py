@@ -70,6 +70,14 @@ class LintSelectionTest(unittest.TestCase):
                          {"a.cu": Language.CPP, "b-inl.h": Language.CPP, "c.pyi": Language.PYTHON, "d": Language.PYTHON,
                           "e.sh": Language.SHELL, "f": Language.SHELL, "g.sbatch": Language.SHELL})
 
+    def test_reworded_sources_are_left_to_the_long_run(self):
+        old = source("a") + 'f("one", \'"\', 1\'000);  // Old.\n'
+        self.start({}, {"words.cpp": old, "code.cpp": old, "silenced.cpp": old})
+        self.write({"words.cpp": source("a") + '/* New. */ f("two // "\n  R"(")", \'"\', 1\'000);\n',
+                    "code.cpp": old.replace("000", "001"), "silenced.cpp": old.replace("Old.", "NOLINT")})
+        self.assertEqual(self.selected(), ["code.cpp", "silenced.cpp"])
+        self.assertEqual(self.selected(long=True), ["code.cpp", "silenced.cpp", "words.cpp"])
+
     def test_moves_and_includes_are_not_changes(self):
         before = '#include "a.hpp"\n#include <map>\n#define HWY_TARGET_INCLUDE "b.cpp"\n'
         after = '#include <map>\n\n#include "x/a.hpp"  // A\n#include "y.hpp"\n#define HWY_TARGET_INCLUDE "x/b.cpp"\n'
