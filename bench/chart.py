@@ -47,7 +47,7 @@ def chart(cases: Cases, threads: int) -> str:
             for program, time in sorted(times.items(), key=lambda pair: pair[1]):
                 color = "#0b62c4" if program == "Concerto" else "#a9b1ba"
                 parts.append(f'<rect x="{LEFT}" y="{y}" width="{time * scale:.0f}" height="{BAR - 2}" fill="{color}"/>')
-                parts.append(text(LEFT + time * scale + 6, y + 11, f"{program} {time:.1f}"))
+                parts.append(text(LEFT + time * scale + 6, y + 11, f"{program}: {time:.1f}x"))
                 y += BAR
             y += 8
     return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y + 6}" '

@@ -27,7 +27,7 @@ void ReferenceBackend::solve_rows(const SolveStep& step) {
   if (step.inner == InnerSolver::kCholesky && target.rank() > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
                 "cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
-                    "; set solver.inner = \"cg\" or solver.kind = \"subspace\"",
+                    R"(; set solver.inner = "cg" or solver.kind = "subspace")",
                 "solver.inner");
   }
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {

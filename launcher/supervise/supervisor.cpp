@@ -273,13 +273,14 @@ void Supervisor::signalled(int number, Tick now) {
     phase_ = Phase::kAskedToStop;
     if (passed_on == SIGTERM) is_terminated_ = true;
     stop_signal_ = passed_on;
-    effects_.push_back(Notice{fmt::format("{}: forwarded to {} worker{}; send it again to kill {}", signal_name(number),
-                                          running, running == 1 ? "" : "s", running == 1 ? "it" : "them")});
+    effects_.emplace_back(
+        Notice{fmt::format("{}: forwarded to {} worker{}; send it again to kill {}", signal_name(number), running,
+                           running == 1 ? "" : "s", running == 1 ? "it" : "them")});
     signal_all(passed_on);
     if (peers() > 0) effects_.push_back(PublishStopping{number});
   } else if (phase_ != Phase::kKilling) {
     if (stop_signal_ == 0) stop_signal_ = passed_on;
-    effects_.push_back(Notice{fmt::format("{} received again; killing all workers", signal_name(number))});
+    effects_.emplace_back(Notice{fmt::format("{} received again; killing all workers", signal_name(number))});
     kill_all(now);
   }
   finish_if_done(now);
@@ -306,7 +307,7 @@ void Supervisor::job_failed(const JobFailure& failure, Tick now) {
   if (!was_failing) {
     // Why is said once, at the end.
     if (count(Member::State::kRunning) > 0) {
-      effects_.push_back(Notice{fmt::format("the job has failed; stopping {}", ranks_of(options_.node))});
+      effects_.emplace_back(Notice{fmt::format("the job has failed; stopping {}", ranks_of(options_.node))});
     }
     if (phase_ == Phase::kRunning) {
       stop_all(now);
@@ -323,8 +324,8 @@ void Supervisor::node_stopping(std::uint32_t node, int signal, bool is_run) {
   stopping_nodes_.emplace(node, signal);
   if (signal == SIGTERM || signal == SIGHUP) is_terminated_ = true;
   if (is_over_ || node == options_.node || std::exchange(is_stop_announced_, true) || stop_signal_ != 0) return;
-  effects_.push_back(Notice{fmt::format("{} received {} and is stopping {}{}", name_of(node), signal_name(signal),
-                                        ranks_of(node), is_run ? "; this stops the whole job" : "")});
+  effects_.emplace_back(Notice{fmt::format("{} received {} and is stopping {}{}", name_of(node), signal_name(signal),
+                                           ranks_of(node), is_run ? "; this stops the whole job" : "")});
 }
 
 void Supervisor::node_heard(std::uint32_t node, Tick now) {
@@ -405,13 +406,13 @@ void Supervisor::tick(Tick now) {
                            numbered("launcher", {absent_nodes_.begin(), absent_nodes_.end()}), options_.rendezvous)});
   }
   if (kill_at_ && now >= *kill_at_ && options_.keeping_grace > Tick{0} && is_anyone_keeping()) {
-    effects_.push_back(Notice{
+    effects_.emplace_back(Notice{
         fmt::format("a worker is still saving its last epoch; waiting up to {} s more (set --grace to limit the wait)",
                     options_.keeping_grace.count() / 1000)});
     kill_at_ = now + std::exchange(options_.keeping_grace, Tick{0});
   }
   if (kill_at_ && now >= *kill_at_) {
-    if (is_anyone_running) effects_.push_back(Notice{"the grace period has expired; killing all workers"});
+    if (is_anyone_running) effects_.emplace_back(Notice{"the grace period has expired; killing all workers"});
     kill_all(now);
   }
   if (give_up_at_ && now >= *give_up_at_) give_up_on_survivors(now);
@@ -473,7 +474,7 @@ void Supervisor::finish_if_done(Tick now) {
   if (!failure_ && next_to_spawn_ < options_.ranks.size()) status = kSignalBase + stop_signal_;
   if (options_.fails_on_sigterm && is_terminated_) {
     status = kSignalBase + SIGTERM;
-    effects_.push_back(
+    effects_.emplace_back(
         Notice{fmt::format("the job was stopped by SIGTERM; exiting with status {} (--fail-on-sigterm)", status)});
   }
   if (peers() > 0 && options_.node > 0) effects_.push_back(PublishLeft{});

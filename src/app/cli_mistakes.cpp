@@ -2,7 +2,8 @@
 #include "app/cli_mistakes.hpp"
 
 #include <algorithm>
-#include <span>
+#include <array>
+#include <cctype>
 #include <string_view>
 
 #include <fmt/format.h>
@@ -13,6 +14,21 @@
 
 namespace concerto::cli {
 namespace {
+
+struct OptionSynonym {
+  std::string_view given;
+  std::string_view option;  ///< It is suggested only if the command has it.
+  std::string_view value;
+};
+
+constexpr auto kOptionSynonyms = std::to_array<OptionSynonym>({{"n", "--top", ""},
+                                                               {"N", "--top", ""},
+                                                               {"k", "--top", ""},
+                                                               {"filter_already_liked_items", "--exclude", ""},
+                                                               {"test", "--data", ""},
+                                                               {"sep", "--separator", ""},
+                                                               {"implicit", "--objective", " implicit"},
+                                                               {"explicit", "--objective", " explicit"}});
 
 std::string question(std::string_view meant) {
   return meant.empty() ? std::string() : fmt::format("; did you mean {}?", meant);
@@ -38,6 +54,10 @@ std::string command_hint(const std::string& word, const std::vector<std::string>
 
 /// In a command with --set, `name` may also stand for a key. The help of a flag for a key ends with that key.
 std::string option_hint(const CLI::App& command, const std::string& name, const std::vector<std::string>& known) {
+  for (const OptionSynonym& one : kOptionSynonyms) {
+    if (one.given != name || command.get_option_no_throw(std::string(one.option)) == nullptr) continue;
+    return question(fmt::format("{}{}", one.option, one.value));
+  }
   const std::string_view meant = closest(name, known);
   const std::string_view key = command.get_option_no_throw("--set") != nullptr ? config::meant_key(name) : "";
   if (key.empty() || (!meant.empty() && edit_distance(name, meant) == 1)) {
@@ -64,11 +84,18 @@ std::string unknown_word(const CLI::App& program, const std::vector<std::string>
   for (const CLI::Option* option : command.get_options()) {
     for (const std::string& name : option->get_lnames()) options.push_back(name);
   }
-  for (const std::string& word : std::span(named, words.end())) {
-    const std::string option = word.substr(0, word.find('='));
-    if (!option.starts_with("--") || option.size() == 2) continue;
-    if (std::ranges::find(options, option.substr(2)) != options.end()) continue;
-    return fmt::format("{} has no option {}{}", *named, option, option_hint(command, option.substr(2), options));
+  for (auto word = named; word != words.end(); ++word) {
+    const bool lacks_value = word + 1 == words.end() || word[1].starts_with('-');
+    if (*word == "--header" && lacks_value && command.get_option_no_throw("--write-header") != nullptr) {
+      return "--header describes the input files and needs yes, no or auto; did you mean --write-header?";
+    }
+    const std::string option = word->substr(0, word->find('='));
+    const bool is_short =
+        option.size() == 2 && option[0] == '-' && std::isalpha(static_cast<unsigned char>(option[1])) != 0;
+    if (!is_short && (!option.starts_with("--") || option.size() == 2)) continue;
+    const std::string name = option.substr(is_short ? 1 : 2);
+    if (std::ranges::find(options, name) != options.end()) continue;
+    return fmt::format("{} has no option {}{}", *named, option, option_hint(command, name, options));
   }
   return {};
 }

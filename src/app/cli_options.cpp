@@ -5,6 +5,7 @@
 #include <charconv>
 #include <cmath>
 #include <cstdlib>
+#include <functional>
 #include <system_error>
 
 #include <fmt/format.h>
@@ -28,7 +29,8 @@ struct LayoutOption {
 constexpr auto kLayoutOptions = std::to_array<LayoutOption>({
     {"--separator", "data.separator", &DataConfig::separator,
      "Field separator: comma, semicolon, tab, space, pipe, colons, or the character itself"},
-    {"--header", "data.header", &DataConfig::header, "Whether the first line has the column names: yes, no or auto"},
+    {"--header", "data.header", &DataConfig::header,
+     "Whether the first line of an input file has the column names: yes, no or auto"},
     {"--encoding", "data.encoding", &DataConfig::encoding,
      "Character encoding, as iconv names it. UTF-8, UTF-16 and Windows-1252 are detected"},
     {"--missing", "data.missing", &DataConfig::missing,
@@ -37,6 +39,15 @@ constexpr auto kLayoutOptions = std::to_array<LayoutOption>({
 
 std::string format_help() {
   return fmt::format("Format of the data files: {}", fmt::join(file_format_names(), ", "));
+}
+
+void add_columns(CLI::App& command, const std::function<void(const ColumnsConfig&)>& take) {
+  const auto parse = [take](const std::vector<std::string>& parts) {
+    take(parse_columns(fmt::format("{}", fmt::join(parts, ",")), "--columns"));
+  };
+  command.add_option_function<std::vector<std::string>>("--columns", parse, kColumnsHelp)
+      ->allow_extra_args(false)
+      ->group(kLayoutGroup);
 }
 
 }  // namespace
@@ -68,8 +79,7 @@ CLI::Validator any_number() {
 
 void add_layout(CLI::App& command, const char* format_option, DataConfig& files) {
   command.add_option(format_option, files.format, format_help())->group(kLayoutGroup);
-  const auto set_columns = [&files](const std::string& text) { files.columns = parse_columns(text, "--columns"); };
-  command.add_option_function<std::string>("--columns", set_columns, kColumnsHelp)->group(kLayoutGroup);
+  add_columns(command, [&files](const ColumnsConfig& columns) { files.columns = columns; });
   for (const LayoutOption& option : kLayoutOptions) {
     command.add_option(option.flag, files.*option.member, option.help)->group(kLayoutGroup);
   }
@@ -77,17 +87,15 @@ void add_layout(CLI::App& command, const char* format_option, DataConfig& files)
 
 void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags) {
   add_key_flag(command, "--format", "data.format", format_help(), flags)->group(kLayoutGroup);
-  const auto set_columns = [&flags](const std::string& text) {
+  add_columns(command, [&flags](const ColumnsConfig& columns) {
     const auto set = [&flags](const char* key, const std::string& column) {
       if (!column.empty()) flags.push_back({"--columns", key, column});
     };
-    const ColumnsConfig columns = parse_columns(text, "--columns");
     set("data.columns.user", columns.user);
     set("data.columns.item", columns.item);
     set("data.columns.value", columns.value);
     set("data.columns.time", columns.time);
-  };
-  command.add_option_function<std::string>("--columns", set_columns, kColumnsHelp)->group(kLayoutGroup);
+  });
   for (const LayoutOption& option : kLayoutOptions) {
     add_key_flag(command, option.flag, option.key, option.help, flags)->group(kLayoutGroup);
   }

@@ -56,8 +56,16 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
   command.add_option("--out", arguments.out, "Directory to write")->type_name("DIR")->required();
   auto* implicit = command.add_flag("--implicit", arguments.is_implicit, "Prepare the data as implicit feedback");
   command
-      .add_option("--values", arguments.values, "Whether to ignore the values or use them as weights: ignore or weight")
-      ->needs(implicit);
+      .add_option_function<std::string>(
+          "--objective", [&arguments](const std::string& name) { arguments.is_implicit = name == "implicit"; },
+          "The objective that the data will be trained with; implicit is the same as --implicit")
+      ->check(CLI::IsMember({"explicit", "implicit"}))
+      ->excludes(implicit);
+  command.add_option("--values", arguments.values,
+                     "Whether to ignore the values or use them as weights: ignore or weight");
+  command.parse_complete_callback([&command, &arguments] {
+    if (command.count("--values") > 0 && !arguments.is_implicit) throw CLI::RequiresError("--values", "--implicit");
+  });
   command.add_option("--duplicates", arguments.data.duplicates,
                      "How to combine repeated interactions: sum, last, last_line, keep or error. The default is sum "
                      "with --implicit, and otherwise last");
@@ -225,8 +233,9 @@ void add_snapshot(CLI::App& program, std::string& action, SnapshotArguments& arg
 
 void add_doctor(CLI::App& program, DoctorArguments& arguments) {
   CLI::App& command = *program.add_subcommand("doctor", "Check that a machine or a cluster is ready for training");
-  command.add_option("CONFIG", arguments.config,
-                     "TOML configuration file, whose data, memory needs, store and output paths are checked too");
+  command.add_option(
+      "INPUT", arguments.config,
+      "Data file or TOML configuration, whose data, memory needs, store and output paths are checked too");
   add_overrides(command, arguments.overrides);
   command.add_flag("--json", arguments.is_json, "Print one line of JSON");
   command.footer(

@@ -25,7 +25,8 @@ ColumnsConfig parse_columns(const std::string& text, const std::string& option) 
                                                 &std::pair<std::string_view, std::string ColumnsConfig::*>::first);
     if (known == kColumns.end() || equals + 1 >= one.size()) {
       throw Error(ErrorCode::kBadInput,
-                  "expected columns by name or by number, such as user=userId,item=2,value=3,time=4",
+                  "expected user=, item=, value= or time=, each with a column name or number, such as "
+                  "user=userId,item=2,value=3,time=4",
                   fmt::format("{} {}", option, text));
     }
     if (!(columns.*known->second).empty()) {

@@ -22,7 +22,7 @@ void CudaBackend::solve_rows(const SolveStep& step) {
   if (exactly && rank > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
                 "cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
-                    "; set solver.inner = \"cg\" or solver.kind = \"subspace\"",
+                    R"(; set solver.inner = "cg" or solver.kind = "subspace")",
                 "solver.inner");
   }
   if (rank > widest_system(facts_)) {

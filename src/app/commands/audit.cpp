@@ -39,6 +39,7 @@ void run_audit(const AuditArguments& arguments, Console& console) {
   }
   require_audit_file(arguments.log, "LOG");
   std::vector<AuditHead> heads;
+  heads.reserve(arguments.reports.size());
   for (const std::string& report : arguments.reports) heads.push_back(head_in_report(report));
   const AuditVerdict verdict = verify_audit_log(arguments.log, heads);
   for (const std::uint64_t last : verdict.unclosed) {

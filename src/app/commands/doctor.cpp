@@ -66,13 +66,20 @@ std::vector<Facts> ask_as_rank(const JobEnvironment& job, const Config& config, 
   return {std::move(mine)};
 }
 
+/// For a data file, the working directory is checked as the place of the model.
+Config config_to_check(const DoctorArguments& arguments) {
+  config::RunConfig run = config::load_run_config({arguments.config, {}, arguments.overrides}, ConfigUse::kAny);
+  if (run.config.output.model.empty()) run.config.output.model = "my.model";
+  return run.config;
+}
+
 }  // namespace
 
 int run_doctor(const DoctorArguments& arguments, Console& console) {
   const std::optional<JobEnvironment> job = job_of_this_process();
   doctor::Expectations expected;
   expected.has_config = !arguments.config.empty();
-  expected.config = expected.has_config ? load_config(arguments.config, arguments.overrides)
+  expected.config = expected.has_config ? config_to_check(arguments)
                                         : parse_config("", "no configuration", arguments.overrides, ConfigUse::kAny);
   const SharedKey key = AtRestKey::read(expected.config.security.at_rest_key);  // held for what is read
   expected.ranks = job ? job->world_size : 1;

@@ -65,12 +65,27 @@ struct Targets {
 
 constexpr std::string_view kFirstWords = "# Settings by `concerto tune`: ";
 
-/// Without --out only a file that an earlier search wrote is replaced.
-void require_own(const std::string& file) {
-  if (!fs::exists(file) || read_file(file).starts_with(kFirstWords)) return;
-  throw Error(ErrorCode::kBadInput,
-              "the file exists and was not written by concerto tune; pass --out to choose where the configuration goes",
-              file);
+bool has_contents(const std::string& file) {
+  return fs::is_regular_file(file) && !fs::is_empty(file);
+}
+
+/// A default name replaces only the output of an earlier search, and --out replaces only a configuration.
+void require_replaceable(const Targets& targets, const TuneArguments& arguments) {
+  const auto refuse = [](const std::string& file, const char* option) {
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("the file exists and was not written by concerto tune; remove it, or pass another {}", option),
+        file);
+  };
+  if (has_contents(targets.config)) {
+    const bool is_replaceable = arguments.out.empty() ? read_file(targets.config).starts_with(kFirstWords)
+                                                      : config::is_configuration(targets.config, true);
+    if (!is_replaceable) refuse(targets.config, "--out");
+  }
+  if (arguments.page.empty() && has_contents(targets.page) &&
+      read_file(targets.page).find("oncerto tune") == std::string::npos) {
+    refuse(targets.page, "--page");
+  }
 }
 
 /// Returns "ratings" for data/ratings.csv.gz, so that results are named after the data, in the working directory.
@@ -86,7 +101,6 @@ Targets targets_of(const TuneArguments& arguments, const Config& config, const s
   if (targets.config.empty()) {
     targets.config = config_file.empty() ? stem_of_data(config.data.train) + ".tuned.toml"
                                          : fs::path(config_file).replace_extension(".tuned.toml").string();
-    require_own(targets.config);
   }
   if (targets.page.empty()) targets.page = fs::path(targets.config).replace_extension(".html").string();
   require_file_target(targets.config, "--out");
@@ -100,6 +114,7 @@ Targets targets_of(const TuneArguments& arguments, const Config& config, const s
   require_apart({"--page", targets.page}, inputs);
   inputs.push_back({"--page", targets.page});
   require_apart({"--out", targets.config}, inputs);
+  require_replaceable(targets, arguments);
   return targets;
 }
 
@@ -160,12 +175,16 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const SearchBudget budget = parse_budget(arguments.budget);
   config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny);
   std::string& model = given.config.output.model;  // for the configuration that is written
-  if (model.empty()) model = stem_of_data(given.config.data.train) + ".model";
+  const bool is_model_named = !model.empty();
+  if (!is_model_named) model = stem_of_data(arguments.out.empty() ? given.config.data.train : arguments.out) + ".model";
   const Config config = with_warm_shape(given.config);
   const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for what is read
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
   const Targets targets = targets_of(arguments, config, given.file);
+  if (fs::path(targets.config).extension() == ".model") {
+    console.log.warn(fmt::format("--out {}: tune writes a configuration file, not a model", targets.config));
+  }
   require_data(config.data.train, "data.train");
   require_validation(config);
   if (!config.output.snapshots.empty())
@@ -208,9 +227,13 @@ void run_tune(const TuneArguments& arguments, Console& console) {
                              outcome.trials.size() == 1 ? "" : "s", duration_text(facts.seconds), outcome.best + 1,
                              metric.name, best.score, from);
   if (outcome.is_settled) console.out << "the search ended early, because smaller steps would be lost in the noise\n";
+  if (is_borrowed)
+    console.out << "the saved settings are rescaled to the whole training set, so they differ from the trial's\n";
   print_row(console.out, "settings", targets.config);
   print_row(console.out, "page", targets.page);
-  console.out << fmt::format("\nTo train with these settings, run:\n  concerto train {}\n", shell_path(targets.config))
+  console.out << fmt::format("\nTo train with these settings, run:\n  concerto train {}{}\n",
+                             shell_path(targets.config),
+                             is_model_named ? "" : " --out " + shell_path(config.output.model))
               << std::flush;
 }
 

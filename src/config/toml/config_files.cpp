@@ -92,7 +92,9 @@ bool has_line_of_configuration(std::string_view text) {
   return false;
 }
 
-bool is_configuration(const std::filesystem::path& input, const std::vector<std::string>& overrides) {
+}  // namespace
+
+bool config::is_configuration(const std::filesystem::path& input, bool if_empty) {
   namespace fs = std::filesystem;
   std::error_code ignored;
   const fs::file_status status = fs::status(input, ignored);
@@ -109,18 +111,16 @@ bool is_configuration(const std::filesystem::path& input, const std::vector<std:
   } catch (const Error&) {
     return has_line_of_configuration(text);
   }
-  // A file of nothing but comments could be either.
-  return std::ranges::any_of(overrides, [](const std::string& one) {
-    const std::string name = config::override_name(one);
-    return name == "data.train" || name == "data";
-  });
+  return if_empty;
 }
-
-}  // namespace
 
 config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse use) {
   const std::string& input = settings.input;
-  const std::string file = !input.empty() && is_configuration(input, settings.overrides) ? input : std::string();
+  const bool sets_data = std::ranges::any_of(settings.overrides, [](const std::string& one) {
+    const std::string name = override_name(one);
+    return name == "data.train" || name == "data";
+  });
+  const std::string file = !input.empty() && is_configuration(input, sets_data) ? input : std::string();
   Given given;
   if (!file.empty()) {
     for (const Entry& entry : read_document(read_document_file(file, "configuration"), file)) given.add(entry);

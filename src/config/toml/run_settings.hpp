@@ -1,6 +1,7 @@
 // The settings of a run as a command line gives them: a configuration file or a data file, flags, and --set.
 #pragma once
 
+#include <filesystem>
 #include <string>
 #include <vector>
 
@@ -26,9 +27,12 @@ struct RunConfig {
   std::string file;  ///< the configuration file; empty if there is none
 };
 
-/// Decides what the input is, and combines all settings. The input is a configuration if it is valid TOML, a pipe, or
-/// named *.toml, or if it has a line that starts one of Concerto's tables or sets one of its keys. Otherwise it is
-/// data.train. The errors are those of load_config, and data.train is required whatever `use` is.
+/// A file is a configuration if it is valid TOML, a pipe, or named *.toml, or if it has a line that starts one of
+/// Concerto's tables or sets one of its keys. `if_empty` is the answer for a file of nothing but comments.
+[[nodiscard]] bool is_configuration(const std::filesystem::path& input, bool if_empty);
+
+/// Combines all settings. An input that is not a configuration is data.train. The errors are those of load_config, and
+/// data.train is required whatever `use` is.
 [[nodiscard]] RunConfig load_run_config(const RunSettings& settings, ConfigUse use = ConfigUse::kTraining);
 
 }  // namespace concerto::config

@@ -66,7 +66,7 @@ std::vector<std::string> names_of(Fields header, const std::vector<Fields>& line
   if (header.size() != columns) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("the header has {}, but the data lines have {}; specify the columns, for example with "
-                            "--columns user=1,item=2",
+                            "--columns user=COLUMN,item=COLUMN",
                             counted(header.size(), "name"), counted(columns, "field")),
                 where);
   }
@@ -106,7 +106,8 @@ void refuse_matrix(const std::vector<Fields>& lines, std::size_t columns, Delimi
       ErrorCode::kBadInput,
       fmt::format(
           "file looks like a dense matrix, with {} numbers in every line; save it as `user item value` lines, select "
-          "columns with --columns user=1,item=2, or use --format adjacency for `user item item ...` lines",
+          "columns with --columns user=COLUMN,item=COLUMN, or use --format adjacency (--input-format in recommend, "
+          "explain and serve) for `user item item ...` lines",
           columns),
       where);
 }
@@ -239,7 +240,8 @@ void refuse_uneven_lines(const std::vector<Fields>& lines, const FieldCounts& co
       ErrorCode::kBadInput,
       fmt::format(
           "the number of fields varies, and most lines do not have {}; for lines of the form `user item item ...`, use "
-          "data.format = \"adjacency\" or --format adjacency; if fields contain the separator, quote them",
+          "data.format = \"adjacency\" or --format adjacency (--input-format in recommend, explain and serve); if "
+          "fields contain the separator, quote them",
           counted(counts.modal, "field")),
       where);
 }

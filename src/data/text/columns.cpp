@@ -49,8 +49,7 @@ std::string listed(const TableSample& table) {
 
 /// `missing` is the only column that is not known; empty: there are more.
 [[noreturn]] void refuse_columns(const TableSample& table, const std::string& problem, std::string_view missing = {}) {
-  std::string remedy =
-      "specify the columns, for example with data.columns = {user = 1, item = 2} or --columns user=1,item=2";
+  std::string remedy = "specify the columns by name or number, with --columns user=COLUMN,item=COLUMN or data.columns";
   if (!missing.empty()) {
     remedy = fmt::format("specify the column by number with data.columns = {{{0} = NUMBER}} or --columns {0}=NUMBER",
                          missing);
@@ -60,7 +59,9 @@ std::string listed(const TableSample& table) {
                          missing.empty() ? "columns" : "column", missing.empty() ? "user\": NAME, \"item" : missing);
   }
   if (table.may_be_lists)
-    remedy += "; for lines of the form `user item item ...`, use data.format = \"adjacency\" or --format adjacency";
+    remedy +=
+        "; for lines of the form `user item item ...`, use data.format = \"adjacency\" or --format adjacency "
+        "(--input-format in recommend, explain and serve)";
   throw Error(ErrorCode::kBadInput, fmt::format("{}; the columns are {}; {}", problem, listed(table), remedy),
               table.where);
 }

@@ -190,14 +190,28 @@ class FirstModelTest(ProgramTest):
         last = self.run_well(
             "tune", "in/plays.2024.csv", "--objective", "implicit", "--factors", 4, "--budget", "20 epochs"
         ).splitlines()[-1]
-        self.assertEqual(last.split(), ["concerto", "train", "plays.2024.tuned.toml"])
+        self.assertEqual(last.split(), ["concerto", "train", "plays.2024.tuned.toml", "--out", "plays.2024.model"])
         config = self.config_of("plays.2024.tuned.toml")
         self.assertEqual(
             (config["model"]["objective"], config["model"]["rank"], config["output"]["model"]),
             ("implicit", 4, "plays.2024.model"),
         )
         self.run_well("tune", "ratings.csv", "--budget", "20 epochs", "--out", "best.toml")
-        self.assertEqual(self.config_of("best.toml", "--out", "m")["data"]["train"], "ratings.csv")
+        self.assertEqual(self.config_of("best.toml")["output"]["model"], "best.model")
+        self.run_well("tune", "ratings.csv", "--budget", "20 epochs", "--out", "best.toml")
+
+    def test_tune_replaces_no_unrelated_file(self):
+        self.write("notes.html", "<p>mine</p>")
+        self.assertRegex(self.error_of("tune", "ratings.csv", "--out", "test.csv"), "^test.csv: .*--out")
+        self.assertRegex(self.error_of("tune", "ratings.csv", "--out", "notes.toml"), "^notes.html: .*--page")
+
+    def test_remedies_can_be_followed(self):
+        self.write("clicks.csv", "user,item\n1,2\n")
+        self.assertIn("--objective implicit", self.error_of("prepare", "clicks.csv", "--out", "p"))
+        self.run_well("prepare", "clicks.csv", "--out", "p", "--objective", "implicit")
+        config = self.config_of("ratings.csv", "--out", "m", "--columns", "user=2,item=1", "--columns", "value=3")
+        self.assertEqual(config["data"]["columns"], {"user": "item", "item": "user", "value": "rating", "time": None})
+        self.assertRegex(self.run_well("doctor", "ratings.csv"), r"ok +data ")
 
     def test_unknown_options_and_commands(self):
         for words, ending in (
@@ -209,6 +223,10 @@ class FirstModelTest(ProgramTest):
             ("train --quiet --colour", "train has no option --colour"),
             ("train --seed 1", "; did you mean --set model.seed=VALUE?"),
             ("train --test-size 0.1", "; did you mean --split?"),
+            ("train --sep ,", "; did you mean --separator?"),
+            ("train --implicit", "; did you mean --objective implicit?"),
+            ("recommend m -N 5", "; did you mean --top?"),
+            ("recommend m --header --out x.csv", "; did you mean --write-header?"),
             ("fit", "; did you mean train?"),
             ("eval", "; did you mean evaluate?"),
         ):

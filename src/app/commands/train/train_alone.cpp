@@ -104,7 +104,8 @@ int train_alone(TrainRun& run) {
   const Config& config = run.config;
   require_test_part(config, data->test.has_value());
   if (!data->test && !data->validation) {
-    log.info("the model will not be evaluated without a test set; set data.split.test = 0.1 to hold one out");
+    log.info(
+        "the model will not be evaluated without a test set; to hold one out, pass --split 0.1 or set data.split.test");
   }
   report.data = data_facts(data->train, data->test ? &*data->test : nullptr,
                            data->validation ? &*data->validation : nullptr, data->counts);
