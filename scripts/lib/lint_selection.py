@@ -223,8 +223,8 @@ def select(root: Path, since: str, history: Sequence[str], long: bool = False) -
 
     Files that existed in the commit history[0] are selected with their new and changed lines only. They are followed
     through the other commits of `history`, which finds a file that was first rewritten and then moved. With `long`,
-    all files that were added after history[0] are selected too, except tests. So are the C++ files in which only strings
-    and comments changed, because a change of wording can touch hundreds of files and clang-tidy is slow.
+    all files that were added after history[0] are selected too, except tests. So are the C++ files in which only
+    strings and comments changed, because rewording can touch hundreds of files and clang-tidy is slow.
     """
     before = committed_tree(root, history[0])
     exempt = set(before)

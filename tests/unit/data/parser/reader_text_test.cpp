@@ -193,7 +193,7 @@ TEST_F(TextReader, NamesLineAndFieldOfBadInput) {
   const BadText cases[] = {
       {"1 2 3\n1 2\n3 4 5\n", "input.txt:2", "expected 3 fields (user, item, value), found 2: \"1 2\""},
       {"item\tuser\r\n1\t2\r\n1\t2\t3\r\n3\t4\r\n", "input.txt:3",
-       "expected 2 fields (item, user), found 3: \"1\\t2\\t3\""},
+       R"(expected 2 fields (item, user), found 3: "1\t2\t3")"},
       {"user,item,note\n1,2,a\n1,2\n3,4,b\n", "input.txt:3", "expected 3 fields, found 2: \"1,2\""},
       {"1 2 3\n1 2 3 4 5 6\n3 4 5\n", "input.txt:2", "expected 3 fields (user, item, value), found 6"},
       {"1,2,3\n1,2,\n3,4,5\n", "input.txt:2: field 3", "the value is missing"},
@@ -212,7 +212,7 @@ TEST_F(TextReader, NamesLineAndFieldOfBadInput) {
        "cannot identify the user column; the columns are 1 (such as \"a\")"},
       {"1,2,3\n1,\x01"
        "2,3\n",
-       "input.txt:2: field 2", "\"\\x012\" is not a valid id"},
+       "input.txt:2: field 2", R"("\x012" is not a valid id)"},
       {"1 2 3\n1 2 aaaaaaaaaabbbbbbbbbbccccccccccddddddddddeeeee\n", "input.txt:2: field 3",
        "\"aaaaaaaaaabbbbbbbbbbccccccccccdddddddddd...\" is not a number"},
   };

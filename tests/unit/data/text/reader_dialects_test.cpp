@@ -10,7 +10,6 @@ namespace {
 
 using ::testing::ElementsAre;
 using ::testing::HasSubstr;
-using ::testing::IsEmpty;
 
 using DialectReader = ReaderTest;
 
@@ -172,7 +171,8 @@ TEST_F(DialectReader, RefusesTablesOfTooManyColumns) {
   for (const char* field : {",0", ";x"}) {
     std::string line = "1";
     for (int column = 0; column < 10'001; ++column) line += field;
-    const Error error = error_of_text(line + "\n" + line + "\n");
+    line += '\n';
+    const Error error = error_of_text(line + line);
     EXPECT_THAT(error.message(), HasSubstr("has 10002 columns, but the limit is 10000"));
   }
 }
