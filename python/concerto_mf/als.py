@@ -206,7 +206,7 @@ class AlternatingLeastSquares:
         Parameters
         ----------
         userids : array-like of shape (n_queries,)
-            The user ids. An id beyond the last row extends `user_factors`. Any gap is filled with rows of zeros.
+            The user ids. For a new, larger id, `user_factors` grows. Any gap is filled with rows of zeros.
         user_items : sparse matrix of shape (n_queries, n_items)
             One row of interactions for each id.
         """
@@ -219,7 +219,7 @@ class AlternatingLeastSquares:
         Parameters
         ----------
         itemids : array-like of shape (n_queries,)
-            The item ids. An id beyond the last row extends `item_factors`. Any gap is filled with rows of zeros.
+            The item ids. For a new, larger id, `item_factors` grows. Any gap is filled with rows of zeros.
         item_users : sparse matrix of shape (n_queries, n_users)
             One row of interactions for each id.
         """
