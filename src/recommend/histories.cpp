@@ -58,6 +58,14 @@ FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend
   return users;
 }
 
+/// An item counts as seen whatever its value or time.
+FileRules ignoring_values(FileRules rules) {
+  rules.reading.need_values = false;
+  rules.building.min_value.reset();
+  rules.building.by_time = false;
+  return rules;
+}
+
 }  // namespace
 
 DatasetOptions entry_rules(const Model& model, std::optional<double> min_value) {
@@ -118,10 +126,24 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
 
 HeldOut seen_entries(const std::string& path, const IdMap& users, const Model& model, FileRules rules,
                      ThreadPool& pool) {
-  rules.reading.need_values = false;
-  rules.building.min_value.reset();
-  rules.building.by_time = false;
-  return load_into_rows(path, users, model.item_ids, rules, PreparedPart::kTraining, pool);
+  return load_into_rows(path, users, model.item_ids, ignoring_values(std::move(rules)), PreparedPart::kTraining, pool);
+}
+
+std::span<const RowIndex> SeenByUnknownUsers::of(std::string_view user) const {
+  const std::optional<RowIndex> row = seen.rows > 0 ? ids.find(user) : std::nullopt;
+  return row ? seen.view().row_columns(*row) : std::span<const RowIndex>();
+}
+
+SeenByUnknownUsers seen_by_unknown_users(const std::string& path, const Model& model, FileRules rules,
+                                         ThreadPool& pool) {
+  if (Dataset::is_prepared(path)) return {};
+  rules = ignoring_values(std::move(rules));
+  rules.log = {};
+  RawRatings raw = read_entries(path, rules, pool);
+  IdMap ids = IdMap::labels(distinct_ids(raw.users, &model.user_ids), kRowOrderSeed, kUserStream);
+  if (ids.size() == 0) return {};
+  HeldOut seen = build_in_rows(path, std::move(raw), ids, model.item_ids, rules, pool);
+  return {std::move(ids), std::move(seen.known)};
 }
 
 Model with_users(Model model, const FoldedUsers& added) {

@@ -3,7 +3,9 @@
 
 #include <filesystem>
 #include <optional>
+#include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "concerto/base/thread_pool.hpp"
@@ -49,6 +51,20 @@ struct FoldedUsers {
 /// Entries of `path` in the rows of `users`, whatever their values: what was met is not recommended again.
 [[nodiscard]] HeldOut seen_entries(const std::string& path, const IdMap& users, const Model& model, FileRules rules,
                                    ThreadPool& pool);
+
+/// The items that users without training interactions have seen. The popularity fallback leaves them out.
+struct SeenByUnknownUsers {
+  IdMap ids;
+  CompressedMatrix seen;  ///< rows = `ids`, columns = item rows of the model
+
+  /// Returns ascending item rows, or none for any other user.
+  [[nodiscard]] std::span<const RowIndex> of(std::string_view user) const;
+};
+
+/// Reads the interactions of `path` that seen_entries drops because the model does not know their users. It logs
+/// nothing, and finds none in a prepared directory.
+[[nodiscard]] SeenByUnknownUsers seen_by_unknown_users(const std::string& path, const Model& model, FileRules rules,
+                                                       ThreadPool& pool);
 
 /// The model with these users added, and without users that have no entries. Row numbers of users change; item rows do
 /// not.

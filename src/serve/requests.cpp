@@ -126,6 +126,14 @@ ReadLevel level_of(const Json& json) {
   throw unfit("level must be strong, bounded=EPOCHS, eventual or at=VERSION, not " + shown(text));
 }
 
+/// Either list may be absent.
+Ids joined_ids(const Ids& first, Ids second) {
+  if (!first || !second) return first ? first : std::move(second);
+  std::vector<std::string> all = *first;
+  all.insert(all.end(), second->begin(), second->end());
+  return std::make_shared<const std::vector<std::string>>(std::move(all));
+}
+
 class QueryReader {
  public:
   QueryReader(Query::Kind kind, std::size_t most_list) : query_{kind}, most_list_(most_list) {}
@@ -209,7 +217,7 @@ class QueryReader {
     return *top;
   }
 
-  /// What `object` says, and else what `ask` does.
+  /// What `object` says, and else what `ask` does. Their exclusions add up.
   [[nodiscard]] Ask ask_of(const Json& object, Ask ask, const Names& more) const {
     Names names = {"user", "history", "top", "allow", "exclude", "fallback"};
     if (query_.kind == Query::Kind::kSimilar) names = {"item", "top", "allow", "exclude"};
@@ -220,7 +228,7 @@ class QueryReader {
     if (const Json* id = member(object, subject)) ask.id = id_of(*id, subject);
     if (const Json* top = member(object, "top")) ask.top = top_of(*top);
     if (Ids allow = ids(object, "allow")) ask.allow = std::move(allow);
-    if (Ids exclude = ids(object, "exclude")) ask.exclude = std::move(exclude);
+    if (Ids exclude = ids(object, "exclude")) ask.exclude = joined_ids(ask.exclude, std::move(exclude));
     if (Ids items = query_.kind == Query::Kind::kScore ? ids(object, "items") : nullptr) ask.items = std::move(items);
     if (const Json* history = list(object, "history")) {
       std::vector<HistoryEntry> entries;
@@ -283,7 +291,11 @@ class QueryReader {
 Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body, std::size_t most_list) {
   Json object = object_of_body(body);
   const Json in_url = object_of_parameters(parameters);
-  for (auto at = in_url.begin(); at != in_url.end(); ++at) object.emplace(at.key(), at.value());
+  for (auto at = in_url.begin(); at != in_url.end(); ++at) {
+    const auto [in_body, is_new] = object.emplace(at.key(), at.value());
+    if (is_new || at.key() != "exclude" || !(in_body->is_array() || in_body->is_null())) continue;
+    for (const Json& id : at.value()) in_body->push_back(id);
+  }
   return QueryReader(kind, most_list).read(object);
 }
 

@@ -15,7 +15,8 @@ inline constexpr std::size_t kListsOfRequest = 100;
 /// And so many times that may be in its answer.
 inline constexpr std::size_t kListsOfAnswer = 20;
 
-/// `parameters`: what follows the "?" of the URL; `body`: JSON, or empty. Both have the same names, and the body wins.
+/// `parameters`: what follows the "?" of the URL; `body`: JSON, or empty. Both have the same names, and the body wins,
+/// except that their exclusions add up.
 /// `most_list`: the longest list, batch and `top`.
 [[nodiscard]] Query parse_query(Query::Kind kind, std::string_view parameters, std::string_view body,
                                 std::size_t most_list);

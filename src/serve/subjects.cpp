@@ -2,6 +2,7 @@
 #include "serve/subjects.hpp"
 
 #include <algorithm>
+#include <iterator>
 #include <numeric>
 #include <utility>
 
@@ -101,7 +102,7 @@ Subjects subjects_of(const Query& query, const View& view, Backend& backend, Dea
     Subject& subject = subjects.list[place];
     const std::optional<RowIndex> row = ask.id ? catalog.find(side, *ask.id) : std::nullopt;
     if (row && side == Side::kItems) subject.met = {*row};
-    if (row && side == Side::kUsers) subject.met.assign(catalog.seen_by(*row).begin(), catalog.seen_by(*row).end());
+    if (ask.id && side == Side::kUsers) std::ranges::copy(catalog.seen_by(*ask.id), std::back_inserter(subject.met));
     if (ask.history) {
       require_time(deadline);
       copy_factors(folded_in(entries_that_count(*ask.history, catalog, subject), view, backend), 0, subjects.factors,

@@ -33,8 +33,7 @@ struct Queries {
   std::vector<RowIndex> rows;
   std::vector<RowIndex> unusable;    // of whom no entry counts
   std::vector<std::string> unknown;  // ids that have no row, or no entries there
-  IdMap unknown_ids = {};            // the same, for what they have seen
-  CompressedMatrix unknown_seen = {};
+  SeenByUnknownUsers unknown_seen = {};
 };
 
 void check_arguments(const RecommendArguments& arguments) {
@@ -146,11 +145,7 @@ void write_popular(const PopularItems& popular, const Model& model, const Querie
     write(queries.ids->text(user),
           queries.seen != nullptr ? queries.seen->view().row_columns(user) : std::span<const RowIndex>());
   }
-  const CompressedRows seen = queries.unknown_seen.view();
-  for (const std::string& user : queries.unknown) {
-    const auto row = queries.unknown_ids.find(user);
-    write(user, row && seen.rows > 0 ? seen.row_columns(*row) : std::span<const RowIndex>());
-  }
+  for (const std::string& user : queries.unknown) write(user, queries.unknown_seen.of(user));
 }
 
 void log_left_out(std::size_t count, bool has_fallback, const Log& log) {
@@ -225,16 +220,8 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
     }
     queries.seen = &seen;
   }
-  // What was prepared has users that the model knows.
-  const bool may_have_seen = !arguments.exclude.empty() && !Dataset::is_prepared(arguments.exclude);
-  if (has_fallback && may_have_seen && !queries.unknown.empty()) {
-    std::vector<std::string> ids = queries.unknown;
-    std::ranges::sort(ids);
-    ids.erase(std::unique(ids.begin(), ids.end()), ids.end());
-    queries.unknown_ids = IdMap::labels(std::move(ids), kRowOrderSeed, 0);
-    FileRules again = rules;
-    again.log = {};
-    queries.unknown_seen = seen_entries(arguments.exclude, queries.unknown_ids, model, again, engine.pool()).known;
+  if (has_fallback && !arguments.exclude.empty() && !queries.unknown.empty()) {
+    queries.unknown_seen = seen_by_unknown_users(arguments.exclude, model, rules, engine.pool());
   }
   set_unusable_apart(queries);
   log_left_out(queries.unusable.size(), has_fallback, console.log);

@@ -3,7 +3,6 @@
 
 #include <utility>
 
-#include "recommend/histories.hpp"
 #include "setup/data/overlaps.hpp"
 
 namespace concerto::serve {
@@ -20,6 +19,7 @@ Catalog::Catalog(Model model, std::uint32_t rank, const ListRules& rules, const 
   HeldOut seen = seen_entries(rules.exclude, model_.user_ids, model_, reading, pool);
   log_match(rules.exclude, seen, "the model", FitLog(log));
   seen_ = std::move(seen.known);
+  if (seen.user_ids.unknown > 0) seen_by_unknown_ = seen_by_unknown_users(rules.exclude, model_, reading, pool);
 }
 
 std::optional<RowIndex> Catalog::find(Side side, std::string_view id) const {
@@ -27,8 +27,10 @@ std::optional<RowIndex> Catalog::find(Side side, std::string_view id) const {
   return row && ids(side).is_used(*row) ? row : std::nullopt;
 }
 
-std::span<const RowIndex> Catalog::seen_by(RowIndex user) const noexcept {
-  return user < seen_.rows ? seen_.view().row_columns(user) : std::span<const RowIndex>();
+std::span<const RowIndex> Catalog::seen_by(std::string_view user) const {
+  const std::optional<RowIndex> row = find(Side::kUsers, user);
+  if (!row) return seen_by_unknown_.of(user);
+  return *row < seen_.rows ? seen_.view().row_columns(*row) : std::span<const RowIndex>();
 }
 
 const PopularItems& Catalog::popular() const {

@@ -14,6 +14,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
+#include "recommend/histories.hpp"
 #include "recommend/item_choice.hpp"
 #include "recommend/popular_items.hpp"
 
@@ -44,8 +45,8 @@ class Catalog {
   /// Nothing for an id without training entries, too.
   [[nodiscard]] std::optional<RowIndex> find(Side side, std::string_view id) const;
   [[nodiscard]] bool is_listed(RowIndex item) const noexcept { return is_listed_[item]; }
-  /// Ascending.
-  [[nodiscard]] std::span<const RowIndex> seen_by(RowIndex user) const noexcept;
+  /// Returns ascending item rows, also for a user whom the model does not know.
+  [[nodiscard]] std::span<const RowIndex> seen_by(std::string_view user) const;
   /// How the entries of a history count.
   [[nodiscard]] const DatasetOptions& entry_rules() const noexcept { return entry_rules_; }
   /// Of all that are listed; made by the first call. Only where the model has item_counts.
@@ -57,6 +58,7 @@ class Catalog {
   DatasetOptions entry_rules_;
   std::vector<bool> is_listed_;
   CompressedMatrix seen_;
+  SeenByUnknownUsers seen_by_unknown_;
   mutable std::once_flag ranking_popular_;
   mutable std::optional<PopularItems> popular_;
 };

@@ -11,6 +11,7 @@ import ssl
 import subprocess
 import time
 import unittest
+import urllib.parse
 
 from program import SECONDS, SOURCE, ProgramTest, settings
 from publishing_test import ratings
@@ -91,6 +92,20 @@ class ServeTest(ProgramTest):
         self.assertEqual((unknown["user"], unknown["error"]["code"]), (stranger, "unknown_user"))
         self.assertEqual(len(known["items"]), 10)
         self.assertEqual(server.answer("/recommend?user=nobody&fallback=popular")["fallback"], "popular")
+
+    def test_the_fallback_leaves_out_what_an_unknown_user_has_seen(self):
+        self.train()
+        ask = ["recommend", "m", "--users", "stranger", "--fallback", "popular", "--top", 5]
+        popular = [line.split("\t")[1] for line in self.run_well(*ask).splitlines()]
+        self.write("seen.csv", f"user,item\n{self.users[0]},{popular[4]}\nstranger,{popular[0]}\nother,{popular[1]}\n")
+        printed = [line.split("\t")[1] for line in self.run_well(*ask, "--exclude", "seen.csv").splitlines()]
+        self.assertEqual(printed[:4], popular[1:])
+        server = Server(self, "m", "--exclude", "seen.csv")
+        answer = server.answer("/recommend?user=stranger&fallback=popular&top=5")
+        self.assertEqual([one["item"] for one in answer["items"]], printed)
+        query = {"user": "stranger", "fallback": "popular", "top": 2, "exclude": [popular[1]]}
+        answer = server.answer(f"/recommend?exclude={urllib.parse.quote(popular[2])}", query)
+        self.assertEqual([one["item"] for one in answer["items"]], popular[3:])
 
     def test_a_small_cache_and_encryption_change_no_answer(self):
         self.make_data(users=3000, items=5000, entries=30000)

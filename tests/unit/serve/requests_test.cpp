@@ -32,6 +32,16 @@ TEST(Requests, UrlAndBodyHaveTheSameNamesAndTheBodyWins) {
   EXPECT_FALSE(query.is_batch);
 }
 
+TEST(Requests, ExclusionsAddUp) {
+  const Query query = recommend_query(
+      "exclude=url",
+      R"({"exclude": ["body"], "batch": [{"user": 1, "exclude": ["own"]}, {"user": 2, "exclude": []}]})");
+  ASSERT_EQ(query.asks.size(), 2U);
+  EXPECT_THAT(*query.asks[0].exclude, ElementsAre("body", "url", "own"));
+  EXPECT_THAT(*query.asks[1].exclude, ElementsAre("body", "url"));
+  EXPECT_THAT(*recommend_query("exclude=url", R"({"user": 1, "exclude": null})").asks[0].exclude, ElementsAre("url"));
+}
+
 TEST(Requests, ABatchSharesWhatItSaysForAll) {
   const Query query =
       recommend_query("", R"({"top": 2, "allow": [1], "batch": [{"user": 7}, {"history": [8], "top": 1}]})");
