@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Any
 
 import numpy as np
 import numpy.typing as npt
+
+from ._sparse import floats
 
 
 def list_length(count: Any) -> int:
@@ -35,3 +38,51 @@ def take_rows(factors: npt.NDArray[np.floating[Any]], ids: Any, name: str) -> An
     """Returns the rows of `ids`, after `check_ids`."""
     check_ids(ids, factors.shape[0], name)
     return factors[np.asarray(ids)]
+
+
+def initial_factors(model: Any, shape: tuple[int, int]) -> tuple[npt.NDArray[np.float32], npt.NDArray[np.float32]]:
+    """Returns the model's user and item factors, or small random ones if it has none."""
+    if int(model.factors) < 1:
+        raise ValueError(f"factors must be at least 1, not {model.factors}")
+    state = model.random_state
+    draw = np.random.default_rng(state.randint(2**31) if isinstance(state, np.random.RandomState) else state)
+    found = []
+    for name, count in (("user_factors", shape[0]), ("item_factors", shape[1])):
+        known = getattr(model, name)
+        if known is None:
+            known = draw.random((count, model.factors), dtype=np.float32) * np.float32(0.01)
+        elif known.shape != (count, model.factors):
+            raise ValueError(f"user_items has shape {shape}, but {name} has shape {known.shape}; "
+                             "set user_factors and item_factors to None to train from scratch")
+        found.append(floats(known))
+    return found[0], found[1]
+
+
+def with_rows(factors: npt.NDArray[Any], ids: Sequence[int], rows: npt.NDArray[Any]) -> npt.NDArray[Any]:
+    """Stores `rows` at `ids`. If an id is beyond the last row, the result is a copy that is extended with zeros."""
+    if np.min(ids) < 0:
+        raise IndexError("ids must be non-negative integers")
+    last = int(np.max(ids))
+    if last >= factors.shape[0]:
+        factors = np.concatenate([factors, np.zeros((last + 1 - factors.shape[0], factors.shape[1]), rows.dtype)])
+    factors[np.asarray(ids)] = rows
+    return factors
+
+
+def named_options(positional: Sequence[Any], named: dict[str, Any]) -> dict[str, Any]:
+    """Names the positional options of `recommend_all`, and returns them with the `named` ones that are not None.
+
+    Release 0.2.0 had no `recalculate_user` in front. Its order is used unless a call can only be meant for implicit.
+    """
+    options = {name: value for name, value in named.items() if value is not None}
+    order = ["recalculate_user", "filter_already_liked_items", "filter_items", "users_items_offset"]
+    if len(positional) > len(order):
+        raise TypeError(f"recommend_all takes at most {len(order)} positional arguments after N")
+    has_second_flag = len(positional) == 2 and isinstance(positional[1], (bool, np.bool_))
+    if not (len(positional) > 2 or has_second_flag or options.keys() & {order[1], order[3]}):
+        order = order[1:]
+    for name, value in zip(order, positional, strict=False):
+        if name in options:
+            raise TypeError(f"recommend_all got multiple values for argument {name!r}")
+        options[name] = value
+    return options

@@ -20,7 +20,7 @@ import numpy.typing as npt
 import scipy.linalg
 
 from . import _engine
-from ._factors import check_ids, list_length, norms, take_rows
+from ._factors import check_ids, initial_factors, list_length, named_options, norms, take_rows, with_rows
 from ._progress import bar
 from ._ranking import rank
 from ._sparse import ParameterWarning, as_csr, floats, require_csr, to_engine
@@ -149,7 +149,7 @@ class AlternatingLeastSquares:
         if not np.isfinite(matrix.data).all():
             raise ModelFitError("user_items contains NaN or infinite values")
         settings = self._settings()
-        users, items = self._first_factors(matrix.shape)
+        users, items = initial_factors(self, matrix.shape)
         alternation = _engine.Alternation(to_engine(matrix, "user_items"), users, items, settings)
         callback = callback or self.fit_callback
         loss: float | None = None
@@ -210,7 +210,7 @@ class AlternatingLeastSquares:
         user_items : sparse matrix of shape (n_queries, n_items)
             One row of interactions for each id.
         """
-        self.user_factors = self._with_rows(self.user_factors, userids, self.recalculate_user(userids, user_items))
+        self.user_factors = with_rows(self.user_factors, userids, self.recalculate_user(userids, user_items))
         self._XtX = None
 
     def partial_fit_items(self, itemids: Sequence[int], item_users: Any) -> None:
@@ -223,7 +223,7 @@ class AlternatingLeastSquares:
         item_users : sparse matrix of shape (n_queries, n_users)
             One row of interactions for each id.
         """
-        self.item_factors = self._with_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
+        self.item_factors = with_rows(self.item_factors, itemids, self.recalculate_item(itemids, item_users))
         self._YtY = None
 
     # -- answers --
@@ -372,28 +372,65 @@ class AlternatingLeastSquares:
         parts = [(int(liked[place]), float(added[place])) for place in order if confidence[place] >= 0][:N]
         return float(added.sum()), parts, user_weights
 
-    def recommend_all(self, user_items: Any, N: int = 10,  # noqa: N803
-                      filter_already_liked_items: bool = True, filter_items: Any = None) -> npt.NDArray[np.int32]:
+    def recommend_all(self, user_items: Any, N: int = 10, *options: Any,  # noqa: N803
+                      recalculate_user: bool | None = None, filter_already_liked_items: bool | None = None,
+                      filter_items: Any = None, users_items_offset: int | None = None) -> npt.NDArray[np.int32]:
         """Recommend the top items to every user in a matrix.
 
         Parameters
         ----------
         user_items : CSR matrix of shape (n_users, n_items)
-            The interactions. Row `i` belongs to user `i`.
+            The interactions. Row `i` belongs to user `i + users_items_offset`.
         N : int, default=10
             The number of items for each user.
-        filter_already_liked_items : bool, default=True
-            Whether to filter out the items in the user's row, as in `recommend`.
+        *options : tuple
+            The next four arguments by position. A single flag means `filter_already_liked_items`, unlike in `implicit`.
+        recalculate_user : bool or None, default=None
+            Whether to compute the user factors from `user_items`. None means False.
+        filter_already_liked_items : bool or None, default=None
+            Whether to filter out the items in the user's row. None means True.
         filter_items : array-like of int or None, default=None
             Items to filter out for all users.
+        users_items_offset : int or None, default=None
+            The id of the user in the first row. None means 0.
 
         Returns
         -------
         ids : ndarray of int32 of shape (n_users, N)
             The item ids, sorted by descending score.
         """
-        users = np.arange(user_items.shape[0])
-        return self.recommend(users, user_items, N, filter_already_liked_items, filter_items)[0]
+        named = named_options(options, {"recalculate_user": recalculate_user, "filter_items": filter_items,
+                                        "filter_already_liked_items": filter_already_liked_items,
+                                        "users_items_offset": users_items_offset})
+        users = np.arange(user_items.shape[0]) + named.pop("users_items_offset", 0)
+        return self.recommend(users, user_items, N, **named)[0]
+
+    def rank_items(self, userid: Any, user_items: Any, selected_items: Any, recalculate_user: bool = False) -> Lists:
+        """Return the ids and scores of the best ten of `selected_items`, including items that the user has seen.
+
+        Parameters
+        ----------
+        userid : int or array-like of shape (n_queries,)
+            The user ids.
+        user_items : CSR matrix of shape (n_queries, n_items)
+            One row of interactions for each id.
+        selected_items : array-like of int
+            The items to rank.
+        recalculate_user : bool, default=False
+            Whether to compute the user factors from `user_items`.
+        """
+        return self.recommend(userid, user_items, filter_already_liked_items=False, recalculate_user=recalculate_user,
+                              items=selected_items)
+
+    @property
+    def YtY(self) -> Any:  # noqa: N802, as implicit has it
+        """The Gram matrix of the item factors, of shape (factors, factors)."""
+        return self._fitted().item_factors.T @ self.item_factors
+
+    @property
+    def XtX(self) -> Any:  # noqa: N802
+        """The Gram matrix of the user factors, of shape (factors, factors)."""
+        return self._fitted().user_factors.T @ self.user_factors
 
     @property
     def user_norms(self) -> Any:
@@ -428,13 +465,16 @@ class AlternatingLeastSquares:
         Parameters
         ----------
         fileobj_or_path : str, path-like or binary file
-            The .npz file. A path must include the suffix.
+            The .npz file. As in `save`, a path may omit the suffix.
 
         Returns
         -------
         model : AlternatingLeastSquares
             The model with its factors and parameters.
         """
+        if isinstance(fileobj_or_path, (str, os.PathLike)) and not os.fspath(fileobj_or_path).endswith(".npz"):
+            with_suffix = os.fspath(fileobj_or_path) + ".npz"
+            fileobj_or_path = fileobj_or_path if os.path.isfile(fileobj_or_path) else with_suffix
         model = cls()
         with np.load(fileobj_or_path, allow_pickle=False) as kept:
             for name, value in kept.items():
@@ -476,26 +516,6 @@ class AlternatingLeastSquares:
             raise ValueError("this model is not fitted yet; call fit first")
         return self
 
-    def _first_factors(self, shape: tuple[int, int]) -> tuple[npt.NDArray[np.float32], npt.NDArray[np.float32]]:
-        """Those that are there, or small random ones."""
-        if int(self.factors) < 1:
-            raise ValueError(f"factors must be at least 1, not {self.factors}")
-        state = self.random_state
-        if isinstance(state, np.random.RandomState):
-            draw = np.random.default_rng(state.randint(2**31))
-        else:
-            draw = np.random.default_rng(state)
-        found = []
-        for name, count in (("user_factors", shape[0]), ("item_factors", shape[1])):
-            known = getattr(self, name)
-            if known is None:
-                known = draw.random((count, self.factors), dtype=np.float32) * np.float32(0.01)
-            elif known.shape != (count, self.factors):
-                raise ValueError(f"user_items has shape {shape}, but {name} has shape {known.shape}; "
-                                 "set user_factors and item_factors to None to train from scratch")
-            found.append(floats(known))
-        return found[0], found[1]
-
     def _rows_for(self, ids: Any, matrix: Any, name: str) -> Any:
         rows = require_csr(matrix, name)
         count = 1 if np.ndim(ids) == 0 else len(ids)
@@ -532,16 +552,6 @@ class AlternatingLeastSquares:
                 return None
             solved[row] = scipy.linalg.cho_solve(weights, factors.T @ np.where(confidence > 0, confidence, 0.0))
         return solved if np.isfinite(solved).all() else None
-
-    def _with_rows(self, factors: Factors, ids: Sequence[int], rows: Factors) -> Factors:
-        if np.min(ids) < 0:
-            raise IndexError("ids must be non-negative integers")
-        last = int(np.max(ids))
-        if last >= factors.shape[0]:
-            more = np.zeros((last + 1 - factors.shape[0], factors.shape[1]), dtype=self.dtype)
-            factors = np.concatenate([factors, more])
-        factors[np.asarray(ids)] = rows
-        return factors
 
 
 def calculate_loss(user_items: Any, user_factors: npt.ArrayLike, item_factors: npt.ArrayLike, regularization: float,

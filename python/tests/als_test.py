@@ -224,3 +224,34 @@ def test_an_interrupt_ends_it_within_a_second():
     out, _ = process.communicate(timeout=60)
     assert out == "interrupted True\n"
     assert time.monotonic() - begin < 5  # a second, on a machine that does nothing else
+
+
+def test_has_the_remaining_names_of_implicit(tmp_path):
+    matrix = clicks()
+    model = AlternatingLeastSquares(factors=4, random_state=1)
+    model.fit(matrix, show_progress=False)
+    np.testing.assert_allclose(model.YtY, np.einsum("ia,ib->ab", model.item_factors, model.item_factors), atol=1e-4)
+    np.testing.assert_allclose(model.XtX, np.einsum("ia,ib->ab", model.user_factors, model.user_factors), atol=1e-4)
+    some = np.array([0, 1, 4, 6])
+    best_first = some[np.argsort(-model.item_factors[some] @ model.user_factors[0])]
+    assert list(model.rank_items(0, matrix[0], some)[0][:4]) == list(best_first)
+    model.save(tmp_path / "shop")
+    for path in (tmp_path / "shop", str(tmp_path / "shop"), tmp_path / "shop.npz"):
+        assert np.array_equal(AlternatingLeastSquares.load(path).item_factors, model.item_factors)
+
+
+def test_recommend_all_takes_both_orders_of_arguments():
+    matrix = clicks()
+    model = AlternatingLeastSquares(factors=4, random_state=1)
+    model.fit(matrix, show_progress=False)
+    users = np.arange(matrix.shape[0])
+    for positional, named, meant in (
+            ((False,), {}, {"filter_already_liked_items": False}),
+            ((False, [1]), {}, {"filter_already_liked_items": False, "filter_items": [1]}),
+            ((False, True), {}, {}),
+            ((True, False, [1]), {},
+             {"recalculate_user": True, "filter_already_liked_items": False, "filter_items": [1]}),
+            ((False,), {"filter_already_liked_items": True}, {})):
+        expected = model.recommend(users, matrix, 3, **meant)[0]
+        assert np.array_equal(model.recommend_all(matrix, 3, *positional, **named), expected)
+    assert np.array_equal(model.recommend_all(matrix[5:], 3, users_items_offset=5), model.recommend_all(matrix, 3)[5:])
