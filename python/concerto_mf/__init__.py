@@ -26,14 +26,18 @@ from typing import TYPE_CHECKING, Any
 from ._engine import __version__
 
 if TYPE_CHECKING:
-    from .factorization import Factorization
+    from .factorization import Factorization, NotFittedError
 
-__all__ = ["Factorization", "__version__"]
+__all__ = ["Factorization", "NotFittedError", "__version__"]
 
 
 def __getattr__(name: str) -> Any:
-    """Import `Factorization` on first use."""
-    if name != "Factorization":
+    """Import `Factorization` and `NotFittedError` on first use."""
+    if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from .factorization import Factorization
-    return Factorization
+    from . import factorization
+    return getattr(factorization, name)
+
+
+def __dir__() -> list[str]:
+    return sorted({*globals(), *__all__})

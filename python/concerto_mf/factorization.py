@@ -20,7 +20,21 @@ __all__ = ["Factorization", "NotFittedError"]
 
 
 class NotFittedError(ValueError, AttributeError):
-    """Raised if a model is used before it is fitted."""
+    """Raised if a model is used before it is fitted.
+
+    If scikit-learn is installed, the error is also an instance of `sklearn.exceptions.NotFittedError`.
+    """
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return NotFittedError, self.args
+
+
+def _not_fitted_type() -> type[NotFittedError]:
+    try:
+        from sklearn import exceptions  # Only now, because importing scikit-learn takes a second.
+    except ImportError:
+        return NotFittedError
+    return type("NotFittedError", (NotFittedError, exceptions.NotFittedError), {"__module__": __name__})
 
 
 class Factorization:
@@ -134,9 +148,14 @@ class Factorization:
             setattr(self, name, value)
         return self
 
+    @property
+    def _estimator_type(self) -> str | None:
+        return "regressor" if self.objective == "explicit" else None
+
     def __sklearn_tags__(self) -> Any:
-        from sklearn.utils import InputTags, Tags, TargetTags
-        return Tags(estimator_type=None, target_tags=TargetTags(required=False),
+        from sklearn.utils import InputTags, RegressorTags, Tags, TargetTags
+        return Tags(estimator_type=self._estimator_type, target_tags=TargetTags(required=False),
+                    regressor_tags=RegressorTags() if self._estimator_type else None,
                     input_tags=InputTags(string=True))
 
     def __sklearn_is_fitted__(self) -> bool:
@@ -229,8 +248,8 @@ class Factorization:
 
     # -- answers --
 
-    def recommend(self, users: Any, n: int = 10, *, exclude: Any = True,
-                  items: Any = None) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+    def recommend(self, users: Any, n: int = 10, *, exclude: Any = True, items: Any = None,
+                  include_seen: bool = False) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         """Recommend the top items to one user or a batch of users. A batch is much faster than a loop.
 
         Parameters
@@ -240,10 +259,12 @@ class Factorization:
         n : int, default=10
             The maximum number of items for each user.
         exclude : bool or interactions, default=True
-            The user-item pairs not to recommend. True excludes the training data, and False excludes nothing.
-            You can also pass interactions, as in `fit`, to exclude them instead of the training data.
+            Further user-item pairs not to recommend, in any format that `fit` accepts. They are excluded in addition
+            to the training data. True excludes only the training data, and False excludes nothing.
         items : array-like or None, default=None
             The ids of the candidate items, or None for all. Unknown ids are ignored.
+        include_seen : bool, default=False
+            Whether items from the training data may be recommended again. Pairs in `exclude` are still left out.
 
         Returns
         -------
@@ -271,10 +292,11 @@ class Factorization:
         users = listed(users)
         is_one = np.ndim(users) == 0
         rows, among = _trained.user_rows(model, [users] if is_one else users), _trained.candidate_rows(model, items)
-        if exclude is True:
+        hides_seen = not include_seen and (exclude is True or (exclude is not False and model.knows_entries()))
+        if hides_seen:
             _trained.require_entries(model)
         met = None if isinstance(exclude, bool) else self._entries(exclude, None, "exclude", only_pairs=True)
-        places, scores = model.recommend(rows, list_length(n), exclude is True, met, among)
+        places, scores = model.recommend(rows, list_length(n), hides_seen, met, among)
         has_nothing = np.isin(rows, model.unused(True))  # users of a matrix without entries
         places[has_nothing], scores[has_nothing] = -1, np.nan
         ids = self.item_ids_
@@ -295,9 +317,10 @@ class Factorization:
         Returns
         -------
         known : ndarray of bool of shape (n_queries,)
-            True for each id that is in `user_ids_`.
+            True for each user who has training interactions.
         """
-        known: npt.NDArray[np.bool_] = _trained.rows_of(self._fitted(), True, listed(users)) != _trained.NO_ROW
+        rows = _trained.rows_of(self._fitted(), True, listed(users))
+        known: npt.NDArray[np.bool_] = (rows != _trained.NO_ROW) & ~np.isin(rows, self._fitted().unused(True))
         return known
 
     def recommend_from(self, histories: Any, n: int = 10) -> dict[Any, list[tuple[Any, float]]]:
@@ -405,7 +428,7 @@ class Factorization:
         y : array-like of shape (n_interactions,), default=None
             The values, as in `fit`.
         exclude : bool or interactions, default=True
-            The user-item pairs that ranking metrics exclude, as in `recommend`.
+            The pairs that ranking metrics exclude: True for the training data, False for none, or other interactions.
         metrics : str or iterable of str, default=()
             Any of "rmse", "mae", "recall@K", "recall_capped@K", "precision@K", "ndcg@K", "hr@K" and "coverage@K".
             The default is "rmse" and "mae" for ratings, and "recall@20" and "ndcg@20" for implicit feedback.
@@ -556,7 +579,7 @@ class Factorization:
     def _fitted(self) -> _engine.Recommender:
         model: _engine.Recommender | None = self.__dict__.get("_model")
         if model is None:
-            raise NotFittedError("this model is not fitted yet; call fit first")
+            raise _not_fitted_type()("this model is not fitted yet; call fit first")
         return model
 
     def _settings(self) -> list[tuple[str, _engine.SettingValue]]:

@@ -1,8 +1,10 @@
 // Arguments are of the right types here; what is wrong with their values throws Error, which becomes a ValueError.
 #include "factorization.hpp"
 
+#include <algorithm>
 #include <atomic>
 #include <cmath>
+#include <iterator>
 #include <optional>
 #include <string>
 #include <unordered_map>
@@ -153,12 +155,28 @@ concerto::Settings tune_ratings(const Ratings& ratings, const concerto::Settings
   return config_to_settings(*tuned);
 }
 
+/// Joins two matrices of the same shape in the rows of `users` only, so that one user does not cost a pass over all.
+CompressedMatrix joined_rows(const CompressedRows& one, const CompressedRows& other, std::span<const RowIndex> users) {
+  std::vector<bool> is_wanted(one.rows);
+  for (const RowIndex user : users) is_wanted.at(user) = true;
+  CompressedMatrix both{one.rows, one.column_count, {0}, {}, {}};
+  both.offsets.reserve(one.rows + std::size_t{1});
+  for (RowIndex row = 0; row < one.rows; ++row) {
+    if (is_wanted[row]) {
+      std::ranges::set_union(one.row_columns(row), other.row_columns(row), std::back_inserter(both.columns));
+    }
+    both.offsets.push_back(both.columns.size());
+  }
+  return both;
+}
+
 nb::tuple recommend_rows(const Recommender& model, const Input<std::uint32_t, 1>& users, std::size_t count,
                          bool without_trained, const std::optional<const Ratings*>& exclude,
                          const Input<std::uint32_t, 1>& among) {
   const std::span<const RowIndex> user_rows(users.data(), users.shape(0));
   RowLists lists = unlocked([&] {
-    const CompressedMatrix met = exclude ? model.rows_of(**exclude) : CompressedMatrix{};
+    CompressedMatrix met = exclude ? model.rows_of(**exclude) : CompressedMatrix{};
+    if (exclude && without_trained) met = joined_rows(met.view(), model.trained(), user_rows);
     const CompressedRows seen = exclude ? met.view() : model.trained();
     return model.recommend_rows(user_rows, count, exclude || without_trained ? &seen : nullptr,
                                 {among.data(), among.shape(0)});

@@ -11,11 +11,14 @@ import sys
 import threading
 import time
 
+import concerto_mf
 import numpy as np
 import pandas as pd
 import polars as pl
 import pytest
 import scipy.sparse as sp
+import sklearn.base
+import sklearn.exceptions
 from concerto_mf import Factorization
 from sklearn.base import clone
 from sklearn.model_selection import GridSearchCV, KFold
@@ -191,6 +194,31 @@ def test_the_constructor_only_stores():
     with pytest.raises(ValueError, match=r"did you mean solver\.cg_steps"):
         trained(settings={"solver.cgsteps": 3})
     assert repr(Factorization("implicit", rank=8)) == "Factorization(objective='implicit', rank=8)"
+
+
+def test_exclude_adds_to_the_training_data():
+    frame = plays()
+    model = trained(frame)
+    seen, everything = set(frame["item"][frame["user"] == 5]), set(model.item_ids_)
+    best = model.recommend(5, 1)[0][0]
+    assert set(model.recommend(5, 999, exclude=[(5, best)])[0]) == everything - seen - {best}
+    assert set(model.recommend([6, 5], 999, exclude=[(6, best)])[0][1]) - {-1} == everything - seen
+    assert set(model.recommend(5, 999, include_seen=True)[0]) == everything
+    assert set(model.recommend(5, 999, exclude=[(5, best)], include_seen=True)[0]) == everything - {best}
+
+
+def test_an_empty_row_of_a_matrix_is_not_a_known_user():
+    model = Factorization("implicit", rank=2).fit(sp.csr_matrix([[1, 1], [0, 0], [0, 1]]))
+    assert list(model.knows([0, 1, 2, 3])) == [True, False, True, False]
+
+
+def test_errors_and_tags_are_those_of_scikit_learn():
+    with pytest.raises(sklearn.exceptions.NotFittedError) as raised:
+        Factorization().predict([(1, 1)])
+    assert isinstance(raised.value, concerto_mf.NotFittedError)
+    assert isinstance(pickle.loads(pickle.dumps(raised.value)), concerto_mf.NotFittedError)
+    assert sklearn.base.is_regressor(Factorization("explicit"))
+    assert not sklearn.base.is_regressor(Factorization("implicit"))
 
 
 def test_leaves_out_what_it_is_told():

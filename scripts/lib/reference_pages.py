@@ -121,8 +121,7 @@ def python_page() -> str:
     for module, file in PYTHON_MODULES.items():
         definitions = public(ast.parse((ROOT / "python/concerto_mf" / file).read_text(encoding="utf-8")).body)
         for node in sorted(definitions, key=lambda one: one.name.endswith("Error")):
-            is_only_in_file = module == "concerto_mf" and node.name != "Factorization"
-            parts += definition_parts(node, f"{module}.{Path(file).stem}." if is_only_in_file else f"{module}.", 2)
+            parts += definition_parts(node, f"{module}.", 2)
     return page("Python API", "the docstrings", parts)
 
 
