@@ -33,9 +33,8 @@ show_build_progress() {
 build_with_progress() {
   local folder=$1 log=$2
   shift 2
-  # With huge pages for malloc, the compiler has far fewer page faults, which are expensive in a virtual machine.
-  GLIBC_TUNABLES=${GLIBC_TUNABLES:+$GLIBC_TUNABLES:}glibc.malloc.hugetlb=1 NINJA_STATUS='[%f/%t] ' \
-    cmake --build "$folder" --parallel "$(processors)" "$@" 2>&1 | show_build_progress "$log" && return 0
+  NINJA_STATUS='[%f/%t] ' cmake --build "$folder" --parallel "$(processors)" "$@" 2>&1 | show_build_progress "$log" &&
+    return 0
   grep -vE '^\[[0-9]+/[0-9]+\] ' "$log" | tail -n 60 >&2
   die "the build failed; its whole output is in $log"
 }
