@@ -120,7 +120,8 @@ const std::vector<KeyRule>& rules() {
       {"data.columns.item", ColumnKey{at_columns<&ColumnsConfig::item>},
        "The item column of text files, as a name or a number. Detected by default."},
       {"data.columns.value", ColumnKey{at_columns<&ColumnsConfig::value>},
-       "The column of ratings or counts in text files, as a name or a number. Detected by default."},
+       "The column of ratings or counts in text files, as a name or a number, or \"none\" to read no values. Detected "
+       "by default."},
       {"data.columns.time", ColumnKey{at_columns<&ColumnsConfig::time>},
        "The timestamp column of text files, as a name or a number. Detected by default."},
       {"data.separator", TextKey{at<&Config::data, &DataConfig::separator>},

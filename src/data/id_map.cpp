@@ -35,6 +35,7 @@ constexpr std::string_view kPointZero = ".0";  // behind whole numbers, where a 
 
 /// The number that `text` spells with decimal digits, and ".0" behind them or not, if it fits.
 [[nodiscard]] std::optional<std::uint64_t> parse_number(std::string_view text) {
+  if (const auto exact = data::exact_integer(text)) return exact;
   if (const std::string_view whole = data::whole_number(text); !whole.empty()) text = whole;
   std::uint64_t number = 0;
   const char* const end = text.data() + text.size();
@@ -150,6 +151,7 @@ std::optional<RowIndex> IdMap::find(std::string_view written) const {
     std::string scratch;
     const std::string_view id = data::tidy_id(written, scratch);
     if (const auto row = find_label(id)) return row;
+    if (const auto exact = data::exact_integer(id)) return find_label(std::to_string(*exact));
     const std::string_view whole = data::whole_number(id);
     if (!whole.empty() && whole.size() < id.size()) return find_label(whole);
     return is_whole_number(id) ? find_label(std::string(id).append(kPointZero)) : std::nullopt;

@@ -80,6 +80,7 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   rules.layouts = FileLayouts(layout, model, files);
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);
+  rules.reading.may_lack_values = model.values_ignored && !rules.building.min_value;
   if (model.user_ids.kind() == IdKind::kIndex) rules.first_user = model.user_ids.base();
   return rules;
 }
@@ -119,6 +120,7 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
 HeldOut seen_entries(const std::string& path, const IdMap& users, const Model& model, FileRules rules,
                      ThreadPool& pool) {
   rules.reading.need_values = false;
+  rules.reading.may_lack_values = true;
   rules.building.min_value.reset();
   rules.building.by_time = false;
   return load_into_rows(path, users, model.item_ids, rules, PreparedPart::kTraining, pool);

@@ -25,7 +25,8 @@ namespace concerto {
 
 enum class FileFormat { kAuto, kText, kAdjacency, kMatrixMarket, kLibmf, kNpz, kJsonLines };
 
-/// Columns of a text file: each by the name that the header gives it, or by its number, counted from 1.
+/// Columns of a text file: each by the name that the header gives it, or by its number, counted from 1. The value
+/// "none" means that no values are read, unless a column has that name.
 struct ColumnNames {
   std::string user;
   std::string item;
@@ -62,6 +63,7 @@ struct ReadOptions {
   bool prefers_utf8 = false;    ///< `encoding` is that of text that is not UTF-8
   bool may_lack_times = false;  ///< an entry whose kept time is missing is older than all others
   MissingEntries missing = MissingEntries::kError;  ///< text
+  bool may_lack_values = false;  ///< text: a missing value counts as 1, for models that ignore values
 };
 
 /// One column of ids as read, before rows are assigned: numbers where every id is a 32-bit non-negative integer below

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <cstring>
+#include <limits>
+#include <unordered_map>
 #include <utility>
 
 #include <simdjson.h>
@@ -10,6 +12,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/text/foreign.hpp"
+#include "data/text/sample.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -42,53 +45,121 @@ simdjson::error_code text_of(json::value& value, json::json_type type, std::stri
   return simdjson::SUCCESS;
 }
 
-/// Gives `take(path, text)` every field for whose path `wants(path)` holds, and goes into those objects.
-template <class Wants, class Take>
-simdjson::error_code walk(json::object& object, std::string& path, unsigned depth, const Wants& wants,
-                          const Take& take) {
-  const std::size_t outer = path.size();
-  for (auto field : object) {
-    std::string_view key;
-    if (const auto error = field.unescaped_key().get(key)) return error;
-    if (depth == 1 || !key.starts_with('$')) {
-      if (depth > 1) path += '.';
-      path += key;
-    }
-    if (wants(path)) {
-      json::value value;
-      json::json_type type{};
-      if (const auto error = field.value().get(value)) return error;
-      if (const auto error = value.type().get(type)) return error;
-      if (type == json::json_type::object && depth < kDeepest) {
-        json::object inner;
-        if (const auto error = value.get_object().get(inner)) return error;
-        if (const auto error = walk(inner, path, depth + 1, wants, take)) return error;
-      } else if (type != json::json_type::object && type != json::json_type::array) {
-        std::string_view text;
-        if (const auto error = text_of(value, type, text)) return error;
-        take(path, text);
+/// The position of a value that is not in an array.
+constexpr std::size_t kNoElement = std::numeric_limits<std::size_t>::max();
+
+/// Walks through the values of one object. For each path for which `visitor.wants(path)` holds, it calls
+/// `visitor.take(path, text, element)` for a string or number, `visitor.take_nested(path, element)` for an array within
+/// an array, and `visitor.end_array(path, length)` after the elements of an array.
+template <class Visitor>
+class JsonWalk {
+ public:
+  JsonWalk(std::string& path, Visitor& visitor) : path_(path), visitor_(visitor) {}
+
+  simdjson::error_code walk_object(json::object& object, unsigned depth, std::size_t element) {
+    const std::size_t outer = path_.size();
+    for (auto field : object) {
+      std::string_view key;
+      if (const auto error = field.unescaped_key().get(key)) return error;
+      if (depth == 1 || !key.starts_with('$')) {
+        if (depth > 1) path_ += '.';
+        path_ += key;
       }
+      if (visitor_.wants(path_)) {
+        json::value value;
+        if (const auto error = field.value().get(value)) return error;
+        if (const auto error = walk_value(value, depth, element)) return error;
+      }
+      path_.resize(outer);
     }
-    path.resize(outer);
+    return simdjson::SUCCESS;
   }
-  return simdjson::SUCCESS;
-}
+
+ private:
+  simdjson::error_code walk_value(json::value& value, unsigned depth, std::size_t element) {
+    json::json_type type{};
+    std::string_view text;
+    if (const auto error = value.type().get(type)) {
+      // Python writes these words, which JSON does not have. They are judged like the same words in a table.
+      if (text_of(value, json::json_type::number, text) != simdjson::SUCCESS) return error;
+      if (text != "NaN" && text != "Infinity") return error;
+    } else if (type == json::json_type::object) {
+      if (depth >= kDeepest) return simdjson::SUCCESS;
+      json::object inner;
+      if (const auto failure = value.get_object().get(inner)) return failure;
+      return walk_object(inner, depth + 1, element);
+    } else if (type == json::json_type::array) {
+      if (element == kNoElement) return walk_array(value, depth);
+      visitor_.take_nested(path_, element);
+      return simdjson::SUCCESS;
+    } else if (const auto failure = text_of(value, type, text)) {
+      return failure;
+    }
+    visitor_.take(path_, text, element);
+    return simdjson::SUCCESS;
+  }
+
+  simdjson::error_code walk_array(json::value& value, unsigned depth) {
+    json::array array;
+    if (const auto error = value.get_array().get(array)) return error;
+    std::size_t length = 0;
+    for (auto element : array) {
+      json::value inner;
+      if (const auto error = element.get(inner)) return error;
+      if (const auto error = walk_value(inner, depth, length++)) return error;
+    }
+    visitor_.end_array(path_, length);
+    return simdjson::SUCCESS;
+  }
+
+  std::string& path_;
+  Visitor& visitor_;
+};
 
 /// One line. `capacity` counts bytes that may be read behind it.
-template <class Wants, class Take>
+template <class Visitor>
 bool read_object(json::parser& parser, std::string_view line, std::size_t capacity, std::string& path,
-                 const Wants& wants, const Take& take) {
+                 Visitor& visitor) {
   json::document document;
   json::object object;
   if (parser.iterate(line.data(), line.size(), capacity).get(document) != simdjson::SUCCESS) return false;
   if (document.get_object().get(object) != simdjson::SUCCESS) return false;
   path.clear();
-  if (walk(object, path, 1, wants, take) != simdjson::SUCCESS) return false;
+  if (JsonWalk<Visitor>(path, visitor).walk_object(object, 1, kNoElement) != simdjson::SUCCESS) return false;
   return document.current_location().error() == simdjson::OUT_OF_BOUNDS;  // nothing follows
 }
 
-bool is_blank_line(std::string_view line) {
-  return line.find_first_not_of(" \t\r") == std::string_view::npos;
+/// Collects the fields of objects in the order in which they first occur.
+class JsonFieldFinder {
+ public:
+  static bool wants(const std::string& /*path*/) { return true; }
+  void take(const std::string& path, std::string_view /*text*/, std::size_t element) { add(path, element); }
+  void take_nested(const std::string& path, std::size_t element) { add(path, element); }
+  static void end_array(const std::string& /*path*/, std::size_t /*length*/) {}
+  std::vector<JsonField> take_fields() { return std::move(fields_); }
+
+ private:
+  void add(const std::string& path, std::size_t element) {
+    // Objects that map ids to values have any number of keys. More than a table may have are of no use.
+    constexpr std::size_t kMostFields = 10'001;
+    constexpr std::size_t kMostWithLists = 1000;
+    const bool is_list = element != kNoElement;
+    const auto known = places_.find(path);
+    if (known != places_.end()) {
+      fields_[known->second].is_list = fields_[known->second].is_list || is_list;
+    } else if (fields_.size() < (is_list ? kMostWithLists : kMostFields)) {
+      places_.emplace(path, fields_.size());
+      fields_.push_back({path, true, is_list});
+    }
+  }
+
+  std::vector<JsonField> fields_;
+  std::unordered_map<std::string, std::size_t> places_;
+};
+
+/// True for blank lines, comments and Markdown fences.
+bool has_no_object(std::string_view line) {
+  return line.find_first_not_of(" \t\r") == std::string_view::npos || line.starts_with("//") || is_remark(line);
 }
 
 /// Control characters other than white space stay: they are no ids, and the parser says so.
@@ -103,6 +174,9 @@ void append_field(std::string& line, std::string_view text) {
 }  // namespace
 
 bool is_json_lines(std::string_view text, const std::filesystem::path& file) {
+  while (!text.empty() && has_no_object(text.substr(0, text.find('\n')))) {
+    text.remove_prefix(std::min(text.find('\n'), text.size() - 1) + 1);
+  }
   const std::size_t begin = std::min(text.find_first_not_of(" \t\r\n"), text.size());
   const std::size_t next = std::min(text.find_first_not_of(" \t\r\n", begin + 1), text.size());
   const std::string_view first = text.substr(begin, 1);
@@ -120,24 +194,19 @@ bool is_json_lines(std::string_view text, const std::filesystem::path& file) {
 }
 
 std::vector<JsonField> json_fields(std::string_view text) {
-  std::vector<JsonField> fields;
+  JsonFieldFinder finder;
   json::parser parser;
   std::string path;
   std::vector<char> line;
-  const auto all = [](const std::string&) { return true; };
-  const auto take = [&](const std::string& name, std::string_view) {
-    const auto is_known = [&](const JsonField& field) { return field.name == name; };
-    if (std::none_of(fields.begin(), fields.end(), is_known)) fields.push_back({name});
-  };
   while (!text.empty()) {
     const std::size_t size = std::min(text.find('\n'), text.size());
     line.assign(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(size));
     line.resize(size + simdjson::SIMDJSON_PADDING);
     // What is wrong with a line is said when it is read.
-    (void)read_object(parser, {line.data(), size}, line.size(), path, all, take);
+    (void)read_object(parser, {line.data(), size}, line.size(), path, finder);
     text.remove_prefix(std::min(size + 1, text.size()));
   }
-  return fields;
+  return finder.take_fields();
 }
 
 namespace {
@@ -176,33 +245,95 @@ std::string json_rows(std::string_view text, const std::vector<JsonField>& field
 
 class JsonLinesSource::Converter {
  public:
-  explicit Converter(std::vector<JsonField> fields) : fields_(std::move(fields)), texts_(fields_.size()) {}
+  explicit Converter(std::vector<JsonField> fields) : fields_(std::move(fields)), cells_(fields_.size()) {}
 
   /// False where the line is no whole object.
   bool convert(std::string_view line, std::size_t capacity, std::string& into) {
-    for (std::string& text : texts_) text.clear();
-    const auto is_wanted = [&](const std::string& path) {
-      return std::any_of(fields_.begin(), fields_.end(), [&](const JsonField& field) {
-        return field.is_wanted && field.name.starts_with(path) &&
-               (field.name.size() == path.size() || field.name[path.size()] == '.');
-      });
-    };
-    const auto take = [&](const std::string& path, std::string_view text) {
-      for (std::size_t index = 0; index < fields_.size(); ++index) {
-        if (fields_[index].name == path) texts_[index] = text;
-      }
-    };
-    if (!read_object(parser_, line, capacity, path_, is_wanted, take)) return false;
-    for (std::size_t index = 0; index < texts_.size(); ++index) {
+    for (Cell& cell : cells_) {
+      cell.text.clear();
+      cell.elements = 0;
+    }
+    unexpected_list_.clear();
+    if (!read_object(parser_, line, capacity, path_, *this)) return false;
+    for (std::size_t index = 0; index < cells_.size(); ++index) {
       if (index > 0) into += '\t';
-      append_field(into, texts_[index]);
+      append_field(into, cells_[index].text);
     }
     return true;
   }
 
+  /// The name of a field that was an array in the last line but is not expected to be one, or an empty string.
+  [[nodiscard]] const std::string& unexpected_list() const noexcept { return unexpected_list_; }
+
+  [[nodiscard]] bool wants(const std::string& path) const {
+    return std::ranges::any_of(fields_, [&](const JsonField& field) { return field.is_wanted && is_in(field, path); });
+  }
+
+  void take(const std::string& path, std::string_view text, std::size_t element) {
+    if (element == kNoElement) {
+      if (Cell* const cell = cell_of(path)) cell->text = text;
+    } else if (Cell* const list = begin_element(path, element)) {
+      list->text += '"';
+      for (const char character : text) {
+        if (character == '"' || character == '\\') list->text += '\\';
+        list->text += character;
+      }
+      list->text += '"';
+    }
+  }
+
+  void take_nested(const std::string& path, std::size_t element) {
+    if (Cell* const list = begin_element(path, element)) list->text += "[]";
+  }
+
+  void end_array(const std::string& path, std::size_t length) {
+    for (std::size_t index = 0; index < fields_.size(); ++index) {
+      if (!fields_[index].is_list || !fields_[index].is_wanted || !is_in(fields_[index], path)) continue;
+      Cell& list = cells_[index];
+      pad(list, length);
+      if (length == 0) list.text = "[";
+      list.text += ']';
+    }
+  }
+
  private:
+  struct Cell {
+    std::string text;
+    std::size_t elements = 0;
+  };
+
+  static bool is_in(const JsonField& field, const std::string& path) {
+    return field.name.starts_with(path) && (field.name.size() == path.size() || field.name[path.size()] == '.');
+  }
+
+  /// Adds an empty element for each object of an array that lacked the field, so that its lists stay parallel.
+  static void pad(Cell& list, std::size_t length) {
+    for (; list.elements < length; ++list.elements) list.text += list.elements == 0 ? R"(["")" : R"(,"")";
+  }
+
+  Cell* cell_of(const std::string& path) {
+    const auto field = std::ranges::find(fields_, path, &JsonField::name);
+    return field == fields_.end() ? nullptr : &cells_[static_cast<std::size_t>(field - fields_.begin())];
+  }
+
+  /// Returns the list to which the element is to be appended, or null if it is not wanted.
+  Cell* begin_element(const std::string& path, std::size_t element) {
+    Cell* const list = cell_of(path);
+    if (list == nullptr || list->elements > element) return nullptr;
+    const JsonField& field = fields_[static_cast<std::size_t>(list - cells_.data())];
+    if (!field.is_wanted) return nullptr;
+    if (!field.is_list) {
+      unexpected_list_ = path;
+      return nullptr;
+    }
+    pad(*list, element);
+    list->text += list->elements++ == 0 ? '[' : ',';
+    return list;
+  }
+
   std::vector<JsonField> fields_;
-  std::vector<std::string> texts_;
+  std::vector<Cell> cells_;
+  std::string unexpected_list_;
   std::string path_;
   json::parser parser_;
 };
@@ -240,11 +371,18 @@ void JsonLinesSource::convert(std::string& text) {
     size = std::min(size, rest.size());
     const std::string_view line = rest.substr(0, size);
     const std::size_t begin = text.size();
-    if (!is_blank_line(line) && !converter_->convert(line, input_.size() - used, text)) {
+    if (!has_no_object(line) && !converter_->convert(line, input_.size() - used, text)) {
       text.resize(begin);
       throw Error(ErrorCode::kBadInput,
                   "line is not a single complete JSON object: " + quote(line) +
                       "; use `jq -c . FILE > LINES` to write one object per line",
+                  place(file_, lines_ + 1, 0));
+    }
+    if (!converter_->unexpected_list().empty()) {
+      text.resize(begin);
+      throw Error(ErrorCode::kBadInput,
+                  quote(converter_->unexpected_list()) +
+                      " is a list here, but not in the first lines of the file; write it as a list in every line",
                   place(file_, lines_ + 1, 0));
     }
     text += '\n';

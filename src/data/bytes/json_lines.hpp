@@ -22,18 +22,19 @@ namespace concerto::data {
 struct JsonField {
   std::string name;       ///< of a field inside of another: "user.id"
   bool is_wanted = true;  ///< else its column stays empty
+  bool is_list = false;   ///< an array, or a field of the objects in an array
 };
 
-/// All fields that hold text or numbers, in the order in which whole lines of `text` have them. {"$oid": "..."}, as
-/// MongoDB writes values, is the value.
+/// All fields that hold text, numbers or arrays, in the order in which whole lines of `text` have them. {"$oid":
+/// "..."}, as MongoDB writes values, is the value.
 [[nodiscard]] std::vector<JsonField> json_fields(std::string_view text);
 
 /// The lines that JsonLinesSource makes of those of `text`, as far as they are whole.
 [[nodiscard]] std::string json_rows(std::string_view text, const std::vector<JsonField>& fields);
 
 /// A line of the fields' values, separated by tabs, for each line: strings without quotes and escapes, their white
-/// space as blanks; numbers as written; missing fields empty. Error{kBadInput} with file and line where a line is no
-/// whole object.
+/// space as blanks; numbers as written; missing fields empty; lists as ["a","b"] (see text/lists.hpp). Comments and
+/// Markdown fences become empty lines. Error{kBadInput} with file and line where a line is no whole object.
 class JsonLinesSource final : public ConvertingSource {
  public:
   JsonLinesSource(std::unique_ptr<ByteSource> text, std::vector<JsonField> fields, std::string file);

@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <array>
+#include <exception>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -12,6 +14,7 @@
 
 #include "data/bytes/json_lines.hpp"
 #include "data/text/header.hpp"
+#include "data/text/sample.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -31,7 +34,7 @@ void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& column
     };
     const auto is_outer = [&](const JsonField& field) { return is_known(field.name); };
     const auto is_inner = [&](const JsonField& field) {
-      return is_known(field.name.substr(field.name.rfind('.') + 1));
+      return !field.is_list && is_known(field.name.substr(field.name.rfind('.') + 1));
     };
     if (!(columns.*setting).empty() || std::any_of(fields.begin(), fields.end(), is_outer)) continue;
     const auto found = std::find_if(fields.begin(), fields.end(), is_inner);
@@ -39,20 +42,14 @@ void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& column
   }
 }
 
-// Objects become a table under the names of their fields, and columns are found in it as in any other.
-TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOptions& options) {
-  std::vector<JsonField> fields = json_fields(sample.text);
-  const std::string rows = json_rows(sample.text, fields);
-  if (fields.empty() || rows.empty()) {
-    input.set_json_fields({{}});
-    (void)input.sample(1);  // throws what is wrong with the first line
-    throw Error(ErrorCode::kBadInput, "the JSON objects contain no strings or numbers", input.file().string());
-  }
+// Objects become a table under the names of `fields`, and columns are found in it as in any other.
+TextLayout table_layout(const TextInput& input, const TextSample& sample, const std::vector<JsonField>& fields,
+                        const ReadOptions& options) {
   std::string table;
   for (const JsonField& field : fields) table += (table.empty() ? "" : "\t") + field.name;
   std::replace_if(
       table.begin(), table.end(), [](char character) { return character >= '\n' && character <= '\r'; }, ' ');
-  table += '\n' + rows;
+  table += '\n' + json_rows(sample.text, fields);
   ReadOptions as_table = options;
   as_table.format = FileFormat::kText;
   as_table.separator = "tab";
@@ -64,6 +61,51 @@ TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOpt
   } catch (const Error& error) {
     throw Error(error.code(), error.message(), place(input.file().string(), 1, 0));
   }
+  // An array is a list even if it is so rare that the column as a whole does not look like a column of lists.
+  for (unsigned column = 0; column < fields.size(); ++column) {
+    const bool is_known = std::ranges::find(layout.lists, column) != layout.lists.end();
+    if (fields[column].is_list && layout.places.has(column) && !is_known) layout.lists.push_back(column);
+  }
+  return layout;
+}
+
+// Arrays are read only if they hold the users or the items. Otherwise they are removed from `fields`.
+TextLayout layout_of_fields(const TextInput& input, const TextSample& sample, std::vector<JsonField>& fields,
+                            const ReadOptions& options) {
+  std::vector<JsonField> scalars = fields;
+  std::erase_if(scalars, [](const JsonField& field) { return field.is_list; });
+  if (scalars.size() == fields.size()) return table_layout(input, sample, fields, options);
+  std::optional<TextLayout> with_lists;
+  std::exception_ptr failure;
+  try {
+    with_lists = table_layout(input, sample, fields, options);
+    const auto is_list = [&](unsigned column) { return column < fields.size() && fields[column].is_list; };
+    if (is_list(with_lists->places.user) || is_list(with_lists->places.item)) return std::move(*with_lists);
+  } catch (const Error&) {
+    failure = std::current_exception();
+  }
+  try {
+    TextLayout layout = table_layout(input, sample, scalars, options);
+    fields = std::move(scalars);
+    return layout;
+  } catch (const Error&) {
+    if (failure) std::rethrow_exception(failure);  // its message also lists the arrays
+    throw;
+  }
+}
+
+TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOptions& options) {
+  std::vector<JsonField> fields = json_fields(sample.text);
+  if (fields.empty() || json_rows(sample.text, fields).find_first_not_of('\n') == std::string::npos) {
+    input.set_json_fields({{}});
+    (void)input.sample(kSampleBytes);  // throws what is wrong with the first line
+    const bool is_cut = !sample.is_whole && sample.text.find('\n') == std::string::npos;
+    throw Error(ErrorCode::kBadInput,
+                is_cut ? "the first line is too long to detect the fields; move a shorter line to the top"
+                       : "the JSON objects contain no strings or numbers in their first four levels of nesting",
+                input.file().string());
+  }
+  TextLayout layout = layout_of_fields(input, sample, fields, options);
   layout.skip_bytes = 0;
   layout.skip_lines = 0;
   layout.read_as.separator.clear();
@@ -72,11 +114,35 @@ TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOpt
   return layout;
 }
 
+// The beginning of the text with its first records in full, unless they are too long or have too many fields.
+TextSample first_records(TextInput& input) {
+  constexpr std::size_t kMostBytes = std::size_t{1} << 26U;
+  constexpr std::ptrdiff_t kMostSeparators = std::ptrdiff_t{1} << 21U;
+  const auto is_separator = [](char character) {
+    return character == ',' || character == ';' || character == '|' || character == '\t' || character == ' ' ||
+           character == '\n';
+  };
+  TextSample best = input.sample(kSampleBytes);
+  bool is_enough = best.is_whole || end_of_first_records(best.text, false) != std::string_view::npos;
+  for (std::size_t bytes = 4 * kSampleBytes; !is_enough && bytes <= kMostBytes; bytes *= 4) {
+    TextSample longer = input.sample(bytes);
+    const std::size_t end = end_of_first_records(longer.text, longer.is_whole);
+    is_enough = longer.is_whole || end != std::string_view::npos;
+    if (end != std::string_view::npos && longer.text.size() > end + kSampleBytes) {
+      longer.text.resize(end + kSampleBytes);
+      longer.is_whole = false;
+    }
+    if (std::ranges::count_if(longer.text, is_separator) > kMostSeparators) break;
+    if (is_enough || longer.text.find('\n', best.text.size()) != std::string::npos) best = std::move(longer);
+  }
+  return best;
+}
+
 }  // namespace
 
 TextLayout layout_of(TextInput& input, const ReadOptions& options, bool may_have_size) {
   input.set_json_fields({});
-  const TextSample sample = input.sample(kSampleBytes);
+  const TextSample sample = first_records(input);
   const bool may_be_json = options.format == FileFormat::kAuto || options.format == FileFormat::kJsonLines;
   const bool is_json = may_be_json && is_json_lines(sample.text, input.file());
   if (options.format == FileFormat::kJsonLines && !is_json) {

@@ -2,6 +2,7 @@
 #include "data/parser/text_layout.hpp"
 
 #include <algorithm>
+#include <deque>
 #include <set>
 #include <utility>
 #include <vector>
@@ -11,10 +12,12 @@
 #include "concerto/base/error.hpp"
 
 #include "data/bytes/file_source.hpp"
+#include "data/parser/list_columns.hpp"
 #include "data/text/adjacency.hpp"
 #include "data/text/dialect.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/header.hpp"
+#include "data/text/lists.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
 #include "data/text/sample.hpp"
@@ -75,6 +78,12 @@ std::vector<std::string> names_of(Fields header, const std::vector<Fields>& line
 
 void refuse_single_column(const Fields& first, std::size_t columns, const std::string& file, std::uint64_t line) {
   if (columns >= 2) return;
+  if (ListSplitter list; first.size() == 1 && list.split(first[0]) != ListKind::kNone) {
+    throw Error(ErrorCode::kBadInput,
+                "each line is a list without a user; put a user before each list, as in 7,[10, 11], or remove the "
+                "brackets if a line is one interaction",
+                place(file, line, 0));
+  }
   throw Error(ErrorCode::kBadInput,
               fmt::format("expected at least 2 fields (user, item), found {}; separate fields with a tab, comma, "
                           "semicolon, space, | or ::",
@@ -194,11 +203,40 @@ unsigned filled_columns(const std::vector<std::string>& names, const std::vector
   return static_cast<unsigned>(columns);
 }
 
-// Dashes below the header, as in a terminal.
+// Dashes below the header, as in a terminal or in Markdown.
 bool is_rule(const Fields& line) {
-  return std::all_of(line.begin(), line.end(), [](std::string_view field) {
-    return field.size() > 1 && field.find_first_not_of('-') == std::string_view::npos;
-  });
+  const auto is_dashes = [](std::string_view field) {
+    return field.size() > 1 && field.find_first_not_of("-:") == std::string_view::npos;
+  };
+  return std::ranges::any_of(line, is_dashes) &&
+         std::ranges::all_of(line, [&](std::string_view field) { return field.empty() || is_dashes(field); });
+}
+
+bool has_booleans(const std::vector<Fields>& lines, unsigned column) {
+  std::size_t booleans = 0;
+  std::size_t others = 0;
+  for (const Fields& fields : lines) {
+    if (column >= fields.size() || cell_kind(fields[column]) != CellKind::kData) continue;
+    const bool is_flag = fields[column] == "0" || fields[column] == "1";
+    if (!is_flag) ++(is_boolean(fields[column]) ? booleans : others);
+  }
+  return booleans > others;
+}
+
+// The lines as one text with their unquoted lists masked, if most lines have brackets and there is such a list.
+std::string masked_text(const std::vector<std::string_view>& lines) {
+  const auto with_brackets = static_cast<std::size_t>(std::ranges::count_if(
+      lines, [](std::string_view line) { return line.find_first_of("[{") != std::string_view::npos; }));
+  if (with_brackets == 0 || 2 * with_brackets + 1 < lines.size()) return {};
+  std::string text;
+  std::string masked;
+  bool has_list = false;
+  for (const std::string_view line : lines) {
+    has_list = mask_lists(line, masked) || has_list;
+    text += masked;
+    text += '\n';
+  }
+  return has_list ? text : std::string();
 }
 
 // Among whole numbers, "1.200" is more likely 1200 than 1.2.
@@ -246,11 +284,11 @@ void refuse_uneven_lines(const std::vector<Fields>& lines, const FieldCounts& co
       where);
 }
 
-void refuse_many_columns(std::size_t columns, const std::string& where) {
+void refuse_many_columns(std::size_t columns, bool is_cut, const std::string& where) {
   if (columns <= kMostTableColumns) return;
   throw Error(ErrorCode::kBadInput,
-              fmt::format("file has {} columns, but the limit is {}; save a matrix as `user item value` lines", columns,
-                          kMostTableColumns),
+              fmt::format("file has {}{} columns, but the limit is {}; save a matrix as `user item value` lines",
+                          is_cut ? "at least " : "", columns, kMostTableColumns),
               where);
 }
 
@@ -289,7 +327,8 @@ class TableFinder {
   const std::string name_;
   const ReadOptions& options_;
   TextLayout layout_;
-  std::vector<Fields> fields_;  // of `lines_`
+  std::vector<Fields> fields_;          // of `lines_`
+  std::deque<std::string> list_texts_;  // the elements that stand for lists in `fields_`
   Fields header_;
   std::uint64_t header_line_ = 0;  // from 1
   std::uint64_t lines_above_ = 0;
@@ -297,9 +336,28 @@ class TableFinder {
 
 void TableFinder::split() {
   const std::string hint = options_.separator.empty() ? std::string(lines_.separator) : options_.separator;
-  layout_.delimiter = hint.empty() ? detect_delimiter(lines_.text) : parse_separator(hint, lines_.text);
+  const auto delimiter_of = [&](const std::vector<std::string_view>& lines) {
+    if (!hint.empty()) return parse_separator(hint, lines);
+    return lines_.is_boxed ? Delimiter::kPipe : detect_delimiter(lines);
+  };
+  layout_.delimiter = delimiter_of(lines_.text);
+  layout_.is_boxed = lines_.is_boxed && layout_.delimiter == Delimiter::kPipe;
   layout_.has_line_breaks = join_quoted(lines_, layout_.delimiter);
-  fields_ = split_lines(lines_.text, layout_.delimiter);
+  const bool may_split_lists = !layout_.has_line_breaks && delimiter_text(layout_.delimiter) != "\t" &&
+                               options_.format != FileFormat::kAdjacency;
+  if (const std::string masked = may_split_lists ? masked_text(lines_.text) : ""; !masked.empty()) {
+    const SampleLines plain = sample_lines(masked, true, 0);
+    if (!plain.text.empty()) layout_.delimiter = delimiter_of(plain.text);
+    const char mark = delimiter_text(layout_.delimiter).front();
+    std::ptrdiff_t marks = 0;
+    for (const std::string_view line : lines_.text) marks += std::ranges::count(line, mark);
+    layout_.has_bare_lists = std::ranges::count(masked, mark) < marks;
+  }
+  fields_.resize(lines_.text.size());
+  std::string scratch;
+  for (std::size_t line = 0; line < fields_.size(); ++line) {
+    split_line(lines_.text[line], layout_, fields_[line], scratch);
+  }
 }
 
 void TableFinder::drop_first(std::size_t count) {
@@ -320,10 +378,16 @@ void TableFinder::take_header() {
     header_line_ = lines_.numbers[0] + 1;
     layout_.header = lines_.text[0];
     if (layout_.header.ends_with('\r')) layout_.header.pop_back();
-    refuse_many_columns(header_.size(), where());
+    refuse_many_columns(header_.size(), lines_.is_cut, where());
     drop_first(1);
     if (!fields_.empty() && is_rule(fields_.front())) drop_first(1);
-    if (fields_.empty()) throw Error(ErrorCode::kBadInput, "file has a header but no interactions", name_);
+    if (fields_.empty()) {
+      throw Error(ErrorCode::kBadInput,
+                  lines_.is_whole ? "file has a header but no interactions"
+                                  : "the first interaction is too long to detect the columns; move a shorter line to "
+                                    "the top, or remove the long field",
+                  name_);
+    }
     return;
   }
   Fields remark;  // "# user item rating", as numpy writes it
@@ -339,14 +403,14 @@ void TableFinder::take_size(bool may_have_size) {
   const auto size = find_size_line(fields_, lines_.is_whole);
   if (!size || (size->entries && !may_have_size)) return;
   layout_.presumed_entries = size->entries;
-  drop_above(1);
+  drop_above(size->lines);
 }
 
 bool TableFinder::find_adjacency(const FieldCounts& counts) {
-  const bool may_be = options_.format == FileFormat::kAuto && header_.empty() && options_.columns == ColumnNames{} &&
+  const bool may_be = options_.format == FileFormat::kAuto && header_.empty() && !selects_columns(options_.columns) &&
                       !is_movielens_name(file_);
   const bool is_set = options_.format == FileFormat::kAdjacency;
-  if (is_set) refuse_columns_of(options_, "an adjacency list", name_);
+  if (is_set && selects_columns(options_.columns)) refuse_columns_of(options_, "an adjacency list", name_);
   if (!is_set && !(may_be && are_adjacency_lines(fields_, counts, layout_.delimiter, options_.expects_adjacency))) {
     return false;
   }
@@ -357,9 +421,9 @@ bool TableFinder::find_adjacency(const FieldCounts& counts) {
 }
 
 void TableFinder::find_table(const FieldCounts& counts) {
-  refuse_many_columns(counts.modal, where());
+  refuse_many_columns(counts.modal, lines_.is_cut, where());
   refuse_single_column(fields_.front(), counts.modal, name_, lines_.numbers[0] + 1);
-  const bool has_settings = !(options_.columns == ColumnNames{});
+  const bool has_settings = selects_columns(options_.columns);
   if (header_.empty() && !has_settings) refuse_uneven_lines(fields_, counts, where());
   if (header_.empty() && !has_settings) refuse_matrix(fields_, counts.modal, layout_.delimiter, where());
   layout_.columns = static_cast<unsigned>(counts.modal);
@@ -370,14 +434,17 @@ void TableFinder::find_table(const FieldCounts& counts) {
   layout_.filled_columns = filled_columns(names, fields_, counts.modal);
   if (!names.empty()) names.resize(layout_.filled_columns);
   const bool may_be_lists = names.empty() && layout_.delimiter == Delimiter::kSpace && layout_.columns > 4;
-  layout_.places =
-      find_columns({layout_.filled_columns, names, fields_, where(), may_be_lists, false}, options_.columns);
+  const TableSample table{layout_.filled_columns, names, fields_, where(), may_be_lists, false};
+  ListedColumns found = find_listed_columns(table, options_.columns, fields_, list_texts_);
+  layout_.places = found.places;
+  layout_.lists = std::move(found.lists);
+  layout_.has_booleans = has_booleans(fields_, layout_.places.value);
   if (!header_.empty()) take_units();
   layout_.has_dates = layout_.places.time != kNoColumn && has_dates(fields_, layout_.places.time);
   layout_.decimal_mark = decimal_mark(fields_, layout_);
   refuse_grouped_values(fields_, layout_, where());
   std::string scratch;
-  unescape_quotes(lines_.text[0], fields_.front(), scratch);
+  if (layout_.lists.empty()) unescape_quotes(lines_.text[0], fields_.front(), scratch);
   layout_.read_as = explain(layout_, names, fields_.front());
   layout_.read_as.has_header = !header_.empty();
 }
@@ -405,6 +472,12 @@ TextLayout TableFinder::find(bool may_have_size) {
 }
 
 }  // namespace
+
+QuoteFacts split_line(std::string_view line, const TextLayout& layout, Fields& fields, std::string& scratch) {
+  if (layout.is_boxed && line.size() > 1 && line.starts_with('|')) line.remove_prefix(1);
+  if (layout.has_bare_lists) return split_around_lists(line, layout.delimiter, fields, scratch);
+  return split_fields(line, layout.delimiter, fields);
+}
 
 TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,
                          const ReadOptions& options, bool may_have_size) {

@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "concerto/data/reader.hpp"
 
@@ -16,7 +17,7 @@
 
 namespace concerto::data {
 
-/// How much of a file is looked at.
+/// How much of a file is looked at, unless its first lines are longer.
 inline constexpr std::size_t kSampleBytes = std::size_t{1} << 18U;
 
 struct TextLayout {
@@ -28,6 +29,10 @@ struct TextLayout {
   bool has_dates = false;       ///< times are written as dates
   DecimalMark decimal_mark = DecimalMark::kPoint;
   bool has_line_breaks = false;  ///< in quoted fields
+  bool has_booleans = false;     ///< values are written as true and false
+  bool has_bare_lists = false;   ///< lists contain the delimiter, but have no quotes around them
+  bool is_boxed = false;         ///< lines begin with a delimiter that is part of a frame
+  std::vector<unsigned> lists;   ///< the columns among `places` that hold lists, with an entry for each element
   std::string header;            ///< the line that names the columns; it may come again where files were joined
   bool is_index = false;         ///< ids are indices, never labels
   std::uint32_t index_base = 0;  ///< the id of the first row
@@ -44,6 +49,9 @@ struct TextLayout {
 
   [[nodiscard]] bool has_values() const noexcept { return places.value != kNoColumn; }
 };
+
+/// Splits a line into the fields that the columns of `layout` refer to. `scratch` is overwritten.
+QuoteFacts split_line(std::string_view line, const TextLayout& layout, Fields& fields, std::string& scratch);
 
 /// `sample` is the beginning of the text of `file`, all of it if `is_whole`. `may_have_size`: a first line may hold the
 /// number of entries where it could be one. Throws Error{kBadInput} for a file without

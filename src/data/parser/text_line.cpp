@@ -42,6 +42,16 @@ std::string wrong_field_count(const TextLayout& layout, std::size_t found, std::
          ": " + quote(line);
 }
 
+std::string why_no_flat_list(std::string_view field, ListKind kind) {
+  if (kind == ListKind::kAbbreviated) {
+    return quote(field) + R"( is a list in which "..." replaces some elements; export it in full, for example by )"
+                          "converting NumPy arrays with tolist()";
+  }
+  return quote(field) +
+         " is a list of lists, objects or pairs; write one interaction per line, or one flat list each "
+         "for the items, the values and the times";
+}
+
 }  // namespace
 
 bool TextParser::take_line(const char*& at, const char* end) {
@@ -50,7 +60,7 @@ bool TextParser::take_line(const char*& at, const char* end) {
   std::size_t length = layout.has_line_breaks ? quoted_line_end(text, layout.delimiter, true) : text.find('\n');
   length = std::min(length, text.size() - 1);
   const std::string_view line = text.substr(0, length);
-  const QuoteFacts quotes = split_fields(line, layout.delimiter, fields_);
+  const QuoteFacts quotes = split_line(line, layout, fields_, scratch_);
   if (quotes.is_open && !layout.has_line_breaks) {
     saw_line_break_ = true;
     return false;
@@ -58,7 +68,7 @@ bool TextParser::take_line(const char*& at, const char* end) {
   if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
   const auto is_empty = [](std::string_view field) { return field.empty(); };
   const bool is_entry = !std::all_of(fields_.begin(), fields_.end(), is_empty) && !is_header_again(layout, line) &&
-                        !(is_remark(line) && fields_.size() != layout.columns);
+                        !(is_remark(line) && fields_.size() != layout.columns) && !is_client_output(line);
   if (is_entry) {
     if (!(layout.format == FileFormat::kAdjacency ? take_adjacency() : take_row(line))) return false;
   }
@@ -71,7 +81,9 @@ bool TextParser::is_missing(std::size_t side, std::string_view cell) const {
   if (cell.empty()) return true;
   if (rules_.missing == MissingEntries::kKeep) return false;
   const CellKind kind = cell_kind(cell);
-  return kind == CellKind::kMissing || (kind == CellKind::kMissingOfNumbers && rules_.are_numbers[side]);
+  if (kind != CellKind::kMissingOfNumbers) return kind == CellKind::kMissing;
+  const std::vector<std::string>& words = rules_.missing_words[side];
+  return rules_.are_numbers[side] || std::ranges::find(words, cell) != words.end();
 }
 
 std::optional<unsigned> TextParser::missing_field() const {
@@ -80,7 +92,9 @@ std::optional<unsigned> TextParser::missing_field() const {
   const ColumnPlaces& places = layout.places;
   if (is_missing(0, fields_[places.user])) return places.user;
   if (is_missing(1, fields_[places.item])) return places.item;
-  if (layout.has_values() && cell_kind(fields_[places.value]) != CellKind::kData) return places.value;
+  if (layout.has_values() && !rules_.may_lack_values && cell_kind(fields_[places.value]) != CellKind::kData) {
+    return places.value;
+  }
   if (rules_.keep_times && !rules_.may_lack_times && cell_kind(fields_[places.time]) != CellKind::kData) {
     return places.time;
   }
@@ -106,7 +120,9 @@ bool TextParser::skip_missing(unsigned field) {
   } else if (!text.empty()) {
     what += ": " + quote(text);
   }
-  return fail(field + 1, what + kSkipRemedy);
+  what += kSkipRemedy;
+  if (field == places.value && !is_total(user)) what += "; to ignore all values, use --columns value=none";
+  return fail(field + 1, std::move(what));
 }
 
 bool TextParser::take_row(std::string_view line) {
@@ -118,6 +134,45 @@ bool TextParser::take_row(std::string_view line) {
   if (found < least || !std::all_of(fields_.begin() + static_cast<std::ptrdiff_t>(known), fields_.end(), is_empty)) {
     return fail(0, wrong_field_count(layout, found, line));
   }
+  return layout.lists.empty() ? take_entry() : take_lists();
+}
+
+// Takes one entry for each element. The lists of a line run in parallel, and its other fields apply to all elements.
+bool TextParser::take_lists() {
+  const TextLayout& layout = rules_.layout;
+  std::array<unsigned, 4> columns{};
+  std::size_t lists = 0;
+  is_repeated_ = {true, true};
+  repeated_label_ = {};
+  for (const unsigned column : layout.lists) {
+    if (column == layout.places.time && !rules_.keep_times) continue;
+    const ListKind kind = lists_[lists].split(fields_[column]);
+    if (kind == ListKind::kNone) continue;
+    if (kind != ListKind::kFlat) return fail(column + 1, why_no_flat_list(fields_[column], kind));
+    if (column == layout.places.user) is_repeated_[0] = false;
+    if (column == layout.places.item) is_repeated_[1] = false;
+    columns[lists++] = column;
+  }
+  const auto length_of = [&](std::size_t list) { return lists_[list].elements().size(); };
+  std::size_t length = 1;
+  for (std::size_t list = 0; list < lists; ++list) {
+    if (columns[list] == layout.places.user || columns[list] == layout.places.item) length = length_of(list);
+  }
+  for (std::size_t list = 0; list < lists; ++list) {
+    if (length_of(list) == length) continue;
+    if (const auto field = missing_field()) return skip_missing(*field);
+    return fail(columns[list] + 1, "the list has " + counted(length_of(list), "element") + ", but the line has " +
+                                       counted(length, "interaction") + "; give all lists of a line the same length");
+  }
+  for (std::size_t element = 0; element < length; ++element) {
+    for (std::size_t list = 0; list < lists; ++list) fields_[columns[list]] = lists_[list].elements()[element];
+    if (!take_entry()) return false;
+  }
+  return true;
+}
+
+bool TextParser::take_entry() {
+  const TextLayout& layout = rules_.layout;
   if (const auto field = missing_field()) return skip_missing(*field);
   std::uint32_t user = 0;
   std::uint32_t item = 0;
@@ -164,7 +219,7 @@ bool TextParser::take_id(std::size_t side, unsigned field, std::uint32_t& id) {
   if (rules_.layout.is_index) return take_index(side, field, id);
   const std::string_view whole = whole_number(text);
   const bool is_padded = whole.size() > 1 && whole[0] == '0' && !rules_.is_declared[side];  // "007" is text
-  const auto number = is_digits(whole) && !is_padded ? digits_value(whole) : std::nullopt;
+  const auto number = is_digits(whole) && !is_padded ? digits_value(whole) : exact_integer(text);
   if (number && *number < rules_.limit[side]) {
     id = static_cast<std::uint32_t>(*number);
     return true;
@@ -190,6 +245,10 @@ bool TextParser::take_index(std::size_t side, unsigned field, std::uint32_t& id)
 }
 
 bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id) {
+  if (repeated_label_[side]) {
+    id = *repeated_label_[side];
+    return true;
+  }
   const std::string_view text = tidy_id(fields_[field], scratch_);
   if (has_control_character(text))
     return fail(field + 1, quote(text) + " is not a valid id: it contains a control character");
@@ -200,15 +259,24 @@ bool TextParser::take_label(std::size_t side, unsigned field, std::uint32_t& id)
       no_number_[side] = LineProblem{lines_, field + 1, what + kSkipRemedy};
     }
   } else {
-    saw_text_[side] = saw_text_[side] || whole_number(text).empty();
+    saw_text_[side] = saw_text_[side] || (whole_number(text).empty() && !has_exponent(text));
   }
   if (text.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || text.find('.') != std::string_view::npos;
   id = labels_[side].insert(text);
+  if (is_repeated_[side]) repeated_label_[side] = id;
   return true;
 }
 
 bool TextParser::take_value(unsigned field, float& value) {
   const std::string_view text = fields_[field];
+  if (rules_.may_lack_values && cell_kind(text) != CellKind::kData) {
+    value = 1.0F;
+    return true;
+  }
+  if (const std::optional<bool> flag = rules_.layout.has_booleans ? parse_boolean(text) : std::nullopt) {
+    value = *flag ? 1.0F : 0.0F;
+    return true;
+  }
   const ParsedFloat parsed = parse_value(text, rules_.layout.decimal_mark);
   value = parsed.value;
   switch (parsed.kind) {

@@ -115,6 +115,8 @@ void TextParser::parse(const TextChunk& chunk) {
   if (layout.format == FileFormat::kAdjacency) {
     return has_labels ? parse_slowly(chunk.begin(), chunk.end()) : parse_adjacency(chunk.begin(), chunk.end());
   }
+  if (!layout.lists.empty() || layout.has_bare_lists || layout.is_boxed)
+    return parse_slowly(chunk.begin(), chunk.end());
   const bool is_double = layout.delimiter == Delimiter::kDoubleColon;
   if (has_labels || !is_in_order(layout)) {
     return is_double ? parse_columns<true>(chunk.begin(), chunk.end())
@@ -127,8 +129,8 @@ void TextParser::parse(const TextChunk& chunk) {
 }
 
 void TextParser::reset(const TextChunk& chunk) {
-  // The shortest entry is "1 1" and a newline; within an adjacency line a delimiter and a digit.
-  const std::size_t shortest = rules_.layout.format == FileFormat::kAdjacency ? 2 : 4;
+  // The shortest entry is "1 1" and a newline; within an adjacency line or a list a delimiter and a digit.
+  const std::size_t shortest = rules_.layout.format == FileFormat::kAdjacency || !rules_.layout.lists.empty() ? 2 : 4;
   const std::size_t most = chunk.size / shortest + 1;
   if (most > capacity_) {
     for (auto& ids : ids_) ids = std::make_unique_for_overwrite<std::uint32_t[]>(most);
@@ -252,7 +254,9 @@ void TextParser::parse_columns(const char* at, const char* end) {
   };
   while (at < end) {
     const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
-    if (!(has_labels && begins_with_header(layout, at, end)) && take(at)) continue;
+    // Between spaces, the footer "(3 rows)" would look like two ids.
+    const bool may_be_other = has_labels && (begins_with_header(layout, at, end) || (delimiter == ' ' && *at == '('));
+    if (!may_be_other && take(at)) continue;
     for (std::size_t side = 0; side < 2; ++side) labels_[side].shrink(known[side]);
     if (!take_line(at, end)) return;
   }
@@ -298,7 +302,7 @@ bool TextParser::take_plain_label(std::size_t side, const char*& text, char deli
   if (begin == end || *begin == ' ' || end[-1] == ' ' || (is_quoted && *end != '"')) return false;
   const std::string_view label(begin, static_cast<std::size_t>(end - begin));
   if (cell_kind(label) != CellKind::kData) return false;
-  if (!saw_text_[side]) saw_text_[side] = whole_number(label).empty();
+  if (!saw_text_[side]) saw_text_[side] = whole_number(label).empty() && !has_exponent(label);
   if (label.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || label.find('.') != std::string_view::npos;
   ids_[side][count_] = labels_[side].refer(label);
   text = end + (is_quoted ? 1 : 0);

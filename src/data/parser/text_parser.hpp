@@ -16,6 +16,7 @@
 #include "data/labels/label_table.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/text_layout.hpp"
+#include "data/text/lists.hpp"
 
 namespace concerto::data {
 
@@ -29,6 +30,8 @@ struct ParseRules {
   std::array<bool, 2> is_declared = {false, false};       ///< the limit is a count that was declared
   std::array<bool, 2> are_numbers = {false, false};       ///< no id is a word, so "None" is a missing one
   MissingEntries missing = MissingEntries::kError;
+  std::array<std::vector<std::string>, 2> missing_words;  ///< ids such as "None" that turned out to be missing ones
+  bool may_lack_values = false;                           ///< see ReadOptions
 };
 
 /// What is wrong with a line; the reader adds the file and the lines before the chunk.
@@ -86,6 +89,8 @@ class TextParser {
   // One line in full; moves `at` to the next line. False where parsing stops.
   bool take_line(const char*& at, const char* end);
   bool take_row(std::string_view line);
+  bool take_entry();
+  bool take_lists();
   bool take_adjacency();
   [[nodiscard]] bool is_missing(std::size_t side, std::string_view cell) const;
   [[nodiscard]] std::optional<unsigned> missing_field() const;
@@ -116,6 +121,10 @@ class TextParser {
   std::array<bool, 2> saw_decimal_ = {false, false};
   std::string scratch_;
   std::string unescaped_;
+  std::array<ListSplitter, 4> lists_;  // one for each of `layout.lists`
+  // Within a line with lists: whether a side has one id for all elements, and its label once it has been stored.
+  std::array<bool, 2> is_repeated_ = {false, false};
+  std::array<std::optional<std::uint32_t>, 2> repeated_label_;
   std::array<std::optional<LineProblem>, 2> no_number_;
   bool saw_line_break_ = false;
   std::uint64_t skipped_ = 0;

@@ -51,6 +51,7 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
   rules.keep_times = options.keep_times;
   rules.missing = options.missing;
   rules.may_lack_times = options.may_lack_times;
+  rules.may_lack_values = options.may_lack_values;
   const bool has_shape = layout.format == FileFormat::kMatrixMarket;
   const std::array<std::uint64_t, 2> declared = {options.declared_users, options.declared_items};
   const std::array<RowIndex, 2> shape = {layout.shape_users, layout.shape_items};
@@ -95,6 +96,7 @@ class TextPass {
     rules.layout.has_line_breaks = rules.layout.has_line_breaks || needs_line_breaks_;
     for (std::size_t side = 0; side < 2; ++side) {
       rules.are_numbers[side] = rules.are_numbers[side] || are_numbers_[side];
+      if (!missing_word_[side].empty()) rules.missing_words[side].push_back(missing_word_[side]);
       rules.is_label[side] = (rules.is_label[side] || needs_labels_[side]) && !are_numbers_[side];
     }
   }
@@ -102,7 +104,8 @@ class TextPass {
   /// Entries, with those that were left out.
   [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + skipped_; }
 
-  RawRatings finish(ThreadPool& pool);
+  /// Returns nothing if the file must be read again under the rules that `widen` gives.
+  std::optional<RawRatings> finish(ThreadPool& pool);
 
  private:
   void work();
@@ -110,7 +113,7 @@ class TextPass {
   bool take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::exception_ptr& failure);
   void append(const TextParser& parser, double progress);
   void note_labels(const TextParser& parser, std::size_t side);
-  void refuse_busiest_word(const IdColumn& column, std::size_t side) const;
+  void check_busiest_word(const IdColumn& column, std::size_t side);
   void refuse_cut_numbers(const IdColumn& column) const;
   [[nodiscard]] Error problem_error(const LineProblem& problem) const {
     return {ErrorCode::kBadInput, problem.message, input_.place_of(lines_ + problem.line, problem.field)};
@@ -135,6 +138,7 @@ class TextPass {
   std::exception_ptr failure_;
   std::array<bool, 2> needs_labels_ = {false, false};
   std::array<bool, 2> are_numbers_ = {false, false};  // once all is read: "None" was a missing id
+  std::array<std::string, 2> missing_word_;           // the most frequent id, if it marks lines to be skipped
   bool needs_line_breaks_ = false;
   std::uint64_t lines_;
   std::uint64_t skipped_;
@@ -221,9 +225,15 @@ void TextPass::append(const TextParser& parser, double progress) {
   skipped_ += parser.skipped();
 }
 
-void TextPass::refuse_busiest_word(const IdColumn& column, std::size_t side) const {
+void TextPass::check_busiest_word(const IdColumn& column, std::size_t side) {
   const std::string_view word = busiest_missing_word(column, [&] { return sink_.count(side, column.labels.size()); });
   if (word.empty()) return;
+  if (rules_.missing == MissingEntries::kSkip) {
+    // A word that is still there after it was skipped is written with odd spaces, and reading again would not end.
+    const std::vector<std::string>& skipped = rules_.missing_words[side];
+    if (std::ranges::find(skipped, word) == skipped.end()) missing_word_[side] = word;
+    return;
+  }
   const char* name = side == 0 ? "user" : "item";
   throw Error(ErrorCode::kBadInput,
               fmt::format("the most frequent {0} id is {1}, which looks like a missing value; to skip such lines, use "
@@ -242,7 +252,7 @@ void TextPass::refuse_cut_numbers(const IdColumn& column) const {
               file_);
 }
 
-RawRatings TextPass::finish(ThreadPool& pool) {
+std::optional<RawRatings> TextPass::finish(ThreadPool& pool) {
   const TextLayout& layout = rules_.layout;
   for (std::size_t side = 0; side < 2; ++side) {
     if (saw_text_[side] || !no_number_[side]) continue;
@@ -266,10 +276,11 @@ RawRatings TextPass::finish(ThreadPool& pool) {
     column.is_label = true;
     column.labels = labels_[side].take_sorted(column.values, pool);  // for now a value for each number of the table
     refuse_cut_numbers(column);
-    if (saw_decimal_[side]) fold_whole_numbers(column);
+    if (saw_decimal_[side] || std::ranges::any_of(column.labels, has_exponent)) fold_whole_numbers(column);
     sink_.renumber(side, std::exchange(column.values, {}));
-    if (no_number_[side] && rules_.missing == MissingEntries::kError) refuse_busiest_word(column, side);
+    if (no_number_[side]) check_busiest_word(column, side);
   }
+  if (!missing_word_[0].empty() || !missing_word_[1].empty()) return std::nullopt;
   if (layout.is_index) ratings.users.first_index = ratings.items.first_index = layout.index_base;
   if (layout.mirror_sign != 0) sink_.mirror(layout.mirror_sign, file_);
   ratings.shape_users = layout.shape_users;
@@ -292,9 +303,13 @@ RawRatings read_input(TextInput& input, const ReadOptions& options, EntrySink& s
       TextPass pass(input, rules, options.chunk_bytes, sink);
       const bool is_read = pass.run(pool);
       const auto presumed = rules.layout.presumed_entries;
-      if (is_read && (!presumed || *presumed == pass.size())) return pass.finish(pool);
+      const bool has_size = !presumed || *presumed == pass.size();
+      if (is_read && has_size) {
+        if (std::optional<RawRatings> ratings = pass.finish(pool)) return std::move(*ratings);
+      }
       pass.widen(wider);
-      if (is_read) wider = rules_of(layout_of(input, options, false), options);  // the first line is an entry
+      if (is_read && !has_size)
+        wider = rules_of(layout_of(input, options, false), options);  // the first line is an entry
     }
     rules = wider;
   }

@@ -4,12 +4,14 @@
 #include <algorithm>
 #include <array>
 #include <set>
+#include <span>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
 #include "data/text/header.hpp"
+#include "data/text/ids.hpp"
 #include "data/text/parse_number.hpp"
 #include "data/text/times.hpp"
 #include "data/text/values.hpp"
@@ -106,12 +108,55 @@ bool is_no_id(std::string_view field) {
   const std::size_t point = field.find('.');
   const bool is_whole =
       point == std::string_view::npos || field.find_first_not_of('0', point + 1) == std::string_view::npos;
-  return is_a_date(field) || (!is_whole && is_number(field));
+  return is_a_date(field) || (!is_whole && is_number(field) && !has_exponent(field));
 }
 
 bool are_times(const TableSample& table, unsigned column) {
   return mostly(table, column, is_a_date, false) || mostly(table, column, is_unix_time, false) ||
          mostly(table, column, is_compact_date, false);
+}
+
+/// True if the name of a list fits `known`, the name of one element. "item_ids", "item_id_list" and "events.item_id"
+/// fit "itemid", and "items.id" fits "item".
+bool names_list_of(std::string_view name, std::string_view known) {
+  if (name.ends_with(".id")) name.remove_suffix(3);
+  std::string key = name_key(name.substr(name.rfind('.') + 1));
+  for (const std::string_view suffix : {"list", "seq", "sequence", "array", "s"}) {
+    if (key != known && key.ends_with(suffix)) key.resize(key.size() - suffix.size());
+  }
+  return key == known;
+}
+
+/// The column of lists whose name fits a role. Some names mean items only if they are the names of lists.
+unsigned column_of_list_name(const TableSample& table, ColumnRole role, const ColumnPlaces& taken) {
+  constexpr auto kListsOfItems = std::to_array<std::string_view>(
+      {"aid", "history", "sequence", "basket", "cart", "event", "interaction", "click", "view", "purchase"});
+  const auto find = [&](std::span<const std::string_view> names) {
+    for (const std::string_view known : names) {
+      for (const unsigned column : table.lists) {
+        if (column < table.names.size() && !taken.has(column) && names_list_of(table.names[column], known)) {
+          return column;
+        }
+      }
+    }
+    return kNoColumn;
+  };
+  const unsigned column = find(known_names(role));
+  return column == kNoColumn && role == ColumnRole::kItem ? find(kListsOfItems) : column;
+}
+
+/// A column of booleans whose name says that they are feedback, unlike "is_mobile".
+unsigned column_of_feedback(const TableSample& table, const ColumnPlaces& taken) {
+  constexpr auto kFeedback = std::to_array<std::string_view>(
+      {"liked", "like", "likes", "clicked", "click", "purchased", "bought", "watched", "favorite", "favourite",
+       "recommend", "recommended", "thumbsup", "votedup", "positive", "label"});
+  for (unsigned column = 0; column < table.names.size(); ++column) {
+    std::string key = name_key(table.names[column]);
+    if (key.starts_with("is")) key.erase(0, 2);
+    const bool is_feedback = std::ranges::find(kFeedback, key) != kFeedback.end();
+    if (is_feedback && !taken.has(column) && mostly(table, column, is_boolean, false)) return column;
+  }
+  return kNoColumn;
 }
 
 /// Where a date and a time of day have columns of their own, the date counts.
@@ -124,7 +169,7 @@ unsigned column_of_known_name(const TableSample& table, ColumnRole role, const C
       if (first == kNoColumn) first = column;
     }
   }
-  return first;
+  return first != kNoColumn ? first : column_of_list_name(table, role, taken);
 }
 
 /// Times may count from the first entry. Where other columns have names, small numbers are places in a cart and the
@@ -145,7 +190,8 @@ void take_third(const TableSample& table, ColumnPlaces& places) {
   const std::string key = table.names.empty() ? std::string() : name_key(table.names[2]);
   if (is_named_time(table, 2) || are_times(table, 2)) {
     if (places.time == kNoColumn) places.time = 2;
-  } else if (!key.ends_with("id") && mostly(table, 2, is_number)) {
+  } else if ((!key.ends_with("id") && mostly(table, 2, is_number)) ||
+             (table.names.empty() && mostly(table, 2, is_boolean))) {
     places.value = 2;
   }
 }
@@ -160,11 +206,13 @@ bool agrees_with_places(const TableSample& table, ColumnPlaces& places) {
   places = {};
   if (table.columns == 3) {
     take_third(table, places);
+    if (!places.has(2) && !table.is_in_memory && column_of_feedback(table, places) == 2) places.value = 2;
     return places.value == 2 || places.time == 2;
   }
   if (table.columns == 4) {
     places.value = 2;
-    if (!mostly(table, 2, is_number, false) || (are_times(table, 2) && !are_times(table, 3))) return false;
+    const bool are_values = mostly(table, 2, is_number, false) || mostly(table, 2, is_boolean, false);
+    if (!are_values || (are_times(table, 2) && !are_times(table, 3))) return false;
     const bool is_time = is_named_time(table, 3) || are_times(table, 3) ||
                          mostly(table, 3, table.names.empty() ? is_digits : is_long_number);
     if (is_time) places.time = 3;
@@ -224,9 +272,7 @@ void refuse_same_column(const TableSample& table, const ColumnPlaces& places) {
   }
 }
 
-}  // namespace
-
-ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
+ColumnPlaces place_columns(const TableSample& table, const ColumnNames& settings) {
   ColumnPlaces places{kNoColumn, kNoColumn, kNoColumn, kNoColumn, false};
   for (const Role& role : kRoles) {
     const std::string& wanted = settings.*role.setting;
@@ -256,11 +302,29 @@ ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings)
   return places;
 }
 
+}  // namespace
+
+ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
+  const auto is_called_none = [](const std::string& name) { return name_key(name) == kNoValueColumn; };
+  const bool has_no_value = settings.value == kNoValueColumn && std::ranges::none_of(table.names, is_called_none);
+  ColumnNames wanted = settings;
+  if (has_no_value) wanted.value.clear();
+  ColumnPlaces places = place_columns(table, wanted);
+  if (places.value == kNoColumn && !table.is_in_memory) places.value = column_of_feedback(table, places);
+  if (has_no_value) places.value = kNoColumn;
+  return places;
+}
+
+bool selects_columns(const ColumnNames& settings) {
+  const bool selects_value = !settings.value.empty() && settings.value != kNoValueColumn;
+  return selects_value || !settings.user.empty() || !settings.item.empty() || !settings.time.empty();
+}
+
 bool is_named_by(const Fields& line, const ColumnNames& settings) {
   bool has_name = false;
   for (const Role& role : kRoles) {
     const std::string& wanted = settings.*role.setting;
-    if (wanted.empty() || is_digits(wanted)) continue;
+    if (wanted.empty() || is_digits(wanted) || (role.role == ColumnRole::kValue && wanted == kNoValueColumn)) continue;
     const std::string key = name_key(wanted);
     const auto names = [&](std::string_view field) {
       return field == wanted || (!key.empty() && name_key(field) == key);

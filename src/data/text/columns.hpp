@@ -4,6 +4,7 @@
 
 #include <limits>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "concerto/data/reader.hpp"
@@ -34,11 +35,18 @@ struct TableSample {
   std::string where;                 ///< "FILE:LINE" of the first one
   bool may_be_lists = false;         ///< adjacency lines, which nothing tells from a table
   bool is_in_memory = false;         ///< no file, whose columns the command line and the configuration name
+  std::vector<unsigned> lists{};     ///< the columns that hold lists, of which `lines` has the first elements
 };
 
 /// Error{kBadInput} where a setting names a column that is not there, and where the columns cannot be told apart; that
 /// one lists them.
 [[nodiscard]] ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings);
+
+/// The value setting that says that there is no value column, unless a column has this name.
+inline constexpr std::string_view kNoValueColumn = "none";
+
+/// True if `settings` choose any column. `kNoValueColumn` does not choose one.
+[[nodiscard]] bool selects_columns(const ColumnNames& settings);
 
 /// Does a line hold every name by which `settings` call a column, and at least one? Then it is the header.
 [[nodiscard]] bool is_named_by(const Fields& line, const ColumnNames& settings);

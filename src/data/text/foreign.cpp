@@ -171,6 +171,36 @@ void refuse_index_values(std::string_view text, const std::string& file) {
           : R"(awk '{for (n = 2; n <= NF; ++n) if (split($n, f, ":") && f[1] != "qid") print NR, f[1], f[2]}' FILE > FILE.txt)");
 }
 
+/// Dumps, and the ways of printing a result that cannot be read as a table.
+void refuse_database_output(std::string_view text, const std::string& file) {
+  constexpr const char* kExport = "export the table as CSV or tab-separated text";
+  const auto refuse = [&](const char* what) {
+    throw Error(ErrorCode::kBadInput, fmt::format("{} {}", what, kExport), file);
+  };
+  std::string_view statement = text;
+  bool has_title = false;
+  while (statement.starts_with("--") || statement.starts_with("/*") || statement.starts_with('\n') ||
+         statement.starts_with('\r')) {
+    const std::string_view line = statement.substr(0, statement.find('\n'));
+    has_title = has_title || line.starts_with("-- MySQL dump") || line.starts_with("-- MariaDB dump") ||
+                line.starts_with("-- PostgreSQL database");
+    statement.remove_prefix(std::min(line.size() + 1, statement.size()));
+  }
+  const std::string_view first = statement.substr(0, statement.find('\n'));
+  const bool is_copy = first.starts_with("COPY ") && first.find(" FROM stdin") != std::string_view::npos;
+  if (has_title || is_copy || begins_with(first, "create table ") || begins_with(first, "insert into ") ||
+      first.starts_with("DROP TABLE ") || first.starts_with("PRAGMA foreign_keys") ||
+      first.starts_with("BEGIN TRANSACTION;") || first.starts_with("SET statement_timeout")) {
+    refuse("this is an SQL dump; load it into a database and");
+  }
+  if (text.starts_with("-[ RECORD 1 ]") || text.starts_with("*************************** 1. row")) {
+    refuse("this is the output of an SQL client with each column on its own line;");
+  }
+  if (text.starts_with("\xe2\x94\x8c\xe2\x94\x80") || text.starts_with("\xe2\x95\xad\xe2\x94\x80")) {
+    refuse("this is a table that an SQL client drew with box characters, which may leave out rows;");
+  }
+}
+
 /// "ORCID,paper" is no ORC file.
 bool is_like_text(std::string_view head) {
   constexpr std::size_t kEnough = 64;
@@ -261,11 +291,7 @@ void refuse_foreign(std::string_view sample, const std::string& file) {
     throw Error(ErrorCode::kBadInput, "file is JSON, not a delimited table; use format \"auto\" to read JSON lines",
                 file);
   }
-  if (text.starts_with("-- MySQL dump") || text.starts_with("-- PostgreSQL database dump") ||
-      begins_with(text, "create table ") || begins_with(text, "insert into ")) {
-    throw Error(ErrorCode::kBadInput,
-                "this is an SQL dump; load it into a database and export the table as CSV or tab-separated text", file);
-  }
+  refuse_database_output(text, file);
   std::string_view first = text;
   while (first.starts_with('%')) first.remove_prefix(std::min(first.find('\n'), first.size() - 1) + 1);  // remarks
   first.remove_prefix(std::min(first.find_first_not_of(" \t\r\n"), first.size()));

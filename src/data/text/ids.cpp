@@ -68,7 +68,62 @@ void compose(std::string& text) {
   if (size >= 0) text.assign(reinterpret_cast<const char*>(composed), static_cast<std::size_t>(size));
 }
 
+/// The parts of a number such as "1.25e+07".
+struct Scientific {
+  char first = '0';
+  std::string_view decimals;
+  std::size_t exponent = 0;
+  bool is_from_java = false;  // "1.25E7"
+  bool is_upper_case = false;
+};
+
+std::optional<Scientific> parse_scientific(std::string_view text) noexcept {
+  if (text.size() < 5 || (text[1] != '.' && (text[1] | 0x20) != 'e') || !is_digits(text.substr(0, 1))) {
+    return std::nullopt;
+  }
+  const std::size_t mark = text.find_first_of("eE");
+  if (mark == std::string_view::npos) return std::nullopt;
+  const std::string_view decimals = mark > 1 ? text.substr(2, mark - 2) : std::string_view();
+  std::string_view exponent = text.substr(mark + 1);
+  const bool has_sign = exponent.starts_with('+');
+  if (has_sign) exponent.remove_prefix(1);
+  if ((mark > 1 && !is_digits(decimals)) || !is_digits(exponent) || exponent.size() > 2) return std::nullopt;
+  const bool is_upper_case = text[mark] == 'E';
+  const std::uint64_t power = digits_value(exponent).value_or(0);
+  constexpr std::uint64_t kFirstOfJava = 7;
+  if (has_sign ? exponent.size() < 2 : mark == 1 || !is_upper_case || power < kFirstOfJava) return std::nullopt;
+  return Scientific{text[0], decimals, power, !has_sign, is_upper_case};
+}
+
+/// An id as the integer that it stands for, or an empty string.
+std::string integer_text(std::string_view id) {
+  if (const auto number = exact_integer(id)) return std::to_string(*number);
+  return std::string(whole_number(id));
+}
+
 }  // namespace
+
+bool has_exponent(std::string_view text) noexcept {
+  return parse_scientific(text).has_value();
+}
+
+std::optional<std::uint64_t> exact_integer(std::string_view text) noexcept {
+  constexpr std::size_t kLargestExact = 14;  // a double holds every integer of 15 digits
+  constexpr std::size_t kLargestOfR = 9;
+  const std::optional<Scientific> number = parse_scientific(text);
+  if (!number || number->exponent > kLargestExact) return std::nullopt;
+  const std::string_view decimals = number->decimals;
+  if (decimals.find_first_not_of('0', number->exponent) != std::string_view::npos) return std::nullopt;
+  // R chooses this notation only if it is shorter than the integer, and never writes trailing zeros.
+  const bool is_from_r = !number->is_upper_case && text.size() <= number->exponent && !decimals.ends_with('0') &&
+                         (number->exponent <= kLargestOfR || decimals.empty());
+  if (decimals.size() < number->exponent && !is_from_r && !number->is_from_java) return std::nullopt;
+  auto value = static_cast<std::uint64_t>(number->first - '0');
+  for (std::size_t digit = 0; digit < number->exponent; ++digit) {
+    value = 10 * value + (digit < decimals.size() ? static_cast<std::uint64_t>(decimals[digit] - '0') : 0);
+  }
+  return value;
+}
 
 std::string_view whole_number(std::string_view text) noexcept {
   std::string_view digits = text;
@@ -114,13 +169,9 @@ std::string_view tidy_id(std::string_view text, std::string& scratch) {
 }
 
 std::string_view find_cut_number(const std::vector<std::string>& labels) noexcept {
-  constexpr std::size_t kExponent = 4;  // "E+12"
   const auto is_cut = [](std::string_view text) {
-    if (text.size() < kExponent + 3 || text[text.size() - 3] != '+') return false;
-    const std::string_view number = text.substr(0, text.size() - kExponent);
-    const std::size_t point = number.find('.');
-    return (text[number.size()] | 0x20) == 'e' && is_digits(text.substr(text.size() - 2)) && point == 1 &&
-           is_digits(number.substr(0, 1)) && is_digits(number.substr(2));
+    const std::optional<Scientific> number = parse_scientific(text);
+    return number && !number->is_from_java && !exact_integer(text);
   };
   const auto found = std::find_if(labels.begin(), labels.end(), is_cut);
   return found == labels.end() ? std::string_view() : *found;
@@ -129,13 +180,13 @@ std::string_view find_cut_number(const std::vector<std::string>& labels) noexcep
 void fold_whole_numbers(IdColumn& column) {
   const std::vector<std::string>& labels = column.labels;
   const bool are_all_whole =
-      std::all_of(labels.begin(), labels.end(), [](const std::string& label) { return !whole_number(label).empty(); });
+      std::all_of(labels.begin(), labels.end(), [](const std::string& label) { return !integer_text(label).empty(); });
   std::vector<std::pair<std::string, std::uint32_t>> folded;  // the id that each label stands for
   folded.reserve(labels.size());
   for (std::uint32_t place = 0; place < labels.size(); ++place) {
-    const std::string_view whole = whole_number(labels[place]);
+    const std::string whole = integer_text(labels[place]);
     const bool is_folded = !whole.empty() && (are_all_whole || std::binary_search(labels.begin(), labels.end(), whole));
-    folded.emplace_back(is_folded ? whole : std::string_view(labels[place]), place);
+    folded.emplace_back(is_folded ? whole : labels[place], place);
   }
   std::sort(folded.begin(), folded.end());
   std::vector<std::uint32_t> new_place(labels.size());

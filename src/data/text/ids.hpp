@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -14,6 +15,13 @@ namespace concerto::data {
 /// so. Empty where the text is no such number.
 [[nodiscard]] std::string_view whole_number(std::string_view text) noexcept;
 
+/// True for a number in scientific notation, such as "1e+05", "9.78014E+12" or "1.5E7". "1e5" may be part of a hash.
+[[nodiscard]] bool has_exponent(std::string_view text) noexcept;
+
+/// The integer that a number in scientific notation stands for, if no digits were lost in writing it: R's "1e+05",
+/// NumPy's "1.700000000000000000e+01" and Java's "1.2345678E7". Spreadsheets and printf round to six digits or fewer.
+[[nodiscard]] std::optional<std::uint64_t> exact_integer(std::string_view text) noexcept;
+
 /// What an id is told from others by: Unicode's composed form (NFC), plain spaces for no-break and other odd ones and
 /// for line breaks, none at its ends, and nothing that cannot be seen. ASCII comes back as it is, without spaces at its
 /// ends; another result is in `scratch`.
@@ -24,7 +32,8 @@ namespace concerto::data {
 /// "9.78014E+12", what a spreadsheet leaves of a long number: the first of `labels` that is so; empty: none is.
 [[nodiscard]] std::string_view find_cut_number(const std::vector<std::string>& labels) noexcept;
 
-/// Makes "15.0" and "15" one id, "15", in a column of text; and "15.0" is "15" if all of its ids are whole numbers.
+/// Makes "15.0" and "15" one id, "15", in a column of text; and "15.0" is "15" if all of its ids are whole numbers. The
+/// same applies to "1e+05" and "100000".
 void fold_whole_numbers(IdColumn& column);
 
 }  // namespace concerto::data

@@ -9,26 +9,39 @@
 namespace concerto::data {
 namespace {
 
-constexpr std::size_t kLongest = 11;
-constexpr auto kMissing =
-    std::to_array<std::string_view>({"",      "#DIV/0!", "#N/A",   "#N/A N/A", "#NA",  "#NAME?", "#NULL!", "#NUM!",
-                                     "#REF!", "#VALUE!", "(null)", "-NaN",     "-nan", "<NA>",   "<null>", "N/A",
-                                     "NULL",  "NaN",     "NaT",    "[NULL]",   "\\N",  "n/a",    "nan"});
+constexpr std::size_t kLongest = 15;
+constexpr auto kMissing = std::to_array<std::string_view>(
+    {"",       "#DIV/0!", "#N/A",     "#N/A N/A", "#NA",    "#NAME?",          "#NULL!",
+     "#NUM!",  "#REF!",   "#VALUE!",  "(NULL)",   "(none)", "(not provided)",  "(not set)",
+     "(null)", "-NaN",    "-nan",     "<NA>",     "<NULL>", "<nil>",           "<null>",
+     "N/A",    "NULL",    "NaN",      "NaT",      "[NULL]", "[object Object]", "\\N",
+     "n/a",    "nan",     "undefined"});
 constexpr auto kMissingOfNumbers = std::to_array<std::string_view>(
-    {"-", "--", "---", ".", "?", "NA", "NONE", "Nil", "None", "Null", "na", "nil", "none", "null"});
+    {"(blank)", "(empty)", "(other)", "(unknown)", "-",         "--",        "---", ".",   "?",    "NA",      "NONE",
+     "Nil",     "None",    "Null",    "UNDEFINED", "Undefined", "[deleted]", "na",  "nil", "none", "not set", "null"});
 constexpr auto kTotals = std::to_array<std::string_view>(
     {"Grand Total", "Grand total", "Gesamt", "SUM", "Subtotal", "Sum", "Summe", "TOTAL", "Total", "Totals", "total"});
 
-/// Does one of the words begin so?
-constexpr std::array<bool, 256> kFirst = [] {
-  std::array<bool, 256> first{};
+/// For each first and each last character, a bit for every length that a word with it has. This rules out nearly all
+/// ids without a search.
+struct WordLengths {
+  std::array<std::uint16_t, 256> by_first{};
+  std::array<std::uint16_t, 256> by_last{};
+};
+constexpr WordLengths kWordLengths = [] {
+  WordLengths lengths;
   const auto add = [&](const auto& words) {
-    for (const std::string_view word : words) first[word.empty() ? 0U : static_cast<unsigned char>(word[0])] = true;
+    for (const std::string_view word : words) {
+      if (word.empty()) continue;
+      const auto bit = static_cast<std::uint16_t>(1U << word.size());
+      lengths.by_first[static_cast<unsigned char>(word.front())] |= bit;
+      lengths.by_last[static_cast<unsigned char>(word.back())] |= bit;
+    }
   };
   add(kMissing);
   add(kMissingOfNumbers);
   add(kTotals);
-  return first;
+  return lengths;
 }();
 static_assert(std::ranges::is_sorted(kMissing) && std::ranges::is_sorted(kMissingOfNumbers));
 
@@ -40,7 +53,10 @@ bool is_total(std::string_view text) noexcept {
 
 CellKind cell_kind(std::string_view text) noexcept {
   if (text.empty()) return CellKind::kMissing;
-  if (text.size() > kLongest || !kFirst[static_cast<unsigned char>(text[0])]) return CellKind::kData;
+  if (text.size() > kLongest) return CellKind::kData;
+  const unsigned lengths = kWordLengths.by_first[static_cast<unsigned char>(text.front())] &
+                           kWordLengths.by_last[static_cast<unsigned char>(text.back())];
+  if (((lengths >> text.size()) & 1U) == 0) return CellKind::kData;
   if (std::ranges::binary_search(kMissing, text)) return CellKind::kMissing;
   const bool is_word = std::ranges::binary_search(kMissingOfNumbers, text) || is_total(text);
   return is_word ? CellKind::kMissingOfNumbers : CellKind::kData;

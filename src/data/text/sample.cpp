@@ -68,7 +68,68 @@ struct IdRange {
   }
 };
 
+/// Three lines with the numbers of users, items and entries, above `user item count` lines that fit them.
+bool has_three_size_lines(const std::vector<Fields>& lines) {
+  constexpr std::size_t kSizes = 3;
+  if (lines.size() <= kSizes) return false;
+  std::array<std::uint64_t, kSizes> sizes{};
+  for (std::size_t line = 0; line < kSizes; ++line) {
+    if (lines[line].size() != 1 || !is_digits(lines[line][0])) return false;
+    sizes[line] = digits_value(lines[line][0]).value_or(0);
+  }
+  const std::vector<Fields> rest(lines.begin() + kSizes, lines.end());
+  const auto fits = [&sizes](const Fields& fields) {
+    return digits_value(fields[0]).value_or(0) <= sizes[0] && digits_value(fields[1]).value_or(0) <= sizes[1];
+  };
+  return are_numbered(rest) && rest.front().size() <= 3 && rest.size() <= sizes[2] && std::ranges::all_of(rest, fits);
+}
+
+/// "(3 rows)" of psql, "(3 rows affected)" of sqlcmd, "3 rows in set" of MySQL and "3 rows selected." of Oracle.
+bool is_row_count(std::string_view line) noexcept {
+  const bool has_parentheses = line.starts_with('(');
+  if (has_parentheses) line.remove_prefix(1);
+  const std::size_t digits = line.find_first_not_of("0123456789");
+  if (digits == 0 || digits == std::string_view::npos || !line.substr(digits).starts_with(" row")) return false;
+  line.remove_prefix(digits + 4);
+  if (line.starts_with('s')) line.remove_prefix(1);
+  if (line.starts_with("(s)")) line.remove_prefix(3);
+  if (has_parentheses) return line == ")" || line == " affected)";
+  return line == " in set" || (line.starts_with(" in set") && line.ends_with(" sec)")) || line == " selected." ||
+         (line.starts_with(" selected (") && line.ends_with(" seconds)"));
+}
+
 }  // namespace
+
+bool is_client_output(std::string_view line) noexcept {
+  line = line.substr(0, line.find_last_not_of(" \r") + 1);
+  if (line.find_first_not_of("+-") == std::string_view::npos) {
+    return line.find('+') != std::string_view::npos && line.find("--") != std::string_view::npos;
+  }
+  const auto is_figure_after = [line](std::string_view words) {
+    return line.starts_with(words) &&
+           line.find_first_not_of("0123456789.,:+-() msT", words.size()) == std::string_view::npos;
+  };
+  const bool is_timing =
+      (is_figure_after("Time: ") && line.find(" ms") != std::string_view::npos) || is_figure_after("Completion time: ");
+  return is_timing || is_row_count(line);
+}
+
+std::size_t end_of_first_records(std::string_view text, bool is_whole) {
+  constexpr int kRecords = 4;
+  std::size_t last = 0;
+  for (const Delimiter delimiter : {Delimiter::kComma, Delimiter::kSemicolon, Delimiter::kQuotedTab}) {
+    std::size_t end = 0;
+    for (int record = 0; record < kRecords;) {
+      const std::size_t length = quoted_line_end(text.substr(end), delimiter, is_whole);
+      if (length == std::string_view::npos) return length;
+      const std::string_view line = text.substr(end, length);
+      if (!is_blank(line) && !is_remark(line)) ++record;
+      end += length + 1;
+    }
+    last = std::max(last, end);
+  }
+  return last;
+}
 
 void SampleLines::drop_first(std::size_t count) {
   text.erase(text.begin(), text.begin() + static_cast<std::ptrdiff_t>(count));
@@ -86,13 +147,19 @@ bool is_remark(std::string_view line) noexcept {
 SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t begin) {
   SampleLines lines;
   bool is_top = true;
-  for (std::uint64_t number = 0; begin < sample.size() && lines.text.size() < kSampleLines; ++number) {
+  const std::size_t least = end_of_first_records(sample, true);  // their quoted fields may have many lines
+  for (std::uint64_t number = 0; begin < sample.size() && (lines.text.size() < kSampleLines || begin < least);
+       ++number) {
     const std::size_t end = sample.find('\n', begin);
     // The last line of a cut sample is incomplete; it is used only when there is no other.
     if (end == std::string_view::npos && !is_whole && !lines.text.empty()) break;
     const std::string_view text = sample.substr(begin, end == std::string_view::npos ? end : end - begin);
     begin = end == std::string_view::npos ? sample.size() : end + 1;
     if (is_blank(text)) continue;
+    if (is_client_output(text)) {
+      lines.is_boxed = lines.is_boxed || (text.starts_with('+') && sample.substr(begin).starts_with('|'));
+      continue;
+    }
     if (is_top && is_remark(text)) {
       lines.remark = text.substr(1);
       continue;
@@ -102,6 +169,7 @@ SampleLines sample_lines(std::string_view sample, bool is_whole, std::size_t beg
       if (!lines.separator.empty()) continue;
     }
     is_top = false;
+    lines.is_cut = end == std::string_view::npos && !is_whole;
     lines.text.push_back(text);
     lines.numbers.push_back(number);
   }
@@ -159,6 +227,7 @@ std::size_t lines_above(const std::vector<Fields>& lines) {
 
 std::optional<SizeLine> find_size_line(const std::vector<Fields>& lines, bool is_whole) {
   constexpr std::size_t kMostColumns = 4;
+  if (has_three_size_lines(lines)) return SizeLine{std::nullopt, 3};
   Fields top = lines.front();
   if (top.size() == 1)
     split_fields(std::string_view(top[0]), Delimiter::kSpace, top);  // whatever is between the others

@@ -29,7 +29,6 @@ std::size_t quoted_length(std::string_view rest, char delimiter) {
   const std::string_view blanks = delimiter == '\t' ? " " : " \t";
   const std::size_t open = delimiter == ' ' ? 0 : rest.find_first_not_of(blanks);
   if (open == std::string_view::npos || open >= rest.size() || rest[open] != '"') return 0;
-  rest = rest.substr(0, kMostQuotedBytes);
   // Where the field ends if the quote at `close` closes it, else 0.
   const auto end_at = [&](std::size_t close) -> std::size_t {
     const std::size_t next =
@@ -133,7 +132,7 @@ std::size_t quoted_line_end(std::string_view text, Delimiter delimiter, bool is_
   if (!may_break || text.substr(0, newline).find('"') == std::string_view::npos) return newline;
   for (std::size_t begin = 0; newline != std::string_view::npos;) {
     const std::string_view rest = text.substr(begin);
-    const std::size_t closed = quoted_length(rest, mark.front());
+    const std::size_t closed = quoted_length(rest.substr(0, std::max(kMostQuotedBytes, newline - begin)), mark.front());
     if (closed == 0) {
       const std::size_t open = rest.find_first_not_of(" \t");
       const bool is_open = open != std::string_view::npos && rest[open] == '"';

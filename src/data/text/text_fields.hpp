@@ -37,7 +37,8 @@ QuoteFacts split_fields(std::string_view line, Delimiter delimiter, Fields& fiel
 void unescape_quotes(std::string_view line, Fields& fields, std::string& scratch);
 
 /// Where the first line of `text` ends, if line breaks in quoted fields are text: the place of its newline. npos if
-/// there is none, or if more text must tell; `is_whole`: there is no more. A quoted field is at most 1 MiB long.
+/// there is none, or if more text must tell; `is_whole`: there is no more. A quoted field with line breaks is at
+/// most 1 MiB long.
 [[nodiscard]] std::size_t quoted_line_end(std::string_view text, Delimiter delimiter, bool is_whole);
 
 /// `text` between quotes for a message: printable, at most 40 characters.

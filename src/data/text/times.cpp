@@ -13,7 +13,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/text/ids.hpp"
 #include "data/text/parse_number.hpp"
+#include "data/text/time_scale.hpp"
 
 namespace concerto::data {
 namespace {
@@ -271,6 +273,7 @@ std::optional<std::int64_t> parse_date(std::string_view text) noexcept {
 std::optional<std::int64_t> read_time(std::string_view text) {
   const auto number = parse_time(text);
   if (!number) {
+    if (const auto exact = exact_integer(text)) return ticks_of(static_cast<std::int64_t>(*exact));
     const auto date = read_date(text, true);
     return date ? date : read_worded_date(text);
   }
@@ -289,9 +292,15 @@ void settle_times(std::vector<std::int64_t>& times, const std::string& file) {
 void settle_times(const TimePieces& pieces, const std::string& file) {
   settle_days(pieces, file);
   std::int64_t unit = kTicksPerSecond;
-  for_each_time(pieces, [&unit](std::int64_t time) {
+  std::uint64_t positive = 0;
+  std::uint64_t day_numbers = 0;
+  for_each_time(pieces, [&](std::int64_t time) {
     while (unit > 1 && time % unit != 0) unit /= 1000;
+    positive += time > 0 ? 1 : 0;
+    day_numbers += is_day_number(time / kTicksPerSecond) ? 1 : 0;
   });
+  // In thousandths, a spreadsheet's 45292.5 could not be told from a number of seconds later on (see TimeScale).
+  if (unit == 1000 && day_numbers > 0 && 10 * day_numbers >= 9 * positive) unit = 1;
   if (unit > 1) for_each_time(pieces, [unit](std::int64_t& time) { time /= unit; });
 }
 
@@ -301,7 +310,7 @@ bool is_unix_time(std::string_view text) noexcept {
   const std::size_t point = std::min(text.find('.'), text.size());
   const bool has_decimals = point == text.size() || is_digits(text.substr(point + 1));
   const auto number =
-      has_decimals && is_digits(text.substr(0, point)) ? digits_value(text.substr(0, point)) : std::nullopt;
+      has_decimals && is_digits(text.substr(0, point)) ? digits_value(text.substr(0, point)) : exact_integer(text);
   if (!number) return false;
   std::uint64_t unit = 1;
   for (int finer = 0; finer < 4; ++finer, unit *= 1000) {  // down to nanoseconds
@@ -312,7 +321,8 @@ bool is_unix_time(std::string_view text) noexcept {
 
 bool is_compact_date(std::string_view text) noexcept {
   constexpr std::size_t kDigits = 8;
-  const auto number = text.size() == kDigits && is_digits(text) ? digits_value(text) : std::nullopt;
+  const bool has_length = text.size() == kDigits || text.size() == kDigits + 6;
+  const auto number = has_length && is_digits(text) ? digits_value(text.substr(0, kDigits)) : std::nullopt;
   if (!number) return false;
   const std::uint64_t year = *number / 10000;
   const std::uint64_t month = *number / 100 % 100;

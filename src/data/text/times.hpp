@@ -42,7 +42,7 @@ void settle_times(const TimePieces& pieces, const std::string& file);
 /// A number that stands for a moment between 1985 and 2128, in seconds, with decimals or not, or in a finer unit.
 [[nodiscard]] bool is_unix_time(std::string_view text) noexcept;
 
-/// "20210131". As a number it has its place among others of its kind.
+/// "20210131" or "20210131102030". As a number it has its place among others of its kind.
 [[nodiscard]] bool is_compact_date(std::string_view text) noexcept;
 
 }  // namespace concerto::data

@@ -61,6 +61,19 @@ ParsedFloat parse_value(std::string_view text, DecimalMark mark) {
   return parse_float(with_point);
 }
 
+std::optional<bool> parse_boolean(std::string_view text) {
+  const auto is = [text](std::string_view word) {
+    return std::ranges::equal(text, word, [](char found, char wanted) { return (found | 0x20) == wanted; });
+  };
+  if (is("true") || is("t") || is("yes") || is("y")) return true;
+  if (is("false") || is("f") || is("no") || is("n")) return false;
+  return std::nullopt;
+}
+
+bool is_boolean(std::string_view text) {
+  return parse_boolean(text).has_value();
+}
+
 std::string why_no_number(std::string_view text) {
   const auto may_group = [](char character) {
     return (character >= '0' && character <= '9') ||

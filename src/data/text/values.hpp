@@ -3,6 +3,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -28,6 +29,10 @@ enum class DecimalMark : std::uint8_t {
 
 /// As parse_float, for a file with this mark.
 [[nodiscard]] ParsedFloat parse_value(std::string_view text, DecimalMark mark);
+
+/// True or false as programs write them, in any case: "true", "t", "yes" and "y", and their opposites.
+[[nodiscard]] std::optional<bool> parse_boolean(std::string_view text);
+[[nodiscard]] bool is_boolean(std::string_view text);
 
 /// Why `text` is no number, for a message.
 [[nodiscard]] std::string why_no_number(std::string_view text);

@@ -102,7 +102,8 @@ DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& 
   };
   name(data.columns.user, read_as.columns.user);
   name(data.columns.item, read_as.columns.item);
-  name(data.columns.value, read_as.columns.value);
+  const bool has_no_value = data.columns.value == "none" && read_as.columns.value.empty();
+  if (!has_no_value) name(data.columns.value, read_as.columns.value);
   name(data.columns.time, read_as.columns.time);
   if (is_told) data.header = "auto";
   return data;

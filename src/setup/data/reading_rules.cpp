@@ -84,6 +84,7 @@ ReadOptions layout_options(const DataConfig& data) {
 ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   ReadOptions options = layout_options(data);
   options.need_values = rules.need_values || data.min_value.has_value();
+  options.may_lack_values = !rules.use_values && !options.need_values;
   options.declared_users = data.users;
   options.declared_items = data.items;
   return options;

@@ -1,7 +1,10 @@
 // Entries that count less the older they are.
 #include <gmock/gmock.h>
 
+#include "concerto/base/error.hpp"
 #include "concerto/data/dataset.hpp"
+
+#include "data/text/times.hpp"
 
 namespace concerto {
 namespace {
@@ -50,6 +53,41 @@ TEST(HalfLife, KnowsMillisecondsAndWrittenDates) {
   const std::vector<std::int64_t> times = {kNow * 1000, (kNow - 10 * kDay) * 1000};
   EXPECT_THAT(weights_of(raw_of({0, 0}, {0, 1}, times), clicks()), testing::ElementsAre(1.0F, 0.5F));
   EXPECT_THAT(weights_of(raw_of({0, 0}, {0, 1}, {20'210'305, 20'210'223}), clicks()), testing::ElementsAre(1.0F, 0.5F));
+}
+
+/// The weights of two items whose times a file writes as `newer` and `older`.
+std::vector<float> weights_of_texts(std::string_view newer, std::string_view older) {
+  std::vector<std::int64_t> times = {data::read_time(newer).value(), data::read_time(older).value()};
+  data::settle_times(times, "file");
+  return weights_of(raw_of({0, 0}, {0, 1}, times), clicks());
+}
+
+TEST(HalfLife, FindsTheUnitOfNumbers) {
+  const std::vector<std::pair<std::string_view, std::string_view>> ten_days_apart = {
+      {"45302", "45292"},
+      {"45302.5", "45292.5"},
+      {"45302.4375127", "45292.4375127"},
+      {"20240105", "20231226"},
+      {"202401051030", "202312261030"},
+      {"20240105103015", "20231226103015"},
+      {"20240105103000", "20231226103000"},
+      {"20240105000000", "20231226000000"},
+      {"20240105103015123", "20231226103015123"},
+      {"1704450615.5", "1703586615.5"},
+      {"864001", "1"}};
+  for (const auto& [newer, older] : ten_days_apart) {
+    EXPECT_THAT(weights_of_texts(newer, older), testing::ElementsAre(1.0F, testing::FloatNear(0.5F, 1e-5F))) << newer;
+  }
+}
+
+TEST(HalfLife, RejectsNumbersOfAnUnknownUnit) {
+  EXPECT_THROW((void)weights_of_texts("365", "1"), Error);
+  EXPECT_THROW((void)weights_of_texts("202403", "202311"), Error);
+}
+
+TEST(HalfLife, AMissingTimeDoesNotChangeTheUnit) {
+  const std::vector<std::int64_t> times = {20'240'105, 20'231'226, data::kMissingTime / data::kTicksPerSecond};
+  EXPECT_THAT(weights_of(raw_of({0, 0, 0}, {0, 1, 2}, times), clicks()), testing::ElementsAre(1.0F, 0.5F, 0.0F));
 }
 
 TEST(HalfLife, OfRepeatedClicksTheNewestCountsAndPlaysAreAddedUp) {

@@ -1,0 +1,196 @@
+// Splitting and recognizing lists (see lists.hpp).
+#include "data/text/lists.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <set>
+
+#include "data/text/missing.hpp"
+#include "data/text/values.hpp"
+
+namespace concerto::data {
+namespace {
+
+constexpr std::string_view kListBlanks = " \t\r\n";
+
+void skip_list_blanks(std::string_view& text) noexcept {
+  text.remove_prefix(std::min(text.find_first_not_of(kListBlanks), text.size()));
+}
+
+char closing_bracket(char opening) noexcept {
+  if (opening == '[') return ']';
+  if (opening == '{') return '}';
+  return opening == '(' ? ')' : '\0';
+}
+
+/// The text between the brackets of a list. R writes c(10, 11), and Python writes an empty set as set().
+std::optional<std::string_view> list_contents(std::string_view field) noexcept {
+  if (field == "set()") return std::string_view();
+  if (field.starts_with("c(")) field.remove_prefix(1);
+  if (field.size() < 2 || closing_bracket(field.front()) == '\0' || field.back() != closing_bracket(field.front())) {
+    return std::nullopt;
+  }
+  return field.substr(1, field.size() - 2);
+}
+
+/// Removes "np.int64(" from the start of `text`. NumPy 2 prints its scalars in this way.
+bool take_numpy_type(std::string_view& text) noexcept {
+  if (!text.starts_with("np.")) return false;
+  const std::size_t end = text.find_first_not_of("abcdefghijklmnopqrstuvwxyz0123456789_", 3);
+  if (end == std::string_view::npos || text[end] != '(') return false;
+  text.remove_prefix(end + 1);
+  return true;
+}
+
+/// The position of the bracket that closes the one at `begin`, or npos. Lists do not contain tabs.
+std::size_t end_of_list(std::string_view line, std::size_t begin) noexcept {
+  std::size_t depth = 0;
+  for (std::size_t at = begin; at < line.size() && line[at] != '\t'; ++at) {
+    if (line[at] == line[begin]) ++depth;
+    if (line[at] == closing_bracket(line[begin]) && --depth == 0) return at;
+  }
+  return std::string_view::npos;
+}
+
+}  // namespace
+
+// Returns false, and takes nothing, if the quote is not closed.
+bool ListSplitter::take_quoted(std::string_view& rest) {
+  const std::size_t begin = unquoted_.size();
+  for (std::size_t at = 1; at < rest.size(); ++at) {
+    if (rest[at] == rest.front()) {
+      elements_.push_back(std::string_view(unquoted_).substr(begin));
+      rest.remove_prefix(at + 1);
+      return true;
+    }
+    const bool is_escape = rest[at] == '\\' && at + 1 < rest.size() &&
+                           (rest[at + 1] == '\\' || rest[at + 1] == '"' || rest[at + 1] == '\'');
+    if (is_escape) ++at;
+    unquoted_ += rest[at];
+  }
+  unquoted_.resize(begin);
+  return false;
+}
+
+// Returns false if the element shows that the list is not flat.
+bool ListSplitter::take_element(std::string_view& rest, std::string_view separators) {
+  const bool has_type = take_numpy_type(rest);
+  if (rest.starts_with("u'")) rest.remove_prefix(1);  // Python 2
+  const bool is_quoted = (rest.starts_with('"') || rest.starts_with('\'')) && take_quoted(rest);
+  if (!is_quoted) {
+    std::string_view text = rest.substr(0, rest.find_first_of(has_type ? std::string_view(")") : separators));
+    rest.remove_prefix(text.size());
+    text = text.substr(0, text.find_last_not_of(kListBlanks) + 1);
+    const bool is_tuple = text.starts_with('(') && text.find(')') == std::string_view::npos;
+    const std::size_t colon = text.find(": ");
+    const bool is_pair =
+        colon != std::string_view::npos && is_number(text.substr(0, colon)) && is_number(text.substr(colon + 2));
+    if (text.starts_with('[') || text.starts_with('{') || is_tuple || is_pair) {
+      kind_ = ListKind::kNested;
+      return false;
+    }
+    if (text == "...") {
+      kind_ = ListKind::kAbbreviated;
+    } else if (!is_number(text) && (text.empty() || cell_kind(text) == CellKind::kData)) {
+      is_certain_ = false;
+    }
+    elements_.push_back(text);
+  }
+  if (has_type && rest.starts_with(')')) rest.remove_prefix(1);
+  if (!is_quoted || !rest.starts_with(':')) return true;
+  kind_ = ListKind::kNested;
+  return false;
+}
+
+// Returns false if the elements are not separated by `separators`.
+bool ListSplitter::take_all(std::string_view rest, std::string_view separators) {
+  elements_.clear();
+  unquoted_.clear();
+  kind_ = ListKind::kFlat;
+  is_certain_ = true;
+  const bool has_commas = separators == ",";
+  for (skip_list_blanks(rest); !rest.empty(); skip_list_blanks(rest)) {
+    if (!take_element(rest, separators)) return true;
+    if (!has_commas) continue;
+    skip_list_blanks(rest);
+    if (rest.empty()) break;
+    if (rest.front() != ',') return false;
+    rest.remove_prefix(1);
+  }
+  return true;
+}
+
+ListKind ListSplitter::split(std::string_view field) {
+  const std::optional<std::string_view> contents = list_contents(field);
+  if (contents) {
+    unquoted_.reserve(field.size());  // elements point into it, so it must not grow later
+    const bool has_commas = take_all(*contents, ",");
+    if (has_commas && (is_certain_ || elements_.size() > 1)) return kind_;
+    // NumPy separates elements by spaces. Words without quotes, as in [Bonus Track], are one element.
+    if (take_all(*contents, kListBlanks) && is_certain_) return kind_;
+    if (has_commas && take_all(*contents, ",")) return kind_;
+  }
+  elements_.clear();
+  is_certain_ = false;
+  return ListKind::kNone;
+}
+
+bool is_list_column(const std::vector<Fields>& lines, unsigned column) {
+  ListSplitter list;
+  std::size_t filled = 0;
+  std::size_t lists = 0;
+  std::size_t numbers = 0;
+  bool has_evidence = false;
+  bool has_parentheses = false;
+  std::set<std::size_t> lengths;
+  for (const Fields& fields : lines) {
+    if (column >= fields.size() || cell_kind(fields[column]) != CellKind::kData) continue;
+    ++filled;
+    if (list.split(fields[column]) == ListKind::kNone) {
+      numbers += is_number(fields[column]) ? 1 : 0;
+      continue;
+    }
+    ++lists;
+    lengths.insert(list.elements().size());
+    has_evidence = has_evidence || list.is_certain() || list.elements().size() > 1;
+    has_parentheses = has_parentheses || fields[column].starts_with('(');
+  }
+  // Tuples of one length are composite keys, such as coordinates.
+  if (!has_evidence || (has_parentheses && lengths.size() < 2)) return false;
+  return 2 * lists > filled || lists + numbers == filled;
+}
+
+bool mask_lists(std::string_view line, std::string& masked) {
+  constexpr std::string_view kAround = ",;|:\t \r";
+  masked = line;
+  bool has_list = false;
+  bool is_in_quotes = false;
+  ListSplitter list;
+  for (std::size_t at = 0; at < line.size(); ++at) {
+    if (line[at] == '"' && (at == 0 || line[at - 1] != '\\')) is_in_quotes = !is_in_quotes;
+    if (is_in_quotes || (line[at] != '[' && line[at] != '{')) continue;
+    if (at > 0 && kAround.find(line[at - 1]) == std::string_view::npos) continue;
+    const std::size_t end = end_of_list(line, at);
+    if (end == std::string_view::npos) break;
+    const bool is_field = end + 1 == line.size() || kAround.find(line[end + 1]) != std::string_view::npos;
+    const ListKind kind = is_field ? list.split(line.substr(at, end + 1 - at)) : ListKind::kNone;
+    const bool has_several = kind == ListKind::kNested || list.elements().size() > 1;
+    if (kind != ListKind::kNone && (has_several || list.is_certain())) {
+      masked.replace(at + 1, end - at - 1, end - at - 1, 'x');
+      has_list = has_list || has_several;
+    }
+    at = end;
+  }
+  return has_list;
+}
+
+QuoteFacts split_around_lists(std::string_view line, Delimiter delimiter, Fields& fields, std::string& scratch) {
+  mask_lists(line, scratch);
+  const QuoteFacts facts = split_fields(scratch, delimiter, fields);
+  for (std::string_view& field : fields) {
+    field = line.substr(static_cast<std::size_t>(field.data() - scratch.data()), field.size());
+  }
+  return facts;
+}
+
+}  // namespace concerto::data
