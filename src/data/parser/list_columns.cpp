@@ -17,7 +17,7 @@ std::vector<Fields> with_first_elements(std::vector<Fields> lines, const std::ve
   ListSplitter list;
   for (Fields& fields : lines) {
     for (const unsigned column : lists) {
-      if (column >= fields.size() || list.split(fields[column]) == ListKind::kNone) continue;
+      if (column >= fields.size() || list.split_in_list_column(fields[column]) == ListKind::kNone) continue;
       fields[column] = texts.emplace_back(list.elements().empty() ? std::string_view() : list.elements().front());
     }
   }
@@ -51,7 +51,8 @@ ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& s
   std::vector<Fields> elements = with_single_quotes(lines, texts);
   std::vector<unsigned> lists;
   for (unsigned column = 0; column < table.columns; ++column) {
-    if (is_list_column(elements, column)) lists.push_back(column);
+    const std::string_view name = column < table.names.size() ? table.names[column] : std::string_view();
+    if (is_list_column(elements, column) || is_joined_column(elements, column, name)) lists.push_back(column);
   }
   if (lists.empty()) return {find_columns(table, settings), {}};
   elements = with_first_elements(std::move(elements), lists, texts);

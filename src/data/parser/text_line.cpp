@@ -44,8 +44,9 @@ std::string wrong_field_count(const TextLayout& layout, std::size_t found, std::
 
 std::string why_no_flat_list(std::string_view field, ListKind kind) {
   if (kind == ListKind::kAbbreviated) {
-    return quote(field) + R"( is a list in which "..." replaces some elements; export it in full, for example by )"
-                          "converting NumPy arrays with tolist()";
+    return quote(field) +
+           " is a list that was shortened or cut off; export it in full, for example by "
+           "converting NumPy arrays with tolist()";
   }
   return quote(field) +
          " is a list of lists, objects or pairs; write one interaction per line, or one flat list each "
@@ -146,7 +147,7 @@ bool TextParser::take_lists() {
   repeated_label_ = {};
   for (const unsigned column : layout.lists) {
     if (column == layout.places.time && !rules_.keep_times) continue;
-    const ListKind kind = lists_[lists].split(fields_[column]);
+    const ListKind kind = lists_[lists].split_in_list_column(fields_[column]);
     if (kind == ListKind::kNone) continue;
     if (kind != ListKind::kFlat) return fail(column + 1, why_no_flat_list(fields_[column], kind));
     if (column == layout.places.user) is_repeated_[0] = false;

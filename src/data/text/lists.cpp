@@ -2,10 +2,15 @@
 #include "data/text/lists.hpp"
 
 #include <algorithm>
+#include <array>
+#include <charconv>
 #include <optional>
 #include <set>
 
+#include <utf8proc.h>
+
 #include "data/text/missing.hpp"
+#include "data/text/parse_number.hpp"
 #include "data/text/values.hpp"
 
 namespace concerto::data {
@@ -42,6 +47,41 @@ bool take_numpy_type(std::string_view& text) noexcept {
   return true;
 }
 
+/// The code in an escape such as \u00e9 at the start of `text`, which has the given prefix and number of digits.
+std::optional<std::int32_t> escaped_code(std::string_view text, std::string_view prefix, std::size_t digits) noexcept {
+  if (!text.starts_with(prefix) || text.size() < prefix.size() + digits) return std::nullopt;
+  const char* const begin = text.data() + prefix.size();
+  std::uint16_t code = 0;
+  if (std::from_chars(begin, begin + digits, code, 16).ptr != begin + digits) return std::nullopt;
+  return code;
+}
+
+/// Appends the character that an escape of JSON or Python at the start of `text` stands for, or else the first byte.
+/// Returns the number of bytes used, which is at least the number appended.
+std::size_t append_unescaped(std::string_view text, std::string& into) {
+  const bool is_escape = text.size() > 1 && text[0] == '\\';
+  if (is_escape && std::string_view(R"(\"'/)").find(text[1]) != std::string_view::npos) {
+    into += text[1];
+    return 2;
+  }
+  const auto wide = escaped_code(text, R"(\u)", 4);
+  const auto narrow = escaped_code(text, R"(\x)", 2);
+  std::int32_t code = wide.value_or(narrow.value_or(-1));
+  std::size_t length = wide ? 6 : 4;
+  if (code >= 0xd800 && code < 0xdc00) {  // the first half of a surrogate pair
+    const std::int32_t low = escaped_code(text.substr(length), R"(\u)", 4).value_or(0);
+    code = low >= 0xdc00 && low < 0xe000 ? 0x10000 + (code - 0xd800) * 0x400 + (low - 0xdc00) : -1;
+    length *= 2;
+  }
+  if (!utf8proc_codepoint_valid(code)) {
+    into += text[0];
+    return 1;
+  }
+  std::array<utf8proc_uint8_t, 4> bytes{};
+  into.append(bytes.begin(), bytes.begin() + utf8proc_encode_char(code, bytes.data()));
+  return length;
+}
+
 /// The position of the bracket that closes the one at `begin`, or npos. Lists do not contain tabs.
 std::size_t end_of_list(std::string_view line, std::size_t begin) noexcept {
   std::size_t depth = 0;
@@ -57,16 +97,12 @@ std::size_t end_of_list(std::string_view line, std::size_t begin) noexcept {
 // Returns false, and takes nothing, if the quote is not closed.
 bool ListSplitter::take_quoted(std::string_view& rest) {
   const std::size_t begin = unquoted_.size();
-  for (std::size_t at = 1; at < rest.size(); ++at) {
+  for (std::size_t at = 1; at < rest.size(); at += append_unescaped(rest.substr(at), unquoted_)) {
     if (rest[at] == rest.front()) {
       elements_.push_back(std::string_view(unquoted_).substr(begin));
       rest.remove_prefix(at + 1);
       return true;
     }
-    const bool is_escape = rest[at] == '\\' && at + 1 < rest.size() &&
-                           (rest[at + 1] == '\\' || rest[at + 1] == '"' || rest[at + 1] == '\'');
-    if (is_escape) ++at;
-    unquoted_ += rest[at];
   }
   unquoted_.resize(begin);
   return false;
@@ -133,6 +169,49 @@ ListKind ListSplitter::split(std::string_view field) {
   elements_.clear();
   is_certain_ = false;
   return ListKind::kNone;
+}
+
+ListKind ListSplitter::split_in_list_column(std::string_view field) {
+  if (const ListKind kind = split(field); kind != ListKind::kNone) return kind;
+  const std::size_t first = field.find_first_of(",;| ");
+  if (first == std::string_view::npos) return ListKind::kNone;
+  if (field.starts_with('[') || field.starts_with('{')) {
+    const bool is_cut = field.find(closing_bracket(field.front())) == std::string_view::npos;
+    return is_cut ? ListKind::kAbbreviated : ListKind::kNone;
+  }
+  for (std::string_view rest = field; !rest.empty(); skip_list_blanks(rest)) {
+    elements_.push_back(rest.substr(0, rest.find(field[first])));
+    if (parse_float(elements_.back()).kind == NumberKind::kNotANumber) {
+      elements_.clear();
+      return ListKind::kNone;
+    }
+    rest.remove_prefix(std::min(elements_.back().size() + 1, rest.size()));
+  }
+  return ListKind::kFlat;
+}
+
+bool is_joined_column(const std::vector<Fields>& lines, unsigned column, std::string_view name) {
+  const bool is_plural = name.ends_with('s') || name.ends_with("list") || name.ends_with("seq") || name == "history";
+  ListSplitter list;
+  std::set<std::size_t> lengths;
+  bool may_be_thousands = true;
+  for (const Fields& fields : lines) {
+    if (column >= fields.size() || cell_kind(fields[column]) != CellKind::kData) continue;
+    const std::string_view field = fields[column];
+    if (parse_float(field).kind != NumberKind::kNotANumber) {
+      lengths.insert(1);
+      continue;
+    }
+    const bool has_spaces_only = field.find_first_of(",;|") == std::string_view::npos;
+    if (closing_bracket(field.front()) != '\0' || (has_spaces_only && !is_plural)) return false;
+    if (list.split_in_list_column(field) != ListKind::kFlat || list.elements().empty()) return false;
+    lengths.insert(list.elements().size());
+    const auto is_group = [](std::string_view element) { return element.size() == 3; };
+    may_be_thousands = may_be_thousands && list.elements().front().size() <= 3 &&
+                       std::all_of(list.elements().begin() + 1, list.elements().end(), is_group);
+  }
+  // Two elements may be a number with a decimal comma, and "1,234,567" is one id.
+  return lengths.size() > 1 && *lengths.rbegin() > 2 && (is_plural || !may_be_thousands);
 }
 
 bool is_list_column(const std::vector<Fields>& lines, unsigned column) {

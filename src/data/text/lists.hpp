@@ -14,13 +14,15 @@ enum class ListKind : std::uint8_t {
   kNone,        ///< the field is not a list
   kFlat,        ///< every element is a number or a string
   kNested,      ///< it contains lists, objects or key: value pairs
-  kAbbreviated  ///< "..." stands for some of its elements
+  kAbbreviated  ///< "..." stands for some of its elements, or its end is cut off
 };
 
 /// Splits fields into list elements, and reuses its memory from field to field.
 class ListSplitter {
  public:
   ListKind split(std::string_view field);
+  /// For a column that is known to hold lists: also splits numbers without brackets, such as "10,11,12".
+  ListKind split_in_list_column(std::string_view field);
   /// The elements of the last field, without quotes. They are valid until the next call, and as long as the field.
   [[nodiscard]] const Fields& elements() const noexcept { return elements_; }
   /// True if the last field cannot reasonably be a title in brackets: its elements are all numbers or in quotes.
@@ -40,6 +42,10 @@ class ListSplitter {
 /// Decides from the first lines of a table whether a column holds lists. Titles such as "[REC]" and ids such as
 /// "{3F25-04E0}" are not lists.
 [[nodiscard]] bool is_list_column(const std::vector<Fields>& lines, unsigned column);
+
+/// The same for lists of numbers without brackets, as SQL's GROUP_CONCAT writes them. Their lengths must vary. Spaces
+/// count as separators only if `name`, the name of the column, is a plural, because telephone numbers have spaces too.
+[[nodiscard]] bool is_joined_column(const std::vector<Fields>& lines, unsigned column, std::string_view name);
 
 /// Copies `line` to `masked`, with the contents of all lists that are not in quotes overwritten by letters, so that
 /// their commas and spaces do not separate fields. Returns whether there was such a list with several elements.

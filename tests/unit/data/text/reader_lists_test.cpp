@@ -93,6 +93,22 @@ TEST_F(ListFieldReader, AnElementWithoutAFieldDoesNotShiftTheOthers) {
   EXPECT_THAT(ratings.values, ElementsAre(1.0F, 2.0F, 1.0F));
 }
 
+TEST_F(ListFieldReader, ReadsNumbersWithoutBrackets) {
+  for (const char* text :
+       {"user,item\n1,\"10,11,12\"\n2,13\n", "user\titem\n1\t10|11|12\n2\t13\n", "user,items\n1,10 11 12\n2,13\n"}) {
+    EXPECT_THAT(read_text(text).items.values, ElementsAre(10, 11, 12, 13)) << text;
+  }
+  EXPECT_EQ(read_text("user,item\n1,\"1,234,567\"\n2,950\n").size(), 2U);
+  EXPECT_EQ(read_text("user,item\n030 12 34,7\n040 1234,7\n").size(), 2U);
+}
+
+TEST_F(ListFieldReader, ResolvesEscapesInElements) {
+  EXPECT_THAT(read_text("user\titem\n1\t"
+                        R"(["caf\u00e9", "a\/b", "\ud83d\ude00", "c:\users"])")
+                  .items.labels,
+              ElementsAre("a/b", R"(c:\users)", "caf\xc3\xa9", "\xf0\x9f\x98\x80"));
+}
+
 TEST_F(ListFieldReader, ReadsListsOfUsers) {
   const RawRatings ratings = read_text("item,user_ids\n7,\"[1, 2]\"\n8,[3]\n");
   EXPECT_THAT(ratings.users.values, ElementsAre(1, 2, 3));
@@ -135,6 +151,7 @@ TEST_F(ListFieldReader, RejectsListsThatCannotBeRead) {
     EXPECT_THAT(error_of_text(text).message(), HasSubstr("is a list of lists, objects or pairs")) << text;
   }
   EXPECT_THAT(error_of_text("user,item\n1,[1 2 3 ... 7 8 9]\n").message(), HasSubstr("tolist()"));
+  EXPECT_THAT(error_of_text("user\titem\n1\t[1, 2]\n2\t[3]\n3\t[1, 2, 3\n").message(), HasSubstr("cut off"));
   EXPECT_THAT(error_of_text("[1, 2]\n[3, 4]\n").message(), HasSubstr("a list without a user"));
   EXPECT_THAT(error_of_text("user,item\n1,\"{7,NULL}\"\n").message(), HasSubstr("the item is missing"));
 }
