@@ -75,6 +75,8 @@ TextLayout layout_of_fields(const TextInput& input, const TextSample& sample, st
   std::vector<JsonField> scalars = fields;
   std::erase_if(scalars, [](const JsonField& field) { return field.is_list; });
   if (scalars.size() == fields.size()) return table_layout(input, sample, fields, options);
+  // Arrays come last, so that they do not take the place of a field that is identified by its position.
+  std::ranges::stable_partition(fields, [](const JsonField& field) { return !field.is_list; });
   std::optional<TextLayout> with_lists;
   std::exception_ptr failure;
   try {

@@ -324,7 +324,11 @@ bool is_named_by(const Fields& line, const ColumnNames& settings) {
   bool has_name = false;
   for (const Role& role : kRoles) {
     const std::string& wanted = settings.*role.setting;
-    if (wanted.empty() || is_digits(wanted) || (role.role == ColumnRole::kValue && wanted == kNoValueColumn)) continue;
+    if (wanted.empty() || is_digits(wanted)) continue;
+    if (role.role == ColumnRole::kValue && wanted == kNoValueColumn) {
+      has_name = has_name || names_ids(line);  // elsewhere, "none" is more likely a missing value than a name
+      continue;
+    }
     const std::string key = name_key(wanted);
     const auto names = [&](std::string_view field) {
       return field == wanted || (!key.empty() && name_key(field) == key);
