@@ -61,6 +61,7 @@ FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend
 /// An item counts as seen whatever its value or time.
 FileRules ignoring_values(FileRules rules) {
   rules.reading.need_values = false;
+  rules.reading.may_lack_values = true;
   rules.building.min_value.reset();
   rules.building.by_time = false;
   return rules;
@@ -88,6 +89,7 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   rules.layouts = FileLayouts(layout, model, files);
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);
+  rules.reading.may_lack_values = model.values_ignored && !rules.building.min_value;
   if (model.user_ids.kind() == IdKind::kIndex) rules.first_user = model.user_ids.base();
   return rules;
 }
