@@ -4,7 +4,7 @@ find_package(CLI11 REQUIRED)
 
 # Ninja starts libraries in about this order, so the slowest come first and the build ends with all cores busy.
 concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_library concerto_sweep concerto_doctor
-  concerto_runtime CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json)
+  concerto_runtime CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json ZLIB::ZLIB)
 add_executable(concerto src/app/main.cpp)
 target_link_libraries(concerto PRIVATE concerto_app)
 

@@ -88,7 +88,7 @@ if(is_short_sanitizer_run)
     conformance_store kernels_cpu launcher train)
   concerto_cases(model SKIP *EveryFlippedBit*)
   list(REMOVE_ITEM script_tests bad_input_test hot_rows_test ids_test launcher_test lists_test pipeline_test rebuilding_test
-    sentinel_test values_test versions_test)
+    sentinel_test spreadsheet_test values_test versions_test)
   set_target_properties(concerto-sim PROPERTIES EXCLUDE_FROM_ALL ON)
   set_tests_properties(${script_tests} ${scenario_tests} ptxas_budget_test sim PROPERTIES DISABLED ON)
 endif()

@@ -198,6 +198,7 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   }
   const Log log = log_to(err, is_quiet);
   Console console{out, err, log, !is_quiet && &err == &std::cerr && isatty(STDERR_FILENO) == 1, is_quiet};
+  console.is_terminal = &out == &std::cout && isatty(STDOUT_FILENO) == 1;
   return run_chosen(program, arguments, console);
 }
 

@@ -17,14 +17,14 @@ void add_top(CLI::App& command, std::uint32_t& top, const char* help) {
   command.add_option("--top", top, help)->check(whole(1, kMost32))->capture_default_str();
 }
 
-void add_list_format(CLI::App& command, ListArguments& list) {
-  command.add_option("--format", list.format, "Output format: tsv, csv, or json (one object per line)")
-      ->capture_default_str();
-  command.add_flag("--write-header", list.writes_header, "Write the column names as the first line of tsv or csv");
-}
-
 void add_list_output(CLI::App& command, ListArguments& list) {
-  add_list_format(command, list);
+  command
+      .add_option("--format", list.format,
+                  "Output format: tsv, csv, json (one object per line), or excel (an .xlsx workbook in which ids stay "
+                  "text)")
+      ->capture_default_str();
+  command.add_flag("--write-header", list.writes_header,
+                   "Write the column names as the first row of tsv, csv or excel");
   command
       .add_option("--out", list.out,
                   "Write to this file, atomically, instead of standard output. Its name does not change the format")
@@ -96,7 +96,7 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
   command.add_option("--history", arguments.history, "The user's interactions. The default is the training data")
       ->type_name("FILE");
   add_top(command, arguments.top, "Number of interactions to show");
-  add_list_format(command, arguments.list);
+  add_list_output(command, arguments.list);
   add_backend(command, arguments.compute);
   add_layout(command, "--input-format", arguments.files);
   command.footer(

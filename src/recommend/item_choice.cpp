@@ -6,17 +6,16 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/data/id_list.hpp"
 
 #include "recommend/popular_items.hpp"
 #include "setup/data/entry_files.hpp"
 
 namespace concerto {
 
-std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, const Log& log) {
+std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, IdFiles& files, const Log& log) {
+  const bool has_two_lists = !choice.items_file.empty() && !choice.exclude_items_file.empty();
   const auto read = [&](const std::string& file) {
-    IdList list = read_item_list(file, model.item_ids);
-    log.info(fmt::format("{}: {} items, {}", file, list.rows.size(), list.read_as));
+    IdList list = files.read(file, Side::kItems, has_two_lists);
     log_unknown_ids(file, {}, list.match, log);
     return std::move(list.rows);
   };
@@ -38,6 +37,11 @@ std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice,
     if (items.empty()) throw Error(ErrorCode::kBadInput, "no items are left to recommend", option);
   }
   return items;
+}
+
+std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, const Log& log) {
+  IdFiles files(model, {}, {}, log);
+  return choose_items(model, choice, files, log);
 }
 
 }  // namespace concerto

@@ -8,6 +8,8 @@
 #include "concerto/base/log.hpp"
 #include "concerto/model/model.hpp"
 
+#include "recommend/id_files.hpp"
+
 namespace concerto {
 
 /// As `recommend` and `similar` are asked.
@@ -18,6 +20,10 @@ struct ItemChoice {
 };
 
 /// Rows of items, of which there is at least one. Error{kBadInput} naming the option that leaves none.
+[[nodiscard]] std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, IdFiles& files,
+                                                 const Log& log);
+
+/// The same for a command that has no input file options.
 [[nodiscard]] std::vector<RowIndex> choose_items(const Model& model, const ItemChoice& choice, const Log& log);
 
 }  // namespace concerto

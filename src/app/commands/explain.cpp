@@ -7,7 +7,6 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/delimited.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
@@ -74,30 +73,30 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
 
 void write_entries(ListOutput& out, const ExplainArguments& arguments, const Model& model,
                    const ExplainedScore& explained, std::span<const ExplainedScore::Entry> shown) {
-  const ListFormat format = out.format();
+  const bool is_json = out.format() == ListFormat::kJson;
   std::string text;
-  const char separator = format == ListFormat::kCsv ? ',' : '\t';
   for (const ExplainedScore::Entry& entry : shown) {
     const std::string item = model.item_ids.text(entry.item);
-    if (format == ListFormat::kJson) {
+    if (is_json) {
       text +=
           fmt::format(R"({}{{"item": {}, "adds": {:.6g}}})", text.empty() ? "" : ", ", json_quote(item), entry.adds);
     } else {
-      text += fmt::format("{}{}{:.6g}\n", delimited_field(item, separator), separator, entry.adds);
+      out.write_row({item}, entry.adds);
     }
   }
-  if (format == ListFormat::kJson) {
-    text = fmt::format("{{\"user\": {}, \"item\": {}, \"score\": {:.6g}, \"base\": {:.6g}, \"entries\": [{}]}}\n",
-                       json_quote(arguments.user), json_quote(arguments.item), explained.score, explained.base, text);
+  if (is_json) {
+    out.stream() << fmt::format(
+        "{{\"user\": {}, \"item\": {}, \"score\": {:.6g}, \"base\": {:.6g}, \"entries\": [{}]}}\n",
+        json_quote(arguments.user), json_quote(arguments.item), explained.score, explained.base, text);
   }
-  out.stream() << text;
   out.finish();
 }
 
 }  // namespace
 
 void run_explain(const ExplainArguments& arguments, Console& console) {
-  ListOutput out(arguments.list, {"item", "adds"}, {}, console);
+  ListOutput out(arguments.list, {"item", "adds"}, {{"MODEL", arguments.model}, {"--history", arguments.history}},
+                 console);
   const Model model = open_model(arguments.model, "MODEL", 1);
   const RowIndex item =
       rows_of({arguments.item}, model.item_ids, "--item", "such an item has no score to explain").front();

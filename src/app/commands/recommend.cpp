@@ -6,13 +6,13 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/data/id_list.hpp"
 #include "concerto/model/model.hpp"
 
 #include "app/commands/commands.hpp"
 #include "app/output/list_output.hpp"
 #include "app/output/lists.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/id_files.hpp"
 #include "recommend/item_choice.hpp"
 #include "recommend/item_ranking.hpp"
 #include "recommend/popular_items.hpp"
@@ -79,9 +79,9 @@ ScoreKind parse_scores(const RecommendArguments& arguments, const Model& model) 
 }
 
 /// The users of a file, in ascending order of ids.
-void take_users_of(const std::string& file, const Model& model, bool has_fallback, Queries& queries, const Log& log) {
-  IdList list = read_id_list(file, model.user_ids, Side::kUsers);
-  log.info(fmt::format("{}: {} users, {}", file, list.match.ids, list.read_as));
+void take_users_of(const std::string& file, IdFiles& lists, const Model& model, bool has_fallback, Queries& queries,
+                   const Log& log) {
+  IdList list = lists.read(file, Side::kUsers);
   if (list.rows.empty() && !has_fallback) {
     throw Error(ErrorCode::kBadInput, "the model knows none of these users; write the ids as in the training data",
                 "--users-file " + file);
@@ -89,7 +89,7 @@ void take_users_of(const std::string& file, const Model& model, bool has_fallbac
   if (has_fallback) {
     log_unknown_ids(file, list.match, {}, log);
   } else if (list.match.unknown > 0) {
-    log.warn(fmt::format("{}: the model does not know {} of its {} users, such as {}; they are skipped", file,
+    log.warn(fmt::format("{}: the model does not know {} of its {} users, such as {:.100}; they are skipped", file,
                          list.match.unknown, list.match.ids, list.unknown.front()));
   }
   queries.rows = std::move(list.rows);
@@ -129,8 +129,8 @@ void write_recommendations(const Model& model, const Queries& queries, std::vect
         }
         offset = 0.0;
       }
-      write_list(out.stream(), out.format(), queries.ids->text(rows[i]), std::span(lists.candidates).subspan(i * k, k),
-                 own, offset, model.item_ids);
+      out.write_list(queries.ids->text(rows[i]), std::span(lists.candidates).subspan(i * k, k), own, offset,
+                     model.item_ids);
     }
   });
 }
@@ -140,7 +140,7 @@ void write_popular(const PopularItems& popular, const Model& model, const Querie
                    const RecommendArguments& arguments, ListOutput& out) {
   const auto write = [&](const std::string& user, std::span<const RowIndex> seen) {
     const PopularItems::List list = popular.best(seen, arguments.top);
-    write_list(out.stream(), out.format(), user, list.items, list.scores, 0.0, model.item_ids);
+    out.write_list(user, list.items, list.scores, 0.0, model.item_ids);
   };
   for (const RowIndex user : queries.unusable) {
     write(queries.ids->text(user),
@@ -178,18 +178,20 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
                  console);
   const Model model = open_model(arguments.model, "MODEL", 2);
   (void)parse_scores(arguments, model);
-  std::vector<RowIndex> items =
-      choose_items(model, {arguments.items_file, arguments.exclude_items_file, arguments.min_count}, console.log);
+  IdFiles lists(model, arguments.files, {arguments.exclude, arguments.history}, console.log);
+  std::vector<RowIndex> items = choose_items(
+      model, {arguments.items_file, arguments.exclude_items_file, arguments.min_count}, lists, console.log);
   const bool has_fallback = arguments.fallback == "popular";
   std::optional<PopularItems> popular;
   if (has_fallback) popular.emplace(model, items, "--fallback popular");
-  const FileRules rules =
-      file_rules(model, arguments.files, {arguments.exclude, arguments.history}, arguments.min_value, console.log);
 
   Queries queries;
   queries.ids = &model.user_ids;
   queries.factors = &model.users;
-  if (!arguments.users_file.empty()) take_users_of(arguments.users_file, model, has_fallback, queries, console.log);
+  if (!arguments.users_file.empty()) {
+    take_users_of(arguments.users_file, lists, model, has_fallback, queries, console.log);
+  }
+  const FileRules rules = file_rules(model, arguments.files, lists.files_to_check(), arguments.min_value, console.log);
   if (!arguments.users.empty()) {
     const bool everyone = arguments.users == std::vector<std::string>{"all"};
     queries.rows = everyone ? model.user_ids.used_rows()

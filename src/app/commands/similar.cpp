@@ -28,9 +28,8 @@ void run_similar(const SimilarArguments& arguments, Console& console) {
   in_batches(queries, k, [&](std::span<const RowIndex> rows) {
     const TopKResult lists = ranking.most_similar(rows, k);
     for (std::size_t i = 0; i < rows.size(); ++i) {
-      write_list(out.stream(), out.format(), model.item_ids.text(rows[i]),
-                 std::span(lists.candidates).subspan(i * k, k), std::span(lists.scores).subspan(i * k, k), 0.0,
-                 model.item_ids);
+      out.write_list(model.item_ids.text(rows[i]), std::span(lists.candidates).subspan(i * k, k),
+                     std::span(lists.scores).subspan(i * k, k), 0.0, model.item_ids);
     }
   });
   out.finish();

@@ -1,9 +1,10 @@
-// A stream into a staged file.
+// Writes rows and lists in the chosen format, to standard output or a staged file.
 #include "app/output/list_output.hpp"
 
 #include <algorithm>
 #include <array>
 #include <cctype>
+#include <charconv>
 #include <filesystem>
 #include <streambuf>
 #include <string_view>
@@ -11,8 +12,11 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/delimited.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
+
+#include "setup/json_text.hpp"
 
 namespace concerto {
 namespace {
@@ -23,23 +27,39 @@ struct NamedFormat {
 };
 
 constexpr auto kNamedFormats = std::to_array<NamedFormat>(
-    {{".csv", "csv"}, {".tsv", "tsv"}, {".tab", "tsv"}, {".json", "json"}, {".jsonl", "json"}, {".ndjson", "json"},
-     {".xlsx", ""},   {".xls", ""},    {".ods", ""},    {".parquet", ""},  {".feather", ""},   {".npy", ""},
-     {".npz", ""},    {".pkl", ""},    {".html", ""},   {".xml", ""},      {".gz", ""},        {".bz2", ""},
-     {".xz", ""},     {".zst", ""},    {".zip", ""}});
+    {{".csv", "csv"},    {".tsv", "tsv"}, {".tab", "tsv"}, {".json", "json"}, {".jsonl", "json"}, {".ndjson", "json"},
+     {".xlsx", "excel"}, {".xls", ""},    {".ods", ""},    {".parquet", ""},  {".feather", ""},   {".npy", ""},
+     {".npz", ""},       {".pkl", ""},    {".html", ""},   {".xml", ""},      {".gz", ""},        {".bz2", ""},
+     {".xz", ""},        {".zst", ""},    {".zip", ""}});
 
 void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
   std::string extension = std::filesystem::path(arguments.out).extension().string();
   for (char& letter : extension) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
   const auto* const named = std::ranges::find(kNamedFormats, extension, &NamedFormat::extension);
-  if (named == kNamedFormats.end() || named->format == arguments.format) return;
+  const std::string_view format = named == kNamedFormats.end() ? std::string_view() : named->format;
+  if (format == arguments.format) return;
+  const std::string remedy = fmt::format("pass --format {} to match the name", format);
+  if (arguments.format == "excel") {  // spreadsheets choose how to open a file by its name
+    log.warn(fmt::format("--out {}: the file will contain an Excel workbook; use a name that ends in .xlsx{}",
+                         arguments.out, format.empty() ? "" : ", or " + remedy));
+    return;
+  }
+  if (named == kNamedFormats.end()) return;
   const char* const written = arguments.format == "tsv"   ? "tab-separated text"
                               : arguments.format == "csv" ? "comma-separated text"
                                                           : "JSON lines";
   log.warn(fmt::format("--out {}: the file will contain {}, although its name ends in {}; {}", arguments.out, written,
-                       extension,
-                       named->format.empty() ? "--format can be tsv, csv or json"
-                                             : fmt::format("pass --format {} to match the name", named->format)));
+                       extension, format.empty() ? "--format can be tsv, csv, json or excel" : remedy));
+}
+
+/// Whether a spreadsheet that opens a CSV file takes this field for a formula. A negative number is not a formula.
+bool is_formula(std::string_view field) {
+  field.remove_prefix(std::min(field.find_first_not_of(" \t\r\n"), field.size()));
+  if (field.size() < 2 || std::string_view("=+-@").find(field.front()) == std::string_view::npos) return false;
+  if (field.front() != '-' || std::isalpha(static_cast<unsigned char>(field[1])) != 0) return true;
+  double number = 0.0;
+  const char* const end = field.data() + field.size();
+  return std::from_chars(field.data(), end, number).ptr != end;
 }
 
 }  // namespace
@@ -82,11 +102,19 @@ ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::st
     : console_(console), format_(parse_list_format(arguments.format)) {
   if (arguments.writes_header) {
     if (format_ == ListFormat::kJson) {
-      throw Error(ErrorCode::kBadInput, "JSON has no header line; use --format tsv or csv", "--write-header");
+      throw Error(ErrorCode::kBadInput, "JSON has no header line; use --format tsv, csv or excel", "--write-header");
     }
-    header_ = fmt::format("{}\n", fmt::join(columns, format_ == ListFormat::kCsv ? "," : "\t"));
+    if (format_ == ListFormat::kExcel) {
+      workbook_.add_row(std::vector<std::string_view>(columns.begin(), columns.end()), std::nullopt);
+    } else {
+      header_ = fmt::format("{}\n", fmt::join(columns, format_ == ListFormat::kCsv ? "," : "\t"));
+    }
   }
   const std::string& path = arguments.out;
+  if (path.empty() && format_ == ListFormat::kExcel && console.is_terminal) {
+    throw Error(ErrorCode::kBadInput, "a workbook cannot be shown in a terminal; pass --out FILE.xlsx",
+                "--format excel");
+  }
   if (path.empty()) return;
   require_file_target(path, "--out");
   require_apart({"--out", path}, inputs);
@@ -101,7 +129,43 @@ std::ostream& ListOutput::stream() {
   return (file_ ? file_->stream() : console_.out) << std::exchange(header_, {});
 }
 
+void ListOutput::write_row(std::initializer_list<std::string_view> ids, double number) {
+  if (format_ == ListFormat::kExcel) return workbook_.add_row({ids.begin(), ids.size()}, number);
+  const char separator = format_ == ListFormat::kCsv ? ',' : '\t';
+  std::string line;
+  for (const std::string_view id : ids) {
+    if (format_ == ListFormat::kCsv && !has_warned_of_formula_ && is_formula(id)) {
+      has_warned_of_formula_ = true;
+      console_.log.warn(
+          fmt::format("--format csv: a spreadsheet would read the id {} as a formula; to open the output in a "
+                      "spreadsheet, use --format excel",
+                      json_quote(std::string(id))));
+    }
+    line += delimited_field(id, separator);
+    line += separator;
+  }
+  line += fmt::format("{:.6g}\n", number);
+  stream() << line;
+}
+
+void ListOutput::write_list(const std::string& query, std::span<const RowIndex> rows, std::span<const float> scores,
+                            double offset, const IdMap& items) {
+  std::string text;
+  for (std::size_t place = 0; place < rows.size() && rows[place] != kNoRow; ++place) {
+    const std::string item = items.text(rows[place]);
+    const double score = scores[place] + offset;
+    if (format_ == ListFormat::kJson) {
+      text += fmt::format(R"({}{{"item": {}, "score": {:.6g}}})", text.empty() ? "" : ", ", json_quote(item), score);
+    } else {
+      write_row({query, item}, score);
+    }
+  }
+  if (format_ == ListFormat::kJson)
+    stream() << fmt::format("{{\"id\": {}, \"items\": [{}]}}\n", json_quote(query), text);
+}
+
 void ListOutput::finish() {
+  if (format_ == ListFormat::kExcel) stream() << std::move(workbook_).bytes();
   stream() << std::flush;
   if (file_) file_->commit();
 }

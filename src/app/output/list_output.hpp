@@ -1,12 +1,16 @@
 // Where a command writes its lists: standard output, or a file that is written atomically.
 #pragma once
 
+#include <initializer_list>
 #include <memory>
 #include <ostream>
+#include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "app/output/lists.hpp"
+#include "app/output/workbook.hpp"
 #include "app/process/log.hpp"
 #include "setup/paths.hpp"
 
@@ -14,7 +18,7 @@ namespace concerto {
 
 /// Where and how a command writes its lists.
 struct ListArguments {
-  std::string format = "tsv";  ///< "tsv", "csv", "json"
+  std::string format = "tsv";  ///< "tsv", "csv", "json" or "excel"
   std::string out;             ///< a file; empty: standard output
   bool writes_header = false;
 };
@@ -32,6 +36,12 @@ class ListOutput {
   [[nodiscard]] ListFormat format() const noexcept { return format_; }
   /// The first call writes the header, so a command that fails earlier prints nothing. Writing may throw Error{kIo}.
   [[nodiscard]] std::ostream& stream();
+  /// Writes one row in any format but JSON. In CSV, the first id that a spreadsheet would evaluate causes a warning.
+  void write_row(std::initializer_list<std::string_view> ids, double number);
+  /// Writes one list, as rows `query item score` or as one JSON object. The list ends at kNoRow, and `offset` is added
+  /// to every score.
+  void write_list(const std::string& query, std::span<const RowIndex> rows, std::span<const float> scores,
+                  double offset, const IdMap& items);
   /// All is written: the file takes its place.
   void finish();
 
@@ -41,6 +51,8 @@ class ListOutput {
   ListFormat format_;
   std::string header_;  ///< empty once it is written
   std::unique_ptr<File> file_;
+  Workbook workbook_;  ///< the rows of the Excel format, until `finish` writes them
+  bool has_warned_of_formula_ = false;
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// Ranked lists as separated lines or JSON objects.
+// Parses the output format and the ids that a command line names.
 #include "app/output/lists.hpp"
 
 #include <algorithm>
@@ -6,11 +6,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/base/delimited.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/nearest.hpp"
-
-#include "setup/json_text.hpp"
 
 namespace concerto {
 
@@ -18,25 +15,8 @@ ListFormat parse_list_format(const std::string& name) {
   if (name == "tsv") return ListFormat::kTsv;
   if (name == "csv") return ListFormat::kCsv;
   if (name == "json") return ListFormat::kJson;
-  throw Error(ErrorCode::kBadInput, "must be tsv, csv or json", "--format " + name);
-}
-
-void write_list(std::ostream& out, ListFormat format, const std::string& query, std::span<const RowIndex> rows,
-                std::span<const float> scores, double offset, const IdMap& items) {
-  std::string text;
-  const char separator = format == ListFormat::kCsv ? ',' : '\t';
-  const std::string first = delimited_field(query, separator);
-  for (std::size_t place = 0; place < rows.size() && rows[place] != kNoRow; ++place) {
-    const std::string item = items.text(rows[place]);
-    const double score = scores[place] + offset;
-    if (format != ListFormat::kJson) {
-      text += fmt::format("{}{}{}{}{:.6g}\n", first, separator, delimited_field(item, separator), separator, score);
-    } else {
-      text += fmt::format(R"({}{{"item": {}, "score": {:.6g}}})", text.empty() ? "" : ", ", json_quote(item), score);
-    }
-  }
-  if (format == ListFormat::kJson) text = fmt::format("{{\"id\": {}, \"items\": [{}]}}\n", json_quote(query), text);
-  out << text;
+  if (name == "excel") return ListFormat::kExcel;
+  throw Error(ErrorCode::kBadInput, "must be tsv, csv, json or excel", "--format " + name);
 }
 
 namespace {

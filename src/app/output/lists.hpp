@@ -1,8 +1,6 @@
-// Ranked lists as text, for `recommend` and `similar`.
+// The output formats and id arguments of `recommend`, `similar` and `explain`.
 #pragma once
 
-#include <ostream>
-#include <span>
 #include <string>
 #include <vector>
 
@@ -10,15 +8,10 @@
 
 namespace concerto {
 
-enum class ListFormat { kTsv, kCsv, kJson };
+enum class ListFormat { kTsv, kCsv, kJson, kExcel };
 
-/// Error{kBadInput} unless "tsv", "csv" or "json".
+/// Error{kBadInput} unless "tsv", "csv", "json" or "excel".
 [[nodiscard]] ListFormat parse_list_format(const std::string& name);
-
-/// Writes one list: lines `query<TAB>item<TAB>score`, the same with commas, or one JSON object a line. Ends at kNoRow.
-/// `offset` is added to every score.
-void write_list(std::ostream& out, ListFormat format, const std::string& query, std::span<const RowIndex> rows,
-                std::span<const float> scores, double offset, const IdMap& items);
 
 /// The rows of ids as the user names them: each word is an id, or, where it is none, ids separated by commas.
 /// Error{kBadInput} naming the ids that are unknown, or else those without training entries, for which `remedy` says

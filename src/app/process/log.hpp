@@ -14,8 +14,9 @@ struct Console {
   std::ostream& out;  ///< results
   std::ostream& err;  ///< the progress bar and errors
   const Log& log;
-  bool shows_bar = false;  ///< `err` is a terminal
-  bool is_quiet = false;   ///< of results that people read, one line is enough
+  bool shows_bar = false;    ///< `err` is a terminal
+  bool is_quiet = false;     ///< of results that people read, one line is enough
+  bool is_terminal = false;  ///< `out` is a terminal
 };
 
 }  // namespace concerto

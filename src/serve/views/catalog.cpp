@@ -13,10 +13,11 @@ Catalog::Catalog(Model model, std::uint32_t rank, const ListRules& rules, const 
       rank_(rank),
       entry_rules_(concerto::entry_rules(model_, std::nullopt)),
       is_listed_(model_.item_ids.size()) {
-  for (const RowIndex item : choose_items(model_, rules.items, log)) is_listed_[item] = true;
+  IdFiles lists(model_, rules.layout, {rules.exclude}, log);
+  for (const RowIndex item : choose_items(model_, rules.items, lists, log)) is_listed_[item] = true;
   if (rules.exclude.empty()) return;
   ThreadPool pool(rules.threads);
-  const FileRules reading = file_rules(model_, rules.layout, {rules.exclude}, std::nullopt, log);
+  const FileRules reading = file_rules(model_, rules.layout, lists.files_to_check(), std::nullopt, log);
   HeldOut seen = seen_entries(rules.exclude, model_.user_ids, model_, reading, pool);
   log_match(rules.exclude, seen, "the model", FitLog(log));
   seen_ = std::move(seen.known);

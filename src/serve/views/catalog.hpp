@@ -23,7 +23,7 @@ namespace concerto::serve {
 struct ListRules {
   ItemChoice items{};
   std::string exclude{};  ///< entries whose items are not recommended again; empty: none
-  DataConfig layout{};    ///< of that file
+  DataConfig layout{};    ///< of that file and of the lists of items
   unsigned threads = 1;   ///< that load a model
 };
 

@@ -36,19 +36,6 @@ bool says_nothing(const ReadOptions& layout) {
          layout.encoding.empty();
 }
 
-ReadOptions remembered_layout(const Model& model) {
-  const auto text = [&model](const char* key) { return json_text(model.config_json, key).value_or(""); };
-  DataConfig data;
-  data.columns = {text("/data/columns/user"), text("/data/columns/item"), text("/data/columns/value"),
-                  text("/data/columns/time")};
-  data.separator = text("/data/separator");
-  data.encoding = text("/data/encoding");
-  if (const std::string header = text("/data/header"); !header.empty()) data.header = header;
-  ReadOptions layout = layout_options(data);
-  layout.prefers_utf8 = true;
-  return layout;
-}
-
 /// What is given stands; columns are given or remembered together, because they were said of one file.
 ReadOptions completed(ReadOptions given, const ReadOptions& remembered) {
   if (given.columns == ColumnNames{}) given.columns = remembered.columns;
@@ -91,6 +78,19 @@ std::vector<ReadOptions> with_fewer_columns(ReadOptions layout) {
 }
 
 }  // namespace
+
+ReadOptions remembered_layout(const Model& model) {
+  const auto text = [&model](const char* key) { return json_text(model.config_json, key).value_or(""); };
+  DataConfig data;
+  data.columns = {text("/data/columns/user"), text("/data/columns/item"), text("/data/columns/value"),
+                  text("/data/columns/time")};
+  data.separator = text("/data/separator");
+  data.encoding = text("/data/encoding");
+  if (const std::string header = text("/data/header"); !header.empty()) data.header = header;
+  ReadOptions layout = layout_options(data);
+  layout.prefers_utf8 = true;
+  return layout;
+}
 
 DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& read_as) {
   if (format == FileFormat::kAdjacency) data.format = "adjacency";

@@ -15,6 +15,9 @@ namespace concerto {
 /// columns, which other files may have in another order.
 [[nodiscard]] DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& read_as);
 
+/// The columns, separator, header and encoding that were set when `model` was trained.
+[[nodiscard]] ReadOptions remembered_layout(const Model& model);
+
 /// Layouts that a file may have, the first that fits counts; where none does, the file is read as if nothing was said.
 class FileLayouts {
  public:

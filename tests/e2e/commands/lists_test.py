@@ -53,6 +53,20 @@ class ListsTest(ProgramTest):
         _, said = self.lists("--users-file", "users.txt", status=2)
         self.assertIn("the model knows none of these users", said)
 
+    def test_lists_are_read_with_the_columns_of_the_model_and_of_the_command(self):
+        self.write("events.csv", "user_id,who,item_id,what\n,u1,1,mug\n7,u1,2,cap\n,u2,3,cap\n,u3,4,pen\n")
+        self.run_well("train", "run.toml", "--set", "data.train=events.csv", "--set", "data.columns.user=who",
+                      "--set", "data.columns.item=what")
+        found, _ = self.lists("--users-file", "events.csv", "--items-file", "events.csv", "--exclude", "events.csv")
+        self.assertEqual(found["u1"], ["pen"])
+        self.assertEqual(list(found), ["u1", "u2", "u3"])
+        self.write("mail.csv", "user,recipient\nu1,u2\n")
+        found, _ = self.lists("--users-file", "mail.csv", "--columns", "user=recipient", "--exclude", "events.csv")
+        self.assertEqual({user: set(items) for user, items in found.items()}, {"u2": {"mug", "pen"}})
+        for more in ([], ["--exclude", "events.csv"]):
+            _, said = self.lists("--users-file", "mail.csv", "--columns", "user=absent", *more, status=2)
+            self.assertIn('there is no column "absent"', said)
+
     def test_some_items_only(self):
         found, _ = self.lists("--users", "all", "--top", 99)
         self.assertIn("rare", found["u1"])

@@ -1,0 +1,211 @@
+// Reads the lines of a list of ids, and looks each id up in the model.
+#include "concerto/data/id_list.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <unordered_set>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/bytes/encoding.hpp"
+#include "data/lists/list_layout.hpp"
+#include "data/lists/list_options.hpp"
+#include "data/parser/line_chunks.hpp"
+#include "data/text/ids.hpp"
+#include "data/text/lists.hpp"
+#include "data/text/missing.hpp"
+
+namespace concerto {
+namespace data {
+namespace {
+
+/// Rejects a line that is too long for a list before all of it is in memory.
+class ListLineLimit final : public ByteSource {
+ public:
+  explicit ListLineLimit(TextInput& input) : source_(input.open()), file_(input.file().string()) {}
+  [[nodiscard]] double progress() const noexcept override { return source_->progress(); }
+
+ protected:
+  std::size_t read_some(char* into, std::size_t count) override {
+    const std::string_view text(into, source_->read(into, std::min<std::size_t>(count, 1U << 20U)));
+    const std::size_t end = text.rfind('\n');
+    line_bytes_ = end == std::string_view::npos ? line_bytes_ + text.size() : text.size() - end - 1;
+    if (line_bytes_ <= kLongestListLine) return text.size();
+    throw Error(ErrorCode::kBadInput, kListLineTooLong, file_);
+  }
+
+ private:
+  std::unique_ptr<ByteSource> source_;
+  std::string file_;
+  std::size_t line_bytes_ = 0;
+};
+
+/// Resolves the escapes with which JSON writes letters outside ASCII, such as \u00e9.
+std::string decoded_element(std::string_view text) {
+  const bool has_escapes = text.find(R"(\u)") != std::string_view::npos;
+  const std::string row = has_escapes ? json_rows(fmt::format(R"({{"id": "{}"}})", text), {{"id"}}) : std::string();
+  return row.empty() ? std::string(text) : row.substr(0, row.size() - 1);
+}
+
+class ListCollector {
+ public:
+  ListCollector(TextInput& input, const ListLayout& layout, const IdMap& known, const ListOptions& options)
+      : input_(input),
+        layout_(layout),
+        known_(known),
+        keeps_words_(options.given.missing == MissingEntries::kKeep),
+        has_numbers_(layout.has_numbers || known.kind() != IdKind::kLabel),
+        is_listed_(known.size()),
+        line_(layout.skip_lines) {}
+
+  IdList read();
+
+ private:
+  void take_line(std::string_view line);
+  void take_cell(std::string_view cell);
+  void take_bracket_line(std::string_view line);
+  void take_id(std::string_view id);
+  bool take_known(std::string_view id);
+
+  TextInput& input_;
+  const ListLayout& layout_;
+  const IdMap& known_;
+  bool keeps_words_;
+  bool has_numbers_;
+  std::vector<bool> is_listed_;
+  std::uint64_t line_;
+  std::uint64_t missing_ = 0;
+  std::unordered_set<std::string> unknown_;
+  IdList list_;
+  Fields fields_;
+  ListSplitter splitter_;
+  std::string unescaped_;
+};
+
+bool ListCollector::take_known(std::string_view id) {
+  const auto row = used_row_of(id, known_);
+  if (row) is_listed_[*row] = true;
+  return row.has_value();
+}
+
+void ListCollector::take_id(std::string_view id) {
+  if (take_known(id)) return;
+  std::string scratch;
+  id = tidy_id(id, scratch);
+  const CellKind kind = keeps_words_ && !id.empty() ? CellKind::kData : cell_kind(id);
+  if (kind == CellKind::kMissing || (kind == CellKind::kMissingOfNumbers && has_numbers_)) {
+    missing_ += id.empty() && layout_.shape == ListShape::kFields ? 0 : 1;
+    return;
+  }
+  if (has_control_character(id)) {
+    throw Error(ErrorCode::kBadInput, quote(id) + " is not a valid id: it contains a control character",
+                input_.place_of(line_, 0));
+  }
+  if (has_numbers_ && !whole_number(id).empty()) id = whole_number(id);
+  if (unknown_.emplace(id).second) list_.unknown.emplace_back(id);
+}
+
+void ListCollector::take_cell(std::string_view cell) {
+  if (take_known(cell)) return;
+  const ListKind kind = splitter_.split(cell);
+  const Fields& elements = splitter_.elements();
+  if (kind == ListKind::kNested || kind == ListKind::kAbbreviated) {
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("the list {} is {}; write one id per line", quote(cell),
+                            kind == ListKind::kNested ? "nested" : "abbreviated"),
+                input_.place_of(line_, 0));
+  }
+  // An id such as "[deleted]" is not a list.
+  const bool is_list = kind == ListKind::kFlat && (layout_.shape == ListShape::kBrackets || splitter_.is_certain() ||
+                                                   elements.size() != 1 || used_row_of(elements.front(), known_));
+  if (!is_list) return take_id(cell);
+  for (const std::string_view element : elements) {
+    const bool is_null = (element == "null" || element == "None") && !used_row_of(element, known_);
+    take_id(is_null ? std::string() : decoded_element(element));
+  }
+}
+
+/// Takes a list in brackets, or one line of such a list.
+void ListCollector::take_bracket_line(std::string_view line) {
+  line.remove_prefix(line.find_first_not_of(" \t,"));
+  line = line.substr(0, line.find_last_not_of(" \t,") + 1);
+  take_cell(fmt::format("{}{}{}", line.starts_with('[') ? "" : "[", line, line.ends_with(']') ? "" : "]"));
+}
+
+void ListCollector::take_line(std::string_view line) {
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  if (line.starts_with("\xef\xbb\xbf")) line.remove_prefix(3);
+  if (line.find_first_not_of(" \t,;|") == std::string_view::npos || line == layout_.header) return;
+  const bool is_whole = layout_.shape == ListShape::kLines || layout_.shape == ListShape::kBrackets;
+  if (is_whole && take_known(line)) return;
+  const bool is_comment = !input_.is_json() && is_list_comment(line);
+  if (is_whole && is_comment) return;
+  if (layout_.shape == ListShape::kBrackets) return take_bracket_line(line);
+  const bool may_have_lists = layout_.shape == ListShape::kColumn && line.find_first_of("[{") != std::string_view::npos;
+  const QuoteFacts quotes = may_have_lists ? split_around_lists(line, layout_.delimiter, fields_, unescaped_)
+                                           : split_fields(line, layout_.delimiter, fields_);
+  if (quotes.has_escapes) unescape_quotes(line, fields_, unescaped_);
+  if (is_whole) return take_cell(fields_.size() == 1 ? fields_.front() : line);
+  const bool is_row = fields_.size() == layout_.columns && layout_.column < fields_.size();
+  if (is_comment && !(is_row && used_row_of(fields_[layout_.column], known_))) return;
+  const std::size_t end = layout_.shape == ListShape::kFields ? fields_.size() : layout_.column + 1;
+  fields_.resize(std::max(fields_.size(), end));
+  for (std::size_t column = layout_.column; column < end; ++column) take_cell(fields_[column]);
+}
+
+IdList ListCollector::read() {
+  // The quotes of a list in brackets do not follow the rules of CSV.
+  const Delimiter delimiter = layout_.shape == ListShape::kBrackets ? Delimiter::kTab : layout_.delimiter;
+  LineChunks chunks(std::make_unique<ListLineLimit>(input_), input_.file().string(), ReadOptions{}.chunk_bytes,
+                    layout_.skip_bytes, delimiter);
+  for (TextChunk chunk; chunks.next(chunk);) {
+    for (std::string_view text(chunk.begin(), chunk.size); !text.empty();) {
+      const std::string_view line = text.substr(0, std::min(quoted_line_end(text, delimiter, true), text.size() - 1));
+      take_line(line);
+      line_ += 1 + static_cast<std::uint64_t>(std::ranges::count(line, '\n'));
+      text.remove_prefix(line.size() + 1);
+    }
+  }
+  for (RowIndex row = 0; row < known_.size(); ++row) {
+    if (is_listed_[row]) list_.rows.push_back(row);
+  }
+  list_.match.unknown = list_.unknown.size();
+  list_.match.ids = list_.rows.size() + list_.unknown.size();
+  list_.read_as = layout_.read_as;
+  if (missing_ > 0) list_.read_as += fmt::format("; skipped {}", counted(missing_, "missing id"));
+  return std::move(list_);
+}
+
+ListRead read_list_input(TextInput& input, const IdMap& known, Side side, const ListOptions& options) {
+  const std::optional<ListLayout> layout = find_list_layout(input, known, side, options);
+  if (layout) return {ListCollector(input, *layout, known, options).read(), layout->has_given_column};
+  ListRead empty;
+  empty.list.read_as = "because the file is empty";
+  return empty;
+}
+
+}  // namespace
+
+ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Side side, const ListOptions& options) {
+  const bool is_given = !options.given.encoding.empty();
+  TextInput input(path, is_given ? options.given.encoding : options.trained.encoding, !is_given || options.is_shared);
+  try {
+    return read_list_input(input, known, side, options);
+  } catch (const NotUtf8&) {
+    input.is_not_utf8();
+  }
+  return read_list_input(input, known, side, options);
+}
+
+}  // namespace data
+
+IdList read_id_list(const std::filesystem::path& path, const IdMap& known, Side side) {
+  return data::read_id_list(path, known, side, {}).list;
+}
+
+}  // namespace concerto

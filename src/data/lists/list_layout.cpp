@@ -1,0 +1,462 @@
+// Lines, separators, titles and headers are detected as in training data. Unlike training data, a list may have a
+// single column or a single line, and the model's ids help to identify a column that has no name.
+#include "data/lists/list_layout.hpp"
+
+#include <algorithm>
+#include <array>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/parser/text_layout.hpp"
+#include "data/text/adjacency.hpp"
+#include "data/text/columns.hpp"
+#include "data/text/dialect.hpp"
+#include "data/text/foreign.hpp"
+#include "data/text/header.hpp"
+#include "data/text/ids.hpp"
+#include "data/text/missing.hpp"
+#include "data/text/parse_number.hpp"
+#include "data/text/sample.hpp"
+
+namespace concerto::data {
+namespace {
+
+using ListColumn = std::optional<std::size_t>;
+
+bool names_role(std::string_view text, ColumnRole role) {
+  const auto names = known_names(role);
+  const std::string key = name_key(text);
+  return std::ranges::any_of(names,
+                             [&](std::string_view name) { return key == name || key == std::string(name) + 's'; });
+}
+
+/// Whether `text` looks like the name of a column of ids.
+bool is_id_heading(std::string_view text) {
+  constexpr auto kKeys = std::to_array<std::string_view>({"id", "ids", "email", "name", "title", "code", "uuid"});
+  constexpr auto kEndings = std::to_array<std::string_view>({"_id", "_ID", "_ids", " id", " ID", "-ID", ".id", "Id"});
+  return names_role(text, ColumnRole::kUser) || names_role(text, ColumnRole::kItem) ||
+         std::ranges::find(kKeys, name_key(text)) != kKeys.end() ||
+         std::ranges::any_of(kEndings, [&](std::string_view ending) { return text.ends_with(ending); });
+}
+
+Fields cells_in(const std::vector<Fields>& lines, std::size_t column) {
+  Fields cells;
+  cells.reserve(lines.size());
+  for (const Fields& fields : lines) cells.push_back(column < fields.size() ? fields[column] : std::string_view());
+  return cells;
+}
+
+/// Whether most of the cells that are not missing are whole numbers.
+bool are_whole_numbers(const Fields& cells) {
+  const auto numbers = std::ranges::count_if(cells, [](auto cell) { return !whole_number(cell).empty(); });
+  const auto filled = std::ranges::count_if(cells, [](auto cell) { return cell_kind(cell) == CellKind::kData; });
+  return numbers > 0 && 2 * numbers >= filled;
+}
+
+class ListFinder {
+ public:
+  ListFinder(TextInput& input, const IdMap& known, Side side, const ListOptions& options)
+      : input_(input), known_(known), is_of_users_(side == Side::kUsers), options_(options) {}
+
+  std::optional<ListLayout> find();
+
+ private:
+  void find_in_json(const TextSample& sample);
+  void find_in_text();
+  Fields whole_lines();
+  void split();
+  void start_at_first_line();
+  bool find_names();
+  void take_header();
+  void take_lines(const Fields& cells);
+  void take_column(std::size_t column);
+  [[nodiscard]] ListColumn column_called(std::string_view wanted) const;
+  [[nodiscard]] ListColumn column_numbered(const std::string& setting) const;
+  [[nodiscard]] ListColumn given_column() const;
+  [[nodiscard]] ListColumn named_column();
+  [[nodiscard]] std::pair<std::size_t, std::size_t> trained_places() const;
+  [[nodiscard]] std::size_t unnamed_column();
+  [[nodiscard]] bool are_ids(const Fields& whole) const;
+  [[nodiscard]] bool is_heading(const Fields& cells) const;
+  [[nodiscard]] std::size_t count_known(const Fields& cells) const;
+  [[nodiscard]] std::vector<std::size_t> known_by_column() const;
+  [[nodiscard]] bool has_known(std::size_t column) const { return count_known(cells_in(fields_, column)) > 0; }
+  [[nodiscard]] const std::string& setting_in(const ReadOptions& options) const {
+    return is_of_users_ ? options.columns.user : options.columns.item;
+  }
+  [[nodiscard]] ColumnRole role() const { return is_of_users_ ? ColumnRole::kUser : ColumnRole::kItem; }
+  [[nodiscard]] const char* noun() const { return is_of_users_ ? "user" : "item"; }
+  [[noreturn]] void refuse(const std::string& problem) const {
+    throw Error(ErrorCode::kBadInput, problem, input_.file().string());
+  }
+
+  TextInput& input_;
+  const IdMap& known_;
+  bool is_of_users_;
+  const ListOptions& options_;
+  std::string text_;
+  SampleLines lines_;           // of `text_`
+  std::vector<Fields> fields_;  // of `lines_`
+  Fields names_;                // the fields that are the header, if there is one
+  ListLayout layout_;
+};
+
+std::size_t ListFinder::count_known(const Fields& cells) const {
+  std::set<RowIndex> rows;
+  for (const std::string_view cell : cells) {
+    if (const auto row = used_row_of(cell, known_)) rows.insert(*row);
+  }
+  return rows.size();
+}
+
+std::vector<std::size_t> ListFinder::known_by_column() const {
+  std::vector<std::size_t> counts(std::max(layout_.columns, names_.size()));
+  for (std::size_t column = 0; column < counts.size(); ++column)
+    counts[column] = count_known(cells_in(fields_, column));
+  return counts;
+}
+
+ListColumn ListFinder::column_called(std::string_view wanted) const {
+  if (wanted.empty() || is_digits(wanted)) return std::nullopt;
+  const std::string key = name_key(wanted);
+  auto found = std::ranges::find(names_, wanted);
+  if (found == names_.end() && !key.empty()) found = std::ranges::find(names_, key, name_key);
+  if (found == names_.end()) return std::nullopt;
+  const auto column = static_cast<std::size_t>(found - names_.begin());
+  // "Customer" is not a name in the lines "Customer 1" and "Customer 2", nor beside an id of the model.
+  const bool is_repeated = fields_.size() > 1 && column < fields_[1].size() && fields_[1][column] == *found;
+  const bool is_beside_id = !has_known(column) && used_row_of(names_.front(), known_).has_value();
+  const bool is_data = is_repeated || is_beside_id || used_row_of(*found, known_).has_value();
+  return is_data && !input_.is_json() && !names_ids(names_) ? std::nullopt : ListColumn(column);
+}
+
+ListColumn ListFinder::column_numbered(const std::string& setting) const {
+  const std::uint64_t number = is_digits(setting) ? digits_value(setting).value_or(0) : 0;
+  return number >= 1 && number <= layout_.columns ? ListColumn(number - 1) : std::nullopt;
+}
+
+ListColumn ListFinder::given_column() const {
+  const std::string& wanted = setting_in(options_.given);
+  const ListColumn numbered = column_numbered(wanted);
+  if (!numbered) return column_called(wanted);
+  if (!options_.is_shared) return numbered;
+  // The numbers describe another file if they contradict the header of this list or select none of its known ids.
+  const ColumnNames& columns = options_.given.columns;
+  const ListColumn other = column_numbered(is_of_users_ ? columns.item : columns.user);
+  if (other && *other < names_.size() && names_role(names_[*other], role()) && !names_ids(names_)) return std::nullopt;
+  return has_known(*numbered) || std::ranges::max(known_by_column()) == 0 ? numbered : std::nullopt;
+}
+
+ListColumn ListFinder::named_column() {
+  if (const ListColumn column = given_column()) {
+    layout_.has_given_column = true;
+    return column;
+  }
+  if (const ListColumn column = column_called(setting_in(options_.trained))) return column;
+  const ListColumn id = column_called("id");
+  const auto has_numbers = [this](std::size_t column) { return are_whole_numbers(cells_in(fields_, column)); };
+  for (const std::string_view name : known_names(role())) {
+    const ListColumn column = column_called(name);
+    if (!column) continue;
+    // In the table `id,product`, the products may be titles. But numbers under `id` may just count the rows.
+    const bool has_titles = id && !has_known(*column) && !has_numbers(*column) && has_known(*id) &&
+                            (known_.kind() != IdKind::kLabel || !has_numbers(*id));
+    return has_titles ? id : column;
+  }
+  for (const std::string_view name : known_names(role())) {  // a field of a nested object, such as "order.sku"
+    const auto is_inner = [&](std::string_view path) { return name_key(path.substr(path.rfind('.') + 1)) == name; };
+    const auto found = std::ranges::find_if(names_, is_inner);
+    if (input_.is_json() && found != names_.end()) return static_cast<std::size_t>(found - names_.begin());
+  }
+  if (!id || has_known(*id)) return id;
+  // Either all ids are new, or the model uses another key. A few numbers of another column may match by chance.
+  const std::vector<std::size_t> counts = known_by_column();
+  const auto best = static_cast<std::size_t>(std::ranges::max_element(counts) - counts.begin());
+  const std::size_t rows = fields_.size() - (input_.is_json() ? 0 : 1);
+  const bool counts_rows = counts[best] == rows && cells_in(fields_, *id).back() == std::to_string(rows);
+  return counts[best] == 0 || (has_numbers(*id) && has_numbers(best) && !counts_rows) ? id : std::nullopt;
+}
+
+/// The columns of this side and of the other side in training data without a header.
+std::pair<std::size_t, std::size_t> ListFinder::trained_places() const {
+  const ListColumn item = column_numbered(options_.trained.columns.item);
+  const std::size_t user = column_numbered(options_.trained.columns.user).value_or(item == 0U ? 1 : 0);
+  const std::pair places(user, item.value_or(user == 1 ? 0 : 1));
+  return is_of_users_ ? places : std::pair(places.second, places.first);
+}
+
+std::size_t ListFinder::unnamed_column() {
+  std::vector<std::size_t> counts = known_by_column();
+  const ColumnRole other_role = is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser;
+  const bool has_names = input_.is_json() || is_header(fields_);
+  for (std::size_t column = 0; has_names && column < names_.size(); ++column) {
+    if (names_role(names_[column], other_role) || names_role(names_[column], ColumnRole::kValue)) counts[column] = 0;
+  }
+  const std::size_t most = std::ranges::max(counts);
+  const auto best = static_cast<std::size_t>(std::ranges::find(counts, most) - counts.begin());
+  const auto [place, other_place] = trained_places();
+  if (most == 0 && has_names && (input_.is_json() || names_role(names_.front(), other_role))) {
+    refuse(fmt::format("cannot identify the {0} column among {1}; specify it with --columns {0}=COLUMN", noun(),
+                       quote(fmt::format("{}", fmt::join(names_, ", ")))));
+  }
+
+  // Interactions have their columns in the same places as the training data. Unlike the keys of a list, users repeat.
+  const Fields users = cells_in(fields_, is_of_users_ ? place : other_place);
+  const bool has_repeats = std::set(users.begin(), users.end()).size() < users.size();
+  const bool is_adjacency = !has_names && are_adjacency_lines(fields_, count_fields(fields_), layout_.delimiter, false);
+  const auto is_other_id = [this](std::string_view cell) { return used_row_of(cell, *options_.other_ids).has_value(); };
+  const bool are_pairs =
+      options_.other_ids == nullptr || std::ranges::any_of(cells_in(fields_, other_place), is_other_id);
+  const bool is_like_training = has_repeats || is_adjacency || column_numbered(setting_in(options_.trained));
+  if (is_like_training && are_pairs && place < counts.size() && (counts[place] > 0 || most == 0)) {
+    if (is_adjacency && !is_of_users_) layout_.shape = ListShape::kFields;
+    return place;
+  }
+  const auto second = std::find(counts.begin() + static_cast<std::ptrdiff_t>(best) + 1, counts.end(), most);
+  if (most == 0 || second == counts.end()) return best;
+  refuse(
+      fmt::format("columns {0} and {1} both contain {2} ids; add a header line that names the correct column "
+                  "{2}_id, or pass --columns {2}=NUMBER",
+                  best + 1, second - counts.begin() + 1, noun()));
+}
+
+/// Whether the first of `cells` names the others. In doubt it is an id, because a user must not be dropped silently.
+bool ListFinder::is_heading(const Fields& cells) const {
+  const std::string_view first = cells.front();
+  const bool is_declared = options_.given.header == HeaderLine::kYes ||
+                           (options_.trained.header == HeaderLine::kYes && layout_.shape == ListShape::kColumn);
+  if (is_declared && first == std::to_string(layout_.column)) return true;  // pandas numbers columns without names
+  if (used_row_of(first, known_) || (options_.given.header == HeaderLine::kNo && !options_.is_shared)) return false;
+  const auto is_setting = [&](const ReadOptions& options) {
+    return !is_digits(setting_in(options)) && is_named_by({first}, {setting_in(options), {}, {}, {}});
+  };
+  if (is_id_heading(first) || is_setting(options_.given) || is_setting(options_.trained)) return true;
+  if (options_.given.header == HeaderLine::kYes && !options_.is_shared) return true;
+  if (first.find_first_of("0123456789") != std::string_view::npos || cell_kind(first) != CellKind::kData) return false;
+  const Fields rest(cells.begin() + 1, cells.end());
+  const bool is_caption = !is_of_users_ && first.find(' ') != std::string_view::npos && count_known(rest) > 0;
+  return is_caption || are_whole_numbers(rest);
+}
+
+/// Drops the lines above the table and sets `names_`. Returns whether the names come from a comment, as NumPy writes
+/// them.
+bool ListFinder::find_names() {
+  const auto size = find_size_line(fields_, lines_.is_whole);
+  const bool has_size = size && (!size->entries || lines_.is_whole) && !used_row_of(lines_.text.front(), known_);
+  const std::size_t above = has_size ? 1 : lines_above(fields_);
+  lines_.drop_first(above);
+  fields_.erase(fields_.begin(), fields_.begin() + static_cast<std::ptrdiff_t>(above));
+  split_fields(lines_.remark, layout_.delimiter, names_);
+  if (names_.size() == layout_.columns && names_ids(names_) && !is_header(fields_)) return true;
+  names_ = fields_.front();
+  if (names_.size() + 1 == layout_.columns && fields_.size() > 1 && fields_[1].front() == "1" &&
+      fields_.back().front() == std::to_string(fields_.size() - 1)) {
+    names_.insert(names_.begin(), std::string_view());  // R does not name its column of row numbers
+  }
+  return false;
+}
+
+void ListFinder::take_header() {
+  std::string_view line = lines_.text.front();
+  layout_.skip_bytes = static_cast<std::uint64_t>(line.data() - text_.data()) + line.size() + 1;
+  layout_.skip_lines = lines_.numbers.front() + 1;
+  input_.set_top({text_.substr(0, layout_.skip_bytes), layout_.delimiter});
+  if (line.ends_with('\r')) line.remove_suffix(1);
+  layout_.header = line;
+  layout_.read_as += fmt::format(", below the header {}", quote(line));
+}
+
+void ListFinder::take_lines(const Fields& cells) {
+  layout_.delimiter = Delimiter::kComma;
+  layout_.has_numbers = are_whole_numbers(cells);
+  layout_.read_as = "one per line";
+  layout_.has_given_column = is_named_by({cells.front()}, {setting_in(options_.given), {}, {}, {}});
+  if (is_heading(cells)) take_header();
+}
+
+void ListFinder::take_column(std::size_t column) {
+  const std::string& wanted = setting_in(options_.given);
+  if (!wanted.empty() && !layout_.has_given_column && !options_.is_shared) {
+    refuse(fmt::format("there is no column {} for the {} among {}; correct --columns", quote(wanted), noun(),
+                       quote(fmt::format("{}", fmt::join(names_, ", ")))));
+  }
+  if (layout_.shape != ListShape::kFields) layout_.shape = ListShape::kColumn;
+  layout_.column = column;
+  layout_.has_numbers = are_whole_numbers(cells_in(fields_, column));
+  layout_.read_as = fmt::format("in column {}{}", column + 1, layout_.shape == ListShape::kFields ? " and on" : "");
+}
+
+void ListFinder::split() {
+  const auto split_at = [this](Delimiter delimiter) {
+    layout_.delimiter = delimiter;
+    fields_ = split_lines(join_quoted(lines_.text, delimiter), delimiter);
+    return count_fields(fields_).modal > 1;
+  };
+  const auto divides = [&](const std::string& separator) {
+    return !separator.empty() && split_at(parse_separator(separator, lines_.text));
+  };
+  if (!divides(options_.given.separator) && !divides(std::string(lines_.separator)) &&
+      !divides(options_.trained.separator)) {
+    split_at(detect_delimiter(lines_.text));
+  }
+  join_quoted(lines_, layout_.delimiter);
+  layout_.columns = fields_.size() == 2 ? fields_.back().size() : count_fields(fields_).modal;
+}
+
+/// Removes comments from the sample, and returns each remaining line as one id.
+Fields ListFinder::whole_lines() {
+  for (std::size_t line = lines_.text.size(); line-- > 1;) {
+    if (!is_list_comment(lines_.text[line]) || lines_.text[line].find('"') != std::string_view::npos) continue;
+    lines_.text.erase(lines_.text.begin() + static_cast<std::ptrdiff_t>(line));
+    lines_.numbers.erase(lines_.numbers.begin() + static_cast<std::ptrdiff_t>(line));
+  }
+  if (lines_.text.size() > 1 && lines_.text.front().starts_with("+--")) lines_.drop_first(1);
+  Fields whole;
+  Fields parts;
+  for (const std::string_view line : join_quoted(lines_.text, Delimiter::kComma)) {
+    split_fields(line, Delimiter::kComma, parts);
+    whole.push_back(parts.size() == 1 ? parts.front() : line.substr(0, line.find_last_not_of(" \t\r") + 1));
+  }
+  return whole;
+}
+
+/// Whether the lines are ids although they contain the separator.
+bool ListFinder::are_ids(const Fields& whole) const {
+  const bool is_spaced = delimiter_text(layout_.delimiter) == " ";
+  const bool has_one_name = fields_.front().size() == 1;
+  if (layout_.columns == 1 && (is_spaced || has_one_name)) return true;
+  const std::string_view first = whole.front();
+  const bool is_name = has_one_name ? is_id_heading(first) : is_spaced && names_role(first, role());
+  const bool has_spaces = is_spaced || whole.back().find(", ") != std::string_view::npos;
+  if (is_name && has_spaces && lines_above(fields_) == 0) return true;
+  const bool is_enclosed =
+      (first.starts_with('(') && first.ends_with(')')) || (first.starts_with('{') && first.ends_with('}'));
+  const std::size_t known_lines = count_known(whole);
+  if (whole.size() == 1) return known_lines > 0 || is_enclosed;
+  return known_lines > 0 && known_lines >= std::ranges::max(known_by_column());
+}
+
+void ListFinder::start_at_first_line() {
+  layout_.skip_bytes = static_cast<std::uint64_t>(lines_.text.front().data() - text_.data());
+  layout_.skip_lines = lines_.numbers.front();
+}
+
+void ListFinder::find_in_text() {
+  const Fields whole = whole_lines();
+  const std::string_view first = whole.front();
+  start_at_first_line();
+  const std::string_view line = lines_.text.front();
+  // A line such as "[deleted]" above other ids is an id.
+  const bool is_open = first.find(']') == std::string_view::npos;
+  const bool is_closed = first.ends_with(']') && (whole.size() == 1 || whole[1].starts_with('['));
+  const bool has_bracket = line[line.find_first_not_of(" \t")] == '[';
+  if (has_bracket && (is_open || is_closed) && !used_row_of(first, known_)) {
+    layout_.shape = ListShape::kBrackets;
+    layout_.read_as = "in brackets";
+    return;
+  }
+  split();
+  if (are_ids(whole)) return take_lines(whole);
+
+  const SampleLines all_lines = lines_;
+  const bool is_one_line = fields_.size() == 1;
+  const bool has_known_ids = is_one_line ? count_known(fields_.front()) > 0 : std::ranges::max(known_by_column()) > 0;
+  const bool has_remark_header = find_names();
+  const ListColumn named = named_column();
+  const bool is_by_name = named && !(layout_.has_given_column && is_digits(setting_in(options_.given)));
+  // New ids such as "Ann Lee" and "Lee, Ann" are not divided.
+  const bool has_spaces = delimiter_text(layout_.delimiter) == " " || first.find(", ") != std::string_view::npos;
+  if (!named && !has_known_ids && has_spaces && known_.kind() == IdKind::kLabel) {
+    lines_ = all_lines;
+    return take_lines(whole);
+  }
+  if (is_one_line && !has_remark_header && (has_known_ids || !is_by_name)) {
+    layout_.shape = ListShape::kFields;
+    layout_.has_numbers = are_whole_numbers(fields_.front());
+    layout_.read_as = "all on one line";
+    return;
+  }
+  take_column(named ? *named : unnamed_column());
+  start_at_first_line();
+  if (has_remark_header) return;
+  const Fields cells = cells_in(fields_, layout_.column);
+  const HeaderLine said = options_.given.header;
+  const bool may_detect = said == HeaderLine::kAuto && options_.trained.header != HeaderLine::kNo;
+  const bool is_detected = said == HeaderLine::kYes || (may_detect && is_header(fields_));
+  if (is_by_name || (is_detected && !used_row_of(cells.front(), known_)) || is_heading(cells)) take_header();
+}
+
+void ListFinder::find_in_json(const TextSample& sample) {
+  std::vector<JsonField> fields = json_fields(sample.text);
+  text_ = json_rows(sample.text, fields);
+  lines_ = sample_lines(text_, true, 0);
+  if (fields.empty() || lines_.text.empty()) {
+    refuse(fmt::format(R"(found no JSON object with a {0} id; write one object per line, such as {{"{0}": 17}}, or )"
+                       "one list such as [17, 18]",
+                       noun()));
+  }
+  input_.set_json_fields(fields);
+  layout_.delimiter = Delimiter::kTab;
+  layout_.columns = fields.size();
+  fields_ = split_lines(lines_.text, layout_.delimiter);
+  for (const JsonField& field : fields) names_.emplace_back(field.name);
+  const ListColumn named = named_column();
+  take_column(named ? *named : unnamed_column());
+  layout_.read_as = fmt::format("in the JSON field {}", quote(names_[layout_.column]));
+  for (std::size_t column = 0; column < fields.size(); ++column) fields[column].is_wanted = column == layout_.column;
+  input_.set_json_fields(fields);
+}
+
+std::optional<ListLayout> ListFinder::find() {
+  TextSample sample = input_.sample(kSampleBytes);
+  if (is_json_lines(sample.text, input_.file())) {
+    if (!sample.is_whole && sample.text.find('\n') == std::string::npos) {
+      sample = input_.sample(kLongestListLine);
+      if (!sample.is_whole && sample.text.find('\n') == std::string::npos) refuse(kListLineTooLong);
+      sample.text.resize(std::min(sample.text.find('\n'), sample.text.size()));
+    }
+    find_in_json(sample);
+    return layout_;
+  }
+  text_ = std::move(sample.text);
+  refuse_foreign(text_, input_.file().string());
+  if (is_matrix_market(text_)) {
+    const TextLayout matrix = matrix_market_layout(text_, input_.file().string());
+    layout_.delimiter = matrix.delimiter;
+    layout_.skip_bytes = matrix.skip_bytes;
+    layout_.skip_lines = matrix.skip_lines;
+    take_column(is_of_users_ ? 0 : 1);
+    return layout_;
+  }
+  lines_ = sample_lines(text_, sample.is_whole, 0);
+  if (lines_.text.empty() && sample.is_whole) return std::nullopt;
+  if (!lines_.text.empty()) find_in_text();
+  return layout_;
+}
+
+}  // namespace
+
+std::optional<RowIndex> used_row_of(std::string_view id, const IdMap& known) {
+  std::string scratch;
+  const auto row = known.find(tidy_id(id, scratch));
+  return row && known.is_used(*row) ? row : std::nullopt;
+}
+
+bool is_list_comment(std::string_view line) {
+  if (is_remark(line)) return true;
+  if (line.size() > 2 && line.find_first_not_of("-+| \t\r") == std::string_view::npos) return true;
+  const std::size_t digits = line.find_first_not_of("0123456789", 1);
+  return line.starts_with('(') && digits != std::string_view::npos && line.substr(digits).starts_with(" row");
+}
+
+std::optional<ListLayout> find_list_layout(TextInput& input, const IdMap& known, Side side,
+                                           const ListOptions& options) {
+  return ListFinder(input, known, side, options).find();
+}
+
+}  // namespace concerto::data

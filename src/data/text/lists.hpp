@@ -1,0 +1,57 @@
+// Lists in one field, as programs write them: [10, 11], ['a', 'b'], {10,11}, (10, 11), c(10, 11) and [10 11].
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "data/text/text_fields.hpp"
+
+namespace concerto::data {
+
+enum class ListKind : std::uint8_t {
+  kNone,        ///< the field is not a list
+  kFlat,        ///< every element is a number or a string
+  kNested,      ///< it contains lists, objects or key: value pairs
+  kAbbreviated  ///< "..." stands for some of its elements, or its end is cut off
+};
+
+/// Splits fields into list elements, and reuses its memory from field to field.
+class ListSplitter {
+ public:
+  ListKind split(std::string_view field);
+  /// For a column that is known to hold lists: also splits numbers without brackets, such as "10,11,12".
+  ListKind split_in_list_column(std::string_view field);
+  /// The elements of the last field, without quotes. They are valid until the next call, and as long as the field.
+  [[nodiscard]] const Fields& elements() const noexcept { return elements_; }
+  /// True if the last field cannot reasonably be a title in brackets: its elements are all numbers or in quotes.
+  [[nodiscard]] bool is_certain() const noexcept { return is_certain_; }
+
+ private:
+  bool take_element(std::string_view& rest, std::string_view separators);
+  bool take_quoted(std::string_view& rest);
+  bool take_all(std::string_view rest, std::string_view separators);
+
+  Fields elements_;
+  std::string unquoted_;
+  bool is_certain_ = false;
+  ListKind kind_ = ListKind::kNone;
+};
+
+/// Decides from the first lines of a table whether a column holds lists. Titles such as "[REC]" and ids such as
+/// "{3F25-04E0}" are not lists.
+[[nodiscard]] bool is_list_column(const std::vector<Fields>& lines, unsigned column);
+
+/// The same for lists of numbers without brackets, as SQL's GROUP_CONCAT writes them. Their lengths must vary. Spaces
+/// count as separators only if `name`, the name of the column, is a plural, because telephone numbers have spaces too.
+[[nodiscard]] bool is_joined_column(const std::vector<Fields>& lines, unsigned column, std::string_view name);
+
+/// Copies `line` to `masked`, with the contents of all lists that are not in quotes overwritten by letters, so that
+/// their commas and spaces do not separate fields. Returns whether there was such a list with several elements.
+bool mask_lists(std::string_view line, std::string& masked);
+
+/// Like `split_fields`, but a list without quotes around it stays one field. `scratch` is overwritten.
+QuoteFacts split_around_lists(std::string_view line, Delimiter delimiter, Fields& fields, std::string& scratch);
+
+}  // namespace concerto::data
