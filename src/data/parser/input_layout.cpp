@@ -13,6 +13,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/bytes/json_lines.hpp"
+#include "data/parser/list_columns.hpp"
 #include "data/text/header.hpp"
 #include "data/text/sample.hpp"
 #include "data/text/text_fields.hpp"
@@ -77,23 +78,26 @@ TextLayout layout_of_fields(const TextInput& input, const TextSample& sample, st
   if (scalars.size() == fields.size()) return table_layout(input, sample, fields, options);
   // Arrays come last, so that they do not take the place of a field that is identified by its position.
   std::ranges::stable_partition(fields, [](const JsonField& field) { return !field.is_list; });
-  std::optional<TextLayout> with_lists;
   std::exception_ptr failure;
-  try {
-    with_lists = table_layout(input, sample, fields, options);
-    const auto is_list = [&](unsigned column) { return column < fields.size() && fields[column].is_list; };
-    if (is_list(with_lists->places.user) || is_list(with_lists->places.item)) return std::move(*with_lists);
-  } catch (const Error&) {
-    failure = std::current_exception();
+  const auto try_fields = [&](const std::vector<JsonField>& candidates) -> std::optional<TextLayout> {
+    try {
+      return table_layout(input, sample, candidates, options);
+    } catch (const Error&) {
+      if (!failure) failure = std::current_exception();  // the first message also lists the arrays
+      return std::nullopt;
+    }
+  };
+  std::optional<TextLayout> with_lists = try_fields(fields);
+  std::optional<TextLayout> plain = try_fields(scalars);
+  const bool is_rated =
+      plain && plain->places.value < scalars.size() && is_name_of_value(scalars[plain->places.value].name);
+  const auto is_list = [&](unsigned column) { return column < fields.size() && fields[column].is_list; };
+  if (with_lists && !is_rated && (is_list(with_lists->places.user) || is_list(with_lists->places.item))) {
+    return std::move(*with_lists);
   }
-  try {
-    TextLayout layout = table_layout(input, sample, scalars, options);
-    fields = std::move(scalars);
-    return layout;
-  } catch (const Error&) {
-    if (failure) std::rethrow_exception(failure);  // its message also lists the arrays
-    throw;
-  }
+  if (!plain) std::rethrow_exception(failure);
+  fields = std::move(scalars);
+  return std::move(*plain);
 }
 
 TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOptions& options) {

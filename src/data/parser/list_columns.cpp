@@ -7,6 +7,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/text/header.hpp"
 #include "data/text/lists.hpp"
 
 namespace concerto::data {
@@ -46,6 +47,11 @@ std::vector<Fields> with_single_quotes(std::vector<Fields> lines, std::deque<std
 
 }  // namespace
 
+bool is_name_of_value(std::string_view name) {
+  const auto names = known_names(ColumnRole::kValue);
+  return std::ranges::find(names, name_key(name)) != names.end();
+}
+
 ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& settings, std::vector<Fields>& lines,
                                   std::deque<std::string>& texts) {
   std::vector<Fields> elements = with_single_quotes(lines, texts);
@@ -65,6 +71,14 @@ ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& s
     return ListedColumns{places, std::move(lists)};
   };
   std::exception_ptr failure;
+  try {
+    const ColumnPlaces places = find_columns(table, settings);
+    const bool is_rated = places.value < table.names.size() && is_name_of_value(table.names[places.value]) &&
+                          std::ranges::find(lists, places.value) == lists.end();
+    if (is_rated && !has_listed_ids(places)) return {places, {}};
+  } catch (const Error&) {
+    failure = std::current_exception();
+  }
   try {
     const TableSample by_elements{table.columns, table.names, elements, table.where, false, false, lists};
     const ColumnPlaces places = find_columns(by_elements, settings);

@@ -3,6 +3,7 @@
 
 #include <deque>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "concerto/data/reader.hpp"
@@ -16,6 +17,9 @@ struct ListedColumns {
   /// The columns among `places` that hold lists. It is empty unless the users or the items are lists.
   std::vector<unsigned> lists;
 };
+
+/// True for names such as "rating". A line with one such value is one interaction, whatever lists it also contains.
+[[nodiscard]] bool is_name_of_value(std::string_view name);
 
 /// Like `find_columns`, but judges a column of lists by its first elements. `lines` are those of `table`. If the result
 /// has lists, their fields in `lines` are replaced by their first elements, which `texts` then holds.

@@ -145,18 +145,15 @@ unsigned column_of_list_name(const TableSample& table, ColumnRole role, const Co
   return column == kNoColumn && role == ColumnRole::kItem ? find(kListsOfItems) : column;
 }
 
-/// A column of booleans whose name says that they are feedback, unlike "is_mobile".
-unsigned column_of_feedback(const TableSample& table, const ColumnPlaces& taken) {
+/// True if the third column holds booleans, and its name says that they are feedback, unlike "is_mobile".
+bool is_third_feedback(const TableSample& table) {
   constexpr auto kFeedback = std::to_array<std::string_view>(
       {"liked", "like", "likes", "clicked", "click", "purchased", "bought", "watched", "favorite", "favourite",
        "recommend", "recommended", "thumbsup", "votedup", "positive", "label"});
-  for (unsigned column = 0; column < table.names.size(); ++column) {
-    std::string key = name_key(table.names[column]);
-    if (key.starts_with("is")) key.erase(0, 2);
-    const bool is_feedback = std::ranges::find(kFeedback, key) != kFeedback.end();
-    if (is_feedback && !taken.has(column) && mostly(table, column, is_boolean, false)) return column;
-  }
-  return kNoColumn;
+  if (table.is_in_memory || table.names.size() < 3) return false;
+  std::string key = name_key(table.names[2]);
+  if (key.starts_with("is")) key.erase(0, 2);
+  return std::ranges::find(kFeedback, key) != kFeedback.end() && mostly(table, 2, is_boolean, false);
 }
 
 /// Where a date and a time of day have columns of their own, the date counts.
@@ -206,7 +203,7 @@ bool agrees_with_places(const TableSample& table, ColumnPlaces& places) {
   places = {};
   if (table.columns == 3) {
     take_third(table, places);
-    if (!places.has(2) && !table.is_in_memory && column_of_feedback(table, places) == 2) places.value = 2;
+    if (!places.has(2) && is_third_feedback(table)) places.value = 2;
     return places.value == 2 || places.time == 2;
   }
   if (table.columns == 4) {
@@ -310,7 +307,8 @@ ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings)
   ColumnNames wanted = settings;
   if (has_no_value) wanted.value.clear();
   ColumnPlaces places = place_columns(table, wanted);
-  if (places.value == kNoColumn && !table.is_in_memory) places.value = column_of_feedback(table, places);
+  const bool may_guess_value = places.value == kNoColumn && !places.has(2) && !selects_columns(settings);
+  if (may_guess_value && is_third_feedback(table)) places.value = 2;
   if (has_no_value) places.value = kNoColumn;
   return places;
 }

@@ -85,7 +85,7 @@ TimeScale::TimeScale(std::span<const std::int64_t> times, double half_life_secon
   const auto are_most = [&](const auto& holds) { return holds_for_most_times(times, positive, holds); };
   if (are_most([](std::int64_t time) { return compact_seconds(time).has_value(); })) {
     unit_ = Unit::kCompactDate;
-  } else if (are_most(is_day_number)) {
+  } else if (half_life_seconds >= kSecondsPerDay && are_most(is_day_number)) {
     unit_ = Unit::kDay;
   } else if (are_most([](std::int64_t time) { return is_day_number(time / kTicksPerSecond); })) {
     unit_ = Unit::kMillionthOfDay;

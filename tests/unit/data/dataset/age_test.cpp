@@ -23,9 +23,9 @@ RawRatings raw_of(std::vector<std::uint32_t> users, std::vector<std::uint32_t> i
 }
 
 /// The weight of each item of the only user.
-std::vector<float> weights_of(RawRatings raw, DatasetOptions options) {
+std::vector<float> weights_of(RawRatings raw, DatasetOptions options, double half_life_seconds = 10.0 * kDay) {
   ThreadPool pool(2);
-  options.half_life_seconds = 10.0 * kDay;
+  options.half_life_seconds = half_life_seconds;
   const BuiltDataset built = build_dataset(std::move(raw), options, std::nullopt, std::nullopt, pool);
   std::vector<float> weights;
   const CompressedRows rows = built.train.by_user();
@@ -83,6 +83,10 @@ TEST(HalfLife, FindsTheUnitOfNumbers) {
 TEST(HalfLife, RejectsNumbersOfAnUnknownUnit) {
   EXPECT_THROW((void)weights_of_texts("365", "1"), Error);
   EXPECT_THROW((void)weights_of_texts("202403", "202311"), Error);
+}
+
+TEST(HalfLife, ReadsSecondsIfTheHalfLifeIsShorterThanADay) {
+  EXPECT_THAT(weights_of(raw_of({0, 0}, {0, 1}, {43'600, 40'000}), clicks(), 3600.0), testing::ElementsAre(1.0F, 0.5F));
 }
 
 TEST(HalfLife, AMissingTimeDoesNotChangeTheUnit) {

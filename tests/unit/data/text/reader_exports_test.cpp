@@ -76,6 +76,7 @@ TEST_F(ExportReader, ReadsBooleansAsValues) {
         "{\"user\": 1, \"item\": 8, \"is_clicked\": false}\n"}) {
     EXPECT_THAT(read_text(text).values, ElementsAre(1.0F, 0.0F)) << text;
   }
+  EXPECT_TRUE(read_text("user,item,timestamp,purchased\n1,7,1700000000,no\n1,8,1700000000,\n").values.empty());
   const char* mobile = "user,item,is_mobile\n1,7,t\n1,8,f\n";
   EXPECT_TRUE(read_text(mobile).values.empty());
   EXPECT_THAT(read_text(mobile, with_value_column("is_mobile")).values, ElementsAre(1.0F, 0.0F));

@@ -142,6 +142,14 @@ TEST_F(ListFieldReader, IgnoresListsInOtherColumns) {
   }
 }
 
+TEST_F(ListFieldReader, AListDoesNotReplaceARatedItem) {
+  for (const char* text : {"user,thing,rating,history\n1,7,4,\"[1, 2]\"\n",
+                           R"({"user_id": 1, "thing": 7, "rating": 4, "products": [1, 2]})"}) {
+    EXPECT_THAT(read_text(text).items.values, ElementsAre(7)) << text;
+  }
+  EXPECT_THAT(read_text(R"({"session": 1, "device": "mobile", "items": [1, 2]})").items.values, ElementsAre(1, 2));
+}
+
 TEST_F(ListFieldReader, RejectsListsThatCannotBeRead) {
   const Error uneven = error_of_text("user,items,ratings\n1,\"[7, 8]\",\"[4, 3]\"\n2,\"[7, 8]\",[4]\n");
   EXPECT_EQ(uneven.where(), "input.txt:3: field 3");
