@@ -127,8 +127,8 @@ ReadLevel level_of(const Json& json) {
 }
 
 /// Either list may be absent.
-Ids joined_ids(const Ids& first, Ids second) {
-  if (!first || !second) return first ? first : std::move(second);
+Ids joined_ids(const Ids& first, const Ids& second) {
+  if (!first || !second) return first ? first : second;
   std::vector<std::string> all = *first;
   all.insert(all.end(), second->begin(), second->end());
   return std::make_shared<const std::vector<std::string>>(std::move(all));

@@ -48,7 +48,8 @@ class SpreadsheetTest(ProgramTest):
         self.train(["=ann", "007"], IDS)
         for command in (["recommend", "m", "--users", "all"], ["similar", "m", "--items", "all"],
                         ["explain", "m", "--user", "007", "--item", "007"]):
-            header, *rows = csv.reader(io.StringIO(self.run_well(*command, "--top", 99, "--format", "csv", "--write-header")))
+            text = self.run_well(*command, "--top", 99, "--format", "csv", "--write-header")
+            header, *rows = csv.reader(io.StringIO(text))
             rows = [[*row[:-1], float(row[-1])] for row in rows]
             for flags, expected in (([], rows), (["--write-header"], [header, *rows])):
                 finished = self.call(*command, "--top", 99, "--format", "excel", "--out", "top.xlsx", *flags)

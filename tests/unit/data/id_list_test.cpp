@@ -23,6 +23,7 @@ class ItemListTest : public testing::Test {
     std::ofstream(path, std::ios::binary) << text;
     list_ = read_item_list(path, items_);
     std::vector<std::string> ids;
+    ids.reserve(list_.rows.size());
     for (const RowIndex row : list_.rows) ids.push_back(items_.text(row));
     std::ranges::sort(ids);
     return ids;

@@ -96,8 +96,7 @@ TEST_F(ExportReader, ReadsTheOutputOfSqlClients) {
         " user_id | item_id \n---------+---------\n ann     | tea\n bo      | mug\n(2 rows)\n\nTime: 0.512 ms\n",
         "user_id,item_id\r\n-------,-------\r\nann,tea\r\nbo,mug\r\n\r\n(2 rows affected)\r\n",
         "| user | item |\n|:-----|------|\n| ann | tea |\n| bo | mug |\n",
-        "+------+------+\n| user | item |\n+------+------+\n| ann  | tea  |\n| bo   | mug  |\n+------+------+\n"
-        "2 rows in set (0.00 sec)\n",
+        "+----+----+\n|user|item|\n+----+----+\n| ann| tea|\n| bo | mug|\n+----+----+\n2 rows in set (0.00 sec)\n",
         "+---+---+\n|ann|tea|\n| bo|mug|\n+---+---+\n"}) {
     SCOPED_TRACE(text);
     const RawRatings ratings = read_text(text);
