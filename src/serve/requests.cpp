@@ -228,7 +228,7 @@ class QueryReader {
     if (const Json* id = member(object, subject)) ask.id = id_of(*id, subject);
     if (const Json* top = member(object, "top")) ask.top = top_of(*top);
     if (Ids allow = ids(object, "allow")) ask.allow = std::move(allow);
-    if (Ids exclude = ids(object, "exclude")) ask.exclude = joined_ids(ask.exclude, std::move(exclude));
+    ask.exclude = joined_ids(ask.exclude, ids(object, "exclude"));
     if (Ids items = query_.kind == Query::Kind::kScore ? ids(object, "items") : nullptr) ask.items = std::move(items);
     if (const Json* history = list(object, "history")) {
       std::vector<HistoryEntry> entries;

@@ -25,8 +25,8 @@ TEST_F(ListFieldReader, ReadsListsOfNumbers) {
         " user_id | array_agg\n---------+------------\n 1 | {10,11,12}\n 2 | {13}\n(2 rows)\n",
         "{\"user\": 1, \"items\": [10, 11, 12]}\n{\"user\": 2, \"items\": [13]}\n{\"user\": 3, \"items\": []}\n",
         "{\"user\": 1, \"item\": [10, 11, 12]}\n{\"user\": 2, \"item\": 13}\n",
-        "{\"session\": 1, \"cart\": {\"items\": [{\"id\": 10}, {\"id\": 11}, {\"id\": 12}]}}\n"
-        "{\"session\": 2, \"cart\": {\"items\": [{\"id\": 13}]}}\n"}) {
+        ("{\"session\": 1, \"cart\": {\"items\": [{\"id\": 10}, {\"id\": 11}, {\"id\": 12}]}}\n"
+         "{\"session\": 2, \"cart\": {\"items\": [{\"id\": 13}]}}\n")}) {
     SCOPED_TRACE(text);
     const RawRatings ratings = read_text(text);
     EXPECT_THAT(ratings.users.values, ElementsAre(1, 1, 1, 2));
