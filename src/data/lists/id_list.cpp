@@ -45,13 +45,6 @@ class ListLineLimit final : public ByteSource {
   std::size_t line_bytes_ = 0;
 };
 
-/// Resolves the escapes with which JSON writes letters outside ASCII, such as \u00e9.
-std::string decoded_element(std::string_view text) {
-  const bool has_escapes = text.find(R"(\u)") != std::string_view::npos;
-  const std::string row = has_escapes ? json_rows(fmt::format(R"({{"id": "{}"}})", text), {{"id"}}) : std::string();
-  return row.empty() ? std::string(text) : row.substr(0, row.size() - 1);
-}
-
 class ListCollector {
  public:
   ListCollector(TextInput& input, const ListLayout& layout, const IdMap& known, const ListOptions& options)
@@ -126,7 +119,7 @@ void ListCollector::take_cell(std::string_view cell) {
   if (!is_list) return take_id(cell);
   for (const std::string_view element : elements) {
     const bool is_null = (element == "null" || element == "None") && !used_row_of(element, known_);
-    take_id(is_null ? std::string() : decoded_element(element));
+    take_id(is_null ? std::string_view() : element);
   }
 }
 

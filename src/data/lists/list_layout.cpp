@@ -449,9 +449,7 @@ std::optional<RowIndex> used_row_of(std::string_view id, const IdMap& known) {
 
 bool is_list_comment(std::string_view line) {
   if (is_remark(line) || is_client_output(line)) return true;
-  if (line.size() > 2 && line.find_first_not_of("-+| \t\r") == std::string_view::npos) return true;
-  const std::size_t digits = line.find_first_not_of("0123456789", 1);
-  return line.starts_with('(') && digits != std::string_view::npos && line.substr(digits).starts_with(" row");
+  return line.size() > 2 && line.find_first_not_of("-+| \t\r") == std::string_view::npos;
 }
 
 std::optional<ListLayout> find_list_layout(TextInput& input, const IdMap& known, Side side,

@@ -174,6 +174,7 @@ TEST_F(UserListTest, ReadsListsInBrackets) {
   EXPECT_THAT(read("[11 12 ... 14]"), HasSubstr("is abbreviated"));
   EXPECT_THAT(read("[[11, 12], [13]]"), HasSubstr("is nested"));
   use_names();
+  EXPECT_THAT(read(R"(["Ann Lee", "a\\u00e9"])"), testing::HasSubstr(R"(a\u00e9)"));
   EXPECT_EQ(read(R"(['Ann Lee', "caf\u00e9", "say \"hi\"", 'it\'s, new'])"),
             "Ann Lee caf\xc3\xa9 say \"hi\" | it's, new");
   EXPECT_EQ(read("[deleted]\nbob\n"), "bob | [deleted]");
