@@ -105,6 +105,12 @@ struct Recovery {
   std::uint32_t restored = 0;      ///< how many are the snapshot's
 };
 
+/// Bytes that stay valid and unchanged while `owner` is held.
+struct SharedPayload {
+  std::span<const std::byte> bytes;
+  std::shared_ptr<const void> owner;
+};
+
 class AsynchronousTrainer {
  public:
   /// `objective` in the options has the mean filled in. `data` outlives the trainer.
@@ -142,6 +148,8 @@ class AsynchronousTrainer {
   [[nodiscard]] bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);
   /// What goes with a put, state or delta as it is now. Valid until the next call of this rank's.
   [[nodiscard]] std::span<const std::byte> payload(const ReplicaMessage& message);
+  /// The same for a queue. The messages that carry one state to several peers share its bytes.
+  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message);
   [[nodiscard]] std::uint64_t digest(BlockId block) const;
   /// Of the last kReplace or merge of a block that all read.
   [[nodiscard]] BlockMove last_move(BlockId block) const noexcept;

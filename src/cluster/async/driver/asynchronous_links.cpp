@@ -148,11 +148,9 @@ void AsynchronousLoop::send(const ReplicaEffect& effect, std::span<const Frontie
   while (!frontier.empty() && frontier.back() == FrontierEntry{}) frontier = frontier.first(frontier.size() - 1);
   const std::uint64_t digest = message.carries_digest ? trainer_.digest(effect.block) : 0;
   Outgoing outgoing(mesh_type::kReplica, membership(), encode(message, frontier, digest));
-  // What is queued must not change while it is written.
-  const auto payload = trainer_.payload(message);
-  const auto copy = std::make_shared<const std::vector<std::byte>>(payload.begin(), payload.end());
-  outgoing.body = *copy;
-  outgoing.owner = copy;
+  SharedPayload payload = trainer_.shared_payload(message);
+  outgoing.body = payload.bytes;
+  outgoing.owner = std::move(payload.owner);
   const std::size_t bytes = outgoing.payload_bytes();
   if (!send(effect.peer, std::move(outgoing))) return node_.refused(effect.peer, message);
   meter_.sent(effect.peer, message, bytes);

@@ -26,6 +26,12 @@ std::vector<EntryIndex> counts_of(const RowLengths& lengths) {
 
 using Floats = std::vector<float>;
 
+template <class Value>
+SharedPayload share(std::vector<Value> values) {
+  const auto owner = std::make_shared<const std::vector<Value>>(std::move(values));
+  return {std::as_bytes(std::span(*owner)), owner};
+}
+
 void add(const Floats& from, std::span<float> to) {
   CONCERTO_CHECK(from.size() == to.size(), "a delta is as long as its block");
   for (std::size_t i = 0; i < from.size(); ++i) to[i] += from[i];
@@ -207,18 +213,26 @@ bool AsynchronousTrainer::Impl::perform(const ReplicaEffect& effect, std::span<c
   return true;
 }
 
-std::span<const std::byte> AsynchronousTrainer::Impl::payload(const ReplicaMessage& message) {
+SharedPayload AsynchronousTrainer::Impl::state_to_send(BlockId block) const {
+  if (const BlockStates::SharedBytes packed = states_of(block).read_packed(block)) return {*packed, packed};
+  Floats exact = states_of(block).read(block);
+  if (!blocks_[block].is_rounded) return share(std::move(exact));
+  std::vector<std::byte> packed(plan_.blocks[block].bytes);
+  quantized_.pack(exact, packed);
+  return share(std::move(packed));
+}
+
+SharedPayload AsynchronousTrainer::Impl::shared_payload(const ReplicaMessage& message) {
   const BlockId b = message.block;
-  if (message.kind == ReplicaMessageKind::kDelta) return std::as_bytes(std::span(blocks_[b].sealed));
+  if (message.kind == ReplicaMessageKind::kDelta) return share(blocks_[b].sealed);
   if (message.kind != ReplicaMessageKind::kPut && message.kind != ReplicaMessageKind::kState) return {};
-  const bool is_new = std::exchange(payload_.block, b) != b;
-  if (is_new) payload_.packed = states_of(b).read_packed(b);
-  if (!payload_.packed.empty()) return payload_.packed;
-  if (is_new) payload_.exact = states_of(b).read(b);
-  if (!blocks_[b].is_rounded) return std::as_bytes(std::span(payload_.exact));
-  payload_.packed.resize(plan_.blocks[b].bytes);
-  quantized_.pack(payload_.exact, payload_.packed);
-  return payload_.packed;
+  if (std::exchange(payload_.block, b) != b) payload_.state = state_to_send(b);
+  return payload_.state;
+}
+
+std::span<const std::byte> AsynchronousTrainer::Impl::payload(const ReplicaMessage& message) {
+  if (message.kind == ReplicaMessageKind::kDelta) return std::as_bytes(std::span(blocks_[message.block].sealed));
+  return shared_payload(message).bytes;  // `payload_` keeps them.
 }
 
 std::uint64_t AsynchronousTrainer::Impl::digest(BlockId block) const {
@@ -316,6 +330,9 @@ bool AsynchronousTrainer::perform(const ReplicaEffect& effect, std::span<const s
 }
 std::span<const std::byte> AsynchronousTrainer::payload(const ReplicaMessage& message) {
   return impl_->payload(message);
+}
+SharedPayload AsynchronousTrainer::shared_payload(const ReplicaMessage& message) {
+  return impl_->shared_payload(message);
 }
 std::vector<float> AsynchronousTrainer::copy_state(BlockId block) const {
   return impl_->copy_state(block);

@@ -40,6 +40,7 @@ class AsynchronousTrainer::Impl {
   bool perform(const ReplicaEffect& effect, std::span<const std::byte> payload);
   void copy_row(BlockId block, RowIndex row, std::span<float> to) const;
   [[nodiscard]] std::size_t row_values() const noexcept { return quantized_.row_floats(); }
+  [[nodiscard]] SharedPayload shared_payload(const ReplicaMessage& message);
   std::span<const std::byte> payload(const ReplicaMessage& message);
   [[nodiscard]] std::uint64_t digest(BlockId block) const;
   [[nodiscard]] BlockMove last_move(BlockId block) const noexcept { return blocks_[block].move; }
@@ -86,8 +87,7 @@ class AsynchronousTrainer::Impl {
   /// The last state that was sent: it goes to many peers in a row.
   struct Payload {
     std::optional<BlockId> block;
-    Floats exact;
-    std::vector<std::byte> packed;
+    SharedPayload state;
   };
 
   [[nodiscard]] static std::size_t index(Side side) noexcept { return static_cast<std::size_t>(side); }
@@ -106,6 +106,7 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] Floats unpack(BlockId block, std::span<const std::byte> payload) const;
   /// What the step has made of the block becomes its state.
   void publish(BlockId block, bool is_in_backend);
+  [[nodiscard]] SharedPayload state_to_send(BlockId block) const;
   void merge(const ReplicaEffect& effect, Floats delta);
   /// What steps are to read of the block.
   [[nodiscard]] Floats view(BlockId block, const Replicator& replicator) const;

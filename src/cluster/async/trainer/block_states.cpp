@@ -55,8 +55,8 @@ BlockStates::Floats BlockStates::expand(std::span<const std::byte> packed) const
 
 void BlockStates::decode_locked(BlockId block) {
   Block& mine = blocks_[block];
-  if (mine.packed.empty() || mine.is_lent || std::exchange(mine.is_decoded, true)) return;
-  fill_rows(block, expand(mine.packed));
+  if (!mine.packed || mine.is_lent || std::exchange(mine.is_decoded, true)) return;
+  fill_rows(block, expand(*mine.packed));
 }
 
 void BlockStates::decode(std::span<const BlockId> blocks) {
@@ -75,7 +75,7 @@ void BlockStates::write_packed(BlockId block, std::span<const std::byte> state, 
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
   mine.apart = Floats();
-  mine.packed.assign(state.begin(), state.end());
+  mine.packed = std::make_shared<const Bytes>(state.begin(), state.end());
   mine.is_decoded = false;
   mine.is_superseded = true;
   mine.is_pending = !is_in_backend;
@@ -83,10 +83,10 @@ void BlockStates::write_packed(BlockId block, std::span<const std::byte> state, 
   if (!mine.is_lent && !is_frozen_) settle_packed(mine);
   if (side_ == Side::kUsers) return;
   decode_locked(block);  // Measuring reads all items on the host.
-  mine.packed = Bytes();
+  mine.packed.reset();
 }
 
-BlockStates::Bytes BlockStates::read_packed(BlockId block) const {
+BlockStates::SharedBytes BlockStates::read_packed(BlockId block) const {
   const std::scoped_lock lock(mutex_);
   return blocks_[block].packed;
 }
@@ -99,7 +99,7 @@ void BlockStates::scatter(BlockId block, const Floats& from) {
 
 BlockStates::Floats BlockStates::read(BlockId block) const {
   const std::scoped_lock lock(mutex_);
-  if (!blocks_[block].packed.empty()) return expand(blocks_[block].packed);
+  if (blocks_[block].packed) return expand(*blocks_[block].packed);
   if (blocks_[block].apart.empty()) return gather(block);
   return blocks_[block].apart;
 }
@@ -107,7 +107,8 @@ BlockStates::Floats BlockStates::read(BlockId block) const {
 void BlockStates::read_row(BlockId block, RowIndex row, std::span<float> to) const {
   const std::scoped_lock lock(mutex_);
   const Floats& apart = blocks_[block].apart;
-  const std::span<const std::byte> packed = blocks_[block].packed;
+  const std::span<const std::byte> packed =
+      blocks_[block].packed ? std::span(*blocks_[block].packed) : std::span<const std::byte>();
   if (apart.empty() && packed.empty()) {
     const auto rates = to.size() == row_floats_ ? store_.rates() : std::span<const float>{};
     pack_rows(store_.factors(), rates, {row, row + 1}, to.data());
@@ -125,7 +126,7 @@ void BlockStates::write(BlockId block, Floats state) {
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
   if (is_frozen_) decode_locked(block);  // A reader may yet look at the rows.
-  mine.packed = Bytes();
+  mine.packed.reset();
   mine.is_pending = false;
   mine.is_superseded = true;
   if (mine.is_lent || is_frozen_) {
@@ -139,7 +140,7 @@ void BlockStates::write(BlockId block, Floats state) {
 void BlockStates::lend(BlockId block) {
   const std::scoped_lock lock(mutex_);
   Block& mine = blocks_[block];
-  if (!mine.packed.empty()) {
+  if (mine.packed) {
     if (!mine.is_lent || mine.is_superseded) settle_packed(mine);
     mine.is_pending = true;  // The backend needs it again unless the step's result is accepted.
     mine.is_decoded = false;
@@ -171,7 +172,7 @@ void BlockStates::accept(BlockId block) {
   Block& mine = blocks_[block];
   if (!std::exchange(mine.is_lent, false)) return;
   mine.apart = Floats();
-  mine.packed = Bytes();
+  mine.packed.reset();
   mine.is_pending = false;
 }
 
@@ -207,7 +208,7 @@ void BlockStates::upload(std::span<const BlockId> blocks) {
   std::vector<BlockId> lacking;
   std::vector<BlockId> packed;
   for (const BlockId b : blocks) {
-    if (std::exchange(blocks_[b].needs_upload, false)) (blocks_[b].packed.empty() ? lacking : packed).push_back(b);
+    if (std::exchange(blocks_[b].needs_upload, false)) (blocks_[b].packed ? packed : lacking).push_back(b);
   }
   upload_packed(packed);
   for (const RowRange rows : plan_.rows_of(lacking, side_)) store_.upload(rows);
@@ -219,7 +220,7 @@ void BlockStates::upload_packed(std::span<const BlockId> blocks) {
     std::vector<std::span<const std::byte>> parts;
     std::vector<RowRange> ranges;
     for (std::size_t bytes = 0; !blocks.empty() && bytes < kBytesAtATime; blocks = blocks.subspan(1)) {
-      bytes += parts.emplace_back(blocks_[blocks.front()].packed).size();
+      bytes += parts.emplace_back(*blocks_[blocks.front()].packed).size();
       for (const RowRange rows : plan_.pieces(blocks.front())) ranges.push_back(rows);
     }
     device_->upload_rounded(parts, ranges, store_.buffer());

@@ -10,6 +10,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <memory>
 #include <mutex>
 #include <span>
 #include <vector>
@@ -31,6 +32,8 @@ class BlockStates {
  public:
   using Floats = std::vector<float>;
   using Bytes = std::vector<std::byte>;
+  /// Never changed, so that the queues of all peers can share it. Null stands for none.
+  using SharedBytes = std::shared_ptr<const Bytes>;
 
   /// Without rows until assign(). Backend and plan outlive this.
   BlockStates(Backend& backend, const BlockPlan& plan, Side side, RowIndex rows, const TrainOptions& options);
@@ -46,8 +49,8 @@ class BlockStates {
   void write(BlockId block, Floats state);
   /// A state in the form of QuantizedRows. `is_in_backend`: it is what a step has left in the lent rows of a GPU.
   void write_packed(BlockId block, std::span<const std::byte> state, bool is_in_backend);
-  /// Empty unless the state is packed.
-  [[nodiscard]] Bytes read_packed(BlockId block) const;
+  /// Null unless the state is packed.
+  [[nodiscard]] SharedBytes read_packed(BlockId block) const;
   /// Fills the host's rows of those of the blocks that are packed and not lent.
   void decode(std::span<const BlockId> blocks);
 
@@ -78,7 +81,7 @@ class BlockStates {
  private:
   struct Block {
     Floats apart;  ///< empty: the state is in its rows, or packed
-    Bytes packed;
+    SharedBytes packed;
     bool is_decoded = false;  ///< the host's rows equal `packed`
     bool is_pending = false;  ///< `packed` waits for settle(), as a state that is apart does
     bool is_lent = false;
