@@ -63,6 +63,8 @@ class Device {
 
   // Memory and events.
   [[nodiscard]] virtual std::unique_ptr<DeviceMemory> allocate(std::size_t floats, const char* what) = 0;
+  /// What can be allocated without taking memory that earlier work has needed at its peak.
+  [[nodiscard]] virtual std::uint64_t spare_bytes() const = 0;
   [[nodiscard]] virtual std::unique_ptr<DeviceEvent> make_event() = 0;
   virtual void record(DeviceEvent& event) = 0;
   /// Later work begins when the event has been reached.
@@ -71,6 +73,8 @@ class Device {
   virtual void upload(std::span<const float> host, float* to) = 0;
   /// `host` is filled by Backend::finish_reads() or finish(). Nothing may change `from` until then.
   virtual void begin_download(const float* from, std::span<float> host) = 0;
+  /// Copies what was there at the event `ready`, and must not have changed since. It does not wait for later work.
+  virtual void download_beside_work(const DeviceEvent& ready, const float* from, std::span<float> host) = 0;
   virtual void begin_read_biases(const Buffer& table, RowRange rows, std::span<float> host) = 0;
 
   // Rows in packed form: the factors, then the bias if the table has biases, then the rate if `has_rates`.

@@ -5,7 +5,7 @@
 
 namespace concerto {
 
-EpochStart::EpochStart(TrainingRun& run) : run_(&run) {
+EpochStart::EpochStart(TrainingRun& run) : run_(&run), copied_(run.device->make_event()) {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const TrainedTable& mine = run.table(side);
     Table& saved = tables_[static_cast<std::size_t>(side)];
@@ -17,6 +17,12 @@ EpochStart::EpochStart(TrainingRun& run) : run_(&run) {
     saved.rows = run.device->allocate(floats, "the last epoch's factors");
     mine.store.pack(saved.runs, saved.rows->floats().data());
   }
+  run.device->record(*copied_);
+}
+
+bool EpochStart::fits(const TrainingRun& run) {
+  const std::uint64_t rows = std::uint64_t{run.plan.users.rows} + run.plan.items.rows;
+  return 2 * rows * run.users.store.row_floats() * sizeof(float) <= run.device->spare_bytes();
 }
 
 void EpochStart::roll_back() {
@@ -34,15 +40,17 @@ void EpochStart::roll_back() {
 TableState EpochStart::read(Side side) const {
   constexpr RowIndex kRowsAtATime = 1U << 15U;
   const RowStore& store = run_->table(side).store;
-  TableState state{store.factors(), {store.rates().begin(), store.rates().end()}, {}};
+  const bool is_whole = side == Side::kItems || !run_->are_users_apart;
+  TableState state{is_whole ? run_->blank_table(side) : store.factors(), {}, {}};
+  if (store.has_rates()) state.rates.resize(store.shape().rows);
+  if (!is_whole) std::ranges::copy(store.rates(), state.rates.begin());
   std::vector<float> packed;
   for (const RowRun& run : of(side).runs) {
     const float* from = of(side).rows->floats().data() + run.offset;
     for (RowRange rows{run.rows.begin, run.rows.begin}; rows.end < run.rows.end; from += packed.size()) {
       rows = {rows.end, rows.end + std::min(kRowsAtATime, run.rows.end - rows.end)};
       packed.resize(rows.size() * store.row_floats());
-      run_->device->begin_download(from, packed);
-      run_->backend.finish_reads();
+      run_->device->download_beside_work(*copied_, from, packed);
       unpack_rows(packed.data(), rows, state.factors, state.rates);
     }
   }

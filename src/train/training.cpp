@@ -96,7 +96,7 @@ ValueRange Training::range_of_facts(std::size_t chunks) const {
 void Training::begin_sweep(std::uint32_t epoch, Side side) {
   if (side == Side::kItems) {
     epoch_begin_ = Clock::now();
-    if (run_.device != nullptr && has_others()) start_.emplace(run_);
+    if (run_.device != nullptr && (has_others() || is_state_deferred_)) start_.emplace(run_);
     is_epoch_complete_ = false;
     has_backend_kept_ = false;
     have_steps_ended_ = false;
@@ -122,6 +122,7 @@ MeasurePlan Training::plan_of(std::uint32_t epoch) const {
 void Training::end_steps() {
   if (std::exchange(have_steps_ended_, true)) return;
   way_->end_epoch();
+  if (is_state_deferred_) show_deferred_state();
   if (run_.device != nullptr) run_.end_on_device();
   if (!run_.is_in_place() || run_.sharding.ranks == 1) confirm_steps();
 }
@@ -170,7 +171,8 @@ bool Training::decide(std::uint32_t epoch) {
     record_.eval_seconds -= measures_.loss_seconds();
   }
   course_.epochs.push_back(record_);
-  if (was_stopped_ || measures_.is_state_wanted()) show_state();
+  is_state_deferred_ = measures_.is_state_wanted() && can_defer_state();
+  if (!is_state_deferred_ && (was_stopped_ || measures_.is_state_wanted())) show_state();
   return !was_stopped_ && !stopped_early_;
 }
 
@@ -180,17 +182,38 @@ bool Training::has_waited_in_vain() const {
 
 /// Also within the next epoch of one process: its steps leave the host's tables alone, and that of sgd is one step.
 void Training::show_state() {
-  if (taker_ == nullptr) return;
+  is_state_deferred_ = false;
+  const auto view = [this](Side side) {
+    RowStore& store = run_.table(side).store;
+    return TableView{kept_.epoch == course_.epoch && is_aside(side) ? &kept_.of(side) : &store.factors(),
+                     store.rates()};
+  };
+  if (taker_ != nullptr) show({view(Side::kUsers), view(Side::kItems)});
+}
+
+bool Training::can_defer_state() const {
+  // Users that are apart are gathered right after the decision, and early stopping has copied the tables already.
+  if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
+  return next_epoch() <= run_.options.epochs && !is_adjourned() && (has_others() || EpochStart::fits(run_));
+}
+
+void Training::show_deferred_state() {
+  is_state_deferred_ = false;
+  if (!start_) return;
+  TableState users = start_->read(Side::kUsers);
+  TableState items = start_->read(Side::kItems);
+  show({TableView{&users.factors, users.rates}, TableView{&items.factors, items.rates}});
+}
+
+void Training::show(std::array<TableView, 2> tables) {
   course_.best_epoch = kept_.epoch;
   course_.best_score = kept_.score;
   course_.is_unsettled = is_kept_unsettled();
   StateView view{course_, {}, run_.are_users_apart};
   FactorTable none;
-  const bool is_kept = kept_.epoch == course_.epoch;
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    RowStore& store = run_.table(side).store;
-    append_arrays(side, is_kept && is_aside(side) ? kept_.of(side) : store.factors(), store.rates(),
-                  is_kept ? none : kept_.of(side), view.arrays);
+    const TableView& table = tables[static_cast<std::size_t>(side)];
+    append_arrays(side, *table.factors, table.rates, kept_.epoch == course_.epoch ? none : kept_.of(side), view.arrays);
   }
   taker_->take(view);
 }

@@ -6,6 +6,7 @@
 // exchange them with, and calls the same functions in the same order.
 #pragma once
 
+#include <array>
 #include <chrono>
 #include <cstddef>
 #include <cstdint>
@@ -137,6 +138,11 @@ class Training {
     [[nodiscard]] FactorTable& of(Side side) noexcept { return side == Side::kUsers ? users : items; }
   };
 
+  struct TableView {
+    FactorTable* factors = nullptr;
+    std::span<float> rates;
+  };
+
   [[nodiscard]] ValueRange range_of_facts(std::size_t chunks) const;
   [[nodiscard]] bool stops_early() const { return run_.options.stop_after > 0 && run_.validation.own != nullptr; }
   [[nodiscard]] MeasurePlan plan_of(std::uint32_t epoch) const;
@@ -144,6 +150,10 @@ class Training {
   [[nodiscard]] bool is_best(double score) const;
   void resume(TrainingState state);
   void show_state();
+  /// Whether the state can be shown during the next epoch, from `start_`, so that the GPU does not wait for the copy.
+  [[nodiscard]] bool can_defer_state() const;
+  void show_deferred_state();
+  void show(std::array<TableView, 2> tables);
   [[nodiscard]] bool has_waited_in_vain() const;
   /// Partitioned users are not copied merely because a worker may be lost. They can be solved again, or have replicas.
   [[nodiscard]] bool can_be_aside(Side side) const { return !run_.is_partitioned(side) || stops_early(); }
@@ -187,6 +197,7 @@ class Training {
   Kept kept_;
   std::optional<EpochStart> start_;  ///< on the GPU of a worker, until the epoch is decided
   bool is_epoch_complete_ = false;   ///< the GPU has finished its steps, with all exchanges
+  bool is_state_deferred_ = false;
   std::optional<AdoptedCourse> adopted_;
   RowIndex remade_users_ = 0;      ///< of its best epoch
   bool has_backend_kept_ = false;  ///< the backend's tables are those of the kept epoch

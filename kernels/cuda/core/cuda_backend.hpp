@@ -187,6 +187,8 @@ class CudaBackend final : public Backend, public Device {
   void follow(const DeviceEvent& event) override;
   void upload(std::span<const float> host, float* to) override;
   void begin_download(const float* from, std::span<float> host) override;
+  void download_beside_work(const DeviceEvent& ready, const float* from, std::span<float> host) override;
+  [[nodiscard]] std::uint64_t spare_bytes() const override { return pool_.spare_bytes(); }
   void begin_read_biases(const Buffer& buffer, RowRange rows, std::span<float> host) override;
   void add_in_order(const float* parts, std::size_t stride, std::size_t count, std::span<float> total,
                     bool adds) override;

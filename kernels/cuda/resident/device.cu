@@ -59,6 +59,11 @@ void CudaBackend::begin_download(const float* from, std::span<float> host) {
   downloads_.begin(stream_, host.data(), from, host.size_bytes());
 }
 
+void CudaBackend::download_beside_work(const DeviceEvent& ready, const float* from, std::span<float> host) {
+  downloads_.begin(dynamic_cast<const StreamEvent&>(ready).event, host.data(), from, host.size_bytes());
+  downloads_.finish();
+}
+
 void CudaBackend::begin_read_biases(const Buffer& buffer, RowRange rows, std::span<float> host) {
   const auto& table = buffer_as<TableBuffer>(&buffer);
   CONCERTO_CHECK(rows.end <= table.biases.size() && host.size() == rows.size(), "biases outside the table");

@@ -49,6 +49,11 @@ std::uint64_t MemoryPool::available_bytes() const {
   return std::min(device, limit_ > used_ ? limit_ - used_ : 0);
 }
 
+std::uint64_t MemoryPool::spare_bytes() const {
+  const std::uint64_t available = available_bytes();
+  return available - std::min<std::uint64_t>(available, peak_ - used_);
+}
+
 void* MemoryPool::allocate(std::size_t bytes, const char* what) {
   if (bytes == 0) return nullptr;
   const std::size_t size = keeps_freed_memory() ? rounded(bytes) : bytes;

@@ -150,6 +150,8 @@ class MemoryPool {
   /// The most that was in use at a time.
   [[nodiscard]] std::uint64_t peak_bytes() const noexcept { return peak_; }
   void reset_peak() noexcept { peak_ = used_; }
+  /// available_bytes(), less what was in use at the peak and is not now.
+  [[nodiscard]] std::uint64_t spare_bytes() const;
   /// What could still be allocated: free on the device or kept here, within the limit.
   [[nodiscard]] std::uint64_t available_bytes() const;
 

@@ -30,7 +30,11 @@ Downloads::~Downloads() {
 void Downloads::begin(const Stream& work, void* host, const void* device, std::size_t bytes) {
   if (bytes == 0) return;
   computed_.record(work);
-  copies_.wait_for(computed_);
+  begin(computed_, host, device, bytes);
+}
+
+void Downloads::begin(const Event& ready, void* host, const void* device, std::size_t bytes) {
+  copies_.wait_for(ready);
   for (std::size_t done = 0; done < bytes; done += kMostBytes) {
     const std::size_t piece = std::min(kMostBytes, bytes - done);
     if (used_ + piece > pinned_.size()) {

@@ -22,6 +22,8 @@ class Downloads {
   /// Begins to copy what is at `device` once all is done that `work` has been given so far. Until finish() nothing may
   /// write there, and `host` has not got it.
   void begin(const Stream& work, void* host, const void* device, std::size_t bytes);
+  /// The same once `ready` is reached.
+  void begin(const Event& ready, void* host, const void* device, std::size_t bytes);
   /// Returns when all that was begun is at its place, in the order in which it was begun.
   void finish();
   /// What was begun never reaches the host.

@@ -74,6 +74,7 @@ void Training::save_kept(Side side) {
 void Training::leave_epoch() {
   if (run_.device != nullptr) run_.device->abandon();
   have_steps_ended_ = false;
+  is_state_deferred_ = false;
   if (!start_) return;
   if (!is_epoch_complete_) start_->roll_back();
   const bool sets_aside = is_epoch_complete_ && kept_.epoch > 0 && !kept_.is_aside;

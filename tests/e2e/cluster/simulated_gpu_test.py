@@ -127,6 +127,18 @@ class SimulatedGpuTest(LaunchingTest):
         resumed = self.factors()
         self.assertEqual(resumed, self.train(2, *settings[:2], "solver.epochs=4")[0])
 
+    def test_a_checkpoint_that_is_copied_during_the_next_epoch_resumes_exactly(self):
+        self.make_data()
+        for workers, settings in ((1, SGD), (1, IMPLICIT), (2, REPLICATED)):
+            with self.subTest(workers=workers, settings=settings):
+                settings = (*settings, "solver.epochs=5", f"output.snapshots=snapshots{workers}{len(settings)}",
+                            "output.snapshot_every=3")
+                expected = self.train(workers, *settings)[0]
+                arguments, environment = self.job(workers, settings, "late", ())
+                finished = self.launch(*arguments, "--resume", environment=environment)
+                self.assertRegex(finished.stderr, "resuming from checkpoint .*: 3 of 5 epochs")
+                self.assertEqual(self.factors(), expected)
+
     def test_every_wait_is_needed(self):
         self.make_data()
         expected = self.train(2, *REPLICATED)
