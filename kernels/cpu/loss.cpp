@@ -93,11 +93,11 @@ double CpuBackend::entry_loss(const Buffer& by_user, RowRange rows, const Buffer
   const FactorTable& x = buffer_as<TableBuffer>(&users).factors;
   const FactorTable& y = buffer_as<TableBuffer>(&items).factors;
   check_shapes(matrix, x, y);
-  const double mean = objective.is_implicit() ? 0.0 : objective.mean;
   std::vector<double> sums(chunk_places(matrix.rows, rows));
   for_each_chunk(pool_, matrix.rows, rows, [&](std::size_t place, RowRange part) {
     double sum = 0.0;
     for (RowIndex u = part.begin; u < part.end; ++u) {
+      const double mean = objective.is_implicit() ? objective.score_offset(x.row(u).back()) : objective.mean;
       score_row(matrix, u, x, y, mean, [&](float value, double score) { sum += objective.entry_loss(value, score); });
     }
     sums[place] = sum;

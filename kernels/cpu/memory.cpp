@@ -12,6 +12,7 @@
 #include "core/row_system.hpp"
 #include "gram_tile.hpp"
 #include "sgd/sgd_kernel.hpp"
+#include "softmax/anchors.hpp"
 
 namespace concerto {
 namespace {
@@ -45,6 +46,16 @@ std::uint64_t turned_bytes(const MemoryShape& shape, std::uint64_t width) {
   return std::max(of(shape.users, shape.items), of(shape.items, shape.users));
 }
 
+/// A draw's copy of its pool, the affinities of the anchors that are sampled at a time, the samples, and the rows that
+/// a step groups.
+std::uint64_t draw_bytes(const MemoryShape& shape, std::uint64_t width) {
+  const RowIndex rows = std::max(shape.users, shape.items);
+  const std::uint64_t pool = std::min(rows, pool_size_for(rows, shape.negatives));
+  const std::uint64_t anchors = anchors_for(rows);
+  const std::uint64_t lanes = std::min<std::uint64_t>(anchors, shape.threads * cpu::kMostPanelLanes);
+  return (pool * (width + lanes + 4) + anchors * shape.negatives * 6 + 3 * std::min(rows, 1U << 18U)) * sizeof(float);
+}
+
 std::uint64_t scratch_bytes(const MemoryShape& shape, std::uint64_t width) {
   const std::uint64_t longest = std::min<std::uint64_t>(shape.entries, std::max(shape.users, shape.items));
   const std::uint64_t slice = FactorTable::padded(std::min(shape.slice, shape.rank));
@@ -57,6 +68,9 @@ std::uint64_t scratch_bytes(const MemoryShape& shape, std::uint64_t width) {
       return system_bytes(slice) + (std::max<std::uint64_t>(cpu::kSubspaceEntries, longest + 8) +
                                     cpu::kSubspaceRows * (slice + (shape.biases ? width : 0)) + width) *
                                        sizeof(float);
+    case MemoryShape::Solver::kSoftmax:
+      return ((width + 20) * shape.negatives + (3 * width + cpu::kMostStripRows) * cpu::kMostPanelLanes) *
+             sizeof(float);
     case MemoryShape::Solver::kSgd:
       return 0;
   }
@@ -68,6 +82,7 @@ std::uint64_t scratch_bytes(const MemoryShape& shape, std::uint64_t width) {
 std::uint64_t cpu_working_bytes(const MemoryShape& shape) {
   const std::uint64_t width = FactorTable::padded(shape.rank);
   std::uint64_t bytes = shape.threads * scratch_bytes(shape, width);
+  if (shape.solver == MemoryShape::Solver::kSoftmax) bytes += draw_bytes(shape, width);
   if (shape.is_implicit) bytes += gram_bytes(width, shape.threads);
   if (shape.is_implicit && shape.solver == MemoryShape::Solver::kCholesky) bytes += turned_bytes(shape, width);
   if (shape.solver == MemoryShape::Solver::kSgd) {

@@ -44,7 +44,7 @@ double ReferenceBackend::entry_loss(const Buffer& by_user, RowRange rows, const 
   return sum_over_rows(matrix.rows, rows, [&](RowIndex u) {
     double sum = 0.0;
     for (EntryIndex k = matrix.offsets[u]; k < matrix.offsets[u + 1]; ++k) {
-      const double mean = objective.is_implicit() ? 0.0 : objective.mean;
+      const double mean = objective.is_implicit() ? objective.score_offset(x.row(u).back()) : objective.mean;
       sum += objective.entry_loss(matrix.value(k), predict(x, u, y, matrix.columns[k], mean));
     }
     return sum;

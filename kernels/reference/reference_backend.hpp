@@ -129,6 +129,9 @@ class ReferenceBackend final : public Backend {
   void solve_systems(const SystemsStep& step) override;
   // products.cpp
   void sum_products(const ProductStep& step, std::span<float> sums) override;
+  // softmax.cpp
+  [[nodiscard]] std::unique_ptr<Buffer> draw_negatives(const NegativeDraw& draw) override;
+  void softmax_step(const SoftmaxStep& step) override;
   // sgd.cpp
   void sgd_epoch(const SgdStep& step) override;
   // loss.cpp

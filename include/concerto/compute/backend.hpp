@@ -17,10 +17,12 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/ids.hpp"
+#include "concerto/compute/softmax.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 #include "concerto/model/objective.hpp"
@@ -33,6 +35,15 @@ class Buffer {
   virtual ~Buffer() = default;
   /// Bytes held in the backend's memory (views of caller memory not counted).
   [[nodiscard]] virtual std::uint64_t bytes() const noexcept = 0;
+};
+
+/// Negatives of a backend that computes in host memory.
+struct HostNegatives final : Buffer {
+  explicit HostNegatives(NegativeSamples drawn) : samples(std::move(drawn)) {}
+  [[nodiscard]] std::uint64_t bytes() const noexcept override {
+    return FactorTable::bytes(samples.anchors.shape()) + samples.lists.columns.size() * 2 * sizeof(float);
+  }
+  NegativeSamples samples;
 };
 
 enum class InnerSolver : std::uint8_t { kCholesky, kCg };
@@ -261,6 +272,22 @@ class Backend {
     }
   }
 
+  // -- the softmax loss (softmax.hpp) --
+  [[nodiscard]] virtual std::unique_ptr<Buffer> draw_negatives(const NegativeDraw& /*draw*/) {
+    throw Error(ErrorCode::kUnsupported, "this backend does not support the softmax loss", std::string(name()));
+  }
+  [[nodiscard]] virtual std::unique_ptr<Buffer> load_negatives(NegativeSamples samples) {
+    return std::make_unique<HostNegatives>(std::move(samples));
+  }
+  [[nodiscard]] virtual NegativeSamples read_negatives(const Buffer& negatives) const {
+    return dynamic_cast<const HostNegatives&>(negatives).samples;
+  }
+  /// A row's result does not depend on the other rows of the step. A GPU may only queue the work, unless the step has
+  /// sums.
+  virtual void softmax_step(const SoftmaxStep& /*step*/) {
+    throw Error(ErrorCode::kUnsupported, "this backend does not support the softmax loss", std::string(name()));
+  }
+
   // -- measuring --
   /// Sum of entry_loss over the entries of `rows` of the user orientation; per chunk in double, then along the tree.
   [[nodiscard]] virtual double entry_loss(const Buffer& by_user, RowRange rows, const Buffer& users,
@@ -290,11 +317,12 @@ struct MemoryShape {
   std::uint32_t rank = 0;
   bool values = true;
   bool biases = false;
-  bool is_implicit = false;
-  enum class Solver : std::uint8_t { kCholesky, kCg, kSubspace, kSgd } solver = Solver::kCg;
+  bool is_implicit = false;  ///< with the squared loss, which needs Gram matrices
+  enum class Solver : std::uint8_t { kCholesky, kCg, kSubspace, kSgd, kSoftmax } solver = Solver::kCg;
   std::uint32_t slice = 128;
   bool sums_systems = false;  ///< row systems may be summed for other ranks, and solved from sums
   unsigned threads = 1;
+  std::uint32_t negatives = 0;  ///< of the softmax loss
 };
 
 }  // namespace concerto

@@ -1,4 +1,4 @@
-// The three objectives as one: what an observed entry adds to its row's system, what a row is penalized with, what a
+// The objectives as one: what an observed entry adds to its row's system, what a row is penalized with, what a
 // score costs. Every backend and the loss read the weights from here, so they cannot disagree.
 //
 // In each case the system of a row with entries k (value r_k, other side's vector y_k and bias b_k) is
@@ -8,6 +8,9 @@
 //   implicit, alpha       base 1    gram c - 1      right c p                   p = r > 0; c = 1 + alpha |r| or alpha
 //   |r|
 // What an entry adds is constexpr, so that kernels on a device call the same functions.
+// The softmax loss has no such system. With s = x.y / temperature, a user with the weights w_i and their sum n has
+//   sum_i w_i (balance * A - s_i),   A = log(sum of exp(s_j) over the user's other items / n),
+// where A is called the normalizer. compute/softmax.hpp describes its training (after Wu et al. 2024, "BSL").
 // Sources: Zhou et al. 2008 (ALS-WR); Rendle et al. 2022 (unobserved weight, frequency-scaled regularization); Hu,
 // Koren and Volinsky 2008 (confidence).
 #pragma once
@@ -17,8 +20,18 @@
 
 namespace concerto {
 
-enum class ObjectiveKind : std::uint8_t { kExplicit, kImplicitUnobserved, kImplicitAlpha };
+enum class ObjectiveKind : std::uint8_t { kExplicit, kImplicitUnobserved, kImplicitAlpha, kImplicitSoftmax };
 enum class Confidence : std::uint8_t { kOnePlus, kProduct };
+
+/// The last factor of a softmax user is 1, plus a small multiple of the normalizer's deviation from a typical value.
+inline constexpr float kLargestNormalizer = 80.0F;
+[[nodiscard]] constexpr float normalizer_of(float last_factor) noexcept {
+  return last_factor < 0.5F ? kLargestNormalizer : 8.0F + 1024.0F * (last_factor - 1.0F);
+}
+[[nodiscard]] constexpr float factor_of_normalizer(float normalizer) noexcept {
+  if (normalizer < -kLargestNormalizer) normalizer = -kLargestNormalizer;
+  return 1.0F + ((normalizer < kLargestNormalizer ? normalizer : kLargestNormalizer) - 8.0F) / 1024.0F;
+}
 
 struct Objective {
   ObjectiveKind kind = ObjectiveKind::kExplicit;
@@ -30,6 +43,9 @@ struct Objective {
   double unobserved_weight = 0.1;  ///< a0
   double alpha = 1.0;
   Confidence confidence = Confidence::kOnePlus;
+  double temperature = 0.1;  ///< softmax only, like the next two
+  double balance = 1.0;
+  double popularity = 0.0;
 
   struct EntryWeights {
     float gram;  ///< may be negative
@@ -38,6 +54,15 @@ struct Objective {
 
   [[nodiscard]] constexpr bool is_implicit() const noexcept { return kind != ObjectiveKind::kExplicit; }
 
+  [[nodiscard]] constexpr bool is_softmax() const noexcept { return kind == ObjectiveKind::kImplicitSoftmax; }
+  /// Whether the systems and the loss have a term over all pairs, which Gram matrices compute.
+  [[nodiscard]] constexpr bool needs_gram() const noexcept { return is_implicit() && !is_softmax(); }
+
+  /// What entry_loss() needs added to the scores of a user with this last factor.
+  [[nodiscard]] constexpr double score_offset(float last_factor) const noexcept {
+    return is_softmax() ? -balance * temperature * normalizer_of(last_factor) : 0.0;
+  }
+
   /// The weight of Y^T Y in every row's system, and of (x.y)^2 over all pairs in the loss.
   [[nodiscard]] constexpr double base_weight() const noexcept {
     switch (kind) {
@@ -45,6 +70,7 @@ struct Objective {
         return unobserved_weight;
       case ObjectiveKind::kImplicitAlpha:
         return 1.0;
+      case ObjectiveKind::kImplicitSoftmax:
       case ObjectiveKind::kExplicit:
         break;
     }
@@ -61,6 +87,7 @@ struct Objective {
   [[nodiscard]] constexpr EntryWeights entry_weights(float value, float other_bias) const noexcept {
     switch (kind) {
       case ObjectiveKind::kImplicitUnobserved:
+      case ObjectiveKind::kImplicitSoftmax:
         return {value, value};
       case ObjectiveKind::kImplicitAlpha: {
         const float c = observed_confidence(value);
@@ -83,6 +110,8 @@ struct Objective {
         const double p = value > 0.0F ? 1.0 : 0.0;
         return c * (p - score) * (p - score) - score * score;
       }
+      case ObjectiveKind::kImplicitSoftmax:
+        return -value * score / temperature;
       case ObjectiveKind::kExplicit:
         break;
     }
@@ -97,6 +126,7 @@ struct Objective {
   /// lambda * n^nu of a row with `count` counted entries where the other side has `other_rows` rows. With the
   /// unobserved form n = count + a0 * other_rows. A row with n = 0 has penalty lambda * 0^nu (lambda if nu = 0).
   [[nodiscard]] double penalty(double count, double other_rows) const noexcept {
+    if (is_softmax()) return 0.0;
     const double n = kind == ObjectiveKind::kImplicitUnobserved ? count + unobserved_weight * other_rows : count;
     return regularization * std::pow(n, regularization_exponent);
   }

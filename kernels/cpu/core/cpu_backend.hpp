@@ -91,6 +91,10 @@ class CpuBackend final : public Backend {
   void multiply_vectors(std::span<const float> matrix, std::uint32_t rank, std::span<const float> vectors,
                         std::span<float> products) override;
 
+  // negatives.cpp, softmax.cpp
+  [[nodiscard]] std::unique_ptr<Buffer> draw_negatives(const NegativeDraw& draw) override;
+  void softmax_step(const SoftmaxStep& step) override;
+
   // sgd.cpp
   using Backend::load_grid;
   [[nodiscard]] std::unique_ptr<Buffer> load_grid(const CompressedRows& by_user, const CompressedRows& by_item,

@@ -1,0 +1,219 @@
+// The softmax step (see SoftmaxStep), fused like an attention kernel.
+//
+// Rows are grouped by anchor. A task gathers its anchor's negatives once, into the L2 cache. For each panel of rows and
+// each strip of negatives, it then computes the scores, their exponentials, the mask and the weighted sum of the
+// negatives, without leaving the L1 cache.
+#undef HWY_TARGET_INCLUDE
+#define HWY_TARGET_INCLUDE "softmax/softmax.cpp"  // NOLINT: Highway compiles this file once for each instruction set
+#include <algorithm>
+#include <bit>
+#include <cmath>
+#include <numeric>
+#include <vector>
+
+#include <hwy/foreach_target.h>
+#include <hwy/highway.h>
+
+#include "softmax/panel-inl.h"
+#include "softmax/work.hpp"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+HWY_INLINE void prefetch_row(const FactorTable& table, RowIndex row) {
+  for (std::size_t c = 0; c < table.stride(); c += 16) hwy::Prefetch(table.row(row).data() + c);
+}
+
+/// The slot that holds `row`, or the empty one where it belongs.
+HWY_INLINE std::pair<RowIndex, std::uint32_t>& slot_of(SoftmaxScratch& scratch, RowIndex row) {
+  const std::size_t mask = scratch.places.size() - 1;
+  std::size_t slot = (row * std::uint64_t{0x9E3779B97F4A7C15U} >> 32U) & mask;
+  while (scratch.places[slot].first != kNoRow && scratch.places[slot].first != row) slot = (slot + 1) & mask;
+  return scratch.places[slot];
+}
+
+HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, SoftmaxScratch& scratch) {
+  const FactorTable& fixed = *view.fixed;
+  const SoftmaxTerms& terms = view.step->terms;
+  const std::span<const RowIndex> rows = view.lists.row_columns(anchor);
+  scratch.negatives.resize(std::max(scratch.negatives.size(), rows.size() * fixed.stride()));
+  scratch.exponents.resize(rows.size());
+  scratch.masks.assign(rows.size(), 0);
+  scratch.places.assign(std::bit_ceil(4 * rows.size() + 1), {kNoRow, 0});
+  for (std::uint32_t j = 0; j < rows.size(); ++j) {
+    if (j + 8 < rows.size()) prefetch_row(fixed, rows[j + 8]);
+    const std::span<const float> row = fixed.row(rows[j]);
+    std::copy_n(row.data(), fixed.stride(), &scratch.negatives[j * fixed.stride()]);
+    const float weight = view.lists.row_values(anchor)[j];
+    scratch.exponents[j] = terms.side == Side::kUsers
+                               ? std::log2(weight)
+                               : std::log2(weight * terms.balance) - normalizer_of(row.back()) * kLog2OfE;
+    slot_of(scratch, rows[j]) = {rows[j], j};
+  }
+  scratch.anchor = anchor;
+}
+
+/// Sums a row's entries into `pull`, marks those that are among the negatives, and returns their weight.
+HWY_INLINE float pull_row(const SoftmaxView& view, RowIndex row, std::size_t lane, SoftmaxScratch& scratch,
+                          float* HWY_RESTRICT pull) {
+  constexpr std::size_t kAhead = 8;
+  const Tag d;
+  const FactorTable& fixed = *view.fixed;
+  const std::span<const RowIndex> columns = view.ratings.row_columns(row);
+  std::fill_n(pull, fixed.stride(), 0.0F);
+  double weight = 0.0;
+  for (std::size_t k = 0; k < columns.size(); ++k) {
+    if (k + kAhead < columns.size()) prefetch_row(fixed, columns[k + kAhead]);
+    if (const auto [found, place] = slot_of(scratch, columns[k]); found != kNoRow) scratch.masks[place] |= 1U << lane;
+    const float value = view.ratings.value(view.ratings.offsets[row] + k);
+    const float* const other = fixed.row(columns[k]).data();
+    for (std::size_t c = 0; c < fixed.stride(); c += kLanes)
+      hn::Store(hn::MulAdd(hn::Set(d, value), hn::Load(d, other + c), hn::Load(d, pull + c)), d, pull + c);
+    weight += value;
+  }
+  return static_cast<float>(weight);
+}
+
+/// Fills the panel `push` and the lanes of `masses`, and clears the masks.
+HWY_INLINE void push_panel(const float* panel, std::size_t rank, std::size_t width, SoftmaxScratch& scratch,
+                           float* HWY_RESTRICT scores, float* HWY_RESTRICT push, float* HWY_RESTRICT masses) {
+  const Tag d;
+  std::fill_n(push, rank * kPanel, 0.0F);
+  Vec sums[2] = {hn::Zero(d), hn::Zero(d)};
+  for (std::size_t begin = 0; begin < scratch.exponents.size(); begin += kStrip) {
+    const std::size_t count = std::min(kStrip, scratch.exponents.size() - begin);
+    const float* const negatives = &scratch.negatives[begin * width];
+    score_rows(panel, negatives, count, rank, width, scores);
+    for (std::size_t j = 0; j < count; ++j) {
+      const Vec exponent = hn::Set(d, scratch.exponents[begin + j]);
+      for (float* next : {scores + j * kPanel, scores + j * kPanel + kLanes})
+        hn::Store(bounded_exp2(hn::Add(hn::Load(d, next), exponent)), d, next);
+    }
+    for (std::size_t j = 0; j < count; ++j) {
+      for (std::uint32_t& lanes = scratch.masks[begin + j]; lanes != 0; lanes &= lanes - 1)
+        scores[j * kPanel + static_cast<std::size_t>(std::countr_zero(lanes))] = 0.0F;
+    }
+    add_rows_to_panel(scores, negatives, count, rank, width, push);
+    for (std::size_t j = 0; j < count; ++j) {
+      for (std::size_t v = 0; v < 2; ++v) sums[v] = hn::Add(sums[v], hn::Load(d, scores + j * kPanel + v * kLanes));
+    }
+  }
+  for (std::size_t v = 0; v < 2; ++v) hn::Store(sums[v], d, masses + v * kLanes);
+}
+
+void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowIndex> rows, SoftmaxScratch& scratch) {
+  const SoftmaxStep& step = *view.step;
+  const std::size_t rank = view.fixed->rank();
+  const std::size_t width = view.fixed->stride();
+  if (scratch.anchor != anchor) gather_negatives(view, anchor, scratch);
+  scratch.panels.resize((3 * width + kStrip) * kPanel + 2 * width);
+  float* const panel = scratch.panels.data();
+  float* const push = panel + width * kPanel;
+  float* const scores = push + width * kPanel;
+  float* const pulls = scores + kStrip * kPanel;
+  const std::span<float> sums(pulls + width * kPanel, softmax_sum_floats(view.fixed->rank()));
+  HWY_ALIGN float weights[kPanel];
+  HWY_ALIGN float masses[kPanel];
+  for (std::size_t first = 0; first < rows.size(); first += kPanel) {
+    const std::span<const RowIndex> some = rows.subspan(first, std::min(kPanel, rows.size() - first));
+    for (std::size_t lane = 0; lane < some.size(); ++lane) {
+      const std::size_t at = first + lane;
+      if (at + kPanel < rows.size()) {
+        prefetch_row(*view.target, rows[at + kPanel]);
+        hwy::Prefetch(view.ratings.row_columns(rows[at + kPanel]).data());
+      }
+      if (at + 1 < rows.size()) {
+        const std::span<const RowIndex> next = view.ratings.row_columns(rows[at + 1]);
+        for (const RowIndex column : next.first(std::min<std::size_t>(8, next.size())))
+          prefetch_row(*view.fixed, column);
+      }
+      weights[lane] = pull_row(view, some[lane], lane, scratch, pulls + lane * width);
+    }
+    load_panel(*view.target, some, kLog2OfE / step.terms.temperature, panel);
+    push_panel(panel, rank, width, scratch, scores, push, masses);
+    for (std::size_t lane = 0; lane < some.size(); ++lane) {
+      const std::span<float> row = view.target->row(some[lane]);
+      const bool is_zero = dot_of(row.data(), row.data(), rank - 1) == 0.0F;
+      const float scale = push_scale(step.terms, is_zero, weights[lane], masses[lane]);
+      for (std::size_t c = 0; c < rank; ++c) sums[c] = pulls[lane * width + c] - scale * push[c * kPanel + lane];
+      sums[rank - 1] = weights[lane];
+      sums[rank] = masses[lane];
+      if (step.sums.empty()) {
+        move_row(step.terms, sums, row, dot_of);
+      } else {
+        std::ranges::copy(sums, &step.sums[(some[lane] - step.rows.begin) * sums.size()]);
+      }
+    }
+  }
+}
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#if HWY_ONCE
+
+#include "core/cpu_backend.hpp"
+#include "softmax/anchors.hpp"
+
+namespace concerto::cpu {
+namespace {
+
+HWY_EXPORT(step_rows);
+
+/// Rows are grouped so many at a time, which bounds the scratch memory.
+constexpr RowIndex kRowsOfBatch = 1U << 18U;
+constexpr std::size_t kRowsOfTask = 256;
+
+struct SoftmaxTask {
+  RowIndex anchor = 0;
+  std::span<const RowIndex> rows;
+};
+
+/// Sorts `rows` by their anchors, and cuts them into tasks.
+std::vector<SoftmaxTask> group_rows(std::vector<RowIndex>& rows, std::span<const RowIndex> nearest, RowIndex anchors) {
+  std::vector<std::size_t> next(anchors + std::size_t{1});
+  for (const RowIndex anchor : nearest) ++next[anchor + std::size_t{1}];
+  std::partial_sum(next.begin(), next.end(), next.begin());
+  const std::vector<RowIndex> unsorted = rows;
+  std::vector<SoftmaxTask> tasks;
+  for (RowIndex a = 0; a < anchors; ++a) {
+    for (std::size_t begin = next[a]; begin < next[a + 1]; begin += kRowsOfTask)
+      tasks.push_back({a, std::span(rows).subspan(begin, std::min(kRowsOfTask, next[a + 1] - begin))});
+  }
+  for (std::size_t k = 0; k < unsorted.size(); ++k) rows[next[nearest[k]]++] = unsorted[k];
+  return tasks;
+}
+
+}  // namespace
+
+void CpuBackend::softmax_step(const SoftmaxStep& step) {
+  const NegativeSamples& samples = buffer_as<HostNegatives>(step.negatives).samples;
+  const SoftmaxView view{&step, buffer_as<RatingsBuffer>(step.ratings).view, samples.lists.view(),
+                         &buffer_as<TableBuffer>(step.fixed).factors, &buffer_as<TableBuffer>(step.target).factors};
+  CONCERTO_CHECK(step.rows.end <= std::min(view.ratings.rows, view.target->rows()) &&
+                     view.target->rank() == view.fixed->rank() && view.lists.column_count <= view.fixed->rows(),
+                 "the buffers of a softmax step differ in size");
+  CONCERTO_CHECK(step.sums.empty() || step.sums.size() == step.rows.size() * softmax_sum_floats(view.fixed->rank()),
+                 "the sums of a softmax step have the wrong length");
+  std::vector<SoftmaxScratch> scratch(pool_.size());
+  std::vector<RowIndex> rows;
+  for (RowIndex begin = step.rows.begin; begin < step.rows.end;) {
+    rows.clear();
+    for (const RowIndex end = begin + std::min(kRowsOfBatch, step.rows.end - begin); begin < end; ++begin) {
+      if (view.ratings.count(begin) > 0 || !step.sums.empty()) {
+        rows.push_back(begin);
+      } else {
+        std::ranges::fill(view.target->row(begin), 0.0F);
+      }
+    }
+    const std::vector<SoftmaxTask> tasks =
+        group_rows(rows, nearest_anchors(*view.target, rows, samples.anchors, pool_), samples.anchors.rows());
+    pool_.parallel_for(tasks.size(), 1, [&](std::size_t task, std::size_t, unsigned worker) {
+      HWY_DYNAMIC_DISPATCH(step_rows)(view, tasks[task].anchor, tasks[task].rows, scratch[worker]);
+    });
+  }
+}
+
+}  // namespace concerto::cpu
+
+#endif  // HWY_ONCE
