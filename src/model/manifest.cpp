@@ -29,10 +29,11 @@ constexpr std::string_view kTextEnd = "\"\n}\n";
 constexpr std::size_t kChecksumDigits = 16;  // of each checksum, the manifest's own and those of pieces
 constexpr int kDeepest = 64;                 // of nesting; printing is recursive
 
-constexpr std::array<std::pair<ObjectiveKind, std::string_view>, 3> kKinds{
+constexpr std::array<std::pair<ObjectiveKind, std::string_view>, 4> kKinds{
     {{ObjectiveKind::kExplicit, "explicit"},
      {ObjectiveKind::kImplicitUnobserved, "implicit_unobserved"},
-     {ObjectiveKind::kImplicitAlpha, "implicit_alpha"}}};
+     {ObjectiveKind::kImplicitAlpha, "implicit_alpha"},
+     {ObjectiveKind::kImplicitSoftmax, "implicit_softmax"}}};
 constexpr std::array<std::pair<Confidence, std::string_view>, 2> kConfidences{
     {{Confidence::kOnePlus, "one_plus"}, {Confidence::kProduct, "product"}}};
 
@@ -177,19 +178,28 @@ Json objective_json(const Objective& objective) {
   json["unobserved_weight"] = objective.unobserved_weight;
   json["alpha"] = objective.alpha;
   json["confidence"] = name_of(kConfidences, objective.confidence);
+  if (!objective.is_softmax()) return json;
+  json["temperature"] = objective.temperature;
+  json["balance"] = objective.balance;
+  json["popularity"] = objective.popularity;
   return json;
 }
 
 Objective objective_from(const Member& json) {
-  return {.kind = json.at("kind").word(kKinds),
-          .regularization = json.at("regularization").not_negative(),
-          .regularization_exponent = json.at("regularization_exponent").real(),
-          .biases = json.at("biases").flag(),
-          .bias_regularization = json.at("bias_regularization").not_negative(),
-          .mean = json.at("mean").real(),
-          .unobserved_weight = json.at("unobserved_weight").not_negative(),
-          .alpha = json.at("alpha").not_negative(),
-          .confidence = json.at("confidence").word(kConfidences)};
+  Objective objective{.kind = json.at("kind").word(kKinds),
+                      .regularization = json.at("regularization").not_negative(),
+                      .regularization_exponent = json.at("regularization_exponent").real(),
+                      .biases = json.at("biases").flag(),
+                      .bias_regularization = json.at("bias_regularization").not_negative(),
+                      .mean = json.at("mean").real(),
+                      .unobserved_weight = json.at("unobserved_weight").not_negative(),
+                      .alpha = json.at("alpha").not_negative(),
+                      .confidence = json.at("confidence").word(kConfidences)};
+  if (!objective.is_softmax()) return objective;
+  objective.temperature = json.at("temperature").not_negative();
+  objective.balance = json.at("balance").not_negative();
+  objective.popularity = json.at("popularity").not_negative();
+  return objective;
 }
 
 /// JSON that a caller hands over as text; what is no object is a bug of the caller.
@@ -283,6 +293,10 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
                     .metrics_json = top.at("metrics").object_text(),
                     .trained_json = top.has("trained") ? top.at("trained").object_text() : "{}",
                     .files = {}};
+  if (manifest.objective.is_softmax() && (manifest.rank < 3 || manifest.objective.temperature == 0.0)) {
+    throw Error(ErrorCode::kCorrupt, "a softmax model must have at least 3 factors and a temperature",
+                std::string(where));
+  }
   if (manifest.rank == 0) throw Error(ErrorCode::kCorrupt, "rank must be at least 1", std::string(where));
   top.at("files").for_each(
       [&](const std::string& name, const Member& file) { manifest.files.push_back(file_from(name, file)); });

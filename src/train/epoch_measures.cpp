@@ -153,7 +153,7 @@ void EpochMeasures::measure_loss_on_device() {
   if (layout_.gram_bytes > 0) {
     run_.own_users_gram->measure(users.store.buffer(), users_gram);
     run_.items_gram->measure(items.store.buffer(), items_gram_);
-  } else if (run_.objective.is_implicit()) {
+  } else if (run_.objective.needs_gram()) {
     device.measure_inner_product(*run_.backend.gram(users.store.buffer()), *run_.backend.gram(items.store.buffer()),
                                  gram_product_);
   }
@@ -321,7 +321,7 @@ double EpochMeasures::squared_scores() {
 std::optional<double> EpochMeasures::loss() {
   if (!plan_.has_loss) return std::nullopt;
   double sum = tree_sum(doubles_at(sums_, layout_.losses(), layout_.user_chunks));
-  if (run_.objective.is_implicit()) sum += run_.objective.base_weight() * squared_scores();
+  if (run_.objective.needs_gram()) sum += run_.objective.base_weight() * squared_scores();
   sum += tree_sum(doubles_at(sums_, layout_.user_penalties(), layout_.user_chunks));
   sum += tree_sum(doubles_at(sums_, layout_.item_penalties(), layout_.item_chunks));
   return sum;

@@ -73,6 +73,14 @@ double dot(std::span<const double> a, std::span<const double> b) {
   return std::inner_product(a.begin(), a.end(), b.begin(), 0.0);
 }
 
+Explanation cosines_with(const FactorTable& items, std::span<const RowIndex> history, RowIndex item) {
+  const std::span<const float> direction = items.row(item).first(items.rank() - 1);
+  Explanation explanation;
+  for (const RowIndex other : history)
+    explanation.parts.push_back(std::inner_product(direction.begin(), direction.end(), items.row(other).begin(), 0.0));
+  return explanation;
+}
+
 }  // namespace
 
 double Explanation::score() const noexcept {
@@ -82,6 +90,7 @@ double Explanation::score() const noexcept {
 Explanation explain(const FactorTable& items, const Objective& objective, std::span<const RowIndex> history,
                     std::span<const float> values, RowIndex item, ThreadPool& pool) {
   CONCERTO_CHECK(values.empty() || values.size() == history.size(), "a value for each entry");
+  if (objective.is_softmax()) return cosines_with(items, history, item);
   const auto value_of = [&](std::size_t k) { return values.empty() ? 1.0F : values[k]; };
   const std::vector<double> wanted = vector_of(items, item);
   SymmetricMatrix system(wanted.size());

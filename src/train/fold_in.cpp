@@ -7,6 +7,7 @@
 #include "concerto/base/check.hpp"
 
 #include "train/packed_gram.hpp"
+#include "train/softmax/fold_in.hpp"
 
 namespace concerto {
 namespace {
@@ -40,6 +41,15 @@ FactorTable fold_in_users(Backend& backend, const FactorTable& items, const Comp
   const TableShape shape{histories.rows, items.rank(), items.shape().biases};
   FactorTable users(shape);
   if (histories.rows == 0) return users;
+  if (objective.is_softmax()) {
+    const auto read = [&items](std::span<const RowIndex> rows) {
+      FactorTable some = FactorTable::for_overwrite({static_cast<RowIndex>(rows.size()), items.rank(), false});
+      for (RowIndex k = 0; k < some.rows(); ++k)
+        std::copy_n(items.row(rows[k]).data(), items.stride(), some.row(k).data());
+      return some;
+    };
+    return SoftmaxFoldIn(backend, items.rows(), read, objective).users(backend, histories);
+  }
 
   const auto fixed = backend.create_table(items.shape());
   backend.write_rows(*fixed, {0, items.rows()}, items);
@@ -89,6 +99,7 @@ std::vector<double> gram_of_items(Backend& backend, const FactorTable& items) {
 
 FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
                           const Objective& objective, std::span<const double> gram, RowIndex items) {
+  CONCERTO_CHECK(!objective.is_softmax(), "the softmax loss needs all items to fold in");
   FactorTable users({histories.rows, met.rank(), met.shape().biases});
   const auto fixed = backend.create_table(met.shape());
   backend.write_rows(*fixed, {0, met.rows()}, met);

@@ -24,7 +24,7 @@ std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) 
   return static_cast<std::uint32_t>(std::min<double>(most, run.backend.steps_per_half_sweep()));
 }
 
-/// als and subspace: a half-sweep is cut into steps of equal work, so that a stop request is met between two.
+/// als, subspace and softmax: a half-sweep is cut into steps of equal work, so that a stop request is met between two.
 class LocalSweeps final : public LocalWay {
  public:
   explicit LocalSweeps(TrainingRun& run) : LocalWay(run) {
@@ -43,7 +43,7 @@ class LocalSweeps final : public LocalWay {
 
   void begin_sweep(Side side) override {
     gram_.reset();
-    if (run_.objective.is_implicit()) gram_ = run_.backend.gram(run_.other(side).store.buffer());
+    gram_ = prepare_sweep(run_, side);
   }
 
   void run_step(const StepId& step) override {
@@ -76,7 +76,7 @@ class LocalSweeps final : public LocalWay {
 
   ReadAhead disk_;
   std::array<std::vector<RowRange>, 2> steps_;  ///< by Side
-  std::unique_ptr<Buffer> gram_;                ///< of the fixed side, during a sweep; implicit objectives only
+  std::unique_ptr<Buffer> gram_;                ///< from prepare_sweep(), during a sweep
 };
 
 /// sgd: an epoch is one step, a pass over all entries in the order that the backend's grid gives.

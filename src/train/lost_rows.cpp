@@ -22,7 +22,9 @@ LostRows::LostRows(Backend& backend, const Dataset& data, const TrainOptions& op
       options_(exact_solver(options)),
       side_(side),
       fixed_(&fixed),
-      gram_(options.objective.is_implicit() ? backend.gram(fixed.buffer()) : nullptr) {}
+      gram_(prepare_sweep(backend, options,
+                          whole_side(data, side == Side::kUsers ? Side::kItems : Side::kUsers, fixed.buffer()),
+                          options.epochs)) {}
 
 RowIndex LostRows::solve(std::span<const RowRange> rows, FactorTable& into, RowIndex first) const {
   const RowIndex count = data_->lengths(side_).rows;
@@ -48,8 +50,12 @@ RowIndex LostRows::solve_batch(RowRange batch, std::span<const RowRange> rows, F
   RowIndex solved = 0;
   for (const RowRange range : rows) {
     const RowRange local{range.begin - batch.begin, range.end - batch.begin};
-    solve_rows(*backend_, options_, options_.objective,
-               {ratings.get(), &fixed_->buffer(), gram_.get(), &store.buffer(), false}, local, 0.0);
+    const HalfSweep sweep{ratings.get(), &fixed_->buffer(), gram_.get(), &store.buffer(), false};
+    if (options_.solver == SolverKind::kSoftmax) {
+      step_from_zero(*backend_, softmax_step(sweep, local));
+    } else {
+      solve_rows(*backend_, options_, options_.objective, sweep, local, 0.0);
+    }
     store.download(local);
     const auto descend = [&](std::size_t begin, std::size_t end, unsigned) {
       for (auto r = static_cast<RowIndex>(begin); r < end; ++r) descend_to_nonnegative(entries, local.begin + r, table);

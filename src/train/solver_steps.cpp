@@ -49,12 +49,18 @@ SolveStep als_step(const TrainOptions& options, const Objective& objective, cons
 
 }  // namespace
 
+SoftmaxStep softmax_step(const HalfSweep& sweep, RowRange rows) {
+  return dynamic_cast<const SoftmaxSweep&>(*sweep.gram).step(sweep.ratings, sweep.fixed, sweep.target, rows);
+}
+
 WorkModel work_of(const TrainOptions& options) {
   switch (options.solver) {
     case SolverKind::kAls:
       return als_work(options);
     case SolverKind::kSubspace:
       return subspace_work(options);
+    case SolverKind::kSoftmax:
+      return {4.0 * options.rank, 0.5 * options.rank * options.negatives};  // Dense products are several times faster.
     case SolverKind::kSgd:
       break;
   }
@@ -70,6 +76,7 @@ double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch) {
 }
 
 TrainOptions exact_solver(TrainOptions options) {
+  if (options.solver == SolverKind::kSoftmax) return options;
   options.solver = SolverKind::kAls;
   // Without a penalty, which sgd can do without, a short row's system is singular.
   const bool can_factor = options.rank <= kMaxCholeskyRank && options.objective.regularization > 0.0;
@@ -79,9 +86,21 @@ TrainOptions exact_solver(TrainOptions options) {
   return options;
 }
 
+std::unique_ptr<Buffer> prepare_sweep(Backend& backend, const TrainOptions& options, const FixedSide& fixed,
+                                      std::uint32_t epoch) {
+  if (options.solver == SolverKind::kSoftmax) return std::make_unique<SoftmaxSweep>(backend, options, fixed, epoch);
+  return options.objective.needs_gram() ? backend.gram(*fixed.table) : nullptr;
+}
+
+FixedSide whole_side(const Dataset& data, Side side, const Buffer& table) {
+  return {&table, side, data.lengths(side), data.lengths(side == Side::kUsers ? Side::kItems : Side::kUsers).rows};
+}
+
 void solve_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,
                 RowRange rows, double momentum) {
-  if (options.solver == SolverKind::kSubspace) {
+  if (options.solver == SolverKind::kSoftmax) {
+    backend.softmax_step(softmax_step(sweep, rows));
+  } else if (options.solver == SolverKind::kSubspace) {
     backend.solve_slices(subspace_step(options, objective, sweep, rows));
   } else {
     backend.solve_rows(als_step(options, objective, sweep, rows, momentum));
@@ -91,7 +110,7 @@ void solve_rows(Backend& backend, const TrainOptions& options, const Objective& 
 void queue_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,
                 std::span<const RowRange> ranges, double momentum) {
   Device* const device = device_of(backend);
-  if (device == nullptr) {
+  if (device == nullptr || options.solver == SolverKind::kSoftmax) {
     for (const RowRange rows : ranges) solve_rows(backend, options, objective, sweep, rows, momentum);
   } else if (options.solver == SolverKind::kSubspace) {
     device->solve_ranges(subspace_step(options, objective, sweep, {}), ranges);

@@ -2,10 +2,13 @@
 #pragma once
 
 #include <cstdint>
+#include <memory>
 
 #include "concerto/compute/backend.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/train/trainer.hpp"
+
+#include "train/softmax/sweep.hpp"
 
 namespace concerto {
 
@@ -20,14 +23,21 @@ namespace concerto {
 /// The options under which one half-sweep makes rows from nothing but their entries and the other table.
 [[nodiscard]] TrainOptions exact_solver(TrainOptions options);
 
-/// What a half-sweep of als or subspace reads and writes.
+/// What the steps of a half-sweep share: the Gram matrix of the fixed side, a SoftmaxSweep, or nothing for ratings.
+[[nodiscard]] std::unique_ptr<Buffer> prepare_sweep(Backend& backend, const TrainOptions& options,
+                                                    const FixedSide& fixed, std::uint32_t epoch);
+/// A whole matrix of the data, under its global row numbers.
+[[nodiscard]] FixedSide whole_side(const Dataset& data, Side side, const Buffer& table);
+
+/// What a half-sweep of als, subspace or softmax reads and writes.
 struct HalfSweep {
   const Buffer* ratings = nullptr;  ///< by the rows of `target`
   const Buffer* fixed = nullptr;
-  const Buffer* gram = nullptr;  ///< of `fixed`; implicit objectives only
+  const Buffer* gram = nullptr;  ///< from prepare_sweep()
   Buffer* target = nullptr;
   bool has_one_gram = true;  ///< else each step makes its own
 };
+[[nodiscard]] SoftmaxStep softmax_step(const HalfSweep& sweep, RowRange rows);
 /// Solves these rows of the target.
 void solve_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,
                 RowRange rows, double momentum);

@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <bit>
 #include <cmath>
+#include <limits>
 #include <string>
 
 #include <fmt/format.h>
@@ -13,6 +14,8 @@
 #include "concerto/data/partition.hpp"
 #include "concerto/model/first_values.hpp"
 #include "concerto/train/salvage.hpp"
+
+#include "train/softmax/sweep.hpp"
 
 namespace concerto {
 
@@ -32,6 +35,11 @@ void check_options(const TrainOptions& options) {
                        kMaxCholeskyRank, options.rank),
            "solver.inner");
   }
+  if ((options.solver == SolverKind::kSoftmax) != options.objective.is_softmax()) {
+    refuse("the softmax loss and its solver must be selected together", "model.loss");
+  }
+  if (options.objective.is_softmax() && options.rank < 3)
+    refuse("the softmax loss needs at least 3 factors", "model.rank");
   if (options.stop_after > 0 && !options.stop_metric && options.metrics.empty()) {
     throw Error(ErrorCode::kBadInput, "early stopping needs a metric", "solver.stop_metric");
   }
@@ -73,11 +81,14 @@ void draw_values(const TrainOptions& options, Side side, FactorTable& table) {
   initialize(table, side, options.seed, options.init_stddev, pool);
 }
 
-void constrain_row(const TrainOptions& options, bool is_empty, bool is_warm, FactorTable& table, RowIndex r) {
+void constrain_row(const TrainOptions& options, Side side, bool is_empty, bool is_warm, FactorTable& table,
+                   RowIndex r) {
   const auto row = table.row(r);
   if (is_empty && !options.keeps_empty_rows) {
     std::fill(row.begin(), row.end(), 0.0F);
     if (table.shape().biases) table.biases()[r] = 0.0F;
+  } else if (options.objective.is_softmax()) {
+    constrain_softmax_row(side, is_warm, row);
   } else if (options.nonnegative) {
     // A drawn value keeps its size; a learned one is projected, as SGD does it.
     std::ranges::transform(row, row.begin(),
@@ -113,7 +124,7 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
   }
   for (const RowRange rows : table.held()) {
     for (RowIndex r = rows.begin; r < rows.end; ++r) {
-      constrain_row(options, lengths.count(r) == 0, given != nullptr || is_read, table, r);
+      constrain_row(options, side, lengths.count(r) == 0, given != nullptr || is_read, table, r);
     }
   }
   return table;
@@ -127,15 +138,17 @@ bool all_finite(const FactorTable& table, RowRange rows) {
 
 void require_meaning(const Objective& objective, const ValueRange& values) {
   if (has_meaning(values.low, objective)) return;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("an interaction has the negative weight {:g}, so training cannot converge; set "
-                          "data.min_value = 0 to drop such interactions, or set model.alpha to treat them as dislikes",
-                          values.low),
-              "model.values");
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("an interaction has the negative weight {:g}, so training cannot converge; set "
+                  "data.min_value = 0 to drop such interactions, or set model.alpha{} to treat them as dislikes",
+                  values.low, objective.is_softmax() ? " with the squared loss" : ""),
+      "model.values");
 }
 
 double highest_loss(const Objective& objective, const ValueRange& values, EntryIndex entries) {
   constexpr double kTimesThatOfZeros = 100.0;
+  if (objective.is_softmax()) return std::numeric_limits<double>::infinity();  // Its scores are bounded.
   const double worst = std::max(
       {1.0, objective.entry_loss(values.low, objective.mean), objective.entry_loss(values.high, objective.mean)});
   return kTimesThatOfZeros * worst * static_cast<double>(entries);
@@ -145,6 +158,7 @@ Error diverged_error(const TrainOptions& options, const ValueRange& values, std:
   constexpr float kLargeValue = 1e6F;  // ratings and counts are below; ids and times are not
   std::string remedy = "raise model.regularization";
   if (options.solver == SolverKind::kSgd) remedy = "lower solver.learning_rate or raise model.regularization";
+  if (options.solver == SolverKind::kSoftmax) remedy = "raise model.temperature";
   if (options.momentum > 0.0) remedy = "lower solver.momentum or raise model.regularization";
   if (const float largest = std::max(values.high, -values.low); largest > kLargeValue) {
     remedy = fmt::format(

@@ -11,6 +11,8 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "train/softmax/schedule.hpp"
+
 namespace concerto {
 namespace {
 
@@ -94,6 +96,7 @@ ValueRange Training::range_of_facts(std::size_t chunks) const {
 }
 
 void Training::begin_sweep(std::uint32_t epoch, Side side) {
+  run_.epoch = epoch;
   if (side == Side::kItems) {
     epoch_begin_ = Clock::now();
     if (run_.device != nullptr && (has_others() || is_state_deferred_)) start_.emplace(run_);
@@ -131,6 +134,7 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   end_steps();
   have_steps_ended_ = false;
   measure_begin_ = Clock::now();
+  run_.objective = objective_of_epoch(run_.options, run_.objective, epoch);
   record_ = {};
   record_.epoch = epoch;
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
@@ -333,6 +337,7 @@ bool Training::restore_kept(const std::function<void()>& before_solving) {
     run_.users.store.upload();
     run_.items.store.upload();
   }
+  run_.epoch = run_.options.epochs;
   if (is_unsettled) way_->settle();
   return is_unsettled;
 }

@@ -64,7 +64,7 @@ FactorTable TrainingRun::blank_table(Side side) const {
 
 TrainOptions TrainingRun::settled_options() const {
   TrainOptions settled = options;
-  settled.objective = objective;
+  settled.objective.mean = objective.mean;
   return settled;
 }
 

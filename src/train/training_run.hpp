@@ -127,6 +127,7 @@ struct TrainingRun {
   std::unique_ptr<Buffer> grid;  ///< of sgd in one process: all entries, and no ratings beside it
   MeasuredPart test;
   MeasuredPart validation;
+  std::uint32_t epoch = 0;       ///< that is being trained; the last one while users are settled
   double momentum = 0.0;         ///< of the present epoch
   bool are_users_apart = false;  ///< users' rows are current on their owners only
   /// Where users are apart and the objective is implicit: the Gram matrices of own users, and of all items.

@@ -19,7 +19,14 @@ class TrainingWay {
   virtual void settle() = 0;
 };
 
-/// Solves these rows against the other side by als or subspace. `gram`: of the other side. A GPU only queues the work.
+/// Prepares a sweep over `side` in the present epoch. All rows of the other side are current.
+[[nodiscard]] inline std::unique_ptr<Buffer> prepare_sweep(TrainingRun& run, Side side) {
+  const Side fixed = side == Side::kUsers ? Side::kItems : Side::kUsers;
+  return prepare_sweep(run.backend, run.options, whole_side(run.data, fixed, run.table(fixed).store.buffer()),
+                       run.epoch);
+}
+
+/// Solves these rows against the other side. `gram` is from prepare_sweep(). A GPU only queues the work.
 inline void solve_rows(TrainingRun& run, Side side, std::span<const RowRange> ranges, const Buffer* gram,
                        double momentum) {
   const TrainedTable& mine = run.table(side);

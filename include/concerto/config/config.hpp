@@ -67,6 +67,10 @@ struct ModelConfig {
   std::string half_life;     ///< implicit: as parse_duration takes it; empty: age does not matter
   /// "auto": every unset hyperparameter is chosen from the data. "fixed": the same, unless `regularization` is set.
   std::string defaults = "fixed";
+  std::string loss = "squared";         ///< implicit: "squared", "softmax", or "auto" until one of them is chosen
+  std::optional<double> temperature{};  ///< softmax only, like the next two
+  std::optional<double> balance{};
+  double popularity = 0.6;
 };
 
 struct SolverConfig {
@@ -84,6 +88,7 @@ struct SolverConfig {
   bool refit = false;            ///< once more, on the validation part too, for the epochs found
   double cg_tolerance = 0.0;     ///< of a row's first residual; 0: all of cg_steps
   bool accelerate = false;
+  std::uint32_t negatives = 512;  ///< softmax only
 };
 
 struct ComputeConfig {

@@ -42,4 +42,7 @@ struct CollectiveBytes {
 [[nodiscard]] std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective collective,
                                        std::uint32_t rounds);
 
+/// The floats that Collective::kGrams sums for each item: its linear system, or its softmax gradient.
+[[nodiscard]] std::size_t summed_floats(const TrainOptions& options);
+
 }  // namespace concerto

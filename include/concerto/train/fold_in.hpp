@@ -11,6 +11,7 @@ namespace concerto {
 
 /// One row for each row of `histories` (rows: new users, columns: item rows of the model), as the last ALS half-sweep
 /// would have solved it: exact up to rank 1,024, by CG to convergence above. Users without entries are zero.
+/// With the softmax loss, a user takes a few gradient steps from the mean of their items.
 [[nodiscard]] FactorTable fold_in_users(Backend& backend, const FactorTable& items, const CompressedRows& histories,
                                         const Objective& objective);
 
@@ -18,7 +19,7 @@ namespace concerto {
 [[nodiscard]] std::vector<double> gram_of_items(Backend& backend, const FactorTable& items);
 
 /// fold_in_users at a cost that does not grow with the items: `met` has only those that the histories have, and is what
-/// their columns are rows of. `gram` is that of all `items`; for implicit objectives, else ignored.
+/// their columns are rows of. `gram` is that of all `items`; for implicit objectives, else ignored. Squared loss only.
 [[nodiscard]] FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
                                         const Objective& objective, std::span<const double> gram, RowIndex items);
 

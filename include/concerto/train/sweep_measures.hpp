@@ -43,6 +43,9 @@ class SweepMeasures {
   /// pass over the users' entries, of which the held-out ones are read where the share is new. `copy`, unless null,
   /// gets the users and all items. Error{kCorrupt} where they are damaged.
   [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy);
+  /// The same after this epoch, whose temperature the softmax loss has.
+  [[nodiscard]] std::vector<std::byte> measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy,
+                                               std::uint32_t epoch);
   /// Gives up all entries.
   void release();
 
@@ -61,7 +64,7 @@ class SweepMeasures {
   [[nodiscard]] std::vector<RowRange> rows_of(std::span<const BlockId> blocks) const;
   void load(std::span<const BlockId> users, Backend& backend);
   [[nodiscard]] double penalty_of_items(const FactorTable& items) const;
-  [[nodiscard]] double loss_of_users(const InspectedTables& tables) const;
+  [[nodiscard]] double loss_of_users(const InspectedTables& tables, std::uint32_t epoch) const;
   void copy_factors(const InspectedTables& tables, EpochFactors& to) const;
 
   Setup setup_;

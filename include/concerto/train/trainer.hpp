@@ -16,7 +16,7 @@
 
 namespace concerto {
 
-enum class SolverKind : std::uint8_t { kAls, kSubspace, kSgd };
+enum class SolverKind : std::uint8_t { kAls, kSubspace, kSgd, kSoftmax };
 
 /// What the code around a solver needs to know about it.
 struct SolverTraits {
@@ -30,6 +30,7 @@ struct SolverTraits {
 [[nodiscard]] constexpr SolverTraits traits_of(SolverKind solver) noexcept {
   switch (solver) {
     case SolverKind::kAls:
+    case SolverKind::kSoftmax:
       return {.sums_over_users = true};
     case SolverKind::kSgd:
       return {.solves_rows = false, .has_row_rates = true};
@@ -65,6 +66,8 @@ struct TrainOptions {
   bool accelerate = false;          ///< als: momentum follows a schedule over the epochs; not with `momentum`
   std::uint32_t threads = 0;        ///< the most that draw first values; 0: one a processor
   bool keeps_empty_rows = false;    ///< rows without interactions keep their initial values until they are first solved
+  std::uint32_t negatives = 512;    ///< softmax: the size of the samples in the last epoch
+  bool is_warm = false;             ///< softmax: training starts from a model, so the temperature is constant
 
   [[nodiscard]] constexpr SolverTraits traits() const noexcept { return traits_of(solver); }
 };
@@ -102,7 +105,7 @@ struct TrainObserver {
 /// May an entry have this value? A weight below 0 rewards errors, and then no model is the best one; with a confidence
 /// a value below 0 is a dislike.
 [[nodiscard]] constexpr bool has_meaning(float value, const Objective& objective) noexcept {
-  return objective.kind != ObjectiveKind::kImplicitUnobserved || value >= 0.0F;
+  return !objective.is_implicit() || objective.kind == ObjectiveKind::kImplicitAlpha || value >= 0.0F;
 }
 
 struct WarmStart {

@@ -125,6 +125,7 @@ std::vector<std::byte> encode_description(const JobDescription& description) {
   for (const std::string* text : {&model.config_json, &description.snapshots, &description.data}) {
     append_counted(out, *text);
   }
+  if (objective.is_softmax()) append_numbers(out, objective.temperature, objective.balance, objective.popularity);
   append_counted(out, model.user_ids.serialize());
   append_counted(out, model.item_ids.serialize());
   append_counted(out, model.item_counts);
@@ -146,12 +147,13 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
   for (std::string* text : {&model.config_json, &description.snapshots, &description.data}) {
     *text = in.text(in.number<std::uint64_t>());
   }
+  if (objective.is_softmax()) in.read(objective.temperature, objective.balance, objective.popularity);
   model.user_ids = IdMap::deserialize(in.bytes(in.number<std::uint64_t>()), kDescriptionPlace);
   model.item_ids = IdMap::deserialize(in.bytes(in.number<std::uint64_t>()), kDescriptionPlace);
   model.item_counts = in.array<std::uint32_t>(in.number<std::uint64_t>());
   description.blocks = read_layout(in);
   const bool is_sound = in.ok() && in.rest().empty() && description.rank > 0 && description.rank <= kHighestReadRank &&
-                        objective.kind <= ObjectiveKind::kImplicitAlpha &&
+                        objective.kind <= ObjectiveKind::kImplicitSoftmax && objective.temperature > 0.0 &&
                         objective.confidence <= Confidence::kProduct && std::isfinite(objective.mean) &&
                         model.item_counts.size() == model.item_ids.size() &&
                         covers_table(description.blocks, Side::kUsers, model.user_ids.size()) &&

@@ -242,7 +242,8 @@ void Training::settle_users_of(Rank owner) {
       numbers.spread(run_.data.local_rows(Side::kUsers, users), users, run_.plan.users.rows);
   const auto ratings = run_.backend.load_ratings(entries.view());
   const Buffer& items = run_.items.store.buffer();
-  const auto gram = run_.objective.is_implicit() ? run_.backend.gram(items) : nullptr;
+  const auto gram =
+      prepare_sweep(run_.backend, run_.options, whole_side(run_.data, Side::kItems, items), run_.options.epochs);
   for (const RowRange rows : users) {
     solve_rows(run_.backend, run_.options, run_.objective,
                {ratings.get(), &items, gram.get(), &run_.users.store.buffer()}, numbers.local(rows), 0.0);

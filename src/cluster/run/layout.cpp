@@ -66,7 +66,7 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   layout.only_concludes = replication.is_asynchronous() && founders > 1;
   layout.collective = choose_collective(users.rows, items.rows, options, founders, wish_of(config));
   const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders);
-  const bool has_products = options.inner == InnerSolver::kCg;
+  const bool has_products = options.solver != SolverKind::kSoftmax && options.inner == InnerSolver::kCg;
   const bool sends_less = !options.traits().solves_rows || layout.collective == Collective::kGrams ||
                           (has_products && bytes.products_epoch < bytes.factors_epoch);
   layout.is_partitioned = replication.layout == "partitioned" ||

@@ -112,9 +112,8 @@ class WorkerSizes {
       return longer * kRoundsInFlight / std::max(kRoundsInFlight, layout_->rounds - std::min(layout_->rounds, 2U));
     }
     const MemoryShape& shape = job_->shape;
-    const std::uint64_t floats = layout_->collective == Collective::kGrams
-                                     ? 2 * SystemLayout{shape.rank, shape.biases}.floats()
-                                     : 7 * std::uint64_t{shape.rank};
+    const std::uint64_t floats =
+        layout_->collective == Collective::kGrams ? 2 * summed_floats(job_->options) : 7 * std::uint64_t{shape.rank};
     const std::uint64_t tile = shape.items / std::max(kRoundsInFlight, layout_->item_tiles) + 1;
     return kRoundsInFlight * tile * floats * sizeof(float) + share(offsets_) / 2;
   }
@@ -161,7 +160,7 @@ std::uint64_t exchange_on_device(const WorkerMemory& job, const ShardedOptions& 
     return row * padded * kRoundsInFlight / std::max(kRoundsInFlight, rounds);
   }
   const std::uint64_t floats = layout.collective == Collective::kGrams
-                                   ? 2 * SystemLayout{shape.rank, shape.biases}.floats() + 3 * std::uint64_t{shape.rank}
+                                   ? 2 * summed_floats(job.options) + 3 * std::uint64_t{shape.rank}
                                    : (shape.biases ? 12 : 9) * std::uint64_t{shape.rank};
   const std::uint32_t tiles = std::min(tiles_in_place(shape.items, job.options, layout.collective), layout.item_tiles);
   const std::uint64_t tile = shape.items / std::max(kRoundsInFlight, tiles) + 1;

@@ -24,7 +24,7 @@ class AlternatingWay final : public ShardedWay {
 
   void begin_sweep(Side side) override {
     deal(side);
-    gram_ = run_.objective.is_implicit() ? run_.backend.gram(run_.other(side).store.buffer()) : nullptr;
+    gram_ = prepare_sweep(run_, side);
     run_.advance(1);
   }
 

@@ -24,14 +24,19 @@ std::string obstacle(const TrainOptions& options, const CollectiveWish& wish) {
 
 }  // namespace
 
+std::size_t summed_floats(const TrainOptions& options) {
+  if (options.solver == SolverKind::kSoftmax) return softmax_sum_floats(options.rank);
+  return SystemLayout{options.rank, options.objective.biases}.floats();
+}
+
 CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks) {
   const SystemLayout layout{options.rank, options.objective.biases};
   const std::uint64_t row = (options.rank + (options.objective.biases ? 1U : 0U)) * sizeof(float);
   const auto of_others = [ranks](std::uint64_t all) { return all * (ranks - 1) / ranks; };
   CollectiveBytes bytes;
   bytes.factors_epoch = of_others((std::uint64_t{users} + items) * row);
-  bytes.grams_epoch = of_others(items * (layout.floats() * sizeof(float) + row));
-  if (options.objective.is_implicit()) bytes.grams_epoch += (ranks - 1) * layout.gram_floats() * sizeof(float);
+  bytes.grams_epoch = of_others(items * (summed_floats(options) * sizeof(float) + row));
+  if (options.objective.needs_gram()) bytes.grams_epoch += (ranks - 1) * layout.gram_floats() * sizeof(float);
   // As gradient_solver.cpp describes: a vector each way in all passes but the last, and a few numbers.
   const std::uint64_t extra = options.objective.biases ? options.rank + 2 : 0;
   bytes.products_epoch =
@@ -51,7 +56,7 @@ std::uint32_t item_tiles(RowIndex items, const TrainOptions& options, Collective
     const std::uint64_t bytes = std::uint64_t{items} * options.rank * sizeof(float);
     return static_cast<std::uint32_t>(std::min(bytes / kProductBytes + 1, kMostProductTiles));
   }
-  const std::uint64_t bytes = items * SystemLayout{options.rank, options.objective.biases}.floats() * sizeof(float);
+  const std::uint64_t bytes = items * summed_floats(options) * sizeof(float);
   return static_cast<std::uint32_t>(std::max<std::uint64_t>(rounds, bytes / kSystemBytes + 1));
 }
 
@@ -65,7 +70,8 @@ Collective choose_collective(RowIndex users, RowIndex items, const TrainOptions&
   }
   if (wish.kind != Kind::kAuto) return wish.kind == Kind::kGrams ? Collective::kGrams : Collective::kFactors;
   if (!why_not.empty()) return Collective::kFactors;
-  if (options.inner == InnerSolver::kCg && options.rank > 4 * (options.cg_steps + 1)) return Collective::kFactors;
+  const bool has_products = options.solver == SolverKind::kAls && options.inner == InnerSolver::kCg;
+  if (has_products && options.rank > 4 * (options.cg_steps + 1)) return Collective::kFactors;
   const CollectiveBytes bytes = collective_bytes(users, items, options, ranks);
   const bool is_less = options.epochs * bytes.grams_epoch + bytes.grams_end < options.epochs * bytes.factors_epoch;
   return is_less ? Collective::kGrams : Collective::kFactors;

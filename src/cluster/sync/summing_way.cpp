@@ -45,7 +45,7 @@ class SummingWay final : public ShardedWay {
     ratings_ = run.backend.load_ratings(own_users_by_item_.view());
     cut_tiles();
     run.are_users_apart = true;
-    if (!run.objective.is_implicit()) return;
+    if (!run.objective.needs_gram()) return;
     const RowRange all_items = run.items.all_rows();
     std::vector<RowRange> own;
     for (const RowRange rows : run.users.own) add_rows(own, run.users.numbers.local(rows));
@@ -60,9 +60,14 @@ class SummingWay final : public ShardedWay {
   }
 
   void begin_sweep(Side side) override {
-    if (side == Side::kUsers) deal(side);
-    if (run_.objective.is_implicit() && side == Side::kUsers)
-      items_gram_ = run_.backend.gram(run_.items.store.buffer());
+    if (side == Side::kUsers) {
+      deal(side);
+      items_gram_ = prepare_sweep(run_, side);
+    } else if (run_.objective.is_softmax()) {
+      const FixedSide own{&run_.users.store.buffer(), Side::kUsers,        run_.users.entries,
+                          run_.plan.items.rows,       run_.sharding.ranks, run_.sharding.rank};
+      inputs_.softmax = std::make_unique<SoftmaxSweep>(run_.backend, run_.options, own, run_.epoch);
+    }
     run_.advance(1);
   }
 
@@ -150,7 +155,9 @@ class SummingWay final : public ShardedWay {
         collective_bytes(run_.plan.users.rows, run_.plan.items.rows, run_.options, run_.sharding.ranks);
     const std::uint64_t sent = passes_ > 1 ? bytes.products_epoch : bytes.grams_epoch;
     const char* const what = passes_ > 1 ? "products to the owners of items, and an all-gather of their directions"
-                                         : "Gram partials to the owners of items, and an all-gather of items";
+                             : run_.objective.is_softmax()
+                                 ? "gradients to the owners of items, and an all-gather of items"
+                                 : "Gram partials to the owners of items, and an all-gather of items";
     const std::string end =
         run_.sharding.is_partitioned ? "" : fmt::format(", and {} of users at the end", bytes.grams_end);
     return {"summing",
@@ -187,13 +194,16 @@ class SummingWay final : public ShardedWay {
     std::vector<RowRange> slices;
     for (std::uint32_t t = 0; t < tiles_; ++t)
       add_rows(slices, slice_of(even_part(all_items, t, tiles_), run_.sharding.rank));
-    inputs_ = {&run_, ratings_.get(), counted_entries(run_.data, run_.objective, slices), {}, nullptr};
+    inputs_ = {&run_, ratings_.get(), counted_entries(run_.data, run_.objective, slices),
+               {},    nullptr,        std::move(inputs_.softmax)};
     Device* const device = run_.device;
     if (device != nullptr) inputs_.counts_on_device = device->load_counts(inputs_.counts, run_.plan.users.rows);
     slots_.clear();
     while (slots_.size() < kRoundsInFlight) {
       std::unique_ptr<TileSolver>& solver = slots_.emplace_back(run_).solver;
-      solver = passes_ > 1 ? make_gradient_solver(inputs_) : make_system_solver(inputs_);
+      solver = run_.objective.is_softmax() ? make_softmax_solver(inputs_)
+               : passes_ > 1               ? make_gradient_solver(inputs_)
+                                           : make_system_solver(inputs_);
       if (device == nullptr) continue;
       solver = make_device_solver(inputs_, std::move(solver),
                                   passes_ > 1 ? device->make_gradient_tile() : device->make_system_tile());
@@ -298,16 +308,14 @@ class SummingWay final : public ShardedWay {
   std::vector<Slot> slots_;
   ExchangeBuffer gram_;                 ///< of all users; it is never sent
   std::vector<RowRange> unsolved_;      ///< the items of this sweep
-  std::unique_ptr<Buffer> items_gram_;  ///< of implicit objectives
+  std::unique_ptr<Buffer> items_gram_;  ///< from prepare_sweep()
 };
 
 }  // namespace
 
 std::uint32_t tiles_in_place(RowIndex items, const TrainOptions& options, Collective collective) {
   constexpr std::uint64_t kTileFloats = std::uint64_t{2} << 20U;
-  const std::uint64_t floats = collective == Collective::kProducts
-                                   ? options.rank
-                                   : SystemLayout{options.rank, options.objective.biases}.floats();
+  const std::uint64_t floats = collective == Collective::kProducts ? options.rank : summed_floats(options);
   return whole_turns(items * floats / kTileFloats + 1);
 }
 

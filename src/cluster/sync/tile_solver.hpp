@@ -9,6 +9,7 @@
 #include <memory>
 #include <span>
 
+#include "train/softmax/sweep.hpp"
 #include "train/training_run.hpp"
 
 namespace concerto {
@@ -20,6 +21,7 @@ struct TileInputs {
   std::vector<EntryIndex> counts;   ///< by item, over all users; valid in own slices
   std::span<const float> gram;      ///< of all users, as its upper triangle; empty for explicit ratings
   std::unique_ptr<Buffer> counts_on_device;
+  std::unique_ptr<SoftmaxSweep> softmax;  ///< with negatives among own users
 };
 
 /// Works on one tile at a time, and leaves the items' table alone. On a GPU, all floats are in device memory.
@@ -41,6 +43,8 @@ class TileSolver {
 [[nodiscard]] std::unique_ptr<TileSolver> make_system_solver(const TileInputs& inputs);
 /// Conjugate gradient in cg_steps + 1 passes, whose sums are matrix-vector products.
 [[nodiscard]] std::unique_ptr<TileSolver> make_gradient_solver(const TileInputs& inputs);
+/// One pass, whose sums are the items' softmax gradients.
+[[nodiscard]] std::unique_ptr<TileSolver> make_softmax_solver(const TileInputs& inputs);
 /// Runs the kernels of `tile` instead of `on_host`, with the layouts of the latter.
 [[nodiscard]] std::unique_ptr<TileSolver> make_device_solver(const TileInputs& inputs,
                                                              std::unique_ptr<TileSolver> on_host,

@@ -200,7 +200,7 @@ void MeasuringService::measure_if_due(ServiceHost& host) {
   own->factors.is_settled = schedule_.is_in_lockstep() && !measures_.has_hot_users();
   host.between_steps(
       [this, own, evaluates, copy = best_ ? &own->factors : nullptr] {
-        own->share.sums = measures_.measure(own->share.blocks, evaluates, copy);
+        own->share.sums = measures_.measure(own->share.blocks, evaluates, copy, own->share.epoch);
       },
       [this, own, &host] {
         std::erase(under_way_, own);

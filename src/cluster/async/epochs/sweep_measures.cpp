@@ -13,6 +13,7 @@
 #include "train/epoch_measures.hpp"
 #include "train/metrics/item_penalty.hpp"
 #include "train/packed_gram.hpp"
+#include "train/softmax/schedule.hpp"
 #include "train/start.hpp"
 #include "train/training.hpp"
 
@@ -117,7 +118,7 @@ void SweepMeasures::load(std::span<const BlockId> users, Backend& backend) {
   const RowLengths lengths = data.lengths(Side::kItems);
   entries->items = rows_of(items_with(users));
   entries->item_counts = counted_entries(data, objective, entries->items);
-  if (objective.is_implicit()) {
+  if (objective.needs_gram()) {
     const std::uint32_t rank = setup_.options.rank;
     const RowRange all{0, lengths.rows};
     entries->users_gram = std::make_unique<PackedGram>(backend, TableShape{user_count, rank}, entries->users);
@@ -135,16 +136,16 @@ double SweepMeasures::penalty_of_items(const FactorTable& items) const {
   return sum;
 }
 
-double SweepMeasures::loss_of_users(const InspectedTables& tables) const {
+double SweepMeasures::loss_of_users(const InspectedTables& tables, std::uint32_t epoch) const {
   const Buffer& users = *tables.tables[kOfUsers];
   const Buffer& items = *tables.tables[kOfItems];
-  const Objective& objective = setup_.options.objective;
+  const Objective objective = objective_of_epoch(setup_.options, setup_.options.objective, epoch);
   double sum = 0.0;
   for (const RowRange rows : entries_->users) {
     sum += tables.backend.entry_loss(*tables.ratings[kOfUsers], rows, users, items, objective);
     sum += tables.backend.penalty(*tables.ratings[kOfUsers], rows, users, objective);
   }
-  if (!objective.is_implicit()) return sum;
+  if (!objective.needs_gram()) return sum;
   return sum + objective.base_weight() *
                    inner_product(entries_->users_gram->of(users), entries_->items_gram->of(items), setup_.options.rank);
 }
@@ -157,6 +158,11 @@ void SweepMeasures::copy_factors(const InspectedTables& tables, EpochFactors& to
 }
 
 std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy) {
+  return measure(users, evaluates, copy, setup_.options.epochs);
+}
+
+std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bool evaluates, EpochFactors* copy,
+                                              std::uint32_t epoch) {
   const auto began = std::chrono::steady_clock::now();
   double loss = 0.0;
   MetricSums test(rules_->plan.test, setup_.test.facts().items);
@@ -168,7 +174,7 @@ std::vector<std::byte> SweepMeasures::measure(std::span<const BlockId> users, bo
   setup_.trainer.inspect(read, freshness, [&](const InspectedTables& tables) {
     if (!entries_ || !std::ranges::equal(entries_->blocks, users)) load(users, tables.backend);
     if (copy != nullptr) copy_factors(tables, *copy);
-    loss = penalty_of_items(*tables.host[kOfItems]) + (evaluates ? loss_of_users(tables) : 0.0);
+    loss = penalty_of_items(*tables.host[kOfItems]) + (evaluates ? loss_of_users(tables, epoch) : 0.0);
     if (!std::isfinite(loss)) return;  // the run ends here
     Scorer scorer = rules_->scorer;
     scorer.backend = &tables.backend;

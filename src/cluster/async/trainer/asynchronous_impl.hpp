@@ -4,6 +4,7 @@
 //   asynchronous_owning.cpp  the entries of own blocks as these change, and blocks of which no copy is left
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -78,7 +79,7 @@ class AsynchronousTrainer::Impl {
     CompressedMatrix by_item;
     std::unique_ptr<Buffer> buffer;
   };
-  /// Of a table after so many changes.
+  /// Of a table after so many changes, or with the softmax loss in this epoch.
   struct Gram {
     Side side = Side::kUsers;
     std::uint64_t changes = 0;
@@ -115,8 +116,11 @@ class AsynchronousTrainer::Impl {
   // asynchronous_steps.cpp
   void prepare_solving(const BlockStep& step);
   void prepare_descent(const BlockStep& step, const Replicator& replicator);
-  /// Null unless the objective is implicit.
-  [[nodiscard]] const Buffer* gram_of(Side side);
+  [[nodiscard]] std::uint32_t epoch_of(const BlockStep& step) const noexcept {
+    return epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
+  }
+  /// prepare_sweep() for the table as it is. Negatives serve a whole sweep, although their rows change.
+  [[nodiscard]] const Buffer* prepared(Side fixed, std::uint32_t epoch);
   void solve(const BlockStep& step);
   void solve_and_round(const BlockStep& step, const HalfSweep& sweep);
   void descend(const BlockStep& step);

@@ -65,11 +65,11 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
   }
 }
 
-const Buffer* AsynchronousTrainer::Impl::gram_of(Side side) {
-  if (!options_.objective.is_implicit()) return nullptr;
-  const std::uint64_t changes = states(side).changes();
-  if (gram_.buffer == nullptr || gram_.side != side || gram_.changes != changes) {
-    gram_ = {side, changes, backend_.gram(states(side).store().buffer())};
+const Buffer* AsynchronousTrainer::Impl::prepared(Side fixed, std::uint32_t epoch) {
+  const std::uint64_t changes = options_.objective.is_softmax() ? epoch : states(fixed).changes();
+  if (gram_.buffer == nullptr || gram_.side != fixed || gram_.changes != changes) {
+    gram_ = {fixed, changes,
+             prepare_sweep(backend_, options_, whole_side(data_, fixed, states(fixed).store().buffer()), epoch)};
   }
   return gram_.buffer.get();
 }
@@ -77,7 +77,7 @@ const Buffer* AsynchronousTrainer::Impl::gram_of(Side side) {
 void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   BlockStates& target = states(step.table);
   const Side fixed = across(step.table);
-  const HalfSweep sweep{ratings_of(step.table), &states(fixed).store().buffer(), gram_of(fixed),
+  const HalfSweep sweep{ratings_of(step.table), &states(fixed).store().buffer(), prepared(fixed, epoch_of(step)),
                         &target.store().buffer(), is_strong_};
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))
@@ -130,9 +130,8 @@ void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, const Hal
 void AsynchronousTrainer::Impl::descend(const BlockStep& step) {
   BlockStates& items = states(Side::kItems);
   const auto count = static_cast<std::uint32_t>(plan_.rows.size());
-  const std::uint32_t epoch = epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
   backend_.sgd_epoch(
-      sgd_step(options_, options_.objective, epoch, step.blocks.front(), count,
+      sgd_step(options_, options_.objective, epoch_of(step), step.blocks.front(), count,
                {grid_of(step).buffer.get(), &states(Side::kUsers).store().buffer(), &items.store().buffer()}));
   download(Side::kItems, step.blocks);
   for (const BlockId b : step.blocks) {

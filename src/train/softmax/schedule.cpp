@@ -1,0 +1,96 @@
+// See schedule.hpp. The constants were chosen on validation sets of Gowalla, CiteULike and Amazon Beauty.
+#include "train/softmax/schedule.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cmath>
+
+#include "concerto/base/rng.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr double kFirstRate = 2.5;
+constexpr double kLastRate = 0.05;
+constexpr double kFirstExtraTemperature = 1.5;
+constexpr double kGrowthOfSamples = 3.0;
+constexpr std::size_t kClusteredPerAnchor = 32;
+
+/// Falls from 1 in the first epoch to 0 in the last.
+double share_left(const TrainOptions& options, std::uint32_t epoch) {
+  if (epoch >= options.epochs) return 0.0;
+  return static_cast<double>(options.epochs - std::max(epoch, 1U)) / (options.epochs - 1);
+}
+
+double temperature_of(const TrainOptions& options, std::uint32_t epoch) {
+  const double extra = options.is_warm ? 0.0 : kFirstExtraTemperature * std::pow(share_left(options, epoch), 3.0);
+  return options.objective.temperature * (1.0 + extra);
+}
+
+void choose_pool(const RowLengths& fixed, Side side, RowIndex size, Random& random, DrawPlan& plan) {
+  const auto prior = [&](RowIndex row) {
+    const auto count = static_cast<double>(fixed.count(row));
+    return side == Side::kUsers ? count : std::sqrt(count);
+  };
+  double total = 0.0;
+  RowIndex used = 0;
+  for (RowIndex row = 0; row < fixed.rows; ++row) {
+    total += prior(row);
+    used += fixed.count(row) > 0 ? 1 : 0;
+  }
+  const double scale = used <= size ? 1.0 : size / total;
+  double carry = random.uniform();
+  for (RowIndex row = 0; row < fixed.rows; ++row) {
+    const double probability = std::min(1.0, scale * prior(row));
+    carry += probability;
+    if (carry < 1.0) continue;
+    carry -= 1.0;
+    plan.pool.push_back(row);
+    plan.pool_weights.push_back(static_cast<float>(1.0 / probability));
+  }
+}
+
+}  // namespace
+
+SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t epoch) {
+  // A short run takes no tiny last step.
+  const double last = std::max(kLastRate, kFirstRate / 2.0 / options.epochs);
+  const double rate = last + (kFirstRate - last) * share_left(options, epoch);
+  const bool lacks_normalizers = side == Side::kItems && epoch <= 1 && options.epochs > 1;
+  return {side, static_cast<float>(temperature_of(options, epoch)), static_cast<float>(options.objective.balance),
+          static_cast<float>(options.objective.popularity), lacks_normalizers ? 0.0F : static_cast<float>(rate)};
+}
+
+Objective objective_of_epoch(const TrainOptions& options, Objective objective, std::uint32_t epoch) {
+  if (objective.is_softmax()) objective.temperature = temperature_of(options, epoch);
+  return objective;
+}
+
+std::uint32_t negatives_of_epoch(const TrainOptions& options, std::uint32_t epoch) {
+  return static_cast<std::uint32_t>(
+      std::ceil(options.negatives / std::pow(kGrowthOfSamples, share_left(options, epoch))));
+}
+
+std::span<const float> rates_from_zero() noexcept {
+  static constexpr std::array kRates{1.0F, 2.0F, 2.0F, 1.5F, 1.5F, 1.0F, 1.0F, 0.5F};
+  return kRates;
+}
+
+DrawPlan plan_draw(const RowLengths& fixed, Side fixed_side, RowIndex moved_rows, std::uint32_t negatives,
+                   std::uint64_t seed, std::uint64_t stream) {
+  constexpr std::uint64_t kStreamsOfNegatives = std::uint64_t{0x736d} << 48U;
+  Random random(seed, kStreamsOfNegatives + stream);
+  DrawPlan plan;
+  choose_pool(fixed, fixed_side, pool_size_for(fixed.rows, negatives), random, plan);
+  plan.offsets.resize(plan.pool.size() <= negatives ? 1 : anchors_for(moved_rows));
+  for (float& offset : plan.offsets) offset = static_cast<float>(random() >> 8U) * 0x1p-24F;
+  plan.clustered.resize(plan.offsets.size() * (1 + kAnchorRounds * kClusteredPerAnchor));
+  if (plan.pool.empty()) return plan;
+  for (RowIndex& row : plan.clustered) {
+    const EntryIndex entry = random.below(fixed.entries());
+    row = static_cast<RowIndex>(std::ranges::upper_bound(fixed.offsets, entry) - fixed.offsets.begin() - 1);
+  }
+  return plan;
+}
+
+}  // namespace concerto
