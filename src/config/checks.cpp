@@ -9,6 +9,8 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/addresses.hpp"
+#include "config/losses.hpp"
+#include "config/values.hpp"
 
 namespace concerto::config {
 namespace {
@@ -65,6 +67,25 @@ class Checker {
     }
     if (given("model.bias_regularization") && !config_.model.biases) {
       fail("model.bias_regularization", "model.bias_regularization needs model.biases = true");
+    }
+  }
+
+  void loss() const {
+    const std::string& loss = config_.model.loss;
+    if (loss == "squared" || config_.model.objective == "implicit") {
+      for (const std::string_view key : keys_foreign_to(loss)) {
+        const KeyRule& rule = *find_rule(key);
+        if (!given(key) || toml_text(rule, config_) == toml_text(rule, Config{})) continue;
+        fail(key,
+             loss == "squared"
+                 ? fmt::format(R"({} needs model.loss = "softmax")", key)
+                 : fmt::format(R"({} belongs to the squared loss; remove it, or set model.loss = "squared")", key));
+      }
+    } else {
+      fail("model.loss", fmt::format(R"(model.loss = "{}" needs model.objective = "implicit")", loss));
+    }
+    if (loss != "squared" && config_.model.rank < 3) {
+      fail("model.rank", "the softmax loss needs a model.rank of at least 3");
     }
   }
 
@@ -275,6 +296,7 @@ class Checker {
 void check_consistent(const Config& config, const Places& places) {
   const Checker checker(config, places);
   checker.data();
+  checker.loss();
   checker.objective();
   checker.solver();
   checker.replication();

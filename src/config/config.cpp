@@ -23,6 +23,15 @@ double usual_regularization(bool is_implicit, double exponent) {
   return is_implicit ? 0.01 * std::pow(1000.0, 1.0 - exponent) : 0.07 * std::pow(100.0, 1.0 - exponent);
 }
 
+void resolve_squared_loss(ModelConfig& model) {
+  const bool is_implicit = model.objective == "implicit";
+  if (!model.regularization_exponent) model.regularization_exponent = model.alpha ? 0.0 : 1.0;
+  if (!model.regularization) model.regularization = usual_regularization(is_implicit, *model.regularization_exponent);
+  if (model.biases && !model.bias_regularization) model.bias_regularization = model.regularization;
+  if (is_implicit && !model.alpha && !model.unobserved_weight) model.unobserved_weight = 0.1;
+  if (is_implicit && model.alpha) model.values = "weight";
+}
+
 bool follows_from_data(std::string_view key) {
   const auto fitted = config::fitted_keys();
   return std::ranges::find(fitted, key) != fitted.end();
@@ -56,11 +65,12 @@ Config resolve_defaults(Config config) {
   ModelConfig& model = config.model;
   const bool is_implicit = model.objective == "implicit";
   if (config.data.duplicates.empty()) config.data.duplicates = is_implicit ? "sum" : "last";
-  if (!model.regularization_exponent) model.regularization_exponent = model.alpha ? 0.0 : 1.0;
-  if (!model.regularization) model.regularization = usual_regularization(is_implicit, *model.regularization_exponent);
-  if (model.biases && !model.bias_regularization) model.bias_regularization = model.regularization;
-  if (is_implicit && !model.alpha && !model.unobserved_weight) model.unobserved_weight = 0.1;
-  if (is_implicit && model.alpha) model.values = "weight";
+  if (model.loss == "softmax") {
+    if (!model.temperature) model.temperature = 0.125;
+    if (!model.balance) model.balance = 1.2;
+  } else {
+    resolve_squared_loss(model);
+  }
   if (config.evaluate.metrics.empty()) {
     config.evaluate.metrics =
         is_implicit ? std::vector<std::string>{"recall@20", "ndcg@20"} : std::vector<std::string>{"rmse", "mae"};

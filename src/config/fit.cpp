@@ -5,9 +5,11 @@
 #include <array>
 #include <cmath>
 #include <string_view>
+#include <variant>
 
 #include <fmt/format.h>
 
+#include "config/losses.hpp"
 #include "config/unnamed.hpp"
 #include "config/values.hpp"
 
@@ -15,13 +17,15 @@ namespace concerto {
 namespace config {
 namespace {
 
-constexpr std::array<std::string_view, 11> kFitted{
+constexpr std::array<std::string_view, 13> kFitted{
     "solver.kind",
     "model.biases",
     "model.regularization",
     "model.regularization_exponent",
     "model.bias_regularization",
     "model.unobserved_weight",
+    "model.temperature",
+    "model.balance",
     "model.init_stddev",
     "solver.learning_rate",
     "solver.decay",
@@ -44,11 +48,13 @@ std::span<const std::string_view> fitted_keys() {
 void note_unnamed(Config& config, const Places& places) {
   const auto is_named = [&](std::string_view key) { return places.contains(key); };
   if (!is_named("model.rank")) config.unnamed.emplace_back("model.rank");
-  if (is_named("model.regularization") && config.model.defaults == "fixed") return;
+  const bool is_fixed = is_named("model.regularization") && config.model.defaults == "fixed";
   for (const std::string_view key : kFitted) {
-    if (!is_named(key)) config.unnamed.emplace_back(key);
+    const bool is_open = !is_fixed || std::ranges::count(kSoftmaxKeys, key) > 0;
+    const bool is_foreign = std::ranges::count(keys_foreign_to(config.model.loss), key) > 0;
+    if (!is_named(key) && is_open && !is_foreign) config.unnamed.emplace_back(key);
   }
-  if (config.model.objective != "explicit") return;
+  if (is_fixed || config.model.objective != "explicit") return;
   if (!is_named("model.biases")) config.model.biases = !config.model.nonnegative;
   const bool solves_rows = config.solver.accelerate || std::ranges::any_of(kOfSolvedRows, is_named);
   if (!is_named("solver.kind") && !solves_rows) config.solver.kind = "sgd";
@@ -103,12 +109,26 @@ class Fit {
           0.6 * confidence * noise_edge() / penalized(per_both()));
       return;
     }
-    // The more somebody has met, the more it says that they have not met an item.
+    // The more items a user has, the more it means that another item is missing. On large, sparse data, unobserved
+    // pairs together must still outweigh the interactions several times.
+    const double side = std::sqrt(users_ * items_);
+    const double outweighing = std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8));
     set("model.unobserved_weight", config_.model.unobserved_weight,
-        weight * std::min(1.0, per_user_ * per_user_ / (8.0 * items_)));
-    const double unobserved = *config_.model.unobserved_weight * std::sqrt(users_ * items_);
+        weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_), outweighing * per_both() / side)));
+    const double of_noise = share_of_clicks() * noise_edge();
+    const double penalty = std::clamp(1.1, of_noise * std::min(1.0, std::pow(per_both() / 70.0, 1.1)), of_noise);
     set("model.regularization", config_.model.regularization,
-        weight * share_of_clicks() * noise_edge() / penalized(per_both() + unobserved));
+        weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));
+  }
+
+  /// Users with few interactions overfit at a low temperature, and dense data has broader tastes. A large balance helps
+  /// only where there are many users and items.
+  void softmax() {
+    set("model.temperature", config_.model.temperature,
+        std::min(0.25, 0.07 + 0.45 / per_user_ + 0.5 * std::sqrt(per_user_ / items_)));
+    set("model.balance", config_.model.balance,
+        std::clamp(1.1 + 0.1 * std::log(std::min(users_, items_) / 5000.0), 1.05, 1.3));
+    set("solver.epochs", config_.solver.epochs, 30U);
   }
 
  private:
@@ -144,7 +164,7 @@ class Fit {
 
 bool takes_part(std::string_view key, const Config& config) {
   const bool is_implicit = config.model.objective == "implicit";
-  if (key == "model.rank") return false;
+  if (key == "model.rank" || std::ranges::count(config::keys_foreign_to(config.model.loss), key) > 0) return false;
   if (key == "solver.kind") return !is_implicit;
   if (key == "model.biases" || key == "model.init_stddev") return !is_implicit;
   if (key == "model.bias_regularization") return config.model.biases;
@@ -159,10 +179,44 @@ Config fit_to_data(Config config, const DataShape& shape) {
   if (config.unnamed.empty() || shape.entries == 0) return config;
   config = resolve_defaults(std::move(config));
   Fit fit(config, shape);
-  if (config.model.objective == "implicit") {
+  if (config.model.loss == "softmax") {
+    fit.softmax();
+  } else if (config.model.objective == "implicit") {
     fit.implicit_feedback();
   } else {
     fit.explicit_ratings();
+  }
+  return config;
+}
+
+Config with_loss(Config config, const std::string& loss) {
+  config.model.loss = loss;
+  Config blank;
+  for (const std::string_view key : config::keys_foreign_to(loss)) {
+    std::erase(config.named, key);
+    std::erase(config.unnamed, key);
+    std::visit(
+        [&](const auto& kind) {
+          if constexpr (requires { kind.at; }) kind.at(config) = kind.at(blank);
+        },
+        config::find_rule(key)->kind);
+  }
+  const std::string epochs = "solver.epochs";
+  if (loss == "softmax" && std::ranges::count(config.named, epochs) + std::ranges::count(config.unnamed, epochs) == 0) {
+    config.unnamed.push_back(epochs);
+  }
+  return resolve_defaults(std::move(config));
+}
+
+Config with_earlier_values(Config config, const std::function<std::optional<double>(std::string_view key)>& earlier) {
+  for (const std::string_view key : config::fitted_keys()) {
+    const std::optional<double> value = earlier(key);
+    if (!value || *value < 0.0 || std::erase(config.unnamed, key) == 0) continue;
+    const config::KeyKind& kind = config::find_rule(key)->kind;
+    if (const auto* real = std::get_if<config::RealKey>(&kind)) real->at(config) = *value;
+    if (const auto* real = std::get_if<config::OptionalRealKey>(&kind)) real->at(config) = *value;
+    if (const auto* count = std::get_if<config::CountKey>(&kind))
+      count->at(config) = static_cast<std::uint32_t>(std::clamp<double>(*value, count->lowest, count->highest));
   }
   return config;
 }

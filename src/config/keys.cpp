@@ -20,6 +20,7 @@ constexpr std::array<Words, 3> kHeaders{"auto", "yes", "no"};
 constexpr std::array<Words, 3> kMissing{"error", "skip", "keep"};
 constexpr std::array<Words, 5> kDuplicates{"sum", "last", "last_line", "keep", "error"};
 constexpr std::array<Words, 2> kObjectives{"explicit", "implicit"};
+constexpr std::array<Words, 3> kLosses{"squared", "softmax", "auto"};
 constexpr std::array<Words, 2> kValues{"ignore", "weight"};
 constexpr std::array<Words, 2> kConfidences{"one_plus", "product"};
 constexpr std::array<Words, 3> kSolvers{"als", "subspace", "sgd"};
@@ -47,6 +48,9 @@ constexpr Range kExponent{0.0, 10.0, false, false, "a number from 0 to 10"};
 constexpr Range kAtLeastOne{1.0, kInfinity, false, true, "a finite number of at least 1"};
 constexpr Range kShareOrAll{0.0, 1.0, true, false, "a number above 0 and at most 1"};
 constexpr Range kUpToHalf{0.0, 0.5, false, false, "a fraction from 0 to 0.5"};
+constexpr Range kTemperature{0.03, 2.0, false, false, "a number from 0.03 to 2"};
+constexpr Range kBalance{0.1, 10.0, false, false, "a number from 0.1 to 10"};
+constexpr Range kUpToOne{0.0, 1.0, false, false, "a number from 0 to 1"};
 constexpr Range kBelowOne{0.0, 1.0, false, true, "a number of at least 0 and below 1"};
 
 constexpr std::uint32_t kMostEpochs = 1'000'000;
@@ -165,6 +169,10 @@ const std::vector<KeyRule>& rules() {
       {"model.objective", WordKey{at<&Config::model, &ModelConfig::objective>, kObjectives},
        "\"explicit\" predicts the observed ratings. \"implicit\" ranks items from implicit feedback, and treats "
        "unobserved pairs as weak negatives."},
+      {"model.loss", WordKey{at<&Config::model, &ModelConfig::loss>, kLosses},
+       "For implicit feedback: \"squared\" is the loss of ALS. \"softmax\" usually gives better recommendations on "
+       "sparse data, but takes longer. \"auto\" compares the two on a part of the training data and trains with the "
+       "better one."},
       {"model.rank", CountKey{at<&Config::model, &ModelConfig::rank>, 1, kHighestRank},
        "The number of factors, which is the dimension of the embeddings. More factors usually give a better model but "
        "take more time and memory."},
@@ -198,10 +206,19 @@ const std::vector<KeyRule>& rules() {
       {"model.confidence", WordKey{at<&Config::model, &ModelConfig::confidence>, kConfidences},
        "The confidence formula for model.alpha: \"one_plus\" is 1 + alpha * abs(value), and \"product\" is alpha * "
        "abs(value)."},
+      {"model.temperature", OptionalRealKey{at<&Config::model, &ModelConfig::temperature>, kTemperature},
+       "For the softmax loss: scores are divided by this number. Raise it if the model overfits. By default it is "
+       "chosen from the data."},
+      {"model.balance", OptionalRealKey{at<&Config::model, &ModelConfig::balance>, kBalance},
+       "For the softmax loss: the weight of the negatives, relative to the interactions. 1 is the plain softmax, and "
+       "training can collapse above about 1.6. By default it is chosen from the data."},
+      {"model.popularity", RealKey{at<&Config::model, &ModelConfig::popularity>, kUpToOne},
+       "For the softmax loss: an item's probability is multiplied by its number of interactions to this power. With 0, "
+       "scores are plain cosines."},
       {"model.nonnegative", FlagKey{at<&Config::model, &ModelConfig::nonnegative>},
        "Whether to keep all factors non-negative. Needs solver.kind = \"sgd\"."},
       {"model.seed", LongCountKey{at<&Config::model, &ModelConfig::seed>, kMostInteger},
-       "The random seed of the initial factors and of the order of SGD updates."},
+       "The random seed of the initial factors, the order of SGD updates and the sampled negatives."},
       {"model.init_stddev", RealKey{at<&Config::model, &ModelConfig::init_stddev>, kPositive},
        "The scale of the random initial factors. Their standard deviation is this value divided by sqrt(model.rank). "
        "The default is chosen from the data for ratings, and is 0.1 otherwise."},
@@ -225,13 +242,16 @@ const std::vector<KeyRule>& rules() {
        "0, the solver always takes solver.cg_steps steps."},
       {"solver.slice", CountKey{at<&Config::solver, &SolverConfig::slice>, 1, kHighestRank},
        "The block size of iALS++: the number of factors that the subspace solver updates together."},
+      {"solver.negatives", CountKey{at<&Config::solver, &SolverConfig::negatives>, 1, 65'536},
+       "For the softmax loss: the number of negatives that each user and item is compared with in the last epoch. The "
+       "first epoch uses a third as many."},
       {"solver.momentum", RealKey{at<&Config::solver, &SolverConfig::momentum>, kBelowOne},
        "For ALS: extrapolates the factors by this fraction of their change after each sweep. 0 turns it off."},
       {"solver.accelerate", FlagKey{at<&Config::solver, &SolverConfig::accelerate>},
        "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed."},
       {"solver.epochs", CountKey{at<&Config::solver, &SolverConfig::epochs>, 1, kMostEpochs},
        "The number of passes over the data. The default is 20 for SGD, 10 for other solvers on ratings, and 15 for "
-       "implicit feedback. The fixed default is 15."},
+       "implicit feedback, or 30 with the softmax loss. The fixed default is 15."},
       {"solver.learning_rate", RealKey{at<&Config::solver, &SolverConfig::learning_rate>, kPositive},
        "The learning rate of SGD in the first epoch. The default is 0.08, and the fixed default is 0.05."},
       {"solver.decay", RealKey{at<&Config::solver, &SolverConfig::decay>, kNotNegative},

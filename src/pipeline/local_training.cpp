@@ -59,6 +59,7 @@ Trained train_once(const TrainingSetup& setup, const Config& config, const Train
 Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
                       const std::stop_token& stop) {
   setup.kept.data = remembered_reading(setup.kept.data, data.format, data.read_as);
+  setup.settle_loss(data.train, engine, log, stop);
   setup.settle(data.train, log, data.train.by_user().values);
   require_test_set_for_conditions(setup.config.output, data.test.has_value());
   Trained first = train_once(setup, setup.config, setup.options, std::move(data), false, hooks, engine, log, stop);

@@ -12,6 +12,7 @@
 #include "concerto/model/model.hpp"
 
 #include "setup/json_text.hpp"
+#include "train/softmax/sweep.hpp"
 
 namespace concerto {
 namespace {
@@ -28,6 +29,21 @@ std::string setting_for_loss(const TrainOptions& options) {
     return fmt::format("lower solver.learning_rate ({:g})", options.learning_rate);
   if (options.momentum > 0.0) return fmt::format("lower solver.momentum ({:g})", options.momentum);
   return fmt::format("raise model.regularization ({:g})", options.objective.regularization);
+}
+
+/// With a large balance, the loss is lowest where all items point away from all users.
+void require_no_collapse(const Model& model, const Log& log) {
+  constexpr double kSuspicious = 0.5;
+  constexpr double kCollapsed = 0.7;
+  const double concentration = concentration_of(model.items);
+  if (concentration < kSuspicious) return;
+  const std::string fact = fmt::format(
+      "the item factors point in similar directions (their mean has length {:.2f}); lower model.balance ({:g})",
+      concentration, model.objective.balance);
+  if (concentration >= kCollapsed && model.objective.balance > 1.1) {
+    throw Error(ErrorCode::kBadInput, "training collapsed: " + fact, "model.balance");
+  }
+  log.warn("training may have collapsed: " + fact);
 }
 
 /// The model that stands where the new one is to be.
@@ -116,7 +132,9 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   std::vector<std::string> doubts;
   const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
   const std::optional<double> kept = loss_of(facts.epochs, facts.kept_epoch);
-  if (kept && first != facts.epochs.end() && *kept > *first->loss + kMoreThanNoise * std::fabs(*first->loss)) {
+  // The softmax loss of different epochs has different temperatures.
+  if (kept && first != facts.epochs.end() && !options.objective.is_softmax() &&
+      *kept > *first->loss + kMoreThanNoise * std::fabs(*first->loss)) {
     doubts.push_back(fmt::format("the loss rose from {:.6g} in epoch {} to {:.6g} in epoch {}; {}", *first->loss,
                                  first->epoch, *kept, facts.kept_epoch, setting_for_loss(options)));
   }
@@ -125,10 +143,12 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   const std::optional<double> simple = facts.popularity ? facts.popularity->find(name) : std::nullopt;
   const bool is_worse = simple && (parse_metric(name).higher_is_better() ? *simple > value : *simple < value);
   if (is_worse) {
+    const bool is_softmax = options.objective.is_softmax();
     doubts.push_back(
         fmt::format("the popularity baseline has a better {} than the model ({:.4f} vs. {:.4f}); change "
-                    "model.regularization ({:g}), or run `concerto tune`",
-                    name, *simple, value, options.objective.regularization));
+                    "{} ({:g}), or run `concerto tune`",
+                    name, *simple, value, is_softmax ? "model.temperature" : "model.regularization",
+                    is_softmax ? options.objective.temperature : options.objective.regularization));
   }
   return doubts;
 }
@@ -175,6 +195,7 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
 void review_model(const Model& model, const std::optional<MetricValues>& test, const Log& log) {
   constexpr float kVanishing = 1e-6F;
   if (test) warn_of_unranked_users(*test, log);
+  if (model.objective.is_softmax()) return require_no_collapse(model, log);
   constexpr RowIndex kMoreThanAnExample = 20;
   if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
   for (RowIndex item = 0; item < model.items.rows(); ++item) {

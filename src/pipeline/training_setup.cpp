@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/config/condition.hpp"
 
+#include "pipeline/loss_choice.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
 
@@ -38,6 +39,10 @@ TrainingSetup::TrainingSetup(const Config& given)
       rules(reading_rules(given.model)),
       source(look_at_source(given.data.train)) {
   rules.keep_left_out = given.output.keep_seen;
+}
+
+void TrainingSetup::settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop) {
+  if (config.model.loss == "auto") config = with_loss(config, choose_loss(config, train, engine, log, stop));
 }
 
 void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const float> values) {

@@ -3,6 +3,7 @@
 
 #include <functional>
 #include <span>
+#include <stop_token>
 #include <string>
 
 #include "concerto/base/log.hpp"
@@ -11,6 +12,7 @@
 #include "concerto/train/trainer.hpp"
 
 #include "setup/data/reading_rules.hpp"
+#include "setup/engine.hpp"
 #include "setup/memory.hpp"
 #include "setup/provenance.hpp"
 
@@ -23,6 +25,9 @@ struct TrainingSetup {
   [[nodiscard]] MemoryBudget budget(unsigned local_ranks = 1) const {
     return {.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
   }
+
+  /// Resolves model.loss = "auto", before settle(). Throws the errors of choose_loss.
+  void settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop);
 
   /// Chooses the settings that depend on the data, logs them, and warns of settings without effect. `values` is as in
   /// shape_of.

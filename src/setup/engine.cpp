@@ -114,6 +114,9 @@ Backend& Engine::fold_in_backend(const TableShape& items, const Objective& objec
   MemoryShape shape{.items = items.rows, .rank = items.rank, .biases = items.biases};
   shape.is_implicit = objective.is_implicit();
   shape.solver = items.rank <= kMaxCholeskyRank ? MemoryShape::Solver::kCholesky : MemoryShape::Solver::kCg;
+  if (objective.is_softmax()) {  // A GPU would draw slightly different negatives, and so give other lists.
+    return *(fold_in_backend_ = make_cpu_backend(pool_));
+  }
   const std::string objection = objection_to_gpu([&] {
     const std::string failure = check_gpu_solver(options, shape);
     shape.values = false;  // Implicit feedback without values has kernels of its own.

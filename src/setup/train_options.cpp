@@ -12,6 +12,14 @@ namespace {
 /// `model` with its defaults filled in.
 Objective make_objective(const ModelConfig& model) {
   Objective objective;
+  if (model.loss == "softmax") {
+    objective.kind = ObjectiveKind::kImplicitSoftmax;
+    objective.regularization = objective.bias_regularization = objective.unobserved_weight = 0.0;
+    objective.temperature = *model.temperature;
+    objective.balance = *model.balance;
+    objective.popularity = model.popularity;
+    return objective;
+  }
   if (model.objective == "implicit") {
     objective.kind = model.alpha ? ObjectiveKind::kImplicitAlpha : ObjectiveKind::kImplicitUnobserved;
   }
@@ -49,7 +57,9 @@ TrainOptions train_options(const Config& given) {
   options.seed = config.model.seed;
   options.init_stddev = config.model.init_stddev;
   options.nonnegative = config.model.nonnegative;
-  options.solver = solver_kind(config.solver.kind);
+  options.solver = options.objective.is_softmax() ? SolverKind::kSoftmax : solver_kind(config.solver.kind);
+  options.negatives = config.solver.negatives;
+  options.is_warm = !config.model.warm_start.empty();
   options.inner = config.solver.inner == "cholesky" ? InnerSolver::kCholesky : InnerSolver::kCg;
   options.cg_steps = config.solver.cg_steps;
   options.cg_tolerance = config.solver.cg_tolerance;
@@ -82,7 +92,8 @@ MemoryShape memory_shape(const TrainOptions& options) {
   MemoryShape shape;
   shape.rank = options.rank;
   shape.biases = options.objective.biases;
-  shape.is_implicit = options.objective.is_implicit();
+  shape.is_implicit = options.objective.needs_gram();
+  shape.negatives = options.negatives;
   shape.slice = options.slice;
   switch (options.solver) {
     case SolverKind::kSubspace:
@@ -90,6 +101,9 @@ MemoryShape memory_shape(const TrainOptions& options) {
       break;
     case SolverKind::kSgd:
       shape.solver = MemoryShape::Solver::kSgd;
+      break;
+    case SolverKind::kSoftmax:
+      shape.solver = MemoryShape::Solver::kSoftmax;
       break;
     case SolverKind::kAls:
       shape.solver =

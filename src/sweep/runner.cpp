@@ -263,7 +263,7 @@ class Runner::Impl {
     record.data = data_name(baseline);
     record.metric = metric.name;
     record.smaller_is_better = !metric.higher_is_better();
-    record.solver = baseline.solver.kind;
+    record.solver = baseline.model.loss == "softmax" ? baseline.model.loss : baseline.solver.kind;
     record.epochs = baseline.solver.epochs;
     record.pace = baseline.emulation.pace;
     record.straggler_phases = baseline.emulation.phases;

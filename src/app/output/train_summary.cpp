@@ -52,6 +52,13 @@ std::string level_changes_line(const DialFacts& facts) {
                      facts.changes.size(), facts.changes.size() == 1 ? "" : "s", duration_text(cost));
 }
 
+bool may_gain_from_softmax(const Config& config, const DataFacts& data) {
+  constexpr double kSparse = 0.005;
+  return config.model.objective == "implicit" && std::ranges::count(config.named, "model.loss") == 0 &&
+         static_cast<double>(data.train_entries) <
+             kSparse * static_cast<double>(data.users) * static_cast<double>(data.items);
+}
+
 /// A command that can be pasted into a shell. A command that prints a key may contain a secret, so it is not repeated.
 std::string recommend_command(const Config& config, const TrainReport& report) {
   const std::string& user = report.data.first_user;
@@ -75,9 +82,10 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     return;  // the log has said what went wrong
   }
   out << fmt::format(
-      "trained {} with {} factors: {} epoch{} in {} ({} per epoch, {} updates/s)\n", config.solver.kind,
-      config.model.rank, report.epochs.size(), report.epochs.size() == 1 ? "" : "s",
-      duration_text(train_seconds(report.epochs)), duration_text(seconds_per_epoch(report.epochs)),
+      "trained {} with {} factors: {} epoch{} in {} ({} per epoch, {} updates/s)\n",
+      config.model.loss == "softmax" ? "the softmax loss" : config.solver.kind, config.model.rank, report.epochs.size(),
+      report.epochs.size() == 1 ? "" : "s", duration_text(train_seconds(report.epochs)),
+      duration_text(seconds_per_epoch(report.epochs)),
       count_text(static_cast<double>(report.data.train_entries) / std::max(seconds_per_epoch(report.epochs), 1e-9)));
   if (report.ended == "stopped") out << fmt::format("stopped on request; epoch {} is kept\n", report.kept_epoch);
   if (report.ended == "early") out << fmt::format("stopped early; the best epoch, {}, is kept\n", report.kept_epoch);
@@ -103,6 +111,9 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
   if (report.validation) {
     out << "\non the validation set:\n";
     print_metrics(out, *report.validation, {});
+  }
+  if (may_gain_from_softmax(config, report.data)) {
+    out << "\nThe softmax loss is often better on data this sparse. To compare the two, add --set model.loss=auto\n";
   }
   out << '\n';
   if (!report.publication.model.empty()) print_row(out, "model", report.publication.model.string());

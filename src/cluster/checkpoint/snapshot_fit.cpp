@@ -45,6 +45,8 @@ bool shapes_the_state(const std::string& key, const Config& config) {
 
 std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config) {
   std::map<std::string, std::pair<std::string, std::string>> values;
+  // A key that is newer than the checkpoint had its default.
+  for (const auto& [key, value] : json_leaves(config_to_json(Config{}), "configuration")) values[key].first = value;
   for (const auto& [key, value] : json_leaves(snapshot.head.config, snapshot.path.string())) values[key].first = value;
   for (const auto& [key, value] : json_leaves(config_to_json(config), "configuration")) values[key].second = value;
   const auto shown = [](const std::string& value) { return value.empty() || value == "null" ? "not set" : value; };

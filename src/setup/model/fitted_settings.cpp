@@ -5,9 +5,12 @@
 #include <cmath>
 #include <vector>
 
+#include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
+#include "concerto/model/snapshot.hpp"
 
 #include "data/outliers/extremes.hpp"
+#include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
 
 namespace concerto {
@@ -66,6 +69,28 @@ Config with_warm_shape(Config config) {
   take("model.rank", config.model.rank, warm.rank);
   if (config.model.objective == "explicit") take("model.biases", config.model.biases, warm.biases);
   return config;
+}
+
+Config with_settings_of(Config config, const std::string& json) {
+  if (json_text(json, "/model/objective") != config.model.objective) return config;
+  const std::string loss = json_text(json, "/model/loss").value_or("squared");
+  if (config.model.loss == "auto") config = with_loss(std::move(config), loss == "softmax" ? loss : "squared");
+  if (config.model.loss != loss) return config;
+  return with_earlier_values(std::move(config), [&json](std::string_view key) {
+    std::string pointer = "/" + std::string(key);
+    std::ranges::replace(pointer, '.', '/');
+    return json_number(json, pointer);
+  });
+}
+
+std::string settings_of_checkpoint(const std::string& folder) {
+  for (const SnapshotEntry& entry : list_snapshots(folder)) {
+    try {
+      if (!entry.is_set_aside) return read_snapshot(entry.path).head.config;
+    } catch (const Error&) {  // NOLINT(bugprone-empty-catch): resuming reports the damage
+    }
+  }
+  return {};
 }
 
 Config fit_settings(Config config, const Dataset& train, std::span<const float> values) {

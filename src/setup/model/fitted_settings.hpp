@@ -1,6 +1,9 @@
 // The settings of a run that nobody has named, once its data is there.
 #pragma once
 
+#include <span>
+#include <string>
+
 #include "concerto/config/config.hpp"
 #include "concerto/config/fit.hpp"
 #include "concerto/data/dataset.hpp"
@@ -18,5 +21,12 @@ namespace concerto {
 
 /// The same, with the other unnamed settings chosen for `train`.
 [[nodiscard]] Config fit_settings(Config config, const Dataset& train, std::span<const float> values = {});
+
+/// Takes the loss, if it is "auto", and the unnamed hyperparameters from the configuration of the same run in JSON. A
+/// configuration of another objective or loss, or an empty string, changes nothing.
+[[nodiscard]] Config with_settings_of(Config config, const std::string& json);
+
+/// The configuration of the newest readable checkpoint in `folder` as JSON, or an empty string.
+[[nodiscard]] std::string settings_of_checkpoint(const std::string& folder);
 
 }  // namespace concerto

@@ -27,6 +27,7 @@
 #include "pipeline/publication.hpp"
 #include "setup/engine.hpp"
 #include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -89,6 +90,9 @@ int run_train(const TrainArguments& arguments, Console& console) {
   if (arguments.resume && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported,
                 "the version log must cover a whole run; remove this setting if you pass --resume", "output.versions");
+  }
+  if (arguments.resume && is_first) {
+    setup.config = with_settings_of(std::move(setup.config), settings_of_checkpoint(config.output.snapshots));
   }
   if (key && is_first) warn_of_what_stays_plain(config, console.log);
   Engine engine(config.compute, console.log, job ? job->local_size : 1);
