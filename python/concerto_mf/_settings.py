@@ -14,7 +14,8 @@ from . import _engine
 KEYS = {  # The configuration key of each parameter that has one.
     "objective": "model.objective", "solver": "solver.kind", "rank": "model.rank", "epochs": "solver.epochs",
     "regularization": "model.regularization", "alpha": "model.alpha", "unobserved_weight": "model.unobserved_weight",
-    "seed": "model.seed", "threads": "compute.threads", "defaults": "model.defaults"}
+    "seed": "model.seed", "threads": "compute.threads", "defaults": "model.defaults",
+    "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance"}
 _NAMES = {key: name for name, key in KEYS.items()}
 _COLUMNS = "data.columns."
 _LAYOUT = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing")
@@ -93,7 +94,10 @@ def _flattened(table: Mapping[str, Any], prefix: str = "") -> dict[str, Any]:
 def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
                      settings: Mapping[str, Any] | None) -> dict[str, Any]:
     """Returns the parameters that store the result of a search, including an updated copy of `settings`."""
-    parameters: dict[str, Any] = {}
+    # If the search chose between the losses, the settings of the other loss no longer apply.
+    is_softmax = ("model.loss", "softmax") in found
+    parameters: dict[str, Any] = {"loss": "squared"} | dict.fromkeys(
+        ("regularization", "alpha", "unobserved_weight", "solver") if is_softmax else ("temperature", "balance"))
     others = dict(settings or {})
     for key, value in found:
         if key in _NAMES:

@@ -39,7 +39,7 @@ class Factorization(FittedModel):
     rank : int or None, default=64
         The number of factors. If None, `fit` uses 64, and `tune` may try larger values.
     epochs : int or None, default=None
-        The number of passes over the data. None selects 10 to 20, depending on the objective and the solver.
+        The number of passes over the data. None selects 10 to 30, depending on the objective, loss and solver.
     regularization : float or None, default=None
         The L2 penalty on the factors. If None, it is chosen from the data.
     alpha : float or None, default=None
@@ -63,6 +63,14 @@ class Factorization(FittedModel):
         With "auto", every hyperparameter that you do not set is chosen from the data. With "fixed", setting
         `regularization` or `alpha` gives the others constant defaults, as in version 0.2. None is "auto", with one
         warning if the two differ.
+    loss : {"squared", "softmax", "auto"}, default="squared"
+        For implicit feedback: "softmax" usually gives better recommendations on sparse data, but takes longer. "auto"
+        compares the two losses on a part of the training data and trains with the better one.
+    temperature : float or None, default=None
+        For the softmax loss: scores are divided by this number. If None, it is chosen from the data.
+    balance : float or None, default=None
+        For the softmax loss: the weight of the negatives, relative to the interactions. If None, it is chosen from the
+        data.
 
     Attributes
     ----------
@@ -82,12 +90,17 @@ class Factorization(FittedModel):
     """
 
     _PARAMETERS = (*KEYS, "columns", "settings", "progress")
+    # Pickles of earlier versions lack these parameters.
+    loss: str = "squared"
+    temperature: float | None = None
+    balance: float | None = None
 
     def __init__(self, objective: str = "explicit", solver: str | None = None, rank: int | None = 64, *,
                  epochs: int | None = None, regularization: float | None = None, alpha: float | None = None,
                  unobserved_weight: float | None = None, seed: int = 1, threads: int = 0,
                  columns: Mapping[str, Any] | None = None, settings: Mapping[str, Any] | None = None,
-                 progress: bool = False, defaults: str | None = None) -> None:
+                 progress: bool = False, defaults: str | None = None, loss: str = "squared",
+                 temperature: float | None = None, balance: float | None = None) -> None:
         self.objective = objective
         self.solver = solver
         self.rank = rank
@@ -101,6 +114,9 @@ class Factorization(FittedModel):
         self.settings = settings
         self.progress = progress
         self.defaults = defaults
+        self.loss = loss
+        self.temperature = temperature
+        self.balance = balance
 
     # -- scikit-learn --
 
@@ -196,7 +212,8 @@ class Factorization(FittedModel):
              epochs: int = 60, seconds: float = float("inf")) -> Factorization:
         """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
 
-        The search starts from the current values and always varies the regularization and any implicit feedback weight.
+        The search starts from the current values and always varies the regularization and any implicit feedback weight,
+        or the temperature, balance and popularity exponent of the softmax loss.
         It varies `rank` and `solver` only if they are None. The best values are stored in the estimator's parameters,
         including `settings`. These values suit only this objective; use a new estimator for another one.
 
@@ -382,6 +399,7 @@ class Factorization(FittedModel):
         contributions : list of tuple
             `(item, contribution)` pairs, largest first. The contributions add up to the item's score minus `mean_` and
             the item's bias. For this score, the user's factors are recomputed from the interactions (fold-in).
+            With the softmax loss, the numbers are cosine similarities to the item, and do not add up to the score.
         """
         given = None if entries is None else self._entries(entries, None, "entries")
         kind = id_type(self.item_ids_)

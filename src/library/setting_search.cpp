@@ -10,6 +10,7 @@
 #include "concerto/data/partition.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "pipeline/loss_choice.hpp"
 #include "setup/machine.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
@@ -53,6 +54,7 @@ class SettingSearch::TrialTrainer {
     options.stop_after = 0;
     options.stop_metric.reset();
     options.epochs = epochs;
+    options.is_warm = false;
     const Kept* const before = kept_of(point);
     std::optional<WarmStart> warm;
     if (before != nullptr) {
@@ -83,7 +85,7 @@ class SettingSearch::TrialTrainer {
   }
 
  private:
-  /// Solved rows go on from where a shorter run ended. SGD begins anew: its rate depends on the epoch.
+  /// Solved rows go on from where a shorter run ended. SGD and softmax begin anew: their rates depend on the epoch.
   struct Kept {
     tune::Point point;
     std::uint32_t epochs;
@@ -99,7 +101,9 @@ class SettingSearch::TrialTrainer {
   void keep(const tune::Point& point, std::uint32_t epochs, SolverKind solver, TrainResult& result) {
     constexpr std::size_t kMostKept = 8;
     const std::uint64_t bytes = FactorTable::bytes(result.users.shape()) + FactorTable::bytes(result.items.shape());
-    if (solver == SolverKind::kSgd || bytes * kMostKept > available_memory_bytes() / 2) return;
+    if (solver == SolverKind::kSgd || solver == SolverKind::kSoftmax ||
+        bytes * kMostKept > available_memory_bytes() / 2)
+      return;
     std::erase_if(kept_, [&](const Kept& one) { return one.point == point; });
     if (kept_.size() == kMostKept) kept_.pop_front();
     kept_.push_back({point, epochs, std::move(result.users), std::move(result.items)});
@@ -125,9 +129,14 @@ class SettingSearch::TrialTrainer {
   std::deque<Kept> kept_;
 };
 
-SettingSearch::SettingSearch(const Config& config, Engine& engine, const SearchData& data, const Metric& metric,
-                             const SearchBudget& budget, std::stop_token stop)
+SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchData& data, const Metric& metric,
+                             const SearchBudget& budget, std::stop_token stop, const Log& log)
     : higher_is_better_(metric.higher_is_better()) {
+  Config config = given;
+  if (config.model.loss == "auto") {
+    config.evaluate.metrics = {metric.name};
+    config = with_loss(given, choose_loss(config, data.train, engine, log, stop));
+  }
   DataShape shape = shape_of(data.train, config.model);
   space_ = tune::space_of(config, shape);
   if (data.is_borrowed) shape.entries += data.validation.entries();

@@ -152,7 +152,7 @@ class Training {
     };
     Trained trained =
         train_locally(setup, load(config.data, !config.solver.refit, log), hooks, engine, log, stops.get_token());
-    if (implied && implied != config.model.regularization) {
+    if (implied && config.model.regularization && implied != config.model.regularization) {
       setup.effect_of_defaults =
           fmt::format("model.regularization = {} instead of {:g}", *config.model.regularization, *implied);
     }
@@ -186,7 +186,7 @@ class Training {
     LoadedData data = load_given(ratings.entries_->all(), ratings.entries_->origin, with_validation,
                                  reading_rules(config.model), engine.pool(), log);
     const Metric judge = metric.empty() ? train_options(config).metrics.front() : parse_metric(metric);
-    SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed}, judge, budget, stop);
+    SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed}, judge, budget, stop, log);
     const tune::Outcome outcome = search.run([&](const tune::Trial& trial) {
       if (on_trial) on_trial({search.space().settings(trial.point), trial.epochs, trial.score, trial.seconds});
     });

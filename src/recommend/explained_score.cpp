@@ -2,16 +2,32 @@
 #include "recommend/explained_score.hpp"
 
 #include <algorithm>
+#include <array>
 #include <functional>
+#include <numeric>
 
+#include "concerto/compute/backends.hpp"
 #include "concerto/train/explain.hpp"
+#include "concerto/train/fold_in.hpp"
 
 namespace concerto {
+namespace {
+
+double folded_score(const Model& model, std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
+                    ThreadPool& pool) {
+  const std::array<EntryIndex, 2> offsets{0, history.size()};
+  const FactorTable user = fold_in_users(*make_cpu_backend(pool), model.items,
+                                         {1, model.items.rows(), offsets, history, values}, model.objective);
+  return std::inner_product(user.row(0).begin(), user.row(0).end(), model.items.row(item).begin(), 0.0);
+}
+
+}  // namespace
 
 ExplainedScore explain_score(const Model& model, std::span<const RowIndex> history, std::span<const float> values,
                              RowIndex item, ThreadPool& pool) {
   const Explanation explanation = explain(model.items, model.objective, history, values, item, pool);
   ExplainedScore explained{explanation.score(), explanation.base, {}};
+  if (model.objective.is_softmax()) explained.score = folded_score(model, history, values, item, pool);
   explained.entries.reserve(history.size());
   for (std::size_t k = 0; k < history.size(); ++k) explained.entries.push_back({history[k], explanation.parts[k]});
   std::ranges::stable_sort(explained.entries, std::ranges::greater(), &ExplainedScore::Entry::adds);

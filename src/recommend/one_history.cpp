@@ -11,7 +11,13 @@
 
 namespace concerto {
 
-FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry> history, std::span<const double> gram,
+SoftmaxFoldIn softmax_fold_in(const FactorSource& source, Backend& backend) {
+  return {backend, source.catalog().ids(Side::kItems).size(),
+          [&source](std::span<const RowIndex> items) { return source.factors(Side::kItems, items); },
+          source.catalog().model().objective};
+}
+
+FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry> history, const FoldInBasis& basis,
                        Backend& backend) {
   const Catalog& catalog = source.catalog();
   const DatasetOptions& rules = catalog.entry_rules();
@@ -46,7 +52,13 @@ FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry>
   row.offsets = {0, items.size()};
   const Objective& objective = catalog.model().objective;
   require_weights(row.view(), objective, "history");
-  user.factors = fold_in_users(backend, source.factors(Side::kItems, items), row.view(), objective, gram,
+  if (basis.softmax) {
+    row.columns = std::move(items);
+    row.column_count = catalog.ids(Side::kItems).size();
+    user.factors = basis.softmax->users(backend, row.view());
+    return user;
+  }
+  user.factors = fold_in_users(backend, source.factors(Side::kItems, items), row.view(), objective, basis.gram,
                                catalog.ids(Side::kItems).size());
   return user;
 }

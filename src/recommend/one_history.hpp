@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "recommend/factor_source.hpp"
+#include "train/softmax/fold_in.hpp"
 
 namespace concerto {
 
@@ -22,9 +23,19 @@ struct FoldedUser {
   std::size_t unknown_items = 0;
 };
 
-/// The history counts as the same lines of a file would. `gram` is that of all items, and is needed only for implicit
-/// feedback. Throws Error{kBadInput} for a history that the model's settings do not allow.
+/// What folding in needs to know about all items: their Gram matrix for the squared loss of implicit feedback, or the
+/// negatives of the softmax loss.
+struct FoldInBasis {
+  std::vector<double> gram;
+  std::optional<SoftmaxFoldIn> softmax;
+};
+
+/// The source outlives the result.
+[[nodiscard]] SoftmaxFoldIn softmax_fold_in(const FactorSource& source, Backend& backend);
+
+/// The history counts as the same lines of a file would. Throws Error{kBadInput} for a history that the model's
+/// settings do not allow.
 [[nodiscard]] FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry> history,
-                                     std::span<const double> gram, Backend& backend);
+                                     const FoldInBasis& basis, Backend& backend);
 
 }  // namespace concerto

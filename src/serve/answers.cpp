@@ -119,9 +119,9 @@ class Answerer {
       throw Refusal(422, "invalid",
                     R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
     }
-    const auto gram = is_implicit ? std::span(view_.gram(backend)) : std::span<const double>();
+    const FoldInBasis& basis = view_.fold_in_basis(backend);
     try {
-      folded_[place] = fold_in_one(view_, *ask.history, gram, backend);
+      folded_[place] = fold_in_one(view_, *ask.history, basis, backend);
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kBadInput) throw;
       throw Refusal(422, "invalid", error.what());

@@ -14,6 +14,10 @@ bool is_explicit(const Config& config) {
   return config.model.objective == "explicit";
 }
 
+bool is_softmax(const Config& config) {
+  return config.model.loss == "softmax";
+}
+
 /// Steps of a round, as logarithms of factors, and of the exponent.
 struct Steps {
   double regularization;  // errors of ratings have their minimum in a narrower valley than rankings
@@ -55,10 +59,14 @@ std::vector<Point> round_around(const Point& centre, const Space& space, const S
     add([&](Point& point) { point.weight *= std::exp(-steps.weight); });
     add([&](Point& point) { point.weight *= std::exp(steps.weight); });
   }
-  if (*base.model.regularization_exponent + centre.exponent >= steps.exponent) {
+  const double exponent =
+      centre.exponent + (is_softmax(base) ? base.model.popularity : *base.model.regularization_exponent);
+  if (exponent >= steps.exponent) {
     add([&](Point& point) { point.exponent -= steps.exponent; });
   }
-  if (is_explicit(base)) add([&](Point& point) { point.exponent += steps.exponent; });
+  if (is_explicit(base) || (is_softmax(base) && exponent + steps.exponent < 1.001)) {
+    add([&](Point& point) { point.exponent += steps.exponent; });
+  }
   if (!is_first) return points;
   for (std::size_t solver = 0; solver < space.bases.size(); ++solver) {
     if (solver != centre.solver) points.push_back({solver});
@@ -110,12 +118,13 @@ class Search {
     return true;
   }
 
-  /// How many epochs a trial has of all where 1 / `share` of them are wanted. Early epochs of SGD say little of late
-  /// ones, and are cheap.
+  /// How many epochs a trial has of all where 1 / `share` of them are wanted. Early epochs of SGD and of the softmax
+  /// loss say little of late ones.
   [[nodiscard]] std::uint32_t epochs_of(const Point& point, std::uint32_t share) const {
     const SolverConfig& solver = space_.bases[point.solver].solver;
     const bool is_judged_whole = solver.kind == "sgd" || point.solver > 0;  // a solver beside SGD likewise
-    return is_judged_whole ? solver.epochs : std::max(1U, solver.epochs / share);
+    return is_judged_whole || is_softmax(space_.bases[point.solver]) ? solver.epochs
+                                                                     : std::max(1U, solver.epochs / share);
   }
 
   /// The best of `points`, whose first is the centre, once those that are left have had all their epochs; nothing where
@@ -166,6 +175,29 @@ double rounded(double value) {
   return std::stod(fmt::format("{:.3g}", value));
 }
 
+void move_softmax(const Point& point, ModelConfig& model) {
+  model.temperature = rounded(std::clamp(*model.temperature * std::sqrt(point.regularization), 0.03, 2.0));
+  model.balance = rounded(std::clamp(*model.balance * std::pow(point.weight, 0.125), 0.1, 10.0));
+  model.popularity = std::round(1000.0 * std::clamp(model.popularity + point.exponent, 0.0, 1.0)) / 1000.0;
+}
+
+void move_squared(const Point& point, const DataShape& shape, Config& config) {
+  const double penalty = penalty_of_usual_row(config, shape) * point.regularization;
+  if (config.model.alpha) {
+    config.model.alpha = rounded(*config.model.alpha * point.weight);
+  } else if (config.model.unobserved_weight) {
+    config.model.unobserved_weight = rounded(*config.model.unobserved_weight * point.weight);
+  }
+  config.model.regularization_exponent = rounded(std::max(0.0, *config.model.regularization_exponent + point.exponent));
+  const double before = *config.model.regularization;
+  config.model.regularization =
+      rounded(penalty / std::pow(usual_row(config, shape), *config.model.regularization_exponent));
+  if (config.model.biases && before > 0.0) {
+    config.model.bias_regularization =
+        rounded(*config.model.bias_regularization * *config.model.regularization / before);
+  }
+}
+
 }  // namespace
 
 bool operator==(const Point& a, const Point& b) noexcept {
@@ -193,20 +225,7 @@ Space space_of(const Config& config, const DataShape& shape) {
 
 Config Space::at(const Point& point) const {
   Config config = bases[point.solver];
-  const double penalty = penalty_of_usual_row(config, shape) * point.regularization;
-  if (config.model.alpha) {
-    config.model.alpha = rounded(*config.model.alpha * point.weight);
-  } else if (config.model.unobserved_weight) {
-    config.model.unobserved_weight = rounded(*config.model.unobserved_weight * point.weight);
-  }
-  config.model.regularization_exponent = rounded(std::max(0.0, *config.model.regularization_exponent + point.exponent));
-  const double before = *config.model.regularization;
-  config.model.regularization =
-      rounded(penalty / std::pow(usual_row(config, shape), *config.model.regularization_exponent));
-  if (config.model.biases && before > 0.0) {
-    config.model.bias_regularization =
-        rounded(*config.model.bias_regularization * *config.model.regularization / before);
-  }
+  is_softmax(config) ? move_softmax(point, config.model) : move_squared(point, shape, config);
   config.model.rank <<= point.rank_doublings;
   config.unnamed.clear();           // all of it is said now
   config.model.defaults = "fixed";  // A saved configuration omits the keys that have their fixed defaults.
@@ -219,6 +238,12 @@ std::vector<std::pair<std::string, std::string>> Space::settings(const Point& po
   const auto add = [&](const char* name, double value) { settings.emplace_back(name, fmt::format("{:g}", value)); };
   if (bases.size() > 1) settings.emplace_back("solver.kind", config.solver.kind);
   if (with_rank) add("model.rank", config.model.rank);
+  if (is_softmax(config)) {
+    add("model.temperature", *config.model.temperature);
+    add("model.popularity", config.model.popularity);
+    add("model.balance", *config.model.balance);
+    return settings;
+  }
   add("model.regularization", *config.model.regularization);
   add("model.regularization_exponent", *config.model.regularization_exponent);
   if (config.model.alpha) {

@@ -19,7 +19,8 @@
 
 namespace concerto::tune {
 
-/// Where a trial stands: steps from the settings that fit the data.
+/// Where a trial stands: steps from the settings that fit the data. With the softmax loss, `regularization` moves the
+/// temperature, `weight` the balance, and `exponent` model.popularity.
 struct Point {
   std::size_t solver = 0;       ///< which of Space::bases
   double regularization = 1.0;  ///< times, for a row of usual length

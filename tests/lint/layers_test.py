@@ -73,7 +73,7 @@ FOLDERS = {
     "src/config": (ONE_MACHINE, ["fmt"], ["src/base"]),
     "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"], ["src/data/outliers", "src/data/spill"]),
-    "src/recommend": (ONE_MACHINE, ["fmt"], ["src/data/dataset", "src/data/lists", "src/setup"]),
+    "src/recommend": (ONE_MACHINE, ["fmt"], ["src/data/dataset", "src/data/lists", "src/setup", "src/train/softmax"]),
     "src/pipeline": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup", "src/train"]),
     "src/tune": (["base", "config"], ["fmt", "nlohmann"], []),
     "src/library": (ONE_MACHINE, ["fmt"], ["src/data/text", "src/pipeline", "src/recommend", "src/setup", "src/tune"]),

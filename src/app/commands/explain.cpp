@@ -80,6 +80,10 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
   return of_row(rows, *row);
 }
 
+const char* name_of_parts(const Model& model) {
+  return model.objective.is_softmax() ? "cosine" : "adds";
+}
+
 void write_entries(ListOutput& out, const ExplainArguments& arguments, const Model& model,
                    const ExplainedScore& explained, std::span<const ExplainedScore::Entry> shown) {
   const bool is_json = out.format() == ListFormat::kJson;
@@ -87,8 +91,8 @@ void write_entries(ListOutput& out, const ExplainArguments& arguments, const Mod
   for (const ExplainedScore::Entry& entry : shown) {
     const std::string item = model.item_ids.text(entry.item);
     if (is_json) {
-      text +=
-          fmt::format(R"({}{{"item": {}, "adds": {:.6g}}})", text.empty() ? "" : ", ", json_quote(item), entry.adds);
+      text += fmt::format(R"({}{{"item": {}, "{}": {:.6g}}})", text.empty() ? "" : ", ", json_quote(item),
+                          name_of_parts(model), entry.adds);
     } else {
       out.write_row({item}, entry.adds);
     }
@@ -104,10 +108,10 @@ void write_entries(ListOutput& out, const ExplainArguments& arguments, const Mod
 }  // namespace
 
 void run_explain(const ExplainArguments& arguments, Console& console) {
-  ListOutput out(arguments.list, {"item", "adds"}, {{"MODEL", arguments.model}, {"--history", arguments.history}},
-                 console);
   const Model model =
       open_model(arguments.model, "MODEL", 1, arguments.history.empty() ? SeenPart::kPairsAndValues : SeenPart::kNone);
+  ListOutput out(arguments.list, {"item", name_of_parts(model)},
+                 {{"MODEL", arguments.model}, {"--history", arguments.history}}, console);
   const RowIndex item =
       rows_of({arguments.item}, model.item_ids, "--item", "such an item has no score to explain").front();
   require_memory(std::uint64_t{model.items.rank()} * model.items.rank() * sizeof(double), {},
@@ -118,6 +122,12 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   const std::size_t count = explained.entries.size();
   const auto shown = std::span(explained.entries).first(std::min<std::size_t>(count, arguments.top));
   write_entries(out, arguments, model, explained, shown);
+  if (model.objective.is_softmax()) {
+    return console.log.info(
+        fmt::format("score {:.6g}; these are the {} of the user's {} items that are most similar to the item; with the "
+                    "softmax loss, their cosines do not add up to the score",
+                    explained.score, shown.size(), count));
+  }
   double of_shown = 0.0;
   for (const ExplainedScore::Entry& entry : shown) of_shown += entry.adds;
   console.log.info(fmt::format(

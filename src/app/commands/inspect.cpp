@@ -26,6 +26,10 @@ namespace concerto {
 namespace {
 
 std::string objective_text(const Objective& objective) {
+  if (objective.is_softmax()) {
+    return fmt::format("implicit feedback, softmax loss, temperature {}, balance {}, popularity {}",
+                       objective.temperature, objective.balance, objective.popularity);
+  }
   std::string text = "explicit ratings";
   if (objective.kind == ObjectiveKind::kImplicitUnobserved) {
     text = fmt::format("implicit feedback, unobserved weight {}", objective.unobserved_weight);

@@ -5,11 +5,13 @@
 #include <functional>
 #include <memory>
 #include <mutex>
+#include <optional>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "recommend/factor_source.hpp"
+#include "recommend/one_history.hpp"
 #include "serve/views/segment.hpp"
 
 namespace concerto::serve {
@@ -28,21 +30,26 @@ class View : public FactorSource {
   /// The time limit of a request is checked between batches.
   [[nodiscard]] std::size_t batch_size() const noexcept final { return 256; }
 
-  /// Of all items; made by the first call.
-  [[nodiscard]] const std::vector<double>& gram(Backend& backend) const {
+  /// Made by the first call.
+  [[nodiscard]] const FoldInBasis& fold_in_basis(Backend& backend) const {
     const std::scoped_lock lock(summing_);
-    if (!gram_.empty()) return gram_;
-    std::vector<double> sum(SystemLayout{catalog().shape(0).rank}.gram_floats());
-    for_each_segment([&](const Segment& segment) {
-      const std::vector<double>& part = segment.gram(backend);
-      for (std::size_t k = 0; k < sum.size(); ++k) sum[k] += part[k];
-    });
-    return gram_ = std::move(sum);
+    if (basis_) return *basis_;
+    FoldInBasis basis;
+    const Objective& objective = catalog().model().objective;
+    if (objective.is_softmax()) basis.softmax = softmax_fold_in(*this, backend);
+    if (objective.needs_gram()) {
+      basis.gram.resize(SystemLayout{catalog().shape(0).rank}.gram_floats());
+      for_each_segment([&](const Segment& segment) {
+        const std::vector<double>& part = segment.gram(backend);
+        for (std::size_t k = 0; k < part.size(); ++k) basis.gram[k] += part[k];
+      });
+    }
+    return basis_.emplace(std::move(basis));
   }
 
  private:
   mutable std::mutex summing_;
-  mutable std::vector<double> gram_;
+  mutable std::optional<FoldInBasis> basis_;
 };
 
 /// A view, and how current it is.
