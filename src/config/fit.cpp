@@ -121,13 +121,13 @@ class Fit {
         weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));
   }
 
-  /// Users with few interactions overfit at a low temperature, and dense data has broader tastes. A large balance helps
+  /// Rows with few interactions overfit at a low temperature, and dense data has broader tastes. A large balance helps
   /// only where there are many users and items.
   void softmax() {
     set("model.temperature", config_.model.temperature,
-        std::min(0.25, 0.07 + 0.45 / per_user_ + 0.5 * std::sqrt(per_user_ / items_)));
+        std::min(0.25, 0.063 + 0.48 / per_both() + 0.5 * std::sqrt(per_user_ / items_)));
     set("model.balance", config_.model.balance,
-        std::clamp(1.1 + 0.1 * std::log(std::min(users_, items_) / 5000.0), 1.05, 1.3));
+        std::clamp(1.08 + 0.05 * std::log(std::min(users_, items_) / 5000.0), 1.05, 1.2));
     set("solver.epochs", config_.solver.epochs, 30U);
   }
 

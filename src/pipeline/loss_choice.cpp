@@ -11,6 +11,7 @@
 #include "concerto/base/rng.hpp"
 #include "concerto/config/fit.hpp"
 #include "concerto/data/partition.hpp"
+#include "concerto/train/salvage.hpp"
 #include "concerto/train/trainer.hpp"
 
 #include "setup/model/fitted_settings.hpp"
@@ -65,8 +66,9 @@ Contest split_sample(const Dataset& data, std::uint64_t seed, ThreadPool& pool) 
           {std::move(held), {}}};
 }
 
-double score_of(Config config, const Contest& contest, const Metric& metric, Engine& engine,
-                const std::stop_token& stop) {
+/// Settings that diverge score 0.
+double score_of(Config config, const Contest& contest, const Metric& metric, Engine& engine, const Log& log,
+                const std::stop_token& stop) try {
   config = with_warm_shape(std::move(config));
   config.model.warm_start.clear();
   config.output = {};
@@ -83,6 +85,10 @@ double score_of(Config config, const Contest& contest, const Metric& metric, Eng
     throw Error(ErrorCode::kCancelled, "stopped while comparing the losses; nothing was saved");
   }
   return result.final_validation->values.front().second;
+} catch (const Error& error) {
+  if (error.message().find(kTrainingDiverged) == std::string::npos) throw;
+  log.warn(error.what());
+  return 0.0;
 }
 
 }  // namespace
@@ -99,7 +105,7 @@ std::string choose_loss(const Config& config, const Dataset& data, Engine& engin
   const Metric metric = ranking != metrics.end() ? *ranking : parse_metric("recall@20");
   log.info(fmt::format("comparing the two losses on {} interactions held out from the training data",
                        contest.validation.entries()));
-  const double squared = score_of(with_loss(config, "squared"), contest, metric, engine, stop);
+  const double squared = score_of(with_loss(config, "squared"), contest, metric, engine, log, stop);
   log.info(fmt::format("the squared loss has {} {:.4f}", metric.name, squared));
   const bool has_dislikes =
       std::ranges::any_of(contest.train.by_user().values, [](float value) { return value < 0.0F; });
@@ -107,7 +113,7 @@ std::string choose_loss(const Config& config, const Dataset& data, Engine& engin
     log.info("the softmax loss does not support negative values, so the squared loss is used");
     return "squared";
   }
-  const double softmax = score_of(with_loss(config, "softmax"), contest, metric, engine, stop);
+  const double softmax = score_of(with_loss(config, "softmax"), contest, metric, engine, log, stop);
   std::string better = softmax > squared ? "softmax" : "squared";
   log.info(fmt::format("the softmax loss has {} {:.4f}, so the {} loss is used", metric.name, softmax, better));
   return better;

@@ -12,7 +12,7 @@
 #include "concerto/model/model.hpp"
 
 #include "setup/json_text.hpp"
-#include "train/softmax/sweep.hpp"
+#include "train/softmax/collapse.hpp"
 
 namespace concerto {
 namespace {
@@ -29,21 +29,6 @@ std::string setting_for_loss(const TrainOptions& options) {
     return fmt::format("lower solver.learning_rate ({:g})", options.learning_rate);
   if (options.momentum > 0.0) return fmt::format("lower solver.momentum ({:g})", options.momentum);
   return fmt::format("raise model.regularization ({:g})", options.objective.regularization);
-}
-
-/// With a large balance, the loss is lowest where all items point away from all users.
-void require_no_collapse(const Model& model, const Log& log) {
-  constexpr double kSuspicious = 0.5;
-  constexpr double kCollapsed = 0.7;
-  const double concentration = concentration_of(model.items);
-  if (concentration < kSuspicious) return;
-  const std::string fact = fmt::format(
-      "the item factors point in similar directions (their mean has length {:.2f}); lower model.balance ({:g})",
-      concentration, model.objective.balance);
-  if (concentration >= kCollapsed && model.objective.balance > 1.1) {
-    throw Error(ErrorCode::kBadInput, "training collapsed: " + fact, "model.balance");
-  }
-  log.warn("training may have collapsed: " + fact);
 }
 
 /// The model that stands where the new one is to be.
@@ -195,7 +180,11 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
 void review_model(const Model& model, const std::optional<MetricValues>& test, const Log& log) {
   constexpr float kVanishing = 1e-6F;
   if (test) warn_of_unranked_users(*test, log);
-  if (model.objective.is_softmax()) return require_no_collapse(model, log);
+  if (model.objective.is_softmax()) {
+    const Collapse collapse = collapse_of(model.items, model.objective);
+    if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
+    return;
+  }
   constexpr RowIndex kMoreThanAnExample = 20;
   if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
   for (RowIndex item = 0; item < model.items.rows(); ++item) {

@@ -6,11 +6,14 @@
 #include <limits>
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "train/softmax/collapse.hpp"
 #include "train/softmax/schedule.hpp"
 
 namespace concerto {
@@ -348,6 +351,13 @@ void Training::measure_result() {
 
 void Training::take_result() {
   if (!measures_.is_finite()) throw diverged_error(run_.options, values_, kept_.epoch);
+  if (run_.objective.is_softmax()) {
+    const Collapse collapse = collapse_of(run_.items.store.factors(), run_.objective);
+    if (collapse.degree == Collapse::Degree::kComplete) {
+      throw Error(ErrorCode::kBadInput, fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice),
+                  fmt::format("epoch {}", kept_.epoch));
+    }
+  }
   if (auto test = measures_.test()) kept_.test = std::move(test);
   if (auto validation = measures_.validation()) kept_.validation = std::move(validation);
 }

@@ -46,25 +46,48 @@ HWY_INLINE void panel_tile(std::size_t depth, const float* HWY_RESTRICT a, std::
   for_each_of_tile(sums, [&](Vec& sum, std::size_t i, std::size_t v) { hn::Store(sum, d, c + i * kPanel + v * kLanes); });
 }
 
+/// Rows that a later panel needs. The products leave the memory system idle, so they fetch a few before each tile.
+struct RowsAhead {
+  std::span<const float* const> rows;
+  std::size_t width = 0;
+
+  HWY_INLINE void fetch(std::size_t count) {
+    count = std::min(count, rows.size());
+    for (const float* row : rows.first(count)) {
+      for (std::size_t c = 0; c < width; c += 16) __builtin_prefetch(row + c, 0, 2);
+    }
+    rows = rows.subspan(count);
+  }
+};
+
 template <bool kAdds>
 HWY_INLINE void panel_product(std::size_t rows, std::size_t depth, const float* a, std::size_t row_step,
-                              std::size_t depth_step, const float* b, float* c) {
+                              std::size_t depth_step, const float* b, float* c, RowsAhead& ahead) {
   std::size_t i = 0;
-  for (; i + 6 <= rows; i += 6) panel_tile<6, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
+  for (; i + 6 <= rows; i += 6) {
+    ahead.fetch(3);
+    panel_tile<6, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
+  }
   for (; i + 4 <= rows; i += 4) panel_tile<4, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
   for (; i < rows; ++i) panel_tile<1, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
 }
 
 /// The inner products of a panel with `count` rows that lie `width` floats apart.
 HWY_NOINLINE inline void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
-                                    std::size_t width, float* scores) {
-  panel_product<false>(count, rank, rows, width, 1, panel, scores);
+                                    std::size_t width, float* scores, RowsAhead& ahead) {
+  panel_product<false>(count, rank, rows, width, 1, panel, scores, ahead);
+}
+
+HWY_INLINE void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
+                           std::size_t width, float* scores) {
+  RowsAhead none;
+  score_rows(panel, rows, count, rank, width, scores, none);
 }
 
 /// Adds these rows, each times its lane of `weights`, to a panel.
 HWY_NOINLINE inline void add_rows_to_panel(const float* weights, const float* rows, std::size_t count, std::size_t rank,
-                                           std::size_t width, float* panel) {
-  panel_product<true>(rank, count, rows, 1, width, weights, panel);
+                                           std::size_t width, float* panel, RowsAhead& ahead) {
+  panel_product<true>(rank, count, rows, 1, width, weights, panel, ahead);
 }
 
 /// Fills a panel with at most kPanel rows of a table, times `scale`. The other lanes become zero.

@@ -20,6 +20,9 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
+/// So many entries of each row are fetched while the panel before it is multiplied.
+inline constexpr std::size_t kEntriesAhead = 64;
+
 HWY_INLINE void prefetch_row(const FactorTable& table, RowIndex row) {
   for (std::size_t c = 0; c < table.stride(); c += 16) hwy::Prefetch(table.row(row).data() + c);
 }
@@ -39,6 +42,7 @@ HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, Softm
   scratch.negatives.resize(std::max(scratch.negatives.size(), rows.size() * fixed.stride()));
   scratch.exponents.resize(rows.size());
   scratch.masks.assign(rows.size(), 0);
+  scratch.filter.reset();
   scratch.places.assign(std::bit_ceil(4 * rows.size() + 1), {kNoRow, 0});
   for (std::uint32_t j = 0; j < rows.size(); ++j) {
     if (j + 8 < rows.size()) prefetch_row(fixed, rows[j + 8]);
@@ -49,29 +53,48 @@ HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, Softm
                                ? std::log2(weight)
                                : std::log2(weight * terms.balance) - normalizer_of(row.back()) * kLog2OfE;
     slot_of(scratch, rows[j]) = {rows[j], j};
+    scratch.filter[rows[j] % scratch.filter.size()] = true;
   }
   scratch.anchor = anchor;
+}
+
+/// Sums kVectors vectors of a row's entries, from the column `first` on, in registers.
+template <std::size_t kVectors>
+HWY_INLINE void pull_columns(const SoftmaxView& view, RowIndex row, std::size_t first, float* HWY_RESTRICT pull) {
+  constexpr std::size_t kAhead = 16;
+  const Tag d;
+  const FactorTable& fixed = *view.fixed;
+  const std::span<const RowIndex> columns = view.ratings.row_columns(row);
+  const std::span<const float> values = view.ratings.row_values(row);
+  Vec sums[kVectors][1];
+  for_each_of_tile(sums, [&](Vec& sum, std::size_t, std::size_t) { sum = hn::Zero(d); });
+  for (std::size_t k = 0; k < columns.size(); ++k) {
+    if (first == 0 && k + kAhead >= kEntriesAhead && k + kAhead < columns.size())
+      prefetch_row(fixed, columns[k + kAhead]);
+    const Vec value = hn::Set(d, values.empty() ? 1.0F : values[k]);
+    const float* const other = fixed.row(columns[k]).data() + first;
+    for_each_of_tile(sums, [&](Vec& sum, std::size_t v, std::size_t) {
+      sum = hn::MulAdd(value, hn::Load(d, other + v * kLanes), sum);
+    });
+  }
+  for_each_of_tile(sums, [&](Vec& sum, std::size_t v, std::size_t) { hn::Store(sum, d, pull + first + v * kLanes); });
 }
 
 /// Sums a row's entries into `pull`, marks those that are among the negatives, and returns their weight.
 HWY_INLINE float pull_row(const SoftmaxView& view, RowIndex row, std::size_t lane, SoftmaxScratch& scratch,
                           float* HWY_RESTRICT pull) {
-  constexpr std::size_t kAhead = 8;
-  const Tag d;
-  const FactorTable& fixed = *view.fixed;
-  const std::span<const RowIndex> columns = view.ratings.row_columns(row);
-  std::fill_n(pull, fixed.stride(), 0.0F);
-  double weight = 0.0;
-  for (std::size_t k = 0; k < columns.size(); ++k) {
-    if (k + kAhead < columns.size()) prefetch_row(fixed, columns[k + kAhead]);
-    if (const auto [found, place] = slot_of(scratch, columns[k]); found != kNoRow) scratch.masks[place] |= 1U << lane;
-    const float value = view.ratings.value(view.ratings.offsets[row] + k);
-    const float* const other = fixed.row(columns[k]).data();
-    for (std::size_t c = 0; c < fixed.stride(); c += kLanes)
-      hn::Store(hn::MulAdd(hn::Set(d, value), hn::Load(d, other + c), hn::Load(d, pull + c)), d, pull + c);
-    weight += value;
+  constexpr std::size_t kWide = std::min<std::size_t>(8, 64 / kLanes);
+  const std::size_t width = view.fixed->stride();
+  std::size_t c = 0;
+  for (; c + kWide * kLanes <= width; c += kWide * kLanes) pull_columns<kWide>(view, row, c, pull);
+  for (; c < width; c += 16) pull_columns<16 / kLanes>(view, row, c, pull);
+  for (const RowIndex column : view.ratings.row_columns(row)) {
+    if (!scratch.filter[column % scratch.filter.size()]) continue;
+    if (const auto [found, place] = slot_of(scratch, column); found != kNoRow) scratch.masks[place] |= 1U << lane;
   }
-  return static_cast<float>(weight);
+  const std::span<const float> values = view.ratings.row_values(row);
+  return values.empty() ? static_cast<float>(view.ratings.count(row))
+                        : static_cast<float>(std::accumulate(values.begin(), values.end(), 0.0));
 }
 
 /// Fills the panel `push` and the lanes of `masses`, and clears the masks.
@@ -79,11 +102,12 @@ HWY_INLINE void push_panel(const float* panel, std::size_t rank, std::size_t wid
                            float* HWY_RESTRICT scores, float* HWY_RESTRICT push, float* HWY_RESTRICT masses) {
   const Tag d;
   std::fill_n(push, rank * kPanel, 0.0F);
+  RowsAhead ahead{scratch.ahead, width};
   Vec sums[2] = {hn::Zero(d), hn::Zero(d)};
   for (std::size_t begin = 0; begin < scratch.exponents.size(); begin += kStrip) {
     const std::size_t count = std::min(kStrip, scratch.exponents.size() - begin);
     const float* const negatives = &scratch.negatives[begin * width];
-    score_rows(panel, negatives, count, rank, width, scores);
+    score_rows(panel, negatives, count, rank, width, scores, ahead);
     for (std::size_t j = 0; j < count; ++j) {
       const Vec exponent = hn::Set(d, scratch.exponents[begin + j]);
       for (float* next : {scores + j * kPanel, scores + j * kPanel + kLanes})
@@ -93,12 +117,29 @@ HWY_INLINE void push_panel(const float* panel, std::size_t rank, std::size_t wid
       for (std::uint32_t& lanes = scratch.masks[begin + j]; lanes != 0; lanes &= lanes - 1)
         scores[j * kPanel + static_cast<std::size_t>(std::countr_zero(lanes))] = 0.0F;
     }
-    add_rows_to_panel(scores, negatives, count, rank, width, push);
+    add_rows_to_panel(scores, negatives, count, rank, width, push, ahead);
     for (std::size_t j = 0; j < count; ++j) {
       for (std::size_t v = 0; v < 2; ++v) sums[v] = hn::Add(sums[v], hn::Load(d, scores + j * kPanel + v * kLanes));
     }
   }
+  ahead.fetch(ahead.rows.size());
   for (std::size_t v = 0; v < 2; ++v) hn::Store(sums[v], d, masses + v * kLanes);
+}
+
+/// Lists what the first panel of `rows` reads, and fetches the entries of the second.
+HWY_INLINE void look_ahead(const SoftmaxView& view, std::span<const RowIndex> rows, SoftmaxScratch& scratch) {
+  scratch.ahead.clear();
+  for (std::size_t at = 0; at < std::min(kPanel, rows.size()); ++at) {
+    if (at + 2 * kPanel < rows.size()) hwy::Prefetch(&view.ratings.offsets[rows[at + 2 * kPanel]]);
+    if (at + kPanel < rows.size()) {
+      const std::span<const RowIndex> later = view.ratings.row_columns(rows[at + kPanel]);
+      for (std::size_t k = 0; k < std::min(kEntriesAhead, later.size()); k += 8) hwy::Prefetch(&later[k]);
+    }
+    scratch.ahead.push_back(view.target->row(rows[at]).data());
+    const std::span<const RowIndex> columns = view.ratings.row_columns(rows[at]);
+    for (const RowIndex column : columns.first(std::min(kEntriesAhead, columns.size())))
+      scratch.ahead.push_back(view.fixed->row(column).data());
+  }
 }
 
 void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowIndex> rows, SoftmaxScratch& scratch) {
@@ -112,23 +153,15 @@ void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowInde
   float* const scores = push + width * kPanel;
   float* const pulls = scores + kStrip * kPanel;
   const std::span<float> sums(pulls + width * kPanel, softmax_sum_floats(view.fixed->rank()));
+  look_ahead(view, rows, scratch);
+  RowsAhead{scratch.ahead, width}.fetch(scratch.ahead.size());
   HWY_ALIGN float weights[kPanel];
   HWY_ALIGN float masses[kPanel];
   for (std::size_t first = 0; first < rows.size(); first += kPanel) {
     const std::span<const RowIndex> some = rows.subspan(first, std::min(kPanel, rows.size() - first));
-    for (std::size_t lane = 0; lane < some.size(); ++lane) {
-      const std::size_t at = first + lane;
-      if (at + kPanel < rows.size()) {
-        prefetch_row(*view.target, rows[at + kPanel]);
-        hwy::Prefetch(view.ratings.row_columns(rows[at + kPanel]).data());
-      }
-      if (at + 1 < rows.size()) {
-        const std::span<const RowIndex> next = view.ratings.row_columns(rows[at + 1]);
-        for (const RowIndex column : next.first(std::min<std::size_t>(8, next.size())))
-          prefetch_row(*view.fixed, column);
-      }
+    for (std::size_t lane = 0; lane < some.size(); ++lane)
       weights[lane] = pull_row(view, some[lane], lane, scratch, pulls + lane * width);
-    }
+    look_ahead(view, rows.subspan(first + some.size()), scratch);
     load_panel(*view.target, some, kLog2OfE / step.terms.temperature, panel);
     push_panel(panel, rank, width, scratch, scores, push, masses);
     for (std::size_t lane = 0; lane < some.size(); ++lane) {
@@ -162,7 +195,7 @@ HWY_EXPORT(step_rows);
 
 /// Rows are grouped so many at a time, which bounds the scratch memory.
 constexpr RowIndex kRowsOfBatch = 1U << 18U;
-constexpr std::size_t kRowsOfTask = 256;
+constexpr std::size_t kRowsOfTask = 512;
 
 struct SoftmaxTask {
   RowIndex anchor = 0;

@@ -1,6 +1,7 @@
 // The inputs and scratch memory of the softmax kernels, without vector types, so that all instruction sets share them.
 #pragma once
 
+#include <bitset>
 #include <cstdint>
 #include <utility>
 #include <vector>
@@ -32,11 +33,13 @@ struct SoftmaxView {
 
 /// One thread's memory during a step.
 struct SoftmaxScratch {
-  RowIndex anchor = kNoRow;        ///< whose sample the next three arrays hold
+  RowIndex anchor = kNoRow;        ///< whose sample the next four members hold
   AlignedVector<float> negatives;  ///< gathered rows
   std::vector<float> exponents;    ///< what each adds to its scores, to base 2
   /// A hash table with open addressing, from a row of the fixed matrix to its place in the sample.
   std::vector<std::pair<RowIndex, std::uint32_t>> places;
+  std::bitset<32768> filter;         ///< by row, modulo its size: whether `places` may have it
+  std::vector<const float*> ahead;   ///< what the next panel reads
   std::vector<std::uint32_t> masks;  ///< by negative: the lanes that have it as an entry
   AlignedVector<float> panels;       ///< the rows, their pushes, a strip of scores, the pulls, and one row's sums
 };

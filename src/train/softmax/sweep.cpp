@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <cmath>
 #include <numeric>
-#include <vector>
 
 #include "train/softmax/schedule.hpp"
 
@@ -34,20 +33,6 @@ void constrain_softmax_row(Side side, bool is_warm, std::span<float> row) {
   const bool is_of_softmax = is_warm && std::fabs(length - 1.0) < 1e-3;
   for (float& value : direction) value = length > 0.0 ? static_cast<float>(value / length) : 0.0F;
   if (!is_of_softmax) row.back() = side == Side::kUsers ? 1.0F : 0.0F;
-}
-
-double concentration_of(const FactorTable& table) {
-  constexpr RowIndex kFewestRows = 200;
-  constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order.
-  std::vector<double> sum(table.rank() - 1);
-  RowIndex count = 0;
-  for (RowIndex r = 0; r < table.rows() && count < kEnoughRows; ++r) {
-    const std::span<const float> row = table.row(r);
-    if (std::ranges::all_of(row, [](float value) { return value == 0.0F; })) continue;
-    for (std::size_t c = 0; c < sum.size(); ++c) sum[c] += row[c];
-    ++count;
-  }
-  return count < kFewestRows ? 0.0 : std::sqrt(std::inner_product(sum.begin(), sum.end(), sum.begin(), 0.0)) / count;
 }
 
 }  // namespace concerto

@@ -43,8 +43,4 @@ void step_from_zero(Backend& backend, SoftmaxStep step);
 /// Gives a drawn row, or one of an earlier model, the form that compute/softmax.hpp describes.
 void constrain_softmax_row(Side side, bool is_warm, std::span<float> row);
 
-/// The length of the mean direction of the rows that are not zero. It is near 0 if they are spread over the sphere, and
-/// near 1 if training has collapsed. Returns 0 for so few rows that it would mean nothing.
-[[nodiscard]] double concentration_of(const FactorTable& table);
-
 }  // namespace concerto
