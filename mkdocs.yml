@@ -50,6 +50,7 @@ nav:
       - docs/files.md
   - Training:
       - docs/training.md
+      - docs/softmax.md
       - docs/quality.md
       - docs/configuration.md
       - configs/README.md

@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Draw the README's speed chart, which compares the epoch times of Concerto and other libraries.
+"""Draw one of the README's charts, which compare Concerto with other libraries: epoch times, or recall against time.
 
-    bench/chart.py RESULT.json > docs/speed.svg
+    bench/chart.py SPEED.json > docs/speed.svg
+    bench/chart.py SOFTMAX.json > docs/images/gowalla.svg
 """
 import argparse
 import html
 import json
+import math
 import pathlib
 import re
 import sys
@@ -50,18 +52,44 @@ def chart(cases: Cases, threads: int) -> str:
                 parts.append(text(LEFT + time * scale + 6, y + 11, f"{program}: {time:.1f}x"))
                 y += BAR
             y += 8
-    return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{y + 6}" '
+    return picture(parts, y + 6)
+
+
+def recall_chart(curves: dict[str, Any]) -> str:
+    def x_of(seconds: float) -> float:
+        return 60 + 250 * math.log10(seconds / 0.25)
+
+    def y_of(recall: float) -> float:
+        return 320 - 1400 * recall
+
+    parts = [text(16, 26, "Recall@20 on Gowalla against training time (64 factors, 2 threads)", "bold")]
+    for recall in (0, 0.05, 0.1, 0.15, 0.2):
+        parts += [f'<path d="M60 {y_of(recall):.0f}H{WIDTH - 16}" stroke="#e1e4e8"/>',
+                  text(24, y_of(recall) + 4, f"{recall:.2f}")]
+    parts += [text(x_of(seconds) - 10, 340, f"{seconds:g} s") for seconds in (0.3, 1, 3, 10, 30, 100)]
+    for (label, curve), color in zip(curves.items(), ("#0b62c4", "#5aa2ee", "#57606a", "#9a6700"), strict=False):
+        places = [(x_of(point["seconds"]), y_of(point["recall@20"])) for point in curve["points"]]
+        line = " ".join(f"{x:.0f},{y:.0f}" for x, y in places)
+        parts.append(f'<g fill="{color}"><polyline points="{line}" fill="none" stroke="{color}" stroke-width="2"/>')
+        parts += [f'<circle cx="{x:.0f}" cy="{y:.0f}" r="3"/>' for x, y in places]
+        parts.append(text(places[-1][0] + 8, places[-1][1] + 4, label, "bold") + "</g>")
+    return picture(parts, 352)
+
+
+def picture(parts: list[str], height: int) -> str:
+    return "\n".join([f'<svg xmlns="http://www.w3.org/2000/svg" width="{WIDTH}" height="{height}" '
                       'font-family="sans-serif" font-size="12" fill="#1f2328">',
                       '<rect width="100%" height="100%" fill="#fff"/>', *parts, "</svg>"])
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("result", type=pathlib.Path, help="JSON file written by `bench/run speed sgd`")
+    parser.add_argument("result", type=pathlib.Path, help="JSON file written by `bench/run speed sgd` or `bench/softmax curves`")
     path = parser.parse_args().result
     try:
         result = json.loads(path.read_text())
-        print(chart(cases_of(result["rows"]), result["threads"]))
+        print(recall_chart(result["curves"]) if "curves" in result
+              else chart(cases_of(result["rows"]), result["threads"]))
     except OSError as error:
         sys.exit(f"bench/chart.py: {error}")
     except (ValueError, KeyError, TypeError):

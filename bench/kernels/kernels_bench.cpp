@@ -4,6 +4,7 @@
 #include <algorithm>
 #include <random>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include <benchmark/benchmark.h>
@@ -14,6 +15,7 @@
 #include "ceilings.hpp"
 #include "core/row_system.hpp"
 #include "vector_kernels.hpp"
+#include "zipf_ratings.hpp"
 
 namespace concerto::bench {
 namespace {
@@ -124,6 +126,38 @@ void batched_cholesky(benchmark::State& state) {
   count_flops(state, 8.0 * (f * f * f / 3.0 + 2.0 * f * f));
 }
 BENCHMARK(batched_cholesky)->ArgName("f")->DenseRange(16, 96, 16);
+
+/// A whole sweep over users with the shape of Gowalla. Only the flops of the two dense products count.
+void softmax_sweep(benchmark::State& state) {
+  constexpr RowIndex kUsers = 30'000;
+  constexpr RowIndex kItems = 41'000;
+  const auto rank = static_cast<std::uint32_t>(state.range(0));
+  const auto negatives = static_cast<RowIndex>(state.range(1));
+  ThreadPool pool(1);
+  const auto backend = make_cpu_backend(pool);
+  const auto table_of = [&](RowIndex rows, Side side) {
+    FactorTable values({rows, rank, false});
+    initialize(values, side, 1, 1.0);
+    auto table = backend->create_table(values.shape());
+    backend->write_rows(*table, {0, rows}, values);
+    return table;
+  };
+  const auto users = table_of(kUsers, Side::kUsers);
+  const auto items = table_of(kItems, Side::kItems);
+  const CompressedMatrix entries = zipf_ratings(kUsers, kItems, 810'000).by_user;
+  const auto ratings = backend->load_ratings(entries.view());
+  NegativeSamples samples{FactorTable({anchors_for(kUsers), rank, false}), {anchors_for(kUsers), kItems, {0}, {}, {}}};
+  initialize(samples.anchors, Side::kItems, 2, 1.0);
+  for (RowIndex anchor = 0; anchor < samples.anchors.rows(); ++anchor) {
+    for (RowIndex j = 0; j < negatives; ++j) samples.lists.columns.push_back(anchor + j * (kItems / 2 / negatives));
+    samples.lists.offsets.push_back(samples.lists.columns.size());
+  }
+  samples.lists.values.assign(samples.lists.columns.size(), 1.0F);
+  const auto drawn = backend->load_negatives(std::move(samples));
+  for (auto _ : state) backend->softmax_step({ratings.get(), items.get(), drawn.get(), users.get(), {0, kUsers}, {.rate = 0.0F}});
+  count_flops(state, 4.0 * kUsers * negatives * rank);
+}
+BENCHMARK(softmax_sweep)->ArgNames({"f", "negatives"})->ArgsProduct({{64, 128}, {171, 512, 2048}});
 
 /// A later pass of CG over rows gathered before, in an L2 cache.
 void cg_pass_in_cache(benchmark::State& state) {
