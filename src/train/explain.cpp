@@ -74,10 +74,13 @@ double dot(std::span<const double> a, std::span<const double> b) {
 }
 
 Explanation cosines_with(const FactorTable& items, std::span<const RowIndex> history, RowIndex item) {
-  const std::span<const float> direction = items.row(item).first(items.rank() - 1);
+  const std::vector<double> wanted = vector_of(items, item);
   Explanation explanation;
-  for (const RowIndex other : history)
-    explanation.parts.push_back(std::inner_product(direction.begin(), direction.end(), items.row(other).begin(), 0.0));
+  for (const RowIndex other : history) {
+    const std::vector<double> known = vector_of(items, other);
+    const double lengths = std::sqrt(dot(wanted, wanted) * dot(known, known));
+    explanation.parts.push_back(lengths > 0.0 ? dot(wanted, known) / lengths : 0.0);
+  }
   return explanation;
 }
 

@@ -12,6 +12,7 @@ namespace {
 
 constexpr double kFirstRate = 2.5;
 constexpr double kLastRate = 0.05;
+constexpr double kExtraRateWhileRandom = 6.0;
 constexpr double kFirstExtraTemperature = 1.5;
 constexpr double kGrowthOfSamples = 3.0;
 constexpr std::size_t kClusteredPerAnchor = 32;
@@ -23,8 +24,22 @@ double share_left(const TrainOptions& options, std::uint32_t epoch) {
 }
 
 double temperature_of(const TrainOptions& options, std::uint32_t epoch) {
-  const double extra = options.is_warm ? 0.0 : kFirstExtraTemperature * std::pow(share_left(options, epoch), 3.0);
-  return options.objective.temperature * (1.0 + extra);
+  // A short run has no time to cool down from far above.
+  const double first = options.is_warm ? 0.0 : std::min(kFirstExtraTemperature, 0.06 * options.epochs);
+  return options.objective.temperature * (1.0 + first * std::pow(share_left(options, epoch), 3.0));
+}
+
+/// Falls quickly from 1 while the rows are still close to random. They then take long steps, and items are hardly
+/// pushed, which resembles a power iteration and finds the coarse structure in a few epochs.
+double randomness(const TrainOptions& options, std::uint32_t epoch) {
+  return options.is_warm ? 0.0 : std::pow(share_left(options, epoch), 1.5) * std::pow(0.75, std::max(epoch, 2U) - 2);
+}
+
+double rate_of(const TrainOptions& options, std::uint32_t epoch) {
+  // A short run from a model must not shake it more than the remaining epochs can repair.
+  const double first = options.is_warm ? std::clamp(0.25 * options.epochs, 0.8, kFirstRate) : kFirstRate;
+  const double last = std::max(kLastRate, first / 2.0 / options.epochs);
+  return last + (first - last) * share_left(options, epoch) + kExtraRateWhileRandom * randomness(options, epoch);
 }
 
 void choose_pool(const RowLengths& fixed, Side side, RowIndex size, Random& random, DrawPlan& plan) {
@@ -53,12 +68,11 @@ void choose_pool(const RowLengths& fixed, Side side, RowIndex size, Random& rand
 }  // namespace
 
 SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t epoch) {
-  // A short run takes no tiny last step.
-  const double last = std::max(kLastRate, kFirstRate / 2.0 / options.epochs);
-  const double rate = last + (kFirstRate - last) * share_left(options, epoch);
   const bool lacks_normalizers = side == Side::kItems && epoch <= 1 && options.epochs > 1;
-  return {side, static_cast<float>(temperature_of(options, epoch)), static_cast<float>(options.objective.balance),
-          static_cast<float>(options.objective.popularity), lacks_normalizers ? 0.0F : static_cast<float>(rate)};
+  const double damping = side == Side::kItems ? std::exp2(-5.0 * randomness(options, epoch)) : 1.0;
+  return {side, static_cast<float>(temperature_of(options, epoch)),
+          static_cast<float>(damping * options.objective.balance), static_cast<float>(options.objective.popularity),
+          lacks_normalizers ? 0.0F : static_cast<float>(rate_of(options, epoch))};
 }
 
 Objective objective_of_epoch(const TrainOptions& options, Objective objective, std::uint32_t epoch) {
