@@ -11,9 +11,11 @@
 #include "concerto/base/rng.hpp"
 #include "concerto/config/fit.hpp"
 #include "concerto/data/partition.hpp"
+#include "concerto/model/model.hpp"
 #include "concerto/train/salvage.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
@@ -69,8 +71,6 @@ Contest split_sample(const Dataset& data, std::uint64_t seed, ThreadPool& pool) 
 /// Settings that diverge score 0.
 double score_of(Config config, const Contest& contest, const Metric& metric, Engine& engine, const Log& log,
                 const std::stop_token& stop) try {
-  config = with_warm_shape(std::move(config));
-  config.model.warm_start.clear();
   config.output = {};
   config = fit_settings(std::move(config), contest.train, contest.train.by_user().values);
   TrainOptions options = train_options(config);
@@ -95,9 +95,14 @@ double score_of(Config config, const Contest& contest, const Metric& metric, Eng
 
 std::string choose_loss(const Config& config, const Dataset& data, Engine& engine, const Log& log,
                         const std::stop_token& stop) {
+  if (const std::string& start = config.model.warm_start; !start.empty()) {
+    const bool is_softmax = json_text(read_manifest(start), "/objective/kind") == "implicit_softmax";
+    log.info(fmt::format("the {} loss of the warm-start model is used", is_softmax ? "softmax" : "squared"));
+    return is_softmax ? "softmax" : "squared";
+  }
   const Contest contest = split_sample(data, config.model.seed, engine.pool());
-  if (contest.validation.entries() == 0) {
-    log.info("there are too few interactions to compare the losses, so the squared loss is used");
+  if (contest.validation.entries() == 0 || config.model.rank < 3) {
+    log.info("there are too few interactions or factors to compare the losses, so the squared loss is used");
     return "squared";
   }
   const std::vector<Metric> metrics = train_options(config).metrics;

@@ -31,6 +31,15 @@ std::string setting_for_loss(const TrainOptions& options) {
   return fmt::format("raise model.regularization ({:g})", options.objective.regularization);
 }
 
+std::string setting_for_quality(const TrainOptions& options) {
+  constexpr std::uint32_t kShortRun = 10;
+  const Objective& objective = options.objective;
+  if (!objective.is_softmax()) return fmt::format("change model.regularization ({:g})", objective.regularization);
+  if (options.epochs < kShortRun && !options.is_warm) return fmt::format("raise solver.epochs ({})", options.epochs);
+  return fmt::format("change model.temperature ({:g}) or model.balance ({:g})", objective.temperature,
+                     objective.balance);
+}
+
 /// The model that stands where the new one is to be.
 struct PreviousModel {
   bool is_there = false;
@@ -128,12 +137,9 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   const std::optional<double> simple = facts.popularity ? facts.popularity->find(name) : std::nullopt;
   const bool is_worse = simple && (parse_metric(name).higher_is_better() ? *simple > value : *simple < value);
   if (is_worse) {
-    const bool is_softmax = options.objective.is_softmax();
-    doubts.push_back(
-        fmt::format("the popularity baseline has a better {} than the model ({:.4f} vs. {:.4f}); change "
-                    "{} ({:g}), or run `concerto tune`",
-                    name, *simple, value, is_softmax ? "model.temperature" : "model.regularization",
-                    is_softmax ? options.objective.temperature : options.objective.regularization));
+    doubts.push_back(fmt::format(
+        "the popularity baseline has a better {} than the model ({:.4f} vs. {:.4f}); {}, or run `concerto tune`", name,
+        *simple, value, setting_for_quality(options)));
   }
   return doubts;
 }

@@ -11,6 +11,7 @@
 #include "concerto/config/condition.hpp"
 
 #include "pipeline/loss_choice.hpp"
+#include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
 
@@ -41,6 +42,12 @@ TrainingSetup::TrainingSetup(const Config& given)
   rules.keep_left_out = given.output.keep_seen;
 }
 
+void TrainingSetup::continue_from(const std::string& json) {
+  if (json.empty()) return;
+  config = with_settings_of(std::move(config), json);
+  began_warm = !json_text(json, "/model/warm_start").value_or("").empty();
+}
+
 void TrainingSetup::settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop) {
   if (config.model.loss == "auto") config = with_loss(config, choose_loss(config, train, engine, log, stop));
 }
@@ -52,6 +59,7 @@ void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const
   kept.model = config.model;
   kept.solver = config.solver;
   options = train_options(config);
+  options.is_warm = began_warm.value_or(options.is_warm);
   const std::string chosen = describe_unnamed(config);
   if (!chosen.empty()) log.info("hyperparameters chosen from the data: " + chosen);
   if (other) effect_of_defaults = describe_differences(config, fit_to_data(with_warm_shape(*other), shape));

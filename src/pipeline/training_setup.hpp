@@ -2,6 +2,7 @@
 #pragma once
 
 #include <functional>
+#include <optional>
 #include <span>
 #include <stop_token>
 #include <string>
@@ -26,6 +27,8 @@ struct TrainingSetup {
     return {.configured_bytes = config.compute.memory_limit_bytes, .ranks = local_ranks};
   }
 
+  /// Takes over the settings of an earlier part of this run, as with_settings_of does, before settle().
+  void continue_from(const std::string& json);
   /// Resolves model.loss = "auto", before settle(). Throws the errors of choose_loss.
   void settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop);
 
@@ -40,6 +43,7 @@ struct TrainingSetup {
   DataSource source;
   /// What the other value of model.defaults would have changed, as describe_differences lists it.
   std::string effect_of_defaults;
+  std::optional<bool> began_warm;  ///< as continue_from has found it
 };
 
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.

@@ -91,9 +91,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
     throw Error(ErrorCode::kUnsupported,
                 "the version log must cover a whole run; remove this setting if you pass --resume", "output.versions");
   }
-  if (arguments.resume && is_first) {
-    setup.config = with_settings_of(std::move(setup.config), settings_of_checkpoint(config.output.snapshots));
-  }
+  if (arguments.resume && is_first) setup.continue_from(settings_of_checkpoint(config.output.snapshots));
   if (key && is_first) warn_of_what_stays_plain(config, console.log);
   Engine engine(config.compute, console.log, job ? job->local_size : 1);
   if (job) setup.config.compute.threads = engine.pool().size();

@@ -21,7 +21,6 @@
 #include "cluster/run/job_data.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
-#include "pipeline/loss_choice.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/disk_space.hpp"
@@ -69,7 +68,7 @@ int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& 
 /// from the members, and what follows from that model from the founder.
 void settle_as_founder_did(TrainRun& run, const Dataset& train, Store& store, bool joins) {
   Config& config = run.config;
-  config = with_settings_of(config, await_settings(store, config.cluster, run.signals.token()));
+  run.continue_from(await_settings(store, config.cluster, run.signals.token()));
   if (config.model.loss == "auto") config = with_loss(config, "squared");  // The rendezvous fails or differs.
   if (!joins) return run.settle(train, Log{});
   const std::string start = std::exchange(config.model.warm_start, "");
@@ -83,7 +82,6 @@ void settle_as_founder_did(TrainRun& run, const Dataset& train, Store& store, bo
   }
   run.settle(train, Log{});
   if (was_warm) run.kept.model.warm_start = config.model.warm_start = start;
-  run.options.is_warm = was_warm;
 }
 
 int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
@@ -95,13 +93,10 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const SharedData& data = loaded.data;
   run.kept.data = remembered_reading(run.kept.data, data.format, data.read_as);
   const double load_seconds = run.seconds();
-  // Only rank 0 may see the checkpoints, and it decides between the losses. The others compare the losses too, so that
-  // they do not time out while waiting for it.
-  const bool follows = !is_first && (job.joins || run.resumes || run.config.model.loss == "auto");
-  if (!job.joins && follows && !run.resumes)
-    (void)choose_loss(run.config, data.train, run.engine, {}, run.signals.token());
-  if (is_first) run.settle_loss(data.train, run.engine, log, run.signals.token());
-  if (!follows) run.settle(data.train, is_first ? log : Log{});
+  // Only rank 0 may see the checkpoints, and only it compares the losses.
+  const bool is_loss_open = run.config.model.loss == "auto";
+  const bool follows = !is_first && (job.joins || run.resumes || is_loss_open);
+  if (!follows && !is_loss_open) run.settle(data.train, is_first ? log : Log{});
   const Config& config = run.config;
   require_test_set_for_conditions(config.output, data.test.is_there());
   const JobStore meeting_place(job, config);
@@ -109,7 +104,12 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
     begin_audit_log(meeting_place.store(), config.security.audit_log, job.job,
                     std::chrono::milliseconds(config.cluster.meet_limit_ms));
   }
-  if (is_first) share_settings(meeting_place.store(), config);
+  if (is_first && is_loss_open) {
+    announce_comparison(meeting_place.store(), config.cluster);
+    run.settle_loss(data.train, run.engine, log, run.signals.token());
+    run.settle(data.train, log);
+  }
+  if (is_first) share_settings(meeting_place.store(), config, run.options.is_warm);
   if (follows) settle_as_founder_did(run, data.train, meeting_place.store(), job.joins);
   job = with_policy(job, meeting_place.store(), config.cluster);
   const MemoryVerdict memory = require_rank_memory(config, run.options, data, run.engine, job, sharing);
