@@ -154,7 +154,8 @@ void softmax_sweep(benchmark::State& state) {
   }
   samples.lists.values.assign(samples.lists.columns.size(), 1.0F);
   const auto drawn = backend->load_negatives(std::move(samples));
-  for (auto _ : state) backend->softmax_step({ratings.get(), items.get(), drawn.get(), users.get(), {0, kUsers}, {.rate = 0.0F}});
+  for (auto _ : state)
+    backend->softmax_step({ratings.get(), items.get(), drawn.get(), users.get(), {0, kUsers}, {.rate = 0.0F}});
   count_flops(state, 4.0 * kUsers * negatives * rank);
 }
 BENCHMARK(softmax_sweep)->ArgNames({"f", "negatives"})->ArgsProduct({{64, 128}, {171, 512, 2048}});

@@ -96,17 +96,26 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
     """Returns the parameters that store the result of a search, including an updated copy of `settings`."""
     # If the search chose between the losses, the settings of the other loss no longer apply.
     is_softmax = ("model.loss", "softmax") in found
-    parameters: dict[str, Any] = {"loss": "squared"} | dict.fromkeys(
-        ("regularization", "alpha", "unobserved_weight", "solver") if is_softmax else ("temperature", "balance"))
-    others = dict(settings or {})
+    parameters: dict[str, Any] = dict.fromkeys(
+        ("regularization", "alpha", "unobserved_weight", "solver") if is_softmax else ("loss", "temperature", "balance"))
+    others = {key: value for key, value in (settings or {}).items() if not _is_of_other_loss(key, is_softmax)}
     for key, value in found:
         if key in _NAMES:
             parameters[_NAMES[key]] = value
         elif key.startswith(("model.", "solver.")):
             others[key] = value
-    others.pop("model.defaults", None)
+    for name in (*parameters, "defaults"):
+        others.pop(KEYS[name], None)
     # The result leaves out the keys that have their fixed defaults.
     return {**parameters, "defaults": "fixed", "settings": others or None}
+
+
+def _is_of_other_loss(key: str, is_softmax: bool) -> bool:
+    if not is_softmax:
+        return key in ("model.popularity", "solver.negatives")
+    is_shared = key in ("solver.negatives", "solver.stop_after", "solver.stop_metric", "solver.refit", "solver.epochs")
+    return (key.startswith("solver.") and not is_shared) or key in (
+        "model.regularization_exponent", "model.confidence", "model.init_stddev")
 
 
 def parse_number(text: str) -> int | float | str:

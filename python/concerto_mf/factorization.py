@@ -63,9 +63,9 @@ class Factorization(FittedModel):
         With "auto", every hyperparameter that you do not set is chosen from the data. With "fixed", setting
         `regularization` or `alpha` gives the others constant defaults, as in version 0.2. None is "auto", with one
         warning if the two differ.
-    loss : {"squared", "softmax", "auto"}, default="squared"
+    loss : {"squared", "softmax", "auto"} or None, default=None
         For implicit feedback: "softmax" usually gives better recommendations on sparse data, but takes longer. "auto"
-        compares the two losses on a part of the training data and trains with the better one.
+        compares the two losses on a part of the training data and trains with the better one. None is "squared".
     temperature : float or None, default=None
         For the softmax loss: scores are divided by this number. If None, it is chosen from the data.
     balance : float or None, default=None
@@ -91,7 +91,7 @@ class Factorization(FittedModel):
 
     _PARAMETERS = (*KEYS, "columns", "settings", "progress")
     # Pickles of earlier versions lack these parameters.
-    loss: str = "squared"
+    loss: str | None = None
     temperature: float | None = None
     balance: float | None = None
 
@@ -99,7 +99,7 @@ class Factorization(FittedModel):
                  epochs: int | None = None, regularization: float | None = None, alpha: float | None = None,
                  unobserved_weight: float | None = None, seed: int = 1, threads: int = 0,
                  columns: Mapping[str, Any] | None = None, settings: Mapping[str, Any] | None = None,
-                 progress: bool = False, defaults: str | None = None, loss: str = "squared",
+                 progress: bool = False, defaults: str | None = None, loss: str | None = None,
                  temperature: float | None = None, balance: float | None = None) -> None:
         self.objective = objective
         self.solver = solver
@@ -209,7 +209,7 @@ class Factorization(FittedModel):
         return self
 
     def tune(self, X: Any, y: Any = None, *, metric: str | None = None,  # noqa: N803
-             epochs: int = 60, seconds: float = float("inf")) -> Factorization:
+             epochs: int | None = None, seconds: float = float("inf")) -> Factorization:
         """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
 
         The search starts from the current values and always varies the regularization and any implicit feedback weight,
@@ -226,8 +226,9 @@ class Factorization(FittedModel):
         metric : str or None, default=None
             The metric to optimize, as in `evaluate`. None uses the first metric in the setting "evaluate.metrics",
             by default "rmse" for ratings and "recall@20" for implicit feedback.
-        epochs : int, default=60
-            The total number of training epochs to spend on all trials.
+        epochs : int or None, default=None
+            The total number of training epochs to spend on all trials. None is 60 for the squared loss, and otherwise
+            600, because each trial of the softmax loss is a whole run.
         seconds : float, default=inf
             The time budget. The search ends when either budget is used up, but always runs at least one trial.
 
@@ -236,6 +237,8 @@ class Factorization(FittedModel):
         self : Factorization
             This estimator. Its parameters are set to the best values found, and `trials_` lists all trials.
         """
+        if epochs is None:
+            epochs = 60 if dict(self._settings()).get("model.loss", "squared") == "squared" else 600
         if epochs < 1:
             raise ValueError(f"epochs must be at least 1, not {epochs}")
         trials: list[dict[str, Any]] = []

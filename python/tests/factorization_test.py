@@ -245,6 +245,16 @@ def test_tunes_what_is_open():
     assert model.fit(data).user_factors_.shape[1] == 4
 
 
+def test_tuning_chooses_a_loss_and_drops_the_settings_of_the_other():
+    clicks = [(user, user % 5 * 8 + (user + k) % 8) for user in range(200) for k in range(5)]
+    model = Factorization("implicit", rank=6, loss="auto", regularization=100.0, epochs=15,
+                          settings={"solver.cg_steps": 5}).tune(clicks, epochs=60)
+    assert (model.loss, model.regularization, model.epochs) == ("softmax", None, 15)
+    assert "solver.cg_steps" not in model.settings and len(model.trials_) == 4
+    assert set(model.fit(clicks).recommend(0, n=3)[0]) == {5, 6, 7}
+    assert pickle.loads(pickle.dumps(model)).temperature == model.temperature
+
+
 def test_factors_are_views_that_outlive_the_model():
     model = trained()
     factors = model.user_factors_

@@ -109,7 +109,8 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
   add_layout(command, "--input-format", arguments.files);
   command.footer(
       "Each line of the output has an item that the user interacted with, and its contribution to the score.\n"
-      "The contributions add up to the score that recommend --history would give, apart from the mean\n"
+      "A softmax model gives the cosine similarity of each of the user's items instead. Otherwise,\n"
+      "the contributions add up to the score that recommend --history would give, apart from the mean\n"
       "rating and the item's bias.\n\n"
       "Example:\n"
       "  concerto explain my.model --user 1 --item 318");

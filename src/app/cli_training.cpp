@@ -30,6 +30,9 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   };
   add("--objective", "TEXT", "model.objective",
       "explicit to predict ratings, which is the default, or implicit to rank items from clicks, plays or purchases");
+  add("--loss", "TEXT", "model.loss",
+      "For implicit feedback: squared, which is the default; softmax, which is often better on sparse data; or auto to "
+      "compare the two");
   add("--factors", "UINT", "model.rank", "Number of factors; the default is 64");
   add("--epochs", "UINT", "solver.epochs", "Number of passes over the data");
   auto* split = add("--split", "FLOAT", "data.split.test", kSplitHelp);
@@ -193,6 +196,7 @@ void add_tune(CLI::App& program, TuneArguments& arguments) {
   add_run_settings(command, arguments.settings);
   command.footer(
       "The search varies the regularization, its exponent, and the weight of unobserved pairs (or alpha).\n"
+      "With the softmax loss, it varies the temperature, the balance and the popularity exponent.\n"
       "It also varies the number of factors unless you set it, and the solver unless you set it or fix\n"
       "the defaults. The validation set is split from the training data, unless data.validation is a\n"
       "file. The test set is never used. Ctrl-C ends the search and keeps the best settings so far.\n\n"

@@ -84,7 +84,7 @@ class Checker {
     } else {
       fail("model.loss", fmt::format(R"(model.loss = "{}" needs model.objective = "implicit")", loss));
     }
-    if (loss != "squared" && config_.model.rank < 3) {
+    if (loss == "softmax" && config_.model.rank < 3) {
       fail("model.rank", "the softmax loss needs a model.rank of at least 3");
     }
   }

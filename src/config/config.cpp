@@ -108,7 +108,8 @@ Settings config_to_settings(const Config& config) {
     if (rule.name.starts_with("data.split") && !config.data.split) continue;
     if (std::holds_alternative<config::PhaseListKey>(rule.kind)) continue;  // settings have no tables
     const std::optional<config::Value> value = config::value_of(rule, config);
-    if (!value || config::toml_text(rule, config) == config::toml_text(rule, Config{})) continue;
+    const bool is_default = config::toml_text(rule, config) == config::toml_text(rule, Config{});
+    if (!value || (is_default && !config::must_be_saved(rule.name, config))) continue;
     settings.emplace_back(rule.name, setting_of(*value));
   }
   return settings;

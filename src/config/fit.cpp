@@ -17,7 +17,7 @@ namespace concerto {
 namespace config {
 namespace {
 
-constexpr std::array<std::string_view, 13> kFitted{
+constexpr std::array<std::string_view, 14> kFitted{
     "solver.kind",
     "model.biases",
     "model.regularization",
@@ -26,6 +26,7 @@ constexpr std::array<std::string_view, 13> kFitted{
     "model.unobserved_weight",
     "model.temperature",
     "model.balance",
+    "model.popularity",
     "model.init_stddev",
     "solver.learning_rate",
     "solver.decay",
@@ -43,6 +44,11 @@ constexpr std::array<std::string_view, 7> kOfSolvedRows{
 
 std::span<const std::string_view> fitted_keys() {
   return kFitted;
+}
+
+bool must_be_saved(std::string_view key, const Config& config) {
+  return config.model.loss == "softmax" && (key == "solver.epochs" || key == "model.popularity") &&
+         std::ranges::count(config.unnamed, key) == 0;
 }
 
 void note_unnamed(Config& config, const Places& places) {
@@ -116,7 +122,9 @@ class Fit {
     set("model.unobserved_weight", config_.model.unobserved_weight,
         weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_), outweighing * per_both() / side)));
     const double of_noise = share_of_clicks() * noise_edge();
-    const double penalty = std::clamp(1.1, of_noise * std::min(1.0, std::pow(per_both() / 70.0, 1.1)), of_noise);
+    // Long rows dominate the noise, so a few very popular items count as much as dense data.
+    const double length = std::max(per_both() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0);
+    const double penalty = std::clamp(1.1, of_noise * std::min(1.0, std::pow(length, 1.1)), of_noise);
     set("model.regularization", config_.model.regularization,
         weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));
   }
@@ -124,10 +132,14 @@ class Fit {
   /// Rows with few interactions overfit at a low temperature, and dense data has broader tastes. A large balance helps
   /// only where there are many users and items.
   void softmax() {
+    // 1 where a few items dominate a long tail of rare ones, whose directions are then mostly noise.
+    const double tail = std::clamp(std::log(shape_.item_crowd / per_item_ / 8.0 + 1e-9) / std::log(4.0), 0.0, 1.0) *
+                        std::min(1.0, 20.0 / per_item_);
+    set("model.popularity", config_.model.popularity, 0.6 + 0.4 * tail);
     set("model.temperature", config_.model.temperature,
-        std::min(0.25, 0.063 + 0.48 / per_both() + 0.5 * std::sqrt(per_user_ / items_)));
+        std::min(0.3, 0.063 + 0.15 * tail + 0.48 / per_both() + 0.5 * std::sqrt(per_user_ / items_)));
     set("model.balance", config_.model.balance,
-        std::clamp(1.08 + 0.05 * std::log(std::min(users_, items_) / 5000.0), 1.05, 1.2));
+        std::clamp(1.08 + 0.03 * std::log(std::min(users_, items_) / 5000.0), 1.05, 1.15));
     set("solver.epochs", config_.solver.epochs, 30U);
   }
 
@@ -211,12 +223,10 @@ Config with_loss(Config config, const std::string& loss) {
 Config with_earlier_values(Config config, const std::function<std::optional<double>(std::string_view key)>& earlier) {
   for (const std::string_view key : config::fitted_keys()) {
     const std::optional<double> value = earlier(key);
-    if (!value || *value < 0.0 || std::erase(config.unnamed, key) == 0) continue;
+    if (!value || *value < 0.0 || key == "solver.epochs" || std::erase(config.unnamed, key) == 0) continue;
     const config::KeyKind& kind = config::find_rule(key)->kind;
     if (const auto* real = std::get_if<config::RealKey>(&kind)) real->at(config) = *value;
     if (const auto* real = std::get_if<config::OptionalRealKey>(&kind)) real->at(config) = *value;
-    if (const auto* count = std::get_if<config::CountKey>(&kind))
-      count->at(config) = static_cast<std::uint32_t>(std::clamp<double>(*value, count->lowest, count->highest));
   }
   return config;
 }

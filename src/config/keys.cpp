@@ -211,10 +211,10 @@ const std::vector<KeyRule>& rules() {
        "chosen from the data."},
       {"model.balance", OptionalRealKey{at<&Config::model, &ModelConfig::balance>, kBalance},
        "For the softmax loss: the weight of the negatives, relative to the interactions. 1 is the plain softmax, and "
-       "training can collapse above about 1.6. By default it is chosen from the data."},
+       "training can collapse above about 1.3. By default it is chosen from the data."},
       {"model.popularity", RealKey{at<&Config::model, &ModelConfig::popularity>, kUpToOne},
        "For the softmax loss: an item's probability is multiplied by its number of interactions to this power. With 0, "
-       "scores are plain cosines."},
+       "scores are plain cosines. By default it is chosen from the data."},
       {"model.nonnegative", FlagKey{at<&Config::model, &ModelConfig::nonnegative>},
        "Whether to keep all factors non-negative. Needs solver.kind = \"sgd\"."},
       {"model.seed", LongCountKey{at<&Config::model, &ModelConfig::seed>, kMostInteger},

@@ -4,6 +4,7 @@
 #include "concerto/config/config.hpp"
 
 #include "config/keys.hpp"
+#include "config/unnamed.hpp"
 #include "config/values.hpp"
 
 namespace concerto {
@@ -16,7 +17,8 @@ std::string config_to_toml(const Config& config) {
       if (rule.name.substr(0, rule.name.rfind('.')) != table) continue;
       if (table == "data.split" && !config.data.split) continue;
       const std::string value = config::toml_text(rule, config);
-      const bool has_other_default = rule.name == "replication.level" && config.replication.control == "sentinel";
+      const bool has_other_default = (rule.name == "replication.level" && config.replication.control == "sentinel") ||
+                                     config::must_be_saved(rule.name, config);
       if (value.empty() || (value == config::toml_text(rule, Config{}) && !has_other_default)) continue;
       members += fmt::format("{} = {}\n", rule.name.substr(table.size() + 1), value);
     }

@@ -25,6 +25,9 @@ struct DataShape {
   std::uint64_t entries = 0;
   double value_size = 1.0;    ///< the mean of their absolute values; 1 where entries have none
   double value_stddev = 0.0;  ///< 0 where entries have no values
+  /// The number of entries of the item of an average entry. It is far above the mean if a few items are very popular.
+  /// 0 if it is not known.
+  double item_crowd = 0.0;
 };
 
 /// `config` with the keys of `config.unnamed` chosen for data of this shape, to three digits; others are left as they
@@ -34,7 +37,8 @@ struct DataShape {
 /// Replaces model.loss = "auto" with "squared" or "softmax", and removes the keys of the other loss.
 [[nodiscard]] Config with_loss(Config config, const std::string& loss);
 
-/// Gives each unnamed numeric key the value that `earlier` returns for its name, if any, and then counts it as settled.
+/// Gives each unnamed real-valued key the value that `earlier` returns for its name, if any, and then counts it as
+/// settled.
 [[nodiscard]] Config with_earlier_values(Config config,
                                          const std::function<std::optional<double>(std::string_view key)>& earlier);
 

@@ -113,7 +113,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     print_metrics(out, *report.validation, {});
   }
   if (may_gain_from_softmax(config, report.data)) {
-    out << "\nThe softmax loss is often better on data this sparse. To compare the two, add --set model.loss=auto\n";
+    out << "\nThe softmax loss is often better on data this sparse. To compare the two, add --loss auto\n";
   }
   out << '\n';
   if (!report.publication.model.empty()) print_row(out, "model", report.publication.model.string());

@@ -34,6 +34,11 @@ DataShape shape_of(const Dataset& train, const ModelConfig& model, std::span<con
   shape.users = users.rows_with_entries();
   shape.items = train.lengths(Side::kItems).rows_with_entries();
   shape.entries = train.entries();
+  const RowLengths items = train.lengths(Side::kItems);
+  for (RowIndex item = 0; item < items.rows && shape.entries > 0; ++item) {
+    const auto count = static_cast<double>(items.count(item));
+    shape.item_crowd += count * count / static_cast<double>(shape.entries);
+  }
   if (!train.has_values() || shape.entries == 0) return shape;
   const std::vector<RowRange> sample = {sample_of(users)};
   const CompressedMatrix read = values.empty() ? train.rows(Side::kUsers, sample) : CompressedMatrix{};

@@ -75,6 +75,14 @@ class SoftmaxTest(ElasticJobsTest):
         self.assertIn("so the squared loss is used", self.train(2, "model.loss=auto", "model.balance=10"))
         self.assertIsNone(self.read_json("report.json")["config"]["model"]["balance"])
 
+    def test_workers_wait_for_a_comparison_that_outlasts_the_rendezvous_limit(self):
+        err = self.train(2, "model.loss=auto", "solver.epochs=200", "cluster.meet_limit_ms=1000", *SNAPSHOTS[:1], "--resume")
+        self.assertIn("comparing the two losses", err)
+
+    def test_five_epochs_learn_the_groups(self):
+        self.train(0, "solver.epochs=5")
+        self.assertGreater(self.recall(), 0.8)
+
     def test_a_resumed_run_takes_unset_hyperparameters_from_its_checkpoint(self):
         for ranks, loss, key in ((0, "squared", "regularization"), (2, "softmax", "temperature")):
             folder = (f"output.snapshots={loss}", SNAPSHOTS[1])
@@ -87,6 +95,8 @@ class SoftmaxTest(ElasticJobsTest):
     def test_a_warm_start_from_either_loss_needs_few_epochs(self):
         for loss in ("squared", "softmax"):
             self.train(0, f"model.loss={loss}", "output.model=out/first")
+            self.train(0, "model.warm_start=out/first", "solver.epochs=1", "model.loss=auto")
+            self.assertEqual(self.read_json("report.json")["config"]["model"]["loss"], loss)
             self.train(0, "model.warm_start=out/first", "solver.epochs=4")
             self.assertGreater(self.recall(), 0.9, loss)
 
@@ -120,10 +130,11 @@ class SoftmaxTest(ElasticJobsTest):
             self.assertIn(words, self.train(0, *settings, status=2))
 
     def test_tune_searches_the_keys_of_the_loss(self):
-        out = self.call(PROGRAM, "tune", "run.toml", "--budget", "100 epochs", "--out", "tuned.toml").stdout
+        out = self.call(PROGRAM, "tune", "run.toml", "--budget", "120 epochs", "--epochs", 15, "--out", "tuned.toml").stdout
         trials = re.findall(r"temperature ([\d.]+), popularity ([\d.]+), balance ([\d.]+)", out)
         self.assertTrue(all(len(set(values)) == 3 for values in zip(*trials[:7], strict=True)), out)
         self.call(PROGRAM, "train", "tuned.toml")
+        self.assertEqual(len(self.read_json("report.json")["epochs"]), 15)
         self.assertGreater(self.recall(), 0.95)
 
 
