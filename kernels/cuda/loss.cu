@@ -287,7 +287,8 @@ struct DeviceSums {
 };
 
 ScoreTables score_tables(const TableBuffer& users, const TableBuffer& items, double mean) {
-  return {users.master.data(), items.master.data(), users.biases.data(), items.biases.data(), users.stride, mean};
+  return {users.master.data(), items.master.data(), users.biases.data(), items.biases.data(), users.stride, mean,
+          users.shape.rank};
 }
 
 ScoreArguments score_arguments(const ScoreTables& tables, DeviceSums& sums) {

@@ -31,6 +31,7 @@ struct ScoreTables {
   const float* item_biases = nullptr;
   std::uint64_t stride = 0;
   double mean = 0.0;
+  std::uint32_t rank = 0;
 };
 
 struct ScoredEntry {
@@ -42,6 +43,10 @@ struct ScoredEntry {
 struct LossMeasure {
   static constexpr unsigned kSums = 1;
   Objective objective;
+  /// What is added to all scores of a user.
+  [[nodiscard]] __device__ double offset(const float* last_factor) const {
+    return objective.is_softmax() ? objective.score_offset(*last_factor) : 0.0;
+  }
   __device__ void add(float value, double score, double (&sums)[kSums]) const {
     sums[0] += objective.entry_loss(value, score);
   }
@@ -52,6 +57,7 @@ struct ErrorMeasure {
   static constexpr unsigned kSums = 2;
   double low = 0.0;
   double high = 0.0;
+  [[nodiscard]] __device__ static double offset(const float* /*last_factor*/) { return 0.0; }
   __device__ void add(float value, double score, double (&sums)[kSums]) const {
     const double clamped = score < low ? low : (score > high ? high : score);
     const double error = value - clamped;
@@ -131,7 +137,8 @@ __device__ __forceinline__ void measure_row(const ScoreTables& a, const Entries&
   const unsigned lane = threadIdx.x % 32;
   const unsigned own = lane % kGroup * (32 / kGroup) + lane / kGroup;
   const std::uint64_t first_column = 4 * (lane % kGroup);
-  const double offset = a.mean + (a.user_biases != nullptr ? a.user_biases[user] : 0.0F);
+  const double offset = a.mean + (a.user_biases != nullptr ? a.user_biases[user] : 0.0F) +
+                        measure.offset(a.users + user * a.stride + a.rank - 1);
   float4 x[kParts];
   if (!kWide) load_user(a, user, first_column, x);
   for (; k < row_end; k += 32) {
