@@ -18,6 +18,7 @@
 #include "core/cuda_backend.hpp"
 #include "gram.hpp"
 #include "sgd/sgd_grid.hpp"
+#include "softmax/batch.hpp"
 #include "top_k/top_k.hpp"
 
 namespace concerto::cuda {
@@ -79,8 +80,15 @@ std::uint64_t most_segments(const MemoryShape& shape, RowIndex rows) {
   return giants == 0 ? 0 : shape.entries / kSegmentEntries + giants;
 }
 
+/// A softmax step gives each row a segment, and a long row several.
+std::uint64_t pull_segments(const MemoryShape& shape, RowIndex rows) {
+  return rows + shape.entries / kPullSegment;
+}
+
 /// A row is in one class of its plan, whose entries take 16 bytes at most; segments come on top.
 std::uint64_t plan_bytes(const MemoryShape& shape, RowIndex rows, std::uint32_t widest) {
+  if (shape.solver == MemoryShape::Solver::kSoftmax)
+    return array_bytes(pull_segments(shape, rows), sizeof(WorkItem)) + array_bytes(rows, sizeof(GiantRow));
   if (is_fused(shape, widest)) return array_bytes(rows + most_segments(shape, rows), sizeof(WorkItem));
   if (shape.solver == MemoryShape::Solver::kSgd) return 0;
   const std::uint64_t full_pieces = shape.entries / kPieceEntries;
@@ -154,7 +162,47 @@ std::uint64_t gram_bytes(const MemoryShape& shape) {
   return (1 + stack) * matrix + batch;
 }
 
+/// The room for a sample from a matrix of so many rows.
+std::uint32_t capacity_of(const MemoryShape& shape, RowIndex fixed_rows) {
+  return sample_capacity(std::min(shape.negatives + 1, fixed_rows));
+}
+
+/// The negatives of one side, and the memory with which they are drawn (softmax/draw.cu). The pool of candidates may
+/// have one row more than its nominal size.
+std::uint64_t draw_bytes(const MemoryShape& shape, RowIndex fixed_rows, RowIndex moved_rows) {
+  constexpr std::uint64_t kClusteredBytes = 1024;  // for each anchor
+  const std::uint64_t anchors = anchors_for(moved_rows);
+  const std::uint64_t candidates =
+      std::bit_ceil(std::uint64_t{std::min(fixed_rows, pool_size_for(fixed_rows, shape.negatives) + 1)});
+  const std::uint64_t negatives =
+      array_bytes(anchors * stride_of(shape), sizeof(float)) + array_bytes(anchors, sizeof(float)) +
+      2 * array_bytes(std::bit_ceil(anchors * capacity_of(shape, fixed_rows)), sizeof(float));
+  // The negatives of the previous sweep are freed only after these have been drawn.
+  return 2 * negatives + 3 * array_bytes(candidates, sizeof(float)) + array_bytes(anchors * candidates, sizeof(float)) +
+         anchors * kClusteredBytes;
+}
+
+/// A batch of rows (softmax/step.cpp). Batches are largest in the first epochs, whose samples are small.
+std::uint64_t softmax_batch_bytes(const MemoryShape& shape) {
+  const RowIndex most_rows = std::max(shape.users, shape.items);
+  const std::uint64_t most = softmax_batch_segments(static_cast<std::uint32_t>(stride_of(shape)), kSoftmaxTile);
+  const std::uint64_t segments = std::min(most, pull_segments(shape, most_rows));
+  const std::uint64_t rows = std::min<std::uint64_t>(most, most_rows);
+  const std::uint64_t anchors = anchors_for(most_rows);
+  const std::uint64_t capacity = capacity_of(shape, most_rows);
+  const std::uint64_t words =
+      std::min(rows * capacity / 32, std::max<std::uint64_t>(kSoftmaxBatchWords, kMostSegments * capacity / 32));
+  return array_bytes(segments * stride_of(shape), sizeof(float)) + array_bytes(rows * stride_of(shape), sizeof(float)) +
+         array_bytes(2 * std::bit_ceil(anchors * capacity), sizeof(float)) +
+         array_bytes(std::bit_ceil(words), sizeof(std::uint32_t)) +
+         array_bytes(4 * rows + segments + anchors, sizeof(std::uint32_t));
+}
+
 std::uint64_t solving_bytes(const MemoryShape& shape, std::uint32_t widest) {
+  if (shape.solver == MemoryShape::Solver::kSoftmax) {
+    return softmax_batch_bytes(shape) + draw_bytes(shape, shape.users, shape.items) +
+           draw_bytes(shape, shape.items, shape.users);
+  }
   std::uint64_t bytes = shape.is_implicit ? gram_bytes(shape) : 0;
   if (is_fused(shape, widest)) {
     const bool is_subspace = shape.solver == MemoryShape::Solver::kSubspace;
@@ -250,6 +298,7 @@ std::uint64_t cuda_host_bytes(const MemoryShape& shape) {
   // is made, and of each row how many entries it has.
   constexpr std::uint64_t kRowBytes = 2 * sizeof(EntryIndex) + sizeof(cuda::WorkItem);
   const std::uint64_t rows = std::uint64_t{shape.users} + shape.items;
+  if (shape.solver == MemoryShape::Solver::kSoftmax) return (kRowBytes + 2 * sizeof(cuda::GiantRow)) * rows;
   if (shape.solver != MemoryShape::Solver::kSgd) return kRowBytes * rows;
   return cuda::kSgdHostRowBytes * rows + cuda::sgd_grid_bytes(shape.entries, shape.users, shape.items);
 }

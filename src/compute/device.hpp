@@ -32,7 +32,7 @@ class DeviceEvent {
   [[nodiscard]] virtual void* native() const noexcept = 0;
 };
 
-/// The linear systems of the items, where every worker has only the entries of its own users.
+/// What the items are solved from, where every worker has only the entries of its own users.
 struct TileProblem {
   const Buffer* ratings = nullptr;  ///< the entries of own users, by item
   const Buffer* counts = nullptr;   ///< Device::load_counts() of the items, over all users
@@ -44,6 +44,8 @@ struct TileProblem {
   std::uint32_t cg_steps = 3;
   double cg_tolerance = 0.0;
   double momentum = 0.0;
+  const Buffer* negatives = nullptr;  ///< of the softmax loss, among own users
+  SoftmaxTerms terms = {};
 };
 
 /// The kernels behind a TileSolver (cluster/sync/tile_solver.hpp), which describes the three steps and their layouts.
@@ -93,6 +95,8 @@ class Device {
   // Solving. The steps cover `ranges` in as few kernel launches as they can, and ignore their own field `rows`.
   virtual void solve_ranges(const SolveStep& step, std::span<const RowRange> ranges) = 0;
   virtual void solve_ranges(const SubspaceStep& step, std::span<const RowRange> ranges) = 0;
+  /// The step must have no sums.
+  virtual void solve_ranges(const SoftmaxStep& step, std::span<const RowRange> ranges) = 0;
   virtual void sum_systems_into(const SumStep& step, float* systems) = 0;
   /// Sets `total` to the sum of `count` arrays that begin `stride` floats apart, in their order. If `adds`, the sum
   /// starts from `total`. `total` may be the first array.
@@ -102,6 +106,7 @@ class Device {
   [[nodiscard]] virtual std::unique_ptr<Buffer> load_counts(std::span<const EntryIndex> counts, RowIndex columns) = 0;
   [[nodiscard]] virtual std::unique_ptr<DeviceTile> make_gradient_tile() = 0;
   [[nodiscard]] virtual std::unique_ptr<DeviceTile> make_system_tile() = 0;
+  [[nodiscard]] virtual std::unique_ptr<DeviceTile> make_softmax_tile() = 0;
 
   // Measuring. The kernels write into one buffer, from which finish() fills the last argument, in host memory.
   /// Backend::entry_loss() and Backend::penalty() of each group of rows.

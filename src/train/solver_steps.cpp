@@ -110,8 +110,10 @@ void solve_rows(Backend& backend, const TrainOptions& options, const Objective& 
 void queue_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,
                 std::span<const RowRange> ranges, double momentum) {
   Device* const device = device_of(backend);
-  if (device == nullptr || options.solver == SolverKind::kSoftmax) {
+  if (device == nullptr) {
     for (const RowRange rows : ranges) solve_rows(backend, options, objective, sweep, rows, momentum);
+  } else if (options.solver == SolverKind::kSoftmax) {
+    device->solve_ranges(softmax_step(sweep, {}), ranges);
   } else if (options.solver == SolverKind::kSubspace) {
     device->solve_ranges(subspace_step(options, objective, sweep, {}), ranges);
   } else {

@@ -112,7 +112,7 @@ void CudaBackend::sum_products(const ProductStep& step, std::span<float> sums) {
 void CudaBackend::sum_products_into(const ProductStep& step, std::span<float> sums) {
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
   const auto& fixed = buffer_as<TableBuffer>(step.fixed);
-  const DeviceRowPlan& plan = sum_plan(pool_, stream_, ratings, step.rows, kProductSegment);
+  const DeviceRowPlan& plan = sum_plan(pool_, stream_, ratings, {&step.rows, 1}, kProductSegment);
   const DeviceArray<WorkItem>& segments = plan.segments;
   ProductArguments a;
   a.segments = segments.data();

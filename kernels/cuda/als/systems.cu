@@ -155,7 +155,7 @@ void CudaBackend::sum_systems_into(const SumStep& step, float* systems) {
     return;
   }
   const SystemArguments a = entry_arguments(ratings, fixed, step.objective);
-  const DeviceRowPlan& rows = sum_plan(pool_, stream_, ratings, step.rows, kSegmentEntries);
+  const DeviceRowPlan& rows = sum_plan(pool_, stream_, ratings, {&step.rows, 1}, kSegmentEntries);
   const std::vector<GiantBatch> batches = batch_giants(rows.host_giants, most);
   float* sums = partials_.at_least(pool_, most_segments(batches) * partial_floats(a.width), kWhat);
   for (const GiantBatch& batch : batches) {

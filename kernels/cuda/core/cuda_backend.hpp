@@ -92,6 +92,15 @@ struct GramBuffer final : Buffer {
   DeviceArray<float> values;  ///< stride x stride
 };
 
+/// What a softmax step keeps for a batch of rows.
+struct SoftmaxScratch {
+  Scratch<float> pulls;
+  Scratch<float> pushes;
+  Scratch<float> exponents;
+  Scratch<std::uint32_t> groups;
+  Scratch<std::uint32_t> masks;
+};
+
 /// The concrete buffer behind a reference or pointer that a caller passed; anything else is the caller's bug.
 template <class T>
 [[nodiscard]] const T& buffer_as(const Buffer* buffer) {
@@ -166,6 +175,16 @@ class CudaBackend final : public Backend, public Device {
                                                   const RowCounts& counts) override;
   void sgd_epoch(const SgdStep& step) override;
 
+  // softmax/
+  [[nodiscard]] std::unique_ptr<Buffer> draw_negatives(const NegativeDraw& draw) override;
+  [[nodiscard]] std::unique_ptr<Buffer> load_negatives(NegativeSamples samples) override;
+  [[nodiscard]] NegativeSamples read_negatives(const Buffer& buffer) const override;
+  void softmax_step(const SoftmaxStep& step) override;
+  void solve_ranges(const SoftmaxStep& step, std::span<const RowRange> ranges) override;
+  /// Ignores the step's `rows` and `sums`. Unless `sums` is null, it is device memory that gets the rows' sums.
+  void queue_softmax(const SoftmaxStep& step, std::span<const RowRange> ranges, float* sums);
+  [[nodiscard]] std::unique_ptr<DeviceTile> make_softmax_tile() override;
+
   // loss.cu
   [[nodiscard]] double entry_loss(const Buffer& by_user, RowRange rows, const Buffer& users, const Buffer& items,
                                   const Objective& objective) override;
@@ -228,6 +247,7 @@ class CudaBackend final : public Backend, public Device {
   Scratch<std::uint16_t> rounded_;  ///< rows on their way to the host
   Scratch<float> moves_;            ///< of these rows
   Scratch<std::uint16_t> arrived_;  ///< rows from the host
+  SoftmaxScratch softmax_;
   Uploads uploads_;
   Downloads downloads_;
   Results results_{pool_, stream_};

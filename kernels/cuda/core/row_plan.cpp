@@ -55,9 +55,16 @@ RowPlan plan_ranges(std::span<const EntryIndex> offsets, std::span<const EntryIn
 }
 
 RowPlan plan_sums(std::span<const EntryIndex> offsets, RowRange rows, std::uint32_t segment_entries) {
+  return plan_sums(offsets, std::span(&rows, 1), segment_entries);
+}
+
+RowPlan plan_sums(std::span<const EntryIndex> offsets, std::span<const RowRange> ranges,
+                  std::uint32_t segment_entries) {
   RowPlan plan;
-  for (RowIndex row = rows.begin; row < rows.end; ++row) {
-    cut(row, offsets[row], offsets[row + 1] - offsets[row], segment_entries, plan);
+  for (const RowRange rows : ranges) {
+    for (RowIndex row = rows.begin; row < rows.end; ++row) {
+      cut(row, offsets[row], offsets[row + 1] - offsets[row], segment_entries, plan);
+    }
   }
   return plan;
 }

@@ -59,6 +59,8 @@ struct RowPlan {
 
 /// The same where rows are summed and not solved: each is cut into segments, one at least.
 [[nodiscard]] RowPlan plan_sums(std::span<const EntryIndex> offsets, RowRange rows, std::uint32_t segment_entries);
+[[nodiscard]] RowPlan plan_sums(std::span<const EntryIndex> offsets, std::span<const RowRange> ranges,
+                                std::uint32_t segment_entries);
 
 /// Consecutive giant rows of a plan whose segments' sums are kept at the same time.
 struct GiantBatch {

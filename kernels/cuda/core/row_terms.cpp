@@ -60,12 +60,13 @@ const DeviceRowPlan& row_plan(MemoryPool& pool, const Stream& stream, const Rati
   return ratings.plans.emplace(key, DeviceRowPlan(pool, stream, plan)).first->second;
 }
 
-const DeviceRowPlan& sum_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings, RowRange rows,
-                              std::uint32_t segment_entries) {
-  const RowPlanKey key{{rows.begin, rows.end}, false, true, {0, segment_entries}};
+const DeviceRowPlan& sum_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
+                              std::span<const RowRange> ranges, std::uint32_t segment_entries) {
+  RowPlanKey key{{}, false, true, {0, segment_entries}};
+  for (const RowRange rows : ranges) key.borders.insert(key.borders.end(), {rows.begin, rows.end});
   const auto known = ratings.plans.find(key);
   if (known != ratings.plans.end()) return known->second;
-  const RowPlan plan = plan_sums(ratings.host_offsets, rows, segment_entries);
+  const RowPlan plan = plan_sums(ratings.host_offsets, ranges, segment_entries);
   return ratings.plans.emplace(key, DeviceRowPlan(pool, stream, plan)).first->second;
 }
 

@@ -25,6 +25,6 @@ namespace concerto::cuda {
                                             const PlanLimits& limits);
 /// The same for plan_sums().
 [[nodiscard]] const DeviceRowPlan& sum_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
-                                            RowRange rows, std::uint32_t segment_entries);
+                                            std::span<const RowRange> ranges, std::uint32_t segment_entries);
 
 }  // namespace concerto::cuda

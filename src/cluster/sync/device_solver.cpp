@@ -27,6 +27,8 @@ class DeviceSolver final : public TileSolver {
  private:
   [[nodiscard]] TileProblem problem() const {
     const TrainingRun& run = *inputs_->run;
+    const SoftmaxStep softmax =
+        inputs_->softmax ? inputs_->softmax->step(nullptr, nullptr, nullptr, {}) : SoftmaxStep{};
     return {.ratings = inputs_->ratings,
             .counts = inputs_->counts_on_device.get(),
             .users = &run.users.store.buffer(),
@@ -36,7 +38,9 @@ class DeviceSolver final : public TileSolver {
             .inner = run.options.inner,
             .cg_steps = run.options.cg_steps,
             .cg_tolerance = run.options.cg_tolerance,
-            .momentum = run.momentum};
+            .momentum = run.momentum,
+            .negatives = softmax.negatives,
+            .terms = softmax.terms};
   }
 
   const TileInputs* inputs_;

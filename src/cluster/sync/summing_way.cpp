@@ -204,10 +204,13 @@ class SummingWay final : public ShardedWay {
       solver = run_.objective.is_softmax() ? make_softmax_solver(inputs_)
                : passes_ > 1               ? make_gradient_solver(inputs_)
                                            : make_system_solver(inputs_);
-      if (device == nullptr) continue;
-      solver = make_device_solver(inputs_, std::move(solver),
-                                  passes_ > 1 ? device->make_gradient_tile() : device->make_system_tile());
+      if (device != nullptr) solver = make_device_solver(inputs_, std::move(solver), make_tile(*device));
     }
+  }
+
+  [[nodiscard]] std::unique_ptr<DeviceTile> make_tile(Device& device) const {
+    if (run_.objective.is_softmax()) return device.make_softmax_tile();
+    return passes_ > 1 ? device.make_gradient_tile() : device.make_system_tile();
   }
 
   [[nodiscard]] Slot& slot_of(const StepId& step) { return slots_[step.round % kRoundsInFlight]; }

@@ -29,6 +29,7 @@ const std::vector<Work> kWork = {{"Cg", Solver::kCg, 20, false},
                                  {"Cholesky", Solver::kCholesky, 20, false},
                                  {"Subspace", Solver::kSubspace, 20, true},
                                  {"Sgd", Solver::kSgd, 20, false},
+                                 {"Softmax", Solver::kSoftmax, 20, true},
                                  {"LargeCg", Solver::kCg, 260, true},
                                  {"LargeCholesky", Solver::kCholesky, 260, false}};
 
@@ -43,6 +44,7 @@ MemoryShape shape_of(const Dataset& data, const Work& work) {
   shape.is_implicit = work.is_implicit;
   shape.solver = work.solver;
   shape.slice = 16;
+  shape.negatives = 48;
   return shape;
 }
 
@@ -54,6 +56,11 @@ TrainOptions options_of(const MemoryShape& shape) {
   options.solver = SolverKind::kAls;
   if (shape.solver == Solver::kSubspace) options.solver = SolverKind::kSubspace;
   if (shape.solver == Solver::kSgd) options.solver = SolverKind::kSgd;
+  if (shape.solver == Solver::kSoftmax) {
+    options.solver = SolverKind::kSoftmax;
+    options.objective.kind = ObjectiveKind::kImplicitSoftmax;
+    options.negatives = shape.negatives;
+  }
   options.inner = shape.solver == Solver::kCholesky ? InnerSolver::kCholesky : InnerSolver::kCg;
   options.cg_steps = 1;
   options.slice = shape.slice;

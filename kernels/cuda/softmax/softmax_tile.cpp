@@ -1,0 +1,39 @@
+// A tile of items that moves by the sum of the workers' softmax gradients, all of which stay on the device.
+#include "softmax/batch.hpp"
+
+namespace concerto::cuda {
+namespace {
+
+class SoftmaxTile final : public DeviceTile {
+ public:
+  explicit SoftmaxTile(CudaBackend& backend) : backend_(&backend) {}
+
+  void sum(const TileProblem& problem, std::uint32_t /*pass*/, RowRange tile, std::span<float> sums) override {
+    // NOLINTNEXTLINE(cppcoreguidelines-pro-type-const-cast): A step with sums only reads its target.
+    auto* const items = const_cast<Buffer*>(problem.items);
+    backend_->queue_softmax({problem.ratings, problem.users, problem.negatives, items, tile, problem.terms}, {&tile, 1},
+                            sums.data());
+  }
+
+  void solve(const TileProblem& problem, std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals,
+             std::span<float> results) override {
+    move_by_sums(backend_->stream(), problem.terms, buffer_as<TableBuffer>(problem.items), slice, totals.data(),
+                 results.data());
+  }
+
+  std::span<const float> apply(const TileProblem& /*problem*/, std::uint32_t /*pass*/,
+                               std::span<const float> results) override {
+    return results;
+  }
+
+ private:
+  CudaBackend* backend_;
+};
+
+}  // namespace
+
+std::unique_ptr<DeviceTile> CudaBackend::make_softmax_tile() {
+  return std::make_unique<SoftmaxTile>(*this);
+}
+
+}  // namespace concerto::cuda
