@@ -53,7 +53,7 @@ class Recorder {
   }
   void record(double number) { record(std::vector{number}, 1); }
   /// Records each row followed by its bias.
-  void record(const Backend& backend, const Buffer& buffer, const TableShape& shape) {
+  void record(const Backend& backend, const Buffer& buffer, const TableShape& shape, double tolerance = kTolerance) {
     FactorTable table(shape);
     backend.read_rows(buffer, {0, shape.rows}, table);
     std::vector<float> numbers;
@@ -61,7 +61,7 @@ class Recorder {
       numbers.insert(numbers.end(), table.row(row).begin(), table.row(row).end());
       numbers.push_back(table.bias(row));
     }
-    record(numbers, shape.rank + 1);
+    record(numbers, shape.rank + 1, tolerance);
   }
 
  private:
@@ -182,6 +182,8 @@ SolverCase case_of(const MemoryShape& shape) {
 }
 
 std::string describe(const SolverCase& kind) {
+  if (kind.solver == Solver::kSoftmax)
+    return fmt::format("softmax, {} factors{}", kind.rank, kind.values ? "" : ", no values");
   const std::string solver = kind.solver == Solver::kCg         ? "ALS with cg"
                              : kind.solver == Solver::kCholesky ? "ALS with cholesky"
                              : kind.solver == Solver::kSgd      ? "SGD"
@@ -312,6 +314,99 @@ class SolverProblem {
   Objective objective_;
 };
 
+// -- the softmax loss --
+
+/// A draw and a step for each side. The directions are exact in bf16, and their lengths are near 1.
+class SoftmaxProblem {
+ public:
+  explicit SoftmaxProblem(const SolverCase& kind) : rank_(kind.rank) {
+    Random random(1, 7);
+    for (const RowIndex length : {40U, 0U, 1U, 7U, kLongRow}) {
+      const auto first = static_cast<RowIndex>(random.below(kFixedRows - length));
+      for (RowIndex column = first; column < first + length; ++column) {
+        ratings_.columns.push_back(column);
+        if (kind.values) ratings_.values.push_back(static_cast<float>(1 + random.below(4)));
+      }
+      ratings_.offsets.push_back(ratings_.columns.size());
+      ++ratings_.rows;
+    }
+    for (RowIndex row = 0; row < kFixedRows; row += 3) pool_.push_back(row);
+  }
+
+  void operator()(Backend& backend, Recorder& recorder) const {
+    for (const auto& [side, other] : {std::pair(Side::kUsers, Side::kItems), std::pair(Side::kItems, Side::kUsers)}) {
+      const auto fixed = upload(backend, table_of(other, kFixedRows));
+      draw(backend, *fixed, other, recorder);
+      step(backend, *fixed, side, recorder);
+    }
+  }
+
+ private:
+  static constexpr RowIndex kFixedRows = kLongRow + 300;
+  static constexpr RowIndex kAnchors = 3;
+  static constexpr float kTemperature = 0.5F;
+
+  [[nodiscard]] FactorTable table_of(Side side, RowIndex rows) const {
+    const float scale = std::exp2(-std::floor(std::log2(static_cast<float>(rank_)) / 2));
+    FactorTable table = random_table({rows, rank_, false}, 7, scale, 8 + rows);
+    if (side == Side::kItems) return table;
+    for (RowIndex row = 0; row < rows; ++row) table.row(row).back() = factor_of_normalizer(4 + table.row(row).back());
+    return table;
+  }
+
+  /// Rounding may change a row of a sample, so only the samples' total weights are compared.
+  void draw(Backend& backend, const Buffer& fixed, Side fixed_side, Recorder& recorder) const {
+    recorder.begin("draw_negatives (anchors)");
+    const std::vector weights(pool_.size(), 3.0F);
+    const std::vector offsets(kAnchors, 0.4F);
+    const auto clustered = std::span(pool_).first(kAnchors * (1 + 4 * kAnchorRounds));
+    const NegativeSamples samples = backend.read_negatives(
+        *backend.draw_negatives({&fixed, fixed_side, pool_, weights, clustered, offsets, 200, kTemperature}));
+    recorder.record(backend, *upload(backend, samples.anchors), samples.anchors.shape());
+    recorder.begin("draw_negatives (samples)");
+    std::vector<double> totals;
+    for (RowIndex a = 0; a < kAnchors; ++a) {
+      const std::span<const float> values = samples.lists.view().row_values(a);
+      totals.push_back(std::accumulate(values.begin(), values.end(), 0.0));
+    }
+    recorder.record(totals, 1, 0.03);
+  }
+
+  [[nodiscard]] NegativeSamples given_samples() const {
+    NegativeSamples samples{table_of(Side::kItems, kAnchors), {kAnchors, kFixedRows, {0}, {}, {}}};
+    for (RowIndex a = 0; a < kAnchors; ++a) {
+      samples.anchors.row(a).back() = 0.0F;
+      for (RowIndex row = a; row < kFixedRows; row += 11 + a) {
+        samples.lists.columns.push_back(row);
+        samples.lists.values.push_back(static_cast<float>(1 + row % 5));
+      }
+      samples.lists.offsets.push_back(samples.lists.columns.size());
+    }
+    return samples;
+  }
+
+  void step(Backend& backend, const Buffer& fixed, Side side, Recorder& recorder) const {
+    constexpr double kRoundedWeights = 1e-2;  // Tensor cores take the weights of the negatives in bf16.
+    recorder.begin(side == Side::kUsers ? "softmax_step (users)" : "softmax_step (items)");
+    const FactorTable start = table_of(side, ratings_.rows);
+    const auto target = upload(backend, start);
+    const auto ratings = backend.load_ratings(ratings_.view());
+    const auto negatives = backend.load_negatives(given_samples());
+    const RowRange rows{0, ratings_.rows};
+    backend.softmax_step(
+        {ratings.get(), &fixed, negatives.get(), target.get(), rows, {side, kTemperature, 1.0F, 0.1F, 2.0F}});
+    recorder.record(backend, *target, start.shape(), kRoundedWeights);
+    if (side == Side::kItems) return;
+    recorder.begin("entry_loss");
+    const Objective objective{.kind = ObjectiveKind::kImplicitSoftmax, .temperature = kTemperature};
+    recorder.record(backend.entry_loss(*ratings, rows, *upload(backend, start), fixed, objective));
+  }
+
+  std::uint32_t rank_;
+  CompressedMatrix ratings_{0, kFixedRows, {0}, {}, {}};
+  std::vector<RowIndex> pool_;
+};
+
 // -- running a check --
 
 using Problem = std::function<void(Backend&, Recorder&)>;
@@ -380,6 +475,8 @@ std::string check_gpu_solver(const CudaOptions& options, const MemoryShape& shap
     // Only the reference backend can follow the GPU's order of SGD updates.
     const bool is_sgd = kind.solver == MemoryShape::Solver::kSgd;
     const auto cpu = is_sgd ? make_reference_backend(cuda_sgd_limits()) : make_cpu_backend(pool);
+    if (kind.solver == MemoryShape::Solver::kSoftmax)
+      return self_check::compare(options, name, self_check::SoftmaxProblem(kind), *cpu);
     return self_check::compare(options, name, self_check::SolverProblem(kind), *cpu);
   });
 }

@@ -39,6 +39,7 @@ PARTITIONED = ("replication.layout=partitioned",)
 SYSTEMS = ("replication.collective=grams", "solver.inner=cholesky")
 SGD = ("solver.kind=sgd", "compute.deterministic=true")
 EVENTUAL = ("replication.level=eventual",)
+SOFTMAX = (*IMPLICIT, "model.loss=softmax", "model.regularization=", "solver.negatives=64")
 
 
 @unittest.skipUnless(pathlib.Path(EMULATED).is_file(), "this build has no program with the GPU emulator")
@@ -181,6 +182,27 @@ class SimulatedGpuTest(LaunchingTest):
                 self.train(2, *settings, gpu="late,no_kernels")
                 peak = self.read("0.json")["peak_bytes"]
                 finished = self.attempt(2, *settings, gpu=f"late,no_kernels,memory={peak}")
+                self.assertRegex(finished.stderr, "needs about .*, but the GPU has only")
+
+    def test_the_softmax_loss_trains_in_every_layout(self):
+        self.make_data()
+        settings = (*SOFTMAX, "model.rank=20")
+        self.assertEqual(self.train(1, *settings), self.train(2, *settings, *REPLICATED))
+        for layout, delta in ((PARTITIONED, 0.02), (EVENTUAL, 0.2)):
+            with self.subTest(layout=layout):
+                on_gpus = self.train(2, *settings, *layout)[1]
+                on_cpus = self.train(2, *settings, *layout, "compute.backend=cpu")[1]
+                self.assertAlmostEqual(on_gpus / on_cpus, 1, delta=delta)
+
+    def test_the_softmax_loss_only_queues_work_and_fits(self):
+        self.make_data(users=160000, items=4000, entries=300000)
+        for workers, layout in ((1, ()), (2, PARTITIONED)):
+            with self.subTest(layout=layout):
+                counts = self.counts_per_epoch(workers, *SOFTMAX, *layout)
+                self.assertLessEqual(counts["synchronizations"], 4)
+                self.assertLess(counts["bytes_to_host"], 50000)
+                gpu = f"late,no_kernels,memory={self.read('0.json')['peak_bytes']}"
+                finished = self.attempt(workers, *SOFTMAX, *layout, "model.rank=64", gpu=gpu)
                 self.assertRegex(finished.stderr, "needs about .*, but the GPU has only")
 
     def lose_a_worker(self, settings, launcher):
