@@ -419,7 +419,7 @@ double CudaBackend::grid_loss(const Buffer& buffer, const Buffer& users, const B
   sum_penalties(on, y, std::array{RowRange{0, y.shape.rows}}, terms.items, {&item_penalty, 1});
   if (!grid.entries.empty()) {
     const ChunkParts cut = grid_pieces(grid);
-    DeviceSums sums(on, cut, LossMeasure::kSums);
+    DeviceSums sums(on, cut, SquaredMeasure::kSums);
     GridScoreArguments a;
     a.tables = score_tables(x, y, objective.mean);
     a.entries.pairs = reinterpret_cast<const uint2*>(grid.entries.data());
@@ -427,7 +427,7 @@ double CudaBackend::grid_loss(const Buffer& buffer, const Buffer& users, const B
     a.parts = grid.parts.data();
     a.end_piece = cut.pieces;
     a.sums = sums.pieces.data();
-    score(stream_, a, LossMeasure{objective});
+    score(stream_, a, SquaredMeasure{});
     sums.add_up(on, {cut.parts.size()}, {&entries, 1});
   }
   finish();

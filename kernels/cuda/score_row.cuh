@@ -52,6 +52,15 @@ struct LossMeasure {
   }
 };
 
+/// The same for explicit ratings only, which takes fewer registers.
+struct SquaredMeasure {
+  static constexpr unsigned kSums = 1;
+  [[nodiscard]] __device__ static double offset(const float* /*last_factor*/) { return 0.0; }
+  __device__ static void add(float value, double score, double (&sums)[kSums]) {
+    sums[0] += Objective{.kind = ObjectiveKind::kExplicit}.entry_loss(value, score);
+  }
+};
+
 /// The squared and the absolute error of a clamped prediction.
 struct ErrorMeasure {
   static constexpr unsigned kSums = 2;
