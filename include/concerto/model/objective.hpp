@@ -29,8 +29,8 @@ inline constexpr float kLargestNormalizer = 80.0F;
   return last_factor < 0.5F ? kLargestNormalizer : 8.0F + 1024.0F * (last_factor - 1.0F);
 }
 [[nodiscard]] constexpr float factor_of_normalizer(float normalizer) noexcept {
-  if (normalizer < -kLargestNormalizer) normalizer = -kLargestNormalizer;
-  return 1.0F + ((normalizer < kLargestNormalizer ? normalizer : kLargestNormalizer) - 8.0F) / 1024.0F;
+  const float raised = normalizer < -kLargestNormalizer ? -kLargestNormalizer : normalizer;
+  return 1.0F + ((raised < kLargestNormalizer ? raised : kLargestNormalizer) - 8.0F) / 1024.0F;
 }
 
 struct Objective {
