@@ -53,8 +53,9 @@ def peer_curves(train_file: str, test_file: str) -> dict[str, Any]:
     pairs = [np.loadtxt(file, dtype=np.int32, usecols=(0, 1)) for file in (train_file, test_file)]
     shape = tuple(np.vstack(pairs).max(0) + 1)
     is_held = np.random.default_rng(1).random(len(pairs[0])) < 0.1
-    train, test, fit, validation = (scipy.sparse.csr_matrix((np.ones(len(part), np.float32), tuple(part.T)), shape=shape)
-                                    for part in (*pairs, pairs[0][~is_held], pairs[0][is_held]))
+    train, test, fit, validation = (
+        scipy.sparse.csr_matrix((np.ones(len(part), np.float32), tuple(part.T)), shape=shape)
+        for part in (*pairs, pairs[0][~is_held], pairs[0][is_held]))
     peers: list[tuple[str, Trainer, list[dict[str, Any]], int, tuple[int, ...]]] = [
         ("implicit, BPR", bpr, [{"learning_rate": rate, "regularization": penalty} for rate in (0.03, 0.1)
                                 for penalty in (0.001, 0.01)], 60, (20, 60, 200)),

@@ -154,7 +154,7 @@ void softmax_sweep(benchmark::State& state) {
   }
   samples.lists.values.assign(samples.lists.columns.size(), 1.0F);
   const auto drawn = backend->load_negatives(std::move(samples));
-  for (auto _ : state)
+  while (state.KeepRunning())
     backend->softmax_step({ratings.get(), items.get(), drawn.get(), users.get(), {0, kUsers}, {.rate = 0.0F}});
   count_flops(state, 4.0 * kUsers * negatives * rank);
 }

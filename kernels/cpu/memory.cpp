@@ -53,7 +53,8 @@ std::uint64_t draw_bytes(const MemoryShape& shape, std::uint64_t width) {
   const std::uint64_t pool = std::min(rows, pool_size_for(rows, shape.negatives));
   const std::uint64_t anchors = anchors_for(rows);
   const std::uint64_t lanes = std::min<std::uint64_t>(anchors, shape.threads * cpu::kMostPanelLanes);
-  return (pool * (width + lanes + 4) + anchors * shape.negatives * 6 + 3 * std::min(rows, 1U << 18U)) * sizeof(float);
+  const std::uint64_t grouped = std::min(rows, 1U << 18U);
+  return (pool * (width + lanes + 4) + anchors * shape.negatives * 6 + 3 * grouped) * sizeof(float);
 }
 
 std::uint64_t scratch_bytes(const MemoryShape& shape, std::uint64_t width) {

@@ -99,6 +99,7 @@ std::vector<float> sums_of_row(const SoftmaxStep& step, RowIndex row) {
   const double scale =
       push_scale(terms, dot(direction, direction) == 0.0, static_cast<float>(weight), static_cast<float>(mass));
   std::vector<float> sums;
+  sums.reserve(softmax_sum_floats(fixed.rank()));
   for (std::size_t c = 0; c < pull.size(); ++c) sums.push_back(static_cast<float>(pull[c] - scale * push[c]));
   sums.push_back(static_cast<float>(weight));
   sums.push_back(static_cast<float>(mass));

@@ -96,8 +96,8 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
     """Returns the parameters that store the result of a search, including an updated copy of `settings`."""
     # If the search chose between the losses, the settings of the other loss no longer apply.
     is_softmax = ("model.loss", "softmax") in found
-    parameters: dict[str, Any] = dict.fromkeys(
-        ("regularization", "alpha", "unobserved_weight", "solver") if is_softmax else ("loss", "temperature", "balance"))
+    parameters: dict[str, Any] = dict.fromkeys(("regularization", "alpha", "unobserved_weight", "solver")
+                                               if is_softmax else ("loss", "temperature", "balance"))
     others = {key: value for key, value in (settings or {}).items() if not _is_of_other_loss(key, is_softmax)}
     for key, value in found:
         if key in _NAMES:

@@ -226,7 +226,7 @@ Config with_earlier_values(Config config, const std::function<std::optional<doub
     if (!value || *value < 0.0 || key == "solver.epochs" || std::erase(config.unnamed, key) == 0) continue;
     const config::KeyKind& kind = config::find_rule(key)->kind;
     if (const auto* real = std::get_if<config::RealKey>(&kind)) real->at(config) = *value;
-    if (const auto* real = std::get_if<config::OptionalRealKey>(&kind)) real->at(config) = *value;
+    if (const auto* real = std::get_if<config::OptionalRealKey>(&kind)) real->at(config) = value;
   }
   return config;
 }

@@ -22,6 +22,7 @@ struct Explanation {
 
 /// `history`: rows of `items`; `values` one for each, or empty where each is 1. The score is that of the user folded in
 /// from these entries (fold_in.hpp), to rounding. O(items * rank^2) where unobserved pairs count, and O(rank^3).
+/// With the softmax loss, the parts are cosine similarities to the item, and score() has no meaning.
 [[nodiscard]] Explanation explain(const FactorTable& items, const Objective& objective,
                                   std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
                                   ThreadPool& pool);

@@ -108,7 +108,7 @@ HWY_INLINE Vec bounded_exp2(Vec x) {
   const Vec rest = hn::Sub(x, hn::ConvertTo(d, whole));
   Vec power = hn::MulAdd(rest, hn::Set(d, 0.00966637F), hn::Set(d, 0.0559220F));
   power = hn::MulAdd(rest, power, hn::Set(d, 0.2402235F));
-  power = hn::MulAdd(rest, power, hn::Set(d, 0.6931210F));
+  power = hn::MulAdd(rest, power, hn::Set(d, 0.6931210F));  // NOLINT(modernize-use-std-numbers): a fitted coefficient
   power = hn::MulAdd(rest, power, hn::Set(d, 1.0F));
   return hn::BitCast(d, hn::Add(hn::BitCast(integers, power), hn::ShiftLeft<23>(whole)));
 }

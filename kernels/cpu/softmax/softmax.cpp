@@ -155,7 +155,7 @@ void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowInde
   const std::span<float> sums(pulls + width * kPanel, softmax_sum_floats(view.fixed->rank()));
   look_ahead(view, rows, scratch);
   RowsAhead{scratch.ahead, width}.fetch(scratch.ahead.size());
-  HWY_ALIGN float weights[kPanel];
+  HWY_ALIGN float weights[kPanel] = {};
   HWY_ALIGN float masses[kPanel];
   for (std::size_t first = 0; first < rows.size(); first += kPanel) {
     const std::span<const RowIndex> some = rows.subspan(first, std::min(kPanel, rows.size() - first));

@@ -101,7 +101,7 @@ __global__ void __launch_bounds__(kSampleBlock) sample_candidates(DrawArguments 
   std::uint64_t own = 0;
   for (std::uint32_t j = begin; j < end; ++j) own += fixed_point(probability(j));
   std::uint64_t running = fixed_point(a.offsets[anchor]) + sum_of_threads(own, threadIdx.x);
-  const std::uint64_t longest = std::uint64_t{a.negatives < a.pool_size ? a.negatives + 1 : a.pool_size};
+  const auto longest = std::uint64_t{a.negatives < a.pool_size ? a.negatives + 1 : a.pool_size};
   for (std::uint32_t j = begin; j < end; ++j) {
     const std::uint64_t place = running >> 32U;
     const float p = probability(j);

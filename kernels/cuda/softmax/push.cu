@@ -199,11 +199,11 @@ struct WarpRows {
 #pragma unroll
     for (unsigned n = 0; n < 2; ++n) {
       const unsigned j = first + 8 * n + lane % 4 * 2;
-      const float4 terms = *reinterpret_cast<const float4*>(exponents + 2 * j);
+      const float4 terms = *reinterpret_cast<const float4*>(exponents + std::size_t{2} * j);
 #pragma unroll
       for (unsigned half = 0; half < 2; ++half) {
         const float low =
-            masked_power(fmaf(scale, cosines[n][2 * half], fmaf(lasts[half], terms.x, terms.y)), masks[half], j);
+            masked_power(fmaf(scale, cosines[n][std::size_t{2} * half], fmaf(lasts[half], terms.x, terms.y)), masks[half], j);
         const float high = masked_power(fmaf(scale, cosines[n][2 * half + 1], fmaf(lasts[half], terms.z, terms.w)),
                                         masks[half], j + 1);
         masses[half] += low + high;
@@ -255,7 +255,7 @@ __global__ void __launch_bounds__(kPushBlock, 2) push_in_bf16(SoftmaxBatch b) {
     if (threadIdx.x / 32 * 16 >= tile.size) continue;
 #pragma unroll 1
     for (unsigned j = 0; j < Stage::kNegatives; j += 16)
-      rows.add(stages[word % 2], j, tile.exponents + 2 * first, masks);
+      rows.add(stages[word % 2], j, tile.exponents + std::size_t{2} * first, masks);
   }
   rows.store(b, tile);
 }

@@ -59,7 +59,8 @@ class SoftmaxTest(ElasticJobsTest):
     def test_a_job_survives_a_lost_worker(self):
         for settings in (REPLICATED, PARTITIONED, ("replication.level=bounded",)):
             with self.subTest(settings=settings):
-                job = self.start_job(3, *settings, "solver.epochs=30", "emulation.pace=20", options=["--max-restarts", 1])
+                job = self.start_job(3, *settings, "solver.epochs=30", "emulation.pace=20",
+                                     options=["--max-restarts", 1])
                 while job.await_epoch() < 5:
                     pass
                 self.signal_rank(1)
@@ -76,7 +77,8 @@ class SoftmaxTest(ElasticJobsTest):
         self.assertIsNone(self.read_json("report.json")["config"]["model"]["balance"])
 
     def test_workers_wait_for_a_comparison_that_outlasts_the_rendezvous_limit(self):
-        err = self.train(2, "model.loss=auto", "solver.epochs=200", "cluster.meet_limit_ms=1000", *SNAPSHOTS[:1], "--resume")
+        err = self.train(2, "model.loss=auto", "solver.epochs=200", "cluster.meet_limit_ms=1000", SNAPSHOTS[0],
+                         "--resume")
         self.assertIn("comparing the two losses", err)
 
     def test_five_epochs_learn_the_groups(self):
@@ -130,7 +132,8 @@ class SoftmaxTest(ElasticJobsTest):
             self.assertIn(words, self.train(0, *settings, status=2))
 
     def test_tune_searches_the_keys_of_the_loss(self):
-        out = self.call(PROGRAM, "tune", "run.toml", "--budget", "120 epochs", "--epochs", 15, "--out", "tuned.toml").stdout
+        out = self.call(PROGRAM, "tune", "run.toml", "--budget", "120 epochs", "--epochs", 15,
+                        "--out", "tuned.toml").stdout
         trials = re.findall(r"temperature ([\d.]+), popularity ([\d.]+), balance ([\d.]+)", out)
         self.assertTrue(all(len(set(values)) == 3 for values in zip(*trials[:7], strict=True)), out)
         self.call(PROGRAM, "train", "tuned.toml")
