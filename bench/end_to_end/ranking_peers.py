@@ -8,8 +8,8 @@ from typing import Any
 
 import numpy as np
 import scipy.sparse
-from implicit.cpu.bpr import BayesianPersonalizedRanking
-from lightfm import LightFM
+from implicit.cpu.bpr import BayesianPersonalizedRanking  # type: ignore[import-not-found]
+from lightfm import LightFM  # type: ignore[import-not-found]
 
 # Trains for more and more epochs, and yields the epochs, the seconds so far, and the factors of users and items.
 Trainer = Callable[[Any, dict[str, Any], tuple[int, ...]], Iterator[tuple[int, float, Any, Any]]]

@@ -25,8 +25,8 @@ struct SearchData {
 
 class SettingSearch {
  public:
-  /// `given` is the configuration as the user gave it. The arguments outlive this. With model.loss = "auto", this compares the losses
-  /// first, and the search is for the better one.
+  /// `given` is the configuration as the user gave it. The arguments outlive this. With model.loss = "auto", this
+  /// compares the losses first, and the search is for the better one.
   SettingSearch(const Config& given, Engine& engine, const SearchData& data, const Metric& metric,
                 const SearchBudget& budget, std::stop_token stop, const Log& log);
   ~SettingSearch();

@@ -202,8 +202,8 @@ struct WarpRows {
       const float4 terms = *reinterpret_cast<const float4*>(exponents + std::size_t{2} * j);
 #pragma unroll
       for (unsigned half = 0; half < 2; ++half) {
-        const float low =
-            masked_power(fmaf(scale, cosines[n][std::size_t{2} * half], fmaf(lasts[half], terms.x, terms.y)), masks[half], j);
+        const float low = masked_power(
+            fmaf(scale, cosines[n][std::size_t{2} * half], fmaf(lasts[half], terms.x, terms.y)), masks[half], j);
         const float high = masked_power(fmaf(scale, cosines[n][2 * half + 1], fmaf(lasts[half], terms.z, terms.w)),
                                         masks[half], j + 1);
         masses[half] += low + high;
