@@ -123,7 +123,8 @@ class Fit {
         weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_), outweighing * per_both() / side)));
     const double of_noise = share_of_clicks() * noise_edge();
     // Long rows dominate the noise, so a few very popular items count as much as dense data.
-    const double length = std::max(per_both() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0);
+    const double length =
+        std::max({per_both() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0, per_user_ / items_ / 0.02});
     const double penalty = std::clamp(1.1, of_noise * std::min(1.0, std::pow(length, 1.1)), of_noise);
     set("model.regularization", config_.model.regularization,
         weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));

@@ -31,7 +31,7 @@ constexpr auto kKeySynonyms = std::to_array<KeySynonyms>({
      "reg regparam regall reglambda lambda l2 l2reg weightdecay useralpha itemalpha alphaw alphah"},
     {"model.regularization_exponent", "the exponent of the penalty", "nu regexp"},
     {"model.unobserved_weight", "the weight of unobserved pairs", "alpha0"},
-    {"model.objective", "the choice between explicit and implicit feedback", "implicitprefs implicit loss"},
+    {"model.objective", "the choice between explicit and implicit feedback", "implicitprefs implicit"},
     {"model.biases", "the switch for biases", "bias biased usebias usebiases"},
     {"model.seed", "the random seed", "randomstate randomseed"},
     {"model.init_stddev", "the scale of the initial factors", "initstd initstddev stddev stdev"},

@@ -31,9 +31,9 @@ double concentration_of(const FactorTable& table) {
 Collapse collapse_of(const FactorTable& items, const Objective& objective) {
   const double concentration = concentration_of(items);
   const double drift = (objective.balance - 1.0) * concentration;
-  if (concentration < 0.45 || drift < 0.22) return {};
+  if (drift < 0.17) return {};
   return {
-      drift < 0.5 ? Collapse::Degree::kPartial : Collapse::Degree::kComplete,
+      drift < 0.5 || concentration < 0.5 ? Collapse::Degree::kPartial : Collapse::Degree::kComplete,
       fmt::format("the items point in similar directions (their mean has length {:.2f}); lower model.balance ({:g})",
                   concentration, objective.balance)};
 }

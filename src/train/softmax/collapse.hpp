@@ -11,7 +11,6 @@
 namespace concerto {
 
 struct Collapse {
-  /// On CiteULike-a, a partial collapse lowered recall by 15 %, and a complete one by more than 25 %.
   enum class Degree : std::uint8_t { kNone, kPartial, kComplete };
   Degree degree = Degree::kNone;
   std::string advice;

@@ -119,9 +119,11 @@ class SoftmaxTest(ElasticJobsTest):
 
     def test_a_collapsed_model_is_not_saved(self):
         for ranks in (0, 2):
-            err = self.train(ranks, "model.balance=4", status=2)
+            err = self.train(ranks, "model.balance=10", status=2)
             self.assertIn("into a collapse", err)
             self.assertEqual(self.outputs(), [])
+        self.assertIn("has begun to collapse", self.train(0, "model.balance=2.8"))
+        self.assertNotIn("collapse", self.train(0))
 
     def test_keys_of_the_other_loss_are_errors(self):
         for settings, words in ((("model.regularization=0.1",), "model.regularization belongs to the squared loss"),

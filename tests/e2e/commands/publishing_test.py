@@ -232,7 +232,7 @@ class PublishingTest(ProgramTest):
                                           capture_output=True, text=True, timeout=60, check=False)
                 self.assertIn(finished.returncode, (0, 1, 2, 127), finished.stderr)  # 127: not even its libraries fit
                 if finished.returncode != 0:
-                    self.assertRegex(finished.stderr, r"(?i)memory|loading shared|gave 1 of 2 threads")
+                    self.assertRegex(finished.stderr, r"(?i)memory|loading shared|only 1 of 2 threads")
 
 
 if __name__ == "__main__":

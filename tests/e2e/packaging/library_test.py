@@ -78,7 +78,7 @@ class LibraryTest(unittest.TestCase):
             self.assertGreater(len(released), 50)
             # No program could call these.
             private = ("11Recommender7measureE", "11Recommender10entries_ofE", "5IdMap9set_orderE",
-                       "5IdMap10set_labelsE")
+                       "5IdMap10set_labelsE", "13SweepMeasures13loss_of_usersE")
             self.assertEqual({symbol for symbol in released - defined if not any(part in symbol for part in private)},
                              set())
 

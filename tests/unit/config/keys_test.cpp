@@ -38,7 +38,7 @@ TEST(ConfigKeys, AreDistinctAndExplained) {
     EXPECT_FALSE(one.help.empty()) << one.name;
     EXPECT_EQ(one.help.find('\n'), std::string::npos) << one.name;
   }
-  EXPECT_EQ(names.size(), 122U);
+  EXPECT_EQ(names.size(), 127U);
 }
 
 TEST(ConfigKeys, DefaultsShownAreThoseOfADefaultConfig) {
@@ -85,11 +85,12 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("header": "auto", "encoding": null, "missing": "error", "duplicates": "last", )"
       R"("min_value": null, "max_value": null, "outliers": "cap", "min_count": 1, "ids": "auto", "users": 0, "items": 0, "split": null, )"
       R"("columns": null}, )"
-      R"("model": {"objective": "explicit", "rank": 64, "defaults": "fixed", "biases": false, "bias_regularization": null, )"
+      R"("model": {"objective": "explicit", "loss": "squared", "rank": 64, "defaults": "fixed", "biases": false, "bias_regularization": null, )"
       R"("regularization": 0.07, "regularization_exponent": 1.0, "values": "ignore", "unobserved_weight": null, )"
-      R"("alpha": null, "confidence": "one_plus", "nonnegative": false, "seed": 1, "init_stddev": 0.1, )"
+      R"("alpha": null, "confidence": "one_plus", "temperature": null, "balance": null, "popularity": 0.6, )"
+      R"("nonnegative": false, "seed": 1, "init_stddev": 0.1, )"
       R"("warm_start": null, "half_life": null}, )"
-      R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "cg_tolerance": 0.0, "slice": 128, )"
+      R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "cg_tolerance": 0.0, "slice": 128, "negatives": 512, )"
       R"("momentum": 0.0, "accelerate": false, "epochs": 15, )"
       R"("learning_rate": 0.05, "decay": 0.0, "value_scale": 1.0, "stop_after": 0, "stop_metric": null, "refit": false}, )"
       R"("compute": {"backend": "auto", "threads": 0, "deterministic": false, "gather": "bf16", )"
