@@ -57,7 +57,7 @@ def chart(cases: Cases, threads: int) -> str:
 
 def recall_chart(curves: dict[str, Any]) -> str:
     def x_of(seconds: float) -> float:
-        return 60 + 250 * math.log10(seconds / 0.25)
+        return 60 + 230 * math.log10(seconds / 0.25)
 
     def y_of(recall: float) -> float:
         return 320 - 1400 * recall

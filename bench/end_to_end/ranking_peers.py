@@ -1,6 +1,7 @@
 """Recall@20 against training time for implicit's BPR and LightFM's WARP, with 64 factors and two threads.
 
-Each library's settings are chosen on a tenth of the training data, from a small grid.
+Each library's settings are chosen on a tenth of the training data, from a small grid. Recall is estimated from a
+fifth of the users.
 """
 import time
 from collections.abc import Callable, Iterator
@@ -58,14 +59,14 @@ def peer_curves(train_file: str, test_file: str) -> dict[str, Any]:
         for part in (*pairs, pairs[0][~is_held], pairs[0][is_held]))
     peers: list[tuple[str, Trainer, list[dict[str, Any]], int, tuple[int, ...]]] = [
         ("implicit, BPR", bpr, [{"learning_rate": rate, "regularization": penalty} for rate in (0.03, 0.1)
-                                for penalty in (0.001, 0.01)], 60, (20, 60, 200)),
+                                for penalty in (0.001, 0.01)], 30, (10, 30, 100)),
         ("LightFM, WARP", warp, [{"learning_rate": rate, "max_sampled": sampled, "item_alpha": 1e-5, "user_alpha": 1e-5}
-                                 for rate, sampled in ((0.05, 10), (0.05, 50), (0.1, 50))], 5, (2, 6, 20))]
+                                 for rate, sampled in ((0.05, 10), (0.05, 40), (0.1, 40))], 2, (2, 5, 12))]
     results = {}
     for label, trainer, grid, trial, lengths in peers:
-        scores = [recall(*next(trainer(fit, settings, (trial,)))[2:], fit, validation, 10) for settings in grid]
+        scores = [recall(*next(trainer(fit, settings, (trial,)))[2:], fit, validation, 15) for settings in grid]
         best = grid[int(np.argmax(scores))]
         results[label] = {"grid": grid, "validation": scores, "settings": best, "points": [
-            {"epochs": epochs, "seconds": seconds, "recall@20": recall(users, items, train, test)}
+            {"epochs": epochs, "seconds": seconds, "recall@20": recall(users, items, train, test, 5)}
             for epochs, seconds, users, items in trainer(train, best, lengths)]}
     return results
