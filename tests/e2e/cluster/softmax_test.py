@@ -119,7 +119,8 @@ class SoftmaxTest(ElasticJobsTest):
 
     def test_a_collapsed_model_is_not_saved(self):
         for ranks in (0, 2):
-            err = self.train(ranks, "model.balance=10", status=2)
+            err = (self.await_end(self.start_ranks(ranks, "model.balance=10"), 1, 2) if ranks
+                   else self.train(0, "model.balance=10", status=2))
             self.assertIn("into a collapse", err)
             self.assertEqual(self.outputs(), [])
         self.assertIn("has begun to collapse", self.train(0, "model.balance=2.8"))
