@@ -161,7 +161,7 @@ class FittedModel:
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         files = state.pop("_files", None)
-        self.__dict__.update(state, _known_ids={})
+        self.__dict__.update(dict.fromkeys(("loss", "temperature", "balance")) | state, _known_ids={})
         if files is not None:
             self._model = _trained.open_files(files, self.threads)
 

@@ -90,10 +90,6 @@ class Factorization(FittedModel):
     """
 
     _PARAMETERS = (*KEYS, "columns", "settings", "progress")
-    # Pickles of earlier versions lack these parameters.
-    loss: str | None = None
-    temperature: float | None = None
-    balance: float | None = None
 
     def __init__(self, objective: str = "explicit", solver: str | None = None, rank: int | None = 64, *,
                  epochs: int | None = None, regularization: float | None = None, alpha: float | None = None,
