@@ -115,17 +115,19 @@ class Fit {
           0.6 * confidence * noise_edge() / penalized(per_both()));
       return;
     }
-    // The more items a user has, the more it means that another item is missing. On large, sparse data, unobserved
-    // pairs together must still outweigh the interactions several times.
-    const double side = std::sqrt(users_ * items_);
-    const double outweighing = std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8));
-    set("model.unobserved_weight", config_.model.unobserved_weight,
-        weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_), outweighing * per_both() / side)));
-    const double of_noise = share_of_clicks() * noise_edge();
     // Long rows dominate the noise, so a few very popular items count as much as dense data.
     const double length =
         std::max({per_both() / 70.0, std::sqrt(per_user_ * shape_.item_crowd) / 130.0, per_user_ / items_ / 0.02});
-    const double penalty = std::clamp(1.1, of_noise * std::min(1.0, std::pow(length, 1.1)), of_noise);
+    // The more items a user has, the more it means that another item is missing. On large, sparse data, unobserved
+    // pairs together must still outweigh the interactions several times.
+    const double side = std::sqrt(users_ * items_);
+    const double outweighing =
+        std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8)) * std::clamp(2.0 - 2.0 * length, 0.0, 1.0);
+    set("model.unobserved_weight", config_.model.unobserved_weight,
+        weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_), outweighing * per_both() / side)));
+    const double of_noise = share_of_clicks() * noise_edge();
+    const double share = std::min(1.0, std::max(std::pow(length, 1.1), 2.0 * length - 0.6));
+    const double penalty = std::clamp(1.1, share * of_noise, of_noise);
     set("model.regularization", config_.model.regularization,
         weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));
   }
