@@ -108,7 +108,7 @@ Publication publish_locally(const TrainingSetup& setup, const Model& model, Trai
   TrainResult& result = outcome.result;
   Publication publication =
       judge_model(output, setup.options, model, run,
-                  {outcome.last_epochs(), result.kept_epoch, result.final_test, outcome.popularity,
+                  {outcome.last_epochs(), result.kept_epoch, result.final_loss, result.final_test, outcome.popularity,
                    is_before_refit ? outcome.awaited_sizes_json : model.trained_json},
                   result, was_terminated, log);
   publication.target.keeps_seen = output.keep_seen;

@@ -19,11 +19,6 @@ namespace {
 
 namespace fs = std::filesystem;
 
-std::optional<double> loss_of(const std::vector<EpochRecord>& epochs, std::uint32_t epoch) {
-  const auto found = std::ranges::find(epochs, epoch, &EpochRecord::epoch);
-  return found == epochs.end() ? std::nullopt : found->loss;
-}
-
 std::string setting_for_loss(const TrainOptions& options) {
   if (options.solver == SolverKind::kSgd)
     return fmt::format("lower solver.learning_rate ({:g})", options.learning_rate);
@@ -125,7 +120,7 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   constexpr double kMoreThanNoise = 0.01;
   std::vector<std::string> doubts;
   const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
-  const std::optional<double> kept = loss_of(facts.epochs, facts.kept_epoch);
+  const std::optional<double> kept = facts.loss;
   // The softmax loss of different epochs has different temperatures.
   if (kept && first != facts.epochs.end() && !options.objective.is_softmax() &&
       *kept > *first->loss + kMoreThanNoise * std::fabs(*first->loss)) {

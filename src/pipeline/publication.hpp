@@ -50,6 +50,7 @@ struct Publication {
 struct TrainedFacts {
   const std::vector<EpochRecord>& epochs;
   std::uint32_t kept_epoch = 0;
+  std::optional<double> loss;
   const std::optional<MetricValues>& test;
   const std::optional<MetricValues>& popularity;
   const std::string& trained_json;  ///< as the model has it (setup/provenance.hpp)

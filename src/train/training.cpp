@@ -121,6 +121,7 @@ MeasurePlan Training::plan_of(std::uint32_t epoch) const {
   MeasurePlan plan = plan_measures(options, is_evaluated, run_.test.own != nullptr, run_.validation.own != nullptr);
   plan.has_digests = sharding.ranks > 1 && sharding.digest_every > 0 &&
                      (epoch % sharding.digest_every == 0 || epoch == options.epochs);
+  plan.has_loss |= sharding.only_concludes;  // Asynchronous training can end before its slowest block's last epoch.
   if (is_evaluated && epoch != options.epochs) plan.test_one_in = sampled_one_in(run_.options, run_.test.whole);
   return plan;
 }
@@ -349,15 +350,17 @@ void Training::measure_result() {
   measures_.measure(plan_of_result(), false);
 }
 
+void Training::require_no_collapse() const {
+  if (!run_.objective.is_softmax()) return;
+  const Collapse collapse = collapse_of(run_.items.store.factors(), run_.objective);
+  if (collapse.degree != Collapse::Degree::kComplete) return;
+  throw Error(ErrorCode::kBadInput, fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice),
+              fmt::format("epoch {}", kept_.epoch));
+}
+
 void Training::take_result() {
   if (!measures_.is_finite()) throw diverged_error(run_.options, values_, kept_.epoch);
-  if (run_.objective.is_softmax()) {
-    const Collapse collapse = collapse_of(run_.items.store.factors(), run_.objective);
-    if (collapse.degree == Collapse::Degree::kComplete) {
-      throw Error(ErrorCode::kBadInput, fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice),
-                  fmt::format("epoch {}", kept_.epoch));
-    }
-  }
+  require_no_collapse();
   if (auto test = measures_.test()) kept_.test = std::move(test);
   if (auto validation = measures_.validation()) kept_.validation = std::move(validation);
 }
@@ -378,6 +381,8 @@ TrainResult Training::finish() {
   result.mean = run_.objective.mean;
   result.lowest_value = values_.low;
   result.highest_value = values_.high;
+  const auto kept = std::ranges::find(course_.epochs, kept_.epoch, &EpochRecord::epoch);
+  if (kept != course_.epochs.end()) result.final_loss = kept->loss;
   result.epochs = std::move(course_.epochs);
   result.kept_epoch = kept_.epoch;
   result.was_stopped = was_stopped_;

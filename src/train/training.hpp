@@ -175,6 +175,8 @@ class Training {
   /// One more half-sweep over the users of `owner`, without momentum.
   void settle_users_of(Rank owner);
 
+  void require_no_collapse() const;
+
   // adopted_course.cpp
   /// Is `epoch`, which has just been measured, still to be decided? Else training had ended before it.
   [[nodiscard]] bool take_adopted_course(std::uint32_t epoch);

@@ -94,6 +94,7 @@ struct TrainResult {
   bool stopped_early = false;              ///< by stop_after
   std::optional<MetricValues> final_test;  ///< of the kept epoch; of a sample if was_stopped
   std::optional<MetricValues> final_validation;
+  std::optional<double> final_loss;  ///< of the kept epoch, if it was measured
 };
 
 /// Called after each step (share of the epoch done, in [0, 1]) and after each epoch. From the training thread.

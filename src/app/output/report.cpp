@@ -85,10 +85,6 @@ void add_publication(const Publication& publication, Json& json) {
   json["reasons"] = publication.reasons;
 }
 
-const std::vector<EpochRecord>& epochs_of_model(const TrainReport& report) {
-  return report.refit ? report.refit->epochs : report.epochs;
-}
-
 Json final_json(const TrainReport& report) {
   const double per_epoch = seconds_per_epoch(report.epochs);
   Json json;
@@ -97,9 +93,7 @@ Json final_json(const TrainReport& report) {
   json["popularity"] = report.popularity ? pairs_json(report.popularity->values) : Json::object();
   if (report.item_to_item) json["item_to_item"] = pairs_json(report.item_to_item->values);
   if (report.test) json["evaluated"] = counts_json(*report.test);
-  const std::vector<EpochRecord>& epochs = epochs_of_model(report);
-  const auto kept = std::ranges::find(epochs, report.kept_epoch, &EpochRecord::epoch);
-  json["loss"] = kept != epochs.end() && kept->loss ? Json(*kept->loss) : Json(nullptr);
+  json["loss"] = report.loss ? Json(*report.loss) : Json(nullptr);
   json["kept_epoch"] = report.kept_epoch;
   json["ended"] = report.ended;
   json["train_seconds"] = train_seconds(report.epochs);

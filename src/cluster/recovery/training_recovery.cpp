@@ -289,6 +289,7 @@ Salvage Training::salvage() {
                         all_finite(run_.items.store.factors(), run_.items.all_rows()) &&
                         loss <= highest_loss(run_.objective, values_, users.entries.entries());
   if (!is_sound) throw diverged_error(run_.options, values_, kept_.epoch);
+  require_no_collapse();
   for (Rank owner = 0; owner < run_.sharding.ranks; ++owner) {
     if (owner == run_.sharding.rank || (!run_.are_users_apart && !is_partitioned)) {
       if (has_backend_users && is_kept_unsettled()) settle_users_of(owner);

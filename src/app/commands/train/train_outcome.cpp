@@ -92,6 +92,7 @@ void complete_report(TrainRun& run, const TrainResult& result, TrainReport& repo
   report.data.mean = result.mean;
   report.epochs = result.epochs;
   report.kept_epoch = result.kept_epoch;
+  report.loss = result.final_loss;
   report.ended = ending(result);
   report.test = result.final_test;
   report.validation = result.final_validation;

@@ -44,6 +44,7 @@ TEST(Report, HoldsWhatTheRunSaid) {
   report.epochs[1].loss = 12.5;
   report.epochs[1].test = {{"recall@20", 0.25}};
   report.kept_epoch = 2;
+  report.loss = 12.5;
   report.ended = "epochs";
   report.device_bytes = 123456789;
   report.test = MetricValues{{{"recall@20", 0.25}}, 10, 2, 0, 0};
