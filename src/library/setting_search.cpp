@@ -22,11 +22,10 @@ namespace {
 using Clock = std::chrono::steady_clock;
 
 /// Measuring all users of large data takes longer than training. Rows are in random order, so the first are a sample.
-void keep_some_users(HeldOut& part) {
-  constexpr RowIndex kEnoughUsers = 10'000;
+void keep_some_users(HeldOut& part, RowIndex enough) {
   const CompressedRows all = part.known.view();
   RowIndex end = 0;
-  for (RowIndex users = 0; end < all.rows && users < kEnoughUsers; ++end) users += all.count(end) > 0 ? 1 : 0;
+  for (RowIndex users = 0; end < all.rows && users < enough; ++end) users += all.count(end) > 0 ? 1 : 0;
   if (end == all.rows) return;
   const std::vector<RowRange> rows = {{0, end}};
   part.known = keep_rows(all, rows);
@@ -141,7 +140,8 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   space_ = tune::space_of(config, shape);
   if (data.is_borrowed) shape.entries += data.validation.entries();
   whole_space_ = tune::space_of(config, shape);
-  keep_some_users(data.validation);
+  // Softmax trials are whole runs, whose scores differ by less than the noise of a small sample.
+  keep_some_users(data.validation, config.model.loss == "softmax" ? 40'000 : 10'000);
   trainer_ = std::make_unique<TrialTrainer>(engine, data.train, data.validation, metric, budget, std::move(stop));
 }
 

@@ -53,6 +53,10 @@ std::vector<Point> round_around(const Point& centre, const Space& space, const S
     change(point);
     points.push_back(point);
   };
+  constexpr int kMostEpochDoublings = 2;
+  if (space.with_epochs && centre.epoch_doublings < kMostEpochDoublings) {
+    add([](Point& point) { ++point.epoch_doublings; });
+  }
   add([&](Point& point) { point.regularization *= std::exp(-steps.regularization); });
   add([&](Point& point) { point.regularization *= std::exp(steps.regularization); });
   if (!is_explicit(base)) {
@@ -123,8 +127,8 @@ class Search {
   [[nodiscard]] std::uint32_t epochs_of(const Point& point, std::uint32_t share) const {
     const SolverConfig& solver = space_.bases[point.solver].solver;
     const bool is_judged_whole = solver.kind == "sgd" || point.solver > 0;  // a solver beside SGD likewise
-    return is_judged_whole || is_softmax(space_.bases[point.solver]) ? solver.epochs
-                                                                     : std::max(1U, solver.epochs / share);
+    if (is_softmax(space_.bases[point.solver])) return solver.epochs << point.epoch_doublings;
+    return is_judged_whole ? solver.epochs : std::max(1U, solver.epochs / share);
   }
 
   /// The best of `points`, whose first is the centre, once those that are left have had all their epochs; nothing where
@@ -202,8 +206,9 @@ void move_squared(const Point& point, const DataShape& shape, Config& config) {
 
 bool operator==(const Point& a, const Point& b) noexcept {
   const auto are_near = [](double x, double y) { return std::abs(x - y) <= 1e-9 * std::max(std::abs(x), 1.0); };
-  return a.solver == b.solver && a.rank_doublings == b.rank_doublings && are_near(a.exponent, b.exponent) &&
-         are_near(a.regularization, b.regularization) && are_near(a.weight, b.weight);
+  return a.solver == b.solver && a.rank_doublings == b.rank_doublings && a.epoch_doublings == b.epoch_doublings &&
+         are_near(a.exponent, b.exponent) && are_near(a.regularization, b.regularization) &&
+         are_near(a.weight, b.weight);
 }
 
 Space space_of(const Config& config, const DataShape& shape) {
@@ -213,6 +218,7 @@ Space space_of(const Config& config, const DataShape& shape) {
     return std::ranges::find(config.unnamed, key) != config.unnamed.end();
   };
   space.with_rank = is_open("model.rank");
+  space.with_epochs = is_softmax(config) && is_open("solver.epochs");
   space.bases.push_back(fit_to_data(config, shape));
   const bool may_be_als = is_open("solver.kind") && is_explicit(config) && !config.model.nonnegative;
   if (may_be_als && config.solver.kind == "sgd") {
@@ -227,6 +233,7 @@ Config Space::at(const Point& point) const {
   Config config = bases[point.solver];
   is_softmax(config) ? move_softmax(point, config.model) : move_squared(point, shape, config);
   config.model.rank <<= point.rank_doublings;
+  config.solver.epochs <<= point.epoch_doublings;
   config.unnamed.clear();           // all of it is said now
   config.model.defaults = "fixed";  // A saved configuration omits the keys that have their fixed defaults.
   return config;
@@ -238,6 +245,7 @@ std::vector<std::pair<std::string, std::string>> Space::settings(const Point& po
   const auto add = [&](const char* name, double value) { settings.emplace_back(name, fmt::format("{:g}", value)); };
   if (bases.size() > 1) settings.emplace_back("solver.kind", config.solver.kind);
   if (with_rank) add("model.rank", config.model.rank);
+  if (with_epochs) add("solver.epochs", config.solver.epochs);
   if (is_softmax(config)) {
     add("model.temperature", *config.model.temperature);
     add("model.popularity", config.model.popularity);
@@ -258,6 +266,7 @@ std::vector<double> Space::steps(const Point& point) const {
   std::vector<double> steps;
   if (bases.size() > 1) steps.push_back(static_cast<double>(point.solver));
   if (with_rank) steps.push_back(point.rank_doublings);
+  if (with_epochs) steps.push_back(point.epoch_doublings);
   steps.push_back(point.regularization);
   steps.push_back(point.exponent);
   if (!is_explicit(bases.front())) steps.push_back(point.weight);

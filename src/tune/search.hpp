@@ -27,6 +27,7 @@ struct Point {
   double weight = 1.0;          ///< times, of unobserved pairs, or of alpha
   double exponent = 0.0;        ///< plus
   int rank_doublings = 0;
+  int epoch_doublings = 0;
   /// Steps there and back lead to the same point, whatever rounding says.
   friend bool operator==(const Point& a, const Point& b) noexcept;
 };
@@ -35,7 +36,8 @@ struct Point {
 struct Space {
   std::vector<Config> bases;  ///< settings that fit the data, one for each solver that may be tried
   DataShape shape;
-  bool with_rank = false;  ///< the rank is open too
+  bool with_rank = false;    ///< the rank is open too
+  bool with_epochs = false;  ///< and so is the number of epochs, which only the softmax loss gains from
 
   /// The configuration at a point.
   [[nodiscard]] Config at(const Point& point) const;

@@ -47,6 +47,22 @@ TEST(Search, WithoutTimeForAWholeRunTheFirstSettingsStay) {
   EXPECT_TRUE(search(space, true, peak_at(3.0, epochs)).trials.empty());
 }
 
+TEST(Search, TrainsTheSoftmaxLossLongerUnlessTheEpochsAreSet) {
+  const std::string softmax = "model.objective = \"implicit\"\nmodel.loss = \"softmax\"\nmodel.rank = 8\n";
+  for (const auto& [more, expected] : {std::pair("", 120U), std::pair("solver.epochs = 10\n", 10U)}) {
+    const Space space = space_of(given(softmax + more), kShape);
+    std::uint64_t epochs = 100'000;
+    const Score longer_is_better = [&](const Point& point, const Config& config, std::uint32_t wanted) {
+      EXPECT_EQ(config.solver.epochs, wanted);
+      std::optional<Trial> trial = peak_at(1.0, epochs)(point, config, wanted);
+      trial->score -= 1.0 / wanted;
+      return trial;
+    };
+    const Outcome outcome = search(space, true, longer_is_better);
+    EXPECT_EQ(space.at(outcome.trials[outcome.best].point).solver.epochs, expected);
+  }
+}
+
 TEST(Space, WhatIsNamedIsNotSearched) {
   EXPECT_TRUE(space_of(given(""), kShape).with_rank);
   EXPECT_EQ(space_of(given(""), kShape).bases.size(), 2U);
