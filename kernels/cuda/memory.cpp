@@ -271,6 +271,7 @@ DeviceBytes predict_device_bytes(const MemoryShape& shape, Gather gather) {
   const bool is_sgd = shape.solver == MemoryShape::Solver::kSgd;
   const Availability device = find_device();
   const std::uint32_t widest = device.usable ? widest_system(device.facts) : kMostSystemWidth;
+  if (device.usable && device.facts.major < 8) gather = Gather::kFp32;  // These chips have no bf16.
   DeviceBytes bytes;
   for (const RowIndex rows : {shape.users, shape.items}) {
     if (!is_sgd) bytes.ratings += ratings_bytes(shape, rows);

@@ -161,8 +161,8 @@ class Training {
     model.item_id_type = origin.item_id_type;
     const TrainResult& result = outcome.result;
     review_model(model, result.final_test, log);
-    const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch, result.final_loss, result.final_test, outcome.popularity,
-                             model.trained_json};
+    const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,  result.final_loss,
+                             result.final_test,     outcome.popularity, model.trained_json};
     for (const std::string& doubt : doubts_about(facts, setup.options)) log.warn(doubt);
     std::optional<MetricValues> item_to_item;
     if (config.evaluate.item_to_item && outcome.test && has_ranking(setup.options.metrics)) {

@@ -321,7 +321,9 @@ class SoftmaxProblem {
  public:
   explicit SoftmaxProblem(const SolverCase& kind) : rank_(kind.rank) {
     Random random(1, 7);
-    for (const RowIndex length : {40U, 0U, 1U, 7U, kLongRow}) {
+    std::vector<RowIndex> lengths{40, 0, 1, 7, kLongRow};
+    lengths.resize(kAnchors * 66, 2);  // At least one anchor gets more than a tile of rows.
+    for (const RowIndex length : lengths) {
       const auto first = static_cast<RowIndex>(random.below(kFixedRows - length));
       for (RowIndex column = first; column < first + length; ++column) {
         ratings_.columns.push_back(column);
@@ -396,7 +398,14 @@ class SoftmaxProblem {
     backend.softmax_step(
         {ratings.get(), &fixed, negatives.get(), target.get(), rows, {side, kTemperature, 1.0F, 0.1F, 2.0F}});
     recorder.record(backend, *target, start.shape(), kRoundedWeights);
-    if (side == Side::kItems) return;
+    if (side == Side::kItems) {
+      recorder.begin("softmax_step (sums)");
+      std::vector<float> sums(rows.size() * softmax_sum_floats(rank_));
+      backend.softmax_step({ratings.get(), &fixed, negatives.get(), upload(backend, start).get(), rows,
+                            SoftmaxTerms{side, kTemperature, 1.0F, 0.1F, 2.0F}, sums});
+      recorder.record(sums, softmax_sum_floats(rank_), kRoundedWeights);
+      return;
+    }
     recorder.begin("entry_loss");
     const Objective objective{.kind = ObjectiveKind::kImplicitSoftmax, .temperature = kTemperature};
     recorder.record(backend.entry_loss(*ratings, rows, *upload(backend, start), fixed, objective));

@@ -82,6 +82,7 @@ struct RatingsBuffer final : Buffer {
   // Caches, filled by the operations that need them; a step does not change the ratings.
   mutable std::list<RowTerms> terms;
   mutable std::map<RowPlanKey, DeviceRowPlan> plans;
+  mutable std::uint64_t planned_rows = 0;
 };
 
 /// Y^T Y on the device.

@@ -49,6 +49,22 @@ const RowTerms& row_terms(MemoryPool& pool, const Stream& stream, const RatingsB
   return ratings.terms.emplace_back(make_row_terms(pool, stream, counts, ratings.column_count, objective));
 }
 
+namespace {
+
+/// An asynchronous job keeps cutting its rows in new ways, so the cache starts over instead of growing.
+const DeviceRowPlan& cache_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
+                                const RowPlanKey& key, const RowPlan& plan) {
+  constexpr std::uint64_t kMostPlansOfRow = 3;
+  for (std::size_t k = 0; k < key.borders.size(); k += 2) ratings.planned_rows += key.borders[k + 1] - key.borders[k];
+  if (ratings.planned_rows > kMostPlansOfRow * ratings.host_offsets.size()) {
+    ratings.plans.clear();
+    ratings.planned_rows = 0;
+  }
+  return ratings.plans.emplace(key, DeviceRowPlan(pool, stream, plan)).first->second;
+}
+
+}  // namespace
+
 const DeviceRowPlan& row_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
                               const Objective& objective, std::span<const RowRange> ranges, const PlanLimits& limits) {
   const auto counted = counted_entries(ratings, objective);
@@ -57,7 +73,7 @@ const DeviceRowPlan& row_plan(MemoryPool& pool, const Stream& stream, const Rati
   const auto known = ratings.plans.find(key);
   if (known != ratings.plans.end()) return known->second;
   const RowPlan plan = plan_ranges(ratings.host_offsets, counted, ranges, limits);
-  return ratings.plans.emplace(key, DeviceRowPlan(pool, stream, plan)).first->second;
+  return cache_plan(pool, stream, ratings, key, plan);
 }
 
 const DeviceRowPlan& sum_plan(MemoryPool& pool, const Stream& stream, const RatingsBuffer& ratings,
@@ -67,7 +83,7 @@ const DeviceRowPlan& sum_plan(MemoryPool& pool, const Stream& stream, const Rati
   const auto known = ratings.plans.find(key);
   if (known != ratings.plans.end()) return known->second;
   const RowPlan plan = plan_sums(ratings.host_offsets, ranges, segment_entries);
-  return ratings.plans.emplace(key, DeviceRowPlan(pool, stream, plan)).first->second;
+  return cache_plan(pool, stream, ratings, key, plan);
 }
 
 }  // namespace concerto::cuda

@@ -53,7 +53,7 @@ struct TrainReport {
   std::vector<EpochRecord> epochs;
   std::uint32_t kept_epoch = 0;
   std::optional<double> loss;  ///< of that epoch
-  std::string ended;  ///< "epochs", "early" or "stopped"
+  std::string ended;           ///< "epochs", "early" or "stopped"
   std::optional<MetricValues> test;
   std::optional<MetricValues> validation;
   std::optional<MetricValues> popularity;

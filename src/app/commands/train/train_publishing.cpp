@@ -144,8 +144,8 @@ ModelVerdict RankPublisher::judged(bool was_terminated, const RowReader& all_use
       run_.options.clip_to_range,
       run_.engine.backend(),
       run_.engine.pool()};
-  const TrainedFacts facts{result.epochs, result.kept_epoch, result.final_loss, result.final_test, report_.popularity,
-                           model_.trained_json};
+  const TrainedFacts facts{result.epochs,     result.kept_epoch,  result.final_loss,
+                           result.final_test, report_.popularity, model_.trained_json};
   std::optional<Model> whole;
   if (all_users) whole.emplace(model_).read_users = all_users;
   Publication publication = judge_model(run_.config.output, run_.options, whole ? *whole : model_, measured, facts,

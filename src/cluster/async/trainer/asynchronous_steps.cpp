@@ -86,10 +86,9 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   const std::size_t most = backend_.reads_beside_work() ? (count + kCallsOfStep - 1) / kCallsOfStep : count;
   for (std::size_t i = 0; i < count; i += most) {
     const auto some = std::span(step.blocks).subspan(i, std::min(most, count - i));
-    for (const RowRange rows : plan_.rows_of(some, step.table)) {
-      solve_rows(backend_, options_, options_.objective, sweep, rows, 0.0);
-      target.store().begin_download(rows);
-    }
+    const std::vector<RowRange> ranges = plan_.rows_of(some, step.table);
+    queue_rows(backend_, options_, options_.objective, sweep, ranges, 0.0);
+    for (const RowRange rows : ranges) target.store().begin_download(rows);
   }
   backend_.finish_reads();
 }
