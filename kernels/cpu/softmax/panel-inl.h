@@ -50,6 +50,7 @@ HWY_INLINE void panel_tile(std::size_t depth, const float* HWY_RESTRICT a, std::
 struct RowsAhead {
   std::span<const float* const> rows;
   std::size_t width = 0;
+  std::size_t per_tile = 0;
 
   HWY_INLINE void fetch(std::size_t count) {
     count = std::min(count, rows.size());
@@ -65,7 +66,7 @@ HWY_INLINE void panel_product(std::size_t rows, std::size_t depth, const float* 
                               std::size_t depth_step, const float* b, float* c, RowsAhead& ahead) {
   std::size_t i = 0;
   for (; i + 6 <= rows; i += 6) {
-    ahead.fetch(3);
+    ahead.fetch(ahead.per_tile);
     panel_tile<6, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
   }
   for (; i + 4 <= rows; i += 4) panel_tile<4, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);

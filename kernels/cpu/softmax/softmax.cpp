@@ -102,7 +102,8 @@ HWY_INLINE void push_panel(const float* panel, std::size_t rank, std::size_t wid
                            float* HWY_RESTRICT scores, float* HWY_RESTRICT push, float* HWY_RESTRICT masses) {
   const Tag d;
   std::fill_n(push, rank * kPanel, 0.0F);
-  RowsAhead ahead{scratch.ahead, width};
+  const std::size_t tiles = scratch.exponents.size() / 6 + scratch.exponents.size() / kStrip * (rank / 6);
+  RowsAhead ahead{scratch.ahead, width, scratch.ahead.size() / (tiles + 1) + 1};
   Vec sums[2] = {hn::Zero(d), hn::Zero(d)};
   for (std::size_t begin = 0; begin < scratch.exponents.size(); begin += kStrip) {
     const std::size_t count = std::min(kStrip, scratch.exponents.size() - begin);
@@ -133,7 +134,11 @@ HWY_INLINE void look_ahead(const SoftmaxView& view, std::span<const RowIndex> ro
     if (at + 2 * kPanel < rows.size()) hwy::Prefetch(&view.ratings.offsets[rows[at + 2 * kPanel]]);
     if (at + kPanel < rows.size()) {
       const std::span<const RowIndex> later = view.ratings.row_columns(rows[at + kPanel]);
-      for (std::size_t k = 0; k < std::min(kEntriesAhead, later.size()); k += 8) hwy::Prefetch(&later[k]);
+      const std::span<const float> values = view.ratings.row_values(rows[at + kPanel]);
+      for (std::size_t k = 0; k < std::min(kEntriesAhead, later.size()); k += 8) {
+        hwy::Prefetch(&later[k]);
+        if (!values.empty()) hwy::Prefetch(&values[k]);
+      }
     }
     scratch.ahead.push_back(view.target->row(rows[at]).data());
     const std::span<const RowIndex> columns = view.ratings.row_columns(rows[at]);
