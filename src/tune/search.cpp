@@ -53,10 +53,8 @@ std::vector<Point> round_around(const Point& centre, const Space& space, const S
     change(point);
     points.push_back(point);
   };
-  constexpr int kMostEpochDoublings = 2;
-  if (space.with_epochs && centre.epoch_doublings < kMostEpochDoublings) {
-    add([](Point& point) { ++point.epoch_doublings; });
-  }
+  // Twice the epochs gain too little to be told from the noise of one trial.
+  if (space.with_epochs && centre.epoch_doublings == 0) add([](Point& point) { point.epoch_doublings = 2; });
   add([&](Point& point) { point.regularization *= std::exp(-steps.regularization); });
   add([&](Point& point) { point.regularization *= std::exp(steps.regularization); });
   if (!is_explicit(base)) {
