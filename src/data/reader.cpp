@@ -8,6 +8,7 @@
 #include "concerto/data/spill.hpp"
 
 #include "data/bytes/input_file.hpp"
+#include "data/handoff/handoff_file.hpp"
 #include "data/npz/npz_reader.hpp"
 #include "data/parser/array_sink.hpp"
 #include "data/parser/text_reader.hpp"
@@ -37,6 +38,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
   const std::string name = path.string();
   try {
     const std::string head = head_of(path);
+    if (data::is_handoff_file(head)) return data::read_handoff_file(path, options);
     const bool has_zip = is_zip(head);
     const bool wants_npz = options.format == FileFormat::kNpz;
     if (has_zip) data::refuse_other_archive(head, path);
@@ -56,12 +58,16 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
 }
 
 ReadAs recognize(const std::filesystem::path& path, const ReadOptions& options) {
-  const bool is_text = options.format != FileFormat::kNpz && !is_zip(head_of(path));
+  const std::string head = head_of(path);
+  if (data::is_handoff_file(head)) return data::recognize_handoff_file(head);
+  const bool is_text = options.format != FileFormat::kNpz && !is_zip(head);
   return is_text ? data::recognize_text(path, options) : ReadAs{};
 }
 
 bool can_be_spilled(const std::filesystem::path& path, FileFormat format) {
-  return format != FileFormat::kNpz && path.extension() != ".npz" && !is_zip(head_of(path));
+  if (format == FileFormat::kNpz || path.extension() == ".npz") return false;
+  const std::string head = head_of(path);
+  return !is_zip(head) && !data::is_handoff_file(head);
 }
 
 std::string IdColumn::text(std::uint32_t value) const {

@@ -7,6 +7,7 @@
 #include "data/bytes/file_source.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/bytes/peeked_source.hpp"
+#include "data/handoff/handoff_file.hpp"
 
 namespace concerto {
 namespace {
@@ -47,7 +48,9 @@ std::uint64_t estimate_entries(const std::filesystem::path& path) {
     const std::uint64_t size = std::filesystem::file_size(file);
     const data::PeekedSource source(data::open_file(file));
     const std::string_view head = source.head();
-    if (data::is_compressed(file) || head.starts_with("PK\x03\x04")) {
+    if (data::is_handoff_file(head)) {
+      entries += std::min(data::handoff_entries(head), size);
+    } else if (data::is_compressed(file) || head.starts_with("PK\x03\x04")) {
       entries += size / kCompressedBytesPerEntry;
     } else if (!head.empty()) {
       const double share = static_cast<double>(size) / static_cast<double>(head.size());
