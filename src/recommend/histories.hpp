@@ -51,6 +51,13 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 /// How the entries of a model's users count: as in training, or with another minimum.
 [[nodiscard]] DatasetOptions entry_rules(const Model& model, std::optional<double> min_value);
 
+/// The same for interactions in memory, whose ages count too.
+[[nodiscard]] DatasetOptions history_rules(const Model& model, const RawRatings& entries);
+
+/// Describes the timestamps and ratings that would distort the factors of these users.
+[[nodiscard]] std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOptions& rules,
+                                                      const Model& model);
+
 /// The users of entries in memory and what they have met, without factors.
 [[nodiscard]] FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool);
 /// The same, folded in.

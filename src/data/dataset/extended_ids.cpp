@@ -1,0 +1,92 @@
+// See extended_ids.hpp. The result is built as a stored image, which allows any order of rows.
+#include "data/dataset/extended_ids.hpp"
+
+#include <algorithm>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <vector>
+
+#include "data/dataset/id_image.hpp"
+#include "data/text/ids.hpp"
+
+namespace concerto {
+namespace {
+
+template <class T>
+void sort_distinct(std::vector<T>& values) {
+  std::ranges::sort(values);
+  values.erase(std::ranges::unique(values).begin(), values.end());
+}
+
+std::vector<std::string> ids_missing_in(const IdMap& known, const IdColumn& column) {
+  std::vector<std::uint32_t> values = column.values;
+  sort_distinct(values);
+  const std::uint64_t first = column.first_index_in(known).value_or(0);
+  std::vector<std::string> missing;
+  for (const std::uint32_t value : values) {
+    std::string id = column.is_label ? column.labels[value] : std::to_string(first + value);
+    if (!known.find(id)) missing.push_back(std::move(id));
+  }
+  return missing;
+}
+
+/// `old_id(rank)` returns an id of `known`.
+template <class Id, class OldId>
+IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vector<Id> added) {
+  sort_distinct(added);
+  std::vector<std::pair<Id, RowIndex>> all;
+  all.reserve(known.size() + added.size());
+  for (RowIndex rank = 0; rank < known.size(); ++rank) all.emplace_back(old_id(rank), known.row_order()[rank]);
+  if (!std::ranges::is_sorted(all)) std::ranges::sort(all);
+  for (Id& id : added) all.emplace_back(std::move(id), static_cast<RowIndex>(all.size()));
+  std::ranges::inplace_merge(all, all.begin() + known.size());
+
+  std::vector<RowIndex> rows;
+  std::vector<std::uint64_t> words;
+  std::string text;
+  for (const auto& [id, row] : all) {
+    rows.push_back(row);
+    if constexpr (std::is_same_v<Id, std::string>) {
+      text += id;
+      words.push_back(text.size());
+    } else if (kind == IdKind::kInteger) {
+      words.push_back(id);
+    }
+  }
+  id_image::Frame image =
+      id_image::frame(kind, static_cast<RowIndex>(all.size()), kind == IdKind::kIndex ? known.base() : 0);
+  append_array(image.head, rows);
+  append_array(image.head, words);
+  append_array(image.head, text);
+  append_array(image.head, image.tail);
+  return IdMap::deserialize(image.head, "the extended ids");
+}
+
+}  // namespace
+
+IdMap extended_ids(const IdMap& known, const IdColumn& column) {
+  std::vector<std::string> missing = ids_missing_in(known, column);
+  std::vector<std::uint64_t> numbers;
+  for (const std::string& id : missing) {
+    if (const std::optional<std::uint64_t> number = data::number_of_id(id)) numbers.push_back(*number);
+  }
+  if (known.kind() == IdKind::kLabel || numbers.size() < missing.size()) {
+    const auto label = [&known](RowIndex rank) { return known.text_at(rank); };
+    return map_of_both(IdKind::kLabel, known, label, std::move(missing));
+  }
+  IdKind kind = known.kind();
+  if (kind == IdKind::kIndex && !numbers.empty()) {
+    const auto [lowest, highest] = std::ranges::minmax(numbers);
+    const std::uint64_t end = std::uint64_t{known.base()} + known.size();
+    if (lowest >= end && highest - end < known.size() + 2 * numbers.size()) {
+      for (std::uint64_t index = end; index < highest; ++index) numbers.push_back(index);
+    } else {
+      kind = IdKind::kInteger;
+    }
+  }
+  const auto number = [&known](RowIndex rank) { return known.number_at(rank).value_or(0); };
+  return map_of_both(kind, known, number, std::move(numbers));
+}
+
+}  // namespace concerto

@@ -1,0 +1,13 @@
+// Adding ids to an id map without moving its rows.
+#pragma once
+
+#include "concerto/data/id_map.hpp"
+#include "concerto/data/reader.hpp"
+
+namespace concerto {
+
+/// Returns `known` with a new last row for each id of `column` that it lacks. Indices become other integers if the new
+/// ones are far apart, and integers become labels if a new id is no integer. All ids of the result count as used.
+[[nodiscard]] IdMap extended_ids(const IdMap& known, const IdColumn& column);
+
+}  // namespace concerto

@@ -1,0 +1,202 @@
+// See update.hpp. This file merges the interactions and assembles the model, and touched_rows.cpp computes the rows.
+#include "recommend/update/update.hpp"
+
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/dataset/extended_ids.hpp"
+#include "data/text/ids.hpp"
+#include "recommend/histories.hpp"
+#include "recommend/update/touched_rows.hpp"
+#include "setup/data/user_items.hpp"
+#include "setup/data/value_checks.hpp"
+#include "setup/json_text.hpp"
+#include "setup/provenance.hpp"
+
+namespace concerto {
+namespace {
+
+void require_updatable(const Model& model, const UpdateData& data) {
+  if (std::ranges::count(json_leaves(json_object(model.config_json, "/model"), "the model's configuration"),
+                         std::pair<std::string, std::string>("nonnegative", "true")) > 0) {
+    throw Error(ErrorCode::kUnsupported, "an update cannot keep factors non-negative; train again with a warm start",
+                "model.nonnegative");
+  }
+  if (data.added.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", data.name);
+  if (data.history == nullptr && !model.seen) {
+    throw Error(ErrorCode::kBadInput,
+                "the model does not contain its training data, because it was saved without keep_seen; pass all "
+                "earlier interactions as the history",
+                "history");
+  }
+}
+
+/// Filtered, merged and weighted as in training.
+CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool,
+                         const Log& log) {
+  if (raw.values.empty() && !model.objective.is_implicit()) {
+    throw Error(ErrorCode::kBadInput, "a rating model needs ratings, but the data has no values", name);
+  }
+  const DatasetOptions rules = history_rules(model, raw);
+  for (const std::string& outliers : outliers_among(raw, rules, model)) log.warn(fmt::format("{}: {}", name, outliers));
+  CompressedMatrix matrix = build_held_out(raw, model.user_ids, model.item_ids, rules, pool).known;
+  require_weights(matrix.view(), model.objective, name);
+  return matrix;
+}
+
+/// `before` may have fewer rows and columns than `added`.
+CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, Duplicates duplicates,
+                        bool adds_up) {
+  const bool has_values = !before.values.empty() || !added.values.empty();
+  CompressedMatrix all{added.rows, added.column_count, {0}, {}, {}};
+  all.columns.reserve(before.entries() + added.entries());
+  all.values.reserve(has_values ? all.columns.capacity() : 0);
+  const auto copy = [&](const CompressedRows& from, EntryIndex begin, EntryIndex end) {
+    const std::span<const RowIndex> columns = from.columns.subspan(begin, end - begin);
+    all.columns.insert(all.columns.end(), columns.begin(), columns.end());
+    for (EntryIndex e = begin; has_values && e < end; ++e) all.values.push_back(from.value(e));
+  };
+  for (RowIndex row = 0; row < all.rows; ++row) {
+    EntryIndex next = before.offsets[std::min(row, before.rows)];
+    const EntryIndex end = before.offsets[std::min(row + 1, before.rows)];
+    for (EntryIndex e = added.offsets[row]; e < added.offsets[row + 1]; ++e) {
+      const EntryIndex begin = next;
+      while (next < end && before.columns[next] <= added.columns[e]) ++next;
+      copy(before, begin, next);
+      if (next == begin || all.columns.back() != added.columns[e] || duplicates == Duplicates::kKeep) {
+        copy(added, e, e + 1);
+      } else if (has_values) {
+        const float earlier = all.values.back();
+        all.values.back() = added.value(e) + (adds_up ? earlier : 0.0F);
+      }
+    }
+    copy(before, next, end);
+    all.offsets.push_back(all.columns.size());
+  }
+  return all;
+}
+
+/// The model's pairs that were not trained on, in the rows of the updated model.
+UserItems untrained_after(const Model& old, const Model& model) {
+  if (!old.seen || old.seen->untrained.items.rows == 0) return {};
+  const UserItems& before = old.seen->untrained;
+  UserItems after{{0, model.item_ids.size(), {0}, {}, {}}, before.other_users};
+  const auto append = [&after](std::span<const RowIndex> items) {
+    after.items.columns.insert(after.items.columns.end(), items.begin(), items.end());
+    after.items.offsets.push_back(after.items.columns.size());
+    ++after.items.rows;
+  };
+  const RowIndex known = old.user_ids.size();
+  for (RowIndex row = 0; row < model.user_ids.size(); ++row) {
+    append(row < known ? items_of(before, old.user_ids, row, {})
+                       : items_of(before, old.user_ids, kNoRow, model.user_ids.text(row)));
+  }
+  for (RowIndex other = 0; other < before.other_users.size(); ++other)
+    append(before.items.view().row_columns(known + other));
+  return after;
+}
+
+std::vector<EntryIndex> item_offsets_of(const CompressedRows& by_user) {
+  std::vector<EntryIndex> offsets(by_user.column_count + std::size_t{1});
+  for (const RowIndex item : by_user.columns) ++offsets[item + std::size_t{1}];
+  for (std::size_t item = 1; item < offsets.size(); ++item) offsets[item] += offsets[item - 1];
+  return offsets;
+}
+
+/// An id stays in use even if a given history lacks it.
+void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
+  std::vector<EntryIndex> offsets{0};
+  for (RowIndex row = 0; row < ids.size(); ++row) {
+    const bool is_used = lengths.count(row) > 0 || (row < before.size() && before.is_used(row));
+    offsets.push_back(offsets.back() + (is_used ? 1 : 0));
+  }
+  ids.set_used({ids.size(), offsets});
+}
+
+/// Throws if the model's ids were given as integers, and a new one is none.
+void require_integers(IdType type, const IdMap& before, const IdMap& after, const char* noun, const std::string& name) {
+  for (RowIndex row = before.size(); type == IdType::kInteger && row < after.size(); ++row) {
+    const std::string id = after.text(row);
+    if (data::whole_number(id) == id) continue;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format(R"(the model's {0} ids are integers, but the new {0} "{1:.100}" is not)", noun, id), name);
+  }
+}
+
+/// Everything that does not depend on the interactions, with the extended ids.
+Model settings_of(const Model& old, const RawRatings& added) {
+  Model model;
+  model.objective = old.objective;
+  model.user_ids = extended_ids(old.user_ids, added.users);
+  model.item_ids = extended_ids(old.item_ids, added.items);
+  model.values_ignored = old.values_ignored;
+  model.lowest_value = old.lowest_value;
+  model.highest_value = old.highest_value;
+  model.config_json = old.config_json;
+  model.metrics_json = "{}";
+  model.key = old.key;
+  model.user_id_type = old.user_id_type;
+  model.item_id_type = old.item_id_type;
+  model.given_keys = old.given_keys;
+  return model;
+}
+
+}  // namespace
+
+Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
+  require_updatable(old, data);
+  Model model = settings_of(old, data.added);
+  require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
+  require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
+  const CompressedMatrix added = in_rows(model, data.added, data.name, pool, log);
+  const CompressedMatrix given =
+      data.history != nullptr ? in_rows(model, *data.history, "history", pool, log) : CompressedMatrix{};
+  if (data.history != nullptr && given.columns.size() < old.user_ids.used()) {
+    log.warn(
+        fmt::format("the history has {} usable interactions for {} users; pass all earlier interactions, because "
+                    "the updated users and items forget the others",
+                    given.columns.size(), old.user_ids.used()));
+  }
+  const DatasetOptions rules = entry_rules(old, std::nullopt);
+  const auto all = std::make_shared<const CompressedMatrix>(
+      merged(data.history != nullptr ? given.view() : old.seen->trained.rows, added.view(), rules.duplicates,
+             rules.duplicates == Duplicates::kSum && rules.use_values));
+  const CompressedRows by_user = all->view();
+  const std::vector<EntryIndex> item_offsets = item_offsets_of(by_user);
+  const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
+  mark_used(model.user_ids, old.user_ids, by_user);
+  mark_used(model.item_ids, old.item_ids, item_lengths);
+  const std::array<RowIndex, 2> touched = compute_touched_rows(old, added.view(), by_user, item_lengths, pool, model);
+  log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
+                       model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));
+
+  for (RowIndex item = 0; item < item_lengths.rows; ++item)
+    model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
+  for (const float value : added.values) {
+    model.lowest_value = std::min(model.lowest_value, value);
+    model.highest_value = std::max(model.highest_value, value);
+  }
+  if (!old.trained_pairs.empty()) {
+    model.trained_pairs =
+        sample_of_all(std::array{old.trained_pairs, sample_pairs(added.view(), model.user_ids, model.item_ids, pool)});
+  }
+  model.trained_json =
+      provenance_json(look_at_source(data.name), Dataset(by_user, item_lengths),
+                      static_cast<std::uint32_t>(json_number(old.trained_json, "/epochs").value_or(0)));
+  UserItems untrained = untrained_after(old, model);
+  for (const RawRatings* raw : {&data.added, data.history}) {
+    if (raw != nullptr && rules.filters_values())
+      add_pairs(untrained, pairs_in_rows(*raw, model.user_ids, model.item_ids, pool).known.view());
+  }
+  model.seen = std::make_shared<const SeenItems>(SeenItems{{by_user, all}, std::move(untrained)});
+  return model;
+}
+
+}  // namespace concerto

@@ -1,0 +1,28 @@
+// Updating a model with new interactions, without training it again.
+//
+// New users and items get new last rows. Only the rows that the new interactions touch are computed, each from all of
+// its interactions. The other rows are copied, so the rest of the work is a few passes over memory.
+#pragma once
+
+#include <string>
+
+#include "concerto/base/log.hpp"
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/data/reader.hpp"
+#include "concerto/model/model.hpp"
+
+namespace concerto {
+
+struct UpdateData {
+  const RawRatings& added;
+  std::string name;                     ///< of `added`, for messages
+  const RawRatings* history = nullptr;  ///< all earlier interactions; if null, those that the model stores
+};
+
+/// Returns the updated model, which stores the earlier and the new interactions as seen. Runs on the CPU.
+///
+/// Throws Error{kBadInput} if the earlier interactions are missing or the new ones are invalid, and Error{kUnsupported}
+/// for a model with non-negative factors.
+[[nodiscard]] Model updated_model(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log);
+
+}  // namespace concerto
