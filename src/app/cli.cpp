@@ -35,6 +35,7 @@ struct AllArguments {
   SimilarArguments similar;
   InspectArguments inspect;
   ExportArguments exporting;
+  UpdateArguments update;
   VersionsArguments versions;
   std::string snapshot_action;
   SnapshotArguments snapshot;
@@ -66,7 +67,7 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
 
 void add_at_rest_key(CLI::App& program, std::string& source) {
   for (const char* name : {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export",
-                           "versions", "snapshot", "key", "prepare", "doctor"}) {
+                           "update", "versions", "snapshot", "key", "prepare", "doctor"}) {
     program.get_subcommand(name)
         ->add_option("--at-rest-key", source,
                      fmt::format("Key for encryption at rest: a key file, or command:LINE for a shell command that "
@@ -105,6 +106,7 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   if (name == "similar") run_similar(arguments.similar, console);
   if (name == "inspect") run_inspect(arguments.inspect, console);
   if (name == "export") run_export(arguments.exporting, console);
+  if (name == "update") run_update(arguments.update, console);
   if (name == "versions") run_versions(arguments.versions, console);
   if (name == "snapshot") return run_snapshot_action(arguments.snapshot_action, arguments.snapshot, console);
   if (name == "job") run_job_action(arguments.job, console);
@@ -147,6 +149,7 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   add_explain(program, arguments.explain);
   add_serve(program, arguments.serve);
   add_export(program, arguments.exporting);
+  add_update(program, arguments.update);
   add_versions(program, arguments.versions);
   close_group("Model commands");
   add_inspect(program, arguments.inspect);

@@ -123,9 +123,32 @@ void add_export(CLI::App& program, ExportArguments& arguments) {
   command.add_option("--out", arguments.out, "Directory to write, or a file for safetensors")
       ->type_name("PATH")
       ->required();
+  command.add_flag("--for-index", arguments.is_for_index,
+                   "Fold the biases into the vectors, so that an inner-product index ranks as the model does");
   command.footer(
       "Example:\n"
       "  concerto export my.model --format npy --out factors");
+}
+
+void add_update(CLI::App& program, UpdateArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("update", "Add new interactions, users and items to a model");
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  command.add_option("DATA", arguments.data, "File with the new interactions")->required();
+  command.add_option("--out", arguments.out, "Model directory to write, which may be MODEL")
+      ->type_name("PATH")
+      ->required();
+  command.add_option("--tag", arguments.tag, "Write the result as a version with this name")->type_name("NAME");
+  command
+      .add_option("--history", arguments.history,
+                  "All earlier interactions. Required unless the model was trained with output.keep_seen")
+      ->type_name("FILE");
+  add_threads(command, arguments.compute);
+  add_layout(command, "--input-format", arguments.files);
+  command.footer(
+      "Only the users and items in DATA are computed again, which is much faster than training. The\n"
+      "result stores all interactions, so it can be updated again without --history.\n\n"
+      "Example:\n"
+      "  concerto update my.model today.csv --out my.model");
 }
 
 void add_versions(CLI::App& program, VersionsArguments& arguments) {

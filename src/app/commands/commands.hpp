@@ -120,8 +120,20 @@ struct ExportArguments {
   std::string model;
   std::string format = "npy";  ///< "npy", "safetensors", "text"
   std::string out;
+  bool is_for_index = false;
 };
 void run_export(const ExportArguments& arguments, Console& console);
+
+struct UpdateArguments {
+  std::string model;
+  std::string data;
+  std::string history;  ///< empty: the interactions that the model stores
+  std::string out;
+  std::string tag;
+  DataConfig files = as_in_training();
+  ComputeConfig compute;
+};
+void run_update(const UpdateArguments& arguments, Console& console);
 
 struct VersionsArguments {
   std::string model;

@@ -1,8 +1,11 @@
 // `concerto export MODEL --format F --out PATH`: the factors for other programs.
+#include <utility>
+
 #include "concerto/base/error.hpp"
 #include "concerto/model/model.hpp"
 
 #include "app/commands/commands.hpp"
+#include "model/index_vectors.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
 
@@ -23,7 +26,8 @@ void run_export(const ExportArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
   require_output_parent(arguments.out, "--out");
   require_apart({"--out", arguments.out}, {{"MODEL", arguments.model}});
-  const Model model = open_model(arguments.model, "MODEL", 1);
+  Model model = open_model(arguments.model, "MODEL", arguments.is_for_index ? 2 : 1);
+  if (arguments.is_for_index) model = with_index_vectors(std::move(model));
   export_model(model, format, arguments.out);
   if (model.key)
     console.log.warn(arguments.out + " is NOT encrypted, although the model is; exported files are always unencrypted");
