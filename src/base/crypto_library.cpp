@@ -31,12 +31,19 @@ struct Functions {
   const void* ctr = nullptr;
 };
 
+/// A wheel has its own libcrypto under another name, as a dependency of the library that contains this code.
+void* open_crypto_library() {
+  constexpr int kFlags = RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE;
+  if (void* const library = ::dlopen("libcrypto.so.3", kFlags)) return library;
+  return ::dlopen("libconcerto_engine.so", kFlags | RTLD_NOLOAD);
+}
+
 Functions load_functions() {
   const auto missing = [](const std::string& what) {
     return Error(ErrorCode::kUnsupported, "OpenSSL 3 (libssl3 on Debian) is required; cannot find " + what,
                  "encryption at rest");
   };
-  void* const library = ::dlopen("libcrypto.so.3", RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+  void* const library = open_crypto_library();
   if (library == nullptr) throw missing("libcrypto.so.3");
   const auto take = [&]<class Function>(Function& function, const char* name) {
     function = reinterpret_cast<Function>(::dlsym(library, name));

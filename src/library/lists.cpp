@@ -219,6 +219,31 @@ std::vector<ScoredItem> Recommender::similar(std::string_view item, std::size_t 
   return scored_items(make_lists(*state_->factors, Side::kItems, {&request, 1}).front(), model().item_ids);
 }
 
+RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, std::size_t count) const {
+  const std::scoped_lock lock(state_->lock);
+  if (side == Side::kUsers && !state_->user_factors) {
+    Model mirrored;
+    mirrored.objective = model().objective;
+    mirrored.items = model().users;
+    mirrored.item_ids = model().user_ids;
+    mirrored.config_json = model().config_json;
+    state_->user_factors.emplace(state_->user_catalog.emplace(std::move(mirrored), model().users.rank()),
+                                 state_->engine.backend());
+  }
+  const IdMap& ids = state_->catalog->ids(side);
+  require_rows(rows, ids.size(), false, "rows");
+  const std::uint32_t top = list_length(count, std::max<RowIndex>(ids.used(), 1) - 1);
+  RowLists lists;
+  lists.count = top;
+  for_each_batch_of_lists(
+      side == Side::kUsers ? *state_->user_factors : *state_->factors, Side::kItems, rows.size(), top,
+      [&](std::size_t k) { return ListRequest{.row = rows[k], .top = top}; },
+      [&](std::size_t, std::span<const ListRequest>, std::span<ItemList> batch) {
+        for (const ItemList& list : batch) append_list(lists, top, list);
+      });
+  return lists;
+}
+
 std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_view item) const {
   const std::scoped_lock lock(state_->lock);
   const RowIndex of = state_->known_row(Side::kItems, item);

@@ -10,8 +10,11 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/thread_pool.hpp"
 
+#include "data/dataset/split.hpp"
+#include "data/text/times.hpp"
 #include "library/entries.hpp"
 #include "setup/data/reading_rules.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -21,7 +24,8 @@ namespace {
 void sort_names(IdColumn& column, std::vector<std::string> names, const char* what) {
   std::vector<std::uint32_t> order(names.size());
   std::iota(order.begin(), order.end(), 0U);
-  std::ranges::sort(order, {}, [&](std::uint32_t place) -> const std::string& { return names[place]; });
+  if (!std::ranges::is_sorted(names))
+    std::ranges::sort(order, {}, [&](std::uint32_t place) -> const std::string& { return names[place]; });
   std::vector<std::uint32_t> places(names.size());
   for (std::uint32_t place = 0; place < order.size(); ++place) {
     places[order[place]] = place;
@@ -192,6 +196,31 @@ void Ratings::add(std::string_view user, std::string_view item, float value) {
   entries_->users.add(user);
   entries_->items.add(item);
   entries_->values.push_back(value);
+}
+
+std::vector<bool> Ratings::held_out(const SplitConfig& split) const {
+  DataConfig config;
+  config.split = split;
+  const RawRatings raw = entries_->all();
+  if (splits_by_time(config)) {
+    if (entries_->origin.time_error) throw Error(*entries_->origin.time_error);
+    if (raw.times.empty() || std::ranges::any_of(raw.times, data::is_missing_time)) {
+      throw Error(ErrorCode::kBadInput,
+                  "every interaction needs a timestamp; select the time column, or drop the others",
+                  entries_->name_or("ratings"));
+    }
+  }
+  ThreadPool pool(1);
+  BuildCounts counts;
+  std::vector<bool> is_held_out;
+  is_held_out.reserve(raw.size());
+  for (const Part part : assign_parts(raw, {}, counts, held_out_splits(config).test, std::nullopt, pool))
+    is_held_out.push_back(part == Part::kTest);
+  return is_held_out;
+}
+
+IdType Ratings::id_type(Side side) const noexcept {
+  return side == Side::kUsers ? entries_->origin.user_id_type : entries_->origin.item_id_type;
 }
 
 std::size_t Ratings::size() const noexcept {

@@ -6,9 +6,11 @@
 
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
+#include "model/index_vectors.hpp"
 #include "pipeline/evaluation.hpp"
 #include "pipeline/item_to_item.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/update/update.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/train_options.hpp"
@@ -35,12 +37,36 @@ Recommender::Recommender(Recommender&&) noexcept = default;
 Recommender& Recommender::operator=(Recommender&&) noexcept = default;
 
 Recommender Recommender::open(const std::filesystem::path& model, const ComputeConfig& compute) {
-  Model opened = open_model(model, "Recommender::open", 2, SeenPart::kPairsAndValues);
-  load_all_users(opened);
-  if (!opened.key) opened.key = AtRestKey::held_or_read("");  // for save()
+  return from_model(open_model(model, "Recommender::open", 2, SeenPart::kPairsAndValues), compute);
+}
+
+Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
+  load_all_users(model);
+  if (!model.key) model.key = AtRestKey::held_or_read("");  // for save()
   auto state = std::make_unique<State>(compute);
-  state->take(std::move(opened));
+  state->take(std::move(model));
   return Recommender(std::move(state));
+}
+
+Recommender Recommender::updated(const Ratings& added, const UpdateOptions& options) const {
+  const std::scoped_lock lock(state_->lock);
+  const bool has_ages = !json_text(model().config_json, "/model/half_life").value_or("").empty();
+  for (const Ratings* ratings : {&added, options.history}) {
+    if (has_ages && ratings != nullptr && ratings->entries_->origin.time_error)
+      throw Error(*ratings->entries_->origin.time_error);
+  }
+  const RawRatings raw = added.entries_->all();
+  const RawRatings history = options.history != nullptr ? options.history->entries_->all() : RawRatings{};
+  const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr};
+  return from_model(updated_model(model(), data, state_->engine.pool(), options.log), state_->compute);
+}
+
+FactorTable Recommender::index_vectors(Side side) const {
+  return concerto::index_vectors(model(), side, side == Side::kUsers ? model().users : model().items);
+}
+
+std::vector<EpochRecord> Recommender::history() const {
+  return state_->run ? state_->run->outcome.result.epochs : std::vector<EpochRecord>();
 }
 
 const Model& Recommender::model() const noexcept {

@@ -19,8 +19,8 @@
 namespace concerto {
 
 struct Recommender::State {
-  explicit State(const ComputeConfig& compute, Log engine_log = {})
-      : log(std::move(engine_log)), engine(compute, log) {}
+  explicit State(const ComputeConfig& given, Log engine_log = {})
+      : compute(given), log(std::move(engine_log)), engine(given, log) {}
 
   void take(Model model) {
     const std::uint32_t rank = model.items.rank();
@@ -46,11 +46,15 @@ struct Recommender::State {
     std::optional<MetricValues> item_to_item;
   };
 
+  ComputeConfig compute;
   Log log;
   Engine engine;
   std::mutex lock;
   std::optional<Catalog> catalog;
   std::optional<ModelFactors> factors;
+  /// The users as the items of a second model, for finding similar users. The first such search makes them.
+  std::optional<Catalog> user_catalog;
+  std::optional<ModelFactors> user_factors;
   std::optional<Run> run;  ///< none for a model that was opened
   UserItems excluded;
   std::uint64_t excluded_version = 0;

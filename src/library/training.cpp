@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "data/handoff/handoff_file.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/times.hpp"
 #include "library/entries.hpp"
@@ -28,7 +29,7 @@ namespace {
 std::string why_unused_by_library(const std::string& key, const RatingsOrigin& origin) {
   if (key.starts_with("replication.") || key.starts_with("cluster.") || key.starts_with("emulation.") ||
       (key.starts_with("security.") && key != "security.at_rest_key")) {
-    return "in a single process; start a distributed job with concerto-launch";
+    return "in a single process; use concerto-launch, or the parameter workers in Python";
   }
   if (key == "output.model" || key == "output.tag") return "here; pass it to save";
   if (key.starts_with("output.") && key != "output.publish_if" && key != "output.keep_seen")
@@ -77,9 +78,12 @@ void warn_of_missing_ids(const IdColumn& ids, const char* noun, const std::strin
                        noun, *found, count));
 }
 
-/// Applies the data settings to interactions in memory.
-LoadedData load_given(RawRatings entries, const RatingsOrigin& origin, const DataConfig& data,
-                      const ReadingRules& rules, ThreadPool& pool, const Log& log) {
+std::string name_of(const RatingsOrigin& origin) {
+  return origin.name.empty() ? "the data" : origin.name;
+}
+
+void check_given(const RawRatings& entries, const RatingsOrigin& origin, const DataConfig& data,
+                 const ReadingRules& rules, const Log& log) {
   if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "ratings");
   if (rules.need_values && entries.values.empty()) {
     throw Error(ErrorCode::kBadInput,
@@ -96,17 +100,30 @@ LoadedData load_given(RawRatings entries, const RatingsOrigin& origin, const Dat
   if (entries.times.empty() && data.split && data.split->by == "last") {
     log.warn(R"(the data has no timestamps, so data.split.by = "last" goes by the order of the interactions)");
   }
-  const std::string name = origin.name.empty() ? "the data" : origin.name;
+  const std::string name = name_of(origin);
   if (needs_times) check_missing_times(entries.times, data, name, log);
   if (origin.file.empty()) {
     warn_of_missing_ids(entries.users, "user", name, log);
     warn_of_missing_ids(entries.items, "item", name, log);
   }
-  LoadedData loaded = load_ratings(std::move(entries), name, data, rules, pool, log);
+}
+
+/// Applies the data settings to interactions in memory.
+LoadedData load_given(RawRatings entries, const RatingsOrigin& origin, const DataConfig& data,
+                      const ReadingRules& rules, ThreadPool& pool, const Log& log) {
+  check_given(entries, origin, data, rules, log);
+  LoadedData loaded = load_ratings(std::move(entries), name_of(origin), data, rules, pool, log);
   const bool keeps_newest =
       loaded.merging.duplicates == Duplicates::kLast && data.duplicates != "last_line" && rules.use_values;
   if (origin.time_error && keeps_newest && met_repeats(loaded.counts)) warn_of_unread_times(*origin.time_error, log);
   return loaded;
+}
+
+TrainingControl control_of(const OnEpoch& on_epoch, const std::stop_token& stop, const Log& log) {
+  return {[&on_epoch](const EpochRecord& record, std::uint32_t epochs) {
+            return !on_epoch || on_epoch(record.epoch, epochs);
+          },
+          stop, log};
 }
 
 }  // namespace
@@ -115,8 +132,9 @@ LoadedData load_given(RawRatings entries, const RatingsOrigin& origin, const Dat
 class Training {
  public:
   /// The interactions are taken from `owned` if that is not null, in which case it is `ratings` itself.
-  static Recommender run(const Ratings& ratings, Ratings* owned, const Config& given, const OnEpoch& on_epoch,
-                         const std::stop_token& stop, const Log& log) {
+  static Recommender run(const Ratings& ratings, Ratings* owned, const Config& given, const TrainingControl& control) {
+    const Log& log = control.log;
+    const std::stop_token& stop = control.stop;
     const RatingsOrigin& origin = ratings.entries_->origin;
     TrainingSetup setup(checked(given));
     warn_of_unused_settings(
@@ -139,11 +157,11 @@ class Training {
     const std::stop_callback also_stops(stop, [&] { stops.request_stop(); });
     TrainingHooks hooks{.begin = {}, .wants_seen = true};
     hooks.begin = [&](const LoadedData&, const TrainOptions& options, bool) {
-      EpochControl control;
-      control.observer.on_epoch = [&, epochs = options.epochs](const EpochRecord& record) {
-        if (on_epoch && !on_epoch(record.epoch, epochs)) stops.request_stop();
+      EpochControl of_epochs;
+      of_epochs.observer.on_epoch = [&, epochs = options.epochs](const EpochRecord& record) {
+        if (control.on_epoch && !control.on_epoch(record, epochs)) stops.request_stop();
       };
-      return control;
+      return of_epochs;
     };
     hooks.reload = [&] {
       DataConfig all = config.data;
@@ -173,6 +191,12 @@ class Training {
     state->run = {std::move(setup), std::move(outcome), std::move(item_to_item)};
     state->log = {};  // The caller's log need not outlive this call.
     return Recommender(std::move(state));
+  }
+
+  static void hand_off(Ratings& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
+    const RawRatings entries = ratings.entries_->take();
+    check_given(entries, ratings.entries_->origin, config.data, reading_rules(config.model), log);
+    data::write_handoff_file(entries, file);
   }
 
   static Config search(const Ratings& ratings, const Config& given, const SearchBudget& budget,
@@ -227,12 +251,20 @@ class Training {
 
 Recommender train(const Ratings& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
                   const Log& log) {
-  return Training::run(ratings, nullptr, config, on_epoch, stop, log);
+  return Training::run(ratings, nullptr, config, control_of(on_epoch, stop, log));
 }
 
 Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch, const std::stop_token& stop,
                   const Log& log) {
-  return Training::run(ratings, &ratings, config, on_epoch, stop, log);
+  return train_with(std::move(ratings), config, control_of(on_epoch, stop, log));
+}
+
+Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control) {
+  return Training::run(ratings, &ratings, config, control);
+}
+
+void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
+  Training::hand_off(ratings, config, file, log);
 }
 
 Config find_settings(const Ratings& ratings, const Config& config, const SearchBudget& budget,

@@ -84,6 +84,14 @@ class Ratings {
   ///         came from read() or from() without values
   void add(std::string_view user, std::string_view item, float value = 1.0F);
 
+  /// Tells for each interaction whether a split holds it out, as data.split does in training.
+  ///
+  /// @throws Error{kBadInput} if the split is invalid, or if it is by time and timestamps are missing
+  [[nodiscard]] std::vector<bool> held_out(const SplitConfig& split) const;
+
+  /// Returns the type that from() was given for the user ids or the item ids.
+  [[nodiscard]] IdType id_type(Side side) const noexcept;
+
   /// Returns the number of interactions, including duplicates.
   [[nodiscard]] std::size_t size() const noexcept;
 

@@ -17,6 +17,7 @@
 #include "concerto/data/ratings.hpp"
 #include "concerto/library/ratings.hpp"
 #include "concerto/train/metrics.hpp"
+#include "concerto/train/trainer.hpp"
 
 namespace concerto {
 
@@ -71,6 +72,13 @@ struct PublishOptions {
   Log log{};
 };
 
+/// How Recommender::updated gets the earlier interactions.
+struct UpdateOptions {
+  /// All interactions that the model was trained on. If null, those that the model stores are used.
+  const Ratings* history = nullptr;
+  Log log{};
+};
+
 /// A trained model. It is thread-safe, but concurrent queries run one at a time.
 class Recommender {
  public:
@@ -86,6 +94,17 @@ class Recommender {
   /// @throws Error{kBadInput} if there is no such model, Error{kCorrupt} if its files are corrupt, and
   ///         Error{kOutOfMemory} if it does not fit in memory
   [[nodiscard]] static Recommender open(const std::filesystem::path& model, const ComputeConfig& compute = {});
+
+  /// The same for a model in memory, as load_model() returns it.
+  [[nodiscard]] static Recommender from_model(Model model, const ComputeConfig& compute = {});
+
+  /// Returns a copy that has learned from new interactions, which may have new users and items. Only the users and
+  /// items that occur in them are computed again, which is much faster than training. The copy has no test metrics.
+  ///
+  /// @throws Error{kBadInput} if `added` is empty or invalid, or if neither the model nor `options` has the earlier
+  ///         interactions
+  /// @throws Error{kUnsupported} for a model with non-negative factors
+  [[nodiscard]] Recommender updated(const Ratings& added, const UpdateOptions& options = {}) const;
 
   /// Writes the model to a directory atomically, replacing an existing model. A failure leaves the old model intact.
   /// This is publish() with the default options.
@@ -224,10 +243,23 @@ class Recommender {
   /// Returns (name, value) for each metric on the test set that config.data.split held out, or nothing without one.
   [[nodiscard]] std::vector<std::pair<std::string, double>> metrics() const;
 
+  /// Returns the time, the loss and the metrics of each epoch. Empty unless the model came from train().
+  [[nodiscard]] std::vector<EpochRecord> history() const;
+
   // Access by row index, for programs that manage their own ids.
 
   /// Returns the factors and the ids by row. The reference is valid for the lifetime of this Recommender.
   [[nodiscard]] const Model& model() const noexcept;
+
+  /// Returns the vectors of the users or the items for an inner-product index, by row. They include the biases, as two
+  /// more columns, so that the inner product of a user's and an item's vector is their score.
+  [[nodiscard]] FactorTable index_vectors(Side side) const;
+
+  /// Finds the most similar users or items by cosine, for a batch of rows. No list contains its own row. The list of
+  /// a row without interactions is empty.
+  ///
+  /// @throws Error{kBadInput} if a row is out of range
+  [[nodiscard]] RowLists similar_rows(Side side, std::span<const RowIndex> rows, std::size_t count) const;
 
   /// Returns a view of the training interactions: a CSR matrix of shape (users, items), indexed by model rows.
   ///

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <filesystem>
 #include <functional>
 #include <limits>
 #include <stop_token>
@@ -49,6 +50,24 @@ using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 [[nodiscard]] Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epoch,
                                 const std::stop_token& stop, const Log& log);
 
+/// How train_with is observed and stopped.
+struct TrainingControl {
+  /// Runs after each epoch, with its loss and metrics and the total number of epochs. Returning false ends training and
+  /// keeps the model of that epoch.
+  std::function<bool(const EpochRecord& record, std::uint32_t epochs)> on_epoch{};
+  std::stop_token stop{};
+  Log log{};
+};
+
+/// train() with a callback that sees the loss and the metrics.
+[[nodiscard]] Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control);
+
+/// Checks the interactions as train() does, and writes them to a temporary file. Workers of the same version of
+/// Concerto can read it as data.train, and then build the same data set as train() would. The file is not encrypted.
+///
+/// @throws Error{kBadInput} if the interactions do not suit the configuration, and Error{kIo} if writing fails
+void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log = {});
+
 /// Returns the default configuration for an objective. Data-dependent hyperparameters that the caller leaves unchanged
 /// are chosen during training.
 ///
@@ -58,7 +77,8 @@ using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 
 /// The limits of a hyperparameter search. The search ends at the first limit that it reaches.
 struct SearchBudget {
-  std::uint64_t epochs = 60;                                 ///< Training epochs of all trials together.
+  /// Training epochs of all trials together. A trial of the softmax loss is a whole run, so give it about 600.
+  std::uint64_t epochs = 60;
   double seconds = std::numeric_limits<double>::infinity();  ///< Wall-clock time.
 };
 

@@ -48,6 +48,26 @@ std::string message_of(const Call& call) {
   return "no error";
 }
 
+TEST(Recommender, LearnsNewUsersAndItemsWithEitherLoss) {
+  Ratings added;
+  for (const char* item : {"i1", "i5", "i9", "i13", "i41"}) added.add("new", item);
+  for (const char* user : {"u1", "u5", "u9", "u13", "u17"}) added.add(user, "i41");
+  for (const char* loss : {"squared", "softmax"}) {
+    concerto::Config settings = config();
+    settings.model.loss = loss;
+    const Recommender before = concerto::train(clicks(), settings);
+    const Recommender after = before.updated(added);
+    EXPECT_EQ(after.trained().entries(), before.trained().entries() + added.size());
+    const auto lists = after.recommend_with({"new", "u21"}, {.count = 3});
+    for (const ScoredItem& one : lists[0]) EXPECT_TRUE(is_of_group(one, 1)) << loss << one.item;
+    EXPECT_THAT(lists[1], testing::Contains(testing::Field(&ScoredItem::item, "i41"))) << loss;
+    const concerto::IdMap& users = after.model().user_ids;
+    const std::vector<concerto::RowIndex> rows{users.find("new").value()};
+    const concerto::RowIndex nearest = after.similar_rows(concerto::Side::kUsers, rows, 1).items.at(0);
+    EXPECT_TRUE(is_of_group({users.text(nearest), 0.0}, 1)) << loss;
+  }
+}
+
 TEST(Recommender, RecommendsWhatIsMissing) {
   const Ratings ratings = clicks();
   const Recommender model = concerto::train(ratings, config());
