@@ -22,6 +22,9 @@ set(disabled_targets 0x1880)
 if(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=" AND NOT CONCERTO_LONG_TESTS)
   set(disabled_targets 0x1980)  # AVX-512 too, a third of the time: the code is the same
 endif()
+if(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
+  set(disabled_targets 0xF000000)  # SVE (24 to 27), whose vectors cannot be elements of arrays. NEON remains.
+endif()
 target_compile_definitions(concerto_kernels_cpu PRIVATE HWY_DISABLED_TARGETS=${disabled_targets})
 if(is_short_sanitizer_run)
   # Checks for undefined behavior in every vector operation would double the compile time. Addresses are still checked.
@@ -47,9 +50,6 @@ add_library(concerto_results INTERFACE ${CMAKE_CURRENT_LIST_FILE})
 target_link_libraries(concerto_results INTERFACE concerto_pipeline concerto_recommend)
 add_dependencies(concerto_results concerto_pipeline concerto_recommend)
 
-# The Python package reads no configuration files, and so does not need toml++.
-if(CONCERTO_LIBRARY OR CONCERTO_PROGRAMS)
-  pkg_check_modules(TOMLPLUSPLUS REQUIRED IMPORTED_TARGET tomlplusplus)
-  concerto_layer(config src/config/toml USES concerto_settings concerto_train PkgConfig::TOMLPLUSPLUS)
-  concerto_optimize(config RELEASE -O1 QUICK -Og)
-endif()
+pkg_check_modules(TOMLPLUSPLUS REQUIRED IMPORTED_TARGET tomlplusplus)
+concerto_layer(config src/config/toml USES concerto_settings concerto_train PkgConfig::TOMLPLUSPLUS)
+concerto_optimize(config RELEASE -O1 QUICK -Og)

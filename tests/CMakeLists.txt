@@ -187,6 +187,10 @@ add_dependencies(app_cuda_test ${program_rooms})
 add_executable(concerto-emulated ${PROJECT_SOURCE_DIR}/src/app/main.cpp)
 target_link_libraries(concerto-emulated PRIVATE ${emulated_libraries} concerto_base)
 add_dependencies(concerto-emulated ${program_rooms})
+# The same for the Python package, whose tests load this library in place of the wheel's.
+concerto_shared_engine(emulated_engine ${CMAKE_CURRENT_BINARY_DIR}/emulated_engine)
+target_link_libraries(emulated_engine PRIVATE concerto_kernels_cuda_on_host)
+set_target_properties(emulated_engine PROPERTIES EXCLUDE_FROM_ALL ON)
 
 # The suite of the backends, linked with each list of cases. Both cuda libraries define the cuda backend: a program has one
 # of them.

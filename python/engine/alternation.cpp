@@ -14,6 +14,9 @@
 #include "concerto/train/state.hpp"
 
 #include "interpreter.hpp"
+#include "setup/engine.hpp"
+#include "setup/train_options.hpp"
+#include "setup/training_memory.hpp"
 
 namespace concerto::python {
 namespace {
@@ -80,8 +83,14 @@ nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const F
   const TrainResult result = unlocked([&] {
     const TrainOptions options =
         options_of(settings, static_cast<std::uint32_t>(users.shape(1)), iterations, with_loss);
-    ThreadPool pool(settings.threads);  // New threads for each call, because the process may have forked.
-    const CompressedMatrix by_item = transpose(by_user.view(), pool);
+    ComputeConfig compute;
+    compute.backend = settings.use_gpu ? "cuda" : "cpu";
+    compute.threads = settings.threads;
+    const Log silent;
+    Engine engine(compute, silent);  // New threads for each call, because the process may have forked.
+    const CompressedMatrix by_item = transpose(by_user.view(), engine.pool());
+    const Dataset data(by_item.view(), by_user.view());
+    if (settings.use_gpu) engine.settle_for(memory_shape(options, data, engine.pool().size()), "training");
     const double confidences = with_loss ? sum_of_confidences(by_user.view(), options.objective) : 1.0;
     std::array<FactorTable, 2> initial = {table_of(items), table_of(users)};
     FactorCopier copier;
@@ -95,9 +104,8 @@ nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const F
       on_iteration(with_loss ? nb::cast(record.loss.value() / confidences) : nb::none(),
                    with_factors ? copier.release() : nb::none());
     };
-    return train(*make_cpu_backend(pool), Dataset(by_item.view(), by_user.view()), nullptr, nullptr, options,
-                 WarmStart{&initial.front(), &initial.back()}, observer, {},
-                 {std::nullopt, with_factors ? &copier : nullptr});
+    return train(engine.backend(), data, nullptr, nullptr, options, WarmStart{&initial.front(), &initial.back()},
+                 observer, {}, {std::nullopt, with_factors ? &copier : nullptr});
   });
   return nb::make_tuple(array_of(result.items).release(), array_of(result.users).release());
 }

@@ -13,6 +13,7 @@ struct Settings {
   double alpha = 1.0;
   std::uint32_t cg_steps = 3;  ///< 0: exact solutions
   unsigned threads = 0;        ///< 0: all processors
+  bool use_gpu = false;        ///< for training
 };
 
 /// Trains from the given factors with the engine's training loop, and returns (users, items). Needs the GIL.

@@ -8,6 +8,11 @@
 
 #include <nanobind/nanobind.h>
 #include <nanobind/ndarray.h>
+#include <nanobind/stl/optional.h>
+#include <nanobind/stl/pair.h>
+#include <nanobind/stl/string.h>
+#include <nanobind/stl/variant.h>
+#include <nanobind/stl/vector.h>
 
 #include "concerto/compute/backend.hpp"
 #include "concerto/data/ratings.hpp"
@@ -20,6 +25,7 @@ namespace nb = nanobind;
 template <class T, std::size_t kDimensions>
 using Input = nb::ndarray<const T, nb::numpy, nb::ndim<kDimensions>, nb::c_contig, nb::device::cpu>;
 using FactorArray = Input<float, 2>;
+using Numbers = Input<std::int64_t, 1>;
 
 /// A new array that owns its memory.
 template <class T, std::size_t kDimensions>

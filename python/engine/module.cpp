@@ -6,9 +6,11 @@
 #include "concerto/base/error.hpp"
 
 #include "alternation.hpp"
+#include "entries.hpp"
 #include "factorization.hpp"
 #include "interpreter.hpp"
 #include "ranking.hpp"
+#include "training.hpp"
 
 namespace concerto::python {
 namespace {
@@ -43,10 +45,11 @@ NB_MODULE(_engine, module) {
   nb::class_<Settings>(module, "Settings")
       .def(
           "__init__",
-          [](Settings* self, double regularization, double alpha, std::uint32_t cg_steps, unsigned threads) {
-            new (self) Settings{regularization, alpha, cg_steps, threads};
+          [](Settings* self, double regularization, double alpha, std::uint32_t cg_steps, unsigned threads,
+             bool use_gpu) {
+            new (self) Settings{regularization, alpha, cg_steps, threads, use_gpu};
           },
-          "regularization"_a, "alpha"_a, "cg_steps"_a, "threads"_a);
+          "regularization"_a, "alpha"_a, "cg_steps"_a, "threads"_a, "use_gpu"_a = false);
 
   module.def("alternate", &alternate, "by_user"_a, "users"_a, "items"_a, "settings"_a, "iterations"_a, "with_loss"_a,
              "with_factors"_a, "on_iteration"_a);
@@ -65,7 +68,9 @@ NB_MODULE(_engine, module) {
         return nb::make_tuple(ranked.candidates.release(), ranked.scores.release());
       },
       "queries"_a, "candidates"_a, "k"_a, "exclude"_a.none(), "cosine"_a, "threads"_a);
+  bind_entries(module);
   bind_factorization(module);
+  bind_training(module);
 }
 
 }  // namespace

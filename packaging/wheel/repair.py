@@ -1,0 +1,102 @@
+"""Bundles a wheel's shared libraries with auditwheel, and adds the licenses of all code from other projects.
+
+It needs auditwheel, patchelf and wheel on the PATH. Licenses come from the system's packages (dpkg or rpm), and from
+the folder --notices for libraries that were built from source.
+"""
+import argparse
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+
+MOST_BYTES = {True: 80_000_000, False: 30_000_000}  # With and without the CUDA backend.
+# Debian's packages of the code that is compiled into the engine.
+COMPILED_IN = ("libboost-dev", "libcli11-dev", "libfmt-dev", "libhwy-dev", "libjs-chart.js", "libspdlog-dev",
+               "nlohmann-json3-dev")
+
+
+def output_of(*command: str | Path) -> str:
+    """Returns an empty string if the command fails or is missing."""
+    if not shutil.which(str(command[0])):
+        return ""
+    done = subprocess.run(command, capture_output=True, text=True, check=False)
+    return done.stdout if done.returncode == 0 else ""
+
+
+def debian_licenses(package: str) -> dict[str, Path]:
+    copyright_file = Path("/usr/share/doc", package, "copyright")
+    if not copyright_file.exists():
+        return {}
+    common = re.findall(r"/usr/share/common-licenses/[\w.-]*\w", copyright_file.read_text(errors="replace"))
+    return {f"{package}.txt": copyright_file} | {f"common/{Path(path).name}": Path(path) for path in common
+                                                 if Path(path).is_file()}
+
+
+def licenses_of(library: Path) -> dict[str, Path]:
+    """Returns the license files of the system package that contains a library."""
+    if owner := output_of("dpkg-query", "--search", f"*/{library.name}"):
+        return debian_licenses(owner.partition(":")[0])
+    files = output_of("rpm", "--query", "--licensefiles", "--file", library).splitlines()
+    return {f"{library.name.partition('.so')[0]}/{Path(file).name}": Path(file) for file in files if os.path.isfile(file)}
+
+
+def cuda_license() -> dict[str, Path]:
+    toolkit = Path(shutil.which("nvcc") or "/usr/local/cuda/bin/nvcc").resolve().parents[1]
+    found = [*toolkit.glob("EULA.txt"), *toolkit.glob("dist-info/nvidia_cuda_runtime-*/licenses/*"),
+             *Path("/usr/share/licenses").glob("cuda-cudart*/*")]
+    if not found:
+        sys.exit(f"the wheel contains the CUDA runtime, but its license was not found in {toolkit}")
+    return {"cuda-runtime.txt": found[0]}
+
+
+def all_licenses(root: Path, plain_engine: Path, notices: Path | None) -> dict[str, Path]:
+    found = {name: path for package in COMPILED_IN for name, path in debian_licenses(package).items()}
+    found |= {str(path.relative_to(notices)): path for path in notices.rglob("*") if path.is_file()} if notices else {}
+    originals = [Path(path).resolve() for path in re.findall(r"=> (/\S+)", output_of("ldd", plain_engine))]
+    for bundled in root.glob("*.libs/*"):
+        name = re.sub(r"-[0-9a-f]{8}(?=\.)", "", bundled.name)
+        original = next((path for path in originals if path.name == name), None)
+        own = licenses_of(original) if original else {}
+        if not own and not (notices and original and original.is_relative_to(notices.parents[1])):
+            sys.exit(f"the wheel bundles {name}, but its license was not found")
+        found |= own
+    return found
+
+
+def unpack(wheel: Path, folder: Path) -> Path:
+    subprocess.run(["wheel", "unpack", "--dest", folder, wheel], check=True, stdout=subprocess.DEVNULL)
+    return next(folder.iterdir())
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("wheel", type=Path)
+    parser.add_argument("destination", type=Path)
+    parser.add_argument("--notices", type=Path, help="PREFIX/share/licenses of the libraries built from source")
+    arguments = parser.parse_args()
+    with tempfile.TemporaryDirectory() as name:
+        scratch = Path(name)
+        engine = unpack(arguments.wheel, scratch / "plain") / "concerto_mf/lib/libconcerto_engine.so"
+        has_cuda = ".nv_fatbin" in output_of("readelf", "--sections", "--wide", engine)
+        subprocess.run(["auditwheel", "repair", "--wheel-dir", scratch / "repaired", arguments.wheel], check=True)
+        root = unpack(next((scratch / "repaired").iterdir()), scratch / "unpacked")
+        target = next(root.glob("*.dist-info")) / "licenses/bundled"
+        for relative, path in (all_licenses(root, engine, arguments.notices)
+                               | (cuda_license() if has_cuda else {})).items():
+            (target / relative).parent.mkdir(parents=True, exist_ok=True)
+            shutil.copyfile(path, target / relative)
+        (scratch / "done").mkdir()
+        subprocess.run(["wheel", "pack", "--dest-dir", scratch / "done", root], check=True, stdout=subprocess.DEVNULL)
+        wheel = next((scratch / "done").iterdir())
+        size = wheel.stat().st_size
+        if size > MOST_BYTES[has_cuda]:
+            sys.exit(f"{wheel.name} has {size} bytes, but at most {MOST_BYTES[has_cuda]} are allowed")
+        print(f"{wheel.name}: {size / 1e6:.1f} MB, {'with' if has_cuda else 'without'} the CUDA backend")
+        shutil.move(wheel, arguments.destination / wheel.name)
+
+
+if __name__ == "__main__":
+    main()

@@ -1,0 +1,93 @@
+// See training.hpp. The work runs in a thread of its own, and callbacks run in the calling thread while it waits.
+#include "training.hpp"
+
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "concerto/library/training.hpp"
+
+#include "arrays.hpp"
+#include "interruptible.hpp"
+#include "messages.hpp"
+
+namespace concerto::python {
+namespace {
+
+using namespace nb::literals;
+
+using Callback = std::optional<nb::callable>;
+
+/// `on_epoch(record, epochs)` returns True to stop.
+Recommender train_ratings(Ratings& ratings, const concerto::Settings& settings, const Callback& on_epoch) {
+  const Config config = make_config(settings);
+  std::optional<Recommender> model;
+  Messages messages;
+  run_interruptibly(
+      [&](const std::stop_token& stop, const InPython& in_python) {
+        const auto tell = [&](const EpochRecord& record, std::uint32_t epochs) {
+          bool stops = false;
+          if (on_epoch) in_python([&] { stops = nb::cast<bool>((*on_epoch)(epoch_dict(record), epochs)); });
+          return !stops;
+        };
+        model.emplace(train_with(std::move(ratings), config, {tell, stop, messages.log()}));
+      },
+      [&] { messages.tell(); });
+  return std::move(*model);
+}
+
+nb::dict trial_dict(const SearchTrial& trial) {
+  nb::dict settings;
+  for (const auto& [key, value] : trial.settings) settings[key.c_str()] = value;
+  nb::dict told;
+  told["settings"] = settings;
+  told["epochs"] = trial.epochs;
+  told["score"] = trial.score;
+  told["seconds"] = trial.seconds;
+  return told;
+}
+
+/// The settings that were found, all of them.
+concerto::Settings tune_ratings(const Ratings& ratings, const concerto::Settings& settings, std::uint64_t epochs,
+                                double seconds, const std::string& metric, const Callback& on_trial) {
+  const Config config = make_config(settings);
+  std::optional<Config> tuned;
+  Messages messages;
+  run_interruptibly(
+      [&](const std::stop_token& stop, const InPython& in_python) {
+        const auto tell = [&](const SearchTrial& trial) {
+          if (on_trial) in_python([&] { (*on_trial)(trial_dict(trial)); });
+        };
+        tuned = find_settings(ratings, config, {epochs, seconds}, metric, tell, stop, messages.log());
+      },
+      [&] { messages.tell(); });
+  return config_to_settings(*tuned);
+}
+
+void hand_off(Ratings& ratings, const concerto::Settings& settings, const std::string& path) {
+  const Config config = make_config(settings);
+  Messages messages;
+  unlocked([&] { write_for_workers(std::move(ratings), config, path, messages.log()); });
+  messages.tell();
+}
+
+}  // namespace
+
+nb::dict epoch_dict(const EpochRecord& record) {
+  nb::dict told;
+  told["epoch"] = record.epoch;
+  told["seconds"] = record.seconds;
+  told["loss"] = record.loss;
+  told["test"] = record.test;
+  told["validation"] = record.validation;
+  return told;
+}
+
+void bind_training(nb::module_& module) {
+  module.def("train", &train_ratings, "ratings"_a, "settings"_a, "on_epoch"_a.none());
+  module.def("tune", &tune_ratings, "ratings"_a, "settings"_a, "epochs"_a, "seconds"_a, "metric"_a,
+             "on_trial"_a.none());
+  module.def("write_for_workers", &hand_off, "ratings"_a, "settings"_a, "path"_a);
+}
+
+}  // namespace concerto::python
