@@ -21,22 +21,29 @@ Examples
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any
+import importlib
 
-from ._engine import __version__
-
+TYPE_CHECKING = False  # Importing `typing` would delay the start of the commands.
 if TYPE_CHECKING:
+    from typing import Any
+
+    from ._engine import __version__
+    from ._frames import split_by_time, split_by_user
+    from ._stored import list_checkpoints, list_versions, use_version
     from .factorization import ConcertoWarning, Factorization, Metrics, NotFittedError
 
-__all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError", "__version__"]
+__all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError", "__version__", "list_checkpoints",
+           "list_versions", "split_by_time", "split_by_user", "use_version"]
+
+_MODULES = {"__version__": "_engine", "split_by_time": "_frames", "split_by_user": "_frames",
+            "list_checkpoints": "_stored", "list_versions": "_stored", "use_version": "_stored"}
 
 
 def __getattr__(name: str) -> Any:
-    """Import the public classes on first use."""
+    """Import the public names on first use."""
     if name not in __all__:
         raise AttributeError(f"module {__name__!r} has no attribute {name!r}")
-    from . import factorization
-    return getattr(factorization, name)
+    return getattr(importlib.import_module("." + _MODULES.get(name, "factorization"), __name__), name)
 
 
 def __dir__() -> list[str]:

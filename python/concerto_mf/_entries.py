@@ -26,6 +26,7 @@ class Reading(NamedTuple):
     uses_values: bool
     uses_times: bool
     read_file: Callable[[str], _engine.Ratings]
+    threads: int = 0
 
 
 def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs: bool = False) -> _engine.Ratings:
@@ -62,7 +63,8 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
     else:
         floats = _floats(own_values if values is None else values, "y" if own_values is None else name,
                          reading.uses_values)
-    ratings = _engine.Ratings.of(_ids(users, f"{name}: users"), _ids(items, f"{name}: items"), floats, name)
+    ratings = _engine.Ratings.of(_ids(users, f"{name}: users", reading.threads),
+                                 _ids(items, f"{name}: items", reading.threads), floats, name)
     if times is not None and reading.uses_times:
         _set_times(ratings, times)
     return ratings
@@ -94,6 +96,20 @@ def pairs_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tuple[A
         raise ValueError(f"{name} must be an array or a data frame of users and items, not {type(data).__name__}")
     users, items, _, _ = _columns_of(data, _needed(columns, True, True), name)
     return users, items
+
+
+def pairs_with_times(frame: Any, columns: Mapping[str, Any] | None, needs_times: bool, name: str) -> _engine.Ratings:
+    """The users and the items of a data frame, and its timestamps if they are needed."""
+    users, items, _, times = _columns_of(frame, _needed(columns, not needs_times, True), name)
+    if len(users) == 0:
+        raise ValueError(f"{name} has no interactions")
+    ratings = _engine.Ratings.of(_ids(users, f"{name}: users", 0), _ids(items, f"{name}: items", 0),
+                                 np.empty(0, dtype=np.float32), name)
+    if needs_times and times is None:
+        raise ValueError(f"{name} has no column of timestamps; select it with columns={{\"time\": NAME}}")
+    if needs_times:
+        _set_times(ratings, times)
+    return ratings
 
 
 def _parquet() -> Any:
@@ -246,14 +262,49 @@ def _set_times(ratings: _engine.Ratings, times: Any) -> None:
         ratings.set_time_texts([_shown(time) for time in (stamps.astype(str) if stamps.dtype.kind == "S" else stamps)])
 
 
-def _ids(column: Any, name: str) -> _engine.Ids:
+def _string_ids(column: Any, name: str, threads: int) -> _engine.Ids | None:
+    """Reads a column that has nothing but strings. Arrow's strings and dictionaries never become Python objects."""
+    kind = getattr(column, "dtype", None)
+    if isinstance(kind, np.dtype) or getattr(kind, "storage", None) == "python":
+        has_objects = kind.kind == "O" and np.ndim(column) == 1
+        return _engine.Ids.of_texts(np.asarray(column).tolist(), name, threads) if has_objects else None
+    if type(kind).__name__ == "Categorical" and len(column) and not column.null_count():
+        return _polars_categories(column, name, threads) or _arrow_ids(column, name, threads)
+    return _arrow_ids(column, name, threads)
+
+
+def _polars_categories(column: Any, name: str, threads: int) -> _engine.Ids | None:
+    """Exports only one row of each category, because polars is slow to export a whole categorical column."""
+    codes = column.to_physical().to_numpy()
+    rows = np.full(int(codes.max()) + 1, -1)
+    rows[codes] = np.arange(len(codes))
+    try:
+        ids = _arrow_ids(column.gather(rows[rows >= 0]), name, threads)
+    except ValueError:  # The whole column gives the right position in the message.
+        return None
+    if ids is not None:
+        ids.select((np.cumsum(rows >= 0, dtype=np.uint32) - np.uint32(1))[codes])
+    return ids
+
+
+def _arrow_ids(column: Any, name: str, threads: int) -> _engine.Ids | None:
+    try:
+        stream = column.__arrow_c_stream__()
+    except (AttributeError, ImportError, TypeError, ValueError, NotImplementedError):  # pandas needs pyarrow for this.
+        return None
+    return _engine.Ids.of_arrow(stream, name, threads)
+
+
+def _ids(column: Any, name: str, threads: int) -> _engine.Ids:
     """Ids by number or by text."""
+    if (strings := _string_ids(column, name, threads)) is not None:
+        return strings
     categories = _categories(column)
     if categories is not None:
         codes, names = categories
         _refuse_missing(codes < 0, name)
         if names.dtype.kind not in "iuf":
-            used = np.unique(codes)
+            used = np.flatnonzero(np.bincount(codes, minlength=len(names)))
             places = np.zeros(len(names), dtype=np.uint32)
             places[used] = np.arange(len(used), dtype=np.uint32)
             return _engine.Ids.of_codes(places[codes], [str(names[code]) for code in used], False)

@@ -91,10 +91,12 @@ def named_options(positional: Sequence[Any], named: dict[str, Any]) -> dict[str,
 
 @contextmanager
 def divergence_as(error_type: type[Exception]) -> Iterator[None]:
-    """Converts the engine's error for diverged training."""
+    """Converts the engine's errors for diverged training and for a missing GPU."""
     try:
         yield
     except ValueError as error:
+        if str(error).startswith("compute.backend"):
+            raise ValueError(f"use_gpu=True: {str(error).partition(': ')[2].partition('; use ')[0]}") from None
         if "training diverged" not in str(error):
             raise
         raise error_type("the factors became NaN or infinite; raise regularization, or scale down user_items") from None

@@ -12,9 +12,13 @@ import numpy.typing as npt
 
 from . import _engine, _trained
 from ._metrics import Metrics, metrics_of
-from ._settings import column_settings, layout_of, restored_parameters
+from ._settings import chosen_settings, column_settings, layout_of, opening_settings, restored_parameters
 
 Self = TypeVar("Self", bound="FittedModel")
+
+# Their defaults, for pickles from before they existed.
+_LATER_PARAMETERS = {**dict.fromkeys(("loss", "temperature", "balance", "device", "consistency", "checkpoints")),
+                     "workers": 1}
 
 
 class NotFittedError(ValueError, AttributeError):
@@ -44,12 +48,16 @@ class FittedModel:
 
     settings: Mapping[str, Any] | None
     threads: int
+    device: str | None
     # Pickles of earlier versions lack most of the following attributes.
     defaults: str | None = "fixed"
     _has_numbers: tuple[bool | None, bool | None] = (None, None)  # The id types, if the model lacks them.
     _keeps_seen = False
     _layout: Mapping[str, Any] = {}  # The parsing settings that the model remembers.
     _restored_columns: Mapping[str, Any] | None = None
+    _history: tuple[dict[str, Any], ...] = ()
+    _metrics: Metrics | None = None  # From the report, if workers trained the model.
+    _frame_library: str | None = None
 
     @property
     def user_factors_(self) -> npt.NDArray[np.float32]:
@@ -79,7 +87,18 @@ class FittedModel:
     @property
     def metrics_(self) -> Metrics:
         """The test metrics. Empty unless a test set is held out, as with `settings={"data.split.test": 0.1}`."""
-        return metrics_of(*self._fitted().test_evaluation())
+        return self._metrics or metrics_of(*self._fitted().test_evaluation())
+
+    @property
+    def settings_(self) -> dict[str, Any]:
+        """The value of every configuration key that the model was trained with, including those chosen from the data."""
+        return chosen_settings(self._fitted().config())
+
+    @property
+    def history_(self) -> list[dict[str, Any]]:
+        """A dict for each epoch of `fit`, with "epoch", "seconds", "loss" and metrics such as "validation_rmse"."""
+        self._fitted()
+        return [dict(epoch) for epoch in self._history]
 
     @property
     def user_ids_(self) -> npt.NDArray[Any]:
@@ -90,6 +109,65 @@ class FittedModel:
     def item_ids_(self) -> npt.NDArray[Any]:
         """The item id of each row of `item_factors_`: a read-only array of shape (n_items,), not sorted."""
         return self._ids(False)
+
+    def user_vectors(self) -> npt.NDArray[np.float32]:
+        """Get the query vectors for an inner-product index of `item_vectors`.
+
+        Returns
+        -------
+        vectors : ndarray of float32 of shape (n_users, rank) or (n_users, rank + 2)
+            A new contiguous array, in the order of `user_ids_`. A model with biases has two more columns.
+        """
+        return self._fitted().index_vectors(True)
+
+    def item_vectors(self) -> npt.NDArray[np.float32]:
+        """Get the items' vectors for an inner-product index, such as FAISS, with the biases folded in.
+
+        Returns
+        -------
+        vectors : ndarray of float32 of shape (n_items, rank) or (n_items, rank + 2)
+            A new contiguous array, in the order of `item_ids_`. Inner products with `user_vectors` rank the items as
+            `recommend` does. For a model with biases, they are the predicted ratings.
+        """
+        return self._fitted().index_vectors(False)
+
+    def similar_items(self, items: Any, n: int = 10) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+        """Find the most similar items by cosine, for one item or a batch. A batch is much faster than a loop.
+
+        Parameters
+        ----------
+        items : id or array-like of shape (n_queries,)
+            The item ids. An unknown item raises `ValueError`.
+        n : int, default=10
+            The maximum number of neighbors of each item.
+
+        Returns
+        -------
+        ids : ndarray of shape (k,) or (n_queries, k)
+            The neighbors, most similar first and without the item itself. They are padded as in `recommend`.
+        similarities : ndarray of float32, with the shape of `ids`
+            The cosine similarities.
+        """
+        return self._similar(False, items, n)
+
+    def similar_users(self, users: Any, n: int = 10) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+        """Find the most similar users by cosine, for one user or a batch. The first call copies the user factors.
+
+        Parameters
+        ----------
+        users : id or array-like of shape (n_queries,)
+            The user ids. An unknown user raises `ValueError`.
+        n : int, default=10
+            The maximum number of neighbors of each user.
+
+        Returns
+        -------
+        ids : ndarray of shape (k,) or (n_queries, k)
+            The neighbors, as in `similar_items`.
+        similarities : ndarray of float32, with the shape of `ids`
+            The cosine similarities.
+        """
+        return self._similar(True, users, n)
 
     def save(self, path: str | os.PathLike[str], *, tag: str | None = None, keep_seen: bool | None = None) -> None:
         """Atomically write a model directory that `open` and the `concerto` command can read.
@@ -118,7 +196,7 @@ class FittedModel:
                       [conditions] if isinstance(conditions, str) else list(conditions))
 
     @classmethod
-    def open(cls: type[Self], path: str | os.PathLike[str], *, threads: int = 0) -> Self:
+    def open(cls: type[Self], path: str | os.PathLike[str], *, threads: int = 0, device: str | None = None) -> Self:
         """Open a model that `save` or `concerto train` wrote.
 
         Parameters
@@ -127,16 +205,19 @@ class FittedModel:
             The model directory, or "directory@name" for one of its versions.
         threads : int, default=0
             The number of threads. 0 uses all available CPU cores.
+        device : {"cpu", "cuda", "auto"} or None, default=None
+            Where to compute recommendations, as in the constructor.
 
         Returns
         -------
         model : Factorization
             A fitted estimator with the parameters that the model was trained with. `solver` and `rank` are always set.
         """
-        engine_model = _engine.Recommender.open(os.fsdecode(path), threads)
+        engine_model = _engine.Recommender.open(os.fsdecode(path),
+                                                opening_settings({"compute.threads": threads, "compute.backend": device}))
         parameters = restored_parameters(engine_model.config(), engine_model.given_keys())
         model = cls()
-        vars(model).update(parameters, threads=threads, rank=engine_model.factors(False).shape[1])
+        vars(model).update(parameters, threads=threads, device=device, rank=engine_model.factors(False).shape[1])
         model._restored_columns = parameters.get("columns")
         layout = layout_of(parameters.get("settings") or {}) | column_settings(model._restored_columns)
         model._take(engine_model, layout, engine_model.has_seen())
@@ -161,13 +242,20 @@ class FittedModel:
 
     def __setstate__(self, state: dict[str, Any]) -> None:
         files = state.pop("_files", None)
-        self.__dict__.update(dict.fromkeys(("loss", "temperature", "balance")) | state, _known_ids={})
-        if files is not None:
-            self._model = _trained.open_files(files, self.threads)
+        self.__dict__.update(_LATER_PARAMETERS | state, _known_ids={})
+        if files is not None:  # The machine that loads a pickle may have no GPU.
+            backend = "auto" if self.device in ("cuda", "auto") else "cpu"
+            self._model = _trained.open_files(
+                files, opening_settings({"compute.threads": self.threads, "compute.backend": backend}))
+
+    def _similar(self, of_users: bool, ids: Any, n: int) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+        model, ids = self._fitted(), _trained.listed(ids)
+        rows, cosines = model.similar_rows(of_users, _trained.known_rows(model, of_users, ids), _trained.list_length(n))
+        return _trained.ids_in_lists(self._ids(of_users), rows, cosines, np.ndim(ids) == 0)
 
     def _take(self, model: _engine.Recommender, layout: Mapping[str, Any], keeps_seen: bool) -> None:
         self._model, self._layout, self._keeps_seen = model, layout, keeps_seen
-        self._has_numbers = (None, None)
+        self._has_numbers, self._metrics = (None, None), None
         self._known_ids: dict[bool, npt.NDArray[Any]] = {}
 
     def _fitted(self) -> _engine.Recommender:

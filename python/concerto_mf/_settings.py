@@ -10,12 +10,15 @@ from typing import Any
 import numpy as np
 
 from . import _engine
+from ._job import is_temporary
 
 KEYS = {  # The configuration key of each parameter that has one.
     "objective": "model.objective", "solver": "solver.kind", "rank": "model.rank", "epochs": "solver.epochs",
     "regularization": "model.regularization", "alpha": "model.alpha", "unobserved_weight": "model.unobserved_weight",
     "seed": "model.seed", "threads": "compute.threads", "defaults": "model.defaults",
-    "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance"}
+    "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance",
+    "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.snapshots"}
+_OF_ONE_RUN = ("compute.threads", "compute.backend", "replication.level", "output.snapshots")
 _NAMES = {key: name for name, key in KEYS.items()}
 _COLUMNS = "data.columns."
 _LAYOUT = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing")
@@ -32,7 +35,22 @@ def engine_settings(parameters: Mapping[str, Any],
             raise ValueError(f"settings: {key} is already set by the parameter {_NAMES[key]}; use that parameter")
         found[key] = value
     found.setdefault("model.defaults", "auto")
+    found.setdefault("compute.backend", "cpu")
     return [(key, _plain(key, value)) for key, value in found.items()]
+
+
+def opening_settings(settings: Mapping[str, Any]) -> list[tuple[str, _engine.SettingValue]]:
+    """Returns the settings that apply to opening a model and to its queries."""
+    found = {key: _plain(key, value) for key, value in settings.items()
+             if value is not None and (key.startswith("compute.") or key == "security.at_rest_key")}
+    return list(({"compute.backend": "cpu"} | found).items())
+
+
+def chosen_settings(config_json: str) -> dict[str, Any]:
+    """Returns the keys of a model's configuration that describe its training, with their values."""
+    return {key: value for key, value in _flattened(json.loads(config_json)).items()
+            if key.startswith(("data.", "model.", "solver.", "evaluate.")) and value not in (None, "")
+            and not is_temporary(value)}
 
 
 def column_settings(columns: Mapping[str, Any] | None) -> dict[str, _engine.SettingValue]:
@@ -59,7 +77,7 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
     least = {key: config[key] for key in ("model.objective", "solver.kind")}
     try:
         found = {key: config[key] for key in (_older_keys(config) if given_keys is None else given_keys)
-                 if config.get(key) is not None} | least
+                 if config.get(key) is not None and not is_temporary(config[key])} | least
         if isinstance(found.get("data.validation"), str):  # Python does not read a validation file.
             for key in ("data.validation", "solver.stop_after", "solver.stop_metric", "solver.refit"):
                 found.pop(key, None)
@@ -77,7 +95,7 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
 
 def _older_keys(config: dict[str, Any]) -> list[str]:
     """Older models do not record which keys were set. Returns those that are needed to train the same model."""
-    named = [key for key in _NAMES if config.get(key) is not None and key != "compute.threads"]
+    named = [key for key in _NAMES if config.get(key) is not None and key not in _OF_ONE_RUN]
     usual = _flattened(json.loads(_engine.full_config([(key, config[key]) for key in named])))
     return named + [key for key, value in config.items()
                     if key.startswith(("data.", "model.", "solver.", "evaluate.")) and value != usual.get(key)
@@ -100,6 +118,8 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
                                                if is_softmax else ("loss", "temperature", "balance"))
     others = {key: value for key, value in (settings or {}).items() if not _is_of_other_loss(key, is_softmax)}
     for key, value in found:
+        if key in _OF_ONE_RUN:
+            continue
         if key in _NAMES:
             parameters[_NAMES[key]] = value
         elif key.startswith(("model.", "solver.")):

@@ -4,12 +4,15 @@ from __future__ import annotations
 
 import os
 from collections.abc import Iterable
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import numpy as np
 import numpy.typing as npt
 
 from ._engine import Recommender
+
+if TYPE_CHECKING:
+    from ._engine import SettingValue
 
 NO_ROW = np.uint32(2**32 - 1)
 _PAIRS = 1 << 18  # predicted at a time
@@ -32,6 +35,26 @@ def user_rows(model: Recommender, users: Any, allows_unknown: bool) -> tuple[npt
         raise ValueError(f"users: the model does not know {_some(np.asarray(users)[rows == NO_ROW])}; check ids with "
                          "knows(users), use recommend_from for new users, or pass fallback=\"popular\"")
     return rows, []
+
+
+def ids_in_lists(ids: npt.NDArray[Any], rows: npt.NDArray[np.int64], scores: npt.NDArray[np.float32],
+                 is_one: bool) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+    """Converts lists of rows, padded with -1, to ids. A single list is returned without its padding."""
+    if is_one:
+        found = rows[0] >= 0
+        return ids[rows[0][found]], scores[0][found]
+    missing = None if ids.dtype == object else -1
+    return np.append(ids, np.asarray([missing], dtype=ids.dtype))[rows], scores
+
+
+def known_rows(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.uint32]:
+    """Returns the row of each id. Raises ValueError for an id without training interactions."""
+    rows = rows_of(model, of_users, ids)
+    is_unknown = (rows == NO_ROW) | np.isin(rows, model.unused(of_users))
+    if is_unknown.any():
+        raise ValueError(f"{'users' if of_users else 'items'}: the model does not know "
+                         f"{_some(np.asarray(ids).ravel()[is_unknown])}")
+    return rows
 
 
 def candidate_rows(model: Recommender, items: Any) -> npt.NDArray[np.uint32]:
@@ -80,18 +103,18 @@ def files_of(model: Recommender) -> dict[str, bytes]:
     import tempfile
     from pathlib import Path
     with tempfile.TemporaryDirectory() as folder:
-        model.dump(os.path.join(folder, "model"))
+        model.dump(os.path.join(folder, "model"), True)
         return {file.name: file.read_bytes() for file in Path(folder, "model").iterdir()}
 
 
-def open_files(files: dict[str, bytes], threads: int) -> Recommender:
+def open_files(files: dict[str, bytes], settings: list[tuple[str, SettingValue]]) -> Recommender:
     """Opens a model from the result of `files_of`."""
     import tempfile
     from pathlib import Path
     with tempfile.TemporaryDirectory() as folder:
         for name, content in files.items():
             Path(folder, name).write_bytes(content)
-        return Recommender.open(folder, threads)
+        return Recommender.open(folder, settings)
 
 
 def id_type(ids: npt.NDArray[Any]) -> type:

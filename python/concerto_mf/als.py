@@ -60,7 +60,7 @@ class AlternatingLeastSquares:
     use_cg : bool, default=True
         If True, update each factor vector with `cg_steps` conjugate gradient steps. If False, use an exact solver.
     use_gpu : bool, default=False
-        Must be False, because this package runs on the CPU only.
+        Whether `fit` runs on an NVIDIA GPU, which needs `concerto-mf[gpu]`. The factors are NumPy arrays either way.
     iterations : int, default=15
         The number of ALS iterations. Each one updates all user factors and then all item factors.
     calculate_training_loss : bool, default=False
@@ -99,8 +99,6 @@ class AlternatingLeastSquares:
                  dtype: npt.DTypeLike = np.float32, use_native: bool = True, use_cg: bool = True, use_gpu: bool = False,
                  iterations: int = 15, calculate_training_loss: bool = False, num_threads: int = 0,
                  random_state: Any = None) -> None:
-        if use_gpu:
-            raise ValueError("use_gpu=True is not supported; this package runs on the CPU only")
         self.factors = factors
         self.regularization = regularization
         self.alpha = alpha
@@ -109,6 +107,7 @@ class AlternatingLeastSquares:
             raise TypeError(f"dtype must be a floating-point type, not {self.dtype}")
         self.use_native = use_native
         self.use_cg = use_cg
+        self.use_gpu = use_gpu
         self.cg_steps = 3
         self.iterations = iterations
         self.calculate_training_loss = calculate_training_loss
@@ -501,7 +500,8 @@ class AlternatingLeastSquares:
                 raise ValueError(f"{name} must be a finite number of at least {least:g}, not {value}")
         if not 0 <= int(self.num_threads) <= 1024:
             raise ValueError(f"num_threads must be between 0 and 1024, not {self.num_threads}")
-        return _engine.Settings(float(self.regularization), float(self.alpha), steps, int(self.num_threads))
+        return _engine.Settings(float(self.regularization), float(self.alpha), steps, int(self.num_threads),
+                                bool(getattr(self, "use_gpu", False)))  # Earlier pickles lack it.
 
     def _system(self, side: str, factors: Factors, confidence: Any) -> Any:
         """The matrix whose inverse gives a row's factors from its entries, in double."""

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import threading
 from collections.abc import Callable, Iterable, Mapping
 from typing import Any
@@ -9,9 +10,11 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
-from . import _engine, _trained
+from . import _engine, _trained, _training
+from ._display import model_html
 from ._entries import Reading, is_text_file, labels_of, pairs_of, read_entries
 from ._fitted import FittedModel, NotFittedError
+from ._frames import library_of, recommendation_frame
 from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics, metrics_of
 from ._progress import bar
@@ -71,6 +74,16 @@ class Factorization(FittedModel):
     balance : float or None, default=None
         For the softmax loss: the weight of the negatives, relative to the interactions. If None, it is chosen from the
         data.
+    device : {"cpu", "cuda", "auto"} or None, default=None
+        Where to train and recommend. "cuda" needs an NVIDIA GPU and `concerto-mf[gpu]`, and "auto" uses a GPU if one
+        passes the self-check. None is "cpu".
+    workers : int, default=1
+        The number of worker processes that `fit` starts on this machine. They share the `threads`, and each gets its
+        own GPU. With 1, training runs in this process.
+    consistency : {"strong", "bounded", "eventual"} or None, default=None
+        How closely the workers' copies of the factors must agree. None is "strong".
+    checkpoints : str, path-like or None, default=None
+        A folder in which `fit` saves checkpoints, by default every ten minutes (setting "output.snapshot_every").
 
     Attributes
     ----------
@@ -89,14 +102,16 @@ class Factorization(FittedModel):
     {'recall@1': 1.0}
     """
 
-    _PARAMETERS = (*KEYS, "columns", "settings", "progress")
+    _PARAMETERS = (*KEYS, "workers", "columns", "settings", "progress")
 
     def __init__(self, objective: str = "explicit", solver: str | None = None, rank: int | None = 64, *,
                  epochs: int | None = None, regularization: float | None = None, alpha: float | None = None,
                  unobserved_weight: float | None = None, seed: int = 1, threads: int = 0,
                  columns: Mapping[str, Any] | None = None, settings: Mapping[str, Any] | None = None,
                  progress: bool = False, defaults: str | None = None, loss: str | None = None,
-                 temperature: float | None = None, balance: float | None = None) -> None:
+                 temperature: float | None = None, balance: float | None = None, device: str | None = None,
+                 workers: int = 1, consistency: str | None = None,
+                 checkpoints: str | os.PathLike[str] | None = None) -> None:
         self.objective = objective
         self.solver = solver
         self.rank = rank
@@ -113,6 +128,10 @@ class Factorization(FittedModel):
         self.loss = loss
         self.temperature = temperature
         self.balance = balance
+        self.device = device
+        self.workers = workers
+        self.consistency = consistency
+        self.checkpoints = checkpoints
 
     # -- scikit-learn --
 
@@ -168,9 +187,22 @@ class Factorization(FittedModel):
         changed = [f"{name}={value!r}" for name, value in self.get_params().items() if value != usual[name]]
         return f"Factorization({', '.join(changed)})"
 
+    def _repr_html_(self) -> str | None:
+        if not self.__sklearn_is_fitted__():
+            return None
+        model, settings = self._fitted(), self.settings_
+        keys = ("model.objective", "model.loss", "model.rank", "model.regularization", "model.unobserved_weight",
+                "model.temperature")
+        facts = {"users": f"{len(self.user_factors_) - len(model.unused(True)):,}",
+                 "items": f"{len(self.item_factors_) - len(model.unused(False)):,}",
+                 **{key.partition(".")[2].replace("_", " "): settings[key] for key in keys if key in settings},
+                 **{f"test {name}": f"{value:.4f}" for name, value in self.metrics_.items()}}
+        return model_html(repr(self), facts, self._history)
+
     # -- training --
 
-    def fit(self, X: Any, y: Any = None) -> Factorization:  # noqa: N803, as scikit-learn has it
+    def fit(self, X: Any, y: Any = None, *, init_model: Any = None,  # noqa: N803, as scikit-learn has it
+            callback: Callable[[dict[str, Any]], Any] | None = None, resume: bool = False) -> Factorization:
         """Train a new model. Ctrl-C stops training within about a second and keeps the previous model.
 
         Parameters
@@ -181,6 +213,13 @@ class Factorization(FittedModel):
             `(user, item, value)` or `(user, item, value, time)`; or a tuple of such columns.
         y : array-like of shape (n_interactions,), default=None
             The interaction values, which override those in `X`. Must be None if `X` is a path or a sparse matrix.
+        init_model : Factorization, path or None, default=None
+            A fitted model of the same rank, whose factors training starts from. It may be this estimator.
+        callback : callable or None, default=None
+            Called after each epoch with its dict, as in `history_`. If it returns True, training stops and keeps that
+            epoch. An exception ends `fit`. Workers do not wait for it, so they may stop a few epochs later.
+        resume : bool, default=False
+            Whether to continue from the newest checkpoint in the folder `checkpoints`, if there is one.
 
         Returns
         -------
@@ -194,14 +233,56 @@ class Factorization(FittedModel):
         MemoryError
             If training would need more memory than is available.
         """
-        ratings, settings = self._training_data(X, y)
-        with bar(None, self.progress) as shown:
-            def tell(epoch: int, epochs: int) -> None:
-                shown.total = epochs
-                shown.update(epoch - getattr(shown, "n", 0))
-            model = _engine.train(ratings, list(settings.items()), tell if self.progress else None)
-        self._take(model, {key: value for key, value in layout_of(settings).items() if key != "data.format"}, False)
+        if not isinstance(self.workers, (int, np.integer)) or self.workers < 1:
+            raise ValueError(f"workers must be a positive integer, not {self.workers!r}")
+        start = self._start_of(init_model)
+        data: _engine.Ratings | str
+        if is_text_file(X) and y is None and os.path.exists(X) and _training.needs_command(dict(self._settings()),
+                                                                                           self.workers):
+            data, settings = os.fsdecode(X), dict(self._settings()) | column_settings(self.columns)
+        else:
+            data, settings = self._training_data(X, y)
+        result = _training.train(
+            _training.Request(data, settings, int(self.workers), start, bool(resume), callback, self.progress))
+        self._take(result.model, {key: value for key, value in layout_of(settings).items() if key != "data.format"},
+                   False)
+        self._history, self._metrics, self._frame_library = tuple(result.history), result.metrics, library_of(X)
         self._warn_of_defaults()
+        return self
+
+    def partial_fit(self, X: Any, y: Any = None, *, history: Any = None) -> Factorization:  # noqa: N803
+        """Add new interactions, users and items to the model. Without a fitted model, this is `fit`.
+
+        Only the users and items in `X` are computed again, each from all of its interactions, with the hyperparameters
+        that the model was trained with. The update runs on the CPU, in this process. It clears `metrics_`.
+
+        Parameters
+        ----------
+        X : path, data frame, sparse matrix, array-like or tuple
+            The new interactions, as in `fit`.
+        y : array-like of shape (n_interactions,), default=None
+            The values, as in `fit`.
+        history : interactions or None, default=None
+            All earlier interactions. Required once for a model that was saved without `keep_seen`.
+
+        Returns
+        -------
+        self : Factorization
+            The updated estimator. Known users and items keep their rows in the factors.
+
+        Examples
+        --------
+        >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+        >>> model = Factorization("implicit", rank=2).fit(likes).partial_fit([("zoe", "sencha")])
+        >>> model.recommend("zoe", n=1)[0].tolist()
+        ['bancha']
+        """
+        if not self.__sklearn_is_fitted__():
+            if history is not None:
+                raise ValueError("history needs a fitted model; call fit or open first")
+            return self.fit(X, y)
+        earlier = None if history is None else self._entries(history, None, "history")
+        self._take(self._fitted().updated(self._entries(X, y, "X"), earlier), self._layout, self._keeps_seen)
         return self
 
     def tune(self, X: Any, y: Any = None, *, metric: str | None = None,  # noqa: N803
@@ -209,8 +290,8 @@ class Factorization(FittedModel):
         """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
 
         The search starts from the current values and always varies the regularization and any implicit feedback weight,
-        or the temperature, balance and popularity exponent of the softmax loss.
-        It varies `rank` and `solver` only if they are None. The best values are stored in the estimator's parameters,
+        or the temperature, balance and popularity exponent of the softmax loss. It varies `rank`, `solver` and the
+        `epochs` of the softmax loss only if they are None. It runs in this process. The best values are stored in the estimator's parameters,
         including `settings`. These values suit only this objective; use a new estimator for another one.
 
         Parameters
@@ -245,7 +326,8 @@ class Factorization(FittedModel):
                 trials.append(trial)
                 shown.set_postfix({"score": trial["score"]})
                 shown.update(1)
-            found = _engine.tune(ratings, self._settings(), epochs, seconds, metric or "", tell)
+            settings = [one for one in self._settings() if not one[0].startswith(("output.snapshot", "replication."))]
+            found = _engine.tune(ratings, settings, epochs, seconds, metric or "", tell)
         self.set_params(**tuned_parameters(found, self.settings))
         self.trials_ = trials
         return self
@@ -309,12 +391,44 @@ class Factorization(FittedModel):
         met = None if is_all else self._entries(exclude, None, "exclude", only_pairs=True)
         places, scores = model.recommend(rows, other_ids, list_length(n), bool(include_seen) or exclude is False, met,
                                          _trained.candidate_rows(model, items), int(min_count), fallback == "popular")
-        ids = self.item_ids_
-        if is_one:
-            found = places[0] >= 0
-            return ids[places[0][found]], scores[0][found]
-        missing = None if ids.dtype == object else -1
-        return np.append(ids, np.asarray([missing], dtype=ids.dtype))[places], scores
+        return _trained.ids_in_lists(self.item_ids_, places, scores, is_one)
+
+    def recommend_frame(self, users: Any = None, n: int = 10, *, exclude: Any = True, items: Any = None,
+                        include_seen: bool = False, min_count: int = 1, fallback: str | None = None) -> Any:
+        """Recommend the top items to many users, as a data frame.
+
+        Parameters
+        ----------
+        users : id, array-like or None, default=None
+            The user ids, as in `recommend`. None means all users that the model knows, in ascending order.
+        n : int, default=10
+            The maximum number of items for each user.
+        exclude : bool or interactions, default=True
+            Further pairs not to recommend, as in `recommend`.
+        items : array-like or None, default=None
+            The ids of the candidate items, or None for all.
+        include_seen : bool, default=False
+            Whether a user's items in the data given to `fit` may be recommended.
+        min_count : int, default=1
+            Leaves out items with fewer training interactions than this.
+        fallback : {"popular"} or None, default=None
+            With "popular", unknown users get the most popular items.
+
+        Returns
+        -------
+        frame : data frame
+            The columns are "user", "item", "score" and "rank", which starts at 1. It is a pandas or a polars frame,
+            like `users` or else like the data given to `fit`. For other input it is pandas, if that is installed.
+        """
+        library = library_of(users) or self._frame_library
+        if users is None:
+            users = np.sort(np.delete(self.user_ids_, self._fitted().unused(True)))
+        users = np.atleast_1d(np.asarray(listed(users)))
+        if users.ndim != 1:
+            raise ValueError(f"users must be a column of ids, but its shape is {users.shape}")
+        ids, scores = self.recommend(users, n, exclude=exclude, items=items, include_seen=include_seen,
+                                     min_count=min_count, fallback=fallback)
+        return recommendation_frame(library, users, ids, scores)
 
     def knows(self, users: Any) -> npt.NDArray[np.bool_]:
         """Check which users the model knows.
@@ -495,6 +609,16 @@ class Factorization(FittedModel):
     def _settings(self) -> list[tuple[str, _engine.SettingValue]]:
         return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings)
 
+    def _start_of(self, init_model: Any) -> _engine.Recommender | str | None:
+        if init_model is None or isinstance(init_model, (str, os.PathLike)):
+            return None if init_model is None else os.fsdecode(init_model)
+        if not isinstance(init_model, FittedModel):
+            raise ValueError(f"init_model must be a fitted Factorization or a path, not {type(init_model).__name__}")
+        rank = init_model.item_factors_.shape[1]
+        if self.rank not in (None, rank):
+            raise ValueError(f"init_model has rank {rank}, but this estimator has rank={self.rank}; set rank={rank}")
+        return init_model._fitted()
+
     def _columns(self, data: Any) -> Mapping[str, Any] | None:
         """The columns that `open` restored apply only to data that has them."""
         columns = columns_among(self.settings) | dict(self.columns or {})
@@ -506,7 +630,8 @@ class Factorization(FittedModel):
     def _read(self, data: Any, values: Any, name: str, read_file: Callable[[str], _engine.Ratings],
               only_pairs: bool = False) -> _engine.Ratings:
         uses_values, uses_times = _engine.used_columns(self._settings())
-        reading = Reading(self._columns(data), self.objective == "implicit", uses_values, uses_times, read_file)
+        reading = Reading(self._columns(data), self.objective == "implicit", uses_values, uses_times, read_file,
+                          int(self.threads))
         return read_entries(data, values, reading, name, only_pairs)
 
     def _training_data(self, data: Any, values: Any) -> tuple[_engine.Ratings, dict[str, _engine.SettingValue]]:

@@ -128,7 +128,7 @@ def test_errors_name_the_argument():
             (lambda: model.recalculate_user(0, clicks(1, 50)), ValueError, "has 50 columns"),
             (lambda: model.fit(clicks(10, 10), show_progress=False), ValueError, "to None to train from scratch"),
             (lambda: model.fit([[1, 2]], show_progress=False), ValueError, "user_items must be a SciPy sparse matrix"),
-            (lambda: AlternatingLeastSquares(use_gpu=True), ValueError, "use_gpu")]:
+            (lambda: AlternatingLeastSquares(num_threads=-1).fit(sp.csr_matrix([[1.0]])), ValueError, "num_threads")]:
         with pytest.raises(kind, match=words):
             call()
 

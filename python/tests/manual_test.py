@@ -17,7 +17,8 @@ def examples(page):
         yield program, output.splitlines() or re.findall(r"^ *print\(.*?\) +# (.*)$", program, re.MULTILINE)
 
 
-@pytest.mark.parametrize("page", ["README.md", "docs/python.md", "docs/migrating.md"])
+@pytest.mark.parametrize("page", ["README.md", "python/README.md", "docs/python.md", "docs/python-training.md",
+                                  "docs/migrating.md"])
 def test_examples(page, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for file, text in re.findall(r"^cat > (\S+) <<END\n(.*?)^END$", (MANUAL / "README.md").read_text(encoding="utf-8"),

@@ -1,0 +1,94 @@
+"""Data frames as results: tables of recommendations, and splits."""
+
+from __future__ import annotations
+
+import importlib
+import importlib.util
+from collections.abc import Mapping
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from ._entries import pairs_with_times
+
+_LIBRARIES = ("pandas", "polars")
+
+
+def split_by_time(frame: Any, test_size: float = 0.1, *, columns: Mapping[str, Any] | None = None) -> tuple[Any, Any]:
+    """Hold out the latest interactions, from one point in time on. Equal timestamps stay together.
+
+    Parameters
+    ----------
+    frame : data frame
+        The interactions, as a pandas or polars data frame with timestamps.
+    test_size : float, default=0.1
+        The approximate fraction of the rows to hold out.
+    columns : dict or None, default=None
+        Maps "user", "item" and "time" to columns. None detects them.
+
+    Returns
+    -------
+    train, test : data frames
+        The rows of `frame`, in their order and with all their columns.
+    """
+    return _split(frame, test_size, "time", 1, columns)
+
+
+def split_by_user(frame: Any, test_size: float = 0.2, *, latest: bool = False, seed: int = 1,
+                  columns: Mapping[str, Any] | None = None) -> tuple[Any, Any]:
+    """Hold out a fraction of each user's interactions. Every user keeps at least one for training.
+
+    Parameters
+    ----------
+    frame : data frame
+        The interactions, as a pandas or polars data frame.
+    test_size : float, default=0.2
+        The fraction of each user's rows to hold out. The number of rows is rounded down, or up with `latest`.
+    latest : bool, default=False
+        Whether to hold out each user's latest rows, which needs timestamps. Otherwise they are drawn at random.
+    seed : int, default=1
+        The random seed.
+    columns : dict or None, default=None
+        Maps "user", "item" and "time" to columns. None detects them.
+
+    Returns
+    -------
+    train, test : data frames
+        The rows of `frame`, in their order and with all their columns.
+    """
+    return _split(frame, test_size, "last" if latest else "user", seed, columns)
+
+
+def library_of(data: Any) -> str | None:
+    """Returns "pandas" or "polars" for a frame or a series of that library."""
+    modules = (kind.__module__.partition(".")[0] for kind in type(data).__mro__)
+    return next((module for module in modules if module in _LIBRARIES), None)
+
+
+def recommendation_frame(library: str | None, users: npt.NDArray[Any], items: npt.NDArray[Any],
+                         scores: npt.NDArray[np.float32]) -> Any:
+    """Converts padded lists to a frame with a row for each recommendation."""
+    library = library or next((name for name in _LIBRARIES if importlib.util.find_spec(name)), None)
+    if library is None:
+        raise ImportError("recommend_frame needs pandas or polars; run pip install pandas")
+    rows, places = np.nonzero(~np.isnan(scores))
+    columns: dict[str, Any] = {"user": users[rows], "item": items[rows, places], "score": scores[rows, places],
+                               "rank": places + 1}
+    module = importlib.import_module(library)
+    if library == "polars":
+        columns |= {name: module.Series(columns[name].tolist(), dtype=None if len(rows) else module.String)
+                    for name in ("user", "item") if columns[name].dtype == object}
+    return module.DataFrame(columns)
+
+
+def _split(frame: Any, test_size: float, by: str, seed: int, columns: Mapping[str, Any] | None) -> tuple[Any, Any]:
+    library = library_of(frame)
+    if library is None or not hasattr(type(frame), "columns"):
+        raise ValueError(f"frame must be a pandas or polars data frame, not {type(frame).__name__}")
+    if not 0 < test_size < 1:
+        raise ValueError(f"test_size must be between 0 and 1, not {test_size}")
+    if library == "polars":
+        frame = frame.lazy().collect()
+    is_test = pairs_with_times(frame, columns, by != "user", "frame").held_out(test_size, by, seed)
+    return (frame.filter(~is_test), frame.filter(is_test)) if library == "polars" else (frame[~is_test], frame[is_test])

@@ -1,0 +1,66 @@
+"""Versions of a model and checkpoints of a run, through the `concerto` command."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+from typing import Any
+
+from ._job import error_of
+from ._programs import path_of
+
+
+def list_versions(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
+    """List the versions of a model directory, as written by `Factorization.save` with a tag.
+
+    Parameters
+    ----------
+    path : str or path-like
+        The model directory.
+
+    Returns
+    -------
+    versions : list of dict
+        The facts about each version that `concerto versions --json` prints, including "name" and "current".
+    """
+    versions: list[dict[str, Any]] = _ask("versions", os.path.abspath(path), "list")["versions"]
+    return versions
+
+
+def use_version(path: str | os.PathLike[str], name: str) -> None:
+    """Make a version the current one, which `Factorization.open` and `concerto serve` then use.
+
+    Parameters
+    ----------
+    path : str or path-like
+        The model directory.
+    name : str
+        The name of the version. An unknown name raises `ValueError`.
+    """
+    _ask("versions", os.path.abspath(path), "use", name)
+
+
+def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
+    """List the checkpoints of a training run, newest first.
+
+    Parameters
+    ----------
+    path : str or path-like
+        The folder that the parameter `checkpoints` of `Factorization` named.
+
+    Returns
+    -------
+    checkpoints : list of dict
+        The facts about each checkpoint that `concerto snapshot list --json` prints, including "name" and "epoch".
+    """
+    checkpoints: list[dict[str, Any]] = _ask("snapshot", "list", os.path.abspath(path))["snapshots"]
+    return checkpoints
+
+
+def _ask(command: str, *arguments: str) -> Any:
+    done = subprocess.run([path_of("concerto"), command, "--json", "--", *arguments], capture_output=True,
+                          encoding="utf-8", errors="replace", check=False)
+    if done.returncode != 0:
+        raise error_of(done.stderr.strip().rpartition("\n")[2], done.returncode)
+    return json.loads(done.stdout)

@@ -1,0 +1,100 @@
+"""Carries out `Factorization.fit`, in this process or in workers."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+from collections.abc import Callable, Mapping
+from typing import Any, NamedTuple
+
+from . import _engine, _job
+from ._metrics import Metrics, metrics_of
+from ._progress import bar
+from ._settings import opening_settings
+
+Epoch = dict[str, Any]
+Callback = Callable[[Epoch], Any]
+
+
+class Request(NamedTuple):
+    """The arguments of one training run."""
+
+    data: _engine.Ratings | str  # Only workers take the path of a file.
+    settings: dict[str, _engine.SettingValue]
+    workers: int
+    start: _engine.Recommender | str | None
+    resume: bool
+    callback: Callback | None
+    progress: bool
+
+
+class Result(NamedTuple):
+    """A trained model, and what it does not know itself."""
+
+    model: _engine.Recommender
+    history: list[Epoch]
+    metrics: Metrics | None
+
+
+def needs_command(settings: Mapping[str, Any], workers: int) -> bool:
+    """Whether training needs a feature that only the command has."""
+    return workers > 1 or bool(settings.get("output.snapshots"))
+
+
+def train(request: Request) -> Result:
+    """Trains a model."""
+    settings = dict(request.settings)
+    with contextlib.ExitStack() as stack:
+        is_command = needs_command(settings, request.workers)
+        if request.resume and not settings.get("output.snapshots"):
+            raise ValueError("resume=True needs checkpoints; set the parameter checkpoints to a folder")
+        if is_command or isinstance(request.start, _engine.Recommender):
+            space = stack.enter_context(_job.Workspace())
+        if isinstance(request.start, _engine.Recommender):
+            request.start.dump(space.path("init_model"), False)
+            settings["model.warm_start"] = space.path("init_model")
+        elif request.start is not None:
+            settings["model.warm_start"] = request.start
+        shown = stack.enter_context(bar(None, request.progress))
+
+        def on_epoch(record: dict[str, Any], epochs: int) -> bool:
+            shown.total = epochs
+            shown.update(record["epoch"] - getattr(shown, "n", 0))
+            return request.callback is not None and bool(request.callback(_flat(record)))
+
+        if is_command:
+            return _train_by_command(request, settings, space, on_epoch)
+        assert isinstance(request.data, _engine.Ratings)
+        model = _engine.train(request.data, list(settings.items()),
+                              on_epoch if request.progress or request.callback else None)
+        return Result(model, [_flat(record) for record in model.history()], None)
+
+
+def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue], space: _job.Workspace,
+                      on_epoch: _job.OnEpoch) -> Result:
+    for key in ("output.publish_if", "output.model", "output.tag", "output.report", "data.train"):
+        if settings.get(key):
+            raise ValueError(f"settings: {key} cannot be used with workers or checkpoints; remove it, or run "
+                             "`concerto train`")
+    _engine.full_config(list(settings.items()))
+    ratings = request.data if isinstance(request.data, _engine.Ratings) else None
+    if ratings is not None:
+        settings = {key: value for key, value in settings.items() if not key.startswith("data.columns.")}
+        _engine.write_for_workers(ratings, list(settings.items()), space.path("interactions"))
+    for_workers = dict(settings)
+    if threads := settings.get("compute.threads"):
+        for_workers["compute.threads"] = max(1, int(str(threads)) // request.workers)
+    if request.callback is not None:  # The asynchronous levels compute metrics for each epoch only on request.
+        for_workers.setdefault("evaluate.every", 1)
+    data = os.fspath(request.data) if isinstance(request.data, str) else space.path("interactions")
+    report = _job.train(space, data, for_workers, request.workers, request.resume, on_epoch)
+    model = _engine.Recommender.open(space.path("model"), opening_settings(settings), ratings)
+    final = report["final"]
+    baselines = {name: final[name].items() for name in ("popularity", "item_to_item") if final.get(name)}
+    return Result(model, [_flat({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],
+                  metrics_of(final["metrics"].items(), baselines, final["evaluated"]) if final["metrics"] else None)
+
+
+def _flat(record: Mapping[str, Any]) -> Epoch:
+    return {"epoch": record["epoch"], "seconds": record["seconds"], "loss": record["loss"],
+            **{f"{part}_{name}": value for part in ("validation", "test") for name, value in dict(record[part]).items()}}

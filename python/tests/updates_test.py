@@ -1,0 +1,136 @@
+"""partial_fit, starting from a model, and watching the epochs."""
+import copy
+import os
+import pickle
+import subprocess
+import threading
+
+import numpy as np
+import pandas as pd
+import pytest
+import scipy.sparse
+from concerto_mf import Factorization
+from samples import group_of, stars, tastes
+
+NEW = pd.DataFrame([("u1000", "i0"), ("u1000", "i5"), ("u1000", "i10"), ("u1000", "i15"), ("u1", "i1001"),
+                    *((f"u{user}", "i1001") for user in range(6, 200, 5))], columns=["user", "item"])
+
+
+@pytest.mark.parametrize("loss", ["squared", "softmax"])
+def test_new_users_and_items_join_their_groups(loss):
+    before = Factorization("implicit", rank=8, loss=loss).fit(tastes())
+    model = copy.copy(before).partial_fit(NEW)
+    assert not before.knows(["u1000"])[0]
+    items = model.recommend("u1000", 10)[0]
+    assert {group_of(item) for item in items} == {0} and not {*items} & {"i0", "i5", "i10", "i15"}
+    assert "i1001" in model.recommend("u201", 11)[0] and "i1001" not in model.recommend("u6", 200)[0]
+    assert model.user_ids_[:400].tolist() == before.user_ids_.tolist()
+    is_touched = np.isin(before.user_ids_, NEW["user"])
+    assert np.array_equal((model.user_factors_[:400] != before.user_factors_).any(axis=1), is_touched)
+
+
+def test_new_users_and_items_that_have_only_each_other_are_learned():
+    model = Factorization("implicit", rank=8).fit(tastes()).partial_fit([("x", "p"), ("x", "q"), ("y", "p")])
+    assert model.predict([("y", "q")])[0] > 0
+
+
+def test_ratings_are_learned_and_replaced():
+    data = stars()
+    is_new = (data["user"] >= 290) | (data["item"] >= 77)
+    model = Factorization(rank=4).fit(data[~is_new]).partial_fit(data[is_new])
+    assert model.evaluate(data[is_new])["rmse"] < 1.3 * Factorization(rank=4).fit(data).evaluate(data[is_new])["rmse"]
+    mine = data[data["user"] == 3]
+    assert model.partial_fit(mine.assign(rating=1.0)).predict(mine).mean() < 1.6
+    assert len(model.explain(3, 0)) == len(mine)
+
+
+@pytest.mark.parametrize("known, new", [([0, 1, 2], [4, 5]), ([0, 1, 2], [10**9]), ([5, 70, 900], [1, 80]),
+                                        ([0, 1, 2], [-4, 2**40]), (["b", "d", "e"], ["a", "c", "zz"])])
+def test_ids_of_every_kind_are_extended(known, new, tmp_path):
+    model = Factorization("implicit", rank=2).fit([(one, other) for one in known for other in known[:2]])
+    model.partial_fit([*((one, known[0]) for one in new), *((known[2], one) for one in new)])
+    model.save(tmp_path / "model", keep_seen=True)
+    for one in (model, Factorization.open(tmp_path / "model"), pickle.loads(pickle.dumps(model))):
+        assert sorted(set(one.recommend_frame(n=99, include_seen=True)["user"])) == sorted(known + new)
+        assert sorted(one.recommend(new[0], 99)[0]) == sorted([known[1], *new])
+        assert len(one.recommend(known[2], 99)[0]) == 0
+
+
+def test_a_matrix_may_grow():
+    model = Factorization("implicit", rank=2).fit(scipy.sparse.csr_matrix(np.eye(3)))
+    model.partial_fit(scipy.sparse.csr_matrix(([1.0], ([4], [1])), shape=(6, 3)))
+    assert model.knows([3, 4]).tolist() == [False, True]
+
+
+def test_what_a_filter_dropped_stays_seen():
+    data = stars()
+    model = Factorization("implicit", rank=4, settings={"data.min_value": 3.0}).fit(data[data["user"] < 290])
+    frame = model.partial_fit(data[data["user"] >= 290]).recommend_frame(n=80)
+    assert frame["user"].max() == 299 and len(frame.merge(data, on=["user", "item"])) == 0
+
+
+def test_a_model_without_its_interactions_asks_for_them(tmp_path):
+    data = tastes()[["user", "item"]]
+    model = Factorization("implicit", rank=8).fit(data)
+    model.save(tmp_path / "model")
+    opened = Factorization.open(tmp_path / "model")
+    with pytest.raises(ValueError, match="history"):
+        opened.partial_fit(NEW)
+    opened.partial_fit(NEW, history=data)
+    assert np.array_equal(opened.user_factors_, model.partial_fit(NEW).user_factors_)
+    for name, frame in (("old.csv", data), ("new.csv", NEW)):
+        frame.to_csv(tmp_path / name, index=False)
+    subprocess.run([os.environ["CONCERTO_PROGRAM"], "update", "model", "new.csv", "--history", "old.csv", "--out", "model"],
+                   cwd=tmp_path, check=True)
+    assert Factorization.open(tmp_path / "model").recommend_frame().equals(model.recommend_frame())
+
+
+def test_a_rejected_update_leaves_the_model():
+    model = Factorization(rank=4).fit(stars())
+    factors = model.user_factors_
+    for data, words in [([(1, 2)], "no values"), ([("ann", 2, 3.0)], "integers"), (stars()[:0], "no interactions"),
+                        ([(1, 2, np.nan)], "invalid")]:
+        with pytest.raises(ValueError, match=words):
+            model.partial_fit(data)
+    assert np.shares_memory(model.user_factors_, factors)
+    with pytest.raises(ValueError, match="non-negative"):
+        Factorization(rank=4, settings={"model.nonnegative": True}).fit(stars()).partial_fit([(1, 2, 3.0)])
+    assert Factorization(rank=4).partial_fit(stars()).knows([1])[0]
+
+
+def test_training_starts_from_a_model(tmp_path):
+    data = stars()
+    first = Factorization(solver="als", rank=4).fit(data)
+    warm = Factorization(solver="als", rank=4, epochs=1).fit(data, init_model=first)
+    assert warm.history_[0]["loss"] <= 1.001 * first.history_[-1]["loss"] < 0.9 * first.history_[0]["loss"]
+    warm.save(tmp_path / "model")
+    assert Factorization.open(tmp_path / "model").settings is None and "model.warm_start" not in warm.settings_
+    again = Factorization(solver="als", rank=None, epochs=1).fit(data, init_model=tmp_path / "model")
+    assert again.history_[0]["loss"] <= warm.history_[0]["loss"]
+    with pytest.raises(ValueError, match="set rank=4"):
+        Factorization().fit(data, init_model=first)
+
+
+def test_settings_and_history_describe_the_run():
+    model = Factorization("implicit", rank=4, epochs=3, settings={"data.validation": 0.2}).fit(tastes())
+    assert [list(epoch) for epoch in model.history_] == [
+        ["epoch", "seconds", "loss", "validation_recall@20", "validation_ndcg@20"]] * 3
+    assert pickle.loads(pickle.dumps(model)).history_ == model.history_
+    chosen = {name: model.settings_[f"model.{name}"] for name in ("regularization", "unobserved_weight")}
+    assert np.array_equal(copy.copy(model).set_params(**chosen, defaults="auto").fit(tastes()).item_factors_,
+                          model.item_factors_)
+
+
+def test_a_callback_stops_training_at_its_epoch():
+    seen = []
+
+    def watch(epoch):
+        seen.append((epoch, threading.current_thread()))
+        return epoch["epoch"] == 2
+
+    model = Factorization("implicit", rank=4).fit(tastes(), callback=watch)
+    assert seen == [(epoch, threading.current_thread()) for epoch in model.history_] and len(seen) == 2
+    assert np.array_equal(model.item_factors_, Factorization("implicit", rank=4, epochs=2).fit(tastes()).item_factors_)
+    with pytest.raises(ZeroDivisionError):
+        model.fit(tastes(), callback=lambda _: 1 / 0)
+    assert len(model.history_) == 2
