@@ -20,7 +20,7 @@ from compile_commands import Flags, files_read, read_commands, text_of
 from join_sources import JoinedFile, Source, group_sources, joined_flags
 from lint_selection import Language, Selected
 
-PROGRAM = "clang-tidy-19"
+PROGRAM = "clang-tidy-22"  # It skips the declarations of system headers, on which earlier versions spend most time.
 MAX_PROCESSES = 8  # This limits the memory that is used.
 DIAGNOSTIC = re.compile(r"(?:(/[^:]+):(\d+):(\d+): )?(error|warning|note): (.*)")
 COMPILE_ERROR = "clang-diagnostic-error"
