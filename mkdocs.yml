@@ -34,6 +34,7 @@ not_in_nav: |
   *.*.md
   /LICENSE.md
   /launcher/
+  /python/
   /src/
   /tests/
 
@@ -60,6 +61,7 @@ nav:
       - docs/recommending.md
       - docs/serving.md
       - docs/python.md
+      - docs/python-training.md
       - docs/library.md
   - Production:
       - docs/nightly.md
