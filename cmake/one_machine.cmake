@@ -24,6 +24,10 @@ if(CMAKE_CXX_FLAGS_DEBUG MATCHES "-fsanitize=" AND NOT CONCERTO_LONG_TESTS)
 endif()
 if(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
   set(disabled_targets 0xF000000)  # SVE (24 to 27), whose vectors cannot be elements of arrays. NEON remains.
+  # Highway compiles NEON code with this extension, and g++ would leave it out of implicit constructors. The kernels use
+  # none of its instructions.
+  target_compile_options(concerto_kernels_cpu PRIVATE -march=armv8-a+crypto)
+  set_target_properties(concerto_kernels_cpu PROPERTIES DISABLE_PRECOMPILE_HEADERS ON)
 endif()
 target_compile_definitions(concerto_kernels_cpu PRIVATE HWY_DISABLED_TARGETS=${disabled_targets})
 if(is_short_sanitizer_run)

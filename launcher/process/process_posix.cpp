@@ -12,7 +12,6 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <fmt/format.h>
-#include <linux/close_range.h>
 #include <sched.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
@@ -74,6 +73,15 @@ void reset_signals() noexcept {
   ::sigprocmask(SIG_SETMASK, &none, nullptr);
 }
 
+/// Calls close_range directly, because glibc 2.28 lacks it. Kernels before 5.11 need a call for each descriptor.
+void close_on_exec_from(int first) noexcept {
+  constexpr long kCloseRange = 436;
+  constexpr unsigned kCloseOnExec = 1U << 2U;
+  constexpr int kMostDescriptors = 4096;
+  if (::syscall(kCloseRange, first, ~0U, kCloseOnExec) == 0) return;
+  for (int descriptor = first; descriptor < kMostDescriptors; ++descriptor) ::fcntl(descriptor, F_SETFD, FD_CLOEXEC);
+}
+
 [[noreturn]] void become(const ChildSetup& setup) noexcept {
   constexpr int kNotRun = 127;
   ::setpgid(0, 0);
@@ -85,7 +93,7 @@ void reset_signals() noexcept {
   if (is_set_up && (setup.credentials < 0 || ::dup2(setup.credentials, kCredentialsDescriptor) >= 0)) {
     // Libraries open descriptors that exec would pass on.
     const int first_own = setup.credentials < 0 ? kCredentialsDescriptor : kCredentialsDescriptor + 1;
-    ::close_range(static_cast<unsigned>(first_own), ~0U, CLOSE_RANGE_CLOEXEC);
+    close_on_exec_from(first_own);
     reset_signals();
     ::execve(setup.program, setup.arguments, setup.environment);
   }

@@ -31,8 +31,8 @@ def _curve(name: str, history: Sequence[Mapping[str, Any]]) -> str:
     right, bottom = _WIDTH - _RIGHT, _HEIGHT - _BOTTOM
     line = " ".join(f"{_LEFT + (right - _LEFT) * (epoch - first) / (last - first or 1):.1f},"
                     f"{bottom - (bottom - _TOP) * (value - low) / (high - low or 1):.1f}" for epoch, value in points)
-    labels = [(_LEFT, 14, "start", name.replace("_", " ", 1)), (_LEFT - 6, _TOP + 4, "end", f"{high:.4g}"),
-              (_LEFT - 6, bottom, "end", f"{low:.4g}"), (_LEFT, bottom + 16, "start", str(first)),
+    labels = [(_LEFT, 14, "start", name.replace("_", " ", 1)), (_LEFT - 6, _TOP + 4, "end", f"{high:.3g}"),
+              (_LEFT - 6, bottom, "end", f"{low:.3g}"), (_LEFT, bottom + 16, "start", str(first)),
               ((_LEFT + right) // 2, bottom + 16, "middle", "epoch"), (right, bottom + 16, "end", str(last))]
     texts = "".join(f'<text x="{x}" y="{y}" text-anchor="{anchor}">{html.escape(text)}</text>'
                     for x, y, anchor, text in labels)

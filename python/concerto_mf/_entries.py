@@ -207,7 +207,7 @@ def _place(column: Any, labels: list[Any]) -> str:
     return str(labels.index(column) + 1) if column in labels else str(column)
 
 
-def _is_missing(value: Any) -> bool:
+def is_missing(value: Any) -> bool:
     """None, NaN, and what pandas has for them, which is equal to nothing and to itself neither."""
     if value is None or type(value).__name__ in ("NAType", "NaTType"):
         return True
@@ -216,7 +216,7 @@ def _is_missing(value: Any) -> bool:
 
 def _shown(value: Any) -> str:
     """As a file would have it."""
-    return "" if _is_missing(value) else str(value)
+    return "" if is_missing(value) else str(value)
 
 
 def _list(part: Any) -> list[Any]:
@@ -231,7 +231,7 @@ def _floats(values: Any, name: str, are_used: bool = True) -> npt.NDArray[np.flo
     """Values that the model does not use may be missing."""
     try:
         if not are_used and np.asarray(values).dtype == object:
-            values = [None if _is_missing(value) else value for value in _list(values)]
+            values = [None if is_missing(value) else value for value in _list(values)]
         floats = np.ascontiguousarray(values, dtype=np.float32)
     except (TypeError, ValueError) as error:
         raise ValueError(f"{name}: values must be numbers ({error})") from error
@@ -328,7 +328,7 @@ def _ids(column: Any, name: str, threads: int) -> _engine.Ids:
         return _engine.Ids.of_codes(codes.astype(np.uint32), [str(number) for number in distinct.tolist()], True)
     texts: Sequence[Any] = _list(column)
     if values.dtype.kind not in "US":
-        _refuse_missing(np.fromiter(map(_is_missing, texts), bool, len(texts)), name)
+        _refuse_missing(np.fromiter(map(is_missing, texts), bool, len(texts)), name)
         if any(isinstance(text, (list, set, np.ndarray)) for text in texts):
             raise ValueError(f"{name}: a cell contains a list of ids; give each id its own row, for example with "
                              "explode()")

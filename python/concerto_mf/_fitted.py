@@ -91,7 +91,7 @@ class FittedModel:
 
     @property
     def settings_(self) -> dict[str, Any]:
-        """The value of every configuration key that the model was trained with, including those chosen from the data."""
+        """The keys of `data`, `model`, `solver` and `evaluate` with their values, including those chosen by `fit`."""
         return chosen_settings(self._fitted().config())
 
     @property

@@ -86,9 +86,9 @@ def _split(frame: Any, test_size: float, by: str, seed: int, columns: Mapping[st
     library = library_of(frame)
     if library is None or not hasattr(type(frame), "columns"):
         raise ValueError(f"frame must be a pandas or polars data frame, not {type(frame).__name__}")
-    if not 0 < test_size < 1:
-        raise ValueError(f"test_size must be between 0 and 1, not {test_size}")
+    if not isinstance(test_size, (float, np.floating)) or not 0 < test_size < 1:
+        raise ValueError(f"test_size must be a fraction between 0 and 1, not {test_size!r}")
     if library == "polars":
         frame = frame.lazy().collect()
-    is_test = pairs_with_times(frame, columns, by != "user", "frame").held_out(test_size, by, seed)
+    is_test = pairs_with_times(frame, columns, by != "user", "frame").held_out(float(test_size), by, seed)
     return (frame.filter(~is_test), frame.filter(is_test)) if library == "polars" else (frame[~is_test], frame[is_test])

@@ -36,6 +36,7 @@ class Workspace:
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
         self._input, self._output = cast(IO[bytes], self._guard.stdin), cast(IO[bytes], self._guard.stdout)
         self._folder = ""
+        self._is_running = self.is_stopping = False
         self.status = 0
 
     def __enter__(self) -> Workspace:
@@ -59,16 +60,28 @@ class Workspace:
     def run(self, command: list[str]) -> Iterator[str]:
         """Yields the lines of a command's log, and then sets `status`."""
         self._send(json.dumps(command))
+        self._is_running = True
+        return self._lines()
+
+    def _lines(self) -> Iterator[str]:
         for line in self._output:
             if line.startswith(b"\0"):
-                self.status = int(line[1:])
+                self.status, self._is_running = int(line[1:]), False
                 return
             yield line.decode(errors="replace").rstrip()
         raise RuntimeError("the process that supervises the workers was killed")
 
     def stop(self) -> None:
         """Asks the command to end after its current epoch, and to save that epoch."""
-        self._send("stop")
+        if not self.is_stopping:  # A second signal would kill it.
+            self.is_stopping = True
+            self._send("stop")
+
+    def stop_and_wait(self) -> None:
+        """Stops the command, and waits until it has saved its epoch."""
+        self.stop()
+        for _ in self._lines() if self._is_running else ():
+            pass
 
     def _send(self, line: str) -> None:
         self._input.write(line.encode() + b"\n")
@@ -94,7 +107,7 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
                    "--control-file", space.path("control"), "--", *command]
     errors: list[str] = []
     warned: set[str] = set()
-    last, has_stopped = "", False
+    last = ""
     for line in space.run(command):
         if not (message := _LINE.sub(r"\1", line.replace(data, "X") if is_temporary(data) else line, count=1)):
             continue
@@ -106,10 +119,9 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
         elif message not in warned:
             warned.add(message)
             tell(True, message.removeprefix("warning: ").encode())
-        if (epoch := _EPOCH.match(message)) and not has_stopped and on_epoch(_epoch_of(message), int(epoch[2])):
-            has_stopped = True
+        if (epoch := _EPOCH.match(message)) and not space.is_stopping and on_epoch(_epoch_of(message), int(epoch[2])):
             space.stop()
-    if os.path.exists(report) and (space.status == 0 or has_stopped):
+    if os.path.exists(report) and (space.status == 0 or space.is_stopping):
         with open(report, encoding="utf-8") as file:
             return cast(dict[str, Any], json.load(file))
     # The launcher, and the workers that it stops, report only the consequences of an error.

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 import os
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from typing import Any
 
 import numpy as np
@@ -37,6 +38,18 @@ def engine_settings(parameters: Mapping[str, Any],
     found.setdefault("model.defaults", "auto")
     found.setdefault("compute.backend", "cpu")
     return [(key, _plain(key, value)) for key, value in found.items()]
+
+
+@contextmanager
+def errors_in_terms_of(parameters: Mapping[str, Any]) -> Iterator[None]:
+    """Makes errors name these parameters, if they are set, instead of their configuration keys."""
+    try:
+        yield
+    except ValueError as error:
+        keys = {KEYS[name]: name for name, value in parameters.items() if value is not None}
+        if type(error) is ValueError and (key := next((key for key in keys if str(error).startswith(key)), None)):
+            error.args = (keys[key] + str(error).removeprefix(key),)
+        raise
 
 
 def opening_settings(settings: Mapping[str, Any]) -> list[tuple[str, _engine.SettingValue]]:

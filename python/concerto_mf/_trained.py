@@ -10,6 +10,7 @@ import numpy as np
 import numpy.typing as npt
 
 from ._engine import Recommender
+from ._entries import is_missing
 
 if TYPE_CHECKING:
     from ._engine import SettingValue
@@ -55,6 +56,15 @@ def known_rows(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.u
         raise ValueError(f"{'users' if of_users else 'items'}: the model does not know "
                          f"{_some(np.asarray(ids).ravel()[is_unknown])}")
     return rows
+
+
+def in_own_type(model: Recommender, own_ids: npt.NDArray[Any], users: npt.NDArray[Any]) -> npt.NDArray[Any]:
+    """Returns the users as the model spells them, if it knows all of them. Raises ValueError for a missing id."""
+    rows = rows_of(model, True, users)
+    for position in np.flatnonzero(rows == NO_ROW):
+        if is_missing(users[position]):
+            raise ValueError(f"users: the id at position {position} is missing")
+    return users if (rows == NO_ROW).any() else own_ids[rows]
 
 
 def candidate_rows(model: Recommender, items: Any) -> npt.NDArray[np.uint32]:

@@ -7,6 +7,8 @@ import os
 from collections.abc import Callable, Mapping
 from typing import Any, NamedTuple
 
+import numpy as np
+
 from . import _engine, _job
 from ._metrics import Metrics, metrics_of
 from ._progress import bar
@@ -56,11 +58,17 @@ def train(request: Request) -> Result:
         elif request.start is not None:
             settings["model.warm_start"] = request.start
         shown = stack.enter_context(bar(None, request.progress))
+        last_told = 0
 
         def on_epoch(record: dict[str, Any], epochs: int) -> bool:
+            nonlocal last_told
             shown.total = epochs
             shown.update(record["epoch"] - getattr(shown, "n", 0))
-            return request.callback is not None and bool(request.callback(_flat(record)))
+            if request.callback is None or record["epoch"] <= last_told:  # A refit and a recovery repeat epochs.
+                return False
+            last_told = record["epoch"]
+            answer = request.callback(_flat(record))
+            return isinstance(answer, (bool, np.bool_)) and bool(answer)
 
         if is_command:
             return _train_by_command(request, settings, space, on_epoch)
@@ -79,7 +87,6 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
     _engine.full_config(list(settings.items()))
     ratings = request.data if isinstance(request.data, _engine.Ratings) else None
     if ratings is not None:
-        settings = {key: value for key, value in settings.items() if not key.startswith("data.columns.")}
         _engine.write_for_workers(ratings, list(settings.items()), space.path("interactions"))
     for_workers = dict(settings)
     if threads := settings.get("compute.threads"):
@@ -87,8 +94,14 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
     if request.callback is not None:  # The asynchronous levels compute metrics for each epoch only on request.
         for_workers.setdefault("evaluate.every", 1)
     data = os.fspath(request.data) if isinstance(request.data, str) else space.path("interactions")
-    report = _job.train(space, data, for_workers, request.workers, request.resume, on_epoch)
-    model = _engine.Recommender.open(space.path("model"), opening_settings(settings), ratings)
+    try:
+        report = _job.train(space, data, for_workers, request.workers, request.resume, on_epoch)
+    except KeyboardInterrupt:
+        if settings.get("output.snapshots"):  # The run ends with a checkpoint, unless Ctrl-C is pressed again.
+            space.stop_and_wait()
+        raise
+    model = _engine.Recommender.open(space.path("model"), opening_settings(settings),
+                                     _engine.Ratings() if ratings is None else ratings)
     final = report["final"]
     baselines = {name: final[name].items() for name in ("popularity", "item_to_item") if final.get(name)}
     return Result(model, [_flat({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],

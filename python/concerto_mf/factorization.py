@@ -18,7 +18,16 @@ from ._frames import library_of, recommendation_frame
 from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics, metrics_of
 from ._progress import bar
-from ._settings import KEYS, column_settings, columns_among, engine_settings, layout_of, parse_number, tuned_parameters
+from ._settings import (
+    KEYS,
+    column_settings,
+    columns_among,
+    engine_settings,
+    errors_in_terms_of,
+    layout_of,
+    parse_number,
+    tuned_parameters,
+)
 from ._trained import as_id, id_type, list_length, listed
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
@@ -237,13 +246,14 @@ class Factorization(FittedModel):
             raise ValueError(f"workers must be a positive integer, not {self.workers!r}")
         start = self._start_of(init_model)
         data: _engine.Ratings | str
-        if is_text_file(X) and y is None and os.path.exists(X) and _training.needs_command(dict(self._settings()),
-                                                                                           self.workers):
-            data, settings = os.fsdecode(X), dict(self._settings()) | column_settings(self.columns)
-        else:
-            data, settings = self._training_data(X, y)
-        result = _training.train(
-            _training.Request(data, settings, int(self.workers), start, bool(resume), callback, self.progress))
+        with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}):
+            is_read_by_command = is_text_file(X) and _training.needs_command(dict(self._settings()), self.workers)
+            if is_read_by_command and y is None and os.path.exists(X):
+                data, settings = os.fsdecode(X), dict(self._settings()) | column_settings(self.columns)
+            else:
+                data, settings = self._training_data(X, y)
+            result = _training.train(
+                _training.Request(data, settings, int(self.workers), start, bool(resume), callback, self.progress))
         self._take(result.model, {key: value for key, value in layout_of(settings).items() if key != "data.format"},
                    False)
         self._history, self._metrics, self._frame_library = tuple(result.history), result.metrics, library_of(X)
@@ -263,7 +273,7 @@ class Factorization(FittedModel):
         y : array-like of shape (n_interactions,), default=None
             The values, as in `fit`.
         history : interactions or None, default=None
-            All earlier interactions. Required once for a model that was saved without `keep_seen`.
+            All earlier interactions. Required for the first update of a model that was saved without `keep_seen`.
 
         Returns
         -------
@@ -282,7 +292,8 @@ class Factorization(FittedModel):
                 raise ValueError("history needs a fitted model; call fit or open first")
             return self.fit(X, y)
         earlier = None if history is None else self._entries(history, None, "history")
-        self._take(self._fitted().updated(self._entries(X, y, "X"), earlier), self._layout, self._keeps_seen)
+        self._model = self._fitted().updated(self._entries(X, y, "X"), earlier)
+        self._known_ids, self._metrics = {}, None
         return self
 
     def tune(self, X: Any, y: Any = None, *, metric: str | None = None,  # noqa: N803
@@ -426,6 +437,7 @@ class Factorization(FittedModel):
         users = np.atleast_1d(np.asarray(listed(users)))
         if users.ndim != 1:
             raise ValueError(f"users must be a column of ids, but its shape is {users.shape}")
+        users = _trained.in_own_type(self._fitted(), self.user_ids_, users)
         ids, scores = self.recommend(users, n, exclude=exclude, items=items, include_seen=include_seen,
                                      min_count=min_count, fallback=fallback)
         return recommendation_frame(library, users, ids, scores)

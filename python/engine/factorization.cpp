@@ -69,17 +69,18 @@ Side side_of(bool of_users) {
   return of_users ? Side::kUsers : Side::kItems;
 }
 
-/// `settings` has the keys of the table compute, and the key for encryption at rest. The types of the ids are taken
-/// from `typed_like`, if that is given.
+/// `settings` has the keys of the table compute, and the key for encryption at rest. For a model that workers have just
+/// trained, `trained_on` has the types of the ids.
 Recommender open_recommender(const std::string& path, const concerto::Settings& settings,
-                             const std::optional<const Ratings*>& typed_like) {
+                             const std::optional<const Ratings*>& trained_on) {
   const Config config = make_config(settings);
   return unlocked([&] {
     const SharedKey key = AtRestKey::held_or_read(config.security.at_rest_key);
     Model model = open_model(path, "Recommender::open", 2, SeenPart::kPairsAndValues);
-    if (typed_like) {
-      model.user_id_type = (*typed_like)->id_type(Side::kUsers);
-      model.item_id_type = (*typed_like)->id_type(Side::kItems);
+    if (trained_on) {
+      if (model.given_keys) std::erase(*model.given_keys, "output.keep_seen");  // The package set it, not the user.
+      model.user_id_type = (*trained_on)->id_type(Side::kUsers);
+      model.item_id_type = (*trained_on)->id_type(Side::kItems);
     }
     return Recommender::from_model(std::move(model), config.compute);
   });
@@ -271,7 +272,7 @@ void bind_contents(nb::class_<Recommender>& model) {
              for (const EpochRecord& record : self.history()) epochs.append(epoch_dict(record));
              return epochs;
            })
-      .def_static("open", &open_recommender, "path"_a, "settings"_a, "typed_like"_a = nb::none());
+      .def_static("open", &open_recommender, "path"_a, "settings"_a, "trained_on"_a = nb::none());
 }
 
 }  // namespace

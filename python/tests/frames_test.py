@@ -75,6 +75,9 @@ def test_a_frame_has_the_fallback_and_the_minimum_count():
     model, counts = fitted(data), data["item"].value_counts()
     with pytest.raises(ValueError, match="does not know 'new'"):
         model.recommend_frame(["u1", "new"])
+    with pytest.raises(ValueError, match="position 1 is missing"):
+        model.recommend_frame(["u1", None], fallback="popular")
+    assert Factorization(rank=2).fit(stars()).recommend_frame(["1"], 1)["user"].tolist() == [1]
     frame = model.recommend_frame(["u1", "new"], 1, fallback="popular")
     assert frame["user"].tolist() == ["u1", "new"] and counts[frame["item"][1]] == counts.max()
     assert counts[model.recommend_frame(min_count=44)["item"]].min() == 44

@@ -9,7 +9,7 @@ import numpy as np
 import pandas as pd
 import pytest
 import scipy.sparse
-from concerto_mf import Factorization
+from concerto_mf import ConcertoWarning, Factorization
 from samples import group_of, stars, tastes
 
 NEW = pd.DataFrame([("u1000", "i0"), ("u1000", "i5"), ("u1000", "i10"), ("u1000", "i15"), ("u1", "i1001"),
@@ -59,7 +59,34 @@ def test_ids_of_every_kind_are_extended(known, new, tmp_path):
 def test_a_matrix_may_grow():
     model = Factorization("implicit", rank=2).fit(scipy.sparse.csr_matrix(np.eye(3)))
     model.partial_fit(scipy.sparse.csr_matrix(([1.0], ([4], [1])), shape=(6, 3)))
-    assert model.knows([3, 4]).tolist() == [False, True]
+    assert model.knows([3, 4]).tolist() == [False, True] and len(model.user_factors_) == 6
+
+
+def test_updates_do_not_overfit_a_model_of_sgd():
+    data = stars().sample(frac=1, random_state=1)
+    data["rating"] += np.random.default_rng(2).normal(0, 0.8, len(data))
+    model, test = Factorization(rank=32).fit(data[:5000]), data[7000:]
+    before = model.evaluate(test)["rmse"]
+    for begin in range(5000, 7000, 200):
+        model.partial_fit(data[begin:begin + 200])
+    whole = Factorization(rank=32).fit(data[:7000]).evaluate(test)["rmse"]
+    assert model.evaluate(test)["rmse"] < (before + whole) / 2
+    factors = model.item_factors_
+    assert np.allclose(model.partial_fit(data[:500]).item_factors_, factors, atol=1e-5)
+
+
+def test_the_rules_of_training_apply():
+    data = stars()
+    model = Factorization(rank=4, settings={"data.min_value": 2.0}).fit(data)
+    factors = model.user_factors_
+    assert np.array_equal(model.partial_fit([(1, 2, 1.0)]).user_factors_, factors)
+    with pytest.warns(ConcertoWarning, match="capped"):
+        assert model.partial_fit([(1, 2, 1e9)]).predict([(1, 2)])[0] < data["rating"].max()
+    with pytest.warns(ConcertoWarning, match="history is ignored"):
+        model.partial_fit([(1, 2, 3.0)], history=data[:10])
+    with pytest.raises(ValueError, match="already has"):
+        Factorization(rank=4, settings={"data.duplicates": "error"}).fit(data).partial_fit(data[:1])
+    assert 2**63 + 5 in model.partial_fit((np.array([2**63 + 5], np.uint64), [2], [3.0])).user_ids_.tolist()
 
 
 def test_what_a_filter_dropped_stays_seen():
@@ -134,3 +161,7 @@ def test_a_callback_stops_training_at_its_epoch():
     with pytest.raises(ZeroDivisionError):
         model.fit(tastes(), callback=lambda _: 1 / 0)
     assert len(model.history_) == 2
+    seen = []
+    model.set_params(epochs=3, settings={"data.validation": 0.2, "solver.refit": True})
+    model.fit(tastes(), callback=lambda epoch: seen.append(epoch["validation_recall@20"]) or "only True stops")
+    assert len(seen) == 3

@@ -109,7 +109,7 @@ def test_nothing_is_left_however_python_ends(ending, temporary):
 
 
 def test_errors_of_workers_are_python_errors():
-    for parameters, words in [({"workers": 0}, "workers"), ({"consistency": "weak"}, "replication.level"),
+    for parameters, words in [({"workers": 0}, "workers"), ({"consistency": "weak"}, "^consistency"),
                               ({"settings": {"solver.learning_rate": 1e6}}, "training diverged"),
                               ({"settings": {"data.split.test": 0.1, "data.split.by": "time"}}, "timestamps"),
                               ({"settings": {"output.publish_if": ["rmse < 1"]}}, "publish_if"),
@@ -135,6 +135,23 @@ def test_training_resumes_from_a_checkpoint(workers, tmp_path):
     assert seen[0] > 1 and len(model.history_) == 6 and np.array_equal(model.item_factors_, whole.item_factors_)
     with pytest.raises(ValueError, match="needs checkpoints"):
         whole.fit(tastes(), resume=True)
+
+
+def test_ctrl_c_leaves_a_checkpoint(tmp_path):
+    def interrupt(_):
+        raise KeyboardInterrupt
+
+    with pytest.raises(KeyboardInterrupt):
+        Factorization("implicit", rank=4, epochs=100_000, checkpoints=tmp_path).fit(tastes(), callback=interrupt)
+    assert len(concerto_mf.list_checkpoints(tmp_path)) == 1
+
+
+def test_the_saved_model_has_the_parameters_of_the_user(tmp_path):
+    columns = {"user": "a", "item": "b"}
+    Factorization("implicit", rank=4, workers=2, columns=columns).fit(
+        tastes()[["item", "user"]].set_axis(["b", "a"], axis=1)).save(tmp_path / "model")
+    opened = Factorization.open(tmp_path / "model")
+    assert opened.columns == columns and opened.settings is None
 
 
 def test_versions_are_listed_and_switched(tmp_path):

@@ -118,11 +118,12 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
     if (options.publish_if ? !options.publish_if->empty() : had_conditions(own)) {
       if (options.publish_if && is_model(model)) {
         throw Error(ErrorCode::kBadInput,
-                    "the conditions cannot be checked, because an opened or unpickled model has no test set; save the "
-                    "model directly after training, or remove the conditions",
+                    "the conditions cannot be checked, because an opened, unpickled or updated model has no test set; "
+                    "save the model directly after training, or remove the conditions",
                     "output.publish_if");
       }
-      options.log.warn("output.publish_if is not checked, because an opened or unpickled model has no test set");
+      options.log.warn(
+          "output.publish_if is not checked, because an opened, unpickled or updated model has no test set");
     }
     save_model(own, target);
     return;

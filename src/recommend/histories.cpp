@@ -22,6 +22,28 @@ namespace {
 
 constexpr std::uint64_t kUserStream = 0;
 
+/// Describes the timestamps and ratings that would distort the factors of these users.
+std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOptions& rules, const Model& model) {
+  std::vector<std::string> found;
+  if (rules.half_life_seconds > 0.0) {
+    std::vector<float> weights;
+    const data::Outliers late = data::weigh_histories_by_age(raw, rules.half_life_seconds, weights);
+    if (late.count > 0) found.push_back(late.describe() + "; ages are measured from that time");
+  }
+  const float width = model.highest_value - model.lowest_value;
+  if (model.objective.is_implicit() || width <= 0.0F) return found;
+  const auto far = std::ranges::find_if(raw.values, [&](float value) {
+    return rules.accepts(value) && (value > model.highest_value + width || value < model.lowest_value - width);
+  });
+  if (far == raw.values.end()) return found;
+  const auto line = static_cast<std::size_t>(far - raw.values.begin());
+  found.push_back(fmt::format(
+      "the rating {} of user {:.100} and item {:.100} lies far outside the model's range of {} to {}; correct it", *far,
+      raw.users.text(raw.users.values[line]), raw.items.text(raw.items.values[line]), model.lowest_value,
+      model.highest_value));
+  return found;
+}
+
 /// `build` puts the interactions into the rows of `ids`. Errors name `where`.
 template <class Build>
 FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& rules, const Model& model,
@@ -48,27 +70,6 @@ FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend
 }
 
 }  // namespace
-
-std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOptions& rules, const Model& model) {
-  std::vector<std::string> found;
-  if (rules.half_life_seconds > 0.0) {
-    std::vector<float> weights;
-    const data::Outliers late = data::weigh_histories_by_age(raw, rules.half_life_seconds, weights);
-    if (late.count > 0) found.push_back(late.describe() + "; ages are measured from that time");
-  }
-  const float width = model.highest_value - model.lowest_value;
-  if (model.objective.is_implicit() || width <= 0.0F) return found;
-  const auto far = std::ranges::find_if(raw.values, [&](float value) {
-    return rules.accepts(value) && (value > model.highest_value + width || value < model.lowest_value - width);
-  });
-  if (far == raw.values.end()) return found;
-  const auto line = static_cast<std::size_t>(far - raw.values.begin());
-  found.push_back(fmt::format(
-      "the rating {} of user {:.100} and item {:.100} lies far outside the model's range of {} to {}; correct it", *far,
-      raw.users.text(raw.users.values[line]), raw.items.text(raw.items.values[line]), model.lowest_value,
-      model.highest_value));
-  return found;
-}
 
 void log_histories(const FoldedUsers& users, const std::string& name, const Log& log) {
   log_unknown_ids(name, {}, users.item_ids, log);

@@ -54,10 +54,6 @@ void log_histories(const FoldedUsers& users, const std::string& name, const Log&
 /// The same for interactions in memory, whose ages count too.
 [[nodiscard]] DatasetOptions history_rules(const Model& model, const RawRatings& entries);
 
-/// Describes the timestamps and ratings that would distort the factors of these users.
-[[nodiscard]] std::vector<std::string> outliers_among(const RawRatings& raw, const DatasetOptions& rules,
-                                                      const Model& model);
-
 /// The users of entries in memory and what they have met, without factors.
 [[nodiscard]] FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool);
 /// The same, folded in.

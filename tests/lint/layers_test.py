@@ -75,7 +75,7 @@ FOLDERS = {
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"], ["src/data/outliers", "src/data/spill"]),
     "src/recommend": (ONE_MACHINE, ["fmt"], ["src/data/dataset", "src/data/lists", "src/setup", "src/train/softmax"]),
     "src/recommend/update": (ONE_MACHINE, ["fmt"],
-                             ["src/data/dataset", "src/data/text", "src/recommend", "src/setup", "src/train"]),
+                             ["src/data", "src/recommend", "src/setup", "src/train"]),
     "src/pipeline": (ONE_MACHINE, ["fmt"], ["src/recommend", "src/setup", "src/train"]),
     "src/tune": (["base", "config"], ["fmt", "nlohmann"], []),
     "src/library": (ONE_MACHINE, ["fmt"],

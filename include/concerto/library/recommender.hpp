@@ -74,7 +74,7 @@ struct PublishOptions {
 
 /// How Recommender::updated gets the earlier interactions.
 struct UpdateOptions {
-  /// All interactions that the model was trained on. If null, those that the model stores are used.
+  /// All interactions that the model was trained on, if it does not store them.
   const Ratings* history = nullptr;
   Log log{};
 };

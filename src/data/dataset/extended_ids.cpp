@@ -65,13 +65,17 @@ IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vec
 
 }  // namespace
 
-IdMap extended_ids(const IdMap& known, const IdColumn& column) {
+IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape) {
   std::vector<std::string> missing = ids_missing_in(known, column);
   std::vector<std::uint64_t> numbers;
   for (const std::string& id : missing) {
-    if (const std::optional<std::uint64_t> number = data::number_of_id(id)) numbers.push_back(*number);
+    const std::optional<std::uint64_t> number = data::number_of_id(id);
+    if (number && std::in_range<std::int64_t>(*number)) numbers.push_back(*number);
   }
-  if (known.kind() == IdKind::kLabel || numbers.size() < missing.size()) {
+  const bool has_labels = numbers.size() < missing.size();
+  for (RowIndex index = known.size(); known.kind() == IdKind::kIndex && index < shape; ++index)
+    numbers.push_back(std::uint64_t{known.base()} + index);
+  if (known.kind() == IdKind::kLabel || has_labels) {
     const auto label = [&known](RowIndex rank) { return known.text_at(rank); };
     return map_of_both(IdKind::kLabel, known, label, std::move(missing));
   }

@@ -8,6 +8,7 @@ namespace concerto {
 
 /// Returns `known` with a new last row for each id of `column` that it lacks. Indices become other integers if the new
 /// ones are far apart, and integers become labels if a new id is no integer. All ids of the result count as used.
-[[nodiscard]] IdMap extended_ids(const IdMap& known, const IdColumn& column);
+/// If `column` has the indices of a matrix with `shape` rows, indices are extended to that many.
+[[nodiscard]] IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape);
 
 }  // namespace concerto

@@ -3,13 +3,15 @@
 
 #include <algorithm>
 #include <memory>
+#include <numeric>
+#include <optional>
 #include <vector>
 
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"
 
-#include "train/softmax/fold_in.hpp"
+#include "setup/json_text.hpp"
 #include "train/softmax/schedule.hpp"
 #include "train/softmax/sweep.hpp"
 #include "train/start.hpp"
@@ -26,50 +28,59 @@ constexpr std::array kRatesOfNewRows{2.0F, 0.7F};
 struct TouchedRows {
   std::vector<RowIndex> rows;
   RowIndex new_rows = 0;
-  CompressedMatrix entries;  ///< by place in `rows`
+  CompressedMatrix entries;                ///< by place in `rows`
+  std::optional<CompressedMatrix> before;  ///< the same without the new interactions, for a model of SGD
 };
 
-TouchedRows list_touched(const std::vector<bool>& is_touched, const IdMap& before) {
+/// The interactions of some users or items, which may lie beyond the matrix.
+CompressedMatrix entries_of(const CompressedRows& by_user, Side side, std::span<const RowIndex> rows,
+                            RowIndex columns) {
+  CompressedMatrix some{static_cast<RowIndex>(rows.size()), columns, std::vector<EntryIndex>(rows.size() + 1), {}, {}};
+  std::vector<RowIndex> places(side == Side::kUsers ? by_user.rows : by_user.column_count, kNoRow);
+  for (RowIndex k = 0; k < rows.size(); ++k) {
+    if (rows[k] < places.size()) places[rows[k]] = k;
+  }
+  const auto for_each_entry = [&](const auto& visit) {
+    for (RowIndex user = 0; user < by_user.rows; ++user) {
+      if (side == Side::kUsers && places[user] == kNoRow) continue;
+      for (EntryIndex e = by_user.offsets[user]; e < by_user.offsets[user + 1]; ++e) {
+        const RowIndex place = places[side == Side::kUsers ? user : by_user.columns[e]];
+        if (place != kNoRow) visit(place, side == Side::kUsers ? by_user.columns[e] : user, e);
+      }
+    }
+  };
+  for_each_entry([&](RowIndex place, RowIndex, EntryIndex) { ++some.offsets[place + std::size_t{1}]; });
+  std::partial_sum(some.offsets.begin(), some.offsets.end(), some.offsets.begin());
+  some.columns.resize(some.offsets.back());
+  if (!by_user.values.empty()) some.values.resize(some.offsets.back());
+  std::vector<EntryIndex> next = some.offsets;
+  for_each_entry([&](RowIndex place, RowIndex column, EntryIndex e) {
+    if (!some.values.empty()) some.values[next[place]] = by_user.values[e];
+    some.columns[next[place]++] = column;
+  });
+  return some;
+}
+
+TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side) {
+  const bool of_users = side == Side::kUsers;
+  const CompressedRows& added = data.added;
+  std::vector<bool> is_touched(of_users ? added.rows : added.column_count);
+  for (RowIndex user = 0; user < added.rows; ++user) {
+    for (const RowIndex item : added.row_columns(user)) is_touched[of_users ? user : item] = true;
+  }
   TouchedRows touched;
   for (RowIndex row = 0; row < is_touched.size(); ++row) {
     if (is_touched[row]) touched.rows.push_back(row);
   }
-  const auto is_new = [&before](RowIndex row) { return row >= before.size() || !before.is_used(row); };
+  const IdMap& known = of_users ? old.user_ids : old.item_ids;
+  const auto is_new = [&known](RowIndex row) { return row >= known.size() || !known.is_used(row); };
   touched.new_rows =
       static_cast<RowIndex>(std::ranges::stable_partition(touched.rows, is_new).begin() - touched.rows.begin());
+  const RowIndex columns = of_users ? added.column_count : added.rows;
+  touched.entries = entries_of(data.all, side, touched.rows, columns);
+  if (json_text(old.config_json, "/solver/kind") == "sgd")
+    touched.before = entries_of(data.before, side, touched.rows, columns);
   return touched;
-}
-
-TouchedRows touched_users(const CompressedRows& added, const CompressedRows& all, const IdMap& before) {
-  std::vector<bool> is_touched(added.rows);
-  for (RowIndex row = 0; row < added.rows; ++row) is_touched[row] = added.count(row) > 0;
-  TouchedRows users = list_touched(is_touched, before);
-  users.entries = copy_rows(all, users.rows);
-  return users;
-}
-
-TouchedRows touched_items(const CompressedRows& added, const CompressedRows& all, const RowLengths& lengths,
-                          const IdMap& before) {
-  std::vector<bool> is_touched(added.column_count);
-  for (const RowIndex item : added.columns) is_touched[item] = true;
-  TouchedRows items = list_touched(is_touched, before);
-  CompressedMatrix& entries = items.entries = {static_cast<RowIndex>(items.rows.size()), all.rows, {0}, {}, {}};
-  std::vector<EntryIndex> next(all.column_count);
-  for (const RowIndex item : items.rows) {
-    next[item] = entries.offsets.back();
-    entries.offsets.push_back(next[item] + lengths.count(item));
-  }
-  entries.columns.resize(entries.offsets.back());
-  if (!all.values.empty()) entries.values.resize(entries.offsets.back());
-  for (RowIndex user = 0; user < all.rows; ++user) {
-    for (EntryIndex e = all.offsets[user]; e < all.offsets[user + 1]; ++e) {
-      if (!is_touched[all.columns[e]]) continue;
-      const EntryIndex place = next[all.columns[e]]++;
-      entries.columns[place] = user;
-      if (!all.values.empty()) entries.values[place] = all.values[e];
-    }
-  }
-  return items;
 }
 
 /// One matrix of the model, on the host and in the backend, and its touched rows.
@@ -134,7 +145,8 @@ class UpdatedSide {
     } else {
       const std::unique_ptr<Buffer> gram = gram_of(fixed);
       solve(fixed, gram.get(), {0, touched_.new_rows}, true);
-      solve(fixed, gram.get(), {touched_.new_rows, rows.end}, false);
+      const RowRange known{touched_.new_rows, rows.end};
+      touched_.before ? shift(fixed, known) : solve(fixed, gram.get(), known, false);
     }
     publish(rows);
   }
@@ -144,10 +156,28 @@ class UpdatedSide {
     return objective_.needs_gram() ? backend_.gram(*fixed.whole_) : nullptr;
   }
 
-  void solve(const UpdatedSide& fixed, const Buffer* gram, RowRange rows, bool is_exact) {
+  /// SGD stops short of the least-squares solution, which would overfit. A row therefore moves only as far as the new
+  /// interactions move that solution.
+  void shift(const UpdatedSide& fixed, RowRange rows) {
+    const CompressedMatrix& earlier = touched_.before.value();
+    const std::unique_ptr<Buffer> before = backend_.load_ratings(earlier.view());
+    FactorTable solved(gathered_.shape());
+    for (const float sign : {-1.0F, 1.0F}) {
+      solve(fixed, nullptr, rows, true, sign < 0.0F ? before.get() : nullptr);
+      backend_.read_rows(*target_, rows, solved);
+      for (RowIndex k = rows.begin; k < rows.end; ++k) {
+        for (std::uint32_t c = 0; c < solved.rank(); ++c) gathered_.row(k)[c] += sign * solved.row(k)[c];
+        if (objective_.biases) gathered_.biases()[k] += sign * solved.bias(k);
+      }
+    }
+    backend_.write_rows(*target_, rows, gathered_);
+  }
+
+  void solve(const UpdatedSide& fixed, const Buffer* gram, RowRange rows, bool is_exact,
+             const Buffer* other_ratings = nullptr) {
     if (rows.size() == 0) return;
     const bool is_direct = is_exact && factors_.rank() <= kMaxCholeskyRank;
-    backend_.solve_rows({.ratings = ratings_.get(),
+    backend_.solve_rows({.ratings = other_ratings != nullptr ? other_ratings : ratings_.get(),
                          .fixed = fixed.whole_.get(),
                          .gram = gram,
                          .target = target_.get(),
@@ -209,15 +239,16 @@ FactorTable with_more_rows(const FactorTable& table, RowIndex rows) {
 
 }  // namespace
 
-std::array<RowIndex, 2> compute_touched_rows(const Model& old, const CompressedRows& added, const CompressedRows& all,
-                                             const RowLengths& item_lengths, ThreadPool& pool, Model& model) {
+std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool,
+                                             Model& model) {
   model.users = with_more_rows(old.users, model.user_ids.size());
   model.items = with_more_rows(old.items, model.item_ids.size());
-  if (added.entries() == 0) return {};
+  if (data.added.entries() == 0) return {};
   const std::unique_ptr<Backend> backend = make_cpu_backend(pool);
-  UpdatedSide users(*backend, model.objective, Side::kUsers, all, touched_users(added, all, old.user_ids), model.users);
-  UpdatedSide items(*backend, model.objective, Side::kItems, item_lengths,
-                    touched_items(added, all, item_lengths, old.item_ids), model.items);
+  UpdatedSide users(*backend, model.objective, Side::kUsers, data.all, touched_rows(old, data, Side::kUsers),
+                    model.users);
+  UpdatedSide items(*backend, model.objective, Side::kItems, data.item_lengths, touched_rows(old, data, Side::kItems),
+                    model.items);
   users.start(items);
   items.start(users);
   items.sweep(users);

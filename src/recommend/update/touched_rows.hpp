@@ -9,9 +9,17 @@
 
 namespace concerto {
 
-/// Fills the factors of `model`, whose ids extend those of `old`. `added` has the new interactions by user, and `all`
-/// has the earlier ones too. Returns the numbers of users and of items that were computed.
-std::array<RowIndex, 2> compute_touched_rows(const Model& old, const CompressedRows& added, const CompressedRows& all,
-                                             const RowLengths& item_lengths, ThreadPool& pool, Model& model);
+/// The interactions of an update, by user.
+struct UpdateMatrices {
+  CompressedRows before;  ///< may lack the last rows and columns
+  CompressedRows added;
+  CompressedRows all;
+  RowLengths item_lengths;  ///< in `all`
+};
+
+/// Fills the factors of `model`, whose ids extend those of `old`. Returns the numbers of users and of items that were
+/// computed.
+std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool,
+                                             Model& model);
 
 }  // namespace concerto

@@ -12,6 +12,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/dataset/extended_ids.hpp"
+#include "data/outliers/extremes.hpp"
 #include "data/text/ids.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/touched_rows.hpp"
@@ -33,27 +34,30 @@ void require_updatable(const Model& model, const UpdateData& data) {
   if (data.history == nullptr && !model.seen) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not contain its training data, because it was saved without keep_seen; pass all "
-                "earlier interactions as the history",
+                "earlier interactions (--history, or history= in Python)",
                 "history");
   }
 }
 
 /// Filtered, merged and weighted as in training.
-CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool,
-                         const Log& log) {
+CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::string& name, ThreadPool& pool) {
   if (raw.values.empty() && !model.objective.is_implicit()) {
     throw Error(ErrorCode::kBadInput, "a rating model needs ratings, but the data has no values", name);
   }
   const DatasetOptions rules = history_rules(model, raw);
-  for (const std::string& outliers : outliers_among(raw, rules, model)) log.warn(fmt::format("{}: {}", name, outliers));
+  if (!raw.values.empty() && std::ranges::none_of(raw.values, [&rules](float value) { return rules.accepts(value); })) {
+    return {model.user_ids.size(), model.item_ids.size(), std::vector<EntryIndex>(model.user_ids.size() + 1), {}, {}};
+  }
   CompressedMatrix matrix = build_held_out(raw, model.user_ids, model.item_ids, rules, pool).known;
   require_weights(matrix.view(), model.objective, name);
   return matrix;
 }
 
-/// `before` may have fewer rows and columns than `added`.
-CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, Duplicates duplicates,
-                        bool adds_up) {
+/// `before` may have fewer rows and columns than `added`, whose values count as the newer ones.
+CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, const Model& model) {
+  const DatasetOptions rules = entry_rules(model, std::nullopt);
+  const Duplicates duplicates = rules.duplicates;
+  const bool adds_up = duplicates == Duplicates::kSum && rules.use_values;
   const bool has_values = !before.values.empty() || !added.values.empty();
   CompressedMatrix all{added.rows, added.column_count, {0}, {}, {}};
   all.columns.reserve(before.entries() + added.entries());
@@ -72,6 +76,11 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
       copy(before, begin, next);
       if (next == begin || all.columns.back() != added.columns[e] || duplicates == Duplicates::kKeep) {
         copy(added, e, e + 1);
+      } else if (duplicates == Duplicates::kError) {
+        throw Error(ErrorCode::kBadInput,
+                    fmt::format("the model already has the interaction of user {:.100} and item {:.100}; remove it",
+                                model.user_ids.text(row), model.item_ids.text(added.columns[e])),
+                    R"(data.duplicates = "error")");
       } else if (has_values) {
         const float earlier = all.values.back();
         all.values.back() = added.value(e) + (adds_up ? earlier : 0.0F);
@@ -81,6 +90,34 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
     all.offsets.push_back(all.columns.size());
   }
   return all;
+}
+
+/// Applies data.outliers as training does, to the earlier and the new values together.
+void handle_outliers(std::span<float> values, const Model& model, const std::string& name, const Log& log) {
+  const std::string action = json_text(model.config_json, "/data/outliers").value_or("keep");
+  if (action == "keep" || model.values_ignored) return;
+  const data::OrdinaryRange range = data::ordinary_range(values, !model.objective.is_implicit());
+  if (!range.has_outliers) return;
+  const float worst = std::ranges::max(values, {}, [&range](float value) { return range.excess(value); });
+  const std::string fact =
+      fmt::format("the value {} lies far outside all others, which range from {} to {}", worst, range.low, range.high);
+  if (action != "cap") throw Error(ErrorCode::kBadInput, fact + "; correct it", name);
+  log.warn(fmt::format("{}: {}; such values are capped", name, fact));
+  for (float& value : values) value = std::clamp(value, range.low, range.high);
+}
+
+/// Warns if the history is much smaller than the data that the model was trained on.
+CompressedMatrix earlier_interactions(const Model& old, const Model& model, const RawRatings& history, ThreadPool& pool,
+                                      const Log& log) {
+  CompressedMatrix given = in_rows(model, history, "history", pool);
+  const double trained = json_number(old.trained_json, "/entries").value_or(old.user_ids.used());
+  if (static_cast<double>(given.columns.size()) < 0.95 * trained) {
+    log.warn(
+        fmt::format("the history has {} usable interactions, but the model was trained on {}; pass all of them, "
+                    "because the updated users and items forget the others",
+                    given.columns.size(), trained));
+  }
+  return given;
 }
 
 /// The model's pairs that were not trained on, in the rows of the updated model.
@@ -134,8 +171,8 @@ void require_integers(IdType type, const IdMap& before, const IdMap& after, cons
 Model settings_of(const Model& old, const RawRatings& added) {
   Model model;
   model.objective = old.objective;
-  model.user_ids = extended_ids(old.user_ids, added.users);
-  model.item_ids = extended_ids(old.item_ids, added.items);
+  model.user_ids = extended_ids(old.user_ids, added.users, added.shape_users);
+  model.item_ids = extended_ids(old.item_ids, added.items, added.shape_items);
   model.values_ignored = old.values_ignored;
   model.lowest_value = old.lowest_value;
   model.highest_value = old.highest_value;
@@ -155,31 +192,27 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   Model model = settings_of(old, data.added);
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
-  const CompressedMatrix added = in_rows(model, data.added, data.name, pool, log);
+  const CompressedMatrix added = in_rows(model, data.added, data.name, pool);
+  if (old.seen && data.history != nullptr)
+    log.warn("the history is ignored, because the model stores its interactions");
   const CompressedMatrix given =
-      data.history != nullptr ? in_rows(model, *data.history, "history", pool, log) : CompressedMatrix{};
-  if (data.history != nullptr && given.columns.size() < old.user_ids.used()) {
-    log.warn(
-        fmt::format("the history has {} usable interactions for {} users; pass all earlier interactions, because "
-                    "the updated users and items forget the others",
-                    given.columns.size(), old.user_ids.used()));
-  }
-  const DatasetOptions rules = entry_rules(old, std::nullopt);
-  const auto all = std::make_shared<const CompressedMatrix>(
-      merged(data.history != nullptr ? given.view() : old.seen->trained.rows, added.view(), rules.duplicates,
-             rules.duplicates == Duplicates::kSum && rules.use_values));
+      old.seen ? CompressedMatrix{} : earlier_interactions(old, model, *data.history, pool, log);
+  const CompressedRows before = old.seen ? old.seen->trained.rows : given.view();
+  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), model));
+  handle_outliers(all->values, model, data.name, log);
   const CompressedRows by_user = all->view();
   const std::vector<EntryIndex> item_offsets = item_offsets_of(by_user);
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
   mark_used(model.user_ids, old.user_ids, by_user);
   mark_used(model.item_ids, old.item_ids, item_lengths);
-  const std::array<RowIndex, 2> touched = compute_touched_rows(old, added.view(), by_user, item_lengths, pool, model);
+  const std::array<RowIndex, 2> touched =
+      compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool, model);
   log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
                        model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));
 
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
-  for (const float value : added.values) {
+  for (const float value : all->values) {
     model.lowest_value = std::min(model.lowest_value, value);
     model.highest_value = std::max(model.highest_value, value);
   }
@@ -191,8 +224,8 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
       provenance_json(look_at_source(data.name), Dataset(by_user, item_lengths),
                       static_cast<std::uint32_t>(json_number(old.trained_json, "/epochs").value_or(0)));
   UserItems untrained = untrained_after(old, model);
-  for (const RawRatings* raw : {&data.added, data.history}) {
-    if (raw != nullptr && rules.filters_values())
+  for (const RawRatings* raw : {&data.added, old.seen ? nullptr : data.history}) {
+    if (raw != nullptr && entry_rules(old, std::nullopt).filters_values())
       add_pairs(untrained, pairs_in_rows(*raw, model.user_ids, model.item_ids, pool).known.view());
   }
   model.seen = std::make_shared<const SeenItems>(SeenItems{{by_user, all}, std::move(untrained)});

@@ -16,7 +16,7 @@ namespace concerto {
 struct UpdateData {
   const RawRatings& added;
   std::string name;                     ///< of `added`, for messages
-  const RawRatings* history = nullptr;  ///< all earlier interactions; if null, those that the model stores
+  const RawRatings* history = nullptr;  ///< all earlier interactions, for a model that does not store them
 };
 
 /// Returns the updated model, which stores the earlier and the new interactions as seen. Runs on the CPU.

@@ -28,8 +28,6 @@ void renumber(std::span<const RowIndex> items, CompressedMatrix& matrix) {
   matrix.column_count = static_cast<RowIndex>(items.size());
 }
 
-}  // namespace
-
 CompressedMatrix copy_rows(const CompressedRows& from, std::span<const RowIndex> rows) {
   CompressedMatrix copy{static_cast<RowIndex>(rows.size()), from.column_count, {0}, {}, {}};
   for (const RowIndex row : rows) {
@@ -39,6 +37,8 @@ CompressedMatrix copy_rows(const CompressedRows& from, std::span<const RowIndex>
   }
   return copy;
 }
+
+}  // namespace
 
 SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, RowIndex items, ReadItems read, const Objective& objective)
     : read_(std::move(read)),

@@ -11,9 +11,6 @@
 
 namespace concerto {
 
-/// These rows of a matrix, in this order.
-[[nodiscard]] CompressedMatrix copy_rows(const CompressedRows& from, std::span<const RowIndex> rows);
-
 class SoftmaxFoldIn {
  public:
   /// Returns the factors of ascending items.

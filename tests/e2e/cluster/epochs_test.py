@@ -88,6 +88,14 @@ class EpochsTest(ElasticJobsTest):
         self.assertEqual(job.stop().count("epoch 1/"), 1)
         self.assertGreaterEqual(len(self.report()["epochs"]), 5)
 
+    def test_the_final_loss_is_reported_although_a_slow_worker_did_fewer_sweeps(self):
+        for more in ((), ("evaluate.every=0",)):
+            self.train(2, "replication.level=eventual", "solver.epochs=20", "emulation.pace=3", "emulation.slow_ranks=1",
+                       "emulation.slow_factor=4", *more)
+            final = self.read_json("report.json")["final"]
+            self.assertLess(final["kept_epoch"], 20)
+            self.assertGreater(final["loss"], 0)
+
     def test_divergence_ends_the_run(self):
         said = self.train(2, MANUAL, "solver.kind=sgd", "solver.learning_rate=1e6", status=1)
         self.assertIn("training diverged", said)
