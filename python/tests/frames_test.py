@@ -14,7 +14,7 @@ import pytest
 from concerto_mf import Factorization, split_by_time, split_by_user
 from samples import group_of, stars, tastes
 
-IDS = ["a", "exactly12byt", "thirteen byte", "zoë 🍵", "007", "7", "a much longer id than a view can hold inline"]
+IDS = ["a", "exactly12byt", "thirteen byte", "zo\u00eb \U0001f375", "007", "7", "a much longer id than a view can hold inline"]
 
 
 def fitted(data, **more):

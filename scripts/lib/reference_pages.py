@@ -10,8 +10,8 @@ from collections.abc import Iterator
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
-PYTHON_MODULES = {"concerto_mf": ["__init__.py", "factorization.py", "_metrics.py", "_messages.py", "_fitted.py", "_frames.py",
-                                  "_stored.py"],
+PYTHON_MODULES = {"concerto_mf": ["__init__.py", "factorization.py", "_answers.py", "_metrics.py", "_messages.py",
+                                  "_fitted.py", "_frames.py", "_stored.py"],
                   "concerto_mf.als": ["als.py"]}
 KEY_NAME = re.compile(
     r"\b(?:data|model|solver|compute|replication|cluster|security|evaluate|output|emulation)(?:\.[a-z_]+)+"

@@ -1,0 +1,321 @@
+"""The part of `Factorization` that reads interactions, and recommends, predicts and evaluates with a trained model."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Mapping
+from typing import Any
+
+import numpy as np
+import numpy.typing as npt
+
+from . import _engine, _trained
+from ._entries import Reading, labels_of, pairs_of, read_entries
+from ._fitted import FittedModel
+from ._frames import library_of, recommendation_frame
+from ._metrics import Metrics, metrics_of
+from ._settings import KEYS, column_settings, columns_among, engine_settings, layout_of
+from ._trained import as_id, id_type, list_length, listed
+
+
+class Answers(FittedModel):
+    """A base class of `Factorization`."""
+
+    objective: str
+    columns: Mapping[str, Any] | None
+
+    def recommend(self, users: Any, n: int = 10, *, exclude: Any = True, items: Any = None,
+                  include_seen: bool = False, min_count: int = 1,
+                  fallback: str | None = None) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
+        """Recommend the top items to one user or a batch of users. A batch is much faster than a loop.
+
+        Parameters
+        ----------
+        users : id or array-like of shape (n_queries,)
+            The user ids. Without a `fallback`, the model must know all of them; see `knows` and `recommend_from`.
+        n : int, default=10
+            The maximum number of items for each user.
+        exclude : bool or interactions, default=True
+            Further user-item pairs not to recommend, in any format that `fit` accepts. They are excluded in addition
+            to the seen items. True excludes only the seen items, and False excludes nothing.
+        items : array-like or None, default=None
+            The ids of the candidate items, or None for all. Unknown ids are ignored.
+        include_seen : bool, default=False
+            Whether a user's items in the data given to `fit` may be recommended. `exclude` still applies.
+        min_count : int, default=1
+            Leaves out items with fewer training interactions than this.
+        fallback : {"popular"} or None, default=None
+            With "popular", unknown users get the most popular items.
+
+        Returns
+        -------
+        ids : ndarray of shape (k,) or (n_queries, k)
+            The item ids, sorted by descending score; k is at most `n`. In a batch, short rows are padded with None,
+            or with -1 if the ids are integers.
+        scores : ndarray of float32, with the shape of `ids`
+            The scores, padded with NaN.
+
+        Raises
+        ------
+        ValueError
+            If any of `users` is unknown, or if all of `items` are unknown. Also raised if `exclude` is True for a model
+            that was saved without `keep_seen`, because such a model does not contain its training data.
+
+        Examples
+        --------
+        >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+        >>> model = Factorization("implicit", rank=2).fit(likes)
+        >>> ids, scores = model.recommend(["ann", "gus"], n=2, items=["keemun", "bancha"])
+        >>> ids.tolist()
+        [['keemun', 'bancha'], ['keemun', None]]
+        """
+        model = self._fitted()
+        users = listed(users)
+        is_one = np.ndim(users) == 0
+        if fallback not in (None, "none", "popular"):
+            raise ValueError(f"fallback must be \"popular\" or None, not {fallback!r}")
+        if min_count != int(min_count) or not 1 <= min_count < 2**32:
+            raise ValueError(f"min_count must be a positive integer, not {min_count}")
+        rows, other_ids = _trained.user_rows(model, [users] if is_one else users, fallback == "popular")
+        is_all = exclude is None or isinstance(exclude, bool) or (isinstance(exclude, list) and not exclude)
+        met = None if is_all else self._entries(exclude, None, "exclude", only_pairs=True)
+        places, scores = model.recommend(rows, other_ids, list_length(n), bool(include_seen) or exclude is False, met,
+                                         _trained.candidate_rows(model, items), int(min_count), fallback == "popular")
+        return _trained.ids_in_lists(self.item_ids_, places, scores, is_one)
+
+    def recommend_frame(self, users: Any = None, n: int = 10, *, exclude: Any = True, items: Any = None,
+                        include_seen: bool = False, min_count: int = 1, fallback: str | None = None) -> Any:
+        """Recommend the top items to many users, as a data frame.
+
+        Parameters
+        ----------
+        users : id, array-like or None, default=None
+            The user ids, as in `recommend`. None means all users that the model knows, in ascending order.
+        n : int, default=10
+            The maximum number of items for each user.
+        exclude : bool or interactions, default=True
+            Further pairs not to recommend, as in `recommend`.
+        items : array-like or None, default=None
+            The ids of the candidate items, or None for all.
+        include_seen : bool, default=False
+            Whether a user's items in the data given to `fit` may be recommended.
+        min_count : int, default=1
+            Leaves out items with fewer training interactions than this.
+        fallback : {"popular"} or None, default=None
+            With "popular", unknown users get the most popular items.
+
+        Returns
+        -------
+        frame : data frame
+            The columns are "user", "item", "score" and "rank", which starts at 1. It is a pandas or a polars frame,
+            like `users` or else like the data given to `fit`. For other input it is pandas, if that is installed.
+        """
+        library = library_of(users) or self._frame_library
+        if users is None:
+            users = np.sort(np.delete(self.user_ids_, self._fitted().unused(True)))
+        users = np.atleast_1d(np.asarray(listed(users)))
+        if users.ndim != 1:
+            raise ValueError(f"users must be a column of ids, but its shape is {users.shape}")
+        users = _trained.in_own_type(self._fitted(), self.user_ids_, users)
+        ids, scores = self.recommend(users, n, exclude=exclude, items=items, include_seen=include_seen,
+                                     min_count=min_count, fallback=fallback)
+        return recommendation_frame(library, users, ids, scores)
+
+    def knows(self, users: Any) -> npt.NDArray[np.bool_]:
+        """Check which users the model knows.
+
+        Parameters
+        ----------
+        users : array-like of shape (n_queries,)
+            The user ids.
+
+        Returns
+        -------
+        known : ndarray of bool of shape (n_queries,)
+            True for each user who has training interactions.
+        """
+        rows = _trained.rows_of(self._fitted(), True, listed(users))
+        known: npt.NDArray[np.bool_] = (rows != _trained.NO_ROW) & ~np.isin(rows, self._fitted().unused(True))
+        return known
+
+    def recommend_from(self, histories: Any, n: int = 10) -> dict[Any, list[tuple[Any, float]]]:
+        """Recommend items to users who need not be in the training data (fold-in). The model does not change.
+
+        Parameters
+        ----------
+        histories : path, data frame, sparse matrix, array-like or tuple
+            The users' interactions, as in `fit`. Items in a history are not recommended. Unknown items are ignored.
+        n : int, default=10
+            The maximum number of items for each user.
+
+        Returns
+        -------
+        recommendations : dict
+            Maps each user to a list of `(item, score)` pairs, best first. The list is empty if the model knows none of
+            the items in the user's history.
+
+        Examples
+        --------
+        >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+        >>> model = Factorization("implicit", rank=2).fit(likes)
+        >>> [item for item, score in model.recommend_from([("zoe", "sencha")], n=1)["zoe"]]
+        ['bancha']
+        """
+        lists = self._fitted().recommend_from(self._entries(histories, None, "histories"), list_length(n))
+        user, item = (id_type(ids) for ids in (self.user_ids_, self.item_ids_))
+        return {as_id(user, name): [(as_id(item, one), score) for one, score in best] for name, best in lists}
+
+    def similar(self, item: Any, n: int = 10) -> list[tuple[Any, float]]:
+        """Find the items with the highest cosine similarity to an item.
+
+        Parameters
+        ----------
+        item : str or int
+            The item id. An unknown item raises `ValueError`.
+        n : int, default=10
+            The maximum number of items.
+
+        Returns
+        -------
+        neighbors : list of tuple
+            `(item, similarity)` pairs, most similar first, without the item itself.
+        """
+        if np.ndim(listed(item)) != 0:
+            raise ValueError("item must be a single id")
+        kind = id_type(self.item_ids_)
+        return [(as_id(kind, name), cosine) for name, cosine in self._fitted().similar(str(item), list_length(n))]
+
+    def explain(self, user: Any, item: Any, entries: Any = None) -> list[tuple[Any, float]]:
+        """Compute how much each interaction of a user contributes to the score of an item.
+
+        Parameters
+        ----------
+        user : str or int
+            The user id. The model need not know the user if `entries` is given.
+        item : str or int
+            The id of the item whose score is explained.
+        entries : interactions or None, default=None
+            Data that includes the user's interactions, in any format that `fit` accepts. None uses the training data,
+            which is not available in a model that was saved without `keep_seen`.
+
+        Returns
+        -------
+        contributions : list of tuple
+            `(item, contribution)` pairs, largest first. The contributions add up to the item's score minus `mean_` and
+            the item's bias. For this score, the user's factors are recomputed from the interactions (fold-in).
+            With the softmax loss, the numbers are cosine similarities to the item, and do not add up to the score.
+        """
+        given = None if entries is None else self._entries(entries, None, "entries")
+        kind = id_type(self.item_ids_)
+        return [(as_id(kind, name), adds) for name, adds in self._fitted().explain(str(user), str(item), given)]
+
+    def predict(self, X: Any) -> npt.NDArray[np.float32]:  # noqa: N803
+        """Predict the score of user-item pairs. For a rating model, the score is the predicted rating.
+
+        Parameters
+        ----------
+        X : data frame, array-like of shape (n_pairs, 2) or tuple
+            The `(user, item)` rows, or a tuple of the two columns. Value and time columns are ignored.
+
+        Returns
+        -------
+        scores : ndarray of float32 of shape (n_pairs,)
+            `mean_` plus both biases plus the dot product of the factors. An unknown id has no bias or factors.
+
+        Examples
+        --------
+        >>> ratings = [("ann", "Alien", 5), ("ann", "Heat", 1), ("bob", "Alien", 4), ("bob", "Heat", 2)]
+        >>> model = Factorization("explicit", rank=2).fit(ratings)
+        >>> liked, disliked, unknown = model.predict([("ann", "Alien"), ("ann", "Heat"), ("zoe", "Up")]).tolist()
+        >>> liked > disliked, unknown
+        (True, 3.0)
+        """
+        users, items = pairs_of(X, self._columns(X), "X")
+        return _trained.scores_of(self._fitted(), users, items)
+
+    def evaluate(self, X: Any, y: Any = None, *, exclude: Any = True,  # noqa: N803
+                 metrics: str | Iterable[str] = (), item_to_item: bool | None = None) -> Metrics:
+        """Compute metrics on held-out interactions, and compare them with baselines.
+
+        Parameters
+        ----------
+        X : path, data frame, sparse matrix, array-like or tuple
+            The held-out interactions, as in `fit`.
+        y : array-like of shape (n_interactions,), default=None
+            The values, as in `fit`.
+        exclude : bool or interactions, default=True
+            The training set, which ranking metrics exclude and the baselines learn from. True uses the interactions
+            that the model was trained on, and False uses none.
+        metrics : str or iterable of str, default=()
+            Any of "rmse", "mae", "recall@K", "recall_capped@K", "precision@K", "ndcg@K", "map@K", "mrr@K", "hr@K" and
+            "coverage@K". The default is "rmse" and "mae" for ratings, and "recall@20" and "ndcg@20" for implicit
+            feedback, together with those in the setting "evaluate.metrics".
+        item_to_item : bool or None, default=None
+            Whether to evaluate the item-to-item baseline too. None uses the setting "evaluate.item_to_item".
+
+        Returns
+        -------
+        values : Metrics
+            A dict with the value of each metric by name. It also has the attributes `baselines` and `counts`.
+        """
+        model, settings = self._fitted(), self.settings or {}
+        wanted = [metrics] if isinstance(metrics, str) else list(metrics)
+        if not wanted:
+            usual = ["recall@20", "ndcg@20"] if model.is_implicit() else ["rmse", "mae"]
+            wanted = list(dict.fromkeys([*usual, *(settings.get("evaluate.metrics") or [])]))
+        if item_to_item is None:
+            item_to_item = settings.get("evaluate.item_to_item") and exclude is not False and "@" in "".join(wanted)
+        trained = None if exclude is True else _engine.Ratings()
+        if not isinstance(exclude, bool):
+            try:
+                trained = self._entries(exclude, None, "exclude")
+            except ValueError:  # Without its values, all of it counts as trained on.
+                trained = self._entries(exclude, None, "exclude", only_pairs=True)
+        return metrics_of(*model.evaluate(self._entries(X, y, "X"), trained, wanted,
+                                          settings.get("evaluate.clip") == "range", bool(item_to_item)))
+
+    def score(self, X: Any, y: Any = None) -> float:  # noqa: N803
+        """Score held-out interactions for model selection with scikit-learn. Higher is better.
+
+        Parameters
+        ----------
+        X : path, data frame, array-like or tuple
+            The held-out interactions, as in `fit`. A sparse matrix is rejected, because slicing loses its user ids.
+        y : array-like of shape (n_interactions,), default=None
+            The values, as in `fit`.
+
+        Returns
+        -------
+        score : float
+            For ratings, the negative RMSE. For implicit feedback, recall@20 with the training interactions excluded.
+        """
+        if hasattr(X, "tocoo"):
+            raise ValueError("X: a slice of a sparse matrix loses its user ids; pass (user, item) rows instead")
+        if self._fitted().is_implicit():
+            return self.evaluate(X, y, metrics=["recall@20"], item_to_item=False)["recall@20"]
+        return -self.evaluate(X, y, metrics=["rmse"])["rmse"]
+
+    def _settings(self) -> list[tuple[str, _engine.SettingValue]]:
+        return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings)
+
+    def _columns(self, data: Any) -> Mapping[str, Any] | None:
+        """The columns that `open` restored apply only to data that has them."""
+        columns = columns_among(self.settings) | dict(self.columns or {})
+        if not columns or self.columns is None or self.columns is not self._restored_columns:
+            return columns
+        labels = labels_of(data)
+        return {role: column for role, column in columns.items() if column in labels}
+
+    def _read(self, data: Any, values: Any, name: str, read_file: Callable[[str], _engine.Ratings],
+              only_pairs: bool = False) -> _engine.Ratings:
+        uses_values, uses_times = _engine.used_columns(self._settings())
+        reading = Reading(self._columns(data), self.objective == "implicit", uses_values, uses_times, read_file,
+                          int(self.threads))
+        return read_entries(data, values, reading, name, only_pairs)
+
+    def _entries(self, data: Any, values: Any, name: str, only_pairs: bool = False) -> _engine.Ratings:
+        """Reads other data for the fitted model, which applies the layout that it remembers where that fits."""
+        model = self._fitted()
+        layout = layout_of(dict(self._settings()) | column_settings(self.columns))
+        changed = {key: value for key, value in layout.items() if self._layout.get(key) != value}
+        given = list((changed if set(changed) <= {"data.format"} else layout).items())
+        return self._read(data, values, name, lambda path: model.read(path, given, only_pairs), only_pairs)
