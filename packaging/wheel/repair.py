@@ -40,7 +40,8 @@ def licenses_of(library: Path) -> dict[str, Path]:
     if owner := output_of("dpkg-query", "--search", f"*/{library.name}"):
         return debian_licenses(owner.partition(":")[0])
     files = output_of("rpm", "--query", "--licensefiles", "--file", library).splitlines()
-    return {f"{library.name.partition('.so')[0]}/{Path(file).name}": Path(file) for file in files if os.path.isfile(file)}
+    folder = library.name.partition(".so")[0]
+    return {f"{folder}/{Path(file).name}": Path(file) for file in files if os.path.isfile(file)}
 
 
 def cuda_license() -> dict[str, Path]:

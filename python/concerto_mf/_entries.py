@@ -264,7 +264,7 @@ def _set_times(ratings: _engine.Ratings, times: Any) -> None:
 
 def _string_ids(column: Any, name: str, threads: int) -> _engine.Ids | None:
     """Reads a column that has nothing but strings. Arrow's strings and dictionaries never become Python objects."""
-    kind = getattr(column, "dtype", None)
+    kind: Any = getattr(column, "dtype", None)
     if isinstance(kind, np.dtype) or getattr(kind, "storage", None) == "python":
         has_objects = kind.kind == "O" and np.ndim(column) == 1
         return _engine.Ids.of_texts(np.asarray(column).tolist(), name, threads) if has_objects else None

@@ -213,8 +213,8 @@ class FittedModel:
         model : Factorization
             A fitted estimator with the parameters that the model was trained with. `solver` and `rank` are always set.
         """
-        engine_model = _engine.Recommender.open(os.fsdecode(path),
-                                                opening_settings({"compute.threads": threads, "compute.backend": device}))
+        engine_model = _engine.Recommender.open(
+            os.fsdecode(path), opening_settings({"compute.threads": threads, "compute.backend": device}))
         parameters = restored_parameters(engine_model.config(), engine_model.given_keys())
         model = cls()
         vars(model).update(parameters, threads=threads, device=device, rank=engine_model.factors(False).shape[1])

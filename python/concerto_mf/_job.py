@@ -144,7 +144,7 @@ def _epoch_of(line: str) -> dict[str, Any]:
     figures = {name: float(value) for name, value in _METRIC.findall(test)}
     duration = line.split("  ")[1].split()
     units = {"ms": 0.001, "s": 1, "min": 60, "h": 3600}
-    return {"epoch": int(line.split()[1].partition("/")[0]),
-            "seconds": sum(float(count) * units[unit] for count, unit in zip(duration[::2], duration[1::2], strict=True)),
+    seconds = sum(float(count) * units[unit] for count, unit in zip(duration[::2], duration[1::2], strict=True))
+    return {"epoch": int(line.split()[1].partition("/")[0]), "seconds": seconds,
             "loss": figures.pop("loss", None), "test": figures,
             "validation": {name: float(value) for name, value in _METRIC.findall(validation)}}

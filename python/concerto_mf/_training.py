@@ -109,5 +109,5 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
 
 
 def _flat(record: Mapping[str, Any]) -> Epoch:
-    return {"epoch": record["epoch"], "seconds": record["seconds"], "loss": record["loss"],
-            **{f"{part}_{name}": value for part in ("validation", "test") for name, value in dict(record[part]).items()}}
+    metrics = {f"{part}_{name}": value for part in ("validation", "test") for name, value in dict(record[part]).items()}
+    return {"epoch": record["epoch"], "seconds": record["seconds"], "loss": record["loss"], **metrics}

@@ -292,7 +292,8 @@ class Factorization(Answers, FittedModel):
 
         The search starts from the current values and always varies the regularization and any implicit feedback weight,
         or the temperature, balance and popularity exponent of the softmax loss. It varies `rank`, `solver` and the
-        `epochs` of the softmax loss only if they are None. It runs in this process. The best values are stored in the estimator's parameters,
+        `epochs` of the softmax loss only if they are None. It runs in this process.
+        The best values are stored in the estimator's parameters,
         including `settings`. These values suit only this objective; use a new estimator for another one.
 
         Parameters

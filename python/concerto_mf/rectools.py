@@ -8,7 +8,7 @@ from __future__ import annotations
 from . import als
 
 try:
-    from implicit.cpu.als import AlternatingLeastSquares as _ImplicitModel
+    from implicit.cpu.als import AlternatingLeastSquares as _ImplicitModel  # type: ignore[import-not-found]
 except ImportError as error:
     raise ImportError("concerto_mf.rectools needs the implicit library; run pip install rectools") from error
 

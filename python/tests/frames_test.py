@@ -14,7 +14,7 @@ import pytest
 from concerto_mf import Factorization, split_by_time, split_by_user
 from samples import group_of, stars, tastes
 
-IDS = ["a", "exactly12byt", "thirteen byte", "zo\u00eb \U0001f375", "007", "7", "a much longer id than a view can hold inline"]
+IDS = ["a", "exactly12byt", "thirteen byte", "zo\u00eb \U0001f375", "007", "7", "longer than a view can hold"]
 
 
 def fitted(data, **more):
@@ -44,7 +44,7 @@ def test_string_ids_give_the_same_model_in_every_layout():
         assert np.array_equal(model.item_factors_, expected.item_factors_), columns[0]
 
 
-@pytest.mark.parametrize("bad, words", [(None, "1 of 8 interactions, first at position 5"), ("", "position 5 is empty")])
+@pytest.mark.parametrize("bad, words", [(None, "1 of 8 interactions.* position 5"), ("", "position 5 is empty")])
 def test_bad_ids_are_located_in_every_layout(bad, words):
     users = [*IDS[:5], bad, *IDS[5:]]
     columns = [pa.chunked_array([users[:3], users[3:]]), pa.chunked_array([pa.array(users).dictionary_encode()]),
@@ -134,9 +134,10 @@ def test_splitters_return_frames(convert):
 def test_splitters_name_mistakes():
     data = tastes()
     for call, words in [(lambda: split_by_time(data[["user", "item"]]), "no column of timestamps"),
-                        (lambda: split_by_time(data.assign(time=data["time"].where(data.index > 0))), "needs a timestamp"),
+                        (lambda: split_by_time(data.assign(time=data["time"].where(data.index > 0))), "timestamp"),
                         (lambda: split_by_time(data.assign(time=1_700_000_000)), "time"),
-                        (lambda: split_by_user(data, 1.5), "test_size"), (lambda: split_by_user(data[:0]), "no interactions"),
+                        (lambda: split_by_user(data, 1.5), "test_size"),
+                        (lambda: split_by_user(data[:0]), "no interactions"),
                         (lambda: split_by_user([("a", "b")]), "pandas or polars")]:
         with pytest.raises(ValueError, match=words):
             call()

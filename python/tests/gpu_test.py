@@ -40,9 +40,9 @@ with open(sys.argv[1], "wb") as file:
 
 @pytest.mark.skipif(os.path.exists("/proc/driver/nvidia"), reason="this machine has a GPU")
 def test_without_a_gpu_the_error_is_clear_and_auto_uses_the_cpu():
-    with pytest.raises(ValueError, match="driver|without CUDA"):
+    with pytest.raises(ValueError, match=r"driver|without CUDA"):
         Factorization("implicit", device="cuda").fit(tastes())
-    with pytest.raises(ValueError, match="driver|without CUDA"):
+    with pytest.raises(ValueError, match=r"driver|without CUDA"):
         AlternatingLeastSquares(use_gpu=True).fit(scipy.sparse.csr_matrix([[1.0]]), show_progress=False)
     assert Factorization("implicit", rank=4, device="auto").fit(tastes()).knows(["u1"])[0]
 

@@ -106,8 +106,8 @@ def test_a_model_without_its_interactions_asks_for_them(tmp_path):
     assert np.array_equal(opened.user_factors_, model.partial_fit(NEW).user_factors_)
     for name, frame in (("old.csv", data), ("new.csv", NEW)):
         frame.to_csv(tmp_path / name, index=False)
-    subprocess.run([os.environ["CONCERTO_PROGRAM"], "update", "model", "new.csv", "--history", "old.csv", "--out", "model"],
-                   cwd=tmp_path, check=True)
+    subprocess.run([os.environ["CONCERTO_PROGRAM"], "update", "model", "new.csv", "--history", "old.csv", "--out",
+                    "model"], cwd=tmp_path, check=True)
     assert Factorization.open(tmp_path / "model").recommend_frame().equals(model.recommend_frame())
 
 

@@ -124,7 +124,8 @@ def test_errors_of_workers_are_python_errors():
 @pytest.mark.parametrize("workers", [1, 2])
 def test_training_resumes_from_a_checkpoint(workers, tmp_path):
     settings = {"solver.inner": "cholesky", "output.snapshot_every": 1} | (EXACT if workers > 1 else {})
-    model = Factorization("implicit", rank=4, epochs=3, workers=workers, checkpoints=tmp_path / "saved", settings=settings)
+    model = Factorization("implicit", rank=4, epochs=3, workers=workers, checkpoints=tmp_path / "saved",
+                          settings=settings)
     model.fit(tastes(), resume=True)
     assert 1 <= concerto_mf.list_checkpoints(tmp_path / "saved")[0]["epoch"] <= 3
     with pytest.raises(ValueError, match="resume=True"):

@@ -322,7 +322,7 @@ class SoftmaxProblem {
   explicit SoftmaxProblem(const SolverCase& kind) : rank_(kind.rank) {
     Random random(1, 7);
     std::vector<RowIndex> lengths{40, 0, 1, 7, kLongRow};
-    lengths.resize(kAnchors * 66, 2);  // At least one anchor gets more than a tile of rows.
+    lengths.resize(std::size_t{kAnchors} * 66, 2);  // At least one anchor gets more than a tile of rows.
     for (const RowIndex length : lengths) {
       const auto first = static_cast<RowIndex>(random.below(kFixedRows - length));
       for (RowIndex column = first; column < first + length; ++column) {

@@ -77,7 +77,7 @@ class JsonWalk {
 
  private:
   simdjson::error_code walk_value(json::value& value, unsigned depth, std::size_t element) {
-    json::json_type type{};
+    json::json_type type = json::json_type::null;
     std::string_view text;
     if (const auto error = value.type().get(type)) {
       // Python writes these words, which JSON does not have. They are judged like the same words in a table.

@@ -23,6 +23,6 @@ struct UpdateData {
 ///
 /// Throws Error{kBadInput} if the earlier interactions are missing or the new ones are invalid, and Error{kUnsupported}
 /// for a model with non-negative factors.
-[[nodiscard]] Model updated_model(const Model& model, const UpdateData& data, ThreadPool& pool, const Log& log);
+[[nodiscard]] Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -90,8 +90,8 @@ class EpochsTest(ElasticJobsTest):
 
     def test_the_final_loss_is_reported_although_a_slow_worker_did_fewer_sweeps(self):
         for more in ((), ("evaluate.every=0",)):
-            self.train(2, "replication.level=eventual", "solver.epochs=20", "emulation.pace=3", "emulation.slow_ranks=1",
-                       "emulation.slow_factor=4", *more)
+            self.train(2, "replication.level=eventual", "solver.epochs=20", "emulation.pace=3",
+                       "emulation.slow_ranks=1", "emulation.slow_factor=4", *more)
             final = self.read_json("report.json")["final"]
             self.assertLess(final["kept_epoch"], 20)
             self.assertGreater(final["loss"], 0)

@@ -249,6 +249,7 @@ TEST(Recommender, AnswersSeveralThreads) {
   const Recommender model = concerto::train(clicks(), config());
   const std::string expected = model.recommend("u3", 1)[0].item;
   std::vector<std::jthread> threads;
+  threads.reserve(4);
   for (int k = 0; k < 4; ++k) {
     threads.emplace_back([&] {
       for (int call = 0; call < 50; ++call) EXPECT_EQ(model.recommend("u3", 1)[0].item, expected);

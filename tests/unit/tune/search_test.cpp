@@ -10,7 +10,7 @@
 namespace concerto::tune {
 namespace {
 
-const DataShape kShape{6'000, 3'500, 460'000, 1.0, 0.0};
+constexpr DataShape kShape{6'000, 3'500, 460'000, 1.0, 0.0};
 
 Config given(const std::string& text) {
   return parse_config("data.train = \"in.txt\"\noutput.model = \"out\"\n" + text, "run.toml", {});

@@ -7,7 +7,7 @@
 #include <concerto/comm/stores.hpp>
 #include <concerto/comm/trust.hpp>
 
-int main() {
+int main() {  // NOLINT(bugprone-exception-escape): any exception should fail the test
   const concerto::JobAuthority authority("job");
   const concerto::Identity launcher{"job", concerto::Role::kLauncher, 0, 0};
   const auto network = concerto::make_tls_network(authority.issue(launcher));
