@@ -78,7 +78,8 @@ def test_a_lost_worker_is_replaced(consistency, temporary):
         if epoch["epoch"] >= 2 and not killed:
             killed.append(kill_worker(temporary, 1))
 
-    model = Factorization("implicit", rank=8, epochs=600, workers=3, consistency=consistency)
+    epochs = 600 if consistency == "strong" else 3000  # The job must outlast the callback by seconds.
+    model = Factorization("implicit", rank=8, epochs=epochs, workers=3, consistency=consistency)
     with pytest.warns(ConcertoWarning):
         model.fit(tastes(), callback=kill_once)
     frame = model.recommend_frame(n=5)
@@ -91,7 +92,7 @@ def test_a_callback_stops_the_workers(tmp_path):
     model = Factorization("implicit", rank=4, epochs=100_000, workers=2, settings={"data.validation": 0.2})
     model.fit(tmp_path / "a 'file'.csv", callback=lambda epoch: seen.append(epoch) or epoch["epoch"] == 3)
     assert len(seen) == 3 <= len(model.history_) < 100_000
-    assert seen[2] == pytest.approx(model.history_[2], rel=1e-3, abs=0.01)
+    assert seen[2] | {"seconds": 0} == pytest.approx(model.history_[2] | {"seconds": 0}, rel=1e-5, abs=1e-4)
 
 
 @pytest.mark.parametrize("ending", ["raise", "SIGINT", "SIGTERM", "SIGKILL"])
