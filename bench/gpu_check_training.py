@@ -128,7 +128,7 @@ def time_implicit(path: str) -> dict[str, Any]:
                                                      iterations=EPOCHS, random_state=1)
     seconds: list[float] = []
     model.fit(clicks, show_progress=False, callback=lambda _epoch, elapsed, _loss: seconds.append(elapsed))
-    return {"version": implicit.__version__, "seconds": seconds}
+    return {"version": getattr(implicit, "__version__", "unknown"), "seconds": seconds}
 
 
 if __name__ == "__main__":
