@@ -44,8 +44,18 @@ def licenses_of(library: Path) -> dict[str, Path]:
     return {f"{folder}/{Path(file).name}": Path(file) for file in files if os.path.isfile(file)}
 
 
+def cuda_toolkit() -> Path:
+    """Asks nvcc where its toolkit is, because the program on the PATH may be a script that starts the real one."""
+    if nvcc := shutil.which("nvcc"):
+        plan = subprocess.run([nvcc, "--dryrun", "-E", "-x", "cu", os.devnull], capture_output=True, text=True,
+                              check=False)
+        if top := re.search(r"^#\$ TOP=(.+)$", plan.stderr, re.MULTILINE):
+            return Path(top[1]).resolve()
+    return Path(os.environ.get("CUDA_HOME", "/usr/local/cuda"))
+
+
 def cuda_license() -> dict[str, Path]:
-    toolkit = Path(shutil.which("nvcc") or "/usr/local/cuda/bin/nvcc").resolve().parents[1]
+    toolkit = cuda_toolkit()
     found = [*toolkit.glob("EULA.txt"), *toolkit.glob("dist-info/nvidia_cuda_runtime-*/licenses/*"),
              *Path("/usr/share/licenses").glob("cuda-cudart*/*")]
     if not found:
