@@ -42,6 +42,7 @@ pkg_check_modules(HWY REQUIRED IMPORTED_TARGET libhwy)
 
 include(cmake/layers.cmake)
 include(cmake/one_machine.cmake)
+include(cmake/arrow_module.cmake)
 if(CONCERTO_LIBRARY OR CONCERTO_PROGRAMS)
   include(cmake/cluster.cmake)
 endif()

@@ -7,6 +7,9 @@ concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_
   concerto_runtime CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json ZLIB::ZLIB)
 add_executable(concerto src/app/main.cpp)
 target_link_libraries(concerto PRIVATE concerto_app)
+if(TARGET concerto_arrow)
+  add_dependencies(concerto concerto_arrow)
+endif()
 
 concerto_layer(launcher launcher EXCEPT launcher/main.cpp USES concerto_node concerto_comm_audit concerto_comm_etcd
   concerto_comm_embedded concerto_comm_tls CLI11::CLI11 nlohmann_json::nlohmann_json)

@@ -22,6 +22,8 @@
 #include "concerto/base/large_array.hpp"
 
 #include "base/pages/file_pages.hpp"
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 
 namespace concerto {
 namespace {
@@ -75,6 +77,7 @@ void sync_and_close(int& descriptor, const fs::path& path) {
 
 /// Where links lead, and without a trailing slash, so that siblings can be named.
 fs::path real_target(const fs::path& target) {
+  if (storage::is_remote(target)) return storage::normal(target);
   fs::path normal = target.lexically_normal();
   if (normal.filename().empty()) normal = normal.parent_path();
   std::error_code error;
@@ -130,6 +133,10 @@ bool make_directory(const fs::path& path) {
   return ::mkdir(path.c_str(), 0777) == 0;
 }
 
+bool make_private_directory(const fs::path& path) {
+  return ::mkdir(path.c_str(), 0700) == 0;
+}
+
 bool make_file(const fs::path& path) {
   const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0666);
   return file >= 0 && ::close(file) == 0;
@@ -153,12 +160,14 @@ void exchange_directories(const fs::path& from, const fs::path& to) {
 }  // namespace
 
 void sync_directory(const fs::path& path) {
+  if (storage::is_remote(path)) return;
   const Descriptor directory(::open(path.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC));
   if (directory.get() < 0) throw io_error("open", path.string());
   if (::fsync(directory.get()) != 0) throw io_error("fsync", path.string());
 }
 
 std::optional<FolderLock> FolderLock::take(const fs::path& folder) {
+  if (storage::is_remote(folder)) return FolderLock(-1);
   const fs::path path = folder / ".lock";  // NFS locks only what is open for writing, which a directory cannot be
   FolderLock lock(::open(path.c_str(), O_RDWR | O_CREAT | O_CLOEXEC, 0666));
   if (lock.descriptor_ < 0) throw io_error("create", path.string());
@@ -173,6 +182,7 @@ FolderLock::~FolderLock() {
 FolderLock::FolderLock(FolderLock&& other) noexcept : descriptor_(std::exchange(other.descriptor_, -1)) {}
 
 std::vector<fs::path> remove_abandoned(const fs::path& target) {
+  if (storage::is_remote(target)) return {};
   const fs::path real = real_target(target);
   const std::string prefix = staging_prefix(real);
   std::error_code error;
@@ -193,14 +203,18 @@ std::vector<fs::path> remove_abandoned(const fs::path& target) {
 }
 
 void require_replaceable(const fs::path& target, std::span<const std::string_view> names) {
-  std::error_code error;
-  if (!fs::exists(target, error)) return;
   const auto refuse = [&](const std::string& why) {
     throw Error(ErrorCode::kBadInput,
                 "the path already exists and does not look like output of this command (" + why +
                     "); choose another name or remove it",
                 target.string());
   };
+  if (storage::is_remote(target)) {
+    if (const std::string why = storage::why_not_replaceable(target, names); !why.empty()) refuse(why);
+    return;
+  }
+  std::error_code error;
+  if (!fs::exists(target, error)) return;
   if (!fs::is_directory(target, error)) refuse("it is not a directory");
   if (fs::is_empty(target, error)) return;
   if (!fs::exists(target / names.front(), error)) refuse("it contains no " + std::string(names.front()));
@@ -215,6 +229,11 @@ MappedFile::MappedFile(const fs::path& path) : MappedFile(InputFile(path)) {}
 
 MappedFile::MappedFile(const InputFile& file) : size_(file.size()) {
   if (size_ == 0) return;
+  if (file.object_) {
+    size_ = 0;
+    *this = in_memory(file.size(), [&](std::span<std::byte> bytes) { file.read_at(0, bytes); });
+    return;
+  }
   void* address = ::mmap(nullptr, size_, PROT_READ, MAP_SHARED, file.descriptor_, 0);
   if (address == MAP_FAILED) throw io_error("map", file.path_.string());
   data_ = static_cast<const std::byte*>(address);
@@ -248,7 +267,13 @@ MappedFile& MappedFile::operator=(MappedFile&& other) noexcept {
   return *this;
 }
 
-InputFile::InputFile(const fs::path& path) : path_(path), descriptor_(open_for_reading(path)) {
+InputFile::InputFile(const fs::path& path) : path_(path) {
+  if (storage::is_remote(path)) {
+    object_ = storage::open_readable(path);
+    size_ = object_->size();
+    return;
+  }
+  descriptor_ = open_for_reading(path);
   try {
     size_ = file_size(descriptor_, path);
   } catch (...) {
@@ -262,9 +287,13 @@ InputFile::~InputFile() {
 }
 
 InputFile::InputFile(InputFile&& other) noexcept
-    : path_(std::move(other.path_)), descriptor_(std::exchange(other.descriptor_, -1)), size_(other.size_) {}
+    : path_(std::move(other.path_)),
+      object_(std::move(other.object_)),
+      descriptor_(std::exchange(other.descriptor_, -1)),
+      size_(other.size_) {}
 
 void InputFile::read_at(std::uint64_t offset, std::span<std::byte> bytes) const {
+  if (object_) return object_->read_at(offset, bytes);
   while (!bytes.empty()) {
     const ssize_t count = ::pread(descriptor_, bytes.data(), bytes.size(), static_cast<off_t>(offset));
     if (count < 0) {
@@ -285,6 +314,12 @@ FileIdentity identity_of(const fs::path& path) noexcept {
 }
 
 std::string read_file(const fs::path& path) {
+  if (storage::is_remote(path)) {
+    const InputFile object(path);
+    std::string content(object.size(), '\0');
+    object.read_at(0, std::as_writable_bytes(std::span(content)));
+    return content;
+  }
   const Descriptor descriptor(open_for_reading(path));
   std::string content(file_size(descriptor.get(), path), '\0');
   std::size_t filled = 0;
@@ -310,8 +345,10 @@ void write_file(const fs::path& path, std::string_view content) {
 }
 
 OutputFile::OutputFile(const fs::path& path)
-    : path_(path), descriptor_(::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666)) {
-  if (descriptor_ < 0) throw io_error("create", path_.string());
+    : path_(path),
+      upload_(storage::is_remote(path) ? storage::upload_to(path) : nullptr),
+      descriptor_(upload_ ? -1 : ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0666)) {
+  if (!upload_ && descriptor_ < 0) throw io_error("create", path_.string());
 }
 
 OutputFile::~OutputFile() {
@@ -319,9 +356,12 @@ OutputFile::~OutputFile() {
 }
 
 OutputFile::OutputFile(OutputFile&& other) noexcept
-    : path_(std::move(other.path_)), descriptor_(std::exchange(other.descriptor_, -1)) {}
+    : path_(std::move(other.path_)),
+      upload_(std::move(other.upload_)),
+      descriptor_(std::exchange(other.descriptor_, -1)) {}
 
 void OutputFile::write(std::span<const std::byte> bytes) {
+  if (upload_) return upload_->write(bytes);
   while (!bytes.empty()) {
     const ssize_t count = ::write(descriptor_, bytes.data(), bytes.size());
     if (count < 0) {
@@ -337,6 +377,7 @@ void OutputFile::write(std::string_view text) {
 }
 
 void OutputFile::finish() {
+  if (upload_) return upload_->finish();
   sync_and_close(descriptor_, path_);
 }
 
@@ -386,6 +427,7 @@ void PlacedFile::finish() {
 }
 
 StagedFile::Staging StagedFile::stage(const fs::path& target) {
+  if (storage::is_remote(target)) return {};  // an upload appears whole by itself
   std::error_code ignored;
   const fs::file_status status = fs::status(target, ignored);
   if (fs::is_directory(status))
@@ -463,8 +505,10 @@ void StagedFile::commit_all(std::span<StagedFile* const> files) {
 StagedDirectory::StagedDirectory(const fs::path& target, std::span<const std::string_view> names)
     : target_(real_target(target)) {
   require_replaceable(target_, names);
-  remove_abandoned(target_);
-  lock_ = make_staged(target_, staging_, make_directory);
+  const bool is_remote = storage::is_remote(target_);
+  const fs::path beside = is_remote ? storage::folder_beside(target_) / "concerto-upload" : target_;
+  remove_abandoned(beside);
+  lock_ = make_staged(beside, staging_, is_remote ? make_private_directory : make_directory);
 }
 
 StagedDirectory::~StagedDirectory() {
@@ -474,11 +518,14 @@ StagedDirectory::~StagedDirectory() {
 }
 
 void StagedDirectory::commit() {
-  sync_directory(staging_);
-  const bool replaces = fs::exists(target_);
+  const bool is_remote = storage::is_remote(target_);
+  if (!is_remote) sync_directory(staging_);
+  const bool replaces = is_remote || fs::exists(target_);
   committed_ = true;  // whatever happens now, what has been written is not removed
   try {
-    if (replaces) {
+    if (is_remote) {
+      storage::publish_directory(staging_, target_);
+    } else if (replaces) {
       exchange_directories(staging_, target_);
     } else if (::rename(staging_.c_str(), target_.c_str()) != 0) {
       throw io_error("move into place", target_.string());

@@ -13,6 +13,7 @@
 #include "concerto/base/processors.hpp"
 
 #include "base/file_cipher.hpp"
+#include "base/storage/storage.hpp"
 
 namespace concerto {
 namespace {
@@ -55,8 +56,7 @@ ThreadPool threads_to_move(std::uint64_t bytes) {
 }
 
 std::vector<std::uint64_t> key_ids_of(const std::filesystem::path& path) {
-  std::error_code missing;
-  if (!std::filesystem::is_regular_file(path, missing)) return {};
+  if (!storage::is_file(path)) return {};
   const std::optional<CipherHeader> header = CipherHeader::of(InputFile(path));
   std::vector<std::uint64_t> ids;
   for (std::size_t slot = 0; header && slot < CipherHeader::kSlots; ++slot) {
@@ -114,7 +114,8 @@ void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes) cons
     file_.read_at(from, sealed);
     return std::span<const std::byte>(sealed);
   };
-  read_at(offset, bytes, fetch, kStreamChunkBytes);
+  constexpr std::size_t kRequestBytes = std::size_t{1} << 23U;
+  read_at(offset, bytes, fetch, storage::is_remote(path_) ? kRequestBytes : kStreamChunkBytes);
 }
 
 void StoredInput::read_at(std::uint64_t offset, std::span<std::byte> bytes, const Fetch& fetch,

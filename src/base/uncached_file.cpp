@@ -15,6 +15,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/large_array.hpp"
 
+#include "base/storage/storage.hpp"
+
 namespace concerto {
 namespace {
 
@@ -37,9 +39,13 @@ void UncachedFile::Unmap::operator()(std::byte* buffer) const noexcept {
 UncachedFile::UncachedFile(std::filesystem::path path, Open open)
     : path_(std::move(path)),
       buffer_(map_transfer_room()),
-      other_buffer_(open == Open::kMake ? map_transfer_room() : nullptr),
-      descriptor_(
-          ::open(path_.c_str(), O_CLOEXEC | (open == Open::kRead ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC), 0666)) {
+      other_buffer_(open == Open::kMake ? map_transfer_room() : nullptr) {
+  if (storage::is_remote(path_)) {
+    open == Open::kRead ? (void)object_.emplace(path_) : (void)upload_.emplace(path_);
+    return;
+  }
+  descriptor_ =
+      ::open(path_.c_str(), O_CLOEXEC | (open == Open::kRead ? O_RDONLY : O_WRONLY | O_CREAT | O_TRUNC), 0666);
   if (descriptor_ < 0) throw io_error(open == Open::kRead ? "open" : "create", path_.string());
   if (open == Open::kRead && std::cmp_less(::lseek(descriptor_, 0, SEEK_END), kTransferBytes)) return;
   prefer_large_pages(buffer_.get(), kTransferBytes);  // a disk takes only so many pages in one request
@@ -65,6 +71,10 @@ bool UncachedFile::may_try_again() {
 
 std::span<const std::byte> UncachedFile::read_at(std::uint64_t offset, std::size_t count) {
   CONCERTO_CHECK(count <= kTransferBytes, "more is read at once than the buffer holds");
+  if (object_) {
+    object_->read_at(offset, {buffer_.get(), count});
+    return {buffer_.get(), count};
+  }
   const std::size_t before = offset % kSectorBytes;
   const std::size_t whole = (before + count + kSectorBytes - 1) / kSectorBytes * kSectorBytes;
   for (std::size_t done = 0; done < before + count;) {
@@ -78,6 +88,7 @@ std::span<const std::byte> UncachedFile::read_at(std::uint64_t offset, std::size
 }
 
 void UncachedFile::write(std::span<const std::byte> bytes) {
+  if (upload_) return upload_->write(bytes);
   while (!bytes.empty()) {
     const std::size_t count = std::min(bytes.size(), kTransferBytes - filled_);
     std::memcpy(buffer_.get() + filled_, bytes.data(), count);
@@ -105,6 +116,7 @@ void UncachedFile::await_disk() {
 }
 
 void UncachedFile::finish() {
+  if (upload_) return upload_->finish();
   await_disk();
   pass_cache(false);  // the rest is no whole number of sectors
   store({buffer_.get(), std::exchange(filled_, 0)});

@@ -37,9 +37,10 @@ VENDORS = [
     ("boost", r"boost/"),
     ("openssl", r"openssl/"),
     ("cuda", r"(cuda(_\w+)?|cu(blas|rand|solver|sparse)\w*|mma|nvrtc|cooperative_groups)\.h$|(cuda|cub|thrust)/"),
+    ("arrow", r"(arrow|parquet)/"),
     ("nanobind", r"nanobind/"),
     ("loader", r"dlfcn\.h"),
-    ("posix", r"(sys|net|netinet|arpa|linux)/|(unistd|dirent|fcntl|sched|pthread|signal|termios|poll|time|netdb|ifaddrs|spawn)\.h"),
+    ("posix", r"(sys|net|netinet|arpa|linux)/|(unistd|dirent|fcntl|sched|pthread|signal|termios|poll|time|netdb|ifaddrs|spawn|fnmatch)\.h"),
     ("allocator", r"malloc\.h"),
 ]
 
@@ -57,6 +58,8 @@ EVERYTHING = "everything"
 FOLDERS = {
     "include": (ORDER, [], []),
     "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator"], []),
+    "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
+    "src/arrow_module": (["base"], ["arrow"], []),
     "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"], ["src/data/bytes", "src/data/text"]),
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
                        ["src/data/compression", "src/data/handoff", "src/data/text"]),
@@ -156,6 +159,8 @@ def may_use(rule, header):
     subfolders that have a row of their own."""
     layer, _, _, others = rule
     owner = (rule_of(header) or [None])[0]
+    if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
+        return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)
 
 

@@ -1,10 +1,12 @@
-// Files: whole reads, mappings, and writes that either happen completely or not at all.
+// Files: whole reads, mappings, and writes that either happen completely or not at all. All classes but PlacedFile also
+// take s3:// addresses.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
 #include <functional>
+#include <memory>
 #include <span>
 #include <string>
 #include <string_view>
@@ -13,6 +15,10 @@
 namespace concerto {
 
 class InputFile;
+namespace storage {
+class Readable;
+class Upload;
+}  // namespace storage
 
 /// A read-only memory mapping of a whole file. Move-only; the mapping lives as long as the object.
 class MappedFile {
@@ -52,6 +58,7 @@ class InputFile {
   friend class MappedFile;
 
   std::filesystem::path path_;
+  std::shared_ptr<const storage::Readable> object_;  ///< instead of the descriptor, for S3
   int descriptor_ = -1;
   std::uint64_t size_ = 0;
 };
@@ -87,6 +94,7 @@ class OutputFile {
 
  private:
   std::filesystem::path path_;
+  std::shared_ptr<storage::Upload> upload_;  ///< instead of the descriptor, for S3
   int descriptor_ = -1;
 };
 
@@ -159,7 +167,8 @@ void require_replaceable(const std::filesystem::path& target, std::span<const st
 /// A directory that appears under its name whole, or not at all: files are written into `path()`, a temporary sibling;
 /// `commit` fsyncs it, puts it in place of `target` (an existing directory there is replaced in one rename exchange, or
 /// in two renames where the file system has no exchange) and fsyncs the parent. The destructor removes what was not
-/// committed; a commit that fails leaves it and says where. Begins with remove_abandoned. A link is followed.
+/// committed; a commit that fails leaves it and says where. Begins with remove_abandoned. A link is followed. For an S3
+/// target, the files are staged in the temporary directory, and `commit` uploads them and switches a pointer.
 class StagedDirectory {
  public:
   /// An existing `target` must be replaceable, as above.

@@ -8,7 +8,10 @@
 #include <filesystem>
 #include <future>
 #include <memory>
+#include <optional>
 #include <span>
+
+#include "concerto/base/file.hpp"
 
 namespace concerto {
 
@@ -46,7 +49,9 @@ class UncachedFile {
   std::unique_ptr<std::byte, Unmap> other_buffer_;  ///< of a writer: what the disk is taking
   std::shared_future<void> storing_;                ///< its error is that of every later transfer
   std::size_t filled_ = 0;
-  int descriptor_;
+  std::optional<InputFile> object_;   ///< instead of the descriptor, for S3
+  std::optional<OutputFile> upload_;  ///< likewise
+  int descriptor_ = -1;
   bool passes_cache_ = false;
 };
 

@@ -1,0 +1,59 @@
+# The optional module for Parquet and S3, lib/concerto/libconcerto_arrow.so. It is built against an installed Apache Arrow
+# if there is one, and otherwise against the libraries of the pyarrow wheel that scripts/fetch-arrow has unpacked.
+set(CONCERTO_ARROW AUTO CACHE STRING "Build the module for Parquet and S3: ON, OFF, or AUTO (if Apache Arrow is found)")
+set(CONCERTO_PYARROW ${PROJECT_SOURCE_DIR}/build/arrow/pyarrow CACHE PATH "The package folder of a pyarrow wheel")
+if(NOT CONCERTO_ARROW)
+  return()
+endif()
+
+if(CONCERTO_PYTHON)  # The wheel's module uses the user's pyarrow, which the extra `parquet` pins to the same release.
+  find_package(Python 3.10 REQUIRED COMPONENTS Interpreter)
+  execute_process(COMMAND ${Python_EXECUTABLE} -c "from importlib.util import find_spec; print(find_spec('pyarrow').origin)"
+    OUTPUT_VARIABLE origin OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
+  cmake_path(GET origin PARENT_PATH CONCERTO_PYARROW)
+else()
+  find_package(Arrow 21 QUIET)
+  find_package(Parquet QUIET)
+endif()
+set(bundled "")
+if(Arrow_FOUND AND Parquet_FOUND AND ARROW_S3)
+  find_package(ArrowS3 QUIET)  # a library of its own in newer releases
+  set(arrow_libraries Arrow::arrow_shared Parquet::parquet_shared $<TARGET_NAME_IF_EXISTS:ArrowS3::arrow_s3_shared>)
+elseif(CONCERTO_PYARROW AND NOT CMAKE_CROSSCOMPILING)
+  file(GLOB bundled CONFIGURE_DEPENDS
+    ${CONCERTO_PYARROW}/libarrow.so.* ${CONCERTO_PYARROW}/libarrow_s3.so.* ${CONCERTO_PYARROW}/libparquet.so.*)
+  set(arrow_libraries ${bundled})
+endif()
+if(NOT arrow_libraries)
+  set(advice "Parquet and S3 need Apache Arrow; install it, or run scripts/fetch-arrow")
+  if(NOT CONCERTO_ARROW STREQUAL "AUTO")
+    message(FATAL_ERROR "${advice}")
+  endif()
+  message(STATUS "${advice}")
+  return()
+endif()
+
+concerto_sources(module_sources src/arrow_module)
+add_library(concerto_arrow MODULE ${module_sources} $<TARGET_OBJECTS:concerto_arrow_errors>)
+add_library(concerto_arrow_errors OBJECT src/base/error.cpp)  # The module throws the engine's errors.
+set_target_properties(concerto_arrow_errors PROPERTIES EXPORT_COMPILE_COMMANDS OFF)
+target_link_libraries(concerto_arrow_errors PRIVATE concerto_flags)
+target_link_libraries(concerto_arrow PRIVATE concerto_flags ${arrow_libraries})
+target_compile_options(concerto_arrow PRIVATE $<$<CONFIG:Release>:$<IF:$<BOOL:${CONCERTO_QUICK_BUILD}>,-O0,-O1>>)
+set_target_properties(concerto_arrow PROPERTIES LIBRARY_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR}/lib/concerto
+  INSTALL_RPATH "$ORIGIN;$ORIGIN/../../pyarrow" INSTALL_RPATH_USE_LINK_PATH ON)
+if(bundled)
+  target_include_directories(concerto_arrow SYSTEM PRIVATE ${CONCERTO_PYARROW}/include)
+  set_target_properties(concerto_arrow PROPERTIES INSTALL_RPATH_USE_LINK_PATH OFF)
+endif()
+
+if(CONCERTO_PYTHON)
+  install(TARGETS concerto_arrow LIBRARY DESTINATION concerto_mf/lib COMPONENT python)
+elseif(PROJECT_IS_TOP_LEVEL)
+  include(GNUInstallDirs)
+  install(TARGETS concerto_arrow LIBRARY DESTINATION lib/concerto)
+  if(bundled)
+    install(FILES ${bundled} DESTINATION lib/concerto)
+    install(DIRECTORY ${CONCERTO_PYARROW}/licenses/ DESTINATION ${CMAKE_INSTALL_DOCDIR}/arrow OPTIONAL)
+  endif()
+endif()

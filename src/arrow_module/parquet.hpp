@@ -1,0 +1,16 @@
+// Reading and writing Parquet with Apache Arrow.
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/storage/arrow_module.hpp"
+
+namespace concerto::arrow_module {
+
+[[nodiscard]] std::unique_ptr<storage::ParquetReader> parquet_reader(std::shared_ptr<const storage::Readable> file,
+                                                                     const std::string& name);
+[[nodiscard]] std::unique_ptr<storage::ParquetWriter> parquet_writer(storage::ParquetWriter::Sink sink,
+                                                                     const storage::ParquetWriter::Metadata& metadata);
+
+}  // namespace concerto::arrow_module

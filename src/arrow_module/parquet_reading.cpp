@@ -1,0 +1,207 @@
+// Reads chosen columns of a Parquet file page by page, so that memory does not depend on the size of its row groups.
+#include <algorithm>
+#include <exception>
+#include <numeric>
+#include <utility>
+
+#include <arrow/array.h>
+#include <arrow/buffer.h>
+#include <arrow/c/bridge.h>
+#include <arrow/io/interfaces.h>
+#include <arrow/memory_pool.h>
+#include <arrow/record_batch.h>
+#include <arrow/type_traits.h>
+#include <parquet/arrow/reader.h>
+#include <parquet/arrow/schema.h>
+#include <parquet/file_reader.h>
+
+#include "concerto/base/error.hpp"
+
+#include "arrow_module/parquet.hpp"
+#include "arrow_module/plain_columns.hpp"
+
+namespace concerto::arrow_module {
+namespace {
+
+using Content = storage::ParquetColumn::Content;
+
+/// Lets Arrow read one of the engine's files, and keeps that file's first error.
+class FileAdapter final : public arrow::io::RandomAccessFile {
+ public:
+  explicit FileAdapter(std::shared_ptr<const storage::Readable> file) : file_(std::move(file)) {}
+  [[nodiscard]] const std::exception_ptr& failure() const noexcept { return failure_; }
+
+  arrow::Result<std::int64_t> GetSize() override { return static_cast<std::int64_t>(file_->size()); }
+  arrow::Result<std::int64_t> Read(std::int64_t count, void* into) override {
+    count = std::min(count, std::max<std::int64_t>(*GetSize() - position_, 0));
+    try {
+      file_->read_at(static_cast<std::uint64_t>(position_),
+                     {static_cast<std::byte*>(into), static_cast<std::size_t>(count)});
+    } catch (const std::exception& error) {
+      failure_ = std::current_exception();
+      return arrow::Status::IOError(error.what());
+    }
+    position_ += count;
+    return count;
+  }
+  arrow::Result<std::shared_ptr<arrow::Buffer>> Read(std::int64_t count) override {
+    count = std::min(count, std::max<std::int64_t>(*GetSize() - position_, 0));
+    ARROW_ASSIGN_OR_RAISE(std::shared_ptr<arrow::Buffer> buffer,
+                          arrow::AllocateBuffer(count, arrow::system_memory_pool()));
+    ARROW_RETURN_NOT_OK(Read(count, buffer->mutable_data()));
+    return buffer;
+  }
+  arrow::Status Seek(std::int64_t position) override {
+    position_ = position;
+    return position < 0 ? arrow::Status::Invalid("negative offset") : arrow::Status::OK();
+  }
+  [[nodiscard]] arrow::Result<std::int64_t> Tell() const override { return position_; }
+  arrow::Status Close() override { return arrow::Status::OK(); }
+  [[nodiscard]] bool closed() const override { return false; }
+
+ private:
+  std::shared_ptr<const storage::Readable> file_;
+  std::int64_t position_ = 0;
+  std::exception_ptr failure_;
+};
+
+/// Joins batches of single columns, converted to plain types. Leaves of one struct or list are thus kept apart.
+class PlainBatches final : public arrow::RecordBatchReader {
+ public:
+  PlainBatches(std::shared_ptr<arrow::Schema> schema, std::vector<std::unique_ptr<arrow::RecordBatchReader>> columns)
+      : schema_(std::move(schema)), columns_(std::move(columns)), waiting_(columns_.size()) {}
+
+  [[nodiscard]] std::shared_ptr<arrow::Schema> schema() const override { return schema_; }
+  arrow::Status ReadNext(std::shared_ptr<arrow::RecordBatch>* batch) override {
+    try {
+      return read_next(*batch);
+    } catch (const std::exception& error) {
+      return arrow::Status::Invalid(error.what());
+    }
+  }
+
+ private:
+  arrow::Status read_next(std::shared_ptr<arrow::RecordBatch>& batch) {
+    batch.reset();
+    for (std::size_t k = 0; k < columns_.size(); ++k) {
+      while (!waiting_[k] || waiting_[k]->length() == 0) {
+        ARROW_ASSIGN_OR_RAISE(const auto next, columns_[k]->Next());
+        if (!next) return arrow::Status::OK();
+        ARROW_RETURN_NOT_OK(next->Validate());
+        ARROW_ASSIGN_OR_RAISE(waiting_[k], plain_column(next->column(0)));
+      }
+    }
+    const std::int64_t rows = std::ranges::min(waiting_, {}, &arrow::Array::length)->length();
+    arrow::ArrayVector parts;
+    for (std::shared_ptr<arrow::Array>& column : waiting_) {
+      parts.push_back(column->Slice(0, rows));
+      column = column->Slice(rows);
+    }
+    batch = arrow::RecordBatch::Make(schema_, rows, std::move(parts));
+    return arrow::Status::OK();
+  }
+
+  std::shared_ptr<arrow::Schema> schema_;
+  std::vector<std::unique_ptr<arrow::RecordBatchReader>> columns_;
+  arrow::ArrayVector waiting_;
+};
+
+Content content_of(const arrow::DataType& type) {
+  const arrow::Type::type plain = plain_type(type)->id();
+  if (plain == arrow::Type::TIMESTAMP) return Content::kTime;
+  const bool is_number = plain != arrow::Type::STRING || type.id() == arrow::Type::UINT64 ||
+                         type.id() == arrow::Type::BOOL || arrow::is_decimal(type.id());
+  return is_number ? Content::kNumber : Content::kText;
+}
+
+class Reader final : public storage::ParquetReader {
+ public:
+  Reader(std::shared_ptr<const storage::Readable> file, std::string name)
+      : file_(std::make_shared<FileAdapter>(std::move(file))), name_(std::move(name)) {
+    parquet::ReaderProperties reading(arrow::system_memory_pool());
+    reading.enable_buffered_stream();
+    // Each refill of a remote file's buffer is a request.
+    reading.set_buffer_size(name_.starts_with("s3") ? std::int64_t{4} << 20U : std::int64_t{1} << 16U);
+    reading.set_page_checksum_verification(true);
+    parquet::ArrowReaderProperties converting(false);
+    converting.set_pre_buffer(false);
+    converting.set_coerce_int96_timestamp_unit(arrow::TimeUnit::MICRO);
+    parquet::arrow::FileReaderBuilder builder;
+    check(builder.Open(file_, reading));
+    check(builder.memory_pool(arrow::system_memory_pool())->properties(converting)->Build(&reader_));
+    for (const parquet::arrow::SchemaField& field : reader_->manifest().schema_fields)
+      add_columns(field, field.field->name(), false);
+  }
+
+  [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const override { return columns_; }
+  [[nodiscard]] std::uint64_t rows() const override {
+    const auto metadata = reader_->parquet_reader()->metadata();
+    std::uint64_t rows = 0;  // some writers leave the file's own count at 0
+    for (int group = 0; group < metadata->num_row_groups(); ++group)
+      rows += static_cast<std::uint64_t>(std::max<std::int64_t>(metadata->RowGroup(group)->num_rows(), 0));
+    return rows;
+  }
+
+  void read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* stream) override {
+    std::vector<int> groups(static_cast<std::size_t>(reader_->num_row_groups()));
+    std::iota(groups.begin(), groups.end(), 0);
+    reader_->set_batch_size(batch_rows);
+    arrow::FieldVector fields;
+    std::vector<std::unique_ptr<arrow::RecordBatchReader>> batches;
+    for (const std::size_t column : columns) {
+      fields.push_back(arrow::field(columns_[column].name, leaves_[column].type));
+      auto one = reader_->GetRecordBatchReader(groups, {leaves_[column].index});
+      check(one.status());
+      batches.push_back(std::move(one).MoveValueUnsafe());
+    }
+    check(arrow::ExportRecordBatchReader(std::make_shared<PlainBatches>(arrow::schema(fields), std::move(batches)),
+                                         static_cast<ArrowArrayStream*>(stream)));
+  }
+
+  [[noreturn]] void fail(const std::string& message) const override {
+    if (file_->failure()) std::rethrow_exception(file_->failure());
+    throw Error(ErrorCode::kCorrupt,
+                "cannot read the Parquet file, which may be damaged, incomplete or encrypted: " +
+                    message.substr(0, message.find('\n')),
+                name_);
+  }
+
+ private:
+  struct Leaf {
+    int index;
+    std::shared_ptr<arrow::DataType> type;
+  };
+
+  void check(const arrow::Status& status) const {
+    if (!status.ok()) fail(status.message());
+  }
+
+  /// Maps, lists of lists and durations are left out.
+  void add_columns(const parquet::arrow::SchemaField& field, const std::string& name, bool is_in_list) {
+    const arrow::DataType& type = *field.field->type();
+    if (field.is_leaf()) {
+      if (type.id() == arrow::Type::DURATION) return;
+      columns_.push_back({name, is_in_list ? Content::kList : content_of(type)});
+      leaves_.push_back({field.column_index, is_in_list ? arrow::utf8() : plain_type(type)});
+    } else if (type.id() == arrow::Type::STRUCT) {
+      for (const auto& child : field.children) add_columns(child, name + "." + child.field->name(), is_in_list);
+    } else if (arrow::is_list(type.id()) && !is_in_list) {
+      add_columns(field.children.front(), name, true);
+    }
+  }
+
+  std::shared_ptr<FileAdapter> file_;
+  std::string name_;
+  std::unique_ptr<parquet::arrow::FileReader> reader_;
+  std::vector<storage::ParquetColumn> columns_;
+  std::vector<Leaf> leaves_;
+};
+
+}  // namespace
+
+std::unique_ptr<storage::ParquetReader> parquet_reader(std::shared_ptr<const storage::Readable> file,
+                                                       const std::string& name) {
+  return std::make_unique<Reader>(std::move(file), name);
+}
+
+}  // namespace concerto::arrow_module

@@ -1,0 +1,140 @@
+#include "arrow_module/plain_columns.hpp"
+
+#include <algorithm>
+#include <string>
+#include <string_view>
+
+#include <arrow/array.h>
+#include <arrow/builder.h>
+#include <arrow/compute/cast.h>
+#include <arrow/compute/exec.h>
+#include <arrow/extension_type.h>
+#include <arrow/util/utf8.h>
+
+namespace concerto::arrow_module {
+namespace {
+
+using ArrayPointer = std::shared_ptr<arrow::Array>;
+
+arrow::Result<ArrayPointer> converted(const ArrayPointer& array, const std::shared_ptr<arrow::DataType>& type) {
+  if (array->type()->Equals(type)) return array;
+  arrow::compute::CastOptions options;
+  options.allow_time_truncate = true;  // nanoseconds
+  arrow::compute::ExecContext context(arrow::system_memory_pool());
+  return arrow::compute::Cast(*array, type, options, &context);
+}
+
+/// Sixteen bytes are written like a UUID.
+void append_hexadecimal(std::string_view bytes, std::string& text) {
+  constexpr std::string_view kDigits = "0123456789abcdef";
+  for (std::size_t k = 0; k < bytes.size(); ++k) {
+    if (bytes.size() == 16 && k >= 4 && k <= 10 && k % 2 == 0) text += '-';
+    const auto byte = static_cast<unsigned char>(bytes[k]);
+    text += {kDigits[byte >> 4U], kDigits[byte & 15U]};
+  }
+}
+
+/// Builds a column of strings from `write(row, text)`, with the nulls of `array`.
+template <class Write>
+arrow::Result<ArrayPointer> strings_like(const arrow::Array& array, const Write& write) {
+  arrow::StringBuilder strings(arrow::system_memory_pool());
+  std::string text;
+  for (std::int64_t row = 0; row < array.length(); ++row) {
+    text.clear();
+    if (array.IsValid(row)) write(row, text);
+    ARROW_RETURN_NOT_OK(array.IsValid(row) ? strings.Append(text) : strings.AppendNull());
+  }
+  return strings.Finish();
+}
+
+/// Hive and Impala store strings without marking them as such.
+arrow::Result<ArrayPointer> strings_of_bytes(const ArrayPointer& array, bool may_be_text) {
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer binary, converted(array, arrow::binary()));
+  arrow::util::InitializeUTF8();
+  return strings_like(*binary, [&](std::int64_t row, std::string& text) {
+    const std::string_view bytes = static_cast<const arrow::BinaryArray&>(*binary).GetView(row);
+    const bool has_control = std::ranges::any_of(bytes, [](unsigned char byte) { return byte < ' ' || byte == 0x7f; });
+    if (may_be_text && !has_control && arrow::util::ValidateUTF8(bytes)) {
+      text = bytes;
+    } else {
+      append_hexadecimal(bytes, text);
+    }
+  });
+}
+
+template <class List>
+arrow::Result<ArrayPointer> strings_of_lists(const List& lists) {
+  ARROW_ASSIGN_OR_RAISE(ArrayPointer values, plain_column(lists.values()));
+  ARROW_ASSIGN_OR_RAISE(values, converted(values, arrow::utf8()));
+  const auto& elements = static_cast<const arrow::StringArray&>(*values);
+  return strings_like(lists, [&](std::int64_t row, std::string& text) {
+    text += '[';
+    for (std::int64_t k = 0; k < lists.value_length(row); ++k) {
+      text += k == 0 ? "\"" : ",\"";
+      const std::int64_t place = lists.value_offset(row) + k;
+      for (const char letter : elements.IsValid(place) ? elements.GetView(place) : "") {
+        if (letter == '"' || letter == '\\') text += '\\';
+        text += letter;
+      }
+      text += '"';
+    }
+    text += ']';
+  });
+}
+
+}  // namespace
+
+std::shared_ptr<arrow::DataType> plain_type(const arrow::DataType& type) {
+  switch (type.id()) {
+    case arrow::Type::DICTIONARY:
+      return plain_type(*static_cast<const arrow::DictionaryType&>(type).value_type());
+    case arrow::Type::EXTENSION:
+      return plain_type(*static_cast<const arrow::ExtensionType&>(type).storage_type());
+    case arrow::Type::HALF_FLOAT:
+    case arrow::Type::FLOAT:
+      return arrow::float32();
+    case arrow::Type::DOUBLE:
+      return arrow::float64();
+    case arrow::Type::TIMESTAMP:
+    case arrow::Type::DATE32:
+    case arrow::Type::DATE64:
+      return arrow::timestamp(arrow::TimeUnit::MICRO);
+    case arrow::Type::UINT64:
+      return arrow::utf8();
+    default:
+      return arrow::is_integer(type.id()) ? arrow::int64() : arrow::utf8();
+  }
+}
+
+arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
+  switch (array->type_id()) {
+    case arrow::Type::STRUCT: {
+      ARROW_ASSIGN_OR_RAISE(const ArrayPointer field,
+                            static_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
+      return plain_column(field);
+    }
+    case arrow::Type::DICTIONARY: {
+      const auto& type = static_cast<const arrow::DictionaryType&>(*array->type());
+      ARROW_ASSIGN_OR_RAISE(const ArrayPointer values, converted(array, type.value_type()));
+      return plain_column(values);
+    }
+    case arrow::Type::EXTENSION:
+      return plain_column(static_cast<const arrow::ExtensionArray&>(*array).storage());
+    case arrow::Type::LIST:
+      return strings_of_lists(static_cast<const arrow::ListArray&>(*array));
+    case arrow::Type::LARGE_LIST:
+      return strings_of_lists(static_cast<const arrow::LargeListArray&>(*array));
+    case arrow::Type::FIXED_SIZE_LIST:
+      return strings_of_lists(static_cast<const arrow::FixedSizeListArray&>(*array));
+    case arrow::Type::BINARY:
+    case arrow::Type::LARGE_BINARY:
+    case arrow::Type::BINARY_VIEW:
+      return strings_of_bytes(array, true);
+    case arrow::Type::FIXED_SIZE_BINARY:
+      return strings_of_bytes(array, false);
+    default:
+      return converted(array, plain_type(*array->type()));
+  }
+}
+
+}  // namespace concerto::arrow_module

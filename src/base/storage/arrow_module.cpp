@@ -1,0 +1,57 @@
+// Finds and loads the Arrow module.
+#include "base/storage/arrow_module.hpp"
+
+#include <cstdlib>
+#include <filesystem>
+#include <system_error>
+
+#include <dlfcn.h>
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto::storage {
+namespace {
+
+constexpr const char* kModuleFile = "libconcerto_arrow.so";
+
+/// The directories of the wheel's shared engine and of the program. Then the one that the module was to be installed
+/// in.
+std::vector<std::filesystem::path> module_candidates() {
+  if (const char* const chosen = std::getenv("CONCERTO_ARROW_MODULE"); chosen != nullptr && *chosen != '\0')
+    return {chosen};
+  std::vector<std::filesystem::path> found;
+  if (Dl_info own{}; dladdr(kModuleFile, &own) != 0 && std::string_view(own.dli_fname).ends_with(".so"))
+    found.push_back(std::filesystem::path(own.dli_fname).replace_filename(kModuleFile));
+  std::error_code unknown;
+  const std::filesystem::path prefix = std::filesystem::read_symlink("/proc/self/exe", unknown).parent_path() / "..";
+  if (!unknown) found.push_back(prefix / "lib/concerto" / kModuleFile);
+  found.push_back(std::filesystem::path(CONCERTO_MODULE_FOLDER) / kModuleFile);
+  return found;
+}
+
+ArrowModule& load_arrow_module(const std::string& where) {
+  std::string problem = "the module is not installed";
+  for (const std::filesystem::path& file : module_candidates()) {
+    if (std::error_code unknown; !std::filesystem::exists(file, unknown)) continue;
+    void* const library = dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL);
+    void* const entry = library == nullptr ? nullptr : dlsym(library, kArrowModuleEntry);
+    if (entry != nullptr) return *reinterpret_cast<ArrowModule* (*)()>(entry)();
+    problem = dlerror();
+    break;
+  }
+  throw Error(ErrorCode::kUnsupported,
+              fmt::format("Parquet and S3 need Concerto's Arrow module ({}); run pip install \"concerto-mf[parquet]\", "
+                          "or in a source tree run scripts/install-dependencies and build again",
+                          problem),
+              where);
+}
+
+}  // namespace
+
+ArrowModule& arrow_module(const std::string& where) {
+  static ArrowModule& module = load_arrow_module(where);
+  return module;
+}
+
+}  // namespace concerto::storage

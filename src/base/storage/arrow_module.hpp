@@ -1,0 +1,81 @@
+// The interface of the optional module that contains Apache Arrow (src/arrow_module). The engine loads the module when
+// it first meets a Parquet file or an S3 address, and receives tables only through Arrow's C stream interface.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/storage/object_store.hpp"
+
+namespace concerto::storage {
+
+/// A column that holds one value or one flat list per row. A field of a struct is named like "user.id".
+struct ParquetColumn {
+  enum class Content : std::uint8_t { kNumber, kTime, kText, kList };
+  std::string name;
+  Content content = Content::kText;
+};
+
+class ParquetReader {
+ public:
+  virtual ~ParquetReader() = default;
+  [[nodiscard]] virtual const std::vector<ParquetColumn>& columns() const = 0;
+  [[nodiscard]] virtual std::uint64_t rows() const = 0;
+  /// Fills an ArrowArrayStream with these columns, and must outlive it. Each column arrives as int64, float, double,
+  /// microseconds or a string. A list arrives as a string such as ["a","b"].
+  virtual void read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* stream) = 0;
+  /// Throws the Error behind a failure of the stream.
+  [[noreturn]] virtual void fail(const std::string& message) const = 0;
+};
+
+/// The values of one column. Only the member that matches the type is used.
+struct ColumnValues {
+  enum class Type : std::uint8_t { kInteger, kText, kFloat, kFloatList };
+  std::string name;
+  Type type = Type::kText;
+  std::size_t list_length = 0;
+  std::vector<std::int64_t> integers{};
+  std::vector<std::string> texts{};
+  std::vector<float> floats{};
+
+  void clear() noexcept {
+    integers.clear();
+    texts.clear();
+    floats.clear();
+  }
+};
+
+class ParquetWriter {
+ public:
+  using Sink = std::function<void(std::span<const std::byte>)>;
+  using Metadata = std::vector<std::pair<std::string, std::string>>;
+  virtual ~ParquetWriter() = default;
+  /// Writes one row group. The first call, which may have no rows, fixes the names and types.
+  virtual void write(std::span<const ColumnValues> columns) = 0;
+  virtual void finish() = 0;
+};
+
+class ArrowModule {
+ public:
+  virtual ~ArrowModule() = default;
+  [[nodiscard]] virtual ObjectStore& s3() = 0;
+  /// `name` is the file's name in errors.
+  [[nodiscard]] virtual std::unique_ptr<ParquetReader> read_parquet(std::shared_ptr<const Readable> file,
+                                                                    const std::string& name) = 0;
+  [[nodiscard]] virtual std::unique_ptr<ParquetWriter> write_parquet(ParquetWriter::Sink sink,
+                                                                     const ParquetWriter::Metadata& metadata) = 0;
+};
+
+/// The module's only exported function, which returns an ArrowModule*. Raise its number when the interface changes.
+inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_1";
+
+/// Loads the module once. Throws Error{kUnsupported} at `where`, with what to install, if that fails.
+[[nodiscard]] ArrowModule& arrow_module(const std::string& where);
+
+}  // namespace concerto::storage

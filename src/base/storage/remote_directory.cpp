@@ -1,0 +1,161 @@
+#include "base/storage/remote_directory.hpp"
+
+#include <algorithm>
+#include <charconv>
+#include <optional>
+#include <random>
+#include <string>
+#include <vector>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+
+#include "base/storage/storage.hpp"
+
+namespace concerto::storage {
+namespace {
+
+using Location = std::filesystem::path;
+
+constexpr std::string_view kPointerObject = "concerto.pointer";
+constexpr std::string_view kPrefixStart = "data-";
+constexpr std::size_t kRandomDigits = 16;
+/// The difference between these two is how far the clocks of two writers may disagree.
+constexpr std::chrono::hours kLongestUpload{12};
+constexpr std::chrono::hours kAbandonedAfter{24};
+
+struct Pointer {
+  std::string current;
+  std::string previous;
+};
+
+std::optional<Pointer> read_pointer(const Location& directory) {
+  const Location file = directory / kPointerObject;
+  if (directory.empty() || !is_file(file)) return std::nullopt;
+  const std::string text = read_file(file);
+  const std::size_t end = text.find('\n');
+  const std::string_view current = std::string_view(text).substr(0, end);
+  const std::string_view below = current.substr(current.starts_with("../") ? 3 : 0);
+  const bool is_sound = std::ranges::count(text, '\n') == 2 && text.ends_with('\n') && !below.empty() &&
+                        !below.starts_with('/') && below != "." && below.find("..") == std::string_view::npos;
+  if (!is_sound) throw Error(ErrorCode::kCorrupt, "the pointer is damaged; remove it and write again", file.string());
+  return Pointer{std::string(current), text.substr(end + 1, text.size() - end - 2)};
+}
+
+/// When the upload to a prefix began, or nothing if `publish_directory` did not choose this name.
+std::optional<std::chrono::sys_seconds> start_of_prefix(std::string_view name) {
+  if (!name.starts_with(kPrefixStart)) return std::nullopt;
+  std::uint32_t seconds = 0;
+  const char* const end = name.data() + name.size();
+  const auto parsed = std::from_chars(name.data() + kPrefixStart.size(), end, seconds);
+  const std::string_view rest(parsed.ptr, end);
+  const bool is_own = parsed.ec == std::errc() && rest.size() == kRandomDigits + 1 && rest.front() == '-' &&
+                      rest.find_first_not_of("0123456789abcdef", 1) == std::string_view::npos;
+  return is_own ? std::optional(std::chrono::sys_seconds(std::chrono::seconds(seconds))) : std::nullopt;
+}
+
+void upload_files(const Location& source, std::span<const Entry> files, const Location& prefix) {
+  constexpr std::uint64_t kPieceBytes = std::uint64_t{8} << 20U;
+  std::vector<std::byte> piece;
+  for (const Entry& entry : files) {
+    const std::shared_ptr<const Readable> file = open_readable(source / entry.name);
+    const std::shared_ptr<Upload> upload = upload_to(prefix / entry.name);
+    for (std::uint64_t offset = 0; offset < file->size(); offset += piece.size()) {
+      piece.resize(std::min(kPieceBytes, file->size() - offset));
+      file->read_at(offset, piece);
+      upload->write(piece);
+    }
+    upload->finish();
+  }
+}
+
+/// A later writer removes what is left.
+template <class Action>
+void clean_up(const Action& action) {
+  try {
+    action();
+  } catch (const Error&) {
+    return;
+  }
+}
+
+}  // namespace
+
+Location contents_of(const Location& directory) {
+  const std::optional<Pointer> pointer = read_pointer(directory);
+  return pointer ? normal(directory / pointer->current) : directory;
+}
+
+FileIdentity identity_in(const Location& directory, std::string_view name) {
+  const Location file = contents_of(directory) / name;
+  if (!is_remote(file)) return identity_of(file);
+  const Entry entry = storage::status(file);
+  if (entry.kind == Kind::kNone) return {};
+  return {entry.size, checksum(std::as_bytes(std::span(file.native()))), entry.modified_ns};
+}
+
+std::string why_not_replaceable(const Location& directory, std::span<const std::string_view> names) {
+  if (is_file(directory)) return "it is not a directory";
+  const Location contents = contents_of(directory);
+  const std::string lacks_first = "it contains no " + std::string(names.front());
+  if (contents != directory) return is_file(contents / names.front()) ? "" : lacks_first;
+  for (const Entry& entry : list(directory)) {
+    if (start_of_prefix(entry.name) || entry.name == kPointerObject) continue;
+    if (entry.kind != Kind::kFile || std::ranges::count(names, entry.name) == 0) return "it contains " + entry.name;
+    if (!is_file(directory / names.front())) return lacks_first;
+  }
+  return {};
+}
+
+void publish_directory(const Location& source, const Location& directory, const WallClock& now) {
+  const auto start = std::chrono::floor<std::chrono::seconds>(now());
+  std::random_device random;
+  const std::string prefix =
+      fmt::format("{}{}-{:08x}{:08x}", kPrefixStart, start.time_since_epoch().count(), random(), random());
+  std::vector<Entry> files = list(source);
+  std::erase_if(files, [](const Entry& entry) { return entry.kind != Kind::kFile; });
+  Pointer before;
+  try {
+    upload_files(source, files, directory / prefix);
+    before = read_pointer(directory).value_or(Pointer{});
+    if (now() - start > kLongestUpload)
+      throw Error(ErrorCode::kIo, "the upload took more than 12 hours, so it was discarded", directory.string());
+  } catch (const Error&) {
+    clean_up([&] { remove_tree(directory / prefix); });
+    throw;
+  }
+  // If this fails, the pointer may have been replaced all the same, so the prefix must stay.
+  write_file(directory / kPointerObject, fmt::format("{}\n{}\n", prefix, before.current));
+  clean_up([&] {
+    for (const Entry& entry : list(directory)) {
+      const auto began = start_of_prefix(entry.name);
+      const bool is_old = began && (entry.name == before.previous || start - *began > kAbandonedAfter);
+      // Files beside the pointer come from a directory that another program has uploaded.
+      const bool is_hidden = entry.kind == Kind::kFile && std::ranges::count(files, entry.name, &Entry::name) > 0;
+      if ((is_old && entry.name != before.current) || is_hidden) remove_tree(directory / entry.name);
+    }
+  });
+}
+
+void unpublish_directory(const Location& directory, std::span<const std::string_view> names) {
+  remove_tree(directory / kPointerObject);
+  for (const Entry& entry : list(directory)) {
+    if (start_of_prefix(entry.name) || std::ranges::count(names, entry.name) > 0) remove_tree(directory / entry.name);
+  }
+}
+
+void link_directory(const Location& contents, const Location& directory) {
+  write_file(directory / kPointerObject, normal(contents).lexically_relative(normal(directory)).string() + "\n\n");
+}
+
+void remove_directory(const Location& directory) {
+  if (!is_remote(directory)) return remove_tree(directory);
+  const Location contents = contents_of(directory);
+  remove_tree(directory / kPointerObject);
+  remove_tree(directory);
+  if (contents != directory) remove_tree(contents);
+}
+
+}  // namespace concerto::storage

@@ -1,0 +1,45 @@
+// Looking at paths that may be local or in an object store (s3://BUCKET/KEY).
+//
+// A local path that cannot be examined counts as missing. A store that cannot be reached throws Error instead, so that
+// an outage is never taken for an empty bucket.
+#pragma once
+
+#include <filesystem>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/storage/object_store.hpp"
+
+namespace concerto::storage {
+
+[[nodiscard]] bool is_remote(const std::filesystem::path& path) noexcept;
+/// Throws Error{kUnsupported} if the path is in an object store. `what` is the subject of the message.
+void require_local(const std::filesystem::path& path, std::string_view what, std::string_view remedy);
+
+/// Removes dots, repeated slashes and a final slash, but keeps the two slashes of "s3://".
+[[nodiscard]] std::filesystem::path normal(const std::filesystem::path& path);
+/// The local directory for files that belong beside `path`: its parent, or the temporary directory if it is remote.
+[[nodiscard]] std::filesystem::path folder_beside(const std::filesystem::path& path);
+
+/// Follows symbolic links.
+[[nodiscard]] Entry status(const std::filesystem::path& path);
+[[nodiscard]] bool is_file(const std::filesystem::path& path);
+[[nodiscard]] bool is_folder(const std::filesystem::path& path);
+[[nodiscard]] bool is_present(const std::filesystem::path& path);
+
+/// Sorted by name, and empty if the directory does not exist. Throws Error{kIo}.
+[[nodiscard]] std::vector<Entry> list(const std::filesystem::path& directory, bool is_recursive = false);
+
+/// Opens a file or an object. Throws Error{kIo} if it is missing.
+[[nodiscard]] std::shared_ptr<const Readable> open_readable(const std::filesystem::path& path);
+/// Starts writing an object.
+[[nodiscard]] std::shared_ptr<Upload> upload_to(const std::filesystem::path& address);
+/// Removes a file or a directory with its contents, if it exists. Throws Error{kIo}.
+void remove_tree(const std::filesystem::path& path);
+
+/// Lets tests answer all s3:// addresses with their own store. Null restores S3.
+void substitute_object_store(ObjectStore* store) noexcept;
+
+}  // namespace concerto::storage
