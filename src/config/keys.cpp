@@ -15,7 +15,8 @@ constexpr std::array<Words, 4> kSplits{"random", "user", "last", "time"};
 constexpr std::array<Words, 3> kOutliers{"cap", "keep", "error"};
 constexpr std::array<Words, 3> kIds{"auto", "labels", "indices"};
 constexpr std::array<Words, 2> kDefaults{"auto", "fixed"};
-constexpr std::array<Words, 7> kFormats{"auto", "text", "adjacency", "matrix_market", "libmf", "npz", "json_lines"};
+constexpr std::array<Words, 8> kFormats{"auto",  "text", "adjacency",  "matrix_market",
+                                        "libmf", "npz",  "json_lines", "parquet"};
 constexpr std::array<Words, 3> kHeaders{"auto", "yes", "no"};
 constexpr std::array<Words, 3> kMissing{"error", "skip", "keep"};
 constexpr std::array<Words, 5> kDuplicates{"sum", "last", "last_line", "keep", "error"};

@@ -41,7 +41,8 @@ std::string describe(const ReadAs& read_as) {
        {"item", &ColumnNames::item},
        {"value", &ColumnNames::value},
        {"time", &ColumnNames::time}}};
-  std::string text = read_as.separator.empty() ? "JSON lines"
+  const char* const named = read_as.is_parquet ? "Parquet" : "JSON lines";
+  std::string text = read_as.separator.empty() ? named
                                                : fmt::format("{}-separated, {}", separator_name(read_as.separator),
                                                              read_as.has_header ? "header" : "no header");
   if (read_as.encoding != "UTF-8") text += ", " + on_one_line(read_as.encoding);

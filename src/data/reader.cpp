@@ -7,6 +7,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/spill.hpp"
 
+#include "base/storage/storage.hpp"
 #include "data/bytes/input_file.hpp"
 #include "data/handoff/handoff_file.hpp"
 #include "data/npz/npz_reader.hpp"
@@ -25,7 +26,7 @@ bool is_zip(std::string_view head) {
 
 /// The first bytes of a file; of a folder none.
 std::string head_of(const std::filesystem::path& path) {
-  if (std::filesystem::is_directory(path)) return {};
+  if (storage::is_folder(path) || is_glob(path)) return {};
   constexpr std::size_t kHeadBytes = 4096;
   std::string head(kHeadBytes, '\0');
   head.resize(data::InputFile(path).read_at(0, head.data(), head.size()));
@@ -44,7 +45,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     if (has_zip) data::refuse_other_archive(head, path);
     if (has_zip && (wants_npz || options.format == FileFormat::kAuto)) return data::read_npz(path, options);
     if (has_zip) throw Error(ErrorCode::kBadInput, "file is a zip archive (.npz), not text", name);
-    if (wants_npz || (path.extension() == ".npz" && !std::filesystem::is_directory(path))) {
+    if (wants_npz || (path.extension() == ".npz" && !storage::is_folder(path) && !is_glob(path))) {
       throw Error(ErrorCode::kCorrupt, "not a valid .npz file: it does not start with a zip header", name);
     }
     data::ArraySink entries(pool);
@@ -79,8 +80,8 @@ std::optional<std::uint32_t> IdColumn::first_index_in(const IdMap& known) const 
 }
 
 const std::vector<std::string>& file_format_names() {
-  static const std::vector<std::string> names = {"auto",  "text", "adjacency", "matrix_market",
-                                                 "libmf", "npz",  "json_lines"};
+  static const std::vector<std::string> names = {"auto",  "text", "adjacency",  "matrix_market",
+                                                 "libmf", "npz",  "json_lines", "parquet"};
   return names;
 }
 

@@ -12,6 +12,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/storage.hpp"
 #include "setup/memory.hpp"
 #include "setup/paths.hpp"
 
@@ -36,9 +37,13 @@ ModelDisk disk_of_model(const std::filesystem::path& model) {
   const std::filesystem::path real = std::filesystem::weakly_canonical(named, error);
   ModelDisk disk;
   const std::filesystem::path& place = error ? named : real;
-  disk.has_versions = has_versions(model);
-  disk.folder = (disk.has_versions ? place : place.parent_path()).string();
-  disk.has_old_model = !disk.has_versions && is_model(model);
+  if (storage::is_remote(model)) {
+    disk.folder = storage::folder_beside(model).string();  // where the model is staged
+  } else {
+    disk.has_versions = has_versions(model);
+    disk.folder = (disk.has_versions ? place : place.parent_path()).string();
+    disk.has_old_model = !disk.has_versions && is_model(model);
+  }
   struct statfs told {};
   if (::statfs(disk.folder.c_str(), &told) != 0 || told.f_blocks == 0) return disk;
   const std::uint64_t blocks = geteuid() == 0 ? told.f_bfree : told.f_bavail;  // root may use the reserve

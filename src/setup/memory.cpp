@@ -13,6 +13,8 @@
 #include "concerto/data/reader.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "setup/machine.hpp"
 
 namespace concerto {
@@ -21,11 +23,12 @@ namespace {
 /// Of the files whose names begin so.
 std::uint64_t directory_bytes(const std::filesystem::path& directory, std::string_view names = "") {
   std::uint64_t bytes = 0;
-  std::error_code gone;  // where the directory is being replaced; whoever reads it will say so
-  for (const auto& entry : std::filesystem::directory_iterator(directory, gone)) {
-    if (!entry.is_regular_file(gone) || !entry.path().filename().string().starts_with(names)) continue;
-    const std::uintmax_t size = entry.file_size(gone);
-    if (!gone) bytes += size;
+  try {
+    for (const storage::Entry& entry : storage::list(storage::contents_of(directory))) {
+      if (entry.kind == storage::Kind::kFile && entry.name.starts_with(names)) bytes += entry.size;
+    }
+  } catch (const Error&) {
+    return 0;  // the directory is being replaced, or whoever reads it will say what is wrong
   }
   return bytes;
 }
@@ -42,8 +45,8 @@ std::uint64_t predict_loading_bytes(const std::filesystem::path& file, bool use_
 }
 
 bool is_streamed(const std::filesystem::path& file, const MemoryBudget& budget) {
-  return Dataset::is_prepared(file) && directory_bytes(file) > memory_left(budget) / 2 &&
-         !is_encrypted(file / "prepared.bin");
+  return !storage::is_remote(file) && Dataset::is_prepared(file) && directory_bytes(file) > memory_left(budget) / 2 &&
+         !is_encrypted(storage::contents_of(file) / "prepared.bin");
 }
 
 std::uint64_t predict_part_bytes(const std::filesystem::path& file, bool use_values) {

@@ -14,23 +14,26 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/storage.hpp"
+
 namespace concerto {
 namespace {
 
 namespace fs = std::filesystem;
 
 void require_readable(const fs::path& path, const std::string& what) {
-  std::error_code ignored;
-  if (!fs::exists(path, ignored)) {
+  if (!storage::is_present(path)) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} does not exist", path.string()), what);
   }
-  if (access(path.c_str(), R_OK) != 0) {
+  if (!storage::is_remote(path) && access(path.c_str(), R_OK) != 0) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is not readable", path.string()), what);
   }
 }
 
 /// Is this path that place, or below it? Links and other spellings are seen through.
 bool lies_in(const fs::path& path, const fs::path& place) {
+  if (storage::is_remote(path) || storage::is_remote(place))
+    return (storage::normal(path) / "").native().starts_with((storage::normal(place) / "").native());
   std::error_code ignored;
   fs::path step = fs::absolute(path).lexically_normal();
   while (!fs::equivalent(step, place, ignored)) {
@@ -43,12 +46,16 @@ bool lies_in(const fs::path& path, const fs::path& place) {
 }  // namespace
 
 void require_data(const fs::path& path, const std::string& what) {
+  if (is_glob(path)) {
+    if (const std::string problem = why_no_parts(path); !problem.empty())
+      throw Error(ErrorCode::kBadInput, fmt::format("{}: {}", path.string(), problem), what);
+    return;
+  }
   require_readable(path, what);
   // A pipe cannot be read: data is looked at once for its format and its size, and then read.
-  std::error_code ignored;
-  if (fs::is_regular_file(path, ignored) || Dataset::is_prepared(path)) return;
+  if (storage::is_file(path) || Dataset::is_prepared(path)) return;
   const std::string problem =
-      fs::is_directory(path, ignored) ? why_no_parts(path) : "pipes, sockets and devices are not supported";
+      storage::is_folder(path) ? why_no_parts(path) : "pipes, sockets and devices are not supported";
   if (problem.empty()) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("{} is neither a regular file nor a prepared directory: {}", path.string(), problem), what);
@@ -74,6 +81,11 @@ void require_model(const fs::path& path, const std::string& what) {
 }
 
 void require_output_parent(const fs::path& path, const std::string& what) {
+  if (storage::is_remote(path)) {
+    (void)storage::status(path);  // fails now, and not after the work, if the bucket cannot be reached
+    if (storage::is_remote(storage::normal(path).parent_path())) return;
+    throw Error(ErrorCode::kBadInput, fmt::format("{} is a whole bucket; add a name to it", path.string()), what);
+  }
   const fs::path parent = fs::absolute(path).lexically_normal().parent_path();
   std::error_code ignored;
   const fs::path real = path.has_filename() ? parent : parent.parent_path();
@@ -87,8 +99,7 @@ void require_output_parent(const fs::path& path, const std::string& what) {
 
 void require_file_target(const fs::path& path, const std::string& what) {
   require_output_parent(path, what);
-  std::error_code ignored;
-  if (fs::is_directory(path, ignored)) {
+  if (storage::is_folder(path)) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is a directory", path.string()), what);
   }
 }
@@ -111,8 +122,7 @@ void clear_abandoned(const fs::path& target, const Log& log) {
 }
 
 fs::path absolute_place(const fs::path& path) {
-  const fs::path normal = fs::absolute(path).lexically_normal();
-  return normal.has_filename() ? normal : normal.parent_path();
+  return storage::normal(storage::is_remote(path) ? path : fs::absolute(path));
 }
 
 bool is_same_place(const fs::path& one, const fs::path& other) {

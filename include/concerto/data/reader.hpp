@@ -5,7 +5,8 @@
 // apart, or else their order `user item [value [time]]`; adjacency lines `user item item ...`; MatrixMarket coordinate
 // files; lines of JSON objects, whose fields are found as columns are; LIBMF text (`user item value`, indices from 0);
 // SciPy sparse `.npz` in CSR form. Each text form may be compressed (.gz, .zst, .bz2, .xz), a folder of part files, and
-// in UTF-8, UTF-16, Windows-1252 or an encoding that is named.
+// in UTF-8, UTF-16, Windows-1252 or an encoding that is named. Parquet tables follow the rules of text with a header.
+// A path may also be a tree of Hive partitions, a glob, or an s3:// address.
 #pragma once
 
 #include <cstddef>
@@ -26,7 +27,7 @@
 
 namespace concerto {
 
-enum class FileFormat { kAuto, kText, kAdjacency, kMatrixMarket, kLibmf, kNpz, kJsonLines };
+enum class FileFormat { kAuto, kText, kAdjacency, kMatrixMarket, kLibmf, kNpz, kJsonLines, kParquet };
 
 /// Columns of a text file: each by the name that the header gives it, or by its number, counted from 1. The value
 /// "none" means that no values are read, unless a column has that name.
@@ -97,6 +98,7 @@ struct ReadAs {
   ColumnNames first;                 ///< what the columns say of the first entry, as it is written there
   std::uint64_t lines_above = 0;     ///< titles and sizes above the table
   std::uint64_t skipped_lines = 0;   ///< see MissingEntries::kSkip
+  bool is_parquet = false;
 };
 
 /// One line: "comma-separated, header, user = userId, item = movieId (ignored: device)". Empty for what is no text.
@@ -131,6 +133,16 @@ void append(RawRatings& ratings, RawRatings more);
 
 /// "" for a folder of part files, as Spark writes them, which `read_ratings` reads like one file; else why it is none.
 [[nodiscard]] std::string why_no_parts(const std::filesystem::path& folder);
+
+/// Whether nothing has this name, and it has wildcards that may select part files.
+[[nodiscard]] bool is_glob(const std::filesystem::path& path);
+
+/// The stored size of a file or of all its parts, and a checksum of their names, sizes and times.
+struct InputStamp {
+  std::uint64_t bytes = 0;
+  std::uint64_t digest = 0;
+};
+[[nodiscard]] InputStamp stamp_of_input(const std::filesystem::path& path);
 
 /// Entries of a file or a folder of part files, from sizes and first lines, and rather too few: for predictions of
 /// memory.
@@ -167,7 +179,7 @@ using TimeColumn = std::variant<std::span<const std::string_view>, std::span<con
 /// is older than all others. Throws Error{kBadInput} at `where` for a time that cannot be read.
 [[nodiscard]] std::vector<std::int64_t> read_times(const TimeColumn& column, const std::string& where);
 
-/// The text names of formats: "auto", "text", "adjacency", "matrix_market", "libmf", "npz", "json_lines".
+/// The text names of formats: "auto", "text", "adjacency", "matrix_market", "libmf", "npz", "json_lines", "parquet".
 [[nodiscard]] const std::vector<std::string>& file_format_names();
 
 }  // namespace concerto

@@ -13,7 +13,9 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/data/reader.hpp"
 
+#include "base/storage/storage.hpp"
 #include "config/given.hpp"
 #include "config/keys.hpp"
 #include "config/text.hpp"
@@ -96,6 +98,9 @@ bool has_line_of_configuration(std::string_view text) {
 
 bool config::is_configuration(const std::filesystem::path& input, bool if_empty) {
   namespace fs = std::filesystem;
+  if (input.extension() == ".toml")
+    storage::require_local(input, "a configuration cannot be read", "copy it to a local file");
+  if (storage::is_remote(input) || (is_glob(input) && input.extension() != ".toml")) return false;
   std::error_code ignored;
   const fs::file_status status = fs::status(input, ignored);
   if (fs::is_directory(status)) return false;

@@ -1,10 +1,11 @@
-// A regular file read by position, without a mapping, so that what was read does not count as the program's memory.
-// Shared by the sources of text and by the zip archive; knows nothing of formats.
+// A regular file or an S3 object read by position, without a mapping, so that what was read does not count as the
+// program's memory. Shared by the sources of text and by the zip archive; knows nothing of formats.
 #pragma once
 
 #include <cstddef>
 #include <cstdint>
 #include <filesystem>
+#include <memory>
 #include <string>
 
 namespace concerto::data {
@@ -25,7 +26,10 @@ class InputFile {
   [[nodiscard]] const std::string& name() const noexcept { return name_; }
 
  private:
+  class Remote;
+
   std::string name_;
+  std::unique_ptr<Remote> remote_;
   int descriptor_ = -1;
   std::uint64_t size_ = 0;
 };

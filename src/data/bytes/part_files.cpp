@@ -2,13 +2,19 @@
 #include "data/bytes/part_files.hpp"
 
 #include <algorithm>
-#include <string>
+#include <charconv>
+#include <span>
+#include <string_view>
+#include <utility>
 
 #include <fmt/format.h>
+#include <fnmatch.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "base/storage/storage.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -17,68 +23,202 @@ namespace {
 namespace fs = std::filesystem;
 
 bool is_left_out(const std::string& name) {
-  return name.starts_with('.') || name.starts_with('_') || name.ends_with(".crc");
+  return name.starts_with('.') || (name.starts_with('_') && name.find('=') == std::string::npos) ||
+         name.ends_with(".crc") || name.ends_with("_$folder$");
 }
 
-/// What is alike in the names of all parts of a table.
+bool is_partition(const std::string& name) {
+  return name.find('=') != std::string::npos && !name.starts_with('=');
+}
+
+bool has_wildcard(const std::string& text) {
+  return text.find_first_of("*?[{") != std::string::npos;
+}
+
+/// What is alike in the names of all parts of a table. Writers tell their parts apart by numbers and by UUIDs.
 std::string name_of_table(const fs::path& file) {
+  constexpr std::size_t kShortestRandom = 32;
   std::string name = file.filename().string();
   if (name.starts_with("part-")) return "part-";
+  for (std::size_t begin = 0; begin < name.size(); ++begin) {
+    const std::size_t end = std::min(name.find_first_not_of("0123456789abcdef-", begin), name.size());
+    if (end - begin >= kShortestRandom) name.erase(begin, end - begin);
+  }
   std::erase_if(name, [](char character) { return character >= '0' && character <= '9'; });
   return name;
 }
 
-}  // namespace
-
-std::vector<fs::path> part_files(const fs::path& folder) {
-  const std::string where = folder.string();
-  std::vector<fs::path> files;
-  std::error_code problem;
-  for (fs::directory_iterator entry(folder, problem); !problem && entry != fs::directory_iterator();
-       entry.increment(problem)) {
-    const std::string name = entry->path().filename().string();
-    if (is_left_out(name)) continue;
-    std::error_code ignored;
-    if (!entry->is_regular_file(ignored)) {
-      throw Error(
-          ErrorCode::kBadInput,
-          fmt::format(
-              "the directory contains {}, which is not a regular file; a data directory must contain only part files",
-              quote(name)),
-          where);
-    }
-    files.push_back(entry->path());
+/// Hive writes special characters as %XX.
+std::string unescaped(std::string_view text) {
+  std::string plain;
+  for (std::size_t at = 0; at < text.size(); ++at) {
+    unsigned char code = 0;
+    const char* const digits = text.data() + at + 1;
+    const bool is_escape =
+        text[at] == '%' && at + 2 < text.size() && std::from_chars(digits, digits + 2, code, 16).ptr == digits + 2;
+    plain += is_escape ? static_cast<char>(code) : text[at];
+    if (is_escape) at += 2;
   }
-  if (problem) throw Error(ErrorCode::kIo, "cannot list the directory: " + problem.message(), where);
-  if (files.empty()) throw Error(ErrorCode::kBadInput, "the directory contains no part files", where);
-  std::sort(files.begin(), files.end());
-  for (const fs::path& file : files) {
-    if (name_of_table(file) == name_of_table(files[0])) continue;
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format("the directory contains unrelated files, such as {} and {}; specify the file with the interactions",
-                    quote(files[0].filename().string()), quote(file.filename().string())),
-        where);
-  }
-  return files;
+  return plain;
 }
 
-std::vector<fs::path> files_of(const fs::path& path) {
-  std::error_code ignored;
-  return fs::is_directory(path, ignored) ? part_files(path) : std::vector<fs::path>{path};
+std::vector<Partition> with_partition(std::vector<Partition> partitions, const std::string& folder) {
+  if (!is_partition(folder)) return partitions;
+  const std::size_t sign = folder.find('=');
+  const std::string value = folder.substr(sign + 1);
+  partitions.push_back(
+      {unescaped(folder.substr(0, sign)), value == "__HIVE_DEFAULT_PARTITION__" ? "" : unescaped(value)});
+  return partitions;
+}
+
+/// The shell's wildcards, and alternatives such as {01,02}.
+bool matches(const std::string& pattern, const std::string& name) {  // NOLINT(misc-no-recursion): once for each brace
+  const std::size_t open = pattern.find('{');
+  const std::size_t close = pattern.find('}', open);
+  if (close == std::string::npos) return ::fnmatch(pattern.c_str(), name.c_str(), 0) == 0;
+  for (std::size_t begin = open + 1; begin <= close;) {
+    const std::size_t end = std::min(pattern.find(',', begin), close);
+    if (matches(pattern.substr(0, open) + pattern.substr(begin, end - begin) + pattern.substr(close + 1), name))
+      return true;
+    begin = end + 1;
+  }
+  return false;
+}
+
+/// Such a table also keeps the files of its deleted rows, so reading all files would give wrong data.
+void refuse_table_format(const std::vector<storage::Entry>& entries, const fs::path& folder) {
+  for (const storage::Entry& entry : entries) {
+    if (entry.name != "_delta_log" && entry.name != ".hoodie") continue;
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format("this is a {} table, whose files may contain deleted rows; write its current rows to a plain "
+                    "Parquet folder",
+                    entry.name == ".hoodie" ? "Hudi" : "Delta Lake"),
+        folder.string());
+  }
+}
+
+class PartFinder {
+ public:
+  explicit PartFinder(const fs::path& path) : where_(path.string()) {}
+
+  void add_folder(const fs::path& folder, const std::vector<Partition>& partitions) {
+    const std::vector<storage::Entry> top = storage::list(folder);
+    refuse_table_format(top, folder);
+    const std::size_t before = files_.size();
+    bool has_folders = false;
+    for (const storage::Entry& entry : top) has_folders = add_entry(folder, entry, partitions) || has_folders;
+    if (has_folders) {  // One listing of an object store returns the whole tree.
+      files_.resize(before);
+      for (const storage::Entry& entry : storage::list(folder, true)) add_entry(folder, entry, partitions);
+      return;
+    }
+    const auto own = std::span(files_).subspan(before);
+    for (const PartFile& file : own) {
+      if (name_of_table(file.path) == name_of_table(own[0].path)) continue;
+      fail(fmt::format(
+          "the directory contains unrelated files, such as {} and {}; specify the file with the interactions",
+          quote(own[0].path.filename().string()), quote(file.path.filename().string())));
+    }
+  }
+
+  // NOLINTNEXTLINE(misc-no-recursion): once for each name in the pattern
+  void add_matches(const fs::path& folder, std::span<const std::string> names,
+                   const std::vector<Partition>& partitions) {
+    const std::vector<storage::Entry> entries = storage::list(folder.empty() ? "." : folder);
+    refuse_table_format(entries, folder);
+    for (const storage::Entry& entry : entries) {
+      if (is_left_out(entry.name) || !matches(names.front(), entry.name)) continue;
+      const fs::path path = folder / entry.name;
+      if (entry.kind == storage::Kind::kFile && names.size() == 1)
+        files_.push_back({path, entry.size, entry.modified_ns, partitions});
+      if (entry.kind != storage::Kind::kDirectory) continue;
+      const std::vector<Partition> inner = with_partition(partitions, entry.name);
+      names.size() == 1 ? add_folder(path, inner) : add_matches(path, names.subspan(1), inner);
+    }
+  }
+
+  std::vector<PartFile> finish(const char* if_empty) && {
+    if (files_.empty()) fail(if_empty);
+    for (const PartFile& file : files_) {
+      if (std::ranges::equal(file.partitions, files_[0].partitions, {}, &Partition::name, &Partition::name)) continue;
+      fail(fmt::format("{} and {} have different partition columns; select the files of one table with a glob",
+                       files_[0].path.string(), file.path.string()));
+    }
+    return std::move(files_);
+  }
+
+ private:
+  /// Returns whether the entry is a partition's folder.
+  bool add_entry(const fs::path& folder, const storage::Entry& entry, std::vector<Partition> partitions) {
+    const fs::path name = entry.name;
+    if (std::ranges::any_of(name, [](const fs::path& part) { return is_left_out(part.string()); })) return false;
+    if (entry.kind == storage::Kind::kDirectory && is_partition(name.filename().string())) return true;
+    if (entry.kind != storage::Kind::kFile) {
+      fail(
+          fmt::format("the directory contains {}, which is not a regular file; a data directory must contain only part "
+                      "files and partitions (NAME=VALUE)",
+                      quote(entry.name)));
+    }
+    for (const fs::path& part : name.parent_path()) partitions = with_partition(std::move(partitions), part.string());
+    files_.push_back({folder / name, entry.size, entry.modified_ns, std::move(partitions)});
+    return false;
+  }
+
+  [[noreturn]] void fail(std::string message) const { throw Error(ErrorCode::kBadInput, std::move(message), where_); }
+
+  std::string where_;
+  std::vector<PartFile> files_;
+};
+
+std::vector<PartFile> matches_of(const fs::path& pattern) {
+  std::vector<std::string> names;
+  fs::path folder = storage::normal(pattern);
+  for (; has_wildcard(folder.string()) && !storage::is_folder(folder); folder = folder.parent_path())
+    names.insert(names.begin(), folder.filename().string());
+  PartFinder finder(pattern);
+  finder.add_matches(folder, names, {});
+  return std::move(finder).finish("no file matches the pattern");
+}
+
+}  // namespace
+
+std::vector<PartFile> files_of(const fs::path& path) {
+  const storage::Entry entry = storage::status(path);
+  if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return matches_of(path);
+  if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
+  PartFinder finder(path);
+  finder.add_folder(path, {});
+  return std::move(finder).finish("the directory contains no part files");
 }
 
 }  // namespace concerto::data
 
 namespace concerto {
 
+bool is_glob(const std::filesystem::path& path) {
+  return data::has_wildcard(path.string()) && !storage::is_present(path);
+}
+
 std::string why_no_parts(const std::filesystem::path& folder) {
+  if (!storage::is_folder(folder) && !is_glob(folder)) return "it is not a directory";
   try {
-    (void)data::part_files(folder);
+    (void)data::files_of(folder);
     return {};
   } catch (const Error& error) {
     return error.message();
   }
+}
+
+InputStamp stamp_of_input(const std::filesystem::path& path) {
+  InputStamp stamp;
+  std::string listing;
+  for (const data::PartFile& file : data::files_of(path)) {
+    stamp.bytes += file.size;
+    listing += fmt::format("{} {} {}\n", file.path.string(), file.size, file.modified_ns);
+  }
+  stamp.digest = checksum(std::as_bytes(std::span(listing)));
+  return stamp;
 }
 
 }  // namespace concerto

@@ -1,16 +1,30 @@
-// A folder of part files, as Spark, Hadoop and exports of databases write one table: which files are its parts.
+// The files of one table: a folder of part files as Spark writes it, a tree of Hive partitions, or the matches of a
+// glob.
 #pragma once
 
+#include <cstdint>
 #include <filesystem>
+#include <string>
 #include <vector>
 
 namespace concerto::data {
 
-/// In the order of their names, without hidden files, marks such as _SUCCESS, and checksums. Error{kBadInput} for a
-/// folder that holds anything else: folders, or files that are no parts of one table.
-[[nodiscard]] std::vector<std::filesystem::path> part_files(const std::filesystem::path& folder);
+/// A folder called NAME=VALUE. The value is empty if it is Hive's null.
+struct Partition {
+  std::string name;
+  std::string value;
+};
 
-/// The files that are read for `path`: itself, or its parts.
-[[nodiscard]] std::vector<std::filesystem::path> files_of(const std::filesystem::path& path);
+struct PartFile {
+  std::filesystem::path path;
+  std::uint64_t size = 0;
+  std::int64_t modified_ns = 0;
+  std::vector<Partition> partitions{};  ///< All parts of a table have the same names here.
+};
+
+/// The files that are read for `path`, in the order of their names: itself, or its parts. Hidden files, marks such as
+/// _SUCCESS and checksums are left out. Throws Error{kBadInput} if there is no part, or if a folder contains anything
+/// else.
+[[nodiscard]] std::vector<PartFile> files_of(const std::filesystem::path& path);
 
 }  // namespace concerto::data

@@ -10,6 +10,7 @@
 #include "data/bytes/file_source.hpp"
 #include "data/bytes/line_ends.hpp"
 #include "data/bytes/part_files.hpp"
+#include "data/text/columns.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/text_fields.hpp"
 
@@ -29,12 +30,35 @@ std::size_t common_lines(std::string_view text, std::string_view first) {
 
 }  // namespace
 
+TextInput::TextInput(const std::filesystem::path& path, std::vector<PartFile> files, const ReadOptions& options)
+    : options_(options),
+      is_folder_(files.size() != 1 || files[0].path != path),
+      wanted_encoding_(options.encoding),
+      prefers_utf8_(options.prefers_utf8),
+      file_(files[0].path) {
+  for (PartFile& file : files) {
+    files_.push_back(file.path);
+    if (!file.partitions.empty()) partitions_[file.path] = std::move(file.partitions);
+  }
+}
+
+TextInput::TextInput(const std::filesystem::path& path, std::function<std::unique_ptr<ByteSource>()> open)
+    : files_{path}, open_converted_(std::move(open)), encoding_name_("UTF-8"), file_(path) {}
+
 TextInput::TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8)
-    : files_(files_of(path)),
-      is_folder_(files_.size() != 1 || files_[0] != path),
-      wanted_encoding_(std::move(encoding)),
-      prefers_utf8_(prefers_utf8),
-      file_(files_[0]) {}
+    : TextInput(path, files_of(path), ReadOptions{}) {
+  wanted_encoding_ = std::move(encoding);
+  prefers_utf8_ = prefers_utf8;
+}
+
+std::unique_ptr<PeekedSource> TextInput::with_partitions(std::unique_ptr<PeekedSource> text,
+                                                         const std::filesystem::path& file) {
+  if (partitions_.empty() || text->head().empty()) return text;
+  if (!style_) style_ = style_of_part(text->head(), options_.separator, options_.header);
+  if (style_->delimiter && style_->header.empty() && !selects_columns(options_.columns)) return text;
+  return std::make_unique<PeekedSource>(
+      std::make_unique<PartitionColumns>(std::move(text), *style_, partitions_.at(file)));
+}
 
 std::unique_ptr<ByteSource> TextInput::decoded(std::unique_ptr<PeekedSource> bytes, const std::string& file) {
   if (!wanted_encoding_.empty() && !prefers_utf8_) {
@@ -54,6 +78,7 @@ std::unique_ptr<ByteSource> TextInput::decoded(std::unique_ptr<PeekedSource> byt
 }
 
 std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::path& file) {
+  if (open_converted_) return std::make_unique<PeekedSource>(open_converted_());
   auto bytes = std::make_unique<PeekedSource>(open_file(file));
   refuse_binary(bytes->head(), file, is_folder_);
   auto text = std::make_unique<PeekedSource>(decoded(std::move(bytes), file.string()));
@@ -62,6 +87,7 @@ std::unique_ptr<PeekedSource> TextInput::open_file_text(const std::filesystem::p
   if (ends != LineEnds::kUsual) {
     text = std::make_unique<PeekedSource>(std::make_unique<LineEndSource>(std::move(text), ends));
   }
+  text = with_partitions(std::move(text), file);
   if (json_fields_.empty()) return text;
   return std::make_unique<PeekedSource>(
       std::make_unique<JsonLinesSource>(std::move(text), json_fields_, file.string()));
@@ -95,6 +121,7 @@ std::unique_ptr<ByteSource> TextInput::open(LineOrigins& origins) {
 }
 
 void TextInput::is_not_utf8() {
+  style_.reset();
   if (!wanted_encoding_.empty()) {
     prefers_utf8_ = false;
     json_fields_.clear();

@@ -4,13 +4,18 @@
 
 #include <cstddef>
 #include <filesystem>
+#include <functional>
+#include <map>
 #include <memory>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
 
 #include "data/bytes/byte_source.hpp"
 #include "data/bytes/json_lines.hpp"
+#include "data/bytes/part_files.hpp"
+#include "data/bytes/partition_columns.hpp"
 #include "data/bytes/parts_source.hpp"
 #include "data/bytes/peeked_source.hpp"
 
@@ -24,6 +29,11 @@ struct TextSample {
 
 class TextInput {
  public:
+  /// `files` are those of `path`. Their partitions become further columns if the parts have a header, or if `options`
+  /// select columns. A column without a name could otherwise be mistaken for the values.
+  TextInput(const std::filesystem::path& path, std::vector<PartFile> files, const ReadOptions& options);
+  /// For a table that is no text, such as Parquet: `open` gives its text in UTF-8.
+  TextInput(const std::filesystem::path& path, std::function<std::unique_ptr<ByteSource>()> open);
   /// `encoding` is a name that iconv knows; empty: recognized. With `prefers_utf8` it is that of text without a mark
   /// that is not UTF-8. Error{kBadInput} for a folder of anything but parts.
   TextInput(const std::filesystem::path& path, std::string encoding, bool prefers_utf8 = false);
@@ -59,10 +69,16 @@ class TextInput {
   std::unique_ptr<PeekedSource> open_file_text(const std::filesystem::path& file);
   std::unique_ptr<ByteSource> decoded(std::unique_ptr<PeekedSource> bytes, const std::string& file);
 
+  std::unique_ptr<PeekedSource> with_partitions(std::unique_ptr<PeekedSource> text, const std::filesystem::path& file);
+
   std::vector<std::filesystem::path> files_;
-  bool is_folder_;
+  std::map<std::filesystem::path, std::vector<Partition>> partitions_;
+  std::function<std::unique_ptr<ByteSource>()> open_converted_;
+  ReadOptions options_;
+  std::optional<PartStyle> style_;
+  bool is_folder_ = false;
   std::string wanted_encoding_;
-  bool prefers_utf8_;
+  bool prefers_utf8_ = false;
   Unmarked unmarked_ = Unmarked::kUtf8;
   std::string encoding_name_;
   std::filesystem::path file_;

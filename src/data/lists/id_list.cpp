@@ -15,6 +15,7 @@
 #include "data/bytes/encoding.hpp"
 #include "data/lists/list_layout.hpp"
 #include "data/lists/list_options.hpp"
+#include "data/parquet/parquet_table.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/lists.hpp"
@@ -185,6 +186,13 @@ ListRead read_list_input(TextInput& input, const IdMap& known, Side side, const 
 }  // namespace
 
 ListRead read_id_list(const std::filesystem::path& path, const IdMap& known, Side side, const ListOptions& options) {
+  if (const std::vector<PartFile> files = files_of(path); are_parquet(files)) {
+    TextInput table(path, [&files] { return parquet_as_text(files); });
+    ListOptions as_csv = options;
+    as_csv.given.header = HeaderLine::kYes;
+    as_csv.given.separator = ",";
+    return read_list_input(table, known, side, as_csv);
+  }
   const bool is_given = !options.given.encoding.empty();
   TextInput input(path, is_given ? options.given.encoding : options.trained.encoding, !is_given || options.is_shared);
   try {

@@ -44,13 +44,12 @@ void find_inner_fields(const std::vector<JsonField>& fields, ColumnNames& column
 }
 
 // Objects become a table under the names of `fields`, and columns are found in it as in any other.
-TextLayout table_layout(const TextInput& input, const TextSample& sample, const std::vector<JsonField>& fields,
-                        const ReadOptions& options) {
+TextLayout table_layout(const NamedSample& sample, const std::vector<JsonField>& fields, const ReadOptions& options) {
   std::string table;
   for (const JsonField& field : fields) table += (table.empty() ? "" : "\t") + field.name;
   std::replace_if(
       table.begin(), table.end(), [](char character) { return character >= '\n' && character <= '\r'; }, ' ');
-  table += '\n' + json_rows(sample.text, fields);
+  table += '\n' + sample.rows(fields);
   ReadOptions as_table = options;
   as_table.format = FileFormat::kText;
   as_table.separator = "tab";
@@ -58,9 +57,9 @@ TextLayout table_layout(const TextInput& input, const TextSample& sample, const 
   find_inner_fields(fields, as_table.columns);
   TextLayout layout;
   try {
-    layout = detect_layout(table, sample.is_whole, input.file(), as_table);
+    layout = detect_layout(table, sample.is_whole, sample.file, as_table);
   } catch (const Error& error) {
-    throw Error(error.code(), error.message(), place(input.file().string(), 1, 0));
+    throw Error(error.code(), error.message(), sample.where);
   }
   // An array is a list even if it is so rare that the column as a whole does not look like a column of lists.
   for (unsigned column = 0; column < fields.size(); ++column) {
@@ -71,17 +70,16 @@ TextLayout table_layout(const TextInput& input, const TextSample& sample, const 
 }
 
 // Arrays are read only if they hold the users or the items. Otherwise they are removed from `fields`.
-TextLayout layout_of_fields(const TextInput& input, const TextSample& sample, std::vector<JsonField>& fields,
-                            const ReadOptions& options) {
+TextLayout layout_of_fields(const NamedSample& sample, std::vector<JsonField>& fields, const ReadOptions& options) {
   std::vector<JsonField> scalars = fields;
   std::erase_if(scalars, [](const JsonField& field) { return field.is_list; });
-  if (scalars.size() == fields.size()) return table_layout(input, sample, fields, options);
+  if (scalars.size() == fields.size()) return table_layout(sample, fields, options);
   // Arrays come last, so that they do not take the place of a field that is identified by its position.
   std::ranges::stable_partition(fields, [](const JsonField& field) { return !field.is_list; });
   std::exception_ptr failure;
   const auto try_fields = [&](const std::vector<JsonField>& candidates) -> std::optional<TextLayout> {
     try {
-      return table_layout(input, sample, candidates, options);
+      return table_layout(sample, candidates, options);
     } catch (const Error&) {
       if (!failure) failure = std::current_exception();  // the first message also lists the arrays
       return std::nullopt;
@@ -111,10 +109,9 @@ TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOpt
                        : "the JSON objects contain no strings or numbers in their first four levels of nesting",
                 input.file().string());
   }
-  TextLayout layout = layout_of_fields(input, sample, fields, options);
-  layout.skip_bytes = 0;
-  layout.skip_lines = 0;
-  layout.read_as.separator.clear();
+  const auto rows = [&](const std::vector<JsonField>& chosen) { return json_rows(sample.text, chosen); };
+  const std::string file = input.file().string();
+  TextLayout layout = layout_of_named_fields(fields, {rows, file, place(file, 1, 0), sample.is_whole}, options);
   for (unsigned column = 0; column < fields.size(); ++column) fields[column].is_wanted = layout.places.has(column);
   input.set_json_fields(std::move(fields));
   return layout;
@@ -145,6 +142,15 @@ TextSample first_records(TextInput& input) {
 }
 
 }  // namespace
+
+TextLayout layout_of_named_fields(std::vector<JsonField>& fields, const NamedSample& sample,
+                                  const ReadOptions& options) {
+  TextLayout layout = layout_of_fields(sample, fields, options);
+  layout.skip_bytes = 0;
+  layout.skip_lines = 0;
+  layout.read_as.separator.clear();
+  return layout;
+}
 
 TextLayout layout_of(TextInput& input, const ReadOptions& options, bool may_have_size) {
   input.set_json_fields({});

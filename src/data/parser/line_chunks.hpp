@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "data/bytes/byte_source.hpp"
+#include "data/parquet/cells.hpp"
 #include "data/text/text_fields.hpp"
 
 namespace concerto::data {
@@ -20,7 +21,8 @@ namespace concerto::data {
 struct TextChunk {
   std::vector<char> buffer;
   std::size_t size = 0;
-  double progress = 0.0;  ///< share of the stored file consumed when this chunk was cut
+  std::optional<RowBatch> batch;  ///< rows of a Parquet table, instead of the text
+  double progress = 0.0;          ///< share of the stored file consumed when this chunk was cut
 
   [[nodiscard]] const char* begin() const noexcept { return buffer.data(); }
   [[nodiscard]] const char* end() const noexcept { return buffer.data() + size; }

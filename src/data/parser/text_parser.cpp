@@ -109,8 +109,10 @@ bool begins_with_header(const TextLayout& layout, const char* at, const char* en
 }  // namespace
 
 void TextParser::parse(const TextChunk& chunk) {
-  reset(chunk);
+  if (chunk.batch) return parse_batch(*chunk.batch);
   const TextLayout& layout = rules_.layout;
+  // The shortest entry is "1 1" and a newline; within an adjacency line or a list a delimiter and a digit.
+  reset(chunk.size / (layout.format == FileFormat::kAdjacency || !layout.lists.empty() ? 2 : 4) + 1);
   const bool has_labels = rules_.is_label[0] || rules_.is_label[1];
   if (layout.format == FileFormat::kAdjacency) {
     return has_labels ? parse_slowly(chunk.begin(), chunk.end()) : parse_adjacency(chunk.begin(), chunk.end());
@@ -128,10 +130,7 @@ void TextParser::parse(const TextChunk& chunk) {
   return parse_rows<false, false>(chunk.begin(), chunk.end());
 }
 
-void TextParser::reset(const TextChunk& chunk) {
-  // The shortest entry is "1 1" and a newline; within an adjacency line or a list a delimiter and a digit.
-  const std::size_t shortest = rules_.layout.format == FileFormat::kAdjacency || !rules_.layout.lists.empty() ? 2 : 4;
-  const std::size_t most = chunk.size / shortest + 1;
+void TextParser::reset(std::size_t most) {
   if (most > capacity_) {
     for (auto& ids : ids_) ids = std::make_unique_for_overwrite<std::uint32_t[]>(most);
     if (rules_.layout.has_values()) values_ = std::make_unique_for_overwrite<float[]>(most);
@@ -299,13 +298,17 @@ bool TextParser::take_plain_label(std::size_t side, const char*& text, char deli
   const bool is_quoted = *text == '"' && has_quotes(rules_.layout.delimiter);
   const char* const begin = text + (is_quoted ? 1 : 0);
   const char* const end = end_of_plain(begin, delimiter);
-  if (begin == end || *begin == ' ' || end[-1] == ' ' || (is_quoted && *end != '"')) return false;
-  const std::string_view label(begin, static_cast<std::size_t>(end - begin));
-  if (cell_kind(label) != CellKind::kData) return false;
+  if (is_quoted && *end != '"') return false;
+  if (!refer_to_plain_label(side, {begin, static_cast<std::size_t>(end - begin)})) return false;
+  text = end + (is_quoted ? 1 : 0);
+  return true;
+}
+
+bool TextParser::refer_to_plain_label(std::size_t side, std::string_view label) {
+  if (label.empty() || label.front() == ' ' || label.back() == ' ' || cell_kind(label) != CellKind::kData) return false;
   if (!saw_text_[side]) saw_text_[side] = whole_number(label).empty() && !has_exponent(label);
   if (label.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || label.find('.') != std::string_view::npos;
   ids_[side][count_] = labels_[side].refer(label);
-  text = end + (is_quoted ? 1 : 0);
   return true;
 }
 

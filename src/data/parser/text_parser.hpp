@@ -78,7 +78,9 @@ class TextParser {
   [[nodiscard]] std::uint64_t skipped() const noexcept { return skipped_; }
 
  private:
-  void reset(const TextChunk& chunk);
+  /// Makes room for `most` entries.
+  void reset(std::size_t most);
+  void parse_batch(const RowBatch& batch);
   template <bool kTwoCharacters, bool kHasValue>
   void parse_rows(const char* at, const char* end);
   template <bool kTwoCharacters>
@@ -100,6 +102,9 @@ class TextParser {
   bool take_index(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_label(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_plain_label(std::size_t side, const char*& text, char delimiter);
+  bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side);
+  /// `label` is printable ASCII without quotes.
+  bool refer_to_plain_label(std::size_t side, std::string_view label);
   bool take_value(unsigned field, float& value);
   bool take_time(unsigned field, std::int64_t& time);
   bool fail(unsigned field, std::string message);

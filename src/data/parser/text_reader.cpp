@@ -21,7 +21,8 @@
 
 #include "data/bytes/encoding.hpp"
 #include "data/bytes/text_input.hpp"
-#include "data/parser/input_layout.hpp"
+#include "data/parquet/parquet_table.hpp"
+#include "data/parser/chunk_input.hpp"
 #include "data/parser/line_chunks.hpp"
 #include "data/parser/text_layout.hpp"
 #include "data/parser/text_parser.hpp"
@@ -29,13 +30,13 @@
 namespace concerto::data {
 namespace {
 
-void check_columns(const TextLayout& layout, const ReadOptions& options, const std::string& file) {
+void check_columns(const TextLayout& layout, const ReadOptions& options, const ChunkInput& input) {
   const bool may_be_set = layout.format == FileFormat::kText;
   const auto refuse = [&](const char* role, unsigned field, const char* otherwise = "") {
     const std::string remedy =
         fmt::format("; if the file has one, specify it with data.columns.{0} or --columns {0}=COLUMN", role);
     throw Error(ErrorCode::kBadInput, fmt::format("no {} column found{}{}", role, may_be_set ? remedy : "", otherwise),
-                place(file, layout.skip_lines + 1, field));
+                layout.read_as.is_parquet ? input.file() : place(input.file(), layout.skip_lines + 1, field));
   };
   if (options.need_values && !layout.has_values()) {
     refuse("value", 3, "; to train on implicit feedback without values, pass --objective implicit");
@@ -66,16 +67,14 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
 // One reading of the file under fixed rules.
 class TextPass {
  public:
-  TextPass(TextInput& input, const ParseRules& rules, std::size_t chunk_bytes, EntrySink& sink)
+  TextPass(ChunkInput& input, const ParseRules& rules, const ReadOptions& options, EntrySink& sink)
       : input_(input),
         sink_(sink),
-        file_(input.file().string()),
+        file_(input.file()),
         rules_(rules),
-        chunks_(input.open(), file_, chunk_bytes, rules.layout.skip_bytes,
-                rules.layout.has_line_breaks ? std::optional(rules.layout.delimiter) : std::nullopt),
         lines_(rules.layout.skip_lines),
         skipped_(rules.layout.skipped_lines) {
-    chunks_.look_ahead_with([&input] { return input.open_ahead(); });
+    input_.begin(rules.layout, options);
     sink_.begin(rules);
   }
 
@@ -117,13 +116,12 @@ class TextPass {
     return {ErrorCode::kBadInput, problem.message, input_.place_of(lines_ + problem.line, problem.field)};
   }
 
-  const TextInput& input_;
+  ChunkInput& input_;
   EntrySink& sink_;
   const std::string file_;
   const ParseRules& rules_;
 
-  std::mutex source_mutex_;  // guards the next three
-  LineChunks chunks_;
+  std::mutex source_mutex_;  // guards the next two, and reading from the input
   std::uint64_t taken_ = 0;
   bool is_exhausted_ = false;
 
@@ -148,7 +146,7 @@ bool TextPass::take_chunk(TextChunk& chunk, std::uint64_t& sequence, std::except
   const std::lock_guard lock(source_mutex_);
   if (is_exhausted_ || is_stopped_) return false;
   try {
-    if (!chunks_.next(chunk)) {
+    if (!input_.next(chunk)) {
       is_exhausted_ = true;
       return false;
     }
@@ -275,21 +273,21 @@ std::optional<RawRatings> TextPass::finish() {
   ratings.shape_users = layout.shape_users;
   ratings.shape_items = layout.shape_items;
   ratings.lines = lines_;
-  ratings.bytes = chunks_.bytes();
-  ratings.format = input_.is_json() ? FileFormat::kJsonLines : layout.format;
+  ratings.bytes = input_.bytes();
+  ratings.format = input_.format(layout);
   ratings.read_as = layout.read_as;
   ratings.read_as.skipped_lines = skipped_;
   return ratings;
 }
 
-RawRatings read_input(TextInput& input, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
-  const TextLayout layout = layout_of(input, options);
-  check_columns(layout, options, input.file().string());
+RawRatings read_input(ChunkInput& input, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
+  const TextLayout layout = input.layout(options, true);
+  check_columns(layout, options, input);
   ParseRules rules = rules_of(layout, options);
   for (;;) {
     ParseRules wider = rules;
     {
-      TextPass pass(input, rules, options.chunk_bytes, sink);
+      TextPass pass(input, rules, options, sink);
       const bool is_read = pass.run(pool);
       const auto presumed = rules.layout.presumed_entries;
       const bool has_size = !presumed || *presumed == pass.size();
@@ -297,8 +295,7 @@ RawRatings read_input(TextInput& input, const ReadOptions& options, EntrySink& s
         if (std::optional<RawRatings> ratings = pass.finish()) return std::move(*ratings);
       }
       pass.widen(wider);
-      if (is_read && !has_size)
-        wider = rules_of(layout_of(input, options, false), options);  // the first line is an entry
+      if (is_read && !has_size) wider = rules_of(input.layout(options, false), options);  // the first line is an entry
     }
     rules = wider;
   }
@@ -307,23 +304,28 @@ RawRatings read_input(TextInput& input, const ReadOptions& options, EntrySink& s
 /// `read(input)`, once more from the beginning where the text turns out not to be UTF-8.
 template <class Read>
 auto in_one_encoding(const std::filesystem::path& path, const ReadOptions& options, const Read& read) {
-  TextInput input(path, options.encoding, options.prefers_utf8);
+  std::vector<PartFile> files = files_of(path);
+  if (are_parquet(files)) return read(*parquet_chunks(std::move(files)));
+  if (options.format == FileFormat::kParquet)
+    throw Error(ErrorCode::kBadInput, "not a Parquet file; remove the format setting to detect the format",
+                path.string());
+  TextInput input(path, std::move(files), options);
   try {
-    return read(input);
+    return read(*text_chunks(input));
   } catch (const NotUtf8&) {
     input.is_not_utf8();
   }
-  return read(input);
+  return read(*text_chunks(input));
 }
 
 }  // namespace
 
 ReadAs recognize_text(const std::filesystem::path& path, const ReadOptions& options) {
-  return in_one_encoding(path, options, [&](TextInput& input) { return layout_of(input, options); }).read_as;
+  return in_one_encoding(path, options, [&](ChunkInput& input) { return input.layout(options, true); }).read_as;
 }
 
 RawRatings read_text(const std::filesystem::path& path, const ReadOptions& options, EntrySink& sink, ThreadPool& pool) {
-  return in_one_encoding(path, options, [&](TextInput& input) { return read_input(input, options, sink, pool); });
+  return in_one_encoding(path, options, [&](ChunkInput& input) { return read_input(input, options, sink, pool); });
 }
 
 }  // namespace concerto::data

@@ -8,6 +8,8 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "data/prepared/prepared_directory.hpp"
 #include "data/prepared/prepared_header.hpp"
 #include "data/prepared/prepared_writer.hpp"
@@ -105,13 +107,12 @@ void Dataset::write(const fs::path& directory, const HeldOut* held_out, const Me
 }
 
 void Dataset::check_target(const fs::path& directory, const SharedKey& key) {
-  require_no_fall_back(directory / prepared::kHeaderName, directory, key);
+  require_no_fall_back(storage::contents_of(directory) / prepared::kHeaderName, directory, key);
   require_replaceable(directory, prepared::kFileNames);
 }
 
 bool Dataset::is_prepared(const fs::path& path) {
-  std::error_code ignored;
-  return fs::is_regular_file(path / prepared::kHeaderName, ignored);
+  return storage::is_file(storage::contents_of(path) / prepared::kHeaderName);
 }
 
 Dataset::Prepared Dataset::map(const fs::path& directory, ThreadPool& pool) {

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <system_error>
 
 #include <fmt/format.h>
 
@@ -13,6 +12,8 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "data/streaming/read_ahead.hpp"
 
 namespace concerto {
@@ -26,8 +27,7 @@ namespace fs = std::filesystem;
 
 /// The length is looked at before anything is read, so that no damage of a length reads as another error.
 void require_length(const fs::path& path, std::uint64_t bytes, const SharedKey& key) {
-  std::error_code error;
-  if (!fs::is_regular_file(path, error)) corrupt(path.string(), "file is missing");
+  if (!storage::is_file(path)) corrupt(path.string(), "file is missing");
   const StoredInput file(path);
   file.require_like(key);
   if (const std::uint64_t found = file.size(); found != bytes) {
@@ -51,7 +51,8 @@ std::vector<RowIndex> chunks_of(RowIndex rows, std::span<const RowRange> ranges)
 
 }  // namespace
 
-PreparedDirectory::PreparedDirectory(fs::path folder, ThreadPool& pool) : folder_(std::move(folder)), pool_(pool) {
+PreparedDirectory::PreparedDirectory(const fs::path& folder, ThreadPool& pool)
+    : folder_(storage::contents_of(folder)), pool_(pool) {
   const std::string where = path(std::string(prepared::kHeaderName));
   const StoredInput header(where);
   const MappedFile file = header.whole();

@@ -20,7 +20,7 @@ class PreparedDirectory {
  public:
   /// Reads the header and looks at the lengths of all files it lists: Error{kCorrupt} naming the one that is missing or
   /// has another. `pool` outlives this.
-  PreparedDirectory(std::filesystem::path folder, ThreadPool& pool);
+  PreparedDirectory(const std::filesystem::path& folder, ThreadPool& pool);
 
   [[nodiscard]] const prepared::Header& header() const noexcept { return header_; }
   /// The checksum of the header's bytes.

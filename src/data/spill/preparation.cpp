@@ -5,6 +5,7 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/data/spill.hpp"
 
+#include "base/storage/storage.hpp"
 #include "data/dataset/split.hpp"
 #include "data/spill/assembly.hpp"
 
@@ -13,6 +14,7 @@ namespace {
 
 /// Where links lead: that is the disk with room for it.
 std::filesystem::path folder_around(const std::filesystem::path& directory) {
+  if (storage::is_remote(directory)) return storage::folder_beside(directory);
   const std::filesystem::path real = std::filesystem::weakly_canonical(std::filesystem::absolute(directory));
   return (real.has_filename() ? real : real.parent_path()).parent_path();
 }

@@ -15,6 +15,7 @@
 #include "concerto/base/file.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "base/storage/storage.hpp"
 #include "data/synth/synth_entries.hpp"
 #include "data/synth/synth_model.hpp"
 
@@ -183,6 +184,7 @@ std::uint64_t synth_bytes(const SynthOptions& options) noexcept {
 SynthSummary synthesize(const SynthOptions& options, const std::filesystem::path& directory, ThreadPool& pool,
                         const std::function<void(std::uint64_t, std::uint64_t)>& progress) {
   validate(options);
+  storage::require_local(directory, "synthetic data cannot be written", "write it to a local directory");
   StagedDirectory staged(directory, kFileNames);
   const SynthModel model = plant_model(options, pool);
   const Totals totals = write_entries(options, model, staged.path(), pool, progress);

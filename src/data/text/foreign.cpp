@@ -28,7 +28,7 @@ constexpr std::string_view kFromWorkbook =
 constexpr std::string_view kFromFeather =
     "import pandas, sys; pandas.read_feather(sys.argv[1]).to_csv(sys.argv[2], index=False)";
 constexpr std::array kKinds = {
-    Kind{"PAR1"sv, "this is a Parquet file; convert it with",
+    Kind{"PAR1"sv, "this Parquet file is compressed as a whole, or lies among text files; convert it with",
          "import pandas, sys; pandas.read_parquet(sys.argv[1]).to_csv(sys.argv[2], index=False)"},
     Kind{"ORC"sv, "this is an ORC file; convert it with",
          "import pandas, sys; pandas.read_orc(sys.argv[1]).to_csv(sys.argv[2], index=False)"},

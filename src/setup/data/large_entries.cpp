@@ -219,9 +219,7 @@ void SpilledText::add_other_users(UserItems& to) {
 
 bool is_large_text(const std::filesystem::path& path, const IdMap& users, const FileRules& rules) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{16} << 20U;
-  std::error_code no_file;
-  if (!std::filesystem::is_regular_file(path, no_file) || std::filesystem::file_size(path, no_file) < kSmallBytes)
-    return false;
+  if (Dataset::is_prepared(path) || stamp_of_input(path).bytes < kSmallBytes) return false;
   if (rules.building.half_life_seconds != 0.0 || !can_be_spilled(path, rules.reading.format)) return false;
   constexpr std::uint64_t kBytesOfLabel = 100;
   const std::uint64_t labels =

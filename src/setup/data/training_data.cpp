@@ -12,6 +12,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 
+#include "base/storage/storage.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/data/overlaps.hpp"
@@ -244,7 +245,8 @@ DataPart held_out_part(const char* key, std::uint64_t digest, EntryIndex entries
 
 bool is_same_directory(const fs::path& one, const fs::path& other) {
   std::error_code ignored;
-  return Dataset::is_prepared(one) && fs::equivalent(one, other, ignored);
+  return Dataset::is_prepared(one) &&
+         (storage::normal(one) == storage::normal(other) || fs::equivalent(one, other, ignored));
 }
 
 struct SharedPart {

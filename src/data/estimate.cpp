@@ -4,10 +4,12 @@
 
 #include "concerto/data/reader.hpp"
 
+#include "base/storage/storage.hpp"
 #include "data/bytes/file_source.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/bytes/peeked_source.hpp"
 #include "data/handoff/handoff_file.hpp"
+#include "data/parquet/parquet_table.hpp"
 
 namespace concerto {
 namespace {
@@ -43,9 +45,16 @@ std::uint64_t entries_in(std::string_view text) {
 }  // namespace
 
 std::uint64_t estimate_entries(const std::filesystem::path& path) {
+  std::vector<data::PartFile> files = data::files_of(path);
+  if (data::are_parquet(files)) return data::ParquetTable(std::move(files)).estimate_rows();
+  // Each look at a remote part takes several requests, so some parts stand for the others.
+  constexpr std::size_t kMostRemoteParts = 16;
+  const std::size_t step = storage::is_remote(path) ? files.size() / kMostRemoteParts + 1 : 1;
   std::uint64_t entries = 0;
-  for (const std::filesystem::path& file : data::files_of(path)) {
-    const std::uint64_t size = std::filesystem::file_size(file);
+  for (std::size_t k = 0; k < files.size(); k += step) {
+    const std::filesystem::path& file = files[k].path;
+    std::uint64_t size = 0;
+    for (std::size_t other = k; other < std::min(k + step, files.size()); ++other) size += files[other].size;
     const data::PeekedSource source(data::open_file(file));
     const std::string_view head = source.head();
     if (data::is_handoff_file(head)) {

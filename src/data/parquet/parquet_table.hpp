@@ -1,0 +1,70 @@
+// One table in one or more Parquet files, read in batches through the Arrow module.
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/storage/arrow_module.hpp"
+#include "data/bytes/byte_source.hpp"
+#include "data/bytes/part_files.hpp"
+#include "data/parquet/cells.hpp"
+
+namespace concerto::data {
+
+/// Whether the first part that is not empty begins like a Parquet file. Needs no module.
+[[nodiscard]] bool are_parquet(const std::vector<PartFile>& files);
+
+class ParquetTable {
+ public:
+  explicit ParquetTable(std::vector<PartFile> files);
+
+  /// The columns of the first part, and then the partition columns that it lacks.
+  [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const noexcept { return columns_; }
+  [[nodiscard]] const std::vector<PartFile>& files() const noexcept { return files_; }
+  /// From the rows of some parts and the sizes of all.
+  [[nodiscard]] std::uint64_t estimate_rows() const;
+
+ private:
+  std::vector<PartFile> files_;
+  std::vector<storage::ParquetColumn> columns_;
+};
+
+/// One pass over some columns of a table, which must outlive the pass and its batches.
+class ParquetRows {
+ public:
+  /// `wanted` are positions in `table.columns()`. Other parts may have them in another order, or with another type.
+  ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows);
+  ~ParquetRows();
+  ParquetRows(const ParquetRows&) = delete;
+  ParquetRows& operator=(const ParquetRows&) = delete;
+
+  /// Returns nothing at the end. Throws Error{kBadInput} for a part that lacks a wanted column.
+  [[nodiscard]] std::optional<RowBatch> next();
+  [[nodiscard]] double progress() const noexcept;
+  /// "FILE: row N" for a row of the whole table, counted from 0. May be called while another thread reads.
+  [[nodiscard]] std::string place_of(std::uint64_t row) const;
+
+ private:
+  class Part;
+
+  const ParquetTable& table_;
+  std::vector<std::size_t> wanted_;
+  std::size_t batch_rows_;
+  std::unique_ptr<Part> part_;
+  std::uint64_t rows_ = 0;
+  std::uint64_t all_bytes_ = 0;
+  std::uint64_t finished_bytes_ = 0;
+  mutable std::mutex mutex_;               // guards the next
+  std::vector<std::uint64_t> first_rows_;  // of the parts that were begun
+};
+
+/// The whole table as CSV with a header, for the readers of small inputs such as lists of ids.
+[[nodiscard]] std::unique_ptr<ByteSource> parquet_as_text(std::vector<PartFile> files);
+
+}  // namespace concerto::data
