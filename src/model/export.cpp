@@ -18,6 +18,9 @@
 #include "concerto/base/little_endian.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/storage/storage.hpp"
+#include "model/export_parquet.hpp"
+
 namespace concerto {
 namespace {
 
@@ -150,6 +153,8 @@ std::vector<std::string> file_names(std::string_view extension) {
 /// Writes every array by `write`, the ids and the mean into a directory that appears whole.
 void export_directory(const Model& model, const std::vector<Array>& arrays, const fs::path& path,
                       std::string_view extension, const std::function<void(const Array&, Buffered&)>& write) {
+  storage::require_local(path, "a directory of factors cannot be written atomically",
+                         "use the format parquet or safetensors");
   const std::vector<std::string> names = file_names(extension);
   StagedDirectory directory(path, std::vector<std::string_view>(names.begin(), names.end()));
   for (const Array& array : arrays) {
@@ -198,13 +203,13 @@ std::string safetensors_header(const Model& model, const std::vector<Array>& arr
 
 /// An export may be replaced by the next one, and nothing else by it.
 void require_no_foreign_file(const fs::path& path) {
-  std::error_code ignored;
-  if (fs::is_directory(path, ignored)) {
+  if (storage::is_folder(path)) {
     throw Error(ErrorCode::kBadInput, "the path is a directory; specify a file name", path.string());
   }
-  if (!fs::is_regular_file(path, ignored)) return;
-  const MappedFile file(path);
-  const std::string_view text(reinterpret_cast<const char*>(file.bytes().data()), file.bytes().size());
+  if (!storage::is_file(path)) return;
+  const InputFile file(path);
+  std::string text(std::min<std::uint64_t>(file.size(), sizeof(std::uint64_t) + kMetadata.size()), '\0');
+  file.read_at(0, std::as_writable_bytes(std::span(text)));
   if (!text.substr(std::min(text.size(), sizeof(std::uint64_t))).starts_with(kMetadata)) {
     throw Error(ErrorCode::kBadInput,
                 "file already exists and is not a Concerto export; choose another name or remove it", path.string());
@@ -246,6 +251,8 @@ void export_model(const Model& model, ExportFormat format, const fs::path& path,
       return export_directory(model, arrays, path, ".npy", write_npy);
     case ExportFormat::kSafetensors:
       return export_safetensors(model, arrays, path);
+    case ExportFormat::kParquet:
+      return model::export_parquet(model, path, window_bytes);
     case ExportFormat::kText:
       return export_directory(model, arrays, path, ".txt", write_lines);
   }

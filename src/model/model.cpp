@@ -14,6 +14,8 @@
 #include "concerto/model/model_reader.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 
@@ -48,15 +50,18 @@ Model open_lazily(const fs::path& folder, SeenPart seen) {
 template <class Read>
 auto read_while_it_stands(const fs::path& path, const Read& read) {
   constexpr int kMostAttempts = 100;
+  const auto identity = [&] {
+    return storage::is_remote(path) ? storage::identity_in(path, model::kManifestName) : identity_of(path);
+  };
   for (int attempt = 1;; ++attempt) {
-    const FileIdentity before = identity_of(path);
+    const FileIdentity before = identity();
     try {
       return read(path);
     } catch (const std::exception&) {
       if (attempt == kMostAttempts) throw;
       // Where directories cannot change places in one step, nothing stands there for a moment.
       if (before == FileIdentity{}) std::this_thread::sleep_for(std::chrono::milliseconds(10));
-      if (identity_of(path) == before) throw;
+      if (identity() == before) throw;
     }
   }
 }
@@ -98,10 +103,11 @@ IdMap load_model_ids(const fs::path& path, Side side) {
 }
 
 bool is_model(const fs::path& path) {
-  if (identity_of(split_reference(path).directory) == FileIdentity{}) return false;
+  if (!storage::is_present(split_reference(path).directory)) return false;
   try {
-    if (!is_encrypted(model_folder(path) / model::kManifestName)) (void)read_manifest(path);
+    if (!is_encrypted(storage::contents_of(model_folder(path)) / model::kManifestName)) (void)read_manifest(path);
   } catch (const Error& error) {
+    if (error.code() == ErrorCode::kIo && storage::is_remote(path)) throw;
     // A model that is damaged or too new is still a model: loading it says what is wrong.
     return error.code() == ErrorCode::kCorrupt || error.code() == ErrorCode::kUnsupported;
   }
@@ -110,7 +116,7 @@ bool is_model(const fs::path& path) {
 
 std::string read_manifest(const fs::path& path) {
   return read_what_is_meant(path, [](const fs::path& folder) {
-    std::string text = model::open_manifest(folder).text();
+    std::string text = model::open_manifest(storage::contents_of(folder)).text();
     model::check_manifest_text(text, (folder / model::kManifestName).string());
     return text;
   });

@@ -15,6 +15,8 @@
 #include "concerto/base/stored_file.hpp"
 #include "concerto/base/thread_pool.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 
@@ -24,15 +26,15 @@ StoredInput model::open_manifest(const std::filesystem::path& folder) {
   // Checksums of the chunks of two tables of as many rows as there can be take half of it.
   constexpr std::uintmax_t kMostManifestBytes = std::uintmax_t{1} << 29U;
   const std::filesystem::path file = folder / kManifestName;
-  std::error_code error;
-  if (!std::filesystem::is_directory(folder, error)) {
+  const storage::Entry manifest = storage::status(file);
+  if (manifest.kind != storage::Kind::kFile) {
+    const storage::Kind kind = storage::status(folder).kind;
+    const char* const other = kind == storage::Kind::kNone ? "no such model" : "not a model directory";
     throw Error(ErrorCode::kBadInput,
-                std::filesystem::exists(folder, error) ? "not a model directory" : "no such model", folder.string());
+                kind == storage::Kind::kDirectory ? "not a model directory: manifest.json is missing" : other,
+                folder.string());
   }
-  if (!std::filesystem::is_regular_file(file, error)) {
-    throw Error(ErrorCode::kBadInput, "not a model directory: manifest.json is missing", folder.string());
-  }
-  if (std::filesystem::file_size(file, error) > kMostManifestBytes || error) {
+  if (manifest.size > kMostManifestBytes) {
     throw Error(ErrorCode::kCorrupt, "file is too large to be a manifest", file.string());
   }
   return StoredInput(file);
@@ -40,7 +42,8 @@ StoredInput model::open_manifest(const std::filesystem::path& folder) {
 
 class ModelReader::Impl {
  public:
-  Impl(std::filesystem::path folder, Arrays arrays) : folder_(std::move(folder)), maps_(arrays == Arrays::kMapped) {
+  Impl(const std::filesystem::path& folder, Arrays arrays)
+      : folder_(storage::contents_of(folder)), maps_(arrays == Arrays::kMapped) {
     const StoredInput file = model::open_manifest(folder_);
     const std::string text = file.text();
     key_ = file.key();
@@ -248,8 +251,7 @@ class ModelReader::Impl {
   /// A file whose length and pieces are what the shape and the manifest say.
   const File& open(std::string_view name, std::uint64_t expected_bytes, std::uint64_t unit) {
     const std::filesystem::path path = folder_ / name;
-    if (!std::filesystem::exists(path)) corrupt(name, "file is missing");
-    if (!std::filesystem::is_regular_file(path)) corrupt(name, "not a regular file");
+    if (!storage::is_file(path)) corrupt(name, storage::is_present(path) ? "not a regular file" : "file is missing");
     const File& file = files_.emplace(name, File{record(name), StoredInput(path), unit}).first->second;
     const model::FileRecord& listed = *file.listed;
     file.input.require_like(key_);

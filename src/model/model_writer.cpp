@@ -12,6 +12,7 @@
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/storage/remote_directory.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
@@ -298,7 +299,7 @@ void require_key_to_follow(const fs::path& path, const SharedKey& key) {
   } catch (const Error&) {
     return;  // no version is current
   }
-  require_no_fall_back(folder / model::kManifestName, path, key);
+  require_no_fall_back(storage::contents_of(folder) / model::kManifestName, path, key);
 }
 
 void check_model_target(const fs::path& path) {

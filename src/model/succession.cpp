@@ -13,6 +13,7 @@
 #include "concerto/base/lock_probe.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "base/storage/storage.hpp"
 #include "model/version_files.hpp"
 
 namespace concerto {
@@ -71,6 +72,7 @@ void revoke_staged(const fs::path& staged) {
 }
 
 void revoke_staged_for(const fs::path& target, std::chrono::milliseconds patience) {
+  if (storage::is_remote(target)) return;  // nothing is staged there, and a late upload is complete
   const fs::path real = model::real_place(fs::absolute(target));
   const std::string prefix = "." + real.filename().string() + ".tmp-";  // as StagedFile and StagedDirectory name them
   std::vector<fs::path> found;

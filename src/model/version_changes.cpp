@@ -16,6 +16,8 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
 
@@ -59,9 +61,8 @@ void require_version_name(const std::string& tag) {
 void require_outside_versions(const fs::path& path) {
   const ModelReference named = split_reference(path);
   const fs::path parent = model::real_place(path).parent_path();
-  std::error_code ignored;
   const bool is_inside =
-      parent.filename() == model::kVersionsFolder && fs::exists(parent.parent_path() / model::kPointerName, ignored);
+      parent.filename() == model::kVersionsFolder && storage::is_present(parent.parent_path() / model::kPointerName);
   if (!is_inside && (named.version.empty() || !has_versions(named.directory))) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("cannot write directly to a version; write to {} and set output.tag to the version name",
@@ -116,9 +117,31 @@ void forget_version(const fs::path& directory, const std::string& name) {
   if (std::erase(history, name) > 0) model::write_history(directory, history);
 }
 
+/// Until the history is written, readers see the plain model. Afterward they see its copy.
+void begin_remote_versions(const fs::path& directory) {
+  require_replaceable(directory, model::kModelFiles);
+  model::History history;
+  if (is_model(directory)) {
+    storage::publish_directory(storage::contents_of(directory), directory / model::kVersionsFolder / kUntagged);
+    history.emplace_back(kUntagged);
+  }
+  if (!storage::is_file(directory / model::kPointerName)) model::write_history(directory, history);
+  storage::unpublish_directory(directory, model::kModelFiles);
+}
+
+void move_into_place(const fs::path& staged, const fs::path& version) {
+  if (storage::is_remote(version)) return storage::publish_directory(staged, version);
+  std::error_code error;
+  fs::create_directory(version.parent_path(), error);
+  require_done(error, "create", version.parent_path());
+  fs::rename(staged, version, error);
+  require_done(error, "move into place", version);
+}
+
 }  // namespace
 
 fs::path model::real_place(const fs::path& path) {
+  if (storage::is_remote(path)) return storage::normal(path);
   std::error_code error;
   fs::path real = fs::weakly_canonical(path, error);
   if (error) real = path;
@@ -153,6 +176,10 @@ fs::path model::begin_version(const ModelTarget& target) {
   require_outside_versions(directory);
   const LockFile turn = turn_to_replace(directory);
   if (has_versions(directory)) return directory / kIncomingVersion;
+  if (storage::is_remote(directory)) {
+    begin_remote_versions(directory);
+    return directory / kIncomingVersion;
+  }
   // Made beside the plain model and exchanged with it, so that there is no state between the two.
   StagedDirectory staged(directory, kModelFiles);
   History history;
@@ -172,11 +199,7 @@ void model::place_version(const fs::path& staged, const ModelTarget& target) {
   const LockFile turn = turn_to_change(directory);
   const std::string name = free_version_name(directory, target.tag);
   forget_version(directory, name);
-  std::error_code error;
-  fs::create_directory(versions, error);
-  require_done(error, "create", versions);
-  fs::rename(staged, versions / name, error);
-  require_done(error, "move into place", versions / name);
+  move_into_place(staged, versions / name);
   sync_directory(versions);
   sync_directory(directory);
   const std::string kept = "; the new model is kept as " + ModelTarget(directory, name, false).reference().string();
@@ -265,19 +288,26 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
   std::vector<fs::path> folders;
   for (const std::string& name : names) {
     const fs::path folder = version_folder(directory, name);
-    if (current && fs::equivalent(folder, version_folder(directory, *current))) {
+    std::error_code not_local;
+    if (current &&
+        (folder.filename() == *current || fs::equivalent(folder, version_folder(directory, *current), not_local))) {
       throw Error(
           ErrorCode::kBadInput,
           fmt::format("cannot remove {} because it is the current version; first run `concerto versions {} use NAME`",
                       *current, directory.string()),
           directory.string());
     }
-    for (const fs::directory_entry& entry : fs::directory_iterator(folder)) {
-      if (std::ranges::count(model::kModelFiles, entry.path().filename().string()) > 0) continue;
+    const fs::path contents = storage::contents_of(folder);
+    for (const storage::Entry& entry : storage::list(contents)) {
+      if (std::ranges::count(model::kModelFiles, entry.name) > 0) continue;
       throw Error(ErrorCode::kBadInput, "file is not part of the model; move it elsewhere before removing the version",
-                  entry.path().string());
+                  (contents / entry.name).string());
     }
     if (std::ranges::count(folders, folder) == 0) folders.push_back(folder);
+  }
+  if (storage::is_remote(directory)) {
+    for (const fs::path& folder : folders) storage::remove_directory(folder);
+    return;
   }
   const fs::path removed = directory / kRemovedVersion;
   std::error_code error;

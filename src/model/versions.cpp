@@ -12,6 +12,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "model/manifest.hpp"
 #include "model/version_files.hpp"
 
@@ -34,9 +36,14 @@ Error pointer_error(const fs::path& directory, const std::string& problem) {
           (directory / model::kPointerName).string()};
 }
 
+bool has_manifest(const fs::path& folder) {
+  return storage::is_file(storage::contents_of(folder) / model::kManifestName);
+}
+
 bool is_version_there(const fs::path& directory, const std::string& name) {
-  std::error_code ignored;
-  return is_version_name(name) && fs::is_directory(directory / model::kVersionsFolder / name, ignored);
+  if (!is_version_name(name)) return false;
+  const fs::path folder = directory / model::kVersionsFolder / name;
+  return storage::is_remote(folder) ? has_manifest(folder) : storage::is_folder(folder);  // it may be half uploaded
 }
 
 /// "it has a, b, c"; of many, the last.
@@ -54,9 +61,9 @@ std::string versions_in_words(const fs::path& directory) {
 model::History model::read_history(const fs::path& directory) {
   constexpr std::uintmax_t kMostBytes = std::uintmax_t{1} << 26U;
   const fs::path file = directory / kPointerName;
-  std::error_code ignored;
-  if (!fs::is_regular_file(file, ignored)) throw pointer_error(directory, "file is missing");
-  const std::string text = fs::file_size(file, ignored) <= kMostBytes ? read_file(file) : "";
+  const storage::Entry entry = storage::status(file);
+  if (entry.kind != storage::Kind::kFile) throw pointer_error(directory, "file is missing");
+  const std::string text = entry.size <= kMostBytes ? read_file(file) : "";
   History history;
   for (std::size_t at = 0; at < text.size();) {
     std::string line = text.substr(at, text.find('\n', at) - at);
@@ -74,9 +81,8 @@ void model::write_history(const fs::path& directory, const History& history) {
 
 void model::require_versions(const fs::path& directory) {
   if (has_versions(directory)) return;
-  std::error_code ignored;
   throw Error(ErrorCode::kBadInput,
-              fs::exists(directory, ignored)
+              storage::is_present(directory)
                   ? "the model has no versions; train with output.tag = \"NAME\" to create one"
                   : "no such model",
               directory.string());
@@ -104,12 +110,12 @@ fs::path ModelTarget::reference() const {
 }
 
 bool has_versions(const fs::path& directory) {
-  std::error_code ignored;
   if (directory.empty()) return false;
-  if (fs::exists(directory / model::kPointerName, ignored)) return true;
-  if (fs::exists(directory / model::kManifestName, ignored)) return false;
+  const fs::path pointer = directory / model::kPointerName;
+  if (storage::is_remote(pointer) ? storage::is_file(pointer) : storage::is_present(pointer)) return true;
+  if (has_manifest(directory)) return false;
   return std::ranges::any_of(version_names(directory), [&](const std::string& name) {
-    return fs::exists(directory / model::kVersionsFolder / name / model::kManifestName, ignored);
+    return has_manifest(directory / model::kVersionsFolder / name);
   });
 }
 
@@ -118,7 +124,7 @@ ModelReference split_reference(const fs::path& path) {
   const std::size_t at = text.find_last_of("@/");
   if (at == std::string::npos || text[at] != '@' || at + 1 == text.size()) return {path, {}};
   std::error_code ignored;
-  if (fs::exists(fs::symlink_status(text, ignored)) || !fs::is_directory(text.substr(0, at), ignored))
+  if (fs::is_symlink(text, ignored) || storage::is_present(text) || !storage::is_folder(text.substr(0, at)))
     return {path, {}};
   return {text.substr(0, at), text.substr(at + 1)};
 }
@@ -131,12 +137,11 @@ fs::path model_folder(const fs::path& path) {
 
 std::vector<std::string> version_names(const fs::path& directory) {
   std::vector<std::string> names;
-  std::error_code ignored;  // object stores keep no empty folder
-  for (const fs::directory_entry& entry : fs::directory_iterator(directory / model::kVersionsFolder, ignored)) {
-    std::string name = entry.path().filename().string();
-    if (is_version_there(directory, name)) names.push_back(std::move(name));
+  const fs::path folder = directory / model::kVersionsFolder;
+  if (!storage::is_folder(folder)) return names;  // object stores keep no empty folder
+  for (storage::Entry& entry : storage::list(folder)) {
+    if (is_version_there(directory, entry.name)) names.push_back(std::move(entry.name));
   }
-  std::ranges::sort(names);
   return names;
 }
 

@@ -11,6 +11,8 @@
 #include "concerto/config/condition.hpp"
 #include "concerto/model/model.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "setup/json_text.hpp"
 #include "train/softmax/collapse.hpp"
 
@@ -217,22 +219,19 @@ std::string refusal_text(const std::string& model, const Publication& publicatio
 }
 
 fs::path partial_path(const fs::path& model) {
-  fs::path normal = model.lexically_normal();
-  if (normal.filename().empty()) normal = normal.parent_path();
-  return normal += ".partial";
+  return storage::normal(model) += ".partial";
 }
 
 void remove_partial(const fs::path& model, const Log& log) {
   const fs::path partial = partial_path(model);
-  if (!is_model(partial)) return;
   try {
+    if (!is_model(partial)) return;
     check_model_target(partial);
+    storage::remove_directory(partial);
   } catch (const Error&) {
     return;  // somebody has put something there
   }
-  std::error_code error;
-  fs::remove_all(partial, error);
-  if (!error) log.info(fmt::format("removed {}, left over from an earlier run", partial.string()));
+  log.info(fmt::format("removed {}, left over from an earlier run", partial.string()));
 }
 
 }  // namespace concerto

@@ -19,6 +19,7 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "concerto/base/at_rest_key.hpp"
@@ -112,11 +113,16 @@ void verify_model(const std::filesystem::path& path);
 /// The manifest as text, verified as JSON of a known version and by its checksum; cheap, for `inspect`.
 [[nodiscard]] std::string read_manifest(const std::filesystem::path& path);
 
-enum class ExportFormat { kNpy, kSafetensors, kText };
+/// The number that an id stands for, if the id is exactly how that number is written.
+[[nodiscard]] std::optional<std::int64_t> integer_of_id(std::string_view id);
+/// Whether all ids of a side are such numbers, and were not given as strings.
+[[nodiscard]] bool has_integer_ids(const Model& model, Side side);
+
+enum class ExportFormat { kNpy, kSafetensors, kText, kParquet };
 
 /// Writes the factors for other programs, rows in ascending order of ids: npy and text into the directory `path`
 /// (users.npy, items.npy, user_biases.npy, ..., user_ids.txt, item_ids.txt; text lines are `id v1 v2 ...`), safetensors
-/// into the file `path` with ids beside it. Atomic.
+/// into the file `path` with ids beside it, Parquet into the file `path`. Atomic.
 void export_model(const Model& model, ExportFormat format, const std::filesystem::path& path);
 /// The same with at most `window_bytes` of factors in memory. Users that are read on demand take a pass for each
 /// window.

@@ -17,13 +17,14 @@
 #include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/remote_directory.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {
 namespace {
 
 FileIdentity identity_of_manifest(const std::filesystem::path& model) {
-  return identity_of(model_folder(model) / "manifest.json");
+  return storage::identity_in(model_folder(model), "manifest.json");
 }
 
 /// Returns the kind of lock that the system answers with; F_UNLCK where it refuses.

@@ -14,6 +14,8 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/base/stored_file.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "cluster/exchange/record_bytes.hpp"
 #include "setup/data/preparing.hpp"
 #include "setup/data/user_items.hpp"
@@ -69,8 +71,9 @@ std::string key_of_text(const Config& config, const ReadingRules& rules, const S
                                  rules.is_implicit, rules.use_values, rules.need_values, rules.half_life_seconds,
                                  rules.keep_left_out, key ? key->id() : 0);
   for (const std::string& file : {config.data.train, config.data.test, config.data.validation_file}) {
-    std::error_code none;
-    text += fmt::format(" {} {}", std::filesystem::file_size(file, none), identity_of(file).changed_ns);
+    if (file.empty()) continue;
+    text += fmt::format(" {}", Dataset::is_prepared(file) ? storage::identity_in(file, "prepared.bin").changed_ns
+                                                          : static_cast<std::int64_t>(stamp_of_input(file).digest));
   }
   return checksum_text(checksum(std::as_bytes(std::span(text))));
 }
@@ -153,11 +156,10 @@ SharedData open_text(const std::filesystem::path& directory, const Preparation& 
 /// Nothing for data that is read faster than it is written, and where this worker may write nowhere.
 std::optional<std::filesystem::path> place_for_text(const Config& config) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{1} << 20U;
-  std::error_code no_file;
-  const std::uint64_t bytes = std::filesystem::file_size(config.data.train, no_file);
-  if (no_file || bytes < kSmallBytes) return std::nullopt;
+  if (Dataset::is_prepared(config.data.train) || stamp_of_input(config.data.train).bytes < kSmallBytes)
+    return std::nullopt;
   for (const std::string& neighbor : {config.output.model, config.data.train}) {
-    std::filesystem::path folder = absolute_place(neighbor).parent_path();
+    std::filesystem::path folder = storage::folder_beside(neighbor);
     if (access(folder.c_str(), W_OK) == 0) return folder;
   }
   return std::nullopt;

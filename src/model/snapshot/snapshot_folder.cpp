@@ -3,10 +3,11 @@
 // Whatever is on its way in or out lies in the run's own directory, `.run-ID`, and crosses by one rename: under a
 // snapshot's name there is never half of one. The next run removes that directory, which also fences off writers of
 // this run that are still alive, even where locks do not reach from one machine to another. So does the next
-// term of the same run.
+// term of the same run. remote_snapshots.hpp describes what takes the place of renaming in an object store.
 #include <algorithm>
 #include <chrono>
 #include <functional>
+#include <limits>
 #include <random>
 #include <system_error>
 #include <utility>
@@ -23,7 +24,10 @@
 #include "concerto/model/snapshot.hpp"
 #include "concerto/model/snapshot_writer.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "model/model_files.hpp"
+#include "model/snapshot/remote_snapshots.hpp"
 #include "model/snapshot/snapshot_format.hpp"
 
 namespace concerto {
@@ -35,6 +39,7 @@ using Path = std::filesystem::path;
 constexpr std::string_view kRunPrefix = ".run-";
 constexpr std::string_view kReceiptPrefix = "receipt-";
 constexpr std::string_view kFailedPrefix = "failed-";
+constexpr std::string_view kRemoteMark = "running";  // an object store has no empty directories
 constexpr const char* kInUse =
     "another run is writing checkpoints to this directory; stop that run, or set output.snapshots to another directory";
 constexpr std::uint32_t kPieceFloats = 1U << 16U;  // 256 KiB stay in the cache between checksum and copy
@@ -44,6 +49,7 @@ void require_done(const std::error_code& error, std::string_view action, const P
 }
 
 void move_to(const Path& from, const Path& to) {
+  if (storage::is_remote(from)) return move_remote_snapshot(from, to);
   std::error_code error;
   std::filesystem::rename(from, to, error);
   require_done(error, "rename", from);
@@ -51,18 +57,17 @@ void move_to(const Path& from, const Path& to) {
 
 /// What stays is tried again by the next run.
 void remove_quietly(const Path& path) {
-  std::error_code ignored;
-  std::filesystem::remove_all(path, ignored);
+  try {
+    storage::remove_tree(path);
+  } catch (const Error&) {
+    return;
+  }
 }
 
 /// None where there is no directory.
 std::vector<std::string> names_in(const Path& directory) {
   std::vector<std::string> names;
-  std::error_code error;
-  for (std::filesystem::directory_iterator at(directory, error), end; !error && at != end; at.increment(error)) {
-    names.push_back(at->path().filename().string());
-  }
-  if (error != std::errc::no_such_file_or_directory) require_done(error, "list", directory);
+  for (storage::Entry& entry : storage::list(directory)) names.push_back(std::move(entry.name));
   return names;
 }
 
@@ -82,9 +87,14 @@ bool is_run_name(std::string_view name) {
 
 /// Made by whoever comes first, but never its parent.
 Path turn_directory(const Path& folder, std::uint64_t run, std::uint64_t turn) {
-  Path directory = run_directory(folder, run) / std::to_string(turn);
+  const bool is_remote = storage::is_remote(folder);
+  Path directory = is_remote ? remote_parts(folder, run, turn) : run_directory(folder, run) / std::to_string(turn);
   std::error_code error;
-  std::filesystem::create_directory(directory, error);
+  if (!is_remote) {
+    std::filesystem::create_directory(directory, error);
+  } else if (!sees_snapshot_folder(folder, run)) {
+    error = std::make_error_code(std::errc::no_such_file_or_directory);
+  }
   if (error == std::errc::no_such_file_or_directory) {
     throw Error(ErrorCode::kIo, "the checkpoint directory was removed or taken over by another run", folder.string());
   }
@@ -103,10 +113,11 @@ FolderLock lock_or_refuse(const Path& folder, const std::string& refusal) {
 }
 
 void make_folder(const Path& folder) {
-  std::error_code error;
-  if (std::filesystem::exists(folder, error) && !std::filesystem::is_directory(folder, error)) {
+  if (storage::is_present(folder) && !storage::is_folder(folder)) {
     throw Error(ErrorCode::kBadInput, "not a directory; set output.snapshots to another path", folder.string());
   }
+  if (storage::is_remote(folder)) return;
+  std::error_code error;
   if (std::filesystem::create_directories(folder, error)) sync_directory(folder / "..");
   require_done(error, "create", folder);
 }
@@ -143,8 +154,19 @@ FolderLock take_lock_over(const Path& folder, std::uint64_t run) {
   return lock_or_refuse(folder, kInUse);
 }
 
+void begin_remote_term(const Path& folder, std::uint64_t run) {
+  const auto is_over = [run](std::uint64_t other) { return !is_same_run(run, other) || other < run; };
+  for (const std::uint64_t other : runs_in(folder)) {
+    if (is_over(other)) storage::remove_tree(run_directory(folder, other));
+  }
+  write_file(run_directory(folder, run) / kRemoteMark, "");
+  require_no_later_term(folder, run);
+  remove_unused_parts(folder, [&](std::uint64_t other, std::uint64_t /*turn*/) { return is_over(other); });
+}
+
 /// Removes the directories of other runs and of earlier terms, and makes that of `run`.
 void begin_term(const Path& folder, std::uint64_t run) {
+  if (storage::is_remote(folder)) return begin_remote_term(folder, run);
   const Path fenced = run_directory(folder, run_in_term(run, 0));
   std::error_code error;
   for (const std::uint64_t other : runs_in(folder)) {
@@ -189,9 +211,7 @@ std::optional<std::vector<StoredPart>> collect_receipts(const Path& directory, R
   std::vector<StoredPart> parts;
   for (const Path& receipt : receipts) {
     parts.push_back(decode_receipt(read_file(receipt), receipt.string()));
-    std::error_code error;
-    std::filesystem::remove(receipt, error);
-    require_done(error, "remove", receipt);
+    storage::remove_tree(receipt);
   }
   std::ranges::sort(parts, {}, &StoredPart::writer);
   return parts;
@@ -210,12 +230,12 @@ void put_in_place(Snapshot& snapshot, const Path& folder, const SharedKey& key) 
   sync_directory(folder);
 }
 
-bool holds_only_a_snapshot(const Path& directory) {
+bool holds_only_a_snapshot(const Path& snapshot) {
+  const Path directory = storage::contents_of(snapshot);
   std::error_code ignored;
   const std::vector<std::string> names = names_in(directory);
   const auto is_own = [&](const std::string& name) {
-    return (name == kManifestFile || number_between(name, "part-", ".bin")) &&
-           std::filesystem::is_regular_file(directory / name, ignored);
+    return (name == kManifestFile || number_between(name, "part-", ".bin")) && storage::is_file(directory / name);
   };
   return !std::filesystem::is_symlink(directory, ignored) && !names.empty() && std::ranges::all_of(names, is_own);
 }
@@ -272,6 +292,8 @@ std::vector<std::string> roll_back_snapshots(const std::filesystem::path& folder
 }
 
 bool sees_snapshot_folder(const std::filesystem::path& folder, std::uint64_t run) {
+  if (storage::is_remote(folder))
+    return storage::is_file(snapshots::run_directory(folder, run) / snapshots::kRemoteMark);
   const auto probe = snapshots::run_directory(folder, run) / fmt::format("probe-{}", snapshots::drawn_number());
   std::error_code error;
   return std::filesystem::create_directory(probe, error) && std::filesystem::remove(probe, error);
@@ -287,14 +309,17 @@ void write_snapshot_part(const std::filesystem::path& folder, std::uint64_t run,
     for (const SnapshotPart::Rows& rows : part.blocks()) stored.blocks.push_back(snapshots::write_block(stream, rows));
     stream.finish();
     file.finish();
+    const std::filesystem::path receipt = snapshots::file_of(directory, snapshots::kReceiptPrefix, writer);
+    if (storage::is_remote(folder)) return write_file(receipt, snapshots::encode_receipt(stored));
     // A receipt appears whole, but need not be durable: it is of no use after its run.
     const std::filesystem::path draft = snapshots::file_of(directory, "draft-", writer);
     OutputFile(draft).write(snapshots::encode_receipt(stored));
-    snapshots::move_to(draft, snapshots::file_of(directory, snapshots::kReceiptPrefix, writer));
+    snapshots::move_to(draft, receipt);
   } catch (const Error&) {
     snapshots::remove_quietly(directory / snapshots::part_file(writer));
-    std::error_code ignored;  // without this mark the turn waits until a later one is finished
-    std::filesystem::create_directory(snapshots::file_of(directory, snapshots::kFailedPrefix, writer), ignored);
+    // Without this mark, the turn waits until a later one is finished.
+    if (std::error_code ignored; !storage::is_remote(folder))
+      std::filesystem::create_directory(snapshots::file_of(directory, snapshots::kFailedPrefix, writer), ignored);
     throw;
   }
 }
@@ -324,6 +349,7 @@ SnapshotFolder::SnapshotFolder(const std::filesystem::path& path, std::uint32_t 
 }
 
 SnapshotFolder::~SnapshotFolder() {
+  if (storage::is_remote(path_)) discard(0, std::numeric_limits<std::uint64_t>::max());
   // A writer that was being fenced off may have made one more file there.
   const std::filesystem::path fenced = snapshots::run_directory(path_, run_in_term(run_, 0));
   if (std::error_code ignored; std::filesystem::exists(fenced, ignored)) snapshots::remove_quietly(fenced);
@@ -356,6 +382,10 @@ std::optional<Snapshot> SnapshotFolder::finish(std::uint64_t turn, const Snapsho
 void SnapshotFolder::discard(std::uint64_t first, std::uint64_t last) const {
   const std::filesystem::path own = snapshots::run_directory(path_, run_);
   try {
+    if (storage::is_remote(path_)) {
+      return snapshots::remove_unused_parts(
+          path_, [&](std::uint64_t run, std::uint64_t turn) { return run == run_ && first <= turn && turn <= last; });
+    }
     for (const std::string& name : snapshots::names_in(own)) {
       const std::optional<std::uint64_t> turn = snapshots::number_between(name, "", "");
       if (turn && first <= *turn && *turn <= last) snapshots::remove_quietly(own / name);
@@ -395,13 +425,16 @@ void SnapshotFolder::remove_oldest() {
   if (entries.size() <= keep_) return;
   std::uint32_t kept = 0;
   for (const SnapshotEntry& entry : entries) {
-    std::error_code ignored;
-    if (entry.is_set_aside || !std::filesystem::is_directory(entry.path, ignored)) continue;
+    if (entry.is_set_aside || !storage::is_folder(entry.path)) continue;
     if (kept < keep_) {
       if (is_whole(entry)) ++kept;
     } else if (snapshots::holds_only_a_snapshot(entry.path)) {
       const std::scoped_lock lock(sparing_);
       if (entry.name == spared_) continue;
+      if (storage::is_remote(path_)) {
+        storage::remove_directory(entry.path);
+        continue;
+      }
       snapshots::remove_quietly(leaving);  // of an attempt that failed
       snapshots::move_to(entry.path, leaving);
       sync_directory(path_);

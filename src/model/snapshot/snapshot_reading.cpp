@@ -18,6 +18,7 @@
 #include "concerto/data/partition.hpp"
 #include "concerto/model/snapshot.hpp"
 
+#include "base/storage/remote_directory.hpp"
 #include "model/snapshot/snapshot_format.hpp"
 
 namespace concerto {
@@ -141,9 +142,10 @@ void load_pieces(const Snapshot& snapshot, std::span<const SnapshotTarget> targe
   std::optional<ThreadPool> more;
   ThreadPool& threads =
       pool.size() < kFewestReaders && transfers.size() >= kFewestReaders ? more.emplace(kFewestReaders) : pool;
+  const std::filesystem::path contents = storage::contents_of(snapshot.path);
   std::vector<PieceReader> readers(threads.size());
   threads.parallel_for(transfers.size(), 1, [&](std::size_t begin, std::size_t end, unsigned worker) {
-    for (std::size_t k = begin; k < end; ++k) readers[worker].read(snapshot.path, transfers[k]);
+    for (std::size_t k = begin; k < end; ++k) readers[worker].read(contents, transfers[k]);
   });
 }
 
@@ -179,12 +181,13 @@ std::uint64_t Snapshot::bytes() const noexcept {
 }
 
 Snapshot read_snapshot(const std::filesystem::path& path) {
-  const std::filesystem::path manifest = path / snapshots::kManifestFile;
+  const std::filesystem::path contents = storage::contents_of(path);
+  const std::filesystem::path manifest = contents / snapshots::kManifestFile;
   const StoredInput listing(manifest);
   Snapshot snapshot = snapshots::decode_manifest(listing.text(), manifest.string());
   snapshot.path = path;
   for (const StoredPart& part : snapshot.parts) {
-    const std::filesystem::path file = path / snapshots::part_file(part.writer);
+    const std::filesystem::path file = contents / snapshots::part_file(part.writer);
     const StoredInput stored(file);
     stored.require_like(listing.key());
     if (const std::uint64_t size = stored.size(); size != part.bytes()) {

@@ -14,6 +14,8 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "recommend/lists.hpp"
 #include "serve/views/model_views.hpp"
 
@@ -21,6 +23,7 @@ namespace concerto::serve {
 namespace {
 
 constexpr std::chrono::seconds kLookEvery{1};
+constexpr std::chrono::seconds kLookAtS3Every{5};  // S3 charges for each request
 constexpr std::chrono::seconds kRetryLoadAfter{10};
 
 /// Which model a path means, without reading it.
@@ -32,7 +35,7 @@ struct ModelPlace {
 
 ModelPlace place_of_model(const std::filesystem::path& path) {
   const std::filesystem::path folder = model_folder(path);
-  return {folder, identity_of(folder / "manifest.json")};
+  return {folder, storage::identity_in(folder, "manifest.json")};
 }
 
 struct LoadedModel {
@@ -54,10 +57,12 @@ class ModelSource final : public Source {
     const ModelPlace place = current_.place;
     lock.unlock();
     if (query.level.kind == ReadLevel::Kind::kEventual) return reading;
+    const bool is_current = query.level.kind == ReadLevel::Kind::kAt && query.level.version == reading.version;
+    if (!is_current && storage::is_remote(options_.model)) return std::nullopt;  // this thread must not wait for S3
     if (query.level.kind != ReadLevel::Kind::kAt) {
       return is_at(place) ? std::optional(Reading{reading.view, reading.version}) : std::nullopt;
     }
-    if (query.level.version == reading.version) return Reading{reading.view, reading.version};
+    if (is_current) return Reading{reading.view, reading.version};
     const auto view = named_.find(key_of(place_of_version(query.level.version)));
     return view ? std::optional(Reading{view, query.level.version}) : std::nullopt;
   }
@@ -127,7 +132,7 @@ class ModelSource final : public Source {
       } catch (const std::exception&) {
         if (place_of_model(path) == place) throw;
       }
-      if (!reader || identity_of(place.folder / "manifest.json") != place.manifest) continue;
+      if (!reader || storage::identity_in(place.folder, "manifest.json") != place.manifest) continue;
       const std::string version =
           place.folder == path ? checksum_text(reader->digest()) : place.folder.filename().string();
       return {place, version, view_of_model(*std::move(reader), cache_bytes, counts_, options_.rules, options_.log)};
@@ -174,8 +179,9 @@ class ModelSource final : public Source {
   }
 
   void watch(const std::stop_token& stop) {
+    const std::chrono::seconds interval = storage::is_remote(options_.model) ? kLookAtS3Every : kLookEvery;
     std::unique_lock lock(mutex_);
-    while (changed_.wait_for(lock, stop, kLookEvery, [this] { return asked_ > answered_; }), !stop.stop_requested()) {
+    while (changed_.wait_for(lock, stop, interval, [this] { return asked_ > answered_; }), !stop.stop_requested()) {
       const std::uint64_t ticket = asked_;
       const Clock::time_point began = Clock::now();
       lock.unlock();
