@@ -20,14 +20,16 @@ void add_top(CLI::App& command, std::uint32_t& top, const char* help) {
 void add_list_output(CLI::App& command, ListArguments& list) {
   command
       .add_option("--format", list.format,
-                  "Output format: tsv, csv, json (one object per line), or excel (an .xlsx workbook in which ids stay "
-                  "text)")
+                  "Output format: tsv, csv, json (one object per line), excel (an .xlsx workbook in which ids stay "
+                  "text), or parquet")
+      ->each([&list](const std::string&) { list.is_format_given = true; })
       ->capture_default_str();
   command.add_flag("--write-header", list.writes_header,
                    "Write the column names as the first row of tsv, csv or excel");
   command
       .add_option("--out", list.out,
-                  "Write to this file, atomically, instead of standard output. Its name does not change the format")
+                  "Write to this file, atomically, instead of standard output. Without --format, a name that ends in "
+                  ".parquet selects Parquet")
       ->type_name("FILE");
 }
 
@@ -119,8 +121,9 @@ void add_explain(CLI::App& program, ExplainArguments& arguments) {
 void add_export(CLI::App& program, ExportArguments& arguments) {
   CLI::App& command = *program.add_subcommand("export", "Export the user and item embeddings");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  command.add_option("--format", arguments.format, "Output format: npy, safetensors or text")->required();
-  command.add_option("--out", arguments.out, "Directory to write, or a file for safetensors")
+  command.add_option("--format", arguments.format,
+                     "Output format: npy, safetensors, text or parquet. Required unless --out ends in .parquet");
+  command.add_option("--out", arguments.out, "Directory to write, or a file for safetensors and parquet")
       ->type_name("PATH")
       ->required();
   command.add_flag("--for-index", arguments.is_for_index,

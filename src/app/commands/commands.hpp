@@ -118,7 +118,7 @@ void run_inspect(const InspectArguments& arguments, Console& console);
 
 struct ExportArguments {
   std::string model;
-  std::string format = "npy";  ///< "npy", "safetensors", "text"
+  std::string format;  ///< "npy", "safetensors", "text" or "parquet"; may be empty if `out` ends in .parquet
   std::string out;
   bool is_for_index = false;
 };

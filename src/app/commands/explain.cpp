@@ -13,6 +13,7 @@
 #include "app/commands/commands.hpp"
 #include "app/output/list_output.hpp"
 #include "app/output/lists.hpp"
+#include "base/storage/storage.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/entry_files.hpp"
@@ -32,7 +33,7 @@ std::string history_of(const Model& model, const std::string& given) {
     return given;
   }
   std::string trained_on = json_text(model.config_json, "/data/train").value_or("");
-  if (std::filesystem::exists(trained_on)) return trained_on;
+  if (storage::is_present(trained_on) || (is_glob(trained_on) && why_no_parts(trained_on).empty())) return trained_on;
   throw Error(
       ErrorCode::kBadInput,
       fmt::format("the training data of the model, {}, no longer exists; pass a file with the user's interactions",
@@ -112,6 +113,7 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
       open_model(arguments.model, "MODEL", 1, arguments.history.empty() ? SeenPart::kPairsAndValues : SeenPart::kNone);
   ListOutput out(arguments.list, {"item", name_of_parts(model)},
                  {{"MODEL", arguments.model}, {"--history", arguments.history}}, console);
+  out.use_id_types(model, {Side::kItems});
   const RowIndex item =
       rows_of({arguments.item}, model.item_ids, "--item", "such an item has no score to explain").front();
   require_memory(std::uint64_t{model.items.rank()} * model.items.rank() * sizeof(double), {},

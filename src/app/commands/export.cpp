@@ -5,6 +5,7 @@
 #include "concerto/model/model.hpp"
 
 #include "app/commands/commands.hpp"
+#include "app/output/list_output.hpp"
 #include "model/index_vectors.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
@@ -12,17 +13,22 @@
 namespace concerto {
 namespace {
 
-ExportFormat export_format(const std::string& name) {
+ExportFormat export_format(const ExportArguments& arguments) {
+  const std::string& name = arguments.format;
+  if (name == "parquet" || (name.empty() && is_parquet_name(arguments.out))) return ExportFormat::kParquet;
+  if (name.empty())
+    throw Error(ErrorCode::kBadInput, "--format is required unless --out ends in .parquet (see --help)",
+                "command line");
   if (name == "npy") return ExportFormat::kNpy;
   if (name == "safetensors") return ExportFormat::kSafetensors;
   if (name == "text") return ExportFormat::kText;
-  throw Error(ErrorCode::kBadInput, "must be npy, safetensors or text", "--format " + name);
+  throw Error(ErrorCode::kBadInput, "must be npy, safetensors, text or parquet", "--format " + name);
 }
 
 }  // namespace
 
 void run_export(const ExportArguments& arguments, Console& console) {
-  const ExportFormat format = export_format(arguments.format);
+  const ExportFormat format = export_format(arguments);
   require_model(arguments.model, "MODEL");
   require_output_parent(arguments.out, "--out");
   require_apart({"--out", arguments.out}, {{"MODEL", arguments.model}});

@@ -13,6 +13,7 @@
 #include "app/output/data_json.hpp"
 #include "app/output/model_json.hpp"
 #include "app/output/summary.hpp"
+#include "base/storage/storage.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
@@ -164,7 +165,7 @@ void run_inspect(const InspectArguments& arguments, Console& console) {
   if (means_model(arguments.path)) {
     inspect_model(arguments.path, arguments.is_json, console.out);
   } else {
-    const bool is_folder = std::filesystem::is_directory(arguments.path) && !Dataset::is_prepared(arguments.path);
+    const bool is_folder = storage::is_folder(arguments.path) && !Dataset::is_prepared(arguments.path);
     const std::string problem = is_folder ? why_no_parts(arguments.path) : "";
     if (!problem.empty()) {
       throw Error(ErrorCode::kBadInput, "the directory is neither a model nor prepared data: " + problem,

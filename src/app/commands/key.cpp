@@ -11,22 +11,37 @@
 #include "concerto/base/stored_file.hpp"
 
 #include "app/commands/access.hpp"
+#include "base/storage/storage.hpp"
 
 namespace concerto {
 namespace {
 
 /// Of models, their versions, snapshots and prepared data; not what is hidden, which is on its way in or out.
 std::vector<std::filesystem::path> stored_files_under(const std::string& folder) {
-  if (std::error_code unknown; !std::filesystem::is_directory(folder, unknown)) {
+  if (!storage::is_folder(folder)) {
     throw Error(ErrorCode::kBadInput, "not a directory; pass a model, a prepared directory or a checkpoint directory",
                 folder);
   }
   std::vector<std::filesystem::path> files;
+  const auto is_hidden = [](const std::filesystem::path& name) {
+    return name.native().starts_with('.') && name != ".parts";
+  };
+  const auto is_pointer = [](const std::filesystem::path& name) {
+    return name == "current_version" || name == "concerto.pointer";
+  };
+  if (storage::is_remote(folder)) {
+    for (const storage::Entry& entry : storage::list(folder, true)) {
+      const std::filesystem::path name = entry.name;
+      if (entry.kind == storage::Kind::kFile && !is_pointer(name.filename()) && std::ranges::none_of(name, is_hidden))
+        files.push_back(folder / name);
+    }
+    return files;
+  }
   for (std::filesystem::recursive_directory_iterator at(folder), end; at != end; ++at) {
-    const std::string name = at->path().filename().string();
-    if (name.starts_with('.')) {
+    const std::filesystem::path name = at->path().filename();
+    if (is_hidden(name)) {
       at.disable_recursion_pending();
-    } else if (at->is_regular_file() && name != "current_version") {
+    } else if (at->is_regular_file() && !is_pointer(name)) {
       files.push_back(at->path());
     }
   }
@@ -66,6 +81,8 @@ void change_keys(const KeyArguments& arguments, Console& console) {
   const SharedKey key = AtRestKey::read(arguments.to);
   std::vector<std::filesystem::path> encrypted;
   for (const std::string& path : arguments.paths) {
+    storage::require_local(path, "keys cannot be changed",
+                           "download the directory, change its key, and upload it again");
     std::vector<std::filesystem::path> files = stored_files_under(path);
     std::erase_if(files, [](const std::filesystem::path& file) { return !is_encrypted(file); });
     if (files.empty()) {

@@ -210,6 +210,7 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   const std::uint32_t rank = opened.items.rank();
   Catalog catalog(std::move(opened), rank);
   const Model& model = catalog.model();
+  out.use_id_types(model, {Side::kUsers, Side::kItems});
   (void)parse_scores(arguments, model);
   const bool has_fallback = arguments.fallback == "popular";
   if (has_fallback) require_item_counts(model, "--fallback popular");

@@ -19,6 +19,7 @@
 #include "app/commands/access.hpp"
 #include "app/commands/sizes.hpp"
 #include "app/process/signals.hpp"
+#include "base/storage/storage.hpp"
 #include "serve/service.hpp"
 #include "serve/sources/job_source.hpp"
 #include "serve/sources/model_source.hpp"
@@ -56,7 +57,7 @@ bool is_of_job(const ServeArguments& arguments) {
   if (arguments.job.is_given()) return true;
   if (arguments.source.empty())
     throw Error(ErrorCode::kBadInput, "a MODEL or the name of a JOB is required (see --help)", "command line");
-  if (means_model(arguments.source)) return false;
+  if (storage::is_remote(arguments.source) || means_model(arguments.source)) return false;
   const auto is_named = [&](const FoundJob& one) { return one.contact.job == arguments.source; };
   // A job that was started a moment ago has no control file yet.
   for (int look = 0; look < 20; ++look, std::this_thread::sleep_for(std::chrono::milliseconds(100))) {

@@ -19,6 +19,7 @@ void run_similar(const SimilarArguments& arguments, Console& console) {
   const Catalog catalog(std::move(opened), rank, {.items = {"", "", arguments.min_count}, .include_seen = true},
                         console.log);
   const Model& model = catalog.model();
+  out.use_id_types(model, {Side::kItems, Side::kItems});
   const bool are_all = arguments.items == std::vector<std::string>{"all"} && !model.item_ids.find("all");
   const std::vector<RowIndex> queries =
       are_all ? model.item_ids.used_rows()

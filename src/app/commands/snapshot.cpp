@@ -20,6 +20,8 @@
 #include "concerto/model/snapshot.hpp"
 
 #include "app/output/summary.hpp"
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"
 
@@ -35,12 +37,11 @@ struct SeenSnapshot {
 /// The named one, or all.
 std::vector<SnapshotEntry> chosen_snapshots(const SnapshotArguments& arguments) {
   const std::filesystem::path folder = arguments.folder;
-  std::error_code ignored;
-  if (!std::filesystem::is_directory(folder, ignored)) {
+  if (!storage::is_folder(folder)) {
     throw Error(ErrorCode::kBadInput, "not a directory; pass the checkpoint directory that is set in output.snapshots",
                 arguments.folder);
   }
-  if (std::filesystem::exists(folder / "manifest.bin", ignored)) {
+  if (storage::is_present(storage::contents_of(folder) / "manifest.bin")) {
     throw Error(ErrorCode::kBadInput,
                 "the path is a single checkpoint; pass its parent directory, followed by the checkpoint's name",
                 arguments.folder);
@@ -60,7 +61,9 @@ std::vector<SeenSnapshot> look_at_snapshots(const SnapshotArguments& arguments, 
     } catch (const Error& error) {
       if (error.code() == ErrorCode::kBadInput) throw;  // its key is missing
       std::error_code unknown;
-      if (!std::filesystem::exists(entry.path, unknown) && !unknown) continue;
+      if (storage::is_remote(entry.path) ? !storage::is_present(entry.path)
+                                         : !std::filesystem::exists(entry.path, unknown) && !unknown)
+        continue;
       seen.damage = error.what();
     }
     all.push_back(std::move(seen));

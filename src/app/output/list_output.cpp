@@ -27,14 +27,25 @@ struct NamedFormat {
 };
 
 constexpr auto kNamedFormats = std::to_array<NamedFormat>(
-    {{".csv", "csv"},    {".tsv", "tsv"}, {".tab", "tsv"}, {".json", "json"}, {".jsonl", "json"}, {".ndjson", "json"},
-     {".xlsx", "excel"}, {".xls", ""},    {".ods", ""},    {".parquet", ""},  {".feather", ""},   {".npy", ""},
-     {".npz", ""},       {".pkl", ""},    {".html", ""},   {".xml", ""},      {".gz", ""},        {".bz2", ""},
-     {".xz", ""},        {".zst", ""},    {".zip", ""}});
+    {{".csv", "csv"},     {".tsv", "tsv"},    {".tab", "tsv"}, {".json", "json"}, {".jsonl", "json"},
+     {".ndjson", "json"}, {".xlsx", "excel"}, {".xls", ""},    {".ods", ""},      {".parquet", "parquet"},
+     {".feather", ""},    {".npy", ""},       {".npz", ""},    {".pkl", ""},      {".html", ""},
+     {".xml", ""},        {".gz", ""},        {".bz2", ""},    {".xz", ""},       {".zst", ""},
+     {".zip", ""}});
+
+std::string lower_extension(const std::string& path) {
+  std::string extension = std::filesystem::path(path).extension().string();
+  for (char& letter : extension) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  return extension;
+}
+
+bool is_parquet_by_name(const ListArguments& arguments) {
+  return !arguments.is_format_given && is_parquet_name(arguments.out);
+}
 
 void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
-  std::string extension = std::filesystem::path(arguments.out).extension().string();
-  for (char& letter : extension) letter = static_cast<char>(std::tolower(static_cast<unsigned char>(letter)));
+  if (is_parquet_by_name(arguments)) return;
+  const std::string extension = lower_extension(arguments.out);
   const auto* const named = std::ranges::find(kNamedFormats, extension, &NamedFormat::extension);
   const std::string_view format = named == kNamedFormats.end() ? std::string_view() : named->format;
   if (format == arguments.format) return;
@@ -45,11 +56,12 @@ void warn_of_misleading_name(const ListArguments& arguments, const Log& log) {
     return;
   }
   if (named == kNamedFormats.end()) return;
-  const char* const written = arguments.format == "tsv"   ? "tab-separated text"
-                              : arguments.format == "csv" ? "comma-separated text"
-                                                          : "JSON lines";
+  const char* const written = arguments.format == "tsv"    ? "tab-separated text"
+                              : arguments.format == "csv"  ? "comma-separated text"
+                              : arguments.format == "json" ? "JSON lines"
+                                                           : "Parquet";
   log.warn(fmt::format("--out {}: the file will contain {}, although its name ends in {}; {}", arguments.out, written,
-                       extension, format.empty() ? "--format can be tsv, csv, json or excel" : remedy));
+                       extension, format.empty() ? "--format can be tsv, csv, json, excel or parquet" : remedy));
 }
 
 /// Whether a spreadsheet that opens a CSV file takes this field for a formula. A negative number is not a formula.
@@ -63,6 +75,10 @@ bool is_formula(std::string_view field) {
 }
 
 }  // namespace
+
+bool is_parquet_name(const std::string& path) {
+  return lower_extension(path) == ".parquet";
+}
 
 class ListOutput::File : private std::streambuf {
  public:
@@ -99,8 +115,16 @@ class ListOutput::File : private std::streambuf {
 
 ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::string>& columns,
                        const std::vector<NamedPath>& inputs, Console& console)
-    : console_(console), format_(parse_list_format(arguments.format)) {
-  if (arguments.writes_header) {
+    : console_(console),
+      format_(is_parquet_by_name(arguments) ? ListFormat::kParquet : parse_list_format(arguments.format)) {
+  if (format_ == ListFormat::kParquet) {
+    if (arguments.out.empty() && console.is_terminal)
+      throw Error(ErrorCode::kBadInput, "Parquet cannot be shown in a terminal; pass --out FILE.parquet",
+                  "--format parquet");
+    parquet_.emplace(columns, [this](std::span<const std::byte> bytes) {
+      stream().write(reinterpret_cast<const char*>(bytes.data()), static_cast<std::streamsize>(bytes.size()));
+    });
+  } else if (arguments.writes_header) {
     if (format_ == ListFormat::kJson) {
       throw Error(ErrorCode::kBadInput, "JSON has no header line; use --format tsv, csv or excel", "--write-header");
     }
@@ -125,11 +149,18 @@ ListOutput::ListOutput(const ListArguments& arguments, const std::vector<std::st
 
 ListOutput::~ListOutput() = default;
 
+void ListOutput::use_id_types(const Model& model, std::initializer_list<Side> columns) {
+  for (std::size_t column = 0; parquet_ && column < columns.size(); ++column) {
+    if (has_integer_ids(model, std::data(columns)[column])) parquet_->expect_integers(column);
+  }
+}
+
 std::ostream& ListOutput::stream() {
   return (file_ ? file_->stream() : console_.out) << std::exchange(header_, {});
 }
 
 void ListOutput::write_row(std::initializer_list<std::string_view> ids, double number) {
+  if (parquet_) return parquet_->add(ids, number);
   if (format_ == ListFormat::kExcel) return workbook_.add_row({ids.begin(), ids.size()}, number);
   const char separator = format_ == ListFormat::kCsv ? ',' : '\t';
   std::string line;
@@ -165,6 +196,7 @@ void ListOutput::write_list(const std::string& query, std::span<const RowIndex> 
 }
 
 void ListOutput::finish() {
+  if (parquet_) parquet_->finish();
   if (format_ == ListFormat::kExcel) stream() << std::move(workbook_).bytes();
   stream() << std::flush;
   if (file_) file_->commit();

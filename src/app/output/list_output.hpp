@@ -3,13 +3,17 @@
 
 #include <initializer_list>
 #include <memory>
+#include <optional>
 #include <ostream>
 #include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "concerto/model/model.hpp"
+
 #include "app/output/lists.hpp"
+#include "app/output/parquet_rows.hpp"
 #include "app/output/workbook.hpp"
 #include "app/process/log.hpp"
 #include "setup/paths.hpp"
@@ -18,10 +22,13 @@ namespace concerto {
 
 /// Where and how a command writes its lists.
 struct ListArguments {
-  std::string format = "tsv";  ///< "tsv", "csv", "json" or "excel"
+  std::string format = "tsv";  ///< "tsv", "csv", "json", "excel" or "parquet"
   std::string out;             ///< a file; empty: standard output
   bool writes_header = false;
+  bool is_format_given = false;  ///< If not, a name that ends in .parquet selects that format.
 };
+
+[[nodiscard]] bool is_parquet_name(const std::string& path);
 
 class ListOutput {
  public:
@@ -34,6 +41,8 @@ class ListOutput {
   ListOutput& operator=(const ListOutput&) = delete;
 
   [[nodiscard]] ListFormat format() const noexcept { return format_; }
+  /// Gives the columns of ids the types of these sides of the model, in formats that have types.
+  void use_id_types(const Model& model, std::initializer_list<Side> columns);
   /// The first call writes the header, so a command that fails earlier prints nothing. Writing may throw Error{kIo}.
   [[nodiscard]] std::ostream& stream();
   /// Writes one row in any format but JSON. In CSV, the first id that a spreadsheet would evaluate causes a warning.
@@ -51,6 +60,7 @@ class ListOutput {
   std::string header_;  ///< empty once it is written
   std::unique_ptr<File> file_;
   Workbook workbook_;  ///< the rows of the Excel format, until `finish` writes them
+  std::optional<ParquetRowOutput> parquet_;
   bool has_warned_of_formula_ = false;
 };
 

@@ -16,7 +16,8 @@ ListFormat parse_list_format(const std::string& name) {
   if (name == "csv") return ListFormat::kCsv;
   if (name == "json") return ListFormat::kJson;
   if (name == "excel") return ListFormat::kExcel;
-  throw Error(ErrorCode::kBadInput, "must be tsv, csv, json or excel", "--format " + name);
+  if (name == "parquet") return ListFormat::kParquet;
+  throw Error(ErrorCode::kBadInput, "must be tsv, csv, json, excel or parquet", "--format " + name);
 }
 
 namespace {

@@ -8,9 +8,9 @@
 
 namespace concerto {
 
-enum class ListFormat { kTsv, kCsv, kJson, kExcel };
+enum class ListFormat { kTsv, kCsv, kJson, kExcel, kParquet };
 
-/// Error{kBadInput} unless "tsv", "csv", "json" or "excel".
+/// Error{kBadInput} unless "tsv", "csv", "json", "excel" or "parquet".
 [[nodiscard]] ListFormat parse_list_format(const std::string& name);
 
 /// The rows of ids as the user names them: each word is an id, or, where it is none, ids separated by commas.

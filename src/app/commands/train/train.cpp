@@ -22,6 +22,7 @@
 #include "app/commands/train/train_checks.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/process/signals.hpp"
+#include "base/storage/storage.hpp"
 #include "cluster/checkpoint/snapshot_fit.hpp"
 #include "cluster/rendezvous/job_store.hpp"
 #include "pipeline/publication.hpp"
@@ -37,7 +38,7 @@ namespace {
 void begin_without_warm_start(Config& config, const Log& log) {
   std::string& start = config.model.warm_start;
   if (start.empty() || !is_same_place(start, config.output.model)) return;
-  if (has_versions(start) ? is_model(start) : std::filesystem::exists(start)) return;
+  if (has_versions(start) ? is_model(start) : storage::is_present(start)) return;
   log.info(fmt::format("{} does not exist yet, so training starts from random factors", start));
   start.clear();
 }
@@ -45,7 +46,7 @@ void begin_without_warm_start(Config& config, const Log& log) {
 /// Versions are written inside their directory, an unfinished run's epoch beside it.
 void warn_of_no_place_beside(const std::string& model, const Log& log) {
   const std::filesystem::path partial = std::filesystem::absolute(partial_path(model));
-  if (!has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
+  if (storage::is_remote(model) || !has_versions(model) || access(partial.parent_path().c_str(), W_OK) == 0) return;
   log.warn(fmt::format("after SIGTERM or a worker failure, the last epoch could not be saved in {}; make {} writable",
                        partial.string(), partial.parent_path().string()));
 }
@@ -53,8 +54,7 @@ void warn_of_no_place_beside(const std::string& model, const Log& log) {
 void warn_of_what_stays_plain(const Config& config, const Log& log) {
   if (Dataset::is_prepared(config.data.train)) warn_of_plain_files(config.data.train, log);
   if (has_versions(config.output.model)) warn_of_plain_files(config.output.model, log);
-  if (std::error_code unknown; std::filesystem::is_directory(config.output.snapshots, unknown))
-    warn_of_plain_files(config.output.snapshots, log);
+  if (storage::is_folder(config.output.snapshots)) warn_of_plain_files(config.output.snapshots, log);
 }
 
 }  // namespace

@@ -9,10 +9,12 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/model/versions.hpp"
 #include "concerto/train/salvage.hpp"
 
+#include "base/storage/storage.hpp"
 #include "cluster/run/spread_users.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/paths.hpp"
@@ -23,7 +25,11 @@ namespace {
 constexpr std::chrono::milliseconds kAllNoticeWithin{3000};
 
 std::string file_of_survivors_turn(const Config& config) {
-  return partial_path(config.output.model).string() + ".lock";
+  const std::string partial = partial_path(config.output.model).string();
+  if (!storage::is_remote(partial)) return partial + ".lock";
+  // Workers on other machines may then upload the same epoch too, of which one copy stays.
+  const std::string name = fmt::format("concerto-{}.lock", checksum_text(checksum(std::as_bytes(std::span(partial)))));
+  return (storage::folder_beside(partial) / name).string();
 }
 
 std::unique_ptr<SurvivorsTurn> take_survivors_turn(const Config& config) {
@@ -51,7 +57,7 @@ LastEpochKeeper::LastEpochKeeper(const TrainRun& run, const Dataset& data, Ranke
       data_(data),
       training_(training),
       places_({run.config.output.model, partial_path(run.config.output.model)}),
-      presence_(absolute_place(run.config.output.model).parent_path(), training.mark()) {}
+      presence_(storage::folder_beside(run.config.output.model), training.mark()) {}
 
 void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achieved) {
   const Log& log = run_.console.log;

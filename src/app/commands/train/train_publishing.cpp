@@ -15,6 +15,7 @@
 
 #include "app/commands/train/train_outcome.hpp"
 #include "app/output/train_summary.hpp"
+#include "base/storage/storage.hpp"
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/run/model_writing.hpp"
@@ -29,7 +30,9 @@ namespace {
 
 /// What the first member has to say of the model to other machines, where its paths may mean nothing.
 std::string whereabouts(const std::string& target, const Publication& publication) {
-  const auto placed = [](const std::string& path) { return machine_name() + ":" + absolute_place(path).string(); };
+  const auto placed = [](const std::string& path) {
+    return storage::is_remote(path) ? path : machine_name() + ":" + absolute_place(path).string();
+  };
   if (publication.fate == Fate::kRefused && !publication.model.empty()) {
     return fmt::format("the model was saved as {}, but is not the current version: {}", placed(publication.model),
                        fmt::join(publication.reasons, "; "));
@@ -45,7 +48,7 @@ std::string whereabouts(const std::string& target, const Publication& publicatio
 void make_places_for_outputs(const OutputConfig& output) {
   for (const std::string& path : {output.model, output.report}) {
     std::error_code ignored;
-    if (!path.empty()) std::filesystem::create_directories(absolute_place(path).parent_path(), ignored);
+    if (!path.empty()) std::filesystem::create_directories(storage::folder_beside(path), ignored);
   }
 }
 
