@@ -16,6 +16,7 @@ MOST_BYTES = {True: 80_000_000, False: 30_000_000}  # With and without the CUDA 
 # Debian's packages of the code that is compiled into the engine.
 COMPILED_IN = ("libboost-dev", "libcli11-dev", "libfmt-dev", "libhwy-dev", "libjs-chart.js", "libspdlog-dev",
                "nlohmann-json3-dev")
+FROM_PYARROW = ("libarrow.so.*", "libarrow_s3.so.*", "libparquet.so.*")  # The extra `parquet` installs these.
 
 
 def output_of(*command: str | Path) -> str:
@@ -92,7 +93,8 @@ def main() -> None:
         scratch = Path(name)
         engine = unpack(arguments.wheel, scratch / "plain") / "concerto_mf/lib/libconcerto_engine.so"
         has_cuda = ".nv_fatbin" in output_of("readelf", "--sections", "--wide", engine)
-        subprocess.run(["auditwheel", "repair", "--wheel-dir", scratch / "repaired", arguments.wheel], check=True)
+        subprocess.run(["auditwheel", "repair", *(f"--exclude={name}" for name in FROM_PYARROW), "--wheel-dir",
+                        scratch / "repaired", arguments.wheel], check=True)
         root = unpack(next((scratch / "repaired").iterdir()), scratch / "unpacked")
         target = next(root.glob("*.dist-info")) / "licenses/bundled"
         for relative, path in (all_licenses(root, engine, arguments.notices)

@@ -11,6 +11,8 @@ import numpy.typing as npt
 
 from . import _engine
 from ._messages import warn
+from ._parquet import is_parquet, open_dataset
+from ._paths import may_exist
 
 _ROLES = ("user", "item", "value", "time")
 _SAMPLE = 100  # rows by which columns are told apart
@@ -43,11 +45,11 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
     if isinstance(data, (str, os.PathLike)):
         if values is not None:
             raise ValueError(f"y must be None if {name} is a file; the values are read from the file")
-        if not os.path.exists(data):
+        if not may_exist(data):
             raise FileNotFoundError(f"{name}: {os.fspath(data)} does not exist")
         if is_text_file(data):
             return reading.read_file(os.fspath(data))
-        data, name = _parquet().read_table(os.fspath(data)), os.fspath(data)
+        data, name = _ParquetTable(data), os.fspath(data)
     if hasattr(data, "tocoo"):
         return _of_matrix(data, values, reading.is_implicit, name)
     users, items, own_values, times = _columns_of(data, _needed(reading.columns, only_pairs, values is not None), name)
@@ -72,13 +74,13 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
 
 def is_text_file(data: Any) -> bool:
     """Whether `data` is the path of a file that the engine reads."""
-    return isinstance(data, (str, os.PathLike)) and not os.fspath(data).lower().endswith((".parquet", ".pq"))
+    return isinstance(data, (str, os.PathLike)) and not is_parquet(data)
 
 
 def labels_of(data: Any) -> list[Any]:
     """The column labels of a data frame, or none for other data."""
-    if isinstance(data, (str, os.PathLike)) and not is_text_file(data) and os.path.exists(data):
-        return list(_parquet().ParquetDataset(os.fspath(data)).schema.names)
+    if isinstance(data, (str, os.PathLike)) and may_exist(data) and not is_text_file(data):
+        return list(open_dataset(data).schema.names)
     if hasattr(data, "collect_schema"):
         return list(data.collect_schema())
     return list(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ()))
@@ -112,12 +114,16 @@ def pairs_with_times(frame: Any, columns: Mapping[str, Any] | None, needs_times:
     return ratings
 
 
-def _parquet() -> Any:
-    try:
-        import pyarrow.parquet
-    except ImportError as error:
-        raise ImportError("reading Parquet files requires pyarrow; run pip install pyarrow") from error
-    return pyarrow.parquet
+class _ParquetTable:
+    """The first rows stand for the table until it is known which columns are needed."""
+
+    def __init__(self, path: Any) -> None:
+        self.dataset = open_dataset(path)
+        self._head = self.dataset.head(_SAMPLE, batch_size=_SAMPLE, batch_readahead=0, fragment_readahead=0)
+        self.column_names = self._head.column_names
+
+    def __getitem__(self, name: str) -> Any:
+        return self._head[name]
 
 
 def _of_matrix(matrix: Any, values: Any, drops_zeros: bool, name: str) -> _engine.Ratings:
@@ -188,7 +194,7 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple
     names = [str(label) for label in labels]
     if len(set(labels)) < len(labels):
         raise ValueError(f"{name} has two columns named {next(one for one in labels if labels.count(one) > 1)!r}")
-    parts = [frame[label] for label in labels]
+    parts = [frame[label] for label in labels]  # of a Parquet table, only the first rows
     if len(parts) >= 2 and len(parts[0]) == 0:
         return [], [], None, None
     sample = [[_shown(value) for value in _list(part[:_SAMPLE])] for part in parts]
@@ -198,6 +204,9 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple
     if is_by_place and len(labels) > 2:
         taken = ", ".join(f"{role} = {labels[place]}" for role, place in zip(_ROLES, places, strict=True) if place >= 0)
         warn(f"{name}: columns were assigned by position ({taken}); pass columns={{...}} to choose others")
+    if isinstance(frame, _ParquetTable):
+        table = frame.dataset.to_table(columns=[labels[place] for place in places if place >= 0])
+        parts = [table[label] if label in table.column_names else None for label in labels]
     user, item, value, time = (None if place < 0 else parts[place] for place in places)
     return user, item, value, time
 

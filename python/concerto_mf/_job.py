@@ -14,6 +14,7 @@ from typing import IO, Any, cast
 
 from . import _engine
 from ._messages import tell
+from ._paths import absolute
 from ._programs import path_of
 
 OnEpoch = Callable[[dict[str, Any], int], bool]
@@ -98,7 +99,7 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
     """Writes the model to `space.path("model")`, and returns the report."""
     report = space.path("report.json")
     own = {"output.model": space.path("model"), "output.report": report, "output.keep_seen": True}
-    command = [path_of("concerto"), "train", os.path.abspath(data), *(["--resume"] if resume else [])]
+    command = [path_of("concerto"), "train", absolute(data), *(["--resume"] if resume else [])]
     for key, value in {**settings, **own}.items():
         command += ["--set", f"{key}={json.dumps(value, ensure_ascii=False)}"]
     if workers > 1:

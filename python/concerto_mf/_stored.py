@@ -8,6 +8,7 @@ import subprocess
 from typing import Any
 
 from ._job import error_of
+from ._paths import absolute
 from ._programs import path_of
 
 
@@ -24,7 +25,7 @@ def list_versions(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
     versions : list of dict
         The facts about each version that `concerto versions --json` prints, including "name" and "current".
     """
-    versions: list[dict[str, Any]] = _ask("versions", os.path.abspath(path), "list")["versions"]
+    versions: list[dict[str, Any]] = _ask("versions", absolute(path), "list")["versions"]
     return versions
 
 
@@ -38,7 +39,7 @@ def use_version(path: str | os.PathLike[str], name: str) -> None:
     name : str
         The name of the version. An unknown name raises `ValueError`.
     """
-    _ask("versions", os.path.abspath(path), "use", name)
+    _ask("versions", absolute(path), "use", name)
 
 
 def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
@@ -54,7 +55,7 @@ def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
     checkpoints : list of dict
         The facts about each checkpoint that `concerto snapshot list --json` prints, including "name" and "epoch".
     """
-    checkpoints: list[dict[str, Any]] = _ask("snapshot", "list", os.path.abspath(path))["snapshots"]
+    checkpoints: list[dict[str, Any]] = _ask("snapshot", "list", absolute(path))["snapshots"]
     return checkpoints
 
 

@@ -17,6 +17,7 @@ from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
 from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics
+from ._paths import may_exist
 from ._progress import bar
 from ._settings import KEYS, column_settings, errors_in_terms_of, layout_of, parse_number, tuned_parameters
 
@@ -238,7 +239,7 @@ class Factorization(Answers, FittedModel):
         data: _engine.Ratings | str
         with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}):
             is_read_by_command = is_text_file(X) and _training.needs_command(dict(self._settings()), self.workers)
-            if is_read_by_command and y is None and os.path.exists(X):
+            if is_read_by_command and y is None and may_exist(X):
                 data, settings = os.fsdecode(X), dict(self._settings()) | column_settings(self.columns)
             else:
                 data, settings = self._training_data(X, y)
