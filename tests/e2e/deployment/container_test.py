@@ -5,6 +5,7 @@ import unittest
 
 from containers import ENDLESS, USER, ImageTest
 from launching import SOURCE
+from program import HAS_ARROW
 
 RUN_JOB = SOURCE / "launcher/container/run-job"
 TRAIN = ("concerto", "train", "run.toml")
@@ -29,12 +30,23 @@ class ContainerTest(ImageTest):
         self.assertEqual(list(self.scratch.glob(".*join*")), [])
 
     def test_the_image_is_small_has_no_rights_and_holds_its_licences(self):
-        self.assertLess(int(self.podman.output("podman", "image", "inspect", "--format={{.Size}}", "concerto")), 120e6)
+        self.assertLess(int(self.podman.output("podman", "image", "inspect", "--format={{.Size}}", "concerto")), 150e6)
         said = self.podman.output(*self.one("sh", "-ec", "id -u; pwd; ls /usr/share/doc/*/*; cat /etc/ssl/certs/*.crt"))
         self.assertEqual(said.split()[:2], [str(USER), "/data"])
         for name in ("concerto/LICENSE", "libc6/copyright", "libgloo0/copyright", "ca-certificates/copyright"):
             self.assertIn(f"/usr/share/doc/{name}\n", said)
         self.assertGreater(said.count("\n-----BEGIN CERTIFICATE"), 50)
+
+    @unittest.skipUnless(HAS_ARROW, "SKIPPED: the Arrow module was not built")
+    def test_the_image_writes_and_reads_parquet(self):
+        (self.scratch / "text.csv").write_text("".join(f"u{n % 20},i{n % 7},{n % 5}\n" for n in range(140)))
+        (self.scratch / "text.csv").chmod(0o644)
+        said = self.podman.output(*self.one("sh", "-ec", """
+            concerto train text.csv --out model --quiet
+            concerto recommend model --users all --include-seen --top 3 --out top.parquet
+            concerto inspect top.parquet 2>&1; ls /usr/share/doc/arrow"""))
+        self.assertIn("Parquet, user = user, item = item", said)
+        self.assertIn("NOTICE.txt", said)
 
     def test_the_image_reads_other_encodings(self):
         name = "caf\N{LATIN SMALL LETTER E WITH ACUTE}\N{EURO SIGN}"
