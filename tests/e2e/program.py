@@ -9,6 +9,7 @@ import unittest
 PROGRAM = os.environ["CONCERTO"]
 SOURCE = pathlib.Path(os.environ["CONCERTO_SOURCE"])
 SECONDS = 300
+HAS_ARROW = (pathlib.Path(PROGRAM).parents[1] / "lib/concerto/libconcerto_arrow.so").exists()
 
 
 class ProgramTest(unittest.TestCase):

@@ -238,7 +238,7 @@ class FirstModelTest(ProgramTest):
         for name, options, warning in (
             ("x.csv", [], "--format csv"),
             ("X.JSON", [], "--format json"),
-            ("x.parquet", [], "tab-separated"),
+            ("x.parquet", ["--format", "tsv"], "tab-separated"),
             ("x.tsv", ["--format", "csv"], "--format tsv"),
             ("x.csv", ["--format", "csv"], None),
             ("x.tsv", [], None),

@@ -1,0 +1,210 @@
+#!/usr/bin/env python3
+"""Parquet files, Hive trees and globs give the model that the same rows give as CSV, and lists can be Parquet."""
+import csv
+import datetime
+import decimal
+import json
+import random
+import unittest
+import unittest.mock
+import uuid
+
+from object_store import restart_with_pyarrow
+from program import HAS_ARROW, ProgramTest
+
+WHY_NOT = restart_with_pyarrow() if HAS_ARROW else "SKIPPED: the Arrow module was not built"
+if not WHY_NOT:
+    import pyarrow as pa
+    import pyarrow.parquet as pq
+
+START = datetime.datetime(2021, 3, 1)  # noqa: DTZ001
+QUICK = ("--set", "model.rank=4", "--set", "solver.epochs=2", "--threads", 2)
+
+
+def interactions(count=3000):
+    draw = random.Random(1)
+    pairs = sorted(draw.sample(range(90 * 70), count), key=lambda pair: pair % 70 % 3)
+    return {"user": [pair // 70 + 1 for pair in pairs], "item": [pair % 70 + 1 for pair in pairs],
+            "rating": [draw.randrange(1, 11) / 2 for _ in pairs],
+            "timestamp": [START + datetime.timedelta(seconds=draw.randrange(10**7)) for _ in pairs]}
+
+
+@unittest.skipIf(WHY_NOT, WHY_NOT)
+class ParquetTest(ProgramTest):
+    def write_csv(self, name, columns, has_header=True):
+        (self.scratch / name).parent.mkdir(parents=True, exist_ok=True)
+        with (self.scratch / name).open("w", newline="") as file:
+            csv.writer(file).writerows(([list(columns)] if has_header else []) + list(zip(*columns.values(), strict=True)))
+        return name
+
+    def write_parquet(self, name, columns, **options):
+        (self.scratch / name).parent.mkdir(parents=True, exist_ok=True)
+        pq.write_table(pa.table(columns), self.scratch / name, **options)
+        return name
+
+    def model_of(self, data, *options):
+        self.run_well("train", data, "--out", "model", *QUICK, *options)
+        return self.digests("model")
+
+    def assert_rejected(self, words, *arguments):
+        finished = self.call(*arguments, *(() if "--out" in arguments else ("--out", "rejected")))
+        self.assertEqual(finished.returncode, 2, finished.stderr)
+        self.assertIn(words, finished.stderr)
+
+    def test_every_type_gives_the_model_of_the_csv_file(self):
+        rows = interactions()
+        by_time = ("--split", 0.1, "--set", "data.split.by=time")
+        expected = self.model_of(self.write_csv("data.csv", rows), *by_time)
+        types = [(pa.int32(), pa.float32(), pa.timestamp("ms")), (pa.uint64(), pa.float64(), pa.timestamp("ns", "UTC")),
+                 (pa.float64(), pa.float16(), pa.timestamp("s")), (pa.string(), pa.string(), pa.string()),
+                 (pa.uint8(), pa.decimal128(3, 1), pa.timestamp("us"))]
+        for ids, values, times in types:
+            with self.subTest(ids=ids, values=values):
+                ratings = [decimal.Decimal(str(value)) for value in rows["rating"]]
+                table = {"note": ["x"] * 3000, "item": pa.array(rows["item"]).cast(ids),
+                         "user": pa.array(rows["user"]).cast(ids), "timestamp": pa.array(rows["timestamp"]).cast(times),
+                         "rating": pa.array(ratings if pa.types.is_decimal(values) else rows["rating"]).cast(values)}
+                self.write_parquet("data.bin", table, row_group_size=700, compression="zstd")
+                self.assertEqual(self.model_of("data.bin", *by_time), expected)
+        self.write_parquet("old.parquet", rows, use_deprecated_int96_timestamps=True)
+        self.assertEqual(self.model_of("old.parquet", *by_time), expected)
+
+    def test_ids_follow_the_rules_of_text(self):
+        rows = interactions(600)
+        del rows["timestamp"]
+        kinds = {"text": lambda n: f'é, "{n}"', "padded": lambda n: f"{n:04}", "negative": lambda n: n - 40,
+                 "large": lambda n: 2**62 + n, "uuid": lambda n: uuid.UUID(int=n * 2**100 + n)}
+        for name, rename in kinds.items():
+            with self.subTest(name):
+                renamed = {**rows, "user": [rename(user) for user in rows["user"]]}
+                expected = self.model_of(self.write_csv("data.csv", renamed))
+                column = pa.array([user.bytes for user in renamed["user"]], pa.binary(16)) if name == "uuid" else (
+                    pa.array(renamed["user"]).dictionary_encode())
+                self.assertEqual(self.model_of(self.write_parquet("data.parquet", {**renamed, "user": column})), expected)
+
+    def test_structs_and_lists(self):
+        lists = {user: random.Random(user).sample(range(1, 40), 2 + user % 7) for user in range(1, 60)}
+        flat = {"user": [user for user, items in lists.items() for _ in items],
+                "item": [item for items in lists.values() for item in items]}
+        implicit = ("--objective", "implicit")
+        expected = self.model_of(self.write_csv("data.csv", flat), *implicit)
+        self.write_parquet("lists.parquet", {"user": list(lists), "items": list(lists.values())})
+        self.assertEqual(self.model_of("lists.parquet", *implicit), expected)
+        self.write_parquet("structs.parquet", {"event": [{"user_id": user, "item_id": item}
+                                                         for user, item in zip(*flat.values(), strict=True)]})
+        self.assertEqual(self.model_of("structs.parquet", *implicit), expected)
+
+    def test_a_null_is_named_or_skipped(self):
+        rows = interactions(600)
+        rows["item"][450] = None
+        self.write_parquet("data/part-0.parquet", {name: cells[:400] for name, cells in rows.items()})
+        self.write_parquet("data/part-1.parquet", {name: cells[400:] for name, cells in reversed(rows.items())})
+        self.assert_rejected('data/part-1.parquet: row 51: column "item": the item is missing', "train", "data")
+        skip = ("--missing", "skip")
+        self.assertEqual(self.model_of("data", *skip), self.model_of(self.write_csv("data.csv", rows), *skip))
+
+    def write_tree(self, name, rows, write):
+        """Partitions by item, with the name that Hive gives to an id with special characters."""
+        for item in sorted(set(rows["item"])):
+            part = {key: [cell for cell, own in zip(cells, rows["item"], strict=True) if own == item]
+                    for key, cells in rows.items() if key != "item"}
+            write(f"{name}/year={2020 + int(item[-1]) % 2}/item={item.replace('/', '%2F')}/{uuid.uuid4()}", part)
+        (self.scratch / name / "_SUCCESS").touch()
+
+    def test_partitions_are_columns_and_a_glob_selects_them(self):
+        rows = interactions(900)
+        rows = {"user": rows["user"], "item": [f"a/{item % 9},{item % 9}" for item in rows["item"]], "rating": rows["rating"]}
+        keep_last = ("--set", "data.duplicates=last")
+
+        def write_json(name, part):
+            (self.scratch / name).parent.mkdir(parents=True)
+            self.write(name, "".join(json.dumps(dict(zip(part, row, strict=True))) + "\n"
+                                     for row in zip(*part.values(), strict=True)))
+
+        odd = {key: [cell for cell, item in zip(cells, rows["item"], strict=True) if int(item[-1]) % 2]
+               for key, cells in rows.items()}
+        expected = [self.model_of(self.write_csv("data.csv", table), *keep_last) for table in (rows, odd)]
+        for name, write in (("parquet", self.write_parquet), ("csv", self.write_csv), ("json", write_json)):
+            with self.subTest(name):
+                self.write_tree(name, rows, write)
+                self.assertEqual([self.model_of(name, *keep_last), self.model_of(f"{name}/year={{2021,2023}}/item=*", *keep_last)],
+                                 expected)
+        self.assert_rejected("no file matches the pattern", "train", "parquet/year=1*")
+
+    def test_a_partition_is_not_taken_for_the_values_of_a_file_without_a_header(self):
+        rows = interactions(300)
+        self.write_csv("tree/day=3/part-0.csv", {"user": rows["user"], "item": rows["item"]}, has_header=False)
+        self.assertIn("(ignored", self.call("inspect", "tree", "--columns", "user=1,item=2,value=none").stderr)
+        self.assertNotIn("value =", self.call("inspect", "tree").stderr)
+
+    def test_bad_files_and_folders(self):
+        rows = interactions(600)
+        whole = (self.scratch / self.write_parquet("data/part-0.parquet", rows)).read_bytes()
+        (self.scratch / "cut.parquet").write_bytes(whole[:-100])
+        self.assert_rejected("cut.parquet: cannot read the Parquet file", "train", "cut.parquet")
+        self.write_parquet("empty.parquet", {name: cells[:0] for name, cells in rows.items()})
+        self.assert_rejected("contains no interactions", "train", "empty.parquet")
+        self.write_parquet("data/part-1.parquet", {"user": [1], "item": [1]})
+        self.assert_rejected('part-1.parquet: the column "rating" of the first part file is missing', "train", "data")
+        (self.scratch / "data/_delta_log").mkdir()
+        self.assert_rejected("Delta Lake", "train", "data")
+
+    def test_other_columns_are_not_read(self):
+        rows = interactions(600)
+        self.write_parquet("data.parquet", {"review": ["a long text"] * 600, **rows})
+        review = pq.ParquetFile(self.scratch / "data.parquet").metadata.row_group(0).column(0)
+        with (self.scratch / "data.parquet").open("r+b") as file:
+            file.seek(4)
+            file.write(b"\xff" * review.total_compressed_size)
+        self.assertEqual(self.model_of("data.parquet"), self.model_of(self.write_csv("data.csv", rows)))
+
+    def test_prepare_gives_the_same_directory(self):
+        rows = interactions()
+        for data in (self.write_csv("data.csv", rows), self.write_parquet("data.parquet", rows)):
+            self.run_well("prepare", data, "--split", 0.1, "--out", f"{data}.prepared")
+        self.assertEqual(self.digests("data.csv.prepared"), self.digests("data.parquet.prepared"))
+
+    def test_lists_are_written_as_parquet(self):
+        rows = interactions()
+        self.model_of(self.write_parquet("data.parquet", {**rows, "item": [f"i{item}" for item in rows["item"]]}))
+        self.write_parquet("users.parquet", {"name": ["a", "b"], "user_id": [7, 3]})
+        for command, types in ((("recommend", "model", "--users-file", "users.parquet"), ["int64", "string", "float"]),
+                               (("similar", "model", "--items", "all"), ["string", "string", "float"])):
+            expected = [line.split("\t") for line in self.run_well(*command).splitlines()]
+            self.run_well(*command, "--out", "out.parquet")
+            table = pq.read_table(self.scratch / "out.parquet")
+            self.assertEqual([str(field.type) for field in table.schema], types)
+            self.assertGreaterEqual(len(expected), 20)
+            for row, (first, second, score) in zip(table.to_pylist(), expected, strict=True):
+                self.assertEqual([str(cell) for cell in row.values()][:2], [first, second])
+                self.assertAlmostEqual(list(row.values())[2], float(score), places=4)
+        self.run_well("recommend", "model", "--users", "7,nobody", "--fallback", "popular", "--format", "parquet", "--out", "x")
+        self.assertEqual(set(pq.read_table(self.scratch / "x")["user"].to_pylist()), {"7", "nobody"})
+
+    def test_factors_are_exported_as_parquet(self):
+        self.model_of(self.write_parquet("data.parquet", interactions()))
+        self.run_well("export", "model", "--format", "text", "--out", "text")
+        for _ in range(2):
+            self.run_well("export", "model", "--out", "factors.parquet")
+        table = pq.read_table(self.scratch / "factors.parquet")
+        self.assertEqual(float(table.schema.metadata[b"mean"]), float((self.scratch / "text/mean.txt").read_text()))
+        self.assertEqual(table.num_rows, 90 + 70)
+        for row in table.to_pylist():
+            for name, values in ((f"{row['kind']}s", row["features"]), (f"{row['kind']}_biases", [row["bias"]])):
+                lines = dict(line.split("\t", 1) for line in (self.scratch / f"text/{name}.txt").read_text().splitlines())
+                stored = pa.array([float(cell) for cell in lines[str(row["id"])].split("\t")], pa.float32())
+                self.assertEqual(values, stored.to_pylist())
+        self.assert_rejected("is not a Concerto export", "export", "model", "--out", "data.parquet")
+
+
+class WithoutTheModuleTest(ProgramTest):
+    def test_the_error_says_what_to_install(self):
+        (self.scratch / "data.parquet").write_bytes(b"PAR1\x15\x04\x00\x00PAR1")
+        with unittest.mock.patch.dict("os.environ", CONCERTO_ARROW_MODULE="none.so"):
+            finished = self.call("inspect", "data.parquet")
+        self.assertEqual(finished.returncode, 2)
+        self.assertIn('pip install "concerto-mf[parquet]"', finished.stderr)
+
+
+if __name__ == "__main__":
+    unittest.main()
