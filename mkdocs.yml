@@ -49,6 +49,7 @@ nav:
   - Data:
       - docs/data.md
       - docs/files.md
+      - docs/parquet.md
   - Training:
       - docs/training.md
       - docs/softmax.md
