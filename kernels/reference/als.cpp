@@ -9,8 +9,9 @@
 namespace concerto::reference {
 namespace {
 
-std::vector<double> solve_exactly(const RowSystem& system) {
+std::vector<double> solve_exactly(const RowSystem& system, const Objective& objective) {
   std::vector<double> a = system.matrix(0, system.right().size());
+  if (objective.nonnegative) return solve_nonnegative(a, system.right());
   std::vector<double> x = system.right();
   solve_symmetric(a, x);
   return x;
@@ -38,8 +39,8 @@ void ReferenceBackend::solve_rows(const SolveStep& step) {
       continue;
     }
     const auto apply = [&](std::span<const double> x) { return system.apply(x); };
-    std::vector<double> x = step.inner == InnerSolver::kCholesky
-                                ? solve_exactly(system)
+    std::vector<double> x = step.inner == InnerSolver::kCholesky || step.objective.nonnegative
+                                ? solve_exactly(system, step.objective)
                                 : solve_by_cg(apply, system.right(), previous, step.cg_steps, step.cg_tolerance);
     double bias = system.bias(x);
     for (std::size_t c = 0; c < x.size(); ++c) x[c] += step.momentum * (x[c] - previous[c]);

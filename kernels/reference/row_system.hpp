@@ -51,6 +51,9 @@ class RowSystem {
 /// rows.
 void solve_symmetric(std::vector<double>& a, std::vector<double>& b);
 
+/// The x >= 0 that minimizes x.a x / 2 - b.x, for a symmetric positive semidefinite matrix `a`.
+[[nodiscard]] std::vector<double> solve_nonnegative(std::span<const double> a, std::span<const double> b);
+
 using LinearMap = std::function<std::vector<double>(std::span<const double>)>;
 /// Hestenes and Stiefel's method from `x` for apply(x) = right: at most `steps` steps, none once |residual|^2 is
 /// negligible beside |right|^2, |residual| is at most `tolerance` of the first one, or the direction is not one of

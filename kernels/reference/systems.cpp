@@ -80,7 +80,9 @@ void ReferenceBackend::solve_systems(const SystemsStep& step) {
       }
     }
     std::vector<double> x = right;
-    if (step.inner == InnerSolver::kCholesky) {
+    if (step.objective.nonnegative) {
+      x = solve_nonnegative(a, right);
+    } else if (step.inner == InnerSolver::kCholesky) {
       solve_symmetric(a, x);
     } else {
       const auto apply = [&](std::span<const double> p) {

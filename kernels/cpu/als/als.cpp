@@ -38,7 +38,9 @@ void CpuBackend::solve_rows(const SolveStep& step) {
                 "solver.inner");
   }
   if (step.rows.size() == 0) return;
-  if (step.inner == InnerSolver::kCholesky) {
+  if (step.objective.nonnegative) {
+    solve_rows_exactly(pool_, view, step.rows, nullptr);
+  } else if (step.inner == InnerSolver::kCholesky) {
     solve_rows_exactly(pool_, view, step.rows, turned_table(pool_, step, view));
   } else {
     solve_rows_by_cg(pool_, view, step.rows);

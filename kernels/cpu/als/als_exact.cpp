@@ -19,6 +19,7 @@
 
 #include "als/batched_cholesky-inl.h"
 #include "als/cholesky-inl.h"
+#include "als/nonnegative-inl.h"
 #include "als/rows-inl.h"
 #include "als/short_rows-inl.h"
 
@@ -31,13 +32,13 @@ static_assert(kMostBatchedSize < 128, "batches take rows that are as far apart a
 class ExactSolver {
  public:
   ExactSolver(const RowStep& step, const TurnedTable* turned)
-      : step_(step), short_rows_(step, turned), waiting_(step.width / ShortRows::kSizeStep) {
+      : step_(step), short_rows_(step, turned), nonnegative_(step), waiting_(step.width / ShortRows::kSizeStep) {
     allocate_system(scratch_, step);
   }
 
   void add(RowIndex row) {
     if (step_.counted(row) == 0.0) return clear_row(step_, row);
-    const std::size_t size = short_rows_.size_of(row);
+    const std::size_t size = step_.objective.nonnegative ? 0 : short_rows_.size_of(row);
     if (size == 0) return form(row);
     std::vector<RowIndex>& rows = waiting_[size / ShortRows::kSizeStep];
     rows.push_back(row);
@@ -125,13 +126,18 @@ class ExactSolver {
     for (std::size_t i = 0; i < step_.rank; ++i) system[i * apart + i] += penalty;
     for (std::size_t i = step_.rank; i < width; ++i) system[i * apart + i] = 1.0F;
     formed_.push_back({row, bias});
-    if (formed_.size() == at_a_time(width)) solve_formed();
+    if (formed_.size() == at_a_time(width) || step_.objective.nonnegative) solve_formed();
   }
 
   void solve_formed() {
     if (formed_.empty()) return;
     const std::size_t width = step_.width;
-    solve(scratch_.system.data(), width, 1);
+    float* const first = scratch_.system.data();
+    if (step_.objective.nonnegative) {
+      nonnegative_.solve(first, first + width * system_step(width), step_.target + formed_.front().row * width);
+    } else {
+      solve(first, width, 1);
+    }
     for (std::size_t u = 0; u < formed_.size(); ++u) {
       const auto& [row, bias] = formed_[u];
       const float* x = scratch_.system.data() + u * floats(width) + width * system_step(width);
@@ -144,6 +150,7 @@ class ExactSolver {
 
   const RowStep& step_;
   ShortRows short_rows_;
+  NonnegativeSolver nonnegative_;
   std::vector<std::vector<RowIndex>> waiting_;  ///< short rows, by the size of their systems
   std::vector<Formed> formed_;                  ///< the others, whose systems are in the scratch
   RowScratch scratch_;

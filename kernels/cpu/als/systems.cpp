@@ -8,6 +8,7 @@
 #include <hwy/highway.h>
 
 #include "als/cholesky-inl.h"
+#include "als/nonnegative-inl.h"
 #include "als/rows-inl.h"
 #include "als/summed_systems.hpp"
 #include "core/row_system.hpp"
@@ -64,7 +65,8 @@ HWY_INLINE void solve_by_cg(const RowStep& step, const float* system, const floa
 }
 
 /// Solves one row from its sums. False if its system is not positive definite in float.
-bool solve_summed(const RowStep& step, const SummedSystems& summed, RowIndex row, RowScratch& scratch) {
+bool solve_summed(const RowStep& step, const SummedSystems& summed, RowIndex row, RowScratch& scratch,
+                  NonnegativeSolver& nonnegative) {
   const std::size_t width = step.width;
   const std::size_t apart = system_step(width);
   const std::size_t rank = step.rank;
@@ -97,7 +99,9 @@ bool solve_summed(const RowStep& step, const SummedSystems& summed, RowIndex row
   for (std::size_t i = 0; i < rank; ++i) system[i * apart + i] += penalty;
   for (std::size_t i = rank; i < width; ++i) system[i * apart + i] = 1.0F;
   float* x = right;
-  if (summed.exactly) {
+  if (step.objective.nonnegative) {
+    nonnegative.solve(system, x, step.target + row * width);
+  } else if (summed.exactly) {
     if (!factor(system, width, apart, scratch.inverses.data())) return false;
     solve_factored(system, width, apart, scratch.inverses.data(), x);
   } else {
@@ -115,10 +119,11 @@ bool solve_summed(const RowStep& step, const SummedSystems& summed, RowIndex row
 
 /// The first row of a run whose system was not positive definite, or kNoRow.
 RowIndex solve_summed_run(const RowStep& step, const SummedSystems& summed, RowRange rows, RowScratch& scratch) {
+  NonnegativeSolver nonnegative(step);
   for (RowIndex row = rows.begin; row < rows.end; ++row) {
     if (summed.counted(row) == 0.0) {
       clear_row(step, row);
-    } else if (!solve_summed(step, summed, row, scratch)) {
+    } else if (!solve_summed(step, summed, row, scratch, nonnegative)) {
       return row;
     }
   }

@@ -1,9 +1,13 @@
 // One ALS step: rows of the target against the fixed side. Ranks whose systems fit shared memory in one fused pass a
 // row (row_solver.cuh), larger ones in batches (als_large.cu).
+#include <algorithm>
+
 #include "concerto/base/error.hpp"
 
 #include "als/large/als_large.hpp"
+#include "als/nonnegative.hpp"
 #include "als/rows/row_solver.cuh"
+#include "als/systems.hpp"
 #include "core/row_terms.hpp"
 
 namespace concerto::cuda {
@@ -18,7 +22,7 @@ std::uint32_t* CudaBackend::failed_row(RowSystem system, const RatingsBuffer& ra
 
 void CudaBackend::solve_rows(const SolveStep& step) {
   solve_ranges(step, {&step.rows, 1});
-  if (step.inner == InnerSolver::kCholesky) finish();
+  if (step.inner == InnerSolver::kCholesky || step.objective.nonnegative) finish();
 }
 
 void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> ranges) {
@@ -36,6 +40,21 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
                 "cholesky is limited to rank " + std::to_string(kMaxCholeskyRank) +
                     R"(; set solver.inner = "cg" or solver.kind = "subspace")",
                 "solver.inner");
+  }
+  if (step.objective.nonnegative) {  // Batches of rows are summed, and then solved from their sums.
+    SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
+    a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);
+    const std::uint32_t most = systems_at_a_time(rank, widest_system(facts_));
+    const std::size_t floats = SystemLayout{rank, step.objective.biases}.floats();
+    for (const RowRange rows : ranges) {
+      for (RowRange batch{rows.begin, rows.begin}; batch.end < rows.end;) {
+        batch = {batch.end, batch.end + std::min(rows.end - batch.end, most)};
+        float* const systems = systems_.at_least(pool_, batch.size() * floats, "the systems of non-negative rows");
+        sum_systems_into({step.ratings, step.fixed, batch, step.objective}, systems);
+        solve_nonnegative_rows(stream_, a, batch, systems);
+      }
+    }
+    return;
   }
   if (rank > widest_system(facts_)) {
     SolveStep part = step;

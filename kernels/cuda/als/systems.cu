@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/compute/system_checks.hpp"
 
+#include "als/nonnegative.hpp"
 #include "als/rows/row_solver.cuh"
 #include "als/systems.cuh"
 #include "als/systems.hpp"
@@ -201,6 +202,10 @@ void CudaBackend::solve_systems_from(const SystemsStep& step, const SystemRows& 
   for (RowIndex done = 0; done < step.rows.size(); done += most) {
     const RowRange batch{done, std::min(step.rows.size(), done + most)};
     const float* systems = on_device(step.systems.subspan(done * layout.floats(), batch.size() * layout.floats()));
+    if (step.objective.nonnegative) {
+      solve_nonnegative_rows(stream_, a, batch, systems);
+      continue;
+    }
     if (layout.rank > widest) {
       solve_large_systems(pool_, stream_, a, step.counts, batch, systems);
       continue;
@@ -211,6 +216,7 @@ void CudaBackend::solve_systems_from(const SystemsStep& step, const SystemRows& 
     launch(stream_, "unpack_systems", unpack_systems, {.grid_x = batch.size(), .block = kBlock}, systems, layout, sums);
     solve_summed_rows(stream_, a, std::exchange(next, next + solved), solved, batch.begin, sums);
   }
+  if (step.objective.nonnegative) clear_rows(stream_, rows.without_entries, target);
 }
 
 }  // namespace concerto::cuda

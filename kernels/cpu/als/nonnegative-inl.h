@@ -1,0 +1,166 @@
+// Non-negative least squares for one row's system: minimizes x.A x / 2 - b.x subject to x >= 0.
+//
+// Block principal pivoting (Judice and Pires 1994; Kim and Park 2011) guesses which factors are positive, solves the
+// system of those factors by Cholesky factorization, and exchanges the factors that violate the optimality conditions.
+// A few sweeps of coordinate descent from the row's previous value give the first guess. Coordinate descent also
+// finishes the rows whose systems are singular, or whose exchanges do not end because of rounding.
+
+#if defined(CONCERTO_KERNELS_CPU_NONNEGATIVE_INL_H_) == defined(HWY_TARGET_TOGGLE)
+#ifdef CONCERTO_KERNELS_CPU_NONNEGATIVE_INL_H_
+#undef CONCERTO_KERNELS_CPU_NONNEGATIVE_INL_H_
+#else
+#define CONCERTO_KERNELS_CPU_NONNEGATIVE_INL_H_
+#endif
+
+#include <algorithm>
+#include <cmath>
+#include <vector>
+
+#include "als/cholesky-inl.h"
+#include "core/row_system.hpp"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+/// One thread's solver. It allocates its memory for the first row.
+class NonnegativeSolver {
+ public:
+  explicit NonnegativeSolver(const RowStep& step) : rank_(step.rank), width_(step.width), apart_(system_step(width_)) {}
+
+  /// Replaces `right` by the solution. `system` has its upper triangle, and gets its lower one. `previous` is where the
+  /// search starts. Both vectors have zero padding.
+  HWY_NOINLINE void solve(float* system, float* right, const float* previous) {
+    if (x_.empty()) allocate();
+    for (std::size_t i = 0; i < rank_; ++i) {
+      for (std::size_t j = 0; j < i; ++j) system[i * apart_ + j] = system[j * apart_ + i];
+    }
+    system_ = system;
+    right_ = right;
+    const float largest = *std::max_element(right, right + rank_);
+    if (largest <= 0.0F) {
+      std::fill_n(right, rank_, 0.0F);
+      return;
+    }
+    tolerance_ = kTolerance * largest;
+    for (std::size_t c = 0; c < rank_; ++c) x_[c] = previous[c] > 0.0F ? previous[c] : 0.0F;
+    descend(kFirstSweeps);
+    start_ = x_;
+    if (!pivot()) {
+      x_ = start_;
+      for (int round = 0; round < kMostRounds && !descend(kSweepsOfARound); ++round) {
+      }
+    }
+    std::copy_n(x_.data(), rank_, right);
+  }
+
+ private:
+  /// A residual below this fraction of the right side's largest element is rounding.
+  static constexpr float kTolerance = 1e-6F;
+  static constexpr int kFirstSweeps = 3;
+  static constexpr int kSweepsOfARound = 20;
+  static constexpr int kMostRounds = 100;
+  static constexpr int kMostExchanges = 100;
+  /// So many exchanges of all violating factors may fail to reduce their number. Then one is exchanged at a time.
+  static constexpr int kPatience = 3;
+
+  void allocate() {
+    for (AlignedVector<float>* vector : {&x_, &residual_, &reduced_right_}) vector->assign(width_, 0.0F);
+    reduced_.assign(width_ * (width_ + 16), 0.0F);
+    inverses_.resize(width_ * 16);
+    is_free_.resize(rank_);
+  }
+
+  void compute_residual() {
+    std::copy_n(right_, width_, residual_.data());
+    for (std::size_t c = 0; c < rank_; ++c) {
+      if (x_[c] != 0.0F) scale_add(-x_[c], system_ + c * apart_, 1.0F, residual_.data(), width_);
+    }
+  }
+
+  /// Returns true if x was optimal during a whole sweep.
+  bool descend(int sweeps) {
+    compute_residual();
+    for (int sweep = 0; sweep < sweeps; ++sweep) {
+      float violation = 0.0F;
+      for (std::size_t c = 0; c < rank_; ++c) {
+        const float curvature = system_[c * apart_ + c];
+        const float step = curvature > 0.0F ? std::max(residual_[c] / curvature, -x_[c]) : -x_[c];
+        if (step == 0.0F) continue;
+        violation = std::max(violation, std::fabs(step * curvature));
+        x_[c] += step;
+        scale_add(-step, system_ + c * apart_, 1.0F, residual_.data(), width_);
+      }
+      if (violation <= tolerance_) return true;
+    }
+    return false;
+  }
+
+  /// Solves for the free factors, with the others at zero. Returns false if their system is singular.
+  HWY_NOINLINE bool solve_free() {
+    free_.clear();
+    for (std::uint32_t c = 0; c < rank_; ++c) {
+      if (is_free_[c] != 0) free_.push_back(c);
+    }
+    std::ranges::fill(x_, 0.0F);
+    if (free_.empty()) return true;
+    constexpr std::size_t kSizeStep = std::max(kBlock, kLanes);
+    const std::size_t size = (free_.size() + kSizeStep - 1) / kSizeStep * kSizeStep;
+    const std::size_t apart = system_step(size);
+    std::fill_n(reduced_.data(), size * apart, 0.0F);
+    std::fill_n(reduced_right_.data(), size, 0.0F);
+    for (std::size_t i = 0; i < free_.size(); ++i) {
+      const float* const from = system_ + free_[i] * apart_;
+      for (std::size_t j = i; j < free_.size(); ++j) reduced_[i * apart + j] = from[free_[j]];
+      reduced_right_[i] = right_[free_[i]];
+    }
+    for (std::size_t i = free_.size(); i < size; ++i) reduced_[i * apart + i] = 1.0F;
+    if (!factor(reduced_.data(), size, apart, inverses_.data())) return false;
+    solve_factored(reduced_.data(), size, apart, inverses_.data(), reduced_right_.data());
+    for (std::size_t i = 0; i < free_.size(); ++i) x_[free_[i]] = reduced_right_[i];
+    return std::ranges::all_of(x_, [](float value) { return std::isfinite(value); });
+  }
+
+  /// Returns true if it has found the solution.
+  bool pivot() {
+    for (std::size_t c = 0; c < rank_; ++c) is_free_[c] = x_[c] > 0.0F ? 1 : 0;
+    std::size_t fewest = rank_ + 1;
+    int patience = kPatience;
+    for (int exchange = 0; exchange < kMostExchanges && solve_free(); ++exchange) {
+      compute_residual();
+      violating_.clear();
+      for (std::uint32_t c = 0; c < rank_; ++c) {
+        if (is_free_[c] != 0 ? x_[c] < 0.0F : residual_[c] > tolerance_) violating_.push_back(c);
+      }
+      if (violating_.empty()) return true;
+      if (violating_.size() < fewest) {
+        fewest = violating_.size();
+        patience = kPatience;
+      } else if (patience-- <= 0) {
+        violating_ = {violating_.back()};
+      }
+      for (const std::uint32_t c : violating_) is_free_[c] ^= 1U;
+    }
+    return false;
+  }
+
+  std::size_t rank_;
+  std::size_t width_;
+  std::size_t apart_;
+  const float* system_ = nullptr;
+  const float* right_ = nullptr;
+  float tolerance_ = 0.0F;
+  AlignedVector<float> x_;
+  AlignedVector<float> start_;     ///< x before the exchanges
+  AlignedVector<float> residual_;  ///< b - A x
+  AlignedVector<float> reduced_;   ///< the system of the free factors
+  AlignedVector<float> reduced_right_;
+  AlignedVector<float> inverses_;
+  std::vector<std::uint8_t> is_free_;
+  std::vector<std::uint32_t> free_;
+  std::vector<std::uint32_t> violating_;
+};
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#endif  // per-target include guard

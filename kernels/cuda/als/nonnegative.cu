@@ -1,0 +1,211 @@
+// Non-negative least squares for the systems of rows: minimizes x.A x / 2 - b.x subject to x >= 0, one warp a row.
+//
+// Each round is a sweep of coordinate descent, which frees the factors that should be positive, followed by conjugate
+// gradient on the positive factors, which drops those that reach zero (after Polyak 1969). No step raises the loss. The
+// method needs only products with A, so A stays in device memory as its summed system, and any rank fits.
+#include "als/nonnegative.hpp"
+#include "als/systems.cuh"
+#include "device/launch.cuh"
+
+namespace concerto::cuda {
+namespace {
+
+constexpr unsigned kNonnegativeBlock = 32;
+constexpr unsigned kNonnegativeVectors = 5;
+constexpr unsigned kMostNonnegativeRounds = 100;
+/// A squared residual below this fraction of the squared right side is rounding.
+constexpr float kNegligibleResidual = 4e-14F;
+
+/// One row's problem. Its vectors are in shared memory, and a thread writes only the elements that are its own.
+class NonnegativeRow {
+ public:
+  __device__ NonnegativeRow(const SystemArguments& a, RowIndex row, const float* system)
+      : system_(system),
+        gram_(a.gram),
+        gram_stride_(static_cast<unsigned>(a.gram_stride)),
+        rank_(a.width),
+        base_(a.base),
+        penalty_(a.penalties[row]),
+        x_(reinterpret_cast<float*>(dynamic_shared())) {
+    const SystemLayout layout{rank_, a.bias_divisors != nullptr};
+    if (layout.biases && a.bias_divisors[row] > 0.0F) {
+      sum_ = system + layout.bias_sum();
+      inverse_ = 1.0F / a.bias_divisors[row];
+      residual_sum_ = system[layout.residual()];
+    }
+    float squares = 0.0F;
+    float positive = 0.0F;
+    for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+      const float value = system[layout.right() + c] - (sum_ != nullptr ? sum_[c] * residual_sum_ * inverse_ : 0.0F);
+      right()[c] = value;
+      squares += value * value;
+      positive += value > 0.0F ? 1.0F : 0.0F;
+    }
+    negligible_ = kNegligibleResidual * total(squares);
+    const bool is_zero = total(positive) == 0.0F;
+    for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+      x_[c] = is_zero ? 0.0F : fmaxf(a.target[row * a.target_stride + c], 0.0F);
+    }
+  }
+
+  __device__ void solve() {
+    // Rounding can keep the residual above the threshold. Two rounds with the same positive factors also end the
+    // search.
+    unsigned unchanged = 0;
+    for (unsigned round = 0; round < kMostNonnegativeRounds && unchanged < 2 && !is_optimal(); ++round) {
+      const bool has_changed = sweep();
+      const bool has_dropped = minimize_positive();
+      unchanged = has_changed || has_dropped ? 0 : unchanged + 1;
+    }
+  }
+
+  __device__ void write(const SystemArguments& a, RowIndex row) const {
+    float product = 0.0F;
+    for (unsigned c = threadIdx.x; sum_ != nullptr && c < rank_; c += kNonnegativeBlock) product += sum_[c] * x_[c];
+    product = total(product);
+    if (a.bias_divisors == nullptr || sum_ != nullptr) return write_row(a, row, x_, residual_sum_, product);
+    SystemArguments without_bias = a;  // The row has no entries, and its divisor is 0.
+    without_bias.bias_divisors = nullptr;
+    write_row(without_bias, row, x_, 0.0F, 0.0F);
+    if (threadIdx.x == 0) a.target_biases[row] = 0.0F;
+  }
+
+ private:
+  [[nodiscard]] __device__ float* right() const { return x_ + rank_; }
+  [[nodiscard]] __device__ float* residual() const { return right() + rank_; }
+  [[nodiscard]] __device__ float* direction() const { return residual() + rank_; }
+  [[nodiscard]] __device__ float* image() const { return direction() + rank_; }
+
+  __device__ static float total(float value) { return block_sum(value, nullptr); }
+  __device__ static float least(float value) {
+    for (unsigned step = 16; step > 0; step /= 2) value = fminf(value, __shfl_xor_sync(0xffffffffU, value, step));
+    return value;
+  }
+
+  [[nodiscard]] __device__ float element(unsigned r, unsigned c) const {
+    float value = system_[upper_place(rank_, min(r, c), max(r, c))];
+    if (gram_ != nullptr) value += base_ * gram_[r * gram_stride_ + c];
+    if (sum_ != nullptr) value -= sum_[r] * sum_[c] * inverse_;
+    return r == c ? value + penalty_ : value;
+  }
+
+  /// image = A p
+  __device__ void multiply(const float* p) const {
+    __syncthreads();
+    for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+      float sum = 0.0F;
+      for (unsigned r = 0; r < rank_; ++r) {
+        if (p[r] != 0.0F) sum += element(r, c) * p[r];
+      }
+      image()[c] = sum;
+    }
+    __syncthreads();
+  }
+
+  /// Computes the residual b - A x afresh, and checks the optimality conditions.
+  [[nodiscard]] __device__ bool is_optimal() const {
+    multiply(x_);
+    float violation = 0.0F;
+    for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+      const float value = right()[c] - image()[c];
+      residual()[c] = value;
+      if (x_[c] > 0.0F || value > 0.0F) violation += value * value;
+    }
+    return !(total(violation) > negligible_);
+  }
+
+  /// Returns true if a factor left zero or reached it.
+  [[nodiscard]] __device__ bool sweep() const {
+    bool has_changed = false;
+    for (unsigned k = 0; k < rank_; ++k) {
+      __syncthreads();
+      const float before = x_[k];
+      const float curvature = element(k, k);
+      const float after = curvature > 0.0F ? fmaxf(before + residual()[k] / curvature, 0.0F) : 0.0F;
+      __syncthreads();
+      if (after == before) continue;
+      has_changed = has_changed || (after > 0.0F) != (before > 0.0F);
+      for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+        residual()[c] -= (after - before) * element(k, c);
+        if (c == k) x_[c] = after;
+      }
+    }
+    return has_changed;
+  }
+
+  /// Conjugate gradient, which starts again whenever a factor reaches zero. Returns true if one did.
+  [[nodiscard]] __device__ bool minimize_positive() const {
+    bool has_dropped = false;
+    float previous_norm = 0.0F;  // 0: there is no previous direction
+    for (unsigned step = 0; step < 4 * rank_ + 16; ++step) {
+      float norm = 0.0F;
+      for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+        if (x_[c] > 0.0F) norm += residual()[c] * residual()[c];
+      }
+      norm = total(norm);
+      if (!(norm > 0.25F * negligible_)) break;
+      for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+        const float kept = previous_norm > 0.0F ? norm / previous_norm * direction()[c] : 0.0F;
+        direction()[c] = x_[c] > 0.0F ? residual()[c] + kept : 0.0F;
+      }
+      multiply(direction());
+      float curvature = 0.0F;
+      for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) curvature += direction()[c] * image()[c];
+      curvature = total(curvature);
+      if (!(curvature > 0.0F)) break;
+      const bool is_blocked = advance(norm / curvature);
+      has_dropped = has_dropped || is_blocked;
+      previous_norm = is_blocked ? 0.0F : norm;
+    }
+    return has_dropped;
+  }
+
+  /// Moves x along the direction, by `wanted` or until a factor reaches zero. Returns true in the second case.
+  [[nodiscard]] __device__ bool advance(float wanted) const {
+    float length = wanted;
+    for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+      if (direction()[c] < 0.0F) length = fminf(length, -x_[c] / direction()[c]);
+    }
+    length = least(length);
+    for (unsigned c = threadIdx.x; c < rank_; c += kNonnegativeBlock) {
+      const bool reaches_zero = direction()[c] < 0.0F && -x_[c] / direction()[c] <= length;
+      x_[c] = reaches_zero ? 0.0F : fmaxf(x_[c] + length * direction()[c], 0.0F);
+      residual()[c] -= length * image()[c];
+    }
+    return length < wanted;
+  }
+
+  const float* system_;
+  const float* gram_;           ///< null for explicit objectives
+  const float* sum_ = nullptr;  ///< s of row_system.cuh; null without biases
+  unsigned gram_stride_;
+  unsigned rank_;
+  float base_;
+  float penalty_;
+  float inverse_ = 0.0F;       ///< 1 / d
+  float residual_sum_ = 0.0F;  ///< q
+  float negligible_ = 0.0F;
+  float* x_;  ///< The other vectors follow it.
+};
+
+__global__ void __launch_bounds__(kNonnegativeBlock)
+    solve_nonnegative(SystemArguments a, RowIndex first_row, const float* systems) {
+  const SystemLayout layout{a.width, a.bias_divisors != nullptr};
+  NonnegativeRow row(a, first_row + blockIdx.x, systems + blockIdx.x * layout.floats());
+  row.solve();
+  row.write(a, first_row + blockIdx.x);
+}
+
+}  // namespace
+
+void solve_nonnegative_rows(const Stream& stream, const SystemArguments& arguments, RowRange rows,
+                            const float* systems) {
+  CONCERTO_CHECK(arguments.momentum == 0.0F, "momentum would make factors negative");
+  launch(stream, "solve_nonnegative", solve_nonnegative,
+         {.grid_x = rows.size(),
+          .block = kNonnegativeBlock,
+          .shared_bytes = std::size_t{kNonnegativeVectors} * arguments.width * sizeof(float)},
+         arguments, rows.begin, systems);
+}
+
+}  // namespace concerto::cuda

@@ -1,0 +1,15 @@
+// Rows with non-negative factors (Objective::nonnegative), from their summed systems.
+#pragma once
+
+#include "core/cuda_backend.hpp"
+
+namespace concerto::cuda {
+
+struct SystemArguments;
+
+/// Solves `rows` of the arguments' target, starting from their present values. `systems` is in device memory, has the
+/// layout of SystemLayout, and begins with the system of rows.begin. A row whose system is zero becomes zero.
+void solve_nonnegative_rows(const Stream& stream, const SystemArguments& arguments, RowRange rows,
+                            const float* systems);
+
+}  // namespace concerto::cuda
