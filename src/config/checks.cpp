@@ -47,6 +47,7 @@ class Checker {
       }
     } else {
       if (config_.model.biases) fail("model.biases", "model.biases needs model.objective = \"explicit\"");
+      if (!config_.model.center) fail("model.center", "model.center = false needs model.objective = \"explicit\"");
       if (config_.solver.kind == "sgd") {
         fail("solver.kind",
              "solver.kind = \"sgd\" needs model.objective = \"explicit\"; for implicit feedback use \"als\" or "
@@ -89,11 +90,25 @@ class Checker {
     }
   }
 
+  void nonnegative_als() const {
+    const SolverConfig& solver = config_.solver;
+    const char* const key = "model.nonnegative";
+    if (config_.model.loss != "squared") fail(key, R"(model.nonnegative needs model.loss = "squared")");
+    if (solver.kind != "als") fail(key, R"(model.nonnegative needs solver.kind = "als", or "sgd" for ratings)");
+    if (solver.momentum > 0.0 || solver.accelerate) {
+      fail(key,
+           fmt::format("model.nonnegative cannot be combined with {0}, which can make factors negative; remove {0}",
+                       solver.accelerate ? "solver.accelerate" : "solver.momentum"));
+    }
+    if (config_.model.rank > kHighestCholeskyRank) {
+      fail(key, fmt::format("non-negative ALS supports at most {} factors, not {}; lower model.rank",
+                            kHighestCholeskyRank, config_.model.rank));
+    }
+  }
+
   void solver() const {
     const SolverConfig& solver = config_.solver;
-    if (config_.model.nonnegative && solver.kind != "sgd") {
-      fail("model.nonnegative", "model.nonnegative needs solver.kind = \"sgd\"");
-    }
+    if (config_.model.nonnegative && solver.kind != "sgd") nonnegative_als();
     if (solver.momentum > 0.0 && solver.kind != "als") {
       fail("solver.momentum", "solver.momentum needs solver.kind = \"als\"");
     }

@@ -217,7 +217,11 @@ const std::vector<KeyRule>& rules() {
        "For the softmax loss: an item's probability is multiplied by its number of interactions to this power. With 0, "
        "scores are plain cosines. By default it is chosen from the data."},
       {"model.nonnegative", FlagKey{at<&Config::model, &ModelConfig::nonnegative>},
-       "Whether to keep all factors non-negative. Needs solver.kind = \"sgd\"."},
+       "Whether to keep all factors non-negative. Needs the squared loss, and solver.kind = \"sgd\" or \"als\". ALS "
+       "then solves each row exactly, and supports at most 1,024 factors."},
+      {"model.center", FlagKey{at<&Config::model, &ModelConfig::center>},
+       "Whether to subtract the mean rating before the factorization, and add it to every score. If false, the model's "
+       "mean is 0, as in Spark. Explicit objective only."},
       {"model.seed", LongCountKey{at<&Config::model, &ModelConfig::seed>, kMostInteger},
        "The random seed of the initial factors, the order of SGD updates and the sampled negatives."},
       {"model.init_stddev", RealKey{at<&Config::model, &ModelConfig::init_stddev>, kPositive},

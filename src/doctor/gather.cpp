@@ -195,7 +195,7 @@ void run_gpu_check(const Config& config, Rank ranks, std::optional<MemoryShape> 
       shape = memory_shape(train_options(config));
       shape->users = kNoRow;
     }
-    shape->sums_systems = ranks > 1;
+    shape->sums_systems = shape->sums_systems || ranks > 1;
     facts.gpu_failure = check_gpu(config.compute, *shape);
   } catch (const Error& error) {
     facts.is_gpu_checked = false;

@@ -178,6 +178,7 @@ Json objective_json(const Objective& objective) {
   json["unobserved_weight"] = objective.unobserved_weight;
   json["alpha"] = objective.alpha;
   json["confidence"] = name_of(kConfidences, objective.confidence);
+  if (objective.nonnegative) json["nonnegative"] = true;
   if (!objective.is_softmax()) return json;
   json["temperature"] = objective.temperature;
   json["balance"] = objective.balance;
@@ -195,6 +196,7 @@ Objective objective_from(const Member& json) {
                       .unobserved_weight = json.at("unobserved_weight").not_negative(),
                       .alpha = json.at("alpha").not_negative(),
                       .confidence = json.at("confidence").word(kConfidences)};
+  objective.nonnegative = json.has("nonnegative") && json.at("nonnegative").flag();
   if (!objective.is_softmax()) return objective;
   objective.temperature = json.at("temperature").not_negative();
   objective.balance = json.at("balance").not_negative();

@@ -25,7 +25,8 @@ std::string settled_metrics(const std::optional<MetricValues>& measured) {
   return metrics_to_json(settled);
 }
 
-/// The keys that describe the model, as opposed to the files and machines of one run.
+}  // namespace
+
 std::vector<std::string> model_keys(std::vector<std::string> keys) {
   std::erase_if(keys, [](const std::string& key) {
     if (key.starts_with("data.")) return key == "data.train" || key == "data.test";
@@ -35,8 +36,6 @@ std::vector<std::string> model_keys(std::vector<std::string> keys) {
   std::ranges::sort(keys);
   return keys;
 }
-
-}  // namespace
 
 Model trained_model(TrainResult& result, const TrainOptions& options, const Dataset& train, const Config& config) {
   Model model;

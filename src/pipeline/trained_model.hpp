@@ -2,6 +2,8 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
+#include <vector>
 
 #include "concerto/config/config.hpp"
 #include "concerto/data/dataset.hpp"
@@ -12,6 +14,12 @@
 #include "setup/provenance.hpp"
 
 namespace concerto {
+
+/// A model whose training values are unknown has the range from minus this number to this number, which clips nothing.
+inline constexpr float kUnknownValueBound = 1e30F;
+
+/// Returns those of `keys` that describe the model, as opposed to the files and machines of one run.
+[[nodiscard]] std::vector<std::string> model_keys(std::vector<std::string> keys);
 
 /// Moves the tables out of `result`. Id maps are for the caller to add, who may be one of several ranks. Metrics have
 /// as many digits as do not depend on how many ranks added them up. `config`: what the model remembers of its settings.

@@ -27,6 +27,9 @@ std::string why_unused_by_solver(const std::string& key, const Config& config) {
     return fmt::format(R"(with solver.kind = "{}")", solver.kind);
   }
   if (key == "solver.cg_steps" && solver.inner == "cholesky") return R"(with solver.inner = "cholesky")";
+  const bool is_of_cg =
+      key == "solver.cg_steps" || key == "solver.cg_tolerance" || (key == "solver.inner" && solver.inner == "cg");
+  if (is_of_cg && config.model.nonnegative) return "with model.nonnegative";
   if (key == "data.split.seed" && config.data.split->by == "time") return R"(with data.split.by = "time")";
   return {};
 }

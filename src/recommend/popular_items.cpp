@@ -10,7 +10,8 @@ namespace concerto {
 void require_item_counts(const Model& model, const std::string& option) {
   if (!model.item_counts.empty()) return;
   throw Error(ErrorCode::kBadInput,
-              "the model has no item counts because an older version of Concerto wrote it; train the model again",
+              "the model has no item counts because it was imported or an older version of Concerto wrote it; train "
+              "the model again",
               option);
 }
 

@@ -61,6 +61,9 @@ TrainOptions train_options(const Config& given) {
   options.negatives = config.solver.negatives;
   options.is_warm = !config.model.warm_start.empty();
   options.inner = config.solver.inner == "cholesky" ? InnerSolver::kCholesky : InnerSolver::kCg;
+  options.center = config.model.center;
+  options.objective.nonnegative = options.nonnegative && options.solver == SolverKind::kAls;
+  if (options.objective.nonnegative) options.inner = InnerSolver::kCholesky;
   options.cg_steps = config.solver.cg_steps;
   options.cg_tolerance = config.solver.cg_tolerance;
   options.accelerate = config.solver.accelerate;
@@ -95,6 +98,7 @@ MemoryShape memory_shape(const TrainOptions& options) {
   shape.is_implicit = options.objective.needs_gram();
   shape.negatives = options.negatives;
   shape.slice = options.slice;
+  shape.sums_systems = options.objective.nonnegative;  // A GPU solves such rows from their summed systems.
   switch (options.solver) {
     case SolverKind::kSubspace:
       shape.solver = MemoryShape::Solver::kSubspace;

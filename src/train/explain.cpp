@@ -6,6 +6,7 @@
 #include <numeric>
 
 #include "concerto/base/check.hpp"
+#include "concerto/base/error.hpp"
 
 namespace concerto {
 namespace {
@@ -94,6 +95,10 @@ Explanation explain(const FactorTable& items, const Objective& objective, std::s
                     std::span<const float> values, RowIndex item, ThreadPool& pool) {
   CONCERTO_CHECK(values.empty() || values.size() == history.size(), "a value for each entry");
   if (objective.is_softmax()) return cosines_with(items, history, item);
+  if (objective.nonnegative) {
+    throw Error(ErrorCode::kUnsupported, "the scores of non-negative ALS need a backend; use Recommender::explain",
+                "model.nonnegative");
+  }
   const auto value_of = [&](std::size_t k) { return values.empty() ? 1.0F : values[k]; };
   const std::vector<double> wanted = vector_of(items, item);
   SymmetricMatrix system(wanted.size());

@@ -46,7 +46,8 @@ RowIndex LostRows::solve_batch(RowRange batch, std::span<const RowRange> rows, F
   RowStore store(*backend_, FactorTable({batch.size(), into.rank(), into.shape().biases}));
   FactorTable& table = store.factors();
   std::optional<ThreadPool> pool;
-  if (options_.nonnegative) pool.emplace(options_.threads > 0 ? options_.threads : default_threads());
+  const bool needs_descent = options_.nonnegative && !options_.objective.nonnegative;  // after SGD
+  if (needs_descent) pool.emplace(options_.threads > 0 ? options_.threads : default_threads());
   RowIndex solved = 0;
   for (const RowRange range : rows) {
     const RowRange local{range.begin - batch.begin, range.end - batch.begin};

@@ -43,8 +43,14 @@ void check_options(const TrainOptions& options) {
   if (options.stop_after > 0 && !options.stop_metric && options.metrics.empty()) {
     throw Error(ErrorCode::kBadInput, "early stopping needs a metric", "solver.stop_metric");
   }
-  if (options.nonnegative && options.solver != SolverKind::kSgd) {
-    refuse("non-negative factors require solver.kind = \"sgd\"", "model.nonnegative");
+  if (options.objective.nonnegative || (options.nonnegative && options.solver != SolverKind::kSgd)) {
+    if (options.solver != SolverKind::kAls || !options.nonnegative || !options.objective.nonnegative) {
+      refuse("non-negative factors need SGD, or ALS with `nonnegative` set in both the options and the objective",
+             "model.nonnegative");
+    }
+    if (options.inner != InnerSolver::kCholesky || options.momentum > 0.0 || options.accelerate) {
+      refuse("non-negative ALS needs the exact inner solver and no momentum", "model.nonnegative");
+    }
   }
   if (options.objective.biases && options.objective.is_implicit()) {
     refuse("biases are supported only for explicit ratings", "model.biases");

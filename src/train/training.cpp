@@ -69,7 +69,8 @@ void Training::take_facts() {
   const std::size_t chunks = chunk_count(run_.plan.users.rows);
   double mean = run_.objective.mean;
   if (!run_.objective.is_implicit() && run_.data.entries() > 0) {
-    mean = tree_sum(doubles_at(facts_, 0, chunks)) / static_cast<double>(run_.data.entries());
+    const double sum = run_.options.center ? tree_sum(doubles_at(facts_, 0, chunks)) : 0.0;
+    mean = sum / static_cast<double>(run_.data.entries());
   }
   take_facts(mean, run_.data.has_values() ? range_of_facts(chunks) : ValueRange{});
 }

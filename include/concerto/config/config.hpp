@@ -60,7 +60,7 @@ struct ModelConfig {
   std::optional<double> unobserved_weight;        ///< a0; implicit default 0.1 where neither is given
   std::optional<double> alpha;                    ///< excludes unobserved_weight
   std::string confidence = "one_plus";            ///< "one_plus", "product"
-  bool nonnegative = false;                       ///< sgd only
+  bool nonnegative = false;                       ///< sgd and als
   std::uint64_t seed = 1;
   double init_stddev = 0.1;  ///< divided by sqrt(rank)
   std::string warm_start;    ///< a model directory
@@ -71,6 +71,7 @@ struct ModelConfig {
   std::optional<double> temperature{};  ///< softmax only, like the next two
   std::optional<double> balance{};
   double popularity = 0.6;
+  bool center = true;  ///< explicit: whether the mean rating is subtracted before the factorization
 };
 
 struct SolverConfig {

@@ -46,6 +46,9 @@ struct Objective {
   double temperature = 0.1;  ///< softmax only, like the next two
   double balance = 1.0;
   double popularity = 0.0;
+  /// ALS minimizes each row's quadratic subject to x >= 0, whichever inner solver a step names. Biases stay
+  /// unconstrained. Steps must have no momentum, and at most 1,024 factors.
+  bool nonnegative = false;
 
   struct EntryWeights {
     float gram;  ///< may be negative

@@ -68,6 +68,7 @@ struct TrainOptions {
   bool keeps_empty_rows = false;    ///< rows without interactions keep their initial values until they are first solved
   std::uint32_t negatives = 512;    ///< softmax: the size of the samples in the last epoch
   bool is_warm = false;             ///< softmax: training starts from a model, so the temperature is constant
+  bool center = true;               ///< explicit: whether `objective.mean` is the mean rating, or else 0
 
   [[nodiscard]] constexpr SolverTraits traits() const noexcept { return traits_of(solver); }
 };

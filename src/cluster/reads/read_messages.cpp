@@ -130,6 +130,7 @@ std::vector<std::byte> encode_description(const JobDescription& description) {
   append_counted(out, model.item_ids.serialize());
   append_counted(out, model.item_counts);
   append_layout(out, description.blocks);
+  if (objective.nonnegative) append_numbers(out, std::uint8_t{1});
   return out;
 }
 
@@ -152,10 +153,12 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
   model.item_ids = IdMap::deserialize(in.bytes(in.number<std::uint64_t>()), kDescriptionPlace);
   model.item_counts = in.array<std::uint32_t>(in.number<std::uint64_t>());
   description.blocks = read_layout(in);
-  const bool is_sound = in.ok() && in.rest().empty() && description.rank > 0 && description.rank <= kHighestReadRank &&
-                        objective.kind <= ObjectiveKind::kImplicitSoftmax && objective.temperature > 0.0 &&
-                        objective.confidence <= Confidence::kProduct && std::isfinite(objective.mean) &&
-                        model.item_counts.size() == model.item_ids.size() &&
+  const bool has_flag = in.ok() && !in.rest().empty();  // Only non-negative ALS sends it.
+  objective.nonnegative = has_flag && read_truth(in);
+  const bool is_sound = in.ok() && in.rest().empty() && has_flag == objective.nonnegative && description.rank > 0 &&
+                        description.rank <= kHighestReadRank && objective.kind <= ObjectiveKind::kImplicitSoftmax &&
+                        objective.temperature > 0.0 && objective.confidence <= Confidence::kProduct &&
+                        std::isfinite(objective.mean) && model.item_counts.size() == model.item_ids.size() &&
                         covers_table(description.blocks, Side::kUsers, model.user_ids.size()) &&
                         covers_table(description.blocks, Side::kItems, model.item_ids.size());
   if (!is_sound) {

@@ -238,7 +238,7 @@ std::uint64_t WorkerMemory::bytes(const ShardedOptions& layout, Rank workers) co
 MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank workers) const {
   MemoryShape own = shape;
   own.entries = (own.entries + workers - 1) / workers;
-  own.sums_systems = layout.collective == Collective::kGrams;
+  own.sums_systems = own.sums_systems || layout.collective == Collective::kGrams;
   // Asynchronous workers keep global row numbers, because blocks change hands while they train.
   if (layout.is_partitioned && !layout.only_concludes) own.users = (own.users - 1) / workers + 1;
   return own;

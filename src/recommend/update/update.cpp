@@ -25,9 +25,12 @@ namespace concerto {
 namespace {
 
 void require_updatable(const Model& model, const UpdateData& data) {
-  if (std::ranges::count(json_leaves(json_object(model.config_json, "/model"), "the model's configuration"),
+  if (!model.objective.nonnegative &&
+      std::ranges::count(json_leaves(json_object(model.config_json, "/model"), "the model's configuration"),
                          std::pair<std::string, std::string>("nonnegative", "true")) > 0) {
-    throw Error(ErrorCode::kUnsupported, "an update cannot keep factors non-negative; train again with a warm start",
+    throw Error(ErrorCode::kUnsupported,
+                "an update cannot keep the factors of SGD non-negative; train again with a warm start, or use "
+                "solver.kind = \"als\"",
                 "model.nonnegative");
   }
   if (data.added.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", data.name);

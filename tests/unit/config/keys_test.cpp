@@ -88,7 +88,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("model": {"objective": "explicit", "loss": "squared", "rank": 64, "defaults": "fixed", "biases": false, "bias_regularization": null, )"
       R"("regularization": 0.07, "regularization_exponent": 1.0, "values": "ignore", "unobserved_weight": null, )"
       R"("alpha": null, "confidence": "one_plus", "temperature": null, "balance": null, "popularity": 0.6, )"
-      R"("nonnegative": false, "seed": 1, "init_stddev": 0.1, )"
+      R"("nonnegative": false, "center": true, "seed": 1, "init_stddev": 0.1, )"
       R"("warm_start": null, "half_life": null}, )"
       R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "cg_tolerance": 0.0, "slice": 128, "negatives": 512, )"
       R"("momentum": 0.0, "accelerate": false, "epochs": 15, )"
