@@ -81,7 +81,7 @@ class FittedModel:
 
     @property
     def mean_(self) -> float:
-        """The mean of the training ratings, or 0 for implicit feedback."""
+        """The mean of the training ratings, or 0 for implicit feedback and if "model.center" is False."""
         return self._fitted().mean()
 
     @property

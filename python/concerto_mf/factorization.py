@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from . import _engine, _training
+from . import _engine, _given, _training
 from ._answers import Answers
 from ._display import model_html
 from ._entries import is_text_file
@@ -132,6 +132,68 @@ class Factorization(Answers, FittedModel):
         self.workers = workers
         self.consistency = consistency
         self.checkpoints = checkpoints
+
+    @classmethod
+    def from_factors(cls, user_factors: Any, item_factors: Any, *, user_ids: Any = None, item_ids: Any = None,
+                     objective: str = "implicit", user_biases: Any = None, item_biases: Any = None, mean: float = 0.0,
+                     **parameters: Any) -> Factorization:
+        """Make a fitted model from factors that were trained elsewhere, for example by Spark or `implicit`.
+
+        The model can be queried, saved, served and passed to `fit` as `init_model`. It does not know which items the
+        users have seen, so pass `exclude` or `include_seen=True` to `recommend`.
+
+        Parameters
+        ----------
+        user_factors : array-like of shape (n_users, rank)
+            The user factors. They are copied as float32.
+        item_factors : array-like of shape (n_items, rank)
+            The item factors.
+        user_ids : array-like of shape (n_users,) or None, default=None
+            A distinct integer or string for each row of `user_factors`. None numbers the rows from 0.
+        item_ids : array-like of shape (n_items,) or None, default=None
+            The same for `item_factors`.
+        objective : {"explicit", "implicit"}, default="implicit"
+            What the factors were trained on.
+        user_biases : array-like of shape (n_users,) or None, default=None
+            For ratings: the user biases, if the model has any.
+        item_biases : array-like of shape (n_items,) or None, default=None
+            For ratings: the item biases.
+        mean : float, default=0.0
+            For ratings: a number that is added to every score. If it is 0, "model.center" defaults to False.
+        **parameters : dict
+            Other parameters of the constructor. Pass the `regularization`, `alpha` and `settings` that the factors
+            were trained with, because `recommend_from`, `explain` and `partial_fit` use them. Hyperparameters that
+            you do not set take their fixed defaults there.
+
+        Returns
+        -------
+        model : Factorization
+            The fitted estimator. Its rows are in the order of `user_ids_` and `item_ids_`, not in the given order.
+
+        Raises
+        ------
+        ValueError
+            If the shapes disagree, an id is repeated, a value is not finite, or a parameter is invalid.
+
+        Examples
+        --------
+        >>> model = Factorization.from_factors([[1, 0], [0, 1]], [[2, 0], [0, 3]], user_ids=["ann", "gus"],
+        ...                                    item_ids=["assam", "sencha"])
+        >>> model.recommend("gus", n=1, include_seen=True)[0].tolist()
+        ['sencha']
+        """
+        users = _given.side("user", user_factors, user_ids, user_biases)
+        items = _given.side("item", item_factors, item_ids, item_biases)
+        if parameters.get("rank") is None:
+            parameters["rank"] = users.factors.shape[1]
+        model = cls(objective, **parameters)
+        if objective == "explicit":  # A later `fit` then continues with the same kind of model.
+            implied = {"model.center": False} if mean == 0 else {}
+            if len(users.biases) or len(items.biases):
+                implied["model.biases"] = True
+            model.settings = {**implied, **(model.settings or {})} or None
+        model._take(_engine.Recommender.from_factors(*users, *items, float(mean), model._settings()), {}, False)
+        return model
 
     # -- scikit-learn --
 

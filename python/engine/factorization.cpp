@@ -86,6 +86,25 @@ Recommender open_recommender(const std::string& path, const concerto::Settings& 
   });
 }
 
+/// `ids` may be missing, and `biases` empty.
+GivenFactors given_factors(const FactorArray& factors, const std::optional<const IdArray*>& ids,
+                           const Input<float, 1>& biases) {
+  return {{factors.data(), factors.size()},
+          static_cast<std::uint32_t>(factors.shape(1)),
+          ids ? **ids : IdArray{.values = {}, .names = {}, .type = IdType::kInteger},
+          {biases.data(), biases.size()}};
+}
+
+Recommender recommender_of(const FactorArray& user_factors, const std::optional<const IdArray*>& user_ids,
+                           const Input<float, 1>& user_biases, const FactorArray& item_factors,
+                           const std::optional<const IdArray*>& item_ids, const Input<float, 1>& item_biases,
+                           double mean, const concerto::Settings& settings) {
+  const Config config = make_config(settings);
+  const GivenFactors users = given_factors(user_factors, user_ids, user_biases);
+  const GivenFactors items = given_factors(item_factors, item_ids, item_biases);
+  return unlocked([&] { return Recommender::from_factors(users, items, config, mean); });
+}
+
 nb::tuple recommend_rows(const Recommender& model, const Input<std::uint32_t, 1>& users,
                          const std::vector<std::string>& other_ids, std::size_t count, bool include_seen,
                          const std::optional<const Ratings*>& exclude, const Input<std::uint32_t, 1>& among,
@@ -281,6 +300,8 @@ void bind_factorization(nb::module_& module) {
   nb::class_<Recommender> model(module, "Recommender");
   bind_answers(model);
   bind_contents(model);
+  model.def_static("from_factors", &recommender_of, "user_factors"_a, "user_ids"_a.none(), "user_biases"_a,
+                   "item_factors"_a, "item_ids"_a.none(), "item_biases"_a, "mean"_a, "settings"_a);
 }
 
 }  // namespace concerto::python

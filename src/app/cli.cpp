@@ -35,6 +35,7 @@ struct AllArguments {
   SimilarArguments similar;
   InspectArguments inspect;
   ExportArguments exporting;
+  ImportArguments importing;
   UpdateArguments update;
   VersionsArguments versions;
   std::string snapshot_action;
@@ -67,7 +68,7 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
 
 void add_at_rest_key(CLI::App& program, std::string& source) {
   for (const char* name : {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export",
-                           "update", "versions", "snapshot", "key", "prepare", "doctor"}) {
+                           "import", "update", "versions", "snapshot", "key", "prepare", "doctor"}) {
     program.get_subcommand(name)
         ->add_option("--at-rest-key", source,
                      fmt::format("Key for encryption at rest: a key file, or command:LINE for a shell command that "
@@ -106,6 +107,7 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   if (name == "similar") run_similar(arguments.similar, console);
   if (name == "inspect") run_inspect(arguments.inspect, console);
   if (name == "export") run_export(arguments.exporting, console);
+  if (name == "import") run_import(arguments.importing, console);
   if (name == "update") run_update(arguments.update, console);
   if (name == "versions") run_versions(arguments.versions, console);
   if (name == "snapshot") return run_snapshot_action(arguments.snapshot_action, arguments.snapshot, console);
@@ -149,6 +151,7 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   add_explain(program, arguments.explain);
   add_serve(program, arguments.serve);
   add_export(program, arguments.exporting);
+  add_import(program, arguments.importing);
   add_update(program, arguments.update);
   add_versions(program, arguments.versions);
   close_group("Model commands");

@@ -133,6 +133,24 @@ void add_export(CLI::App& program, ExportArguments& arguments) {
       "  concerto export my.model --format npy --out factors");
 }
 
+void add_import(CLI::App& program, ImportArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("import", "Make a model from user and item embeddings");
+  command.add_option("FACTORS", arguments.factors, "Directory as export writes it, in the format npy or text")
+      ->required();
+  command.add_option("--out", arguments.out, "Model directory to write")->type_name("PATH")->required();
+  command.add_option("--tag", arguments.tag, "Write the model as a version with this name")->type_name("NAME");
+  command.add_option("--objective", arguments.objective,
+                     "explicit or implicit. The default is explicit if FACTORS contains mean.txt or biases");
+  add_overrides(command, arguments.overrides);
+  command.footer(
+      "FACTORS contains users.npy and items.npy, with their ids in user_ids.txt and item_ids.txt. Without\n"
+      "these, the rows are numbered from 0. It may instead contain users.txt and items.txt, in which each\n"
+      "line has an id and its factors, separated by tabs. Set the hyperparameters that the factors were\n"
+      "trained with, because fold-in, explain and update use them.\n\n"
+      "Example:\n"
+      "  concerto import factors --out my.model --set model.alpha=1 --set model.regularization=0.05");
+}
+
 void add_update(CLI::App& program, UpdateArguments& arguments) {
   CLI::App& command = *program.add_subcommand("update", "Add new interactions, users and items to a model");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();

@@ -14,6 +14,7 @@
 #include "data/text/missing.hpp"
 #include "data/text/times.hpp"
 #include "library/entries.hpp"
+#include "library/named_keys.hpp"
 #include "library/recommender_state.hpp"
 #include "library/setting_search.hpp"
 #include "pipeline/evaluation.hpp"
@@ -38,15 +39,6 @@ std::string why_unused_by_library(const std::string& key, const RatingsOrigin& o
   const bool is_of_files = key == "data.format" || key == "data.separator" || key == "data.header" ||
                            key == "data.encoding" || key == "data.missing";
   return is_of_files && origin.file.empty() ? "unless the interactions are read from a file" : "";
-}
-
-/// What the named keys alone would give. A field with another value was set by the program, and so counts as given.
-Config implied_by_named_keys(const Config& config) {
-  try {
-    return as_given(config, config);
-  } catch (const Error&) {  // They need a key that was set as a field.
-    return default_config(config.model.objective);
-  }
 }
 
 /// Version 0.2 took a regularization that follows from other keys, such as model.alpha, as given.
@@ -285,6 +277,14 @@ Config find_settings(const Ratings& ratings, const Config& config, const SearchB
                      const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                      const std::stop_token& stop) {
   return find_settings(ratings, config, budget, metric, on_trial, stop, {});
+}
+
+Config implied_by_named_keys(const Config& config) {
+  try {
+    return as_given(config, config);
+  } catch (const Error&) {  // They need a key that was set as a field.
+    return default_config(config.model.objective);
+  }
 }
 
 Config default_config(std::string_view objective) {

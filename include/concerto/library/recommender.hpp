@@ -79,6 +79,14 @@ struct UpdateOptions {
   Log log{};
 };
 
+/// The factors of the users or the items, for Recommender::from_factors. The arrays are copied.
+struct GivenFactors {
+  std::span<const float> factors{};  ///< A row-major matrix of shape (rows, rank).
+  std::uint32_t rank = 0;
+  IdArray ids{};                    ///< One id for each row. If there are none, the rows are numbered from 0.
+  std::span<const float> biases{};  ///< One bias for each row, or none. Explicit objective only.
+};
+
 /// A trained model. It is thread-safe, but concurrent queries run one at a time.
 class Recommender {
  public:
@@ -98,12 +106,23 @@ class Recommender {
   /// The same for a model in memory, as load_model() returns it.
   [[nodiscard]] static Recommender from_model(Model model, const ComputeConfig& compute = {});
 
+  /// Makes a model from factors that were trained elsewhere. It has no seen items, item counts or range of ratings.
+  ///
+  /// @param config  the objective and its hyperparameters, which fold-in and updates use. Those that are unset take
+  ///                their fixed defaults, and the solver is ALS. The rank and the biases follow from the arrays.
+  /// @param mean    a number that is added to every score. Explicit objective only.
+  /// @throws Error{kBadInput} if the shapes disagree, an id is empty or repeated, a value is not finite, or the arrays
+  ///         contradict `config`
+  /// @throws Error{kUnsupported} for the softmax loss
+  [[nodiscard]] static Recommender from_factors(const GivenFactors& users, const GivenFactors& items,
+                                                const Config& config, double mean = 0.0);
+
   /// Returns a copy that has learned from new interactions, which may have new users and items. Only the users and
   /// items that occur in them are computed again, which is much faster than training. The copy has no test metrics.
   ///
   /// @throws Error{kBadInput} if `added` is empty or invalid, or if neither the model nor `options` has the earlier
   ///         interactions
-  /// @throws Error{kUnsupported} for a model with non-negative factors
+  /// @throws Error{kUnsupported} for a non-negative model that SGD trained
   [[nodiscard]] Recommender updated(const Ratings& added, const UpdateOptions& options = {}) const;
 
   /// Writes the model to a directory atomically, replacing an existing model. A failure leaves the old model intact.

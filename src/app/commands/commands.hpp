@@ -124,6 +124,15 @@ struct ExportArguments {
 };
 void run_export(const ExportArguments& arguments, Console& console);
 
+struct ImportArguments {
+  std::string factors;
+  std::string objective;
+  std::string out;
+  std::string tag;
+  std::vector<std::string> overrides;
+};
+void run_import(const ImportArguments& arguments, Console& console);
+
 struct UpdateArguments {
   std::string model;
   std::string data;

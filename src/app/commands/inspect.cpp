@@ -14,6 +14,7 @@
 #include "app/output/model_json.hpp"
 #include "app/output/summary.hpp"
 #include "base/storage/storage.hpp"
+#include "pipeline/trained_model.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
@@ -76,9 +77,10 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
     print_row(out, "mean", fmt::format("{:.6g}", model.objective.mean));
     print_row(out, "biases", model.users.shape().biases ? "yes" : "no");
   }
-  print_row(out, "values",
-            model.values_ignored ? "ignored: every interaction counts as 1"
-                                 : fmt::format("{:.6g} to {:.6g}", model.lowest_value, model.highest_value));
+  const std::string range = model.highest_value == kUnknownValueBound
+                                ? "unknown"
+                                : fmt::format("{:.6g} to {:.6g}", model.lowest_value, model.highest_value);
+  print_row(out, "values", model.values_ignored ? "ignored: every interaction counts as 1" : range);
   print_row(out, "factor bytes",
             bytes_text(FactorTable::bytes(model.users.shape()) + FactorTable::bytes(model.items.shape())));
   if (model.seen) {

@@ -48,6 +48,24 @@ std::string message_of(const Call& call) {
   return "no error";
 }
 
+TEST(Recommender, IsMadeFromGivenFactors) {
+  const std::vector<float> users{1.0F, 0.0F, 0.5F, 2.0F};
+  const std::vector<float> items{3.0F, 0.0F, 0.0F, 1.0F};
+  const concerto::GivenFactors named{items, 2, {{1, 0}, {"green", "black"}}};
+  concerto::Config settings = concerto::default_config("explicit");
+  settings.model.regularization = 0.25;
+  const Recommender model = Recommender::from_factors({users, 2}, named, settings, 3.0);
+  const std::vector<ScoredItem> list = model.recommend("1", 2);
+  ASSERT_EQ(list.size(), 2U);
+  EXPECT_EQ(list[0].item, "green");
+  EXPECT_DOUBLE_EQ(list[0].score, 5.0);
+  EXPECT_DOUBLE_EQ(list[1].score, 4.5);
+  EXPECT_EQ(model.model().objective.regularization, 0.25);
+  EXPECT_FALSE(model.model().objective.biases);
+  EXPECT_THAT(message_of([&] { (void)Recommender::from_factors({users, 3}, named, settings); }),
+              HasSubstr("user_factors: 4 numbers are not a matrix with 3 columns"));
+}
+
 TEST(Recommender, LearnsNewUsersAndItemsWithEitherLoss) {
   Ratings added;
   for (const char* item : {"i1", "i5", "i9", "i13", "i41"}) added.add("new", item);
