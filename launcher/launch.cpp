@@ -180,6 +180,10 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
         "{}: --max-restarts, --min-ranks or --max-ranks differs from launcher 0; using the values of launcher 0\n",
         kName);
   }
+  if (plan.assignment.takes_any_port() && !services->rendezvous().empty()) {
+    plan.assignment.rendezvous = services->rendezvous();
+    std::cerr << fmt::format("{}: listening at {}\n", kName, plan.assignment.rendezvous);
+  }
   take_seat(plan, seat);
   DriveOptions options;
   options.recovery = recovery_of(plan, seat);
@@ -189,6 +193,7 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   options.supervisor.rendezvous = plan.assignment.rendezvous;
   options.supervisor.node = seat.node;
   options.supervisor.nodes = seat.policy.nodes;
+  if (seat.policy.has_coordinator) options.supervisor.coordinated_ranks = seat.policy.ranks_per_node;
   options.supervisor.grace = plan.options.grace;
   if (!plan.options.is_grace_given) options.supervisor.keeping_grace = std::chrono::minutes(10) - plan.options.grace;
   options.supervisor.fails_on_sigterm = plan.options.fails_on_sigterm;
@@ -210,6 +215,7 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
 }
 
 int launch(const std::vector<std::string>& arguments) {
+  const pid_t parent = getppid();
   const std::optional<LauncherOptions> options = parse_options(arguments, std::cout);
   if (!options) return 0;
   const Machine machine{own_environment(), allowed_processors(), machine_processors(), installed_devices(),
@@ -227,8 +233,9 @@ int launch(const std::vector<std::string>& arguments) {
   const auto body = [&](Descriptor guard) {
     return with_errors_reported([&] { return run_job(plan, machine, guard); });
   };
-  const int status =
-      run_guarded(body, [](const char* line) { std::cerr << kName << ": error: " << line << std::endl; });
+  const int status = run_guarded(
+      body, [](const char* line) { std::cerr << kName << ": error: " << line << std::endl; },
+      options->dies_with_parent ? parent : 0);
   // A launcher that was killed has left its own. One that joins has only read its file, which may be a copy.
   if (!options->joins) remove_stale_control_files(options->control_file);
   return status;

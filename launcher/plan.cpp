@@ -43,8 +43,12 @@ void share_processors(const LaunchPlan& plan, const Machine& machine, std::uint3
 
 JobPolicy policy_of(const LauncherOptions& options, const Assignment& assignment) {
   const Rank ranks = assignment.world_size();
-  const JobPolicy policy{assignment.nodes, assignment.ranks_per_node, options.max_restarts.value_or(3 * ranks),
-                         options.min_ranks.value_or(0), options.max_ranks.value_or(std::max(2 * ranks, ranks + 8))};
+  const JobPolicy policy{assignment.nodes,
+                         assignment.ranks_per_node,
+                         options.max_restarts.value_or(3 * ranks),
+                         options.min_ranks.value_or(0),
+                         options.max_ranks.value_or(std::max(2 * ranks, ranks + 8)),
+                         assignment.has_coordinator};
   if (policy.min_ranks > ranks) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("must be at most the initial number of workers ({}), not {}", ranks, policy.min_ranks),
@@ -76,7 +80,7 @@ LaunchPlan make_plan(const LauncherOptions& options, const Machine& machine, con
   const DevicePlan devices = plan_devices(options.devices, machine.environment, machine.devices, assignment.local_rank,
                                           assignment.ranks_per_node, assignment.local_size);
   plan.notices.insert(plan.notices.end(), devices.notices.begin(), devices.notices.end());
-  for (std::uint32_t i = 0; i < assignment.ranks_per_node; ++i) {
+  for (std::uint32_t i = 0; i < assignment.ranks_per_node && !assignment.is_coordinator(); ++i) {
     RankPlan rank;
     rank.job.job = assignment.job;
     rank.job.rank = assignment.first_rank() + i;
@@ -101,7 +105,7 @@ void take_seat(LaunchPlan& plan, const JobSeat& seat) {
 }
 
 bool has_devices(const LaunchPlan& plan) {
-  return !plan.ranks.front().device.value_or("").empty();
+  return !plan.ranks.empty() && !plan.ranks.front().device.value_or("").empty();
 }
 
 RankPlan plan_joining(const LaunchPlan& plan, Rank rank, std::uint32_t slot) {
@@ -164,8 +168,9 @@ void print_plan(const LaunchPlan& plan, const Machine& machine, std::ostream& ou
     return;
   }
   out << fmt::format("launchers   {}, this is {}\n", assignment.nodes, assignment.node_rank);
-  out << fmt::format("ranks       {} to {} of {}\n", plan.ranks.front().job.rank, plan.ranks.back().job.rank,
-                     assignment.world_size());
+  const std::string ranks =
+      plan.ranks.empty() ? "none" : fmt::format("{} to {}", plan.ranks.front().job.rank, plan.ranks.back().job.rank);
+  out << fmt::format("ranks       {} of {}\n", ranks, assignment.world_size());
   if (!assignment.rendezvous.empty()) out << fmt::format("rendezvous  {}\n", assignment.rendezvous);
   const std::string store = is_etcd(assignment.rendezvous)  ? "etcd, at the rendezvous address"
                             : assignment.rendezvous.empty() ? "in this launcher, on a free port of 127.0.0.1"

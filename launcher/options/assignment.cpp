@@ -79,6 +79,17 @@ std::string told_rendezvous(const SchedulerView* scheduler) {
   return fmt::format("{}:{}", scheduler->first_host, scheduler->port == 0 ? kDefaultPort : scheduler->port);
 }
 
+void choose_coordinator(const LauncherOptions& options, Assignment& assignment) {
+  assignment.has_coordinator = options.has_coordinator;
+  if (!options.has_coordinator) return;
+  if (assignment.nodes == 1) {
+    throw bad("--coordinator", "launcher 0 starts no workers, so --nnodes must be at least 2");
+  }
+  if (is_etcd(options.rendezvous.value_or(""))) {
+    throw bad("--coordinator", "cannot be used with etcd, which coordinates the job itself; omit this option");
+  }
+}
+
 /// The job gives it its numbers. A scheduler's variables are those of another job, which has only lent the machine.
 Assignment assign_late(const LauncherOptions& options) {
   Assignment assignment;
@@ -113,6 +124,7 @@ Assignment assign(const LauncherOptions& options, const EnvironmentVariables& va
     throw bad("--node-rank",
               fmt::format("must be less than --nnodes ({}), not {}", assignment.nodes, assignment.node_rank));
   }
+  choose_coordinator(options, assignment);
   constexpr std::uint64_t kMostRanks = 1U << 20U;
   if (std::uint64_t{assignment.nodes} * assignment.ranks_per_node > kMostRanks) {
     throw bad("--nproc-per-node", fmt::format("{} launchers with {} workers each exceed the limit of {} workers",

@@ -43,9 +43,15 @@ struct Assignment {
   std::uint32_t local_size = 1;  ///< ranks on this machine, also of other launchers
   std::string rendezvous;        ///< "HOST:PORT" of launcher 0, "etcd://..."; may be empty with one launcher
   std::vector<std::string> notices;
+  bool has_coordinator = false;  ///< launcher 0 starts no workers
 
-  [[nodiscard]] Rank world_size() const noexcept { return nodes * ranks_per_node; }
-  [[nodiscard]] Rank first_rank() const noexcept { return node_rank * ranks_per_node; }
+  [[nodiscard]] bool is_coordinator() const noexcept { return has_coordinator && node_rank == 0; }
+  /// Whether launcher 0 chooses the port of the rendezvous.
+  [[nodiscard]] bool takes_any_port() const { return !is_etcd(rendezvous) && rendezvous.ends_with(":0"); }
+  [[nodiscard]] Rank world_size() const noexcept { return (has_coordinator ? nodes - 1 : nodes) * ranks_per_node; }
+  [[nodiscard]] Rank first_rank() const noexcept {
+    return (has_coordinator && node_rank > 0 ? node_rank - 1 : node_rank) * ranks_per_node;
+  }
 };
 
 /// Options win over what the scheduler says; where they contradict it there is a notice. Error{kBadInput} that names

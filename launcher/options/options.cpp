@@ -89,7 +89,7 @@ std::string checked_rendezvous(std::string text) {
   const std::size_t colon = text.rfind(':');
   const auto port = colon == std::string::npos ? std::nullopt : whole_number(std::string_view(text).substr(colon + 1));
   constexpr std::uint32_t kMostPort = 65'535;
-  if (colon == 0 || !port || *port == 0 || *port > kMostPort || text.find('/') != std::string::npos) {
+  if (colon == 0 || !port || *port > kMostPort || text.find('/') != std::string::npos) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("must be HOST:PORT or etcd://HOST:PORT[,HOST:PORT...], not '{}'", text), "--rendezvous");
   }
@@ -167,7 +167,8 @@ void declare(CLI::App& program, LauncherOptions& options) {
       ->check(whole(0, kMostNodes - 1));
   program
       .add_option("--rendezvous", options.rendezvous,
-                  "Address at which launcher 0 listens, or etcd://HOST:PORT[,HOST:PORT...] to use etcd")
+                  "Address at which launcher 0 listens, or etcd://HOST:PORT[,HOST:PORT...] to use etcd.\n"
+                  "With port 0, launcher 0 takes any free port and prints its address")
       ->type_name("HOST:PORT")
       ->envname("CONCERTO_RENDEZVOUS");
   program
@@ -177,6 +178,8 @@ void declare(CLI::App& program, LauncherOptions& options) {
                   "token from --new-join-token is only read, and needs mode 600 or a read-only mount")
       ->type_name("FILE")
       ->envname("CONCERTO_JOIN_FILE");
+  program.add_flag("--coordinator", options.has_coordinator,
+                   "Launcher 0 only coordinates the job and starts no workers. Pass this to every launcher");
   program.add_flag("--new-join-token")
       ->description(
           "Print a new join token and exit. Give the token to every launcher, including launcher 0,\n"
@@ -215,6 +218,8 @@ void declare(CLI::App& program, LauncherOptions& options) {
   add_seconds(program, "--time-limit", options.time_limit, "Stop the job after this time (default: 0, no limit)");
   program.add_flag("--fail-on-sigterm", options.fails_on_sigterm,
                    "Exit with status 143 if SIGTERM to any launcher stops the job, so that a scheduler retries");
+  program.add_flag("--die-with-parent", options.dies_with_parent,
+                   "Kill the workers on this node and exit when the process that started the launcher ends");
   program.add_flag("--dry-run", options.is_dry_run, "Print what would be started and exit");
 }
 

@@ -37,6 +37,8 @@ struct LauncherOptions {
   std::optional<Rank> min_ranks;
   std::optional<Rank> max_ranks;
   bool joins = false;
+  bool has_coordinator = false;
+  bool dies_with_parent = false;
   std::string control_file;
   std::optional<std::uint32_t> certificate_life_s;
   std::vector<std::string> command;  ///< the program to run and its arguments, never empty

@@ -4,6 +4,7 @@
 #include <array>
 #include <cerrno>
 #include <csignal>
+#include <utility>
 
 #include <fcntl.h>
 #include <sys/wait.h>
@@ -29,10 +30,14 @@ sigset_t blocked_signals() {
   return set;
 }
 
-int watch_over(pid_t launcher, const sigset_t& signals, const std::function<void(const char* line)>& report) {
+/// Polls for the end of the parent, because PR_SET_PDEATHSIG also fires when only the thread that started us ends.
+int watch_over(pid_t launcher, const sigset_t& signals, const std::function<void(const char* line)>& report,
+               pid_t parent, Descriptor lifeline) {
+  constexpr timespec kParentCheck{.tv_sec = 0, .tv_nsec = 100'000'000};
   for (;;) {
+    if (parent != 0 && getppid() != parent) lifeline.reset();
     siginfo_t info{};
-    const int number = sigwaitinfo(&signals, &info);
+    const int number = parent != 0 ? sigtimedwait(&signals, &info, &kParentCheck) : sigwaitinfo(&signals, &info);
     if (number < 0) continue;
     if (number != SIGCHLD) {
       kill(launcher, number);
@@ -49,7 +54,8 @@ int watch_over(pid_t launcher, const sigset_t& signals, const std::function<void
 
 }  // namespace
 
-int run_guarded(const std::function<int(Descriptor guard)>& body, const std::function<void(const char* line)>& report) {
+int run_guarded(const std::function<int(Descriptor guard)>& body, const std::function<void(const char* line)>& report,
+                pid_t parent) {
   std::array<int, 2> ends{};
   if (pipe2(ends.data(), O_CLOEXEC) != 0) throw io_error("create a pipe", "launcher");
   Descriptor reading(ends[0]);
@@ -71,7 +77,7 @@ int run_guarded(const std::function<int(Descriptor guard)>& body, const std::fun
   }
   setpgid(launcher, launcher);
   reading.reset();
-  return watch_over(launcher, signals, report);
+  return watch_over(launcher, signals, report, parent, std::move(writing));
 }
 
 }  // namespace concerto

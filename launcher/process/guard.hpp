@@ -8,6 +8,8 @@
 
 #include <functional>
 
+#include <sys/types.h>
+
 #include "process/descriptor.hpp"
 
 namespace concerto {
@@ -16,8 +18,8 @@ namespace concerto {
 /// has ended and nothing is left of its descendants: the child's status, or 128 + signal. `body` is given the end of a
 /// pipe that shows a hang-up when the guard is gone. SIGINT, SIGTERM, SIGHUP (unless ignored) and SIGCHLD are blocked
 /// from the call on, for signalfd or sigwaitinfo. Call before any thread is started. `report` is told one line when
-/// the launcher was killed.
+/// the launcher was killed. If `parent` is not 0, the pipe also hangs up when that process is no longer the parent.
 [[nodiscard]] int run_guarded(const std::function<int(Descriptor guard)>& body,
-                              const std::function<void(const char* line)>& report);
+                              const std::function<void(const char* line)>& report, pid_t parent);
 
 }  // namespace concerto

@@ -115,7 +115,8 @@ class FirstServices final : public EmbeddedServices {
       : keeper_(options.assignment.job, "launcher 0", true),
         authority_(options.assignment.job, advance ? advance->secret : "", options.certificate_life),
         desk_(
-            authority_, token_for(options, advance), {options.assignment.nodes, options.assignment.ranks_per_node},
+            authority_, token_for(options, advance),
+            {options.assignment.nodes, options.assignment.ranks_per_node, options.assignment.has_coordinator},
             [this](const std::string& what) { refuse_job(ErrorCode::kBadInput, what); },
             // Only a token made in advance is good for the next try.
             [this, is_lasting = advance.has_value()] { return is_lasting && is_ending_; }) {
@@ -127,7 +128,8 @@ class FirstServices final : public EmbeddedServices {
     desk_.stay_open(control_secret, advance.has_value());
     desk_.observe({audit(), std::bind_front(&Gatekeeper::granted, &keeper_),
                    [this] { return keeper_.has_revoked_a_launcher(); }});
-    const std::string reached_at = listen(assignment);
+    invitation_ = desk_.token();
+    invitation_.address = listen(assignment);
     try {
       renewer_.emplace(keyring_, authority_);
       connect(options, local_address(server_->address()), assignment.job);
@@ -135,14 +137,14 @@ class FirstServices final : public EmbeddedServices {
       signer_.emplace(authority_, job_, *client_);
       keeper_.start(*client_, job_revision_);
       options.done_waiting();
-      control_file_.emplace(contact_for(options, reached_at, control_secret), options.control_file);
+      control_file_.emplace(contact_for(options, invitation_.address, control_secret), options.control_file);
       if (assignment.nodes == 1) return;
       set_linked(true);
       if (writes_token) {
-        write_join_file(options.join_file, desk_.token());
+        write_join_file(options.join_file, invitation_);
         join_file_ = options.join_file;
       }
-      lookout_.emplace(assignment.rendezvous, authority_.fingerprint(), options.look_every,
+      lookout_.emplace(invitation_.address, authority_.fingerprint(), options.look_every,
                        [this](const std::string& what) { refuse_job(ErrorCode::kIo, what); });
     } catch (...) {
       close();
@@ -152,6 +154,8 @@ class FirstServices final : public EmbeddedServices {
   ~FirstServices() override { close(); }
   FirstServices(const FirstServices&) = delete;
   FirstServices& operator=(const FirstServices&) = delete;
+
+  [[nodiscard]] std::string rendezvous() const override { return invitation_.address; }
 
  private:
   /// Nobody who comes later is waited for.
@@ -193,6 +197,10 @@ class FirstServices final : public EmbeddedServices {
         throw;
       }
     }
+    if (server_ && assignment.takes_any_port()) {
+      const std::string bound = server_->address();
+      return assignment.rendezvous.substr(0, assignment.rendezvous.rfind(':')) + bound.substr(bound.rfind(':'));
+    }
     if (server_) return assignment.rendezvous;
     server_ = serve(*serving_, "127.0.0.1:0", assignment.job, audit());
     return server_->address();
@@ -219,7 +227,7 @@ class FirstServices final : public EmbeddedServices {
   }
   void stop_inviting() override {
     if (lookout_) lookout_->stop();
-    if (!join_file_.empty()) remove_join_file(std::exchange(join_file_, {}), desk_.token());
+    if (!join_file_.empty()) remove_join_file(std::exchange(join_file_, {}), invitation_);
   }
   /// While the store still serves.
   void close() {
@@ -241,6 +249,7 @@ class FirstServices final : public EmbeddedServices {
   Gatekeeper keeper_;               ///< outlives the network and the store, which tell it of events
   JobAuthority authority_;
   JoinDesk desk_;                    ///< outlives the network, whose strangers come to it
+  JoinToken invitation_;             ///< the desk's token, with the address that the store has got
   std::filesystem::path join_file_;  ///< while it is to be removed
   std::unique_ptr<Network> serving_;
   std::unique_ptr<StoreServer> server_;

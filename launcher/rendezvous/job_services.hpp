@@ -78,6 +78,8 @@ class JobServices {
   /// Before the first life of a rank that founds the run. Error{kIo} where its credentials cannot be handed over.
   [[nodiscard]] virtual RankGrant admit(Rank rank) = 0;
 
+  /// Where other launchers find this one, if it serves the store; otherwise empty.
+  [[nodiscard]] virtual std::string rendezvous() const { return {}; }
   [[nodiscard]] virtual JobSeat seat() const { return {}; }
   /// Lives as long as this; null where there is no store.
   [[nodiscard]] virtual RunLink* run_link() { return nullptr; }

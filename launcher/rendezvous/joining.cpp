@@ -43,6 +43,10 @@ Result<JoinToken> token_of_the_job(const AnyToken& given, const Assignment& assi
     return Failure{FailureKind::kMismatch,
                    fmt::format("the join token is for job {}, not {}", token->job, assignment.job)};
   }
+  if (assignment.takes_any_port()) {
+    throw Error(ErrorCode::kBadInput, "only launcher 0 can use port 0; pass the address that launcher 0 printed",
+                "--rendezvous");
+  }
   const Result<ShownJob> shown = look_at_job(assignment.rendezvous, limit);
   if (!shown) return with_port_named(shown.failure(), assignment.rendezvous);
   if (!assignment.job.empty() && assignment.job != shown.value().job) {
@@ -136,7 +140,8 @@ JoinedJob join_job(const ServiceOptions& options) {
   const auto left = [end] {
     return std::chrono::ceil<std::chrono::milliseconds>(end - std::chrono::steady_clock::now());
   };
-  const JoinApplicant applicant(assignment.node_rank, {assignment.nodes, assignment.ranks_per_node});
+  const JoinApplicant applicant(assignment.node_rank,
+                                {assignment.nodes, assignment.ranks_per_node, assignment.has_coordinator});
   const bool is_in_file = options.join_token.empty();
   const char* const source = is_in_file ? "--join-file" : kJoinTokenVariable;
   std::chrono::milliseconds longest = kFirstTry;

@@ -32,6 +32,7 @@ void publish_policy(Store& store, const ServiceOptions& options) {
   JobPolicy policy = options.policy;
   policy.nodes = options.assignment.nodes;
   policy.ranks_per_node = options.assignment.ranks_per_node;
+  policy.has_coordinator = options.assignment.has_coordinator;
   policy.max_ranks = std::max(policy.max_ranks, policy.world_size());
   const auto write = [&](std::string_view key, const std::string& value) {
     patiently("writing the job's policy", options.store_silence, options.pause,

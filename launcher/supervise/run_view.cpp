@@ -52,7 +52,7 @@ std::vector<std::uint32_t> numbers_in_key(std::string_view key, std::string_view
 
 RunView::RunView(const JobPolicy& policy) : policy_(policy) {
   for (Rank rank = 0; rank < policy.world_size(); ++rank) {
-    postings_[rank] = {.life = {rank, 1}, .node = rank / policy.ranks_per_node};
+    postings_[rank] = {.life = {rank, 1}, .node = policy.first_working_node() + (rank / policy.ranks_per_node)};
   }
 }
 

@@ -81,7 +81,8 @@ std::string numbered(const std::string& noun, const std::vector<std::uint32_t>& 
 
 Supervisor::Supervisor(SupervisorOptions options)
     : options_(std::move(options)), is_guest_(options_.node >= options_.nodes) {
-  CONCERTO_CHECK(options_.ranks.empty() == is_guest_, "a launcher of no ranks or of no job");
+  const bool is_coordinator = options_.node == 0 && options_.coordinated_ranks > 0;
+  CONCERTO_CHECK(options_.ranks.empty() == (is_guest_ || is_coordinator), "a launcher of no ranks or of no job");
   if (is_guest_) late_nodes_.insert(options_.node);
   for (const Rank rank : options_.ranks) members_.emplace(rank, Member{});
   CONCERTO_CHECK(members_.size() == options_.ranks.size(), "a rank is given twice");
@@ -110,8 +111,10 @@ std::string Supervisor::name_of(std::uint32_t node) const {
 
 std::string Supervisor::ranks_of(std::uint32_t node) const {
   if (!late_nodes_.empty() || !given_up_nodes_.empty()) return "its workers";  // the ledger knows which
-  std::vector<Rank> ranks(options_.ranks.size());
-  std::iota(ranks.begin(), ranks.end(), static_cast<Rank>(node * ranks.size()));
+  const bool has_coordinator = options_.coordinated_ranks > 0;
+  if (has_coordinator && node == 0) return "the job";
+  std::vector<Rank> ranks(has_coordinator ? options_.coordinated_ranks : options_.ranks.size());
+  std::iota(ranks.begin(), ranks.end(), static_cast<Rank>((has_coordinator ? node - 1 : node) * ranks.size()));
   return numbered("rank", ranks);
 }
 
@@ -380,7 +383,8 @@ void Supervisor::store_gone(bool is_first_launcher, const std::string& evidence,
   JobFailure loss{options_.node, kNoRank, kRefused, evidence, {}};
   if (is_first_launcher) {
     loss.node = 0;
-    loss.message = fmt::format("lost the launcher, {} and the rendezvous store: {}", ranks_of(0), evidence);
+    const std::string ranks = options_.coordinated_ranks > 0 ? "" : ", " + ranks_of(0);
+    loss.message = fmt::format("lost the launcher{} and the rendezvous store: {}", ranks, evidence);
     note_loss(loss);
   }
   is_store_away_ = true;
@@ -395,7 +399,8 @@ void Supervisor::tick(Tick now) {
   if (time_limit_at_ && now >= *time_limit_at_) {
     time_limit_at_.reset();
     const auto seconds = static_cast<double>(options_.time_limit.count()) / 1000.0;
-    if (is_anyone_running || is_gathering() || expects_lives_ || (!late_nodes_.empty() && !working_nodes().empty())) {
+    if (is_anyone_running || is_gathering() || expects_lives_ ||
+        ((!late_nodes_.empty() || options_.ranks.empty()) && !working_nodes().empty())) {
       fail({options_.node, kNoRank, kTimedOut, fmt::format("the time limit of {} s was reached", seconds), {}}, now);
     }
   }
@@ -451,7 +456,7 @@ bool Supervisor::may_leave_peers(Tick now) const {
 void Supervisor::finish_if_done(Tick now) {
   if (is_over_ || count(Member::State::kStarting) + count(Member::State::kRunning) > 0) return;
   if (phase_ == Phase::kRunning && next_to_spawn_ < options_.ranks.size()) return;  // not even started
-  if (expects_lives_ || finish_alone()) return;
+  if (is_gathering() || expects_lives_ || finish_alone()) return;
   if (peers() > 0) {
     if (!has_published_end_) effects_.push_back(PublishEnded{});
     has_published_end_ = true;

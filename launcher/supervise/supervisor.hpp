@@ -37,7 +37,7 @@ inline constexpr Tick kFirstReminder{5'000};
 inline constexpr Tick kNextReminder{30'000};
 
 struct SupervisorOptions {
-  std::vector<Rank> ranks;        ///< to start here, ascending; none only in a late launcher
+  std::vector<Rank> ranks;        ///< to start here, ascending; none in a late launcher or a coordinator
   std::uint32_t node = 0;         ///< which launcher this is; `nodes` or more: a late one
   std::uint32_t nodes = 1;        ///< how many start the job
   Tick grace{10'000};             ///< between SIGTERM and SIGKILL
@@ -49,6 +49,7 @@ struct SupervisorOptions {
   std::size_t line_bytes = 1000;  ///< of each of them
   std::string rendezvous;         ///< for messages
   bool fails_on_sigterm = false;  ///< a job that SIGTERM or SIGHUP stopped ends with 143, whatever its ranks say
+  Rank coordinated_ranks = 0;     ///< if launcher 0 starts no workers: how many each of the others starts
 };
 
 /// How a process ended.

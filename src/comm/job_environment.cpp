@@ -121,7 +121,7 @@ std::optional<JobEnvironment> parse_job_environment(const EnvironmentVariables& 
   job.local_size = small_number_of(variables, kLocalSize, 1, job.world_size);
   job.local_rank = small_number_of(variables, kLocalRank, 0, job.local_size - 1);
   job.joins = variables.contains(kJoins) && number_of(variables, kJoins, 0, 1) == 1;
-  job.node_rank = small_number_of(variables, kNodeRank, 0, job.joins ? kMost : job.world_size - 1);
+  job.node_rank = small_number_of(variables, kNodeRank, 0, job.joins ? kMost : job.world_size);
   job.incarnation = number_of(variables, kIncarnation, 1, std::numeric_limits<Incarnation>::max());
   job.store = optional_text(variables, kStore);
   if (!job.store.empty()) check_store(job.store);

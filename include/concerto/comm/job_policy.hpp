@@ -19,8 +19,11 @@ struct JobPolicy {
   std::uint32_t max_restarts = 0;    ///< of the whole job
   Rank min_ranks = 0;                ///< 0: the job does not go on with fewer
   Rank max_ranks = 1;                ///< all ranks are below it
+  bool has_coordinator = false;      ///< launcher 0 starts no workers
 
-  [[nodiscard]] Rank world_size() const noexcept { return nodes * ranks_per_node; }
+  /// The first launcher that starts workers.
+  [[nodiscard]] std::uint32_t first_working_node() const noexcept { return has_coordinator ? 1 : 0; }
+  [[nodiscard]] Rank world_size() const noexcept { return (nodes - first_working_node()) * ranks_per_node; }
   [[nodiscard]] bool survives_losses() const noexcept { return max_restarts > 0 || min_ranks > 0; }
   /// 0: no loss is survived. Survivors do not wait for a restart, so with restarts one rank is enough for a while.
   [[nodiscard]] Rank least_members() const noexcept { return max_restarts > 0 ? 1 : min_ranks; }

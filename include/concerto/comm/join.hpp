@@ -88,6 +88,7 @@ struct ShownJob {
 struct JoinShape {
   std::uint32_t nodes = 1;
   std::uint32_t ranks_per_node = 1;
+  bool has_coordinator = false;  ///< launcher 0 starts no workers
 };
 
 /// Which options differ between launcher 0 and launcher `node`, in one line; nothing where none does.

@@ -38,8 +38,9 @@ std::vector<Identity> identities(const std::string& job, const JoinRequest& requ
   if (request.purpose == JoinPurpose::kGrantedReader) return {{job, Role::kReader, request.node, 0}};
   if (request.purpose == JoinPurpose::kLate) return {{job, Role::kLauncher, request.node | kFirstLateIndex, 0}};
   std::vector<Identity> all{{job, Role::kLauncher, request.node, 0}};
+  const Rank first = (request.node - (request.shape.has_coordinator ? 1 : 0)) * request.shape.ranks_per_node;
   for (Rank i = 0; i < request.shape.ranks_per_node; ++i) {
-    all.push_back({job, Role::kRank, request.node * request.shape.ranks_per_node + i, kFirstLife});
+    all.push_back({job, Role::kRank, first + i, kFirstLife});
   }
   return all;
 }
@@ -60,6 +61,9 @@ std::optional<std::string> shape_conflict(const JoinShape& first, std::uint32_t 
     if (first.nodes != other.nodes) words += fmt::format(" --nnodes {}", shape.nodes);
     if (first.ranks_per_node != other.ranks_per_node)
       words += fmt::format(" --nproc-per-node {}", shape.ranks_per_node);
+    if (first.has_coordinator != other.has_coordinator) {
+      words += shape.has_coordinator ? " --coordinator" : " no --coordinator";
+    }
     return words;
   };
   if (differing(first).empty()) return std::nullopt;

@@ -17,6 +17,7 @@ constexpr std::uint16_t kRefusal = 0x4a02;
 constexpr std::uint16_t kOtherPlan = 0x4a03;
 constexpr std::uint16_t kJobEnding = 0x4a04;
 constexpr std::size_t kNumbers = 4;  // secret, node, nodes, ranks a node: before the certificate requests
+constexpr std::uint32_t kCoordinatorBit = 1U << 31U;  // in the number of nodes
 constexpr std::size_t kMostRefusal = 1'000;
 
 /// Then its life follows the numbers.
@@ -50,7 +51,8 @@ std::optional<std::uint32_t> number(const std::string& text) {
 Message encode(const JoinRequest& request) {
   Message message{kRequestOfPurpose.at(static_cast<std::size_t>(request.purpose)), 0, {}};
   pack(message.payload, request.secret);
-  for (const std::uint32_t value : {request.node, request.shape.nodes, request.shape.ranks_per_node}) {
+  const std::uint32_t nodes = request.shape.nodes | (request.shape.has_coordinator ? kCoordinatorBit : 0U);
+  for (const std::uint32_t value : {request.node, nodes, request.shape.ranks_per_node}) {
     pack(message.payload, std::to_string(value));
   }
   if (is_granted(request.purpose)) pack(message.payload, std::to_string(request.life_s));
@@ -81,7 +83,9 @@ std::optional<JoinRequest> parse_join_request(const Message& message) {
   const auto ranks = number(texts->at(3));
   if (!node || !nodes || !ranks) return std::nullopt;
   const auto purpose = static_cast<JoinPurpose>(type - kRequestOfPurpose.begin());
-  JoinRequest request{texts->front(), *node, {*nodes, *ranks}, {texts->begin() + kNumbers, texts->end()}, purpose};
+  const JoinShape shape{
+      .nodes = *nodes & ~kCoordinatorBit, .ranks_per_node = *ranks, .has_coordinator = (*nodes & kCoordinatorBit) != 0};
+  JoinRequest request{texts->front(), *node, shape, {texts->begin() + kNumbers, texts->end()}, purpose};
   if (!is_granted(purpose)) return request;
   const auto life = number(request.requests.front());
   if (!life || request.requests.size() == 1) return std::nullopt;

@@ -96,7 +96,7 @@ TEST(JobEnvironment, EachMalformedVariableIsNamed) {
   EXPECT_THAT(error_with("CONCERTO_WORLD_SIZE", "99999999999999999999"), StartsWith("CONCERTO_WORLD_SIZE: "));
   EXPECT_THAT(error_with("CONCERTO_LOCAL_SIZE", "9"), StartsWith("CONCERTO_LOCAL_SIZE: "));
   EXPECT_THAT(error_with("CONCERTO_LOCAL_RANK", "4"), StartsWith("CONCERTO_LOCAL_RANK: "));
-  EXPECT_THAT(error_with("CONCERTO_NODE_RANK", "8"), StartsWith("CONCERTO_NODE_RANK: "));
+  EXPECT_THAT(error_with("CONCERTO_NODE_RANK", "9"), StartsWith("CONCERTO_NODE_RANK: "));
   EXPECT_THAT(error_with("CONCERTO_INCARNATION", "0"), StartsWith("CONCERTO_INCARNATION: "));
   EXPECT_THAT(error_with("CONCERTO_JOB", "two words"), HasSubstr("CONCERTO_JOB: must consist of 1 to 64 letters"));
   EXPECT_THAT(error_with("CONCERTO_JOB", ""), StartsWith("CONCERTO_JOB: "));

@@ -124,7 +124,7 @@ TEST(Options, MistakesAreOneLine) {
   EXPECT_THAT(parse_error({"--time-limit", "soon", "--", "x"}), StartsWith("--time-limit: "));
   EXPECT_THAT(parse_error({"--grace", "nan", "--", "x"}), StartsWith("--grace: "));
   EXPECT_THAT(parse_error({"--job", "a b", "--", "x"}), StartsWith("--job: must be 1 to 64 letters"));
-  for (const char* text : {"h", "h:", ":1", "h:0", "h:70000", "http://h:1", "h:1/x"}) {
+  for (const char* text : {"h", "h:", ":1", "h:70000", "http://h:1", "h:1/x"}) {
     EXPECT_THAT(parse_error({"--rendezvous", text, "--", "x"}), StartsWith("--rendezvous: must be HOST:PORT")) << text;
   }
   EXPECT_THAT(parse_error({"--bind", "x", "--", "x"}), HasSubstr("--bind"));
