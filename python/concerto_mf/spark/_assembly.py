@@ -1,0 +1,70 @@
+"""Turns the rows that training returns into a Spark model."""
+
+from __future__ import annotations
+
+import uuid
+from typing import Any
+
+from pyspark.ml.recommendation import ALSModel
+from pyspark.sql import DataFrame, functions
+
+from .._messages import warn
+from ._model import ConcertoALSModel
+from ._params import EstimatorParams
+from ._saving import read_factors, write_factors, write_spark_metadata
+
+
+def model_in_session(results: DataFrame, params: EstimatorParams) -> Any:
+    """Evaluates a frame of `ResultRows`, and returns a model whose factors the executors keep."""
+    results = _pinned(results.repartition(params.getNumUserBlocks(), "user", "item"))
+    users, items, fits_spark = _factors_of(results)
+    items = _pinned(items.repartition(params.getNumItemBlocks(), "id"))
+    if not fits_spark:
+        return ConcertoALSModel(params.getRank(), users, items)
+    java_class = results.sparkSession._jvm.org.apache.spark.ml.recommendation.ALSModel
+    return ALSModel(java_class(params.uid, params.getRank(), users._jdf, items._jdf))
+
+
+def model_in_folder(results: DataFrame, params: EstimatorParams) -> Any:
+    """Evaluates a frame of `ResultRows`, and returns a model whose factors are in a new folder of the staging path."""
+    spark, path = results.sparkSession, f"{params.getStagingPath().rstrip('/')}/concerto-{uuid.uuid4().hex}"
+    results = results.repartition(params.getNumUserBlocks(), "user", "item").persist()
+    try:
+        users, items, fits_spark = _factors_of(results)
+        write_factors(path, users, items)
+    finally:
+        results.unpersist()
+    if not fits_spark:
+        return ConcertoALSModel(params.getRank(), *read_factors(spark, path))
+    write_spark_metadata(spark, path, params.uid, params.getRank())
+    return ALSModel.load(path)
+
+
+def _pinned(shuffled: DataFrame) -> DataFrame:
+    """Returns a frame that reuses the files of its shuffle in every query.
+
+    Unlike a cached frame, it is released when nothing refers to it. Unlike a local checkpoint, it can be computed again
+    if an executor is lost.
+    """
+    spark = shuffled.sparkSession
+    return DataFrame(spark._jsparkSession.createDataFrame(shuffled._jdf.rdd(), shuffled._jdf.schema()), spark)
+
+
+def _factors_of(results: DataFrame) -> tuple[DataFrame, DataFrame, bool]:
+    """Returns the factors of users and of items, and whether all ids are 32-bit integers. Raises training's error."""
+    summary = results.agg(functions.max("error"), functions.collect_set("warning"), functions.min("user"),
+                          functions.max("user"), functions.min("item"), functions.max("item")).collect()[0]
+    error, warnings, *extremes = summary
+    if error is not None:
+        raise ValueError(error)
+    if None in extremes:
+        raise ValueError("the data frame has no interactions to train on; check its filters")
+    for warning in warnings:
+        warn(warning)
+    fits_spark = all(isinstance(value, int) and -2**31 <= value < 2**31 for value in extremes)
+
+    def factors(side: str) -> DataFrame:
+        ids = functions.col(side)
+        return results.where(ids.isNotNull()).select((ids.cast("int") if fits_spark else ids).alias("id"), "features")
+
+    return factors("user"), factors("item"), fits_spark

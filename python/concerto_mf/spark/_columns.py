@@ -1,0 +1,67 @@
+"""Selects the ids and ratings of a data frame, and checks their values."""
+
+from __future__ import annotations
+
+from typing import Any, NamedTuple
+
+import pyarrow.compute as pc
+from pyspark.errors import AnalysisException
+from pyspark.sql import Column, DataFrame, functions, types
+
+from ._params import EstimatorParams
+
+
+class Interactions(NamedTuple):
+    """A frame with the columns "user", "item" and "value", and their names in the caller's frame."""
+
+    frame: DataFrame
+    names: tuple[str, str, str]
+
+
+def ids_of(dataset: DataFrame, name: str, parameter: str) -> Column:
+    """Returns a column of ids as strings or integers. A number that is not a 64-bit integer becomes null."""
+    kind, column = _type_of(dataset, name, parameter), functions.col(name)
+    if isinstance(kind, types.StringType):
+        return column.cast("string")
+    if isinstance(kind, types.IntegralType):
+        return column.cast("bigint" if isinstance(kind, types.LongType) else "int")
+    if isinstance(kind, types.NumericType):
+        return functions.when(column == column.try_cast("bigint"), column.try_cast("bigint"))
+    raise ValueError(f"{parameter}: the column {name!r} has the type {kind.simpleString()}; cast it to integers or "
+                     "strings")
+
+
+def ids_like(factors: DataFrame, dataset: DataFrame, name: str, parameter: str) -> Column:
+    """Returns a column of ids in the type of a model's ids. An id that has no such form becomes null."""
+    return ids_of(dataset, name, parameter).try_cast(factors.schema["id"].dataType)
+
+
+def interactions_of(dataset: DataFrame, params: EstimatorParams) -> Interactions:
+    """Selects the training data."""
+    user, item, rating = params.getUserCol(), params.getItemCol(), params.getRatingCol()
+    if rating and not isinstance(kind := _type_of(dataset, rating, "ratingCol"), types.NumericType):
+        raise ValueError(f"ratingCol: the column {rating!r} has the type {kind.simpleString()}; cast it to numbers")
+    value = functions.col(rating) if rating else functions.lit(1)
+    frame = dataset.select(ids_of(dataset, user, "userCol").alias("user"),
+                           ids_of(dataset, item, "itemCol").alias("item"), value.cast("float").alias("value"))
+    if params.getLoss() == "softmax":  # It has no use for dislikes. Nulls stay, so that they are reported.
+        frame = frame.where("value > 0 or value is null")
+    return Interactions(frame, (user, item, rating))
+
+
+def check_values(rows: Any, names: tuple[str, str, str]) -> None:
+    """Raises ValueError if an Arrow table or batch of interactions has an invalid id or rating."""
+    for column, name in zip(rows.columns[:2], names, strict=False):
+        if column.null_count:
+            raise ValueError(f"the column {name!r} has ids that are null, or numbers that are not 64-bit integers; "
+                             "drop these rows, or cast the column to strings")
+    if not pc.all(pc.is_finite(rows["value"]), skip_nulls=False, min_count=0).as_py():
+        raise ValueError(f"the column {names[2]!r} has ratings that are null, NaN or infinite; drop these rows")
+
+
+def _type_of(dataset: DataFrame, name: str, parameter: str) -> types.DataType:
+    try:
+        return dataset.select(functions.col(name)).schema[0].dataType
+    except AnalysisException:
+        raise ValueError(f"{parameter}: {name!r} does not name one column of the data frame, which has "
+                         f"{', '.join(dataset.columns)}; set {parameter}") from None

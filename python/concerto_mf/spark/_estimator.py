@@ -1,0 +1,74 @@
+"""The estimator that replaces Spark's `ALS`."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from pyspark.ml import Estimator
+from pyspark.ml.util import DefaultParamsReadable, MLWritable
+from pyspark.sql import DataFrame, is_remote
+
+from ._assembly import model_in_folder, model_in_session
+from ._columns import interactions_of
+from ._one_task import train_in_one_task
+from ._params import EstimatorParams
+from ._saving import ParamsWriter
+from ._settings import training_settings
+from ._workers import train_with_workers
+
+
+class ALS(Estimator, EstimatorParams, DefaultParamsReadable, MLWritable):
+    """Matrix factorization with the parameters and the objective of `pyspark.ml.recommendation.ALS`.
+
+    `fit` returns Spark's `ALSModel` if all ids are 32-bit integers, and otherwise a `ConcertoALSModel`. All parameters
+    are passed by name. These exist in addition to Spark's:
+
+    Parameters
+    ----------
+    loss : {"squared", "softmax"}, default="squared"
+        The softmax loss usually gives better recommendations on sparse data. It needs `implicitPrefs=True`.
+    numWorkers : int, default=1
+        The number of tasks that train together. Each holds a share of the users. More than 1 needs `stagingPath`.
+    numThreads : int, default=0
+        The number of threads of each worker. 0 uses the cores that Spark assigns to a task (`spark.task.cpus`).
+    stagingPath : str, default=""
+        A folder that the driver and all executors share. Required with several workers and under Spark Connect.
+    joinLimit : float, default=300.0
+        The number of seconds to wait until all workers have a task slot.
+    settings : dict, default={}
+        Other configuration keys and their values, such as `{"solver.inner": "cg"}`.
+    """
+
+    __module__ = "concerto_mf.spark"  # Saved estimators name their class.
+
+    def __init__(self, **params: Any) -> None:
+        super().__init__()
+        self.setParams(**params)
+
+    def setParams(self, **params: Any) -> ALS:  # noqa: N802
+        """Set parameters by name, and return this estimator. A value of None leaves its parameter unchanged."""
+        known = [param.name for param in self.params]
+        for name in params:
+            if name not in known:
+                raise TypeError(f"unknown parameter {name!r}; valid parameters are {', '.join(known)}")
+        self._set(**{name: value for name, value in params.items() if value is not None})
+        return self
+
+    def write(self) -> ParamsWriter:
+        """Get a writer that saves this estimator."""
+        return ParamsWriter(self)
+
+    def _fit(self, dataset: DataFrame) -> Any:
+        settings, workers = training_settings(self), self.getNumWorkers()
+        if is_remote() and workers > 1:
+            raise ValueError("numWorkers must be 1 under Spark Connect; for several workers, use spark-submit")
+        if (is_remote() or workers > 1) and not self.getStagingPath():
+            raise ValueError(f"stagingPath is required {'under Spark Connect' if is_remote() else 'with numWorkers > 1'}"
+                             "; set it to a folder that the driver and all executors share")
+        data = interactions_of(dataset, self)
+        if workers > 1:
+            results = train_with_workers(data, settings, self)
+        else:
+            results = train_in_one_task(data, settings, self.getNumThreads())
+        model = (model_in_folder if is_remote() else model_in_session)(results, self)
+        return self._copyValues(model._resetUid(self.uid))

@@ -1,0 +1,99 @@
+"""Trains in a single Spark task, which needs no port and no shared folder."""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import warnings
+from collections.abc import Iterable, Iterator
+from functools import partial
+from typing import Any
+
+import pyarrow as pa
+import pyarrow.compute as pc
+from pyspark.sql import DataFrame
+
+from .._job import Workspace
+from ..factorization import ConcertoWarning, Factorization
+from ._columns import Interactions, check_values
+from ._resources import task_gpu, task_threads
+from ._results import ResultRows
+
+
+def train_in_one_task(data: Interactions, settings: dict[str, Any], threads: int) -> DataFrame:
+    """Returns a frame of `ResultRows`, whose evaluation trains the model."""
+    rows = ResultRows(data.frame)
+    # Spark shuffles whole Arrow batches much faster than single interactions.
+    batches = data.frame.mapInArrow(_pack, "batch binary").repartition(1)
+    return batches.mapInArrow(partial(_train, data.names, settings, threads, rows), rows.spark_schema)
+
+
+def _pack(batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    for batch in batches:
+        packed = pa.BufferOutputStream()
+        with pa.ipc.new_stream(packed, batch.schema) as stream:
+            stream.write_batch(batch)
+        yield pa.record_batch({"batch": [packed.getvalue().to_pybytes()]})
+
+
+def _train(names: tuple[str, str, str], settings: dict[str, Any], threads: int, rows: ResultRows,
+           batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
+    tables = [pa.ipc.open_stream(packed.as_buffer()).read_all() for batch in batches for packed in batch["batch"]]
+    if not sum(map(len, tables)):
+        return
+    table = pa.concat_tables(tables)
+    try:
+        check_values(table, names)
+        (users, user_names), (items, item_names) = _numbered(table["user"]), _numbered(table["item"])
+        columns = users, items, table["value"].to_numpy()
+        del table, tables
+        with warnings.catch_warnings(record=True) as caught:
+            warnings.simplefilter("always", ConcertoWarning)
+            model = _fit(columns, settings, task_threads(threads))
+    except MemoryError as error:
+        yield rows.message("error", f"{error}; give the executors more memory outside the JVM, or raise numWorkers")
+        return
+    except ValueError as error:
+        yield rows.message("error", str(error))
+        return
+    yield from (rows.message("warning", str(one.message)) for one in caught if one.category is ConcertoWarning)
+    for side, ids, labels, factors in (("user", model.user_ids_, user_names, model.user_factors_),
+                                       ("item", model.item_ids_, item_names, model.item_factors_)):
+        yield from rows.factors(side, pa.array(ids) if labels is None else labels.take(ids), factors)
+
+
+def _numbered(ids: pa.ChunkedArray) -> tuple[Any, Any]:
+    """Returns integer ids, and for strings also the string of each integer.
+
+    The engine would normalize strings, whereas Spark compares their bytes. Sorting them makes the model independent of
+    the order of the rows, so that a repeated task returns the same factors.
+    """
+    if pa.types.is_integer(ids.type):
+        return ids.to_numpy(), None
+    ids = ids.cast(pa.large_string())
+    labels = pc.unique(ids).sort()
+    return pc.index_in(ids, value_set=labels).to_numpy(), labels
+
+
+def _fit(columns: tuple[Any, Any, Any], settings: dict[str, Any], threads: int) -> Factorization:
+    others = dict(settings)
+    objective, rank, seed = (others.pop(key) for key in ("model.objective", "model.rank", "model.seed"))
+    with contextlib.ExitStack() as stack:
+        if (gpu := task_gpu()) is not None:
+            stack.enter_context(_visible_gpu(gpu))
+            others.setdefault("compute.backend", "cuda")
+            # With checkpoints, `fit` trains in a new process. Spark reuses this one for tasks with other GPUs.
+            others.setdefault("output.snapshots", stack.enter_context(Workspace()).path("checkpoints"))
+        return Factorization(objective, rank=rank, seed=seed, threads=threads, settings=others).fit(columns)
+
+
+@contextlib.contextmanager
+def _visible_gpu(gpu: str) -> Iterator[None]:
+    before = os.environ.get("CUDA_VISIBLE_DEVICES")
+    os.environ["CUDA_VISIBLE_DEVICES"] = gpu
+    try:
+        yield
+    finally:
+        del os.environ["CUDA_VISIBLE_DEVICES"]
+        if before is not None:
+            os.environ["CUDA_VISIBLE_DEVICES"] = before

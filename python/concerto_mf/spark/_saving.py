@@ -1,0 +1,39 @@
+"""Writes estimators and models in Spark's directory format."""
+
+from __future__ import annotations
+
+import json
+import time
+from typing import Any
+
+from pyspark.ml.util import DefaultParamsWriter
+from pyspark.sql import DataFrame, functions, is_remote
+
+
+class ParamsWriter(DefaultParamsWriter):
+    """Writes the parameters of an object. Unlike its base class, it can overwrite under Spark Connect."""
+
+    def _handleOverwrite(self, path: str) -> None:  # noqa: N802
+        if is_remote():
+            from pyspark.ml.connect.readwrite import RemoteMLWriter  # This needs the packages of Spark Connect.
+            RemoteMLWriter.handleOverwrite(path, True)
+        else:
+            super()._handleOverwrite(path)
+
+
+def write_factors(path: str, users: DataFrame, items: DataFrame) -> None:
+    """Writes the two factor matrices of a model."""
+    users.write.parquet(f"{path}/userFactors")
+    items.write.parquet(f"{path}/itemFactors")
+
+
+def read_factors(spark: Any, path: str) -> tuple[DataFrame, DataFrame]:
+    """Returns the factors of the users and of the items."""
+    return spark.read.parquet(f"{path}/userFactors"), spark.read.parquet(f"{path}/itemFactors")
+
+
+def write_spark_metadata(spark: Any, path: str, uid: str, rank: int) -> None:
+    """Makes a folder of factors readable by `ALSModel.load`."""
+    metadata = {"class": "org.apache.spark.ml.recommendation.ALSModel", "timestamp": int(time.time() * 1000),
+                "sparkVersion": spark.version, "uid": uid, "paramMap": {}, "defaultParamMap": {}, "rank": rank}
+    spark.range(0, 1, 1, 1).select(functions.lit(json.dumps(metadata))).write.text(f"{path}/metadata")
