@@ -1,0 +1,58 @@
+"""Training in several tasks."""
+import json
+
+import numpy as np
+import pytest
+from concerto_mf.spark import ConcertoALSModel
+from spark_faults import EPOCHS, await_result, cancel_the_job, kill_a_task, processes_of
+from spark_samples import awkward_ratings, factors_of, frame_of, ratings, rmse, small_als
+
+
+def test_users_are_partitioned_and_ids_are_kept_exactly(spark, tmp_path):
+    rows = awkward_ratings()
+    frame = frame_of(spark, rows)
+    model = small_als(numWorkers=3, stagingPath=str(tmp_path / "new"),
+                      settings={"output.report": str(tmp_path / "report.json")}).fit(frame)
+    assert type(model) is ConcertoALSModel
+    assert set(factors_of(model.userFactors)) == set(rows["user"])
+    assert set(factors_of(model.itemFactors)) == set(rows["item"])
+    assert rmse(model, frame) < 0.05
+    assert json.loads((tmp_path / "report.json").read_text())["replication"]["layout"] == "partitioned"
+    assert [path.name for path in tmp_path.glob("new/*/*") if path.is_dir()] == ["model"]
+
+
+@pytest.mark.parametrize("params", [{"loss": "softmax", "implicitPrefs": True}, {"nonnegative": True}], ids=str)
+def test_other_objectives(spark, tmp_path, params):
+    model = small_als(numWorkers=2, stagingPath=str(tmp_path), **params).fit(frame_of(spark, ratings()))
+    factors = np.array(list(factors_of(model.userFactors).values()))
+    assert factors.shape == (40, 3) and np.isfinite(factors).all()
+    assert (factors.min() >= 0) == ("nonnegative" in params)
+
+
+def test_a_killed_task_loses_no_epoch(spark, tmp_path):
+    frame, model, report = kill_a_task(spark, tmp_path)
+    assert [epoch["epoch"] for epoch in report["epochs"]] == list(range(1, EPOCHS + 1))
+    assert "lost" in [change["change"] for change in report["membership"]]
+    assert rmse(model, frame) < 0.05
+
+
+def test_a_cancelled_job_leaves_nothing(spark, tmp_path):
+    error, _ = cancel_the_job(spark, tmp_path)
+    assert "cancelled" in str(error)
+    assert not list(tmp_path.glob("concerto-*"))
+
+
+def test_too_few_task_slots(spark, tmp_path):
+    with pytest.raises(RuntimeError, match="not all 4 workers started within 5 s.* lower numWorkers"):
+        small_als(numWorkers=4, stagingPath=str(tmp_path), joinLimit=5).fit(frame_of(spark, ratings()))
+    await_result(lambda: not processes_of(tmp_path), "the end of all processes")
+    assert not list(tmp_path.iterdir())
+
+
+def test_errors_reach_the_driver(spark, tmp_path):
+    als = small_als(numWorkers=2, stagingPath=str(tmp_path))
+    with pytest.raises(ValueError, match="'item' has ids that are null"):
+        als.fit(spark.createDataFrame([(1, None, 1.0)], "user int, item int, rating double"))
+    with pytest.raises(ValueError, match="absent"):
+        als.setSettings({"model.warm_start": str(tmp_path / "absent")}).fit(frame_of(spark, ratings()))
+    assert not list(tmp_path.iterdir())
