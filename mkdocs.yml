@@ -74,6 +74,7 @@ nav:
       - docs/several-machines.md
       - docs/sizing.md
       - docs/clusters.md
+      - docs/spark.md
       - docs/jobs.md
       - docs/failures.md
       - docs/consistency.md
