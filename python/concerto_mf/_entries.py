@@ -11,7 +11,7 @@ import numpy.typing as npt
 
 from . import _engine
 from ._messages import warn
-from ._parquet import is_parquet, open_dataset
+from ._parquet import is_parquet, open_dataset, plain_errors
 from ._paths import may_exist
 
 _ROLES = ("user", "item", "value", "time")
@@ -118,9 +118,14 @@ class _ParquetTable:
     """The first rows stand for the table until it is known which columns are needed."""
 
     def __init__(self, path: Any) -> None:
-        self.dataset = open_dataset(path)
-        self._head = self.dataset.head(_SAMPLE, batch_size=_SAMPLE, batch_readahead=0, fragment_readahead=0)
+        self._path, self._dataset = path, open_dataset(path)
+        with plain_errors(path):
+            self._head = self._dataset.head(_SAMPLE, batch_size=_SAMPLE, batch_readahead=0, fragment_readahead=0)
         self.column_names = self._head.column_names
+
+    def read(self, columns: list[str]) -> Any:
+        with plain_errors(self._path):
+            return self._dataset.to_table(columns=columns)
 
     def __getitem__(self, name: str) -> Any:
         return self._head[name]
@@ -205,7 +210,7 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple
         taken = ", ".join(f"{role} = {labels[place]}" for role, place in zip(_ROLES, places, strict=True) if place >= 0)
         warn(f"{name}: columns were assigned by position ({taken}); pass columns={{...}} to choose others")
     if isinstance(frame, _ParquetTable):
-        table = frame.dataset.to_table(columns=[labels[place] for place in places if place >= 0])
+        table = frame.read([labels[place] for place in places if place >= 0])
         parts = [table[label] if label in table.column_names else None for label in labels]
     user, item, value, time = (None if place < 0 else parts[place] for place in places)
     return user, item, value, time

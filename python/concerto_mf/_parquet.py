@@ -1,6 +1,7 @@
 """Finds the Parquet files that a path stands for, and reads them with whichever pyarrow is installed."""
 
 import configparser
+import contextlib
 import fnmatch
 import os
 import re
@@ -11,6 +12,13 @@ from urllib.parse import unquote
 from ._paths import has_wildcard, is_remote
 
 _NULL = "__HIVE_DEFAULT_PARTITION__"
+_S3_CAUSES = {
+    "ACCESS_DENIED|SIGNATURE|INVALID_ACCESS_KEY|ExpiredToken": "access denied; check the credentials "
+    "(AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE) and their permissions for this bucket",
+    "NO_SUCH_BUCKET": "the bucket does not exist; create it, or correct its name",
+    "NETWORK_CONNECTION|REQUEST_TIMEOUT": "cannot reach the object store; check the network, AWS_ENDPOINT_URL and "
+    "AWS_REGION",
+    "configured region|HTTP status 301": "the bucket is in another region; correct AWS_REGION, or unset it"}
 _TABLE_FORMATS = {"_delta_log": "Delta Lake", ".hoodie": "Hudi"}
 
 
@@ -34,6 +42,19 @@ def _s3() -> Any:
     region = (variables.get("AWS_REGION") or variables.get("AWS_DEFAULT_REGION")
               or profiles.get(section, "region", fallback=None))
     return _pyarrow().fs.S3FileSystem(region=region, endpoint_override=endpoint, connect_timeout=7, request_timeout=7)
+
+
+@contextlib.contextmanager
+def plain_errors(path: Any) -> Iterator[None]:
+    """Replaces pyarrow's errors about S3, whose text may contain the endpoint or a key id."""
+    try:
+        yield
+    except OSError as error:
+        if not (name := re.search(r"AWS Error (\w+)", str(error))):
+            raise
+        cause = next((cause for words, cause in _S3_CAUSES.items() if re.search(words, str(error))),
+                     f"the object store answered {name[1]}")
+        raise OSError(f"{os.fsdecode(path)}: {cause}") from None
 
 
 def _matches(name: str, pattern: str) -> bool:
@@ -99,8 +120,9 @@ def is_parquet(path: Any) -> bool:
     if text.lower().endswith((".parquet", ".pq")):
         return True
     try:
-        files = _Files(text)
-        return any(files.begins_like_parquet(file) for file, _ in zip(files, range(1), strict=False))
+        with plain_errors(text):
+            files = _Files(text)
+            return any(files.begins_like_parquet(file) for file, _ in zip(files, range(1), strict=False))
     except OSError:
         if is_remote(text):
             raise
@@ -121,6 +143,11 @@ def _partitioning(names: list[str]) -> Any:
 
 def open_dataset(path: Any) -> Any:
     """Returns a `pyarrow.dataset.Dataset`."""
+    with plain_errors(path):
+        return _open_dataset(path)
+
+
+def _open_dataset(path: Any) -> Any:
     arrow, files = _pyarrow(), _Files(os.fsdecode(path))
     found = list(files)
     if not found:

@@ -17,7 +17,8 @@ class Nonnegative : public ::testing::TestWithParam<ObjectiveCase> {
     return constrained;
   }
 
-  /// Items without negative factors, as in training. Their systems are much worse conditioned than those of signed ones.
+  /// Items without negative factors, as in training. Their systems are much worse conditioned than those of signed
+  /// ones.
   static FactorTable positive_items(const Problem& problem, std::uint32_t rank) {
     FactorTable items = random_table({problem.by_item.rows, rank, objective().biases}, 12);
     for (RowIndex r = 0; r < items.rows(); ++r) {
@@ -92,8 +93,8 @@ TEST_P(Nonnegative, RowsAreOptimalAndAgree) {
   for (const std::uint32_t rank : {1U, 7U, 16U, 67U, 128U, 260U}) {
     if (!is_run(backend(), named().name, rank) || (rank > 128 && named().name != "BiasedNu1")) continue;
     SCOPED_TRACE("rank " + std::to_string(rank));
-    const Problem problem =
-        rank <= 16 ? awkward_problem(31, 37, 300, named().values, rank) : awkward_problem(7, 40, 90, named().values, rank);
+    const Problem problem = rank <= 16 ? awkward_problem(31, 37, 300, named().values, rank)
+                                       : awkward_problem(7, 40, 90, named().values, rank);
     const FactorTable items = positive_items(problem, rank);
     const Computation compute = [&](Backend& on) { return solved_users(on, problem.by_user, items); };
     const Outcome& expected =

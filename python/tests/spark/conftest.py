@@ -2,6 +2,7 @@
 import importlib.util
 import os
 import shutil
+import sys
 
 import pytest
 from isolation import isolate
@@ -30,8 +31,23 @@ def pytest_sessionfinish(session, exitstatus):
 
 
 @pytest.fixture(scope="session")
-def spark(tmp_path_factory):
-    """A cluster of three executors with one task slot each."""
+def bucket():
+    """An S3 bucket, or None without MinIO."""
+    sys.path.append(os.path.join(os.environ["CONCERTO_MANUAL"], "tests/e2e"))
+    import object_store
+    import pyarrow.fs
+    if not object_store.MINIO:
+        yield None
+        return
+    with object_store.minio():
+        pyarrow.fs.S3FileSystem(endpoint_override=os.environ["AWS_ENDPOINT_URL"], region="us-east-1",
+                                allow_bucket_creation=True).create_dir("shop")
+        yield "s3://shop"
+
+
+@pytest.fixture(scope="session")
+def spark(tmp_path_factory, bucket):
+    """A cluster of three executors with one task slot each. They inherit the bucket's credentials."""
     from pyspark.sql import SparkSession
     folder = tmp_path_factory.mktemp("spark")
     os.environ.update(SPARK_LOCAL_DIRS=str(folder), SPARK_SCALA_VERSION="2.13")

@@ -21,6 +21,13 @@ def test_users_are_partitioned_and_ids_are_kept_exactly(spark, tmp_path):
     assert [path.name for path in tmp_path.glob("new/*/*") if path.is_dir()] == ["model"]
 
 
+def test_staging_on_s3(spark, bucket):
+    if not bucket:
+        pytest.skip("SKIPPED: MinIO is not installed; run scripts/test")
+    frame = frame_of(spark, awkward_ratings())
+    assert rmse(small_als(numWorkers=2, stagingPath=f"{bucket}/staging").fit(frame), frame) < 0.05
+
+
 @pytest.mark.parametrize("params", [{"loss": "softmax", "implicitPrefs": True}, {"nonnegative": True}], ids=str)
 def test_other_objectives(spark, tmp_path, params):
     model = small_als(numWorkers=2, stagingPath=str(tmp_path), **params).fit(frame_of(spark, ratings()))

@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """Data, prepared data, models, versions and checkpoints on a real S3 server, in a network namespace with no route out."""
+import contextlib
 import itertools
 import json
 import os
@@ -8,7 +9,7 @@ import signal
 import subprocess
 import unittest
 
-from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, clean_environment
+from launching import LAUNCHER, PROGRAM, SECONDS, LaunchingTest, children_of, clean_environment
 from object_store import CREDENTIALS, MINIO, PORT, Proxy, minio, restart_with_pyarrow, restart_without_network
 from program import HAS_ARROW
 from serving import Server
@@ -183,15 +184,25 @@ class S3Test(LaunchingTest):
         model = f"{self.s3}/model"
         self.train("data.csv", model, "--set", "model.seed=2")
         old, new = self.factors(model), self.local_factors()
-        for held, expected in (("users.ids", old), ("concerto.pointer", old), ("report.json", new)):
+        for held, expected in (("user_ids.bin", old), ("concerto.pointer", old), ("report.json", new)):
             with self.subTest(held):
                 proxy = self.proxy(lambda method, path, held=held: "hold" if method == "PUT" and held in path else None)
                 launchers = [self.start_node(node, proxy, model) for node in (0, 1)]
                 self.assertTrue(proxy.holding.wait(SECONDS))
                 for launcher in launchers:
-                    os.killpg(launcher.pid, signal.SIGKILL)
-                    launcher.wait()
+                    self.kill_node(launcher)
                 self.assertEqual(self.factors(model), expected)
+
+    def kill_node(self, launcher):
+        """Kills the workers first, so that nothing can clean up."""
+        family = [launcher.pid] if launcher.poll() is None else []
+        for process in family:
+            family.extend(children_of(process))
+        for process in reversed(family):
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(process, signal.SIGKILL)
+        launcher.wait()
+        self.assert_gone(*family)
 
     def start_node(self, node, proxy, model):
         """The other launcher gets the first one's token as text, and has folders of its own."""
@@ -204,8 +215,10 @@ class S3Test(LaunchingTest):
         words = [LAUNCHER, "--nnodes", 2, "--node-rank", node, *([] if node else ["--join-file", "join"]), "--rendezvous",
                  f"127.0.0.1:{int(proxy.url.rpartition(':')[2]) % 10000 + 10000}", "--", PROGRAM, "train",
                  f"{self.s3}/data.csv", "--out", model, "--report", f"{self.s3}/report.json", *QUICK]
-        return subprocess.Popen(list(map(str, words)), cwd=folder, start_new_session=True, stdout=subprocess.DEVNULL,
-                                env={**self.environment(AWS_ENDPOINT_URL=proxy.url, **token), "TMPDIR": str(folder)})
+        launcher = subprocess.Popen(list(map(str, words)), cwd=folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
+                                    env={**self.environment(AWS_ENDPOINT_URL=proxy.url, **token), "TMPDIR": str(folder)})
+        self.addCleanup(self.kill_node, launcher)
+        return launcher
 
     def test_passing_errors_are_retried(self):
         requests = itertools.count()

@@ -62,7 +62,9 @@ TEST(Recommender, IsMadeFromGivenFactors) {
   EXPECT_DOUBLE_EQ(list[1].score, 4.5);
   EXPECT_EQ(model.model().objective.regularization, 0.25);
   EXPECT_FALSE(model.model().objective.biases);
-  EXPECT_THAT(message_of([&] { (void)Recommender::from_factors({users, 3}, named, settings); }),
+  EXPECT_THAT(message_of([&] {
+                (void)Recommender::from_factors({users, 3}, named, settings);
+              }),
               HasSubstr("user_factors: 4 numbers are not a matrix with 3 columns"));
 }
 
