@@ -80,7 +80,7 @@ def is_text_file(data: Any) -> bool:
 def labels_of(data: Any) -> list[Any]:
     """The column labels of a data frame, or none for other data."""
     if isinstance(data, (str, os.PathLike)) and may_exist(data) and not is_text_file(data):
-        return list(open_dataset(data).schema.names)
+        return list(open_dataset(data)[0].schema.names)
     if hasattr(data, "collect_schema"):
         return list(data.collect_schema())
     return list(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ()))
@@ -118,7 +118,8 @@ class _ParquetTable:
     """The first rows stand for the table until it is known which columns are needed."""
 
     def __init__(self, path: Any) -> None:
-        self._path, self._dataset = path, open_dataset(path)
+        self._path = path
+        self._dataset, self.partitions = open_dataset(path)
         with plain_errors(path):
             self._head = self._dataset.head(_SAMPLE, batch_size=_SAMPLE, batch_readahead=0, fragment_readahead=0)
         self.column_names = self._head.column_names
@@ -205,15 +206,17 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple
     sample = [[_shown(value) for value in _list(part[:_SAMPLE])] for part in parts]
     rows = [list(row) for row in zip(*sample, strict=True)]
     wanted = [_place(column, labels) for column in ((columns or {}).get(role, "") for role in _ROLES)]
-    *places, is_by_place = _engine.find_columns(names, rows, *wanted)
+    user, item, value, time = wanted
+    partitions = frame.partitions if isinstance(frame, _ParquetTable) else []
+    *places, is_by_place = _engine.find_columns(names, rows, user, item, value, time, partitions)
     if is_by_place and len(labels) > 2:
         taken = ", ".join(f"{role} = {labels[place]}" for role, place in zip(_ROLES, places, strict=True) if place >= 0)
         warn(f"{name}: columns were assigned by position ({taken}); pass columns={{...}} to choose others")
     if isinstance(frame, _ParquetTable):
         table = frame.read([labels[place] for place in places if place >= 0])
         parts = [table[label] if label in table.column_names else None for label in labels]
-    user, item, value, time = (None if place < 0 else parts[place] for place in places)
-    return user, item, value, time
+    users, items, values, times = (None if place < 0 else parts[place] for place in places)
+    return users, items, values, times
 
 
 def _place(column: Any, labels: list[Any]) -> str:

@@ -11,6 +11,7 @@ from urllib.parse import unquote
 
 from ._paths import has_wildcard, is_remote
 
+_SUFFIXES = (".parquet", ".pq")
 _NULL = "__HIVE_DEFAULT_PARTITION__"
 _S3_CAUSES = {
     "ACCESS_DENIED|SIGNATURE|INVALID_ACCESS_KEY|ExpiredToken": "access denied; check the credentials "
@@ -31,8 +32,12 @@ def _pyarrow() -> Any:
     return pyarrow
 
 
-def _s3() -> Any:
+def s3_file_system(address: str) -> Any:
     """pyarrow finds the credentials, but does not look for an endpoint in the AWS configuration file."""
+    bucket = address.partition("://")[2].partition("/")[0]
+    if ":" in bucket or "@" in bucket:
+        raise ValueError("an S3 address cannot contain credentials or a host; write s3://BUCKET/KEY, and set "
+                         "AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL")
     variables, profiles = os.environ, configparser.RawConfigParser(strict=False)
     profiles.read(variables.get("AWS_CONFIG_FILE") or os.path.expanduser("~/.aws/config"))
     name = variables.get("AWS_PROFILE") or "default"
@@ -41,7 +46,11 @@ def _s3() -> Any:
                 or profiles.get(section, "endpoint_url", fallback=None))
     region = (variables.get("AWS_REGION") or variables.get("AWS_DEFAULT_REGION")
               or profiles.get(section, "region", fallback=None))
-    return _pyarrow().fs.S3FileSystem(region=region, endpoint_override=endpoint, connect_timeout=7, request_timeout=7)
+    authorities = variables.get("AWS_CA_BUNDLE") or profiles.get(section, "ca_bundle", fallback=None)
+    if not region and not endpoint:
+        region = _pyarrow().fs.resolve_s3_region(bucket)
+    return _pyarrow().fs.S3FileSystem(region=region, endpoint_override=endpoint, connect_timeout=7, request_timeout=7,
+                                      **({"tls_ca_file_path": authorities} if authorities else {}))
 
 
 @contextlib.contextmanager
@@ -50,9 +59,9 @@ def plain_errors(path: Any) -> Iterator[None]:
     try:
         yield
     except OSError as error:
-        if not (name := re.search(r"AWS Error (\w+)", str(error))):
+        if not (name := re.search(r"AWS Error (\w+).*", str(error), re.DOTALL)):
             raise
-        cause = next((cause for words, cause in _S3_CAUSES.items() if re.search(words, str(error))),
+        cause = next((cause for words, cause in _S3_CAUSES.items() if re.search(words, name[0])),
                      f"the object store answered {name[1]}")
         raise OSError(f"{os.fsdecode(path)}: {cause}") from None
 
@@ -63,16 +72,28 @@ def _matches(name: str, pattern: str) -> bool:
     return fnmatch.fnmatchcase(name, pattern)
 
 
+def _padded(name: str) -> str:
+    """Sorts month=2 before month=10."""
+    return re.sub(r"(?<==)[0-9]+$", lambda digits: digits[0].zfill(20), name)
+
+
+def _reject_table_format(folder: str, names: list[str]) -> None:
+    if kind := next((_TABLE_FORMATS[name] for name in names if name in _TABLE_FORMATS), None):
+        raise ValueError(f"{folder}: this is a {kind} table, whose files may contain deleted rows; write its current "
+                         "rows to a plain Parquet folder")
+
+
 class _Files:
     """Lists local files without pyarrow, so that text needs none. The rules are those of the commands."""
 
     def __init__(self, path: str) -> None:
-        self.store = _s3() if is_remote(path) else None
+        self.store = s3_file_system(path) if is_remote(path) else None
         self.root = (path.partition("://")[2] if self.store else os.path.abspath(path)).rstrip("/")
         self.patterns: list[str] = []
         while has_wildcard(self.root) and self._size(self.root) is None:
             self.root, _, name = self.root.rpartition("/")
             self.patterns.insert(0, name)
+        self.takes_any_folder = path.lower().endswith(_SUFFIXES)
 
     def _size(self, path: str) -> int | None:
         """-1 for a folder, and None if nothing is there."""
@@ -88,24 +109,23 @@ class _Files:
         return [(name, self._size(f"{folder}/{name}")) for name in sorted(os.listdir(folder or "/"))]
 
     def _below(self, folder: str, patterns: list[str]) -> Iterator[str]:
-        children = self._children(folder)
-        for name, _ in children:
-            if name in _TABLE_FORMATS:
-                raise ValueError(f"{folder}: this is a {_TABLE_FORMATS[name]} table, whose files may contain deleted "
-                                 "rows; write its current rows to a plain Parquet folder")
+        children = sorted(self._children(folder), key=lambda child: _padded(child[0]))
+        _reject_table_format(folder, [name for name, _ in children])
         for name, size in children:
-            is_hidden = name.startswith(".") or (name.startswith("_") and "=" not in name) or name.endswith(".crc")
-            if is_hidden or not size or (patterns and not _matches(name, patterns[0])):
+            is_mark = name.startswith("_") and (size != -1 or "=" not in name)
+            if is_mark or name.startswith(".") or name.endswith(".crc") or not size or (patterns and not _matches(name, patterns[0])):
                 continue
             if size > 0 and len(patterns) <= 1:
                 yield f"{folder}/{name}"
-            elif size < 0 and (patterns or "=" in name):
+            elif size < 0 and (patterns or "=" in name or self.takes_any_folder):
                 yield from self._below(f"{folder}/{name}", patterns[1:])
             elif size < 0:
                 raise NotADirectoryError(f"{folder} contains the folder {name}, which is not a partition (NAME=VALUE)")
 
     def __iter__(self) -> Iterator[str]:
         size = self._size(self.root)
+        if size == -1 and (table := re.sub(r"(/[^/=]+=[^/]*)+$", "", self.root)) != self.root:
+            _reject_table_format(table, [name for name in _TABLE_FORMATS if self._size(f"{table}/{name}") == -1])
         return self._below(self.root, self.patterns) if size == -1 else iter([self.root] if size else [])
 
     def begins_like_parquet(self, file: str) -> bool:
@@ -117,7 +137,7 @@ class _Files:
 def is_parquet(path: Any) -> bool:
     """False also if there is nothing to read, which the engine then explains."""
     text = os.fsdecode(path)
-    if text.lower().endswith((".parquet", ".pq")):
+    if text.lower().endswith(_SUFFIXES):
         return True
     try:
         with plain_errors(text):
@@ -141,19 +161,34 @@ def _partitioning(names: list[str]) -> Any:
     return arrow.schema(fields)
 
 
-def open_dataset(path: Any) -> Any:
-    """Returns a `pyarrow.dataset.Dataset`."""
+def open_dataset(path: Any) -> tuple[Any, list[str]]:
+    """Returns a `pyarrow.dataset.Dataset`, and the names of its partition columns."""
     with plain_errors(path):
         return _open_dataset(path)
 
 
-def _open_dataset(path: Any) -> Any:
+def _open_dataset(path: Any) -> tuple[Any, list[str]]:
     arrow, files = _pyarrow(), _Files(os.fsdecode(path))
     found = list(files)
     if not found:
         raise FileNotFoundError(f"{os.fsdecode(path)}: there is no Parquet file with data")
     keys = _partitioning([file[len(files.root):] for file in found])
-    stored = arrow.dataset.dataset(found[:1], format="parquet", filesystem=files.store).schema.names
-    keys = arrow.schema([field for field in keys if field.name not in stored])
-    return arrow.dataset.dataset(found, format="parquet", filesystem=files.store, partition_base_dir=files.root,
-                                 partitioning=arrow.dataset.partitioning(keys, flavor="hive"))
+    parts = arrow.dataset.dataset(found, format="parquet", filesystem=files.store).get_fragments()
+    stored = _widest([part.physical_schema for part in parts])
+    added = [field for field in keys if field.name not in stored.names]
+    return arrow.dataset.dataset(
+        found, arrow.schema([*stored, *added]), format="parquet", filesystem=files.store, partition_base_dir=files.root,
+        partitioning=arrow.dataset.partitioning(arrow.schema(added), flavor="hive")), keys.names
+
+
+def _widest(schemas: list[Any]) -> Any:
+    """The columns of the first part, with types that hold the values of all parts."""
+    arrow, fields = _pyarrow(), []
+    for field in schemas[0]:
+        types = dict.fromkeys(schema.field(field.name).type for schema in schemas if field.name in schema.names)
+        try:
+            fields.append(field if len(types) == 1 else arrow.unify_schemas(
+                [arrow.schema({field.name: kind}) for kind in types], promote_options="permissive").field(0))
+        except arrow.ArrowTypeError:
+            fields.append(arrow.field(field.name, arrow.string()))
+    return arrow.schema(fields)

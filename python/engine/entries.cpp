@@ -16,6 +16,7 @@
 
 #include "arrays.hpp"
 #include "data/arrow/string_ids.hpp"
+#include "data/text/columns.hpp"
 #include "interpreter.hpp"
 
 namespace concerto::python {
@@ -119,8 +120,8 @@ void set_time_texts(Ratings& ratings, const nb::list& texts) {
 /// Where the user, item, value and time stand, from 0; -1: there is none. And whether no name tells.
 std::vector<int> columns_of(const std::vector<std::string>& names, const std::vector<std::vector<std::string>>& rows,
                             const std::string& user, const std::string& item, const std::string& value,
-                            const std::string& time) {
-  const TableColumns places = find_table_columns(names, rows, {user, item, value, time}, "X");
+                            const std::string& time, const std::vector<std::string>& partitions) {
+  const TableColumns places = data::find_columns_in_memory(names, rows, {user, item, value, time}, "X", partitions);
   const auto place_of = [](const std::optional<std::uint32_t>& place) { return place ? static_cast<int>(*place) : -1; };
   return {static_cast<int>(places.user), static_cast<int>(places.item), place_of(places.value), place_of(places.time),
           places.is_by_place ? 1 : 0};
@@ -176,7 +177,7 @@ void bind_entries(nb::module_& module) {
     return std::pair(used.values, used.times);
   });
   module.def("full_config", [](const concerto::Settings& settings) { return config_to_json(make_config(settings)); });
-  module.def("find_columns", &columns_of, "names"_a, "rows"_a, "user"_a, "item"_a, "value"_a, "time"_a);
+  module.def("find_columns", &columns_of, "names"_a, "rows"_a, "user"_a, "item"_a, "value"_a, "time"_a, "partitions"_a);
 }
 
 }  // namespace concerto::python

@@ -43,6 +43,20 @@ def test_a_glob_selects_partitions(table):
     assert set(Factorization(rank=2, epochs=1).fit("tree/part=[12]").user_ids_ % 3) == {1, 2}
 
 
+def test_plain_folders_and_parts_of_different_types(table):
+    os.makedirs("nested.parquet/more")
+    narrow = table[:1000].set_column(0, "user", table["user"][:1000].cast(pa.int16()))
+    pyarrow.parquet.write_table(narrow.select(["user", "item", "rating"]), "nested.parquet/a")
+    pyarrow.parquet.write_table(table[1000:].select(["item", "rating", "user"]), "nested.parquet/more/b")
+    np.testing.assert_array_equal(factors("nested.parquet"), factors(stars()))
+
+
+def test_a_partition_is_not_taken_for_the_ratings(table):
+    pyarrow.parquet.write_to_dataset(table.select(["user", "item", "part"]), "pairs", ["part"])
+    np.testing.assert_array_equal(factors("pairs", objective="implicit"),
+                                  factors(stars()[["user", "item"]], objective="implicit"))
+
+
 def test_workers_train_on_a_tree(table):
     np.testing.assert_array_equal(factors("tree", workers=2), factors(stars(), workers=2))
 

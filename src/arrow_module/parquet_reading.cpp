@@ -145,7 +145,16 @@ class Reader final : public storage::ParquetReader {
   void read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* stream) override {
     std::vector<int> groups(static_cast<std::size_t>(reader_->num_row_groups()));
     std::iota(groups.begin(), groups.end(), 0);
-    reader_->set_batch_size(batch_rows);
+    std::int64_t longest = 1;  // the mean length of lists, so that a batch has about `batch_rows` values
+    for (const int group : groups) {
+      const auto metadata = reader_->parquet_reader()->metadata()->RowGroup(group);
+      for (const std::size_t column : columns) {
+        if (columns_[column].content != Content::kList || leaves_[column].index >= metadata->num_columns()) continue;
+        const std::int64_t values = metadata->ColumnChunk(leaves_[column].index)->num_values();
+        longest = std::max(longest, values / std::max<std::int64_t>(metadata->num_rows(), 1));
+      }
+    }
+    reader_->set_batch_size(std::max<std::int64_t>(batch_rows / longest, 1));
     arrow::FieldVector fields;
     std::vector<std::unique_ptr<arrow::RecordBatchReader>> batches;
     for (const std::size_t column : columns) {

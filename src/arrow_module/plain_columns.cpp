@@ -24,6 +24,18 @@ arrow::Result<ArrayPointer> converted(const ArrayPointer& array, const std::shar
   return arrow::compute::Cast(*array, type, options, &context);
 }
 
+/// A time that microseconds cannot hold, such as the largest integer for "never", becomes a null.
+arrow::Result<ArrayPointer> microseconds_of(const ArrayPointer& array) {
+  const std::shared_ptr<arrow::DataType> type = arrow::timestamp(arrow::TimeUnit::MICRO);
+  if (auto all = converted(array, type); all.ok()) return all;
+  arrow::TimestampBuilder times(type, arrow::system_memory_pool());
+  for (std::int64_t row = 0; row < array->length(); ++row) {
+    const auto one = converted(array->Slice(row, 1), type);
+    ARROW_RETURN_NOT_OK(one.ok() ? times.AppendArraySlice(*(*one)->data(), 0, 1) : times.AppendNull());
+  }
+  return times.Finish();
+}
+
 /// Sixteen bytes are written like a UUID.
 void append_hexadecimal(std::string_view bytes, std::string& text) {
   constexpr std::string_view kDigits = "0123456789abcdef";
@@ -132,6 +144,10 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
       return strings_of_bytes(array, true);
     case arrow::Type::FIXED_SIZE_BINARY:
       return strings_of_bytes(array, false);
+    case arrow::Type::TIMESTAMP:
+    case arrow::Type::DATE32:
+    case arrow::Type::DATE64:
+      return microseconds_of(array);
     default:
       return converted(array, plain_type(*array->type()));
   }

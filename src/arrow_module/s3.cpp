@@ -51,7 +51,8 @@ class Failures {
 
   void check(const arrow::Status& status, const std::string& action, const std::string& address) {
     if (status.ok()) return;
-    const auto has = [&](std::string_view words) { return status.message().find(words) != std::string::npos; };
+    const std::size_t answer = status.message().find("AWS Error ");  // The key comes before it, and may be any text.
+    const auto has = [&](std::string_view words) { return status.message().find(words, answer) != std::string::npos; };
     if (has("SSL") || has("curlCode: 77")) {
       throw Error(ErrorCode::kIo,
                   "cannot make a TLS connection to the object store; check AWS_CA_BUNDLE, and that the "

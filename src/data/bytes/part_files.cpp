@@ -22,8 +22,9 @@ namespace {
 
 namespace fs = std::filesystem;
 
-bool is_left_out(const std::string& name) {
-  return name.starts_with('.') || (name.starts_with('_') && name.find('=') == std::string::npos) ||
+/// A partition's column may begin with an underscore.
+bool is_left_out(const std::string& name, bool is_folder) {
+  return name.starts_with('.') || (name.starts_with('_') && (!is_folder || name.find('=') == std::string::npos)) ||
          name.ends_with(".crc") || name.ends_with("_$folder$");
 }
 
@@ -98,6 +99,34 @@ void refuse_table_format(const std::vector<storage::Entry>& entries, const fs::p
   }
 }
 
+void refuse_partition_of_table_format(const fs::path& folder) {
+  fs::path table = storage::normal(storage::is_remote(folder) ? folder : fs::absolute(folder));
+  if (!is_partition(table.filename().string())) return;
+  while (is_partition(table.filename().string())) table = table.parent_path();
+  std::vector<storage::Entry> marks{{"_delta_log"}, {".hoodie"}};
+  std::erase_if(marks, [&](const storage::Entry& mark) { return !storage::is_folder(table / mark.name); });
+  refuse_table_format(marks, table);
+}
+
+/// Sorts month=2 before month=10, because the order of rows decides which duplicate is the last.
+void sort_by_partitions(std::vector<PartFile>& files) {
+  constexpr std::size_t kDigits = 20;
+  std::vector<std::pair<fs::path, PartFile>> keyed;
+  for (PartFile& file : files) {
+    fs::path key;
+    for (const fs::path& part : file.path.parent_path()) {
+      std::string name = part.string();
+      const std::size_t value = name.find('=') + 1;
+      if (is_partition(name) && name.find_first_not_of("0123456789", value) == std::string::npos)
+        name.insert(value, kDigits - std::min(kDigits, name.size() - value), '0');
+      key /= name;
+    }
+    keyed.emplace_back(std::move(key), std::move(file));
+  }
+  std::ranges::stable_sort(keyed, {}, &std::pair<fs::path, PartFile>::first);
+  for (std::size_t k = 0; k < files.size(); ++k) files[k] = std::move(keyed[k].second);
+}
+
 class PartFinder {
  public:
   explicit PartFinder(const fs::path& path) : where_(path.string()) {}
@@ -128,7 +157,8 @@ class PartFinder {
     const std::vector<storage::Entry> entries = storage::list(folder.empty() ? "." : folder);
     refuse_table_format(entries, folder);
     for (const storage::Entry& entry : entries) {
-      if (is_left_out(entry.name) || !matches(names.front(), entry.name)) continue;
+      if (is_left_out(entry.name, entry.kind == storage::Kind::kDirectory) || !matches(names.front(), entry.name))
+        continue;
       const fs::path path = folder / entry.name;
       if (entry.kind == storage::Kind::kFile && names.size() == 1)
         files_.push_back({path, entry.size, entry.modified_ns, partitions});
@@ -145,6 +175,7 @@ class PartFinder {
       fail(fmt::format("{} and {} have different partition columns; select the files of one table with a glob",
                        files_[0].path.string(), file.path.string()));
     }
+    sort_by_partitions(files_);
     return std::move(files_);
   }
 
@@ -152,7 +183,11 @@ class PartFinder {
   /// Returns whether the entry is a partition's folder.
   bool add_entry(const fs::path& folder, const storage::Entry& entry, std::vector<Partition> partitions) {
     const fs::path name = entry.name;
-    if (std::ranges::any_of(name, [](const fs::path& part) { return is_left_out(part.string()); })) return false;
+    if (is_left_out(name.filename().string(), entry.kind == storage::Kind::kDirectory) ||
+        std::ranges::any_of(name.parent_path(),
+                            [](const fs::path& part) { return is_left_out(part.string(), true); })) {
+      return false;
+    }
     if (entry.kind == storage::Kind::kDirectory && is_partition(name.filename().string())) return true;
     if (entry.kind != storage::Kind::kFile) {
       fail(
@@ -176,6 +211,7 @@ std::vector<PartFile> matches_of(const fs::path& pattern) {
   fs::path folder = storage::normal(pattern);
   for (; has_wildcard(folder.string()) && !storage::is_folder(folder); folder = folder.parent_path())
     names.insert(names.begin(), folder.filename().string());
+  if (!folder.empty()) refuse_partition_of_table_format(folder);
   PartFinder finder(pattern);
   finder.add_matches(folder, names, {});
   return std::move(finder).finish("no file matches the pattern");
@@ -183,10 +219,18 @@ std::vector<PartFile> matches_of(const fs::path& pattern) {
 
 }  // namespace
 
+std::vector<std::string> names_of(const std::vector<Partition>& partitions) {
+  std::vector<std::string> names;
+  names.reserve(partitions.size());
+  for (const Partition& partition : partitions) names.push_back(partition.name);
+  return names;
+}
+
 std::vector<PartFile> files_of(const fs::path& path) {
   const storage::Entry entry = storage::status(path);
   if (entry.kind == storage::Kind::kNone && has_wildcard(path.string())) return matches_of(path);
   if (entry.kind != storage::Kind::kDirectory) return {{path, entry.size, entry.modified_ns}};
+  refuse_partition_of_table_format(path);
   PartFinder finder(path);
   finder.add_folder(path, {});
   return std::move(finder).finish("the directory contains no part files");

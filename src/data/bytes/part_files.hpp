@@ -15,6 +15,8 @@ struct Partition {
   std::string value;
 };
 
+[[nodiscard]] std::vector<std::string> names_of(const std::vector<Partition>& partitions);
+
 struct PartFile {
   std::filesystem::path path;
   std::uint64_t size = 0;
@@ -22,9 +24,9 @@ struct PartFile {
   std::vector<Partition> partitions{};  ///< All parts of a table have the same names here.
 };
 
-/// The files that are read for `path`, in the order of their names: itself, or its parts. Hidden files, marks such as
-/// _SUCCESS and checksums are left out. Throws Error{kBadInput} if there is no part, or if a folder contains anything
-/// else.
+/// The files that are read for `path`, in the order of their names: itself, or its parts. Partitions that are numbers
+/// are in numerical order. Hidden files, marks such as _SUCCESS and checksums are left out. Throws Error{kBadInput} if
+/// there is no part, or if a folder contains anything else.
 [[nodiscard]] std::vector<PartFile> files_of(const std::filesystem::path& path);
 
 }  // namespace concerto::data

@@ -23,6 +23,17 @@ std::string json_string(std::string_view text) {
   return quoted + '"';
 }
 
+/// For text without quotes. The value keeps Hive's %XX where it would otherwise end the field.
+std::string escaped(std::string_view text, char separator) {
+  if (text.empty() && separator == ' ') return "NULL";
+  std::string field;
+  for (const char letter : text) {
+    const bool is_special = letter == separator || static_cast<unsigned char>(letter) < ' ';
+    field += is_special ? fmt::format("%{:02X}", static_cast<int>(letter)) : std::string(1, letter);
+  }
+  return field;
+}
+
 std::string_view without_return(std::string_view line) {
   return line.substr(0, line.size() - (line.ends_with('\r') ? 1 : 0));
 }
@@ -50,7 +61,8 @@ PartitionColumns::PartitionColumns(std::unique_ptr<ByteSource> text, PartStyle s
     }
     const std::string_view mark = delimiter_text(*style_.delimiter);
     const auto field = [&](const std::string& plain) {
-      return std::string(mark) + (has_quotes(*style_.delimiter) ? delimited_field(plain, mark.front()) : plain);
+      return std::string(mark) +
+             (has_quotes(*style_.delimiter) ? delimited_field(plain, mark.front()) : escaped(plain, mark.front()));
     };
     Fields header;
     split_fields(style_.header, *style_.delimiter, header);

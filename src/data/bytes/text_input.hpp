@@ -58,6 +58,9 @@ class TextInput {
   [[nodiscard]] bool is_json() const noexcept { return !json_fields_.empty(); }
   /// The first file with text in it, after `sample`.
   [[nodiscard]] const std::filesystem::path& file() const noexcept { return file_; }
+  [[nodiscard]] std::vector<std::string> partition_names() const {
+    return partitions_.empty() ? std::vector<std::string>() : names_of(partitions_.begin()->second);
+  }
   /// For people, after `sample`: "UTF-8".
   [[nodiscard]] const std::string& encoding() const noexcept { return encoding_name_; }
   /// "FILE:LINE: field N" for a line of the source that was opened last, counted from 0.

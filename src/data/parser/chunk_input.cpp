@@ -53,7 +53,8 @@ class ParquetChunks final : public ChunkInput {
     const std::vector<std::vector<std::string>> sample = first_rows(options.columns);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
     const auto rows_of = [&](const std::vector<JsonField>& chosen) { return lines_of(sample, positions_of(chosen)); };
-    TextLayout found = layout_of_named_fields(fields, {rows_of, file(), file(), false}, options);
+    TextLayout found = layout_of_named_fields(
+        fields, {rows_of, file(), file(), false, names_of(table_.files().front().partitions)}, options);
     positions_ = positions_of(fields);
     if (found.has_values() && table_.columns()[positions_[found.places.value]].content == Content::kNumber)
       found.decimal_mark = DecimalMark::kPoint;

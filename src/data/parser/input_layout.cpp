@@ -57,7 +57,7 @@ TextLayout table_layout(const NamedSample& sample, const std::vector<JsonField>&
   find_inner_fields(fields, as_table.columns);
   TextLayout layout;
   try {
-    layout = detect_layout(table, sample.is_whole, sample.file, as_table);
+    layout = detect_layout(table, sample.is_whole, sample.file, as_table, true, sample.partitions);
   } catch (const Error& error) {
     throw Error(error.code(), error.message(), sample.where);
   }
@@ -111,7 +111,8 @@ TextLayout json_layout(TextInput& input, const TextSample& sample, const ReadOpt
   }
   const auto rows = [&](const std::vector<JsonField>& chosen) { return json_rows(sample.text, chosen); };
   const std::string file = input.file().string();
-  TextLayout layout = layout_of_named_fields(fields, {rows, file, place(file, 1, 0), sample.is_whole}, options);
+  TextLayout layout = layout_of_named_fields(
+      fields, {rows, file, place(file, 1, 0), sample.is_whole, input.partition_names()}, options);
   for (unsigned column = 0; column < fields.size(); ++column) fields[column].is_wanted = layout.places.has(column);
   input.set_json_fields(std::move(fields));
   return layout;
@@ -161,7 +162,8 @@ TextLayout layout_of(TextInput& input, const ReadOptions& options, bool may_have
     throw Error(ErrorCode::kBadInput, "file is not in JSON lines format (one object per line)", input.file().string());
   }
   TextLayout layout = is_json ? json_layout(input, sample, options)
-                              : detect_layout(sample.text, sample.is_whole, input.file(), options, may_have_size);
+                              : detect_layout(sample.text, sample.is_whole, input.file(), options, may_have_size,
+                                              input.partition_names());
   layout.read_as.encoding = input.encoding();
   if (layout.read_as.has_header && !is_json) {
     input.set_top({sample.text.substr(0, layout.skip_bytes), layout.delimiter});

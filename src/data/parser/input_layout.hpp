@@ -22,6 +22,7 @@ struct NamedSample {
   std::string file;
   std::string where;  ///< the place that errors name
   bool is_whole = false;
+  std::vector<std::string> partitions;  ///< the fields that come from the names of folders
 };
 
 /// Reorders `fields`, and removes lists that are not read, so that they are the columns of the layout.

@@ -305,8 +305,14 @@ void refuse_columns_of(const ReadOptions& options, const char* kind, const std::
 // A table or adjacency lines, whose first lines are taken away one after the other.
 class TableFinder {
  public:
-  TableFinder(std::string_view sample, SampleLines lines, const std::filesystem::path& file, const ReadOptions& options)
-      : sample_(sample), lines_(std::move(lines)), file_(file), name_(file.string()), options_(options) {}
+  TableFinder(std::string_view sample, SampleLines lines, const std::filesystem::path& file, const ReadOptions& options,
+              std::span<const std::string> partitions)
+      : sample_(sample),
+        lines_(std::move(lines)),
+        file_(file),
+        name_(file.string()),
+        options_(options),
+        partitions_(partitions) {}
 
   TextLayout find(bool may_have_size);
 
@@ -326,6 +332,7 @@ class TableFinder {
   const std::filesystem::path& file_;
   const std::string name_;
   const ReadOptions& options_;
+  std::span<const std::string> partitions_;
   TextLayout layout_;
   std::vector<Fields> fields_;          // of `lines_`
   std::deque<std::string> list_texts_;  // the elements that stand for lists in `fields_`
@@ -434,7 +441,7 @@ void TableFinder::find_table(const FieldCounts& counts) {
   layout_.filled_columns = filled_columns(names, fields_, counts.modal);
   if (!names.empty()) names.resize(layout_.filled_columns);
   const bool may_be_lists = names.empty() && layout_.delimiter == Delimiter::kSpace && layout_.columns > 4;
-  const TableSample table{layout_.filled_columns, names, fields_, where(), may_be_lists, false};
+  const TableSample table{layout_.filled_columns, names, fields_, where(), may_be_lists, false, {}, partitions_};
   ListedColumns found = find_listed_columns(table, options_.columns, fields_, list_texts_);
   layout_.places = found.places;
   layout_.lists = std::move(found.lists);
@@ -480,7 +487,7 @@ QuoteFacts split_line(std::string_view line, const TextLayout& layout, Fields& f
 }
 
 TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,
-                         const ReadOptions& options, bool may_have_size) {
+                         const ReadOptions& options, bool may_have_size, std::span<const std::string> partitions) {
   const std::string name = file.string();
   refuse_foreign(sample, name);
   if (options.format == FileFormat::kMatrixMarket ||
@@ -495,7 +502,7 @@ TextLayout detect_layout(std::string_view sample, bool is_whole, const std::file
   SampleLines lines = sample_lines(sample, is_whole, mark);
   if (lines.text.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", name);
   if (options.format != FileFormat::kLibmf) {
-    return TableFinder(sample, std::move(lines), file, options).find(may_have_size);
+    return TableFinder(sample, std::move(lines), file, options, partitions).find(may_have_size);
   }
   refuse_columns_of(options, "a LIBMF file", name);
   TextLayout layout = libmf_layout();

@@ -5,6 +5,7 @@
 #include <cstdint>
 #include <filesystem>
 #include <optional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -54,11 +55,12 @@ struct TextLayout {
 QuoteFacts split_line(std::string_view line, const TextLayout& layout, Fields& fields, std::string& scratch);
 
 /// `sample` is the beginning of the text of `file`, all of it if `is_whole`. `may_have_size`: a first line may hold the
-/// number of entries where it could be one. Throws Error{kBadInput} for a file without
-/// entries, for binary data, for columns that cannot be told apart, and for settings that do not fit; and
+/// number of entries where it could be one. `partitions` are as in TableSample. Throws Error{kBadInput} for a file
+/// without entries, for binary data, for columns that cannot be told apart, and for settings that do not fit; and
 /// Error{kUnsupported} for MatrixMarket files that hold no sparse matrix of real numbers.
 [[nodiscard]] TextLayout detect_layout(std::string_view sample, bool is_whole, const std::filesystem::path& file,
-                                       const ReadOptions& options, bool may_have_size = true);
+                                       const ReadOptions& options, bool may_have_size = true,
+                                       std::span<const std::string> partitions = {});
 
 /// The MatrixMarket banner, comments and size line.
 [[nodiscard]] TextLayout matrix_market_layout(std::string_view sample, const std::string& file);

@@ -299,9 +299,7 @@ ColumnPlaces place_columns(const TableSample& table, const ColumnNames& settings
   return places;
 }
 
-}  // namespace
-
-ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
+ColumnPlaces find_among_all(const TableSample& table, const ColumnNames& settings) {
   const auto is_called_none = [](const std::string& name) { return name_key(name) == kNoValueColumn; };
   const bool has_no_value = settings.value == kNoValueColumn && std::ranges::none_of(table.names, is_called_none);
   ColumnNames wanted = settings;
@@ -310,6 +308,69 @@ ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings)
   const bool may_guess_value = places.value == kNoColumn && !places.has(2) && !selects_columns(settings);
   if (may_guess_value && is_third_feedback(table)) places.value = 2;
   if (has_no_value) places.value = kNoColumn;
+  return places;
+}
+
+/// Looks only at the `kept` columns. Settings that give a number must refer to one of them.
+ColumnPlaces find_among(const TableSample& table, const std::vector<unsigned>& kept, ColumnNames settings) {
+  const auto place_of = [&](unsigned column) {
+    return static_cast<unsigned>(std::ranges::find(kept, column) - kept.begin());
+  };
+  std::vector<Fields> lines(table.lines.size());
+  TableSample part{static_cast<unsigned>(kept.size()), {}, lines, table.where, false, table.is_in_memory};
+  for (const unsigned column : kept) {
+    part.names.push_back(table.names[column]);
+    if (std::ranges::count(table.lists, column) > 0) part.lists.push_back(place_of(column));
+    for (std::size_t line = 0; line < lines.size(); ++line)
+      lines[line].push_back(column < table.lines[line].size() ? table.lines[line][column] : std::string_view());
+  }
+  for (const Role& role : kRoles) {
+    std::string& wanted = settings.*role.setting;
+    if (!wanted.empty() && is_digits(wanted))
+      wanted = std::to_string(place_of(column_of_setting(table, role, wanted)) + 1);
+  }
+  ColumnPlaces places = find_among_all(part, settings);
+  for (const Role& role : kRoles) {
+    if (places.*role.place != kNoColumn) places.*role.place = kept[places.*role.place];
+  }
+  return places;
+}
+
+/// The table's own columns, and the partitions that a setting selects or that alone have a name of a user, an item or
+/// a value.
+std::vector<unsigned> columns_before_partitions(const TableSample& table, const ColumnNames& settings) {
+  const auto is_own = [&](unsigned column) { return std::ranges::count(table.partitions, table.names[column]) == 0; };
+  std::vector<unsigned> kept;
+  for (unsigned column = 0; column < table.columns; ++column) {
+    if (is_own(column)) kept.push_back(column);
+  }
+  for (const Role& role : kRoles) {
+    const std::string& wanted = settings.*role.setting;
+    if (wanted == kNoValueColumn || (wanted.empty() && role.role == ColumnRole::kTime)) continue;
+    const auto has_name = [&](unsigned column) {
+      return std::ranges::count(known_names(role.role), name_key(table.names[column])) > 0;
+    };
+    if (wanted.empty() && std::ranges::any_of(kept, has_name)) continue;
+    const unsigned column = wanted.empty() ? column_of_known_name(table, role.role, {kNoColumn, kNoColumn})
+                                           : column_of_setting(table, role, wanted);
+    if (column != kNoColumn && std::ranges::count(kept, column) == 0) kept.push_back(column);
+  }
+  return kept;
+}
+
+}  // namespace
+
+ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
+  if (table.partitions.empty() || table.names.empty()) return find_among_all(table, settings);
+  const std::vector<unsigned> kept = columns_before_partitions(table, settings);
+  ColumnPlaces places;
+  try {
+    places = find_among(table, kept, settings);
+  } catch (const Error&) {
+    places = find_among_all(table, settings);  // An id may be a partition, and an error should list them too.
+    if (std::ranges::count(kept, places.value) == 0) places.value = kNoColumn;
+  }
+  if (places.time == kNoColumn) places.time = column_of_known_name(table, ColumnRole::kTime, places);
   return places;
 }
 
@@ -348,11 +409,17 @@ namespace concerto {
 TableColumns find_table_columns(const std::vector<std::string>& names,
                                 const std::vector<std::vector<std::string>>& rows, const ColumnNames& columns,
                                 const std::string& where) {
+  return data::find_columns_in_memory(names, rows, columns, where, {});
+}
+
+TableColumns data::find_columns_in_memory(const std::vector<std::string>& names,
+                                          const std::vector<std::vector<std::string>>& rows, const ColumnNames& columns,
+                                          const std::string& where, std::span<const std::string> partitions) {
   std::vector<data::Fields> lines;
   lines.reserve(rows.size());
   for (const std::vector<std::string>& row : rows) lines.emplace_back(row.begin(), row.end());
   if (lines.empty()) throw Error(ErrorCode::kBadInput, "the data contains no interactions", where);
-  data::TableSample table{static_cast<unsigned>(names.size()), names, lines, where, false, true};
+  data::TableSample table{static_cast<unsigned>(names.size()), names, lines, where, false, true, {}, partitions};
   const data::ColumnPlaces places = data::find_columns(table, columns);
   const auto if_there = [](unsigned column) {
     return column == data::kNoColumn ? std::nullopt : std::optional<std::uint32_t>(column);

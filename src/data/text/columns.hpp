@@ -3,6 +3,7 @@
 #pragma once
 
 #include <limits>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -36,11 +37,19 @@ struct TableSample {
   bool may_be_lists = false;         ///< adjacency lines, which nothing tells from a table
   bool is_in_memory = false;         ///< no file, whose columns the command line and the configuration name
   std::vector<unsigned> lists{};     ///< the columns that hold lists, of which `lines` has the first elements
+  /// The columns that come from the names of folders. They yield to the table's own, and have no role by position.
+  std::span<const std::string> partitions{};
 };
 
 /// Error{kBadInput} where a setting names a column that is not there, and where the columns cannot be told apart; that
 /// one lists them.
 [[nodiscard]] ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings);
+
+/// `find_table_columns` for a table that has partitions.
+[[nodiscard]] TableColumns find_columns_in_memory(const std::vector<std::string>& names,
+                                                  const std::vector<std::vector<std::string>>& rows,
+                                                  const ColumnNames& columns, const std::string& where,
+                                                  std::span<const std::string> partitions);
 
 /// The value setting that says that there is no value column, unless a column has this name.
 inline constexpr std::string_view kNoValueColumn = "none";

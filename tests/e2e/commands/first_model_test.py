@@ -249,7 +249,7 @@ class FirstModelTest(ProgramTest):
                     finished = self.call(*command, "--quiet", "--out", name, *options)
                     self.assertEqual(finished.returncode, 0)
                     self.assertRegex(finished.stderr, f"warning.*{warning}" if warning else r"\A\Z")
-                    self.assertEqual("\t" in (self.scratch / name).read_text(), not options)
+                    self.assertEqual("\t" in (self.scratch / name).read_text(), "csv" not in options)
 
     def test_write_header(self):
         self.run_well("train", "ratings.csv", "--out", "m")

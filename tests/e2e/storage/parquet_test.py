@@ -137,6 +137,35 @@ class ParquetTest(ProgramTest):
         self.assertIn("(ignored", self.call("inspect", "tree", "--columns", "user=1,item=2,value=none").stderr)
         self.assertNotIn("value =", self.call("inspect", "tree").stderr)
 
+    def test_partitions_yield_to_the_columns_of_the_files(self):
+        rows = interactions(300)
+        pairs = {"user": rows["user"], "item": rows["item"]}
+        for write in (self.write_parquet, self.write_csv):
+            with self.subTest(write.__name__):
+                write("pairs/_shard=1/month=3/part-0", pairs)
+                self.write("pairs/_note=1", "not data")
+                self.assertNotIn("value =", self.call("inspect", "pairs").stderr)
+                self.assertIn("value = month", self.call("inspect", "pairs", "--columns", "value=4").stderr)
+                write("dated/date=2021-03-01/part-0", pairs)
+                self.assertIn("time = date", self.call("inspect", "dated").stderr)
+                write("dated/date=2021-03-01/part-0", {**pairs, "event_time": rows["timestamp"]})
+                self.assertIn("time = event_time", self.call("inspect", "dated").stderr)
+
+    def test_partitions_are_read_in_numerical_order(self):
+        rows = interactions(300)
+        self.write_parquet("tree/month=2/part-0", {**rows, "rating": rows["rating"][::-1]})
+        self.write_parquet("tree/month=10/part-0", rows)
+        self.assertEqual(self.model_of("tree", "--set", "data.duplicates=last"), self.model_of("tree/month=10"))
+
+    def test_an_unused_column_may_hold_any_time(self):
+        rows = interactions(300)
+        self.write_parquet("data.parquet", {**rows, "expires": pa.array([2**63 - 1, 0] * 150, pa.timestamp("ms"))})
+        self.assertEqual(self.model_of("data.parquet"), self.model_of(self.write_csv("data.csv", rows)))
+
+    def test_a_file_that_a_glob_matches_is_not_overwritten(self):
+        self.write_csv("days/1.csv", interactions(300))
+        self.assert_rejected("would overwrite the input", "train", "days/*.csv", "--report", "days/1.csv")
+
     def test_bad_files_and_folders(self):
         rows = interactions(600)
         whole = (self.scratch / self.write_parquet("data/part-0.parquet", rows)).read_bytes()
@@ -147,7 +176,9 @@ class ParquetTest(ProgramTest):
         self.write_parquet("data/part-1.parquet", {"user": [1], "item": [1]})
         self.assert_rejected('part-1.parquet: the column "rating" of the first part file is missing', "train", "data")
         (self.scratch / "data/_delta_log").mkdir()
-        self.assert_rejected("Delta Lake", "train", "data")
+        self.write_parquet("data/day=1/part-0.parquet", rows)
+        for path in ("data", "data/day=1", "data/day=*", "data/day=1/*.parquet"):
+            self.assert_rejected("Delta Lake", "train", path)
 
     def test_other_columns_are_not_read(self):
         rows = interactions(600)
