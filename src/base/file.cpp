@@ -531,7 +531,8 @@ void StagedDirectory::commit() {
       throw io_error("move into place", target_.string());
     }
   } catch (const Error& error) {
-    throw Error(error.code(), error.message() + "; the output is kept in " + staging_.string(), error.where());
+    const fs::path kept = is_remote ? storage::keep_staged(staging_, target_) : staging_;
+    throw Error(error.code(), error.message() + "; the output is kept in " + kept.string(), error.where());
   }
   if (replaces) {
     std::error_code ignored;  // what stood there before now bears the temporary name

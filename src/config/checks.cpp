@@ -9,6 +9,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/addresses.hpp"
+#include "base/storage/storage.hpp"
 #include "config/losses.hpp"
 #include "config/values.hpp"
 
@@ -237,8 +238,8 @@ class Checker {
       fail("output.tag", fmt::format("output.tag must be {}", kVersionNameRule));
     }
     if (config_.output.model.empty() || config_.output.report.empty()) return;
-    const auto model = std::filesystem::path(config_.output.model).lexically_normal();
-    const auto report = std::filesystem::path(config_.output.report).lexically_normal();
+    const auto model = storage::normal(config_.output.model);
+    const auto report = storage::normal(config_.output.report);
     if (model == report) fail("output.report", "output.report and output.model are the same path");
     if (report.parent_path() == model) {
       fail("output.report", "output.report is inside output.model, which training replaces; choose another path");
@@ -259,7 +260,7 @@ class Checker {
     const auto lies_in = [&](const std::string& other) {
       const auto normal = [](const std::string& path) {
         std::error_code ignored;
-        return (std::filesystem::current_path(ignored) / path / "").lexically_normal().string();
+        return (std::filesystem::current_path(ignored) / storage::normal(path) / "").lexically_normal().string();
       };
       return !other.empty() && normal(output.snapshots).starts_with(normal(other));
     };

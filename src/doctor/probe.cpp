@@ -14,6 +14,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/communicators.hpp"
 
+#include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/membership/connections.hpp"
 #include "cluster/rendezvous/rendezvous.hpp"
@@ -271,7 +272,8 @@ std::vector<Facts> probe_together(const JobEnvironment& job, const JobStore& mee
   const auto limit = std::chrono::milliseconds(config.cluster.meet_limit_ms);
   const Clock::time_point deadline = Clock::now() + limit;
   std::optional<Marker> marker;
-  if (has_config && mine.output_problem.empty()) marker.emplace(config.output.model, job.job, job.rank == 0);
+  if (has_config && mine.output_problem.empty() && !storage::is_remote(config.output.model))
+    marker.emplace(config.output.model, job.job, job.rank == 0);
   RankFacts me;
   me.command = "doctor";
   me.version = CONCERTO_VERSION;

@@ -13,6 +13,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/storage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
@@ -118,6 +119,10 @@ void check_shapes(const Model& model) {
   CONCERTO_CHECK(model.user_ids.size() == users.rows && model.item_ids.size() == items.rows,
                  "every row of a model has an id");
   CONCERTO_CHECK(model.item_counts.empty() || model.item_counts.size() == items.rows, "a count for each item");
+}
+
+Error saying_where_kept(const Error& error, const fs::path& kept) {
+  return {error.code(), error.message() + "; the output is kept in " + kept.string(), error.where()};
 }
 
 fs::path place_to_stage(const ModelTarget& target) {
@@ -261,23 +266,24 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
   StoredOutput file(folder() / model::kManifestName, model.key);
   file.write(model::manifest_text(manifest));
   file.finish();
-  if (!target_.tag.empty()) {
-    model::place_version(folder(), target_);
-    return;
+  try {
+    if (!target_.tag.empty()) return model::place_version(folder(), target_);
+    const LockFile turn = model::turn_to_replace(target_.directory);
+    model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
+    directory_.commit();
+  } catch (const Error& error) {
+    if (!storage::is_remote(target_.directory) || !storage::is_folder(folder())) throw;
+    throw saying_where_kept(error, storage::keep_staged(folder(), target_.directory));
   }
-  const LockFile turn = model::turn_to_replace(target_.directory);
-  model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
-  directory_.commit();
 }
 
 void save_model(const Model& model, const fs::path& path) {
   save_model(model, ModelTarget(path));
 }
 
-void save_model(const Model& model, const ModelTarget& target) {
-  check_shapes(model);
-  require_key_to_follow(target.directory, model.key);
-  StagedModel staged(target);
+namespace {
+
+void write_staged(const Model& model, StagedModel& staged) {
   const ModelShape shape{model.users.shape(), model.items.shape()};
   ModelRowFiles files(staged.folder(), shape, ModelRowFiles::Open::kMake, model.key);
   PieceChecksums checksums(shape);
@@ -290,6 +296,24 @@ void save_model(const Model& model, const ModelTarget& target) {
   files.write(Side::kItems, {0, shape.items.rows}, model.items, checksums);
   files.finish();
   staged.commit(model, checksums);
+}
+
+}  // namespace
+
+void save_model(const Model& model, const ModelTarget& target) {
+  check_shapes(model);
+  std::optional<StagedModel> staged;
+  try {
+    require_key_to_follow(target.directory, model.key);
+    staged.emplace(target);
+  } catch (const Error& error) {
+    if (!storage::is_remote(target.directory) || error.code() != ErrorCode::kIo) throw;
+    ModelTarget local(storage::folder_to_keep(target.directory));
+    local.keeps_seen = target.keeps_seen;
+    write_staged(model, staged.emplace(local));
+    throw saying_where_kept(error, local.directory);
+  }
+  write_staged(model, *staged);
 }
 
 void require_key_to_follow(const fs::path& path, const SharedKey& key) {

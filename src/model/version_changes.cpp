@@ -117,20 +117,33 @@ void forget_version(const fs::path& directory, const std::string& name) {
   if (std::erase(history, name) > 0) model::write_history(directory, history);
 }
 
-/// Until the history is written, readers see the plain model. Afterward they see its copy.
+/// Until the history is written, readers see the plain model. Afterward they see its copy. Another run may do the same
+/// at the same time, but it removes the plain model only after the history. So files listed before that are complete.
 void begin_remote_versions(const fs::path& directory) {
-  require_replaceable(directory, model::kModelFiles);
+  const auto has_history = [&] { return storage::is_file(directory / model::kPointerName); };
   model::History history;
-  if (is_model(directory)) {
-    storage::publish_directory(storage::contents_of(directory), directory / model::kVersionsFolder / kUntagged);
-    history.emplace_back(kUntagged);
+  try {
+    require_replaceable(directory, model::kModelFiles);
+    if (is_model(directory)) {
+      const fs::path contents = storage::contents_of(directory);
+      std::vector<storage::Entry> files = storage::list(contents);
+      if (has_history()) return;
+      storage::publish_files(contents, std::move(files), directory / model::kVersionsFolder / kUntagged);
+      history.emplace_back(kUntagged);
+    }
+  } catch (const Error&) {
+    if (has_history()) return;
+    throw;
   }
-  if (!storage::is_file(directory / model::kPointerName)) model::write_history(directory, history);
+  if (!has_history()) model::write_history(directory, history);
   storage::unpublish_directory(directory, model::kModelFiles);
 }
 
 void move_into_place(const fs::path& staged, const fs::path& version) {
-  if (storage::is_remote(version)) return storage::publish_directory(staged, version);
+  if (storage::is_remote(version)) {
+    storage::publish_directory(staged, version);
+    return storage::remove_tree(staged);
+  }
   std::error_code error;
   fs::create_directory(version.parent_path(), error);
   require_done(error, "create", version.parent_path());
@@ -297,11 +310,13 @@ void remove_versions(const fs::path& directory, const std::vector<std::string>& 
                       *current, directory.string()),
           directory.string());
     }
-    const fs::path contents = storage::contents_of(folder);
-    for (const storage::Entry& entry : storage::list(contents)) {
-      if (std::ranges::count(model::kModelFiles, entry.name) > 0) continue;
-      throw Error(ErrorCode::kBadInput, "file is not part of the model; move it elsewhere before removing the version",
-                  (contents / entry.name).string());
+    for (const fs::path& place : {folder, storage::contents_of(folder)}) {
+      for (const storage::Entry& entry : storage::list(place)) {
+        if (std::ranges::count(model::kModelFiles, entry.name) > 0 || storage::is_published_name(entry.name)) continue;
+        throw Error(ErrorCode::kBadInput,
+                    "file is not part of the model; move it elsewhere before removing the version",
+                    (place / entry.name).string());
+      }
     }
     if (std::ranges::count(folders, folder) == 0) folders.push_back(folder);
   }

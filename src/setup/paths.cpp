@@ -15,6 +15,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/storage/storage.hpp"
+#include "data/bytes/part_files.hpp"
 
 namespace concerto {
 namespace {
@@ -41,6 +42,13 @@ bool lies_in(const fs::path& path, const fs::path& place) {
     step = step.parent_path();
   }
   return true;
+}
+
+bool overlaps(const fs::path& output, const fs::path& input) {
+  if (!is_glob(input)) return lies_in(output, input) || lies_in(input, output);
+  return why_no_parts(input).empty() && std::ranges::any_of(data::files_of(input), [&](const data::PartFile& part) {
+           return lies_in(part.path, output);
+         });
 }
 
 }  // namespace
@@ -134,7 +142,7 @@ void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs
   for (const NamedPath& input : inputs) {
     const fs::path directory = split_reference(input.path).directory;
     const fs::path& read = has_versions(directory) ? directory : input.path;
-    if (read.empty() || (!lies_in(output.path, read) && !lies_in(read, output.path))) continue;
+    if (read.empty() || !overlaps(output.path, read)) continue;
     throw Error(ErrorCode::kBadInput,
                 fmt::format("writing {} would overwrite the input {} ({}); choose another output path",
                             output.path.string(), input.what, input.path.string()),

@@ -13,6 +13,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "base/storage/storage.hpp"
+
 namespace concerto {
 namespace {
 
@@ -44,6 +46,9 @@ DataSource look_at_source(const std::string& path) {
   if (::stat(path.c_str(), &status) == 0 && S_ISREG(status.st_mode)) {
     source.bytes = static_cast<std::uint64_t>(status.st_size);
     source.modified = status.st_mtime;
+  } else if (const storage::Entry object = storage::status(path); object.kind == storage::Kind::kFile) {
+    source.bytes = object.size;
+    source.modified = object.modified_ns / 1'000'000'000;
   }
   return source;
 }

@@ -72,7 +72,7 @@ def _is_ready():
 
 
 class Proxy:
-    """`judge(method, path)` may return "fail" to answer 503, or "hold" to answer nothing. It is called in turn."""
+    """`judge(method, path)` may return "fail" (503), "deny" (403) or "hold" (no answer). It is called in turn."""
 
     def __init__(self, judge=lambda method, path: None):
         self.judge, self.downloaded, self.holding, self.lock = judge, {}, threading.Event(), threading.Lock()
@@ -101,8 +101,8 @@ class Proxy:
                     method, current[0] = data.decode("latin-1").split(" ", 2)[:2]
                     with self.lock:
                         verdict = self.judge(method, current[0])
-                    if verdict == "fail":
-                        client.sendall(b"HTTP/1.1 503 Slow Down\r\nContent-Length: 0\r\nConnection: close\r\n\r\n")
+                    if status := {"fail": b"503 Slow Down", "deny": b"403 Forbidden"}.get(verdict):
+                        client.sendall(b"HTTP/1.1 %s\r\nContent-Length: 0\r\nConnection: close\r\n\r\n" % status)
                     elif verdict == "hold":
                         self.holding.set()
                 if verdict is None:

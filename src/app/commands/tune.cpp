@@ -21,6 +21,7 @@
 #include "app/output/summary.hpp"
 #include "app/process/signals.hpp"
 #include "base/shell_word.hpp"
+#include "base/storage/storage.hpp"
 #include "library/setting_search.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
@@ -66,7 +67,8 @@ struct Targets {
 constexpr std::string_view kFirstWords = "# Settings by `concerto tune`: ";
 
 bool has_contents(const std::string& file) {
-  return fs::is_regular_file(file) && !fs::is_empty(file);
+  const storage::Entry entry = storage::status(file);
+  return entry.kind == storage::Kind::kFile && entry.size > 0;
 }
 
 /// A default name replaces only the output of an earlier search, and --out replaces only a configuration.

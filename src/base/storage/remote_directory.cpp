@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <charconv>
+#include <cstdio>
+#include <cstdlib>
 #include <optional>
 #include <random>
 #include <string>
@@ -102,7 +104,7 @@ std::string why_not_replaceable(const Location& directory, std::span<const std::
   const std::string lacks_first = "it contains no " + std::string(names.front());
   if (contents != directory) return is_file(contents / names.front()) ? "" : lacks_first;
   for (const Entry& entry : list(directory)) {
-    if (start_of_prefix(entry.name) || entry.name == kPointerObject) continue;
+    if (is_published_name(entry.name)) continue;
     if (entry.kind != Kind::kFile || std::ranges::count(names, entry.name) == 0) return "it contains " + entry.name;
     if (!is_file(directory / names.front())) return lacks_first;
   }
@@ -110,11 +112,14 @@ std::string why_not_replaceable(const Location& directory, std::span<const std::
 }
 
 void publish_directory(const Location& source, const Location& directory, const WallClock& now) {
+  publish_files(source, list(source), directory, now);
+}
+
+void publish_files(const Location& source, std::vector<Entry> files, const Location& directory, const WallClock& now) {
   const auto start = std::chrono::floor<std::chrono::seconds>(now());
   std::random_device random;
   const std::string prefix =
       fmt::format("{}{}-{:08x}{:08x}", kPrefixStart, start.time_since_epoch().count(), random(), random());
-  std::vector<Entry> files = list(source);
   std::erase_if(files, [](const Entry& entry) { return entry.kind != Kind::kFile; });
   Pointer before;
   try {
@@ -137,6 +142,21 @@ void publish_directory(const Location& source, const Location& directory, const 
       if ((is_old && entry.name != before.current) || is_hidden) remove_tree(directory / entry.name);
     }
   });
+}
+
+Location folder_to_keep(const Location& directory) {
+  std::string name = (folder_beside(directory) / "concerto-kept-XXXXXX").string();
+  if (::mkdtemp(name.data()) == nullptr) throw io_error("create", name);
+  return name;
+}
+
+Location keep_staged(const Location& staged, const Location& directory) {
+  Location kept = folder_to_keep(directory);
+  return ::rename(staged.c_str(), kept.c_str()) == 0 ? kept : staged;
+}
+
+bool is_published_name(std::string_view name) {
+  return name == kPointerObject || start_of_prefix(name);
 }
 
 void unpublish_directory(const Location& directory, std::span<const std::string_view> names) {

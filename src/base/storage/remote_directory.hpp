@@ -14,8 +14,11 @@
 #include <functional>
 #include <span>
 #include <string_view>
+#include <vector>
 
 #include "concerto/base/file.hpp"
+
+#include "base/storage/object_store.hpp"
 
 namespace concerto::storage {
 
@@ -35,6 +38,19 @@ using WallClock = std::function<std::chrono::system_clock::time_point()>;
 /// Makes the files of `source`, which may be remote too, the contents of the remote `directory`.
 void publish_directory(const std::filesystem::path& source, const std::filesystem::path& directory,
                        const WallClock& now = std::chrono::system_clock::now);
+
+/// The same for files of `source` that were listed before. It fails if one of them has disappeared since.
+void publish_files(const std::filesystem::path& source, std::vector<Entry> files,
+                   const std::filesystem::path& directory, const WallClock& now = std::chrono::system_clock::now);
+
+/// Makes a new local directory for output that could not be uploaded. No later run removes it.
+[[nodiscard]] std::filesystem::path folder_to_keep(const std::filesystem::path& directory);
+/// Moves a staged directory to such a folder, and returns where it is now.
+[[nodiscard]] std::filesystem::path keep_staged(const std::filesystem::path& staged,
+                                                const std::filesystem::path& directory);
+
+/// Whether this is the name of the pointer or of a prefix.
+[[nodiscard]] bool is_published_name(std::string_view name);
 
 /// Removes the pointer and the prefixes that `publish_directory` wrote, and files called `names` beside them.
 void unpublish_directory(const std::filesystem::path& directory, std::span<const std::string_view> names);

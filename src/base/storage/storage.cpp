@@ -18,14 +18,19 @@ namespace {
 std::atomic<ObjectStore*> substituted_store = nullptr;  // NOLINT(*-non-const-global-variables): set by tests only
 
 ObjectStore& store_of(const std::filesystem::path& address) {
+  const std::string_view key = std::string_view(address.native()).substr(address.native().find(':') + 3);
+  if (key.substr(0, key.find('/')).find_first_of(":@") != std::string_view::npos) {
+    throw Error(ErrorCode::kBadInput,
+                "an address cannot contain credentials or a host; write s3://BUCKET/KEY, and set AWS_ACCESS_KEY_ID, "
+                "AWS_SECRET_ACCESS_KEY and AWS_ENDPOINT_URL",
+                "s3://...");
+  }
   ObjectStore* const substitute = substituted_store;
   return substitute != nullptr ? *substitute : arrow_module(address.string()).s3();
 }
 
-/// Spark writes s3a:// for the same objects.
 std::string address_of(const std::filesystem::path& path) {
-  const std::string text = normal(path).string();
-  return "s3" + text.substr(text.find(':'));
+  return normal(path).string();
 }
 
 class LocalFile final : public Readable {
@@ -62,7 +67,7 @@ std::filesystem::path normal(const std::filesystem::path& path) {
   const std::size_t scheme = is_remote(path) ? path.native().find(':') + 3 : 0;
   std::filesystem::path rest = std::filesystem::path(path.native().substr(scheme)).lexically_normal();
   if (!rest.has_filename()) rest = rest.parent_path();
-  return path.native().substr(0, scheme) + rest.native();
+  return (scheme == 0 ? "" : "s3://") + rest.native();
 }
 
 std::filesystem::path folder_beside(const std::filesystem::path& path) {

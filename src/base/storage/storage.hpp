@@ -18,7 +18,8 @@ namespace concerto::storage {
 /// Throws Error{kUnsupported} if the path is in an object store. `what` is the subject of the message.
 void require_local(const std::filesystem::path& path, std::string_view what, std::string_view remedy);
 
-/// Removes dots, repeated slashes and a final slash, but keeps the two slashes of "s3://".
+/// Removes dots, repeated slashes and a final slash, but keeps the two slashes of "s3://". Spark's
+/// "s3a://" becomes "s3://".
 [[nodiscard]] std::filesystem::path normal(const std::filesystem::path& path);
 /// The local directory for files that belong beside `path`: its parent, or the temporary directory if it is remote.
 [[nodiscard]] std::filesystem::path folder_beside(const std::filesystem::path& path);

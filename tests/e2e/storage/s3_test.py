@@ -134,6 +134,9 @@ class S3Test(LaunchingTest):
         self.assertIn("already exists", self.train("data.csv", model, "--set", "output.tag=v2", status=2).stderr)
         self.call("versions", model, "remove", "v2", status=2)
         self.call("versions", model, "use", "untagged")
+        self.put("model/versions/v2/notes.txt", b"mine")
+        self.assertIn("notes.txt", self.call("versions", model, "remove", "v2", status=2).stderr)
+        self.store.delete_file(f"{self.bucket}/model/versions/v2/notes.txt")
         self.call("versions", model, "remove", "v2")
         self.assertEqual(self.objects("model/versions/v2"), {})
         self.assertEqual(self.factors(model), plain)
@@ -234,6 +237,9 @@ class S3Test(LaunchingTest):
                  (2, "bucket does not exist", "data.csv", "s3://missing/model", {}),
                  (2, "does not exist", f"{self.s3}/other.csv", "model", {}),
                  (2, "pip install", data, "model", {"CONCERTO_ARROW_MODULE": "none.so"}),
+                 (2, "cannot contain credentials", f"s3://me:{CREDENTIALS['AWS_SECRET_ACCESS_KEY']}@shop/x", "model", {}),
+                 (2, "access denied", f"{self.s3}/SSL.csv", "model", {"AWS_SECRET_ACCESS_KEY": "wrong"}),
+                 (2, "would overwrite", data, f"s3a://{self.bucket}/data.csv/model", {}),
                  (2, "whole bucket", "data.csv", self.s3, {}),
                  (1, "cannot reach the object store", data, model, {"AWS_ENDPOINT_URL": "http://127.0.0.1:9001"})]
         for status, words, source, target, variables in cases:
@@ -242,6 +248,13 @@ class S3Test(LaunchingTest):
                 self.assertIn(words, said)
                 self.assertEqual(said.count("\n"), 1, said)
                 self.assertNotIn("127.0.0.1", said)
+
+    def test_a_model_that_cannot_be_uploaded_is_kept(self):
+        proxy = self.proxy(lambda method, path: "deny" if method == "PUT" and "user_ids" in path else None)
+        errors = [self.train("data.csv", f"{self.s3}/model", *options, status=2, AWS_ENDPOINT_URL=proxy.url).stderr
+                  for options in ((), ("--set", "output.tag=v1"))]
+        for error in errors:
+            self.assertEqual(self.factors(error.partition("is kept in ")[2].strip()), self.local_factors())
 
     def test_settings_come_from_the_aws_files(self):
         (self.scratch / "config").write_text(f"[default]\nendpoint_url = http://127.0.0.1:9001\n[profile work]\n"

@@ -156,6 +156,14 @@ TEST_F(RemoteDirectory, AnUploadThatOthersMayHaveRemovedIsNotPublished) {
   EXPECT_EQ(current_writer(), 2);
 }
 
+TEST_F(RemoteDirectory, ACopyOfFilesThatAreBeingRemovedIsNotPublished) {
+  publish(0);
+  const std::vector<Entry> files = list("s3://b/source0");
+  store_.objects.erase("s3://b/source0/b");
+  EXPECT_THROW(publish_files("s3://b/source0", files, "s3://b/model"), Error);
+  EXPECT_EQ(current_writer(), 0);
+}
+
 TEST_F(RemoteDirectory, APointerCannotLeadFarOutside) {
   for (const char* text : {"", "data", "\n\n", "/etc\n\n", "../../other\n\n", "../\n\n", "a/../../b\n\n"}) {
     store_.objects["s3://b/model/concerto.pointer"] = text;
@@ -165,6 +173,7 @@ TEST_F(RemoteDirectory, APointerCannotLeadFarOutside) {
 
 TEST(RemotePaths, KeepTheirScheme) {
   EXPECT_EQ(normal("s3://bucket//a/./b/../c/").native(), "s3://bucket/a/c");
+  EXPECT_EQ(normal("s3a://bucket/a").native(), "s3://bucket/a");
   EXPECT_EQ(normal("a//b/").native(), "a/b");
   EXPECT_FALSE(is_remote("./s3://bucket"));
 }
