@@ -94,6 +94,17 @@ def test_fold_in_explanations_and_updates_of_a_saved_model_keep_the_constraint(o
     assert users[-1] == pytest.approx(best_row(objective, items, columns, values), abs=1e-4)
 
 
+def test_new_users_of_new_items_get_factors():
+    model = estimator("explicit", 2).fit(stars()).partial_fit([(1000 + k, 1000 + k, 4.0) for k in range(30)])
+    assert sorted_factors(model)[0][-30:].max(axis=1).min() > 0
+
+
+def test_a_score_is_explained_without_regularization():
+    model = estimator("explicit", 16, regularization=0.0).fit(stars(40, 20))
+    parts = [part for item in range(20) for _, part in model.explain(1000, item, [(1000, 3, 5.0), (1000, 9, 1.0)])]
+    assert parts and np.isfinite(parts).all()
+
+
 def test_biases_are_not_constrained():
     model = estimator("explicit", settings={"model.center": True, "model.biases": True}).fit(stars())
     assert model.user_factors_.min() == 0 and model.user_biases_.min() < 0 and model.evaluate(stars())["rmse"] < 0.4

@@ -281,6 +281,16 @@ class SolverProblem {
     backend.solve_systems({users.get(), rows(), systems, counts, zero_gram, items_.rows(), objective_, inner()});
     recorder.record(backend, *users, users_.shape());
 
+    if (kind_.solver == Solver::kCholesky) {
+      recorder.begin("solve_systems (non-negative)");
+      Objective constrained = objective_;
+      constrained.nonnegative = true;
+      const auto positive = backend.create_table(users_.shape());
+      backend.write_rows(*positive, rows(), FactorTable(users_.shape()));
+      backend.solve_systems({positive.get(), rows(), systems, counts, zero_gram, items_.rows(), constrained, inner()});
+      recorder.record(backend, *positive, users_.shape());
+    }
+
     recorder.begin("sum_products");
     std::vector<float> vectors;
     for (RowIndex row = 0; row < by_user_.rows; ++row) {

@@ -33,6 +33,10 @@ std::string history_of(const Model& model, const std::string& given) {
     return given;
   }
   std::string trained_on = json_text(model.config_json, "/data/train").value_or("");
+  if (trained_on.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                "the model does not name its training data; pass a file with the user's interactions", "--history");
+  }
   if (storage::is_present(trained_on) || (is_glob(trained_on) && why_no_parts(trained_on).empty())) return trained_on;
   throw Error(
       ErrorCode::kBadInput,

@@ -2,6 +2,7 @@
 #include "recommend/update/touched_rows.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <memory>
 #include <numeric>
 #include <optional>
@@ -105,6 +106,8 @@ class UpdatedSide {
       if (k >= touched_.new_rows) {
         gathered_.copy_rows(factors_, {row, row + 1}, k);
       } else {
+        if (objective.nonnegative)
+          std::ranges::for_each(gathered_.row(k), [](float& value) { value = std::fabs(value); });
         factors_.copy_rows(gathered_, {k, k + 1}, row);
       }
     }

@@ -81,6 +81,11 @@ Config with_settings_of(Config config, const std::string& json) {
   const std::string loss = json_text(json, "/model/loss").value_or("squared");
   if (config.model.loss == "auto") config = with_loss(std::move(config), loss == "softmax" ? loss : "squared");
   if (config.model.loss != loss) return config;
+  if (std::ranges::count(config.named, "model.center") == 0) {
+    for (const auto& [key, value] : json_leaves(json_object(json, "/model"), "the model's configuration")) {
+      if (key == "center") config.model.center = value != "false";
+    }
+  }
   return with_earlier_values(std::move(config), [&json](std::string_view key) {
     std::string pointer = "/" + std::string(key);
     std::ranges::replace(pointer, '.', '/');
