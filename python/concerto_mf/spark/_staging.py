@@ -9,6 +9,7 @@ from __future__ import annotations
 import contextlib
 import itertools
 import os
+import re
 import uuid
 from collections.abc import Iterable, Iterator
 from functools import partial
@@ -22,6 +23,7 @@ from pyspark import TaskContext
 from pyspark.sql import DataFrame, functions, types
 
 from .._job import Workspace, error_of
+from .._parquet import plain_errors, s3_file_system
 from .._programs import path_of
 from ._columns import Interactions, check_values
 from ._logs import cause_in
@@ -38,8 +40,8 @@ class Staging:
     """A new folder in the staging path, with the subfolders "text", "prepared" and "model"."""
 
     def __init__(self, path: str) -> None:
-        path = path.removeprefix("file://")
-        if "://" in path and not path.startswith(("s3://", "s3a://")):
+        path = re.sub(r"^file:(//)?", "", path)
+        if re.match(r"\w+:/", path) and not path.startswith(("s3://", "s3a://")):
             raise ValueError(f"stagingPath must be a mounted folder or start with s3://, not {path}")
         base = "s3://" + path.partition("://")[2].rstrip("/") if "://" in path else os.path.abspath(path)
         self.name = f"concerto-{uuid.uuid4().hex}"
@@ -87,12 +89,7 @@ class Staging:
     def _files(self) -> tuple[Any, str]:
         if not self._root.startswith("s3://"):
             return pyarrow.fs.LocalFileSystem(), self._root
-        endpoint = os.environ.get("AWS_ENDPOINT_URL_S3") or os.environ.get("AWS_ENDPOINT_URL")
-        region = os.environ.get("AWS_REGION") or os.environ.get("AWS_DEFAULT_REGION")
-        if not endpoint and not region:
-            found: tuple[Any, str] = pyarrow.fs.FileSystem.from_uri(self._root)  # This looks up the bucket's region.
-            return found
-        return pyarrow.fs.S3FileSystem(endpoint_override=endpoint, region=region), self._root.removeprefix("s3://")
+        return s3_file_system(self._root), self._root.removeprefix("s3://")
 
     def _write_part(self, names: tuple[str, str, str], batches: Iterable[pa.RecordBatch]) -> Iterator[pa.RecordBatch]:
         files, root = self._files()
@@ -100,7 +97,7 @@ class Staging:
         hidden = f"{root}/text/.{part}-{uuid.uuid4().hex}"  # Attempts at the same partition may overlap.
         count, error = 0, None
         try:
-            with files.open_output_stream(hidden) as stream:
+            with plain_errors(self._root), files.open_output_stream(hidden) as stream:
                 for batch in batches:
                     check_values(batch, names)
                     pyarrow.csv.write_csv(batch, stream,

@@ -79,10 +79,11 @@ def _launcher(job: _Job, node: int, address: str, gpu: str | None = None,
                "--nnodes", str(job.workers + 1), "--node-rank", str(node), "--nproc-per-node", "1",
                "--rendezvous", address, "--join-limit", str(job.join_limit), "--devices", gpu or "none",
                "--fail-on-sigterm", "--", path_of("concerto"), "train",
-               f"--set=compute.backend=\"{'cuda' if gpu else 'cpu'}\"", *job.arguments]
+               f"--set=compute.backend=\"{'cuda' if gpu else 'cpu'}\"",
+               f"--set=compute.threads={threads}", *job.arguments]
     process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                encoding="utf-8", errors="replace", start_new_session=True,
-                               env=os.environ | {"CONCERTO_JOIN_TOKEN": job.token, "CONCERTO_THREADS": str(threads)})
+                               env=os.environ | {"CONCERTO_JOIN_TOKEN": job.token})
     try:
         yield process
     finally:
@@ -135,7 +136,9 @@ def _coordinate(spark: Any, job: _Job) -> None:
             tasks_ended.set()
             context.removeJobTag(job.name)
         if errors := [report.error for report in reports if report.error]:
-            raise error_of(cause_in(errors), _BAD_INPUT)
+            follower.join(_TASK_PATIENCE_SECONDS)
+            if launcher.poll() != 0:  # A repeated task also fails if the others have finished without it.
+                raise error_of(cause_in(errors), _BAD_INPUT)
         follower.join()
     if launcher.returncode != 0:
         raise _failure(job, cause_in(log), launcher.returncode)
