@@ -1,5 +1,6 @@
 // Reads chosen columns of a Parquet file page by page, so that memory does not depend on the size of its row groups.
 #include <algorithm>
+#include <array>
 #include <exception>
 #include <numeric>
 #include <utility>
@@ -17,6 +18,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "arrow_module/growing_pool.hpp"
 #include "arrow_module/parquet.hpp"
 #include "arrow_module/plain_columns.hpp"
 
@@ -24,6 +26,43 @@ namespace concerto::arrow_module {
 namespace {
 
 using Content = storage::ParquetColumn::Content;
+
+bool is_remote(const std::string& name) {
+  return name.starts_with("s3://") || name.starts_with("s3a://");
+}
+
+/// Arrow reads short pages one by one, which would take a request each. Each column that is read needs a window.
+class ReadAhead final : public storage::Readable {
+ public:
+  explicit ReadAhead(std::shared_ptr<const storage::Readable> file) : file_(std::move(file)) {}
+
+  [[nodiscard]] std::uint64_t size() const override { return file_->size(); }
+  void read_at(std::uint64_t offset, std::span<std::byte> bytes) const override {
+    constexpr std::uint64_t kShortRead = 1U << 15U;
+    constexpr std::uint64_t kWindowBytes = 1U << 19U;
+    if (bytes.empty() || bytes.size() > kShortRead) return file_->read_at(offset, bytes);
+    auto* window = std::ranges::find_if(windows_, [&](const Window& one) {
+      return offset >= one.offset && offset + bytes.size() <= one.offset + one.bytes.size();
+    });
+    if (window == windows_.end()) {
+      std::vector<std::byte> ahead(std::min(kWindowBytes, size() - offset));
+      file_->read_at(offset, ahead);
+      window = &windows_[refills_++ % windows_.size()];
+      *window = {offset, std::move(ahead)};
+    }
+    std::ranges::copy(std::span(window->bytes).subspan(offset - window->offset, bytes.size()), bytes.begin());
+  }
+
+ private:
+  struct Window {
+    std::uint64_t offset = 0;
+    std::vector<std::byte> bytes;
+  };
+
+  std::shared_ptr<const storage::Readable> file_;
+  mutable std::array<Window, 8> windows_;
+  mutable std::size_t refills_ = 0;
+};
 
 /// Lets Arrow read one of the engine's files, and keeps that file's first error.
 class FileAdapter final : public arrow::io::RandomAccessFile {
@@ -117,11 +156,13 @@ Content content_of(const arrow::DataType& type) {
 class Reader final : public storage::ParquetReader {
  public:
   Reader(std::shared_ptr<const storage::Readable> file, std::string name)
-      : file_(std::make_shared<FileAdapter>(std::move(file))), name_(std::move(name)) {
-    parquet::ReaderProperties reading(arrow::system_memory_pool());
+      : file_(std::make_shared<FileAdapter>(is_remote(name) ? std::make_shared<ReadAhead>(std::move(file))
+                                                            : std::move(file))),
+        name_(std::move(name)) {
+    parquet::ReaderProperties reading(growing_pool());
     reading.enable_buffered_stream();
     // Each refill of a remote file's buffer is a request.
-    reading.set_buffer_size(name_.starts_with("s3") ? std::int64_t{4} << 20U : std::int64_t{1} << 16U);
+    reading.set_buffer_size(is_remote(name_) ? std::int64_t{4} << 20U : std::int64_t{1} << 16U);
     reading.set_page_checksum_verification(true);
     parquet::ArrowReaderProperties converting(false);
     converting.set_pre_buffer(false);

@@ -25,6 +25,7 @@ class Cells {
   [[nodiscard]] bool is_null(std::size_t row) const noexcept {
     return validity_ != nullptr && (validity_[(first_ + row) / 8] >> ((first_ + row) % 8) & 1U) == 0;
   }
+  [[nodiscard]] bool has_nulls() const noexcept { return validity_ != nullptr; }
   /// T must be the column's type.
   template <class T>
   [[nodiscard]] T number(std::size_t row) const noexcept {
@@ -35,6 +36,12 @@ class Cells {
     if (values_ == nullptr) return constant_;
     const auto begin = number<std::int32_t>(row);
     return {characters_ + begin, static_cast<std::size_t>(number<std::int32_t>(row + 1) - begin)};
+  }
+  /// The texts of the first `rows` cells, one after the other. A constant is there only once.
+  [[nodiscard]] std::string_view all_text(std::size_t rows) const noexcept {
+    if (values_ == nullptr) return constant_;
+    const auto begin = number<std::int32_t>(0);
+    return {characters_ + begin, static_cast<std::size_t>(number<std::int32_t>(rows) - begin)};
   }
   /// The cell as a CSV file would have it, without blanks around it. A null is empty.
   [[nodiscard]] std::string written(std::size_t row) const;

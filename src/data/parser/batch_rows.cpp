@@ -59,9 +59,45 @@ std::int64_t plain_number(const Cells& cells, std::size_t row) noexcept {
   return is_whole && (text.size() == 1 || (!text.starts_with('0') && !text.starts_with('-'))) ? number : -1;
 }
 
+bool is_plain_text(std::string_view text) noexcept {
+  unsigned char is_odd = 0;
+  for (const char letter : text) is_odd |= static_cast<unsigned char>(letter < ' ' || letter > '~' || letter == '"');
+  return is_odd == 0;
+}
+
+/// Converts a whole column, and returns whether all of its cells are integers below `limit`.
+bool all_plain_numbers(const Cells& cells, std::size_t rows, std::uint64_t limit, std::uint32_t* ids) noexcept {
+  if (cells.type() != Cells::Type::kInteger || cells.has_nulls()) return false;
+  std::uint64_t largest = 0;
+  for (std::size_t row = 0; row < rows; ++row) {
+    const auto number = cells.number<std::uint64_t>(row);
+    ids[row] = static_cast<std::uint32_t>(number);
+    largest = std::max(largest, number);
+  }
+  return largest < limit;
+}
+
 }  // namespace
 
-bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side) {
+bool TextParser::take_plain_columns(const RowBatch& batch) {
+  const ColumnPlaces& places = rules_.layout.places;
+  if (rules_.is_label[0] || rules_.is_label[1] ||
+      !all_plain_numbers(batch.columns[places.user], batch.rows, rules_.limit[0], ids_[0].get()) ||
+      !all_plain_numbers(batch.columns[places.item], batch.rows, rules_.limit[1], ids_[1].get())) {
+    return false;
+  }
+  for (std::size_t row = 0; rules_.layout.has_values() && row < batch.rows; ++row) {
+    if (!plain_value(batch.columns[places.value], row, values_[row])) return false;
+  }
+  for (std::size_t row = 0; rules_.keep_times && row < batch.rows; ++row) {
+    if (!plain_time(batch.columns[places.time], row, times_[row])) return false;
+  }
+  count_ = batch.rows;
+  lines_ += batch.rows;
+  return true;
+}
+
+bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain) {
   if (cells.is_null(row)) return false;
   if (!rules_.is_label[side]) {
     const std::int64_t number = plain_number(cells, row);
@@ -77,9 +113,7 @@ bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t 
   }
   if (cells.type() != Cells::Type::kText) return false;
   const std::string_view label = cells.text(row);
-  bool is_plain = true;
-  for (const char letter : label) is_plain &= letter >= ' ' && letter <= '~' && letter != '"';
-  return is_plain && refer_to_plain_label(side, label);
+  return (is_all_plain || is_plain_text(label)) && refer_to_plain_label(side, label);
 }
 
 void TextParser::parse_batch(const RowBatch& batch) {
@@ -94,10 +128,16 @@ void TextParser::parse_batch(const RowBatch& batch) {
       most += columns[column].text(row).size() / 2;
   }
   reset(most);
+  if (!has_lists && take_plain_columns(batch)) return;
+  const auto is_all_plain = [&](const Cells& cells) {
+    return cells.type() == Cells::Type::kText && is_plain_text(cells.all_text(batch.rows));
+  };
+  const std::array<bool, 2> are_plain = {is_all_plain(columns[places.user]), is_all_plain(columns[places.item])};
   std::vector<std::string> written(columns.size());
   for (std::size_t row = 0; row < batch.rows; ++row, ++lines_) {
     const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
-    if (!has_lists && take_plain_id(columns[places.user], row, 0) && take_plain_id(columns[places.item], row, 1) &&
+    if (!has_lists && take_plain_id(columns[places.user], row, 0, are_plain[0]) &&
+        take_plain_id(columns[places.item], row, 1, are_plain[1]) &&
         (!layout.has_values() || plain_value(columns[places.value], row, values_[count_])) &&
         (!rules_.keep_times || plain_time(columns[places.time], row, times_[count_]))) {
       ++count_;

@@ -102,7 +102,8 @@ class TextParser {
   bool take_index(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_label(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_plain_label(std::size_t side, const char*& text, char delimiter);
-  bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side);
+  bool take_plain_columns(const RowBatch& batch);
+  bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain);
   /// `label` is printable ASCII without quotes.
   bool refer_to_plain_label(std::size_t side, std::string_view label);
   bool take_value(unsigned field, float& value);
