@@ -202,9 +202,8 @@ void bind_answers(nb::class_<Recommender>& model) {
           "path"_a, "layout"_a, "only_pairs"_a);
 }
 
-void bind_contents(nb::class_<Recommender>& model) {
-  model
-      .def(
+void bind_contents(nb::class_<Recommender>& type) {
+  type.def(
           "ids", [](const Recommender& self, bool of_users) { return ids_by_row(ids_of(self, of_users)); },
           "of_users"_a)
       .def(

@@ -1,3 +1,4 @@
+// Reads the AWS variables, and the profile in the AWS configuration file.
 #include "arrow_module/aws_settings.hpp"
 
 #include <cstdlib>

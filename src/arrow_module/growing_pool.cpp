@@ -1,3 +1,4 @@
+// Rounds sizes up, so that most reallocations have nothing to do.
 #include "arrow_module/growing_pool.hpp"
 
 #include <bit>

@@ -1,3 +1,4 @@
+// Converts Arrow's many column types to the few that the engine reads.
 #include "arrow_module/plain_columns.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// The object store on Arrow's S3 client, with retries and plain errors.
 #include "arrow_module/s3.hpp"
 
 #include <algorithm>

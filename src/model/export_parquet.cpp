@@ -1,3 +1,4 @@
+// Writes the embeddings of users and items as one Parquet table.
 #include "model/export_parquet.hpp"
 
 #include <algorithm>

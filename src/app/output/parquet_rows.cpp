@@ -1,3 +1,4 @@
+// Collects rows of lists in columns, and writes them as row groups.
 #include "app/output/parquet_rows.hpp"
 
 #include <optional>

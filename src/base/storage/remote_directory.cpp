@@ -1,3 +1,4 @@
+// Reading and switching the pointer of a remote directory, and cleaning up its prefixes.
 #include "base/storage/remote_directory.hpp"
 
 #include <algorithm>

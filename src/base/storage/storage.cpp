@@ -1,3 +1,4 @@
+// Passes each request to the local file system or to the object store.
 #include "base/storage/storage.hpp"
 
 #include <algorithm>

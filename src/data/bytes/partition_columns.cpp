@@ -1,3 +1,4 @@
+// Appends partition values to delimited lines and to JSON lines.
 #include "data/bytes/partition_columns.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// Views of Arrow arrays, and the text of their cells.
 #include "data/parquet/cells.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// Walks the parts of a Parquet table, and matches their columns by name.
 #include "data/parquet/parquet_table.hpp"
 
 #include <algorithm>

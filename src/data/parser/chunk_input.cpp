@@ -1,3 +1,4 @@
+// Text and Parquet as sources of chunks for the same parser.
 #include "data/parser/chunk_input.hpp"
 
 #include <algorithm>

@@ -1,3 +1,4 @@
+// A checkpoint on S3 is a pointer to its parts, so renaming it copies nothing.
 #include "model/snapshot/remote_snapshots.hpp"
 
 #include <charconv>

@@ -72,7 +72,7 @@ class ParquetTest(ProgramTest):
     def test_ids_follow_the_rules_of_text(self):
         rows = interactions(600)
         del rows["timestamp"]
-        kinds = {"text": lambda n: f'é, "{n}"', "padded": lambda n: f"{n:04}", "negative": lambda n: n - 40,
+        kinds = {"text": lambda n: f'\u00e9, "{n}"', "padded": lambda n: f"{n:04}", "negative": lambda n: n - 40,
                  "large": lambda n: 2**62 + n, "uuid": lambda n: uuid.UUID(int=n * 2**100 + n)}
         for name, rename in kinds.items():
             with self.subTest(name):
