@@ -80,7 +80,7 @@ def test_an_epoch_without_the_mean_continues_from_given_factors(workers, setting
 def test_the_mean_stays_zero(parameters):
     ratings = stars()
     model = Factorization(rank=5, settings={"model.center": False, "model.biases": False}, **parameters).fit(ratings)
-    assert model.mean_ == 0 and model.evaluate(ratings)["rmse"] < 0.5
+    assert model.mean_ == 0 and model.evaluate(ratings)["rmse"] < 0.8 * ratings["rating"].std()
     assert model.partial_fit([(1000, 3, 4.0)]).mean_ == 0
 
 

@@ -37,7 +37,7 @@ with minio():
     np.testing.assert_array_equal(fit("s3://shop/events.csv", workers=2).user_factors_,
                                   fit(stars(), workers=2).user_factors_)
     expected.save("s3://shop/model")
-    np.testing.assert_array_equal(Factorization.load("s3://shop/model").user_factors_, expected.user_factors_)
+    np.testing.assert_array_equal(Factorization.open("s3://shop/model").user_factors_, expected.user_factors_)
     with pytest.raises((ValueError, FileNotFoundError), match="s3://shop/absent"):
         fit("s3://shop/absent")
     os.environ["AWS_SECRET_ACCESS_KEY"] = "wrong"
