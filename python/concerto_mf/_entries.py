@@ -11,7 +11,7 @@ import numpy.typing as npt
 
 from . import _engine
 from ._messages import warn
-from ._parquet import is_parquet, open_dataset, plain_errors
+from ._parquet import is_parquet, open_dataset, plain_errors, with_bytes_as_text
 from ._paths import may_exist
 
 _ROLES = ("user", "item", "value", "time")
@@ -122,11 +122,12 @@ class _ParquetTable:
         self._dataset, self.partitions = open_dataset(path)
         with plain_errors(path):
             self._head = self._dataset.head(_SAMPLE, batch_size=_SAMPLE, batch_readahead=0, fragment_readahead=0)
+        self._head = with_bytes_as_text(self._head)
         self.column_names = self._head.column_names
 
     def read(self, columns: list[str]) -> Any:
         with plain_errors(self._path):
-            return self._dataset.to_table(columns=columns)
+            return with_bytes_as_text(self._dataset.to_table(columns=columns))
 
     def __getitem__(self, name: str) -> Any:
         return self._head[name]

@@ -5,6 +5,7 @@ import contextlib
 import fnmatch
 import os
 import re
+import uuid
 from collections.abc import Iterator
 from typing import Any
 from urllib.parse import unquote
@@ -179,6 +180,26 @@ def _open_dataset(path: Any) -> tuple[Any, list[str]]:
     return arrow.dataset.dataset(
         found, arrow.schema([*stored, *added]), format="parquet", filesystem=files.store, partition_base_dir=files.root,
         partitioning=arrow.dataset.partitioning(arrow.schema(added), flavor="hive")), keys.names
+
+
+def with_bytes_as_text(table: Any) -> Any:
+    """Converts columns of bytes as the commands do: to text if they are text, and else to hexadecimal or UUIDs."""
+    arrow = _pyarrow()
+    for place, column in enumerate(table.columns):
+        kind = getattr(column.type, "storage_type", column.type)
+        is_fixed = arrow.types.is_fixed_size_binary(kind) and not arrow.types.is_decimal(kind)
+        if is_fixed or arrow.types.is_binary(kind) or arrow.types.is_large_binary(kind):
+            coded = column.cast(kind).combine_chunks().dictionary_encode()
+            texts = arrow.array([_text_of(one, not is_fixed) for one in coded.dictionary.to_pylist()], arrow.string())
+            table = table.set_column(place, table.column_names[place], texts.take(coded.indices))
+    return table
+
+
+def _text_of(cell: bytes, may_be_text: bool) -> str:
+    if may_be_text and not re.search(rb"[\0-\x1f\x7f]", cell):
+        with contextlib.suppress(UnicodeDecodeError):
+            return cell.decode()
+    return str(uuid.UUID(bytes=cell)) if len(cell) == 16 else cell.hex()
 
 
 def _widest(schemas: list[Any]) -> Any:

@@ -3,6 +3,7 @@ import os
 import pathlib
 import subprocess
 import sys
+import uuid
 
 import numpy as np
 import pyarrow as pa
@@ -55,6 +56,13 @@ def test_a_partition_is_not_taken_for_the_ratings(table):
     pyarrow.parquet.write_to_dataset(table.select(["user", "item", "part"]), "pairs", ["part"])
     np.testing.assert_array_equal(factors("pairs", objective="implicit"),
                                   factors(stars()[["user", "item"]], objective="implicit"))
+
+
+@pytest.mark.parametrize("kind", [pa.binary(), pa.binary(16), pa.uuid()], ids=str)
+def test_bytes_become_uuids(table, kind):
+    ids = [uuid.UUID(int=user) for user in table["user"].to_pylist()]
+    pyarrow.parquet.write_table(table.set_column(0, "user", pa.array([one.bytes for one in ids], kind)), "bytes")
+    assert set(Factorization(rank=2, epochs=1).fit("bytes").user_ids_) == set(map(str, ids))
 
 
 def test_workers_train_on_a_tree(table):

@@ -31,6 +31,8 @@ std::string setting_for_loss(const TrainOptions& options) {
 std::string setting_for_quality(const TrainOptions& options) {
   constexpr std::uint32_t kShortRun = 10;
   const Objective& objective = options.objective;
+  if (options.nonnegative && options.center && !objective.is_implicit() && !objective.biases)
+    return "set model.center = false, because non-negative factors cannot predict ratings below the mean";
   if (!objective.is_softmax()) return fmt::format("change model.regularization ({:g})", objective.regularization);
   if (options.epochs < kShortRun && !options.is_warm) return fmt::format("raise solver.epochs ({})", options.epochs);
   return fmt::format("change model.temperature ({:g}) or model.balance ({:g})", objective.temperature,

@@ -63,7 +63,25 @@ def recommend(model: Any, numItems: int, *, exclude: DataFrame | None = None,  #
     if not hasattr(model, "userFactors"):
         raise ValueError(f"model must be an ALSModel or a ConcertoALSModel, not {type(model).__name__}; for a "
                          "pipeline, pass its stage, and for a validator, its bestModel")
-    return top_lists(*sides_of(model), numItems, subset=users, exclude=exclude)
+    sides = sides_of(model)
+    for argument, frame, needed in (("exclude", exclude, sides), ("users", users, sides[:1])):
+        for side in needed if frame is not None else ():
+            _check_ids(argument, frame, side)
+    return top_lists(*sides, numItems, subset=users, exclude=exclude)
+
+
+def _check_ids(argument: str, frame: Any, side: Side) -> None:
+    if not hasattr(frame, "sparkSession"):
+        raise TypeError(f"{argument} must be a Spark data frame, not {type(frame).__name__}")
+    try:
+        ids = side.ids_in(frame)
+    except ValueError:
+        raise ValueError(f"{argument} needs a column {side.column!r} of integers or strings, and has "
+                         f"{', '.join(frame.columns)}; rename or cast its column") from None
+    is_cast = frame.select(side.column).dtypes[0][1] == "string" != dict(side.factors.dtypes)["id"]
+    if is_cast and frame.where(ids.isNotNull()).isEmpty() and not frame.isEmpty():
+        raise ValueError(f"{argument}: the column {side.column!r} has text, but the model's ids are integers; pass "
+                         "the ids that the model was trained on")
 
 
 def top_lists(queries: Side, candidates: Side, count: int, subset: DataFrame | None = None,

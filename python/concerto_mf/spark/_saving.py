@@ -34,6 +34,8 @@ def read_factors(spark: Any, path: str) -> tuple[DataFrame, DataFrame]:
 
 def write_spark_metadata(spark: Any, path: str, uid: str, rank: int) -> None:
     """Makes a folder of factors readable by `ALSModel.load`."""
+    defaults = {"userCol": "user", "itemCol": "item", "predictionCol": "prediction", "coldStartStrategy": "nan",
+                "blockSize": 4096}
     metadata = {"class": "org.apache.spark.ml.recommendation.ALSModel", "timestamp": int(time.time() * 1000),
-                "sparkVersion": spark.version, "uid": uid, "paramMap": {}, "defaultParamMap": {}, "rank": rank}
+                "sparkVersion": spark.version, "uid": uid, "paramMap": {}, "defaultParamMap": defaults, "rank": rank}
     spark.range(0, 1, 1, 1).select(functions.lit(json.dumps(metadata))).write.text(f"{path}/metadata")

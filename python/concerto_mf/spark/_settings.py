@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from typing import Any
 
 from .. import _engine
@@ -35,8 +36,7 @@ def training_settings(params: EstimatorParams) -> dict[str, Any]:
         plain = engine_settings(dict.fromkeys(KEYS), settings)
         _engine.full_config(plain)
     except ValueError as error:
-        key, colon, rest = str(error).partition(":")
-        raise ValueError(_PARAMETER_OF_KEY.get(key, key) + colon + rest) from None
+        raise ValueError(re.sub(r"^[\w.]+", lambda key: _PARAMETER_OF_KEY.get(key[0], key[0]), str(error))) from None
     return {key: value for key, value in plain if key in settings}
 
 

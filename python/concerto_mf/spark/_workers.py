@@ -17,7 +17,7 @@ import sys
 import threading
 from collections.abc import Iterator
 from functools import partial
-from typing import IO, Any, NamedTuple, cast
+from typing import Any, NamedTuple
 
 import pyarrow as pa
 from pyspark import TaskContext
@@ -73,27 +73,28 @@ def train_with_workers(data: Interactions, settings: dict[str, Any], params: Est
 
 @contextlib.contextmanager
 def _launcher(job: _Job, node: int, address: str, gpu: str | None = None,
-              threads: int = 1) -> Iterator[subprocess.Popen[str]]:
-    """Runs a launcher that outlives neither this block nor this process."""
+              threads: int = 1) -> Iterator[tuple[subprocess.Popen[str], Iterator[str]]]:
+    """Runs a launcher that outlives neither this block nor this process. Yields it and the lines of its log."""
     command = [path_of("concerto-launch"), "--coordinator", "--die-with-parent", "--job", job.name,
                "--nnodes", str(job.workers + 1), "--node-rank", str(node), "--nproc-per-node", "1",
                "--rendezvous", address, "--join-limit", str(job.join_limit), "--devices", gpu or "none",
                "--fail-on-sigterm", "--", path_of("concerto"), "train",
                f"--set=compute.backend=\"{'cuda' if gpu else 'cpu'}\"",
                f"--set=compute.threads={threads}", *job.arguments]
-    process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                               encoding="utf-8", errors="replace", start_new_session=True,
-                               env=os.environ | {"CONCERTO_JOIN_TOKEN": job.token})
-    try:
-        yield process
-    finally:
-        process.kill()
-        process.wait()
-
-
-def _lines(launcher: subprocess.Popen[str]) -> Iterator[str]:
-    with cast(IO[str], launcher.stdout) as output:
-        yield from (line.rstrip() for line in output)
+    # The launcher holds both ends of its log. If this process is killed, SIGPIPE would otherwise end the whole job.
+    reading, writing = os.pipe()
+    with open(reading, encoding="utf-8", errors="replace") as output:
+        try:
+            process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=writing, stderr=writing,
+                                       pass_fds=[reading], start_new_session=True, text=True,
+                                       env=os.environ | {"CONCERTO_JOIN_TOKEN": job.token})
+        finally:
+            os.close(writing)
+        try:
+            yield process, (line.rstrip() for line in output)
+        finally:
+            process.kill()
+            process.wait()
 
 
 def _coordinate(spark: Any, job: _Job) -> None:
@@ -102,8 +103,7 @@ def _coordinate(spark: Any, job: _Job) -> None:
     host = context.getConf().get("spark.driver.host")
     log: collections.deque[str] = collections.deque(maxlen=_KEPT_LINES)
     tasks_ended = threading.Event()
-    with _launcher(job, 0, f"{host}:0") as launcher:
-        lines = _lines(launcher)
+    with _launcher(job, 0, f"{host}:0") as (launcher, lines):
         for line in lines:
             log.append(line)
             if listening := re.search(r"listening at (\S+)", line):
@@ -112,9 +112,10 @@ def _coordinate(spark: Any, job: _Job) -> None:
             raise error_of(cause_in(log), launcher.wait())
 
         def follow() -> None:
-            for line in lines:
-                log.append(line)
-                tell(False, line.encode())
+            with contextlib.suppress(ValueError):  # The log is closed if the fit has failed.
+                for line in lines:
+                    log.append(line)
+                    tell(False, line.encode())
             launcher.wait()
             while not tasks_ended.wait(_TASK_PATIENCE_SECONDS):  # Some tasks may still be waiting for a slot.
                 context.cancelJobsWithTag(job.name)
@@ -159,8 +160,8 @@ def _work(job: _Job, address: str, _: Any) -> Iterator[pa.RecordBatch]:
     log: collections.deque[str] = collections.deque(maxlen=_KEPT_LINES)
     warnings = []
     with _launcher(job, TaskContext.get().partitionId() + 1, address, task_gpu(),
-                   task_threads(job.threads)) as launcher:
-        for line in _lines(launcher):
+                   task_threads(job.threads)) as (launcher, lines):
+        for line in lines:
             print(line, file=sys.stderr, flush=True)
             log.append(line)
             if warning := line.partition(" warning: ")[2]:

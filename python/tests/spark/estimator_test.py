@@ -64,6 +64,16 @@ def test_negative_and_floating_point_ids_give_sparks_model(numbers, tmp_path):
     assert rmse(ALSModel.load(str(tmp_path / "model")), frame) < 0.05
 
 
+def test_lists_reject_frames_that_cannot_match(spark):
+    model = small_als().fit(frame_of(spark, ratings()))
+    with pytest.raises(ValueError, match="exclude: the column 'user' has text"):
+        recommend(model, 3, exclude=spark.createDataFrame([("u1", 1)], "user string, item int"))
+    with pytest.raises(ValueError, match="exclude needs a column 'item'"):
+        recommend(model, 3, exclude=spark.createDataFrame([(1, 1)], "user int, film int"))
+    with pytest.raises(TypeError, match="users must be a Spark data frame"):
+        recommend(model, 3, users=[1])
+
+
 def test_lists_equal_those_of_spark(numbers):
     theirs, ours = numbers[1].recommendForAllUsers(3), recommend(numbers[1], 3)
     assert ours.schema.simpleString() == theirs.schema.simpleString()

@@ -79,6 +79,7 @@ void require_replaceable(const Targets& targets, const TuneArguments& arguments)
         fmt::format("the file exists and was not written by concerto tune; remove it, or pass another {}", option),
         file);
   };
+  storage::require_local(targets.config, "a configuration cannot be used", "pass a local file as --out");
   if (has_contents(targets.config)) {
     const bool is_replaceable = arguments.out.empty() ? read_file(targets.config).starts_with(kFirstWords)
                                                       : config::is_configuration(targets.config, true);
