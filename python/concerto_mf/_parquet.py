@@ -114,7 +114,8 @@ class _Files:
         _reject_table_format(folder, [name for name, _ in children])
         for name, size in children:
             is_mark = name.startswith("_") and (size != -1 or "=" not in name)
-            if is_mark or name.startswith(".") or name.endswith(".crc") or not size or (patterns and not _matches(name, patterns[0])):
+            is_hidden = is_mark or name.startswith(".") or name.endswith(".crc")
+            if is_hidden or not size or (patterns and not _matches(name, patterns[0])):
                 continue
             if size > 0 and len(patterns) <= 1:
                 yield f"{folder}/{name}"

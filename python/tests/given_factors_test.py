@@ -47,7 +47,8 @@ def test_fold_in_uses_the_given_hyperparameters(tmp_path):
     model = Factorization.open(tmp_path / "model")
     assert (model.regularization, model.alpha) == (0.3, 2.0)
     confidence = np.array([1, 7, 1, 3, 1.0])
-    user = np.linalg.solve(ITEMS.T * confidence @ ITEMS + 0.3 * 2 * np.eye(4), ITEMS.T @ (confidence * (confidence > 1)))
+    user = np.linalg.solve(ITEMS.T * confidence @ ITEMS + 0.3 * 2 * np.eye(4),
+                           ITEMS.T @ (confidence * (confidence > 1)))
     scores = dict(model.recommend_from([(9, 1, 3.0), (9, 3, 1.0)])[9])
     assert scores == pytest.approx({item: ITEMS[item] @ user for item in (0, 2, 4)}, abs=1e-5)
 
@@ -101,7 +102,8 @@ def test_a_model_from_factors_can_be_updated():
         trained.user_factors_, trained.item_factors_, user_ids=trained.user_ids_, item_ids=trained.item_ids_,
         objective="explicit", mean=trained.mean_, regularization=0.1, settings=SPARK)
     new = [(1000, 3, 4.0), (1000, 5, 1.0)]
-    assert model.partial_fit(new, history=ratings).user_factors_ == pytest.approx(trained.partial_fit(new).user_factors_)
+    expected = trained.partial_fit(new).user_factors_
+    assert model.partial_fit(new, history=ratings).user_factors_ == pytest.approx(expected)
 
 
 @pytest.mark.parametrize("arguments, message", [

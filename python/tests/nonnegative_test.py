@@ -15,7 +15,8 @@ def estimator(objective, rank=12, settings=(), **parameters):
     own = {"model.center": False} if objective == "explicit" else {}
     usual = {"model.nonnegative": True, "model.regularization_exponent": 1}
     return Factorization(objective, "als", rank, alpha=ALPHA if objective == "implicit" else None,
-                         settings=usual | own | dict(settings), **{"regularization": PENALTY, "epochs": 3, **parameters})
+                         settings=usual | own | dict(settings),
+                         **{"regularization": PENALTY, "epochs": 3, **parameters})
 
 
 def sorted_factors(model):

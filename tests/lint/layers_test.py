@@ -40,7 +40,8 @@ VENDORS = [
     ("arrow", r"(arrow|parquet)/"),
     ("nanobind", r"nanobind/"),
     ("loader", r"dlfcn\.h"),
-    ("posix", r"(sys|net|netinet|arpa|linux)/|(unistd|dirent|fcntl|sched|pthread|signal|termios|poll|time|netdb|ifaddrs|spawn|fnmatch)\.h"),
+    ("posix", r"(sys|net|netinet|arpa|linux)/|(unistd|dirent|fcntl|sched|pthread|signal|termios|"
+              r"poll|time|netdb|ifaddrs|spawn|fnmatch)\.h"),
     ("allocator", r"malloc\.h"),
 ]
 
@@ -123,7 +124,8 @@ WITHOUT_CLUSTER = tuple(f"{folder}/" for folder, (contracts, _, _) in FOLDERS.it
 # folders and the files that the list names.
 PURE_CONTRACTS = ("include/concerto/node/", "include/concerto/replication/")
 STATE_MACHINES = "src/cluster/state_machines.txt"
-IMPURE_HEADERS = {"barrier", "condition_variable", "filesystem", "fstream", "future", "iostream", "latch", "mutex", "semaphore",
+IMPURE_HEADERS = {"barrier", "condition_variable", "filesystem", "fstream", "future", "iostream", "latch", "mutex",
+                  "semaphore",
                   "shared_mutex", "stop_token", "thread"}
 CLOCK = re.compile(r"\b(steady|system|high_resolution)_clock\b")
 
@@ -307,7 +309,8 @@ PLANTED = {
     "src/cluster/async/node.cpp": ('#include "concerto/node/node.hpp"', "must be listed"),
     "src/train/local.cpp": ('#include "concerto/train/sharded.hpp"', "must build without the cluster code"),
     "src/config/bad.cpp": ('#include "concerto/node/node.hpp"', "may not use contract node"),
-    "include/concerto/node/bad.hpp": ("const auto now = std::chrono::steady_clock::now();", "a state machine has no clock"),
+    "include/concerto/node/bad.hpp": ("const auto now = std::chrono::steady_clock::now();",
+                                      "a state machine has no clock"),
     "launcher/bad.cpp": ("#include <cuda_runtime.h>", "may not use <cuda_runtime.h>"),
     "src/comm/bad.cpp": ("#include <gloo/context.h>", "may not use <gloo/context.h>"),
     "src/comm/worse.cpp": ('#include "concerto/train/trainer.hpp"', "may not use contract train"),

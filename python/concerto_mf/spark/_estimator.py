@@ -63,8 +63,9 @@ class ALS(Estimator, EstimatorParams, DefaultParamsReadable, MLWritable):
         if is_remote() and workers > 1:
             raise ValueError("numWorkers must be 1 under Spark Connect; for several workers, use spark-submit")
         if (is_remote() or workers > 1) and not self.getStagingPath():
-            raise ValueError(f"stagingPath is required {'under Spark Connect' if is_remote() else 'with numWorkers > 1'}"
-                             "; set it to a folder that the driver and all executors share")
+            when = "under Spark Connect" if is_remote() else "with numWorkers > 1"
+            raise ValueError(f"stagingPath is required {when}; set it to a folder that the driver and all executors "
+                             "share")
         data = interactions_of(dataset, self)
         if workers > 1:
             results = train_with_workers(data, settings, self)

@@ -1,4 +1,4 @@
-# ruff: noqa: N802, N815
+# ruff: noqa: N815
 """The parameters of the estimator and of its model: those of Spark, and those that Concerto adds."""
 
 from __future__ import annotations

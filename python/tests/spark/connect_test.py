@@ -23,7 +23,8 @@ def test_fit_recommend_and_save(remote, tmp_path, rows, kind):
 
 def test_cross_validator(remote, tmp_path):
     als = small_als(coldStartStrategy="drop", stagingPath=str(tmp_path))
-    found = CrossValidator(estimator=als, estimatorParamMaps=ParamGridBuilder().addGrid(als.regParam, [5, 0.01]).build(),
+    found = CrossValidator(estimator=als,
+                           estimatorParamMaps=ParamGridBuilder().addGrid(als.regParam, [5, 0.01]).build(),
                            evaluator=RegressionEvaluator(labelCol="rating"), numFolds=2, seed=1).fit(
                                frame_of(remote, ratings()))
     assert found.avgMetrics[1] < 0.5 < found.avgMetrics[0]

@@ -18,7 +18,8 @@ def isolate():
         if libc.unshare(NEW_NETWORK) != 0:
             if libc.unshare(NEW_USER | NEW_NETWORK) != 0:
                 raise OSError(os.strerror(ctypes.get_errno()))
-            for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"), ("gid_map", f"{group} {group} 1")):
+            for name, text in (("setgroups", "deny"), ("uid_map", f"{user} {user} 1"),
+                               ("gid_map", f"{group} {group} 1")):
                 pathlib.Path("/proc/self", name).write_text(text)
         with socket.socket() as handle:
             fcntl.ioctl(handle, SET_INTERFACE_FLAGS, struct.pack("16sH22x", b"lo", UP))

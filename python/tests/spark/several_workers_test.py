@@ -50,7 +50,7 @@ def test_a_cancelled_job_leaves_nothing(spark, tmp_path):
 
 
 def test_too_few_task_slots(spark, tmp_path):
-    with pytest.raises(RuntimeError, match="not all 4 workers started within 5 s.* lower numWorkers"):
+    with pytest.raises(RuntimeError, match=r"not all 4 workers started within 5 s.* lower numWorkers"):
         small_als(numWorkers=4, stagingPath=str(tmp_path), joinLimit=5).fit(frame_of(spark, ratings()))
     await_result(lambda: not processes_of(tmp_path), "the end of all processes")
     assert not list(tmp_path.iterdir())

@@ -37,7 +37,8 @@ class CoordinatorTest(LaunchingTest):
                           (0, ["[rank 2] 2/4 on 2", "[rank 3] 3/4 on 2"], "")])
 
     def test_the_coordinator_ends_with_the_status_of_a_failed_worker(self):
-        for status, _, err in self.results(*(self.start_node(node, "exit $((CONCERTO_RANK * 7))") for node in range(3))):
+        nodes = [self.start_node(node, "exit $((CONCERTO_RANK * 7))") for node in range(3)]
+        for status, _, err in self.results(*nodes):
             self.assertEqual(status, 7)
             self.assertRegex(err, r"error: node 2 \(\S+\): rank 1 \(process \d+\) ended with status 7")
 
@@ -81,7 +82,8 @@ class CoordinatorTest(LaunchingTest):
             self.assertIn(message, done.stderr)
 
     def test_the_launcher_and_its_workers_die_with_the_parent(self):
-        parent = subprocess.Popen(["sh", "-c", '"$@"; exit', "sh", LAUNCHER, "--die-with-parent", "--", "sh", "-c", WAITS],
+        parent = subprocess.Popen(["sh", "-c", '"$@"; exit', "sh", LAUNCHER, "--die-with-parent", "--", "sh", "-c",
+                                   WAITS],
                                   cwd=self.scratch, env=clean_environment(), stderr=subprocess.DEVNULL)
         self.addCleanup(self.end, parent)
         worker, = self.await_files("rank0")

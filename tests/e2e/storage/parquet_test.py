@@ -17,7 +17,7 @@ if not WHY_NOT:
     import pyarrow as pa
     import pyarrow.parquet as pq
 
-START = datetime.datetime(2021, 3, 1)  # noqa: DTZ001
+START = datetime.datetime(2021, 3, 1)
 QUICK = ("--set", "model.rank=4", "--set", "solver.epochs=2", "--threads", 2)
 
 
@@ -34,7 +34,8 @@ class ParquetTest(ProgramTest):
     def write_csv(self, name, columns, has_header=True):
         (self.scratch / name).parent.mkdir(parents=True, exist_ok=True)
         with (self.scratch / name).open("w", newline="") as file:
-            csv.writer(file).writerows(([list(columns)] if has_header else []) + list(zip(*columns.values(), strict=True)))
+            header = [list(columns)] if has_header else []
+            csv.writer(file).writerows(header + list(zip(*columns.values(), strict=True)))
         return name
 
     def write_parquet(self, name, columns, **options):
@@ -80,7 +81,8 @@ class ParquetTest(ProgramTest):
                 expected = self.model_of(self.write_csv("data.csv", renamed))
                 column = pa.array([user.bytes for user in renamed["user"]], pa.binary(16)) if name == "uuid" else (
                     pa.array(renamed["user"]).dictionary_encode())
-                self.assertEqual(self.model_of(self.write_parquet("data.parquet", {**renamed, "user": column})), expected)
+                self.assertEqual(self.model_of(self.write_parquet("data.parquet", {**renamed, "user": column})),
+                                 expected)
 
     def test_structs_and_lists(self):
         lists = {user: random.Random(user).sample(range(1, 40), 2 + user % 7) for user in range(1, 60)}
@@ -113,7 +115,8 @@ class ParquetTest(ProgramTest):
 
     def test_partitions_are_columns_and_a_glob_selects_them(self):
         rows = interactions(900)
-        rows = {"user": rows["user"], "item": [f"a/{item % 9},{item % 9}" for item in rows["item"]], "rating": rows["rating"]}
+        rows = {"user": rows["user"], "item": [f"a/{item % 9},{item % 9}" for item in rows["item"]],
+                "rating": rows["rating"]}
         keep_last = ("--set", "data.duplicates=last")
 
         def write_json(name, part):
@@ -127,7 +130,8 @@ class ParquetTest(ProgramTest):
         for name, write in (("parquet", self.write_parquet), ("csv", self.write_csv), ("json", write_json)):
             with self.subTest(name):
                 self.write_tree(name, rows, write)
-                self.assertEqual([self.model_of(name, *keep_last), self.model_of(f"{name}/year={{2021,2023}}/item=*", *keep_last)],
+                self.assertEqual([self.model_of(name, *keep_last),
+                                  self.model_of(f"{name}/year={{2021,2023}}/item=*", *keep_last)],
                                  expected)
         self.assert_rejected("no file matches the pattern", "train", "parquet/year=1*")
 
@@ -209,7 +213,8 @@ class ParquetTest(ProgramTest):
             for row, (first, second, score) in zip(table.to_pylist(), expected, strict=True):
                 self.assertEqual([str(cell) for cell in row.values()][:2], [first, second])
                 self.assertAlmostEqual(list(row.values())[2], float(score), places=4)
-        self.run_well("recommend", "model", "--users", "7,nobody", "--fallback", "popular", "--format", "parquet", "--out", "x")
+        self.run_well("recommend", "model", "--users", "7,nobody", "--fallback", "popular", "--format", "parquet",
+                      "--out", "x")
         self.assertEqual(set(pq.read_table(self.scratch / "x")["user"].to_pylist()), {"7", "nobody"})
 
     def test_factors_are_exported_as_parquet(self):
@@ -222,7 +227,8 @@ class ParquetTest(ProgramTest):
         self.assertEqual(table.num_rows, 90 + 70)
         for row in table.to_pylist():
             for name, values in ((f"{row['kind']}s", row["features"]), (f"{row['kind']}_biases", [row["bias"]])):
-                lines = dict(line.split("\t", 1) for line in (self.scratch / f"text/{name}.txt").read_text().splitlines())
+                text = (self.scratch / f"text/{name}.txt").read_text()
+                lines = dict(line.split("\t", 1) for line in text.splitlines())
                 stored = pa.array([float(cell) for cell in lines[str(row["id"])].split("\t")], pa.float32())
                 self.assertEqual(values, stored.to_pylist())
         self.assert_rejected("is not a Concerto export", "export", "model", "--out", "data.parquet")

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Data, prepared data, models, versions and checkpoints on a real S3 server, in a network namespace with no route out."""
+"""Data, prepared data, models, versions and checkpoints on a real S3 server, in a namespace with no route out."""
 import contextlib
 import itertools
 import json
@@ -69,7 +69,8 @@ class S3Test(LaunchingTest):
 
     def call(self, *words, status=0, workers=0, **variables):
         launcher = [LAUNCHER, "--nproc-per-node", workers, "--"] if workers else []
-        finished = subprocess.run(list(map(str, [*launcher, PROGRAM, *words])), cwd=self.scratch, text=True, timeout=SECONDS,
+        finished = subprocess.run(list(map(str, [*launcher, PROGRAM, *words])), cwd=self.scratch, text=True,
+                                  timeout=SECONDS,
                                   stdin=subprocess.DEVNULL, capture_output=True, env=self.environment(**variables))
         self.assertEqual(finished.returncode, status, f"{words}\n{finished.stderr}")
         for secret in (*CREDENTIALS.values(), f":{PORT}"):
@@ -143,16 +144,19 @@ class S3Test(LaunchingTest):
 
     def test_checkpoints_are_kept_rolled_back_and_resumed(self):
         folder = f"{self.s3}/checkpoints"
-        saving = ("--set", f"output.snapshots={folder}", "--set", "output.snapshot_every=1", "--set", "output.snapshot_keep=2")
+        saving = ("--set", f"output.snapshots={folder}", "--set", "output.snapshot_every=1", "--set",
+                  "output.snapshot_keep=2")
         for workers in (0, 2):
             with self.subTest(workers=workers):
                 self.store.delete_dir_contents(f"{self.bucket}/checkpoints", missing_dir_ok=True)
                 for epochs in (2, 4, 6):
-                    self.train("data.csv", "model", *saving, "--resume", "--set", f"solver.epochs={epochs}", workers=workers)
+                    self.train("data.csv", "model", *saving, "--resume", "--set", f"solver.epochs={epochs}",
+                               workers=workers)
                 expected = self.factors("model")
                 listed = json.loads(self.call("snapshot", "list", folder, "--json").stdout)["snapshots"]
                 self.assertEqual(len(listed), 2)
-                self.assertEqual(len({name.split("/")[1] for name in self.objects("checkpoints") if ".parts" in name}), 2)
+                self.assertEqual(len({name.split("/")[1] for name in self.objects("checkpoints") if ".parts" in name}),
+                                 2)
                 self.call("snapshot", "verify", folder)
                 self.call("snapshot", "rollback", folder, min(one["name"] for one in listed))
                 said = self.train("data.csv", "model", *saving, "--resume", "--set", "solver.epochs=6", workers=workers)
@@ -165,7 +169,8 @@ class S3Test(LaunchingTest):
         self.call("prepare", "data.csv", "--out", f"{self.s3}/secret/prepared", *key)
         saving = ("--set", f"output.snapshots={self.s3}/secret/checkpoints", "--set", "output.snapshot_every=1")
         self.train(f"{self.s3}/secret/prepared", f"{self.s3}/secret/model", *key, *saving)
-        self.train(f"{self.s3}/secret/prepared", f"{self.s3}/secret/model", *key, *saving, "--resume", "--set", "solver.epochs=5")
+        self.train(f"{self.s3}/secret/prepared", f"{self.s3}/secret/model", *key, *saving, "--resume", "--set",
+                   "solver.epochs=5")
         for name in self.objects("secret"):
             self.assertNotIn(b"customer", self.store.open_input_stream(f"{self.bucket}/secret/{name}").read(), name)
         self.assertNotIn("NOT", self.call("key", "show", f"{self.s3}/secret/model").stdout)
@@ -215,11 +220,14 @@ class S3Test(LaunchingTest):
         if node:
             self.await_that(first.exists, "the join file")
         token = {"CONCERTO_JOIN_TOKEN": first.read_text().strip()} if node else {}
-        words = [LAUNCHER, "--nnodes", 2, "--node-rank", node, *([] if node else ["--join-file", "join"]), "--rendezvous",
+        words = [LAUNCHER, "--nnodes", 2, "--node-rank", node, *([] if node else ["--join-file", "join"]),
+                 "--rendezvous",
                  f"127.0.0.1:{int(proxy.url.rpartition(':')[2]) % 10000 + 10000}", "--", PROGRAM, "train",
                  f"{self.s3}/data.csv", "--out", model, "--report", f"{self.s3}/report.json", *QUICK]
-        launcher = subprocess.Popen(list(map(str, words)), cwd=folder, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL,
-                                    env={**self.environment(AWS_ENDPOINT_URL=proxy.url, **token), "TMPDIR": str(folder)})
+        launcher = subprocess.Popen(list(map(str, words)), cwd=folder, stdout=subprocess.DEVNULL,
+                                    stderr=subprocess.DEVNULL,
+                                    env={**self.environment(AWS_ENDPOINT_URL=proxy.url, **token),
+                                         "TMPDIR": str(folder)})
         self.addCleanup(self.kill_node, launcher)
         return launcher
 
@@ -237,7 +245,8 @@ class S3Test(LaunchingTest):
                  (2, "bucket does not exist", "data.csv", "s3://missing/model", {}),
                  (2, "does not exist", f"{self.s3}/other.csv", "model", {}),
                  (2, "pip install", data, "model", {"CONCERTO_ARROW_MODULE": "none.so"}),
-                 (2, "cannot contain credentials", f"s3://me:{CREDENTIALS['AWS_SECRET_ACCESS_KEY']}@shop/x", "model", {}),
+                 (2, "cannot contain credentials", f"s3://me:{CREDENTIALS['AWS_SECRET_ACCESS_KEY']}@shop/x", "model",
+                  {}),
                  (2, "access denied", f"{self.s3}/SSL.csv", "model", {"AWS_SECRET_ACCESS_KEY": "wrong"}),
                  (2, "would overwrite", data, f"s3a://{self.bucket}/data.csv/model", {}),
                  (2, "whole bucket", "data.csv", self.s3, {}),
@@ -262,7 +271,8 @@ class S3Test(LaunchingTest):
         (self.scratch / "credentials").write_text("[work]\n" + "".join(f"{name.lower()} = {value}\n"
                                                                        for name, value in CREDENTIALS.items()))
         self.call("inspect", f"{self.s3}/data.csv", AWS_PROFILE="work", AWS_CONFIG_FILE="config",
-                  AWS_SHARED_CREDENTIALS_FILE="credentials", **dict.fromkeys([*CREDENTIALS, "AWS_ENDPOINT_URL", "AWS_REGION"]))
+                  AWS_SHARED_CREDENTIALS_FILE="credentials",
+                  **dict.fromkeys([*CREDENTIALS, "AWS_ENDPOINT_URL", "AWS_REGION"]))
 
 
 if __name__ == "__main__":
