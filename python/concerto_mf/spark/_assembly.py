@@ -36,7 +36,7 @@ def model_in_folder(results: DataFrame, params: EstimatorParams) -> Any:
         results.unpersist()
     if not fits_spark:
         return ConcertoALSModel(params.getRank(), *read_factors(spark, path))
-    write_spark_metadata(spark, path, params.uid, params.getRank())
+    write_spark_metadata(spark, path, params)
     return ALSModel.load(path)
 
 

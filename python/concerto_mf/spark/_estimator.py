@@ -72,4 +72,7 @@ class ALS(Estimator, EstimatorParams, DefaultParamsReadable, MLWritable):
         else:
             results = train_in_one_task(data, settings, self.getNumThreads())
         model = (model_in_folder if is_remote() else model_in_session)(results, self)
-        return self._copyValues(model._resetUid(self.uid))
+        self._copyValues(model._resetUid(self.uid))
+        if hasattr(model, "_java_obj") and not is_remote():
+            model._transfer_params_to_java()  # Spark does this for `transform`, but not for `recommendForAllUsers`.
+        return model

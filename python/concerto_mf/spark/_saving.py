@@ -9,6 +9,8 @@ from typing import Any
 from pyspark.ml.util import DefaultParamsWriter
 from pyspark.sql import DataFrame, functions, is_remote
 
+from ._params import EstimatorParams
+
 
 class ParamsWriter(DefaultParamsWriter):
     """Writes the parameters of an object. Unlike its base class, it can overwrite under Spark Connect."""
@@ -32,10 +34,11 @@ def read_factors(spark: Any, path: str) -> tuple[DataFrame, DataFrame]:
     return spark.read.parquet(f"{path}/userFactors"), spark.read.parquet(f"{path}/itemFactors")
 
 
-def write_spark_metadata(spark: Any, path: str, uid: str, rank: int) -> None:
+def write_spark_metadata(spark: Any, path: str, params: EstimatorParams) -> None:
     """Makes a folder of factors readable by `ALSModel.load`."""
-    defaults = {"userCol": "user", "itemCol": "item", "predictionCol": "prediction", "coldStartStrategy": "nan",
-                "blockSize": 4096}
+    defaults = {name: params.getOrDefault(name)
+                for name in ("userCol", "itemCol", "predictionCol", "coldStartStrategy", "blockSize")}
     metadata = {"class": "org.apache.spark.ml.recommendation.ALSModel", "timestamp": int(time.time() * 1000),
-                "sparkVersion": spark.version, "uid": uid, "paramMap": {}, "defaultParamMap": defaults, "rank": rank}
+                "sparkVersion": spark.version, "uid": params.uid, "paramMap": {}, "defaultParamMap": defaults,
+                "rank": params.getRank()}
     spark.range(0, 1, 1, 1).select(functions.lit(json.dumps(metadata))).write.text(f"{path}/metadata")

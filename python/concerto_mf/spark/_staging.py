@@ -6,10 +6,10 @@ its bytes in hexadecimal, so that no id is normalized, split or mistaken for a n
 
 from __future__ import annotations
 
-import contextlib
 import itertools
 import os
 import re
+import time
 import uuid
 from collections.abc import Iterable, Iterator
 from functools import partial
@@ -31,6 +31,7 @@ from ._resources import task_threads
 from ._results import ResultRows
 
 _EXPORTED_ROWS = 1 << 16
+_REMOVAL_ATTEMPTS = 6
 # The keys that `concerto prepare` applies, with its options. Training on prepared data does not accept them.
 PREPARING_OPTIONS = {"data.duplicates": "--duplicates", "data.ids": "--ids", "data.outliers": "--outliers",
                      "data.min_value": "--min-value", "data.max_value": "--max-value", "data.min_count": "--min-count"}
@@ -53,9 +54,18 @@ class Staging:
 
     def remove(self, name: str = "") -> None:
         """Removes a subfolder, or the whole folder, if that is possible."""
-        with contextlib.suppress(OSError):
-            files, root = self._files()
-            files.delete_dir(f"{root}/{name}".rstrip("/"))
+        for _ in range(_REMOVAL_ATTEMPTS):
+            try:
+                files, root = self._files()
+                files.delete_dir(f"{root}/{name}".rstrip("/"))
+                return
+            except FileNotFoundError:
+                if not os.path.exists(self.path(name)):
+                    return
+            except OSError:
+                if self._root.startswith("s3://"):
+                    return
+            time.sleep(0.5)  # The workers of a cancelled job may still be writing.
 
     def write(self, data: Interactions) -> None:
         """Writes the interactions as text, with one task for each partition."""

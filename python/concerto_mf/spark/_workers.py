@@ -58,6 +58,7 @@ def train_with_workers(data: Interactions, settings: dict[str, Any], params: Est
     token = subprocess.run([path_of("concerto-launch"), "--new-join-token"], capture_output=True, text=True, check=True)
     job = _Job(staging.name, params.getNumWorkers(), params.getNumThreads(), params.getJoinLimit(),
                token.stdout.strip(), arguments)
+    atexit.register(staging.remove)  # Until then, Spark reads the model again if it loses an executor.
     try:
         staging.write(data)
         staging.prepare(spark, settings, job.threads)
@@ -67,7 +68,6 @@ def train_with_workers(data: Interactions, settings: dict[str, Any], params: Est
     except BaseException:
         staging.remove()
         raise
-    atexit.register(staging.remove)  # Until then, Spark reads the model again if it loses an executor.
     return staging.results(data)
 
 

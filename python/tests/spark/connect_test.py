@@ -15,6 +15,7 @@ def test_fit_recommend_and_save(remote, tmp_path, rows, kind):
     assert (type(model), model.uid, model.rank) == (kind, als.uid, 3)
     assert lists_of(recommend(model, 4, exclude=frame)) == best_of(
         factors_of(model.userFactors), factors_of(model.itemFactors), 4, pairs_of(rows))
+    assert model.recommendForAllUsers(1).count() == len(set(rows["user"]))
     fitted.save(str(tmp_path / "saved"))
     assert rmse(PipelineModel.load(str(tmp_path / "saved")), frame) < 0.05
     als.write().overwrite().save(str(tmp_path / "saved"))

@@ -39,7 +39,7 @@ def test_other_objectives(spark, tmp_path, params):
 def test_a_killed_task_loses_no_epoch(spark, tmp_path):
     frame, model, report = kill_a_task(spark, tmp_path)
     assert [epoch["epoch"] for epoch in report["epochs"]] == list(range(1, EPOCHS + 1))
-    assert "lost" in [change["change"] for change in report["membership"]]
+    assert report["membership"]["ranks_lost"] == 1 and report["membership"]["ranks_joined"] >= 1
     assert rmse(model, frame) < 0.05
 
 

@@ -102,7 +102,7 @@ FileIdentity identity_in(const Location& directory, std::string_view name) {
 std::string why_not_replaceable(const Location& directory, std::span<const std::string_view> names) {
   if (is_file(directory)) return "it is not a directory";
   const Location contents = contents_of(directory);
-  const std::string lacks_first = "it contains no " + std::string(names.front());
+  std::string lacks_first = "it contains no " + std::string(names.front());
   if (contents != directory) return is_file(contents / names.front()) ? "" : lacks_first;
   for (const Entry& entry : list(directory)) {
     if (is_published_name(entry.name)) continue;
