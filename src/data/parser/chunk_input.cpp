@@ -85,7 +85,7 @@ class ParquetChunks final : public ChunkInput {
 
   [[nodiscard]] std::string file() const override { return table_.files().front().path.string(); }
   [[nodiscard]] std::string place_of(std::uint64_t line, std::uint64_t field) const override {
-    const std::string row = rows_ ? rows_->place_of(line) : file();
+    std::string row = rows_ ? rows_->place_of(line) : file();
     if (field == 0 || field > positions_.size() || !rows_) return row;
     return row + ": column " + quote(table_.columns()[positions_[field - 1]].name);
   }

@@ -180,6 +180,7 @@ TEST_F(BytesReader, SaysWhatOtherFilesAre) {
   using namespace std::string_view_literals;
   const std::string numpy = "\x93NUMPY\x01\x00v\0{'descr': '<i8', 'fortran_order': False, 'shape': (9, 3), }"s;
   for (const auto& [text, words] : std::initializer_list<std::pair<std::string_view, const char*>>{
+           {"PAR1", "Parquet"},
            {"ORC\x11", "ORC"},
            {"Obj\x01\x04", "fastavro"},
            {"ARROW1\0\0"sv, "read_feather"},
