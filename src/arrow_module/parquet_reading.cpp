@@ -2,10 +2,12 @@
 #include <algorithm>
 #include <array>
 #include <exception>
+#include <mutex>
 #include <numeric>
 #include <utility>
 
 #include <arrow/array.h>
+#include <arrow/array/concatenate.h>
 #include <arrow/buffer.h>
 #include <arrow/c/bridge.h>
 #include <arrow/io/interfaces.h>
@@ -64,11 +66,14 @@ class ReadAhead final : public storage::Readable {
   mutable std::size_t refills_ = 0;
 };
 
-/// Lets Arrow read one of the engine's files, and keeps that file's first error.
+/// Lets Arrow read one of the engine's files, and keeps that file's error. Arrow lets one thread read at a time.
 class FileAdapter final : public arrow::io::RandomAccessFile {
  public:
   explicit FileAdapter(std::shared_ptr<const storage::Readable> file) : file_(std::move(file)) {}
-  [[nodiscard]] const std::exception_ptr& failure() const noexcept { return failure_; }
+  [[nodiscard]] std::exception_ptr failure() const {
+    const std::scoped_lock lock(mutex_);
+    return failure_;
+  }
 
   arrow::Result<std::int64_t> GetSize() override { return static_cast<std::int64_t>(file_->size()); }
   arrow::Result<std::int64_t> Read(std::int64_t count, void* into) override {
@@ -77,6 +82,7 @@ class FileAdapter final : public arrow::io::RandomAccessFile {
       file_->read_at(static_cast<std::uint64_t>(position_),
                      {static_cast<std::byte*>(into), static_cast<std::size_t>(count)});
     } catch (const std::exception& error) {
+      const std::scoped_lock lock(mutex_);
       failure_ = std::current_exception();
       return arrow::Status::IOError(error.what());
     }
@@ -101,14 +107,16 @@ class FileAdapter final : public arrow::io::RandomAccessFile {
  private:
   std::shared_ptr<const storage::Readable> file_;
   std::int64_t position_ = 0;
+  mutable std::mutex mutex_;  // guards the next
   std::exception_ptr failure_;
 };
 
-/// Joins batches of single columns, converted to plain types. Leaves of one struct or list are thus kept apart.
+/// One column in a plain type, in batches of equal length. Arrow may end a batch early, for example with a row group.
 class PlainBatches final : public arrow::RecordBatchReader {
  public:
-  PlainBatches(std::shared_ptr<arrow::Schema> schema, std::vector<std::unique_ptr<arrow::RecordBatchReader>> columns)
-      : schema_(std::move(schema)), columns_(std::move(columns)), waiting_(columns_.size()) {}
+  PlainBatches(std::shared_ptr<arrow::Schema> schema, std::unique_ptr<arrow::RecordBatchReader> column,
+               std::int64_t batch_rows)
+      : schema_(std::move(schema)), column_(std::move(column)), batch_rows_(batch_rows) {}
 
   [[nodiscard]] std::shared_ptr<arrow::Schema> schema() const override { return schema_; }
   arrow::Status ReadNext(std::shared_ptr<arrow::RecordBatch>* batch) override {
@@ -122,27 +130,27 @@ class PlainBatches final : public arrow::RecordBatchReader {
  private:
   arrow::Status read_next(std::shared_ptr<arrow::RecordBatch>& batch) {
     batch.reset();
-    for (std::size_t k = 0; k < columns_.size(); ++k) {
-      while (!waiting_[k] || waiting_[k]->length() == 0) {
-        ARROW_ASSIGN_OR_RAISE(const auto next, columns_[k]->Next());
-        if (!next) return arrow::Status::OK();
-        ARROW_RETURN_NOT_OK(next->Validate());
-        ARROW_ASSIGN_OR_RAISE(waiting_[k], plain_column(next->column(0)));
+    while (!waiting_ || waiting_->length() < batch_rows_) {
+      ARROW_ASSIGN_OR_RAISE(const auto next, column_->Next());
+      if (!next) break;
+      ARROW_RETURN_NOT_OK(next->Validate());
+      ARROW_ASSIGN_OR_RAISE(auto plain, plain_column(next->column(0)));
+      if (waiting_) {
+        ARROW_ASSIGN_OR_RAISE(plain, arrow::Concatenate({waiting_, plain}, arrow::system_memory_pool()));
       }
+      waiting_ = std::move(plain);
     }
-    const std::int64_t rows = std::ranges::min(waiting_, {}, &arrow::Array::length)->length();
-    arrow::ArrayVector parts;
-    for (std::shared_ptr<arrow::Array>& column : waiting_) {
-      parts.push_back(column->Slice(0, rows));
-      column = column->Slice(rows);
-    }
-    batch = arrow::RecordBatch::Make(schema_, rows, std::move(parts));
+    if (!waiting_) return arrow::Status::OK();
+    const std::int64_t rows = std::min(batch_rows_, waiting_->length());
+    batch = arrow::RecordBatch::Make(schema_, rows, {waiting_->Slice(0, rows)});
+    waiting_ = rows < waiting_->length() ? waiting_->Slice(rows) : nullptr;
     return arrow::Status::OK();
   }
 
   std::shared_ptr<arrow::Schema> schema_;
-  std::vector<std::unique_ptr<arrow::RecordBatchReader>> columns_;
-  arrow::ArrayVector waiting_;
+  std::unique_ptr<arrow::RecordBatchReader> column_;
+  std::int64_t batch_rows_;
+  std::shared_ptr<arrow::Array> waiting_;
 };
 
 Content content_of(const arrow::DataType& type) {
@@ -183,7 +191,7 @@ class Reader final : public storage::ParquetReader {
     return rows;
   }
 
-  void read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* stream) override {
+  std::int64_t read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* streams) override {
     std::vector<int> groups(static_cast<std::size_t>(reader_->num_row_groups()));
     std::iota(groups.begin(), groups.end(), 0);
     std::int64_t longest = 1;  // the mean length of lists, so that a batch has about `batch_rows` values
@@ -195,17 +203,18 @@ class Reader final : public storage::ParquetReader {
         longest = std::max(longest, values / std::max<std::int64_t>(metadata->num_rows(), 1));
       }
     }
-    reader_->set_batch_size(std::max<std::int64_t>(batch_rows / longest, 1));
-    arrow::FieldVector fields;
-    std::vector<std::unique_ptr<arrow::RecordBatchReader>> batches;
+    batch_rows = std::max<std::int64_t>(batch_rows / longest, 1);
+    reader_->set_batch_size(batch_rows);
+    auto* stream = static_cast<ArrowArrayStream*>(streams);
     for (const std::size_t column : columns) {
-      fields.push_back(arrow::field(columns_[column].name, leaves_[column].type));
-      auto one = reader_->GetRecordBatchReader(groups, {leaves_[column].index});
-      check(one.status());
-      batches.push_back(std::move(one).MoveValueUnsafe());
+      auto schema = arrow::schema({arrow::field(columns_[column].name, leaves_[column].type)});
+      auto batches = reader_->GetRecordBatchReader(groups, {leaves_[column].index});
+      check(batches.status());
+      check(arrow::ExportRecordBatchReader(
+          std::make_shared<PlainBatches>(std::move(schema), std::move(batches).MoveValueUnsafe(), batch_rows),
+          stream++));
     }
-    check(arrow::ExportRecordBatchReader(std::make_shared<PlainBatches>(arrow::schema(fields), std::move(batches)),
-                                         static_cast<ArrowArrayStream*>(stream)));
+    return batch_rows;
   }
 
   [[noreturn]] void fail(const std::string& message) const override {

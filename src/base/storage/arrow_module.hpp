@@ -27,10 +27,11 @@ class ParquetReader {
   virtual ~ParquetReader() = default;
   [[nodiscard]] virtual const std::vector<ParquetColumn>& columns() const = 0;
   [[nodiscard]] virtual std::uint64_t rows() const = 0;
-  /// Fills an ArrowArrayStream with these columns, and must outlive it. Each column arrives as int64, float, double,
-  /// microseconds or a string. A list arrives as a string such as ["a","b"].
-  virtual void read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* stream) = 0;
-  /// Throws the Error behind a failure of the stream.
+  /// Fills one ArrowArrayStream of `streams` for each column, and must outlive them. Different threads may read them.
+  /// Returns the rows of every batch but the last, which are fewer than `batch_rows` if there are lists. A column
+  /// arrives as int64, float, double, microseconds or a string. A list arrives as a string such as ["a","b"].
+  virtual std::int64_t read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* streams) = 0;
+  /// Throws the Error behind a failure of a stream.
   [[noreturn]] virtual void fail(const std::string& message) const = 0;
 };
 

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -58,7 +59,9 @@ class Cells {
 struct RowBatch {
   std::size_t rows = 0;
   std::vector<Cells> columns;  ///< one for each column of the table
-  std::shared_ptr<arrow::Array> memory;
+  std::vector<std::shared_ptr<arrow::Array>> memory;
 };
+
+using BatchLoader = std::function<RowBatch()>;
 
 }  // namespace concerto::data

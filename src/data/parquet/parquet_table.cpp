@@ -1,4 +1,4 @@
-// Walks the parts of a Parquet table, and matches their columns by name.
+// Walks the parts of a Parquet table.
 #include "data/parquet/parquet_table.hpp"
 
 #include <algorithm>
@@ -9,19 +9,12 @@
 #include <fmt/format.h>
 
 #include "concerto/base/delimited.hpp"
-#include "concerto/base/error.hpp"
 
-#include "base/storage/storage.hpp"
 #include "data/bytes/input_file.hpp"
-#include "data/text/text_fields.hpp"
+#include "data/parquet/parquet_part.hpp"
 
 namespace concerto::data {
 namespace {
-
-std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file) {
-  const std::string name = file.path.string();
-  return storage::arrow_module(name).read_parquet(storage::open_readable(file.path), name);
-}
 
 class ParquetText final : public ByteSource {
  public:
@@ -108,86 +101,6 @@ std::uint64_t ParquetTable::estimate_rows() const {
   return static_cast<std::uint64_t>(std::min(rows * (all_bytes / opened_bytes), kMostRows));
 }
 
-class ParquetRows::Part {
- public:
-  Part(const ParquetTable& table, const PartFile& file, const std::vector<std::size_t>& wanted, std::size_t batch_rows)
-      : reader_(open_parquet(file)),
-        all_rows_(reader_->rows()),
-        batch_rows_(batch_rows),
-        constants_(table.columns().size()) {
-    std::vector<std::size_t> own;
-    const std::vector<storage::ParquetColumn>& present = reader_->columns();
-    for (const std::size_t column : wanted) {
-      const std::string& name = table.columns()[column].name;
-      const bool is_in_place = column < present.size() && present[column].name == name;
-      const auto found = is_in_place ? present.begin() + static_cast<std::ptrdiff_t>(column)
-                                     : std::ranges::find(present, name, &storage::ParquetColumn::name);
-      const auto partition = std::ranges::find(file.partitions, name, &Partition::name);
-      if (found != present.end()) {
-        own.push_back(static_cast<std::size_t>(found - present.begin()));
-        places_.push_back(column);
-      } else if (partition != file.partitions.end()) {
-        constants_[column] = Cells(partition->value);
-      } else if (all_rows_ > 0) {
-        throw Error(
-            ErrorCode::kBadInput,
-            fmt::format("the column {} of the first part file is missing; write all parts with the same columns",
-                        quote(name)),
-            file.path.string());
-      }
-    }
-    if (own.empty()) return;
-    reader_->read(own, static_cast<std::int64_t>(batch_rows), &stream_);
-    arrow::Schema schema{};
-    const int status = stream_.get_schema(&stream_, &schema);
-    for (std::int64_t k = 0; status == 0 && k < schema.child_count; ++k)
-      formats_.emplace_back(schema.children[k]->format);
-    if (status == 0) schema.release(&schema);
-  }
-  ~Part() {
-    if (stream_.release != nullptr) stream_.release(&stream_);
-  }
-  Part(const Part&) = delete;
-  Part& operator=(const Part&) = delete;
-
-  [[nodiscard]] double progress() const noexcept {
-    return static_cast<double>(rows_) / static_cast<double>(std::max({all_rows_, rows_, std::uint64_t{1}}));
-  }
-
-  std::optional<RowBatch> next() {
-    RowBatch batch{static_cast<std::size_t>(std::min<std::uint64_t>(batch_rows_, all_rows_ - rows_)), constants_, {}};
-    if (!places_.empty()) fill(batch);
-    rows_ += batch.rows;
-    if (batch.rows > 0) return batch;
-    if (rows_ != all_rows_) reader_->fail(fmt::format("it has {} rows instead of {}", rows_, all_rows_));
-    return std::nullopt;
-  }
-
- private:
-  void fill(RowBatch& batch) {
-    batch.memory = {new arrow::Array{}, [](arrow::Array* array) {  // NOLINT(*-owning-memory)
-                      if (array->release != nullptr) array->release(array);
-                      delete array;  // NOLINT(*-owning-memory)
-                    }};
-    if (formats_.size() != places_.size() || stream_.get_next(&stream_, batch.memory.get()) != 0) {
-      const char* const message = stream_.get_last_error(&stream_);
-      reader_->fail(message != nullptr ? message : "unknown error");
-    }
-    batch.rows = batch.memory->release == nullptr ? 0 : static_cast<std::size_t>(batch.memory->length);
-    for (std::size_t k = 0; batch.rows > 0 && k < places_.size(); ++k)
-      batch.columns[places_[k]] = Cells(*batch.memory->children[k], formats_[k]);
-  }
-
-  std::unique_ptr<storage::ParquetReader> reader_;
-  std::uint64_t all_rows_;
-  std::size_t batch_rows_;
-  std::vector<Cells> constants_;
-  std::vector<std::size_t> places_;  // in the table, of the stream's columns
-  std::vector<std::string> formats_;
-  arrow::Stream stream_{};
-  std::uint64_t rows_ = 0;
-};
-
 ParquetRows::ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows)
     : table_(table), wanted_(std::move(wanted)), batch_rows_(batch_rows) {
   for (const PartFile& file : table.files()) all_bytes_ += file.size;
@@ -196,16 +109,21 @@ ParquetRows::ParquetRows(const ParquetTable& table, std::vector<std::size_t> wan
 ParquetRows::~ParquetRows() = default;
 
 std::optional<RowBatch> ParquetRows::next() {
+  const BatchLoader load = reserve();
+  return load ? std::optional(load()) : std::nullopt;
+}
+
+BatchLoader ParquetRows::reserve() {
   for (;;) {
     if (!part_) {
-      if (first_rows_.size() == table_.files().size()) return std::nullopt;
-      part_ = std::make_unique<Part>(table_, table_.files()[first_rows_.size()], wanted_, batch_rows_);
+      if (first_rows_.size() == table_.files().size()) return {};
+      part_ = std::make_shared<ParquetPart>(table_.columns(), table_.files()[first_rows_.size()], wanted_, batch_rows_);
       const std::scoped_lock lock(mutex_);
       first_rows_.push_back(rows_);
     }
-    if (std::optional<RowBatch> batch = part_->next()) {
-      rows_ += batch->rows;
-      return batch;
+    if (const ParquetPart::Range range = part_->reserve(); range.rows > 0) {
+      rows_ += range.rows;
+      return [part = part_, range] { return part->load(range); };
     }
     finished_bytes_ += table_.files()[first_rows_.size() - 1].size;
     part_.reset();

@@ -20,6 +20,8 @@ namespace concerto::data {
 /// Whether the first part that is not empty begins like a Parquet file. Needs no module.
 [[nodiscard]] bool are_parquet(const std::vector<PartFile>& files);
 
+class ParquetPart;
+
 class ParquetTable {
  public:
   explicit ParquetTable(std::vector<PartFile> files);
@@ -46,17 +48,17 @@ class ParquetRows {
 
   /// Returns nothing at the end. Throws Error{kBadInput} for a part that lacks a wanted column.
   [[nodiscard]] std::optional<RowBatch> next();
+  /// Like `next`, but leaves the decoding to the result, which must be called exactly once, on any thread.
+  [[nodiscard]] BatchLoader reserve();
   [[nodiscard]] double progress() const noexcept;
   /// "FILE: row N" for a row of the whole table, counted from 0. May be called while another thread reads.
   [[nodiscard]] std::string place_of(std::uint64_t row) const;
 
  private:
-  class Part;
-
   const ParquetTable& table_;
   std::vector<std::size_t> wanted_;
   std::size_t batch_rows_;
-  std::unique_ptr<Part> part_;
+  std::shared_ptr<ParquetPart> part_;
   std::uint64_t rows_ = 0;
   std::uint64_t all_bytes_ = 0;
   std::uint64_t finished_bytes_ = 0;

@@ -97,7 +97,8 @@ bool TextParser::take_plain_columns(const RowBatch& batch) {
   return true;
 }
 
-bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain) {
+bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain,
+                               bool follows_plain_row) {
   if (cells.is_null(row)) return false;
   if (!rules_.is_label[side]) {
     const std::int64_t number = plain_number(cells, row);
@@ -113,6 +114,10 @@ bool TextParser::take_plain_id(const Cells& cells, std::size_t row, std::size_t 
   }
   if (cells.type() != Cells::Type::kText) return false;
   const std::string_view label = cells.text(row);
+  if (follows_plain_row && label == cells.text(row - 1)) {  // as in a table that is sorted by this column
+    ids_[side][count_] = ids_[side][count_ - 1];
+    return true;
+  }
   return (is_all_plain || is_plain_text(label)) && refer_to_plain_label(side, label);
 }
 
@@ -134,15 +139,18 @@ void TextParser::parse_batch(const RowBatch& batch) {
   };
   const std::array<bool, 2> are_plain = {is_all_plain(columns[places.user]), is_all_plain(columns[places.item])};
   std::vector<std::string> written(columns.size());
+  bool follows_plain_row = false;
   for (std::size_t row = 0; row < batch.rows; ++row, ++lines_) {
     const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
-    if (!has_lists && take_plain_id(columns[places.user], row, 0, are_plain[0]) &&
-        take_plain_id(columns[places.item], row, 1, are_plain[1]) &&
+    if (!has_lists && take_plain_id(columns[places.user], row, 0, are_plain[0], follows_plain_row) &&
+        take_plain_id(columns[places.item], row, 1, are_plain[1], follows_plain_row) &&
         (!layout.has_values() || plain_value(columns[places.value], row, values_[count_])) &&
         (!rules_.keep_times || plain_time(columns[places.time], row, times_[count_]))) {
       ++count_;
+      follows_plain_row = true;
       continue;
     }
+    follows_plain_row = false;
     for (std::size_t side = 0; side < 2; ++side) labels_[side].shrink(known[side]);
     for (std::size_t column = 0; column < columns.size(); ++column) written[column] = columns[column].written(row);
     fields_.assign(written.begin(), written.end());

@@ -75,10 +75,14 @@ class ParquetChunks final : public ChunkInput {
   }
 
   bool next(TextChunk& chunk) override {
-    std::optional<RowBatch> batch = rows_->next();
-    if (!batch) return false;
-    chunk.batch = {batch->rows, {}, std::move(batch->memory)};
-    for (const std::size_t position : positions_) chunk.batch->columns.push_back(batch->columns[position]);
+    BatchLoader load = rows_->reserve();
+    if (!load) return false;
+    chunk.load_batch = [this, load = std::move(load)] {
+      RowBatch batch = load();
+      const std::vector<Cells> of_table = std::exchange(batch.columns, {});
+      for (const std::size_t position : positions_) batch.columns.push_back(of_table[position]);
+      return batch;
+    };
     chunk.progress = rows_->progress();
     return true;
   }

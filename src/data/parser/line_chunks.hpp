@@ -21,8 +21,8 @@ namespace concerto::data {
 struct TextChunk {
   std::vector<char> buffer;
   std::size_t size = 0;
-  std::optional<RowBatch> batch;  ///< rows of a Parquet table, instead of the text
-  double progress = 0.0;          ///< share of the stored file consumed when this chunk was cut
+  BatchLoader load_batch;  ///< rows of a Parquet table, instead of the text
+  double progress = 0.0;   ///< share of the stored file consumed when this chunk was cut
 
   [[nodiscard]] const char* begin() const noexcept { return buffer.data(); }
   [[nodiscard]] const char* end() const noexcept { return buffer.data() + size; }

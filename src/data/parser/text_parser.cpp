@@ -109,7 +109,11 @@ bool begins_with_header(const TextLayout& layout, const char* at, const char* en
 }  // namespace
 
 void TextParser::parse(const TextChunk& chunk) {
-  if (chunk.batch) return parse_batch(*chunk.batch);
+  if (chunk.load_batch) {
+    batch_ = {};
+    batch_ = chunk.load_batch();
+    return parse_batch(batch_);
+  }
   const TextLayout& layout = rules_.layout;
   // The shortest entry is "1 1" and a newline; within an adjacency line or a list a delimiter and a digit.
   reset(chunk.size / (layout.format == FileFormat::kAdjacency || !layout.lists.empty() ? 2 : 4) + 1);

@@ -103,7 +103,7 @@ class TextParser {
   bool take_label(std::size_t side, unsigned field, std::uint32_t& id);
   bool take_plain_label(std::size_t side, const char*& text, char delimiter);
   bool take_plain_columns(const RowBatch& batch);
-  bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain);
+  bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain, bool follows_plain_row);
   /// `label` is printable ASCII without quotes.
   bool refer_to_plain_label(std::size_t side, std::string_view label);
   bool take_value(unsigned field, float& value);
@@ -112,6 +112,7 @@ class TextParser {
   [[nodiscard]] std::string beyond_limit(std::size_t side, std::string_view text) const;
 
   const ParseRules& rules_;
+  RowBatch batch_;  // which labels refer to
   std::size_t capacity_ = 0;
   std::size_t count_ = 0;
   std::uint64_t lines_ = 0;
