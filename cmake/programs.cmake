@@ -4,25 +4,27 @@ find_package(CLI11 REQUIRED)
 
 # Ninja starts libraries in about this order, so the slowest come first and the build ends with all cores busy.
 concerto_layer(app src/app EXCEPT src/app/main.cpp USES concerto_serve concerto_library concerto_sweep concerto_doctor
-  concerto_runtime CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json ZLIB::ZLIB)
+  concerto_runtime concerto_monitor concerto_http CLI11::CLI11 spdlog::spdlog nlohmann_json::nlohmann_json ZLIB::ZLIB)
 add_executable(concerto src/app/main.cpp)
 target_link_libraries(concerto PRIVATE concerto_app)
 if(TARGET concerto_arrow)
   add_dependencies(concerto concerto_arrow)
 endif()
 
-concerto_layer(launcher launcher EXCEPT launcher/main.cpp USES concerto_node concerto_comm_audit concerto_comm_etcd
+concerto_layer(launcher launcher EXCEPT launcher/main.cpp USES concerto_monitor concerto_node concerto_comm_audit concerto_comm_etcd
   concerto_comm_embedded concerto_comm_tls CLI11::CLI11 nlohmann_json::nlohmann_json)
 target_include_directories(concerto_launcher PUBLIC ${PROJECT_SOURCE_DIR}/launcher)
 add_executable(concerto-launch launcher/main.cpp)
 target_link_libraries(concerto-launch PRIVATE concerto_launcher)
 
 concerto_layer(runtime src/cluster EXCEPT ${state_machines} ${cluster_trainers}
-  USES concerto_setup concerto_config concerto_cluster_train concerto_node concerto_comm_nccl concerto_comm_gloo
+  USES concerto_monitor concerto_setup concerto_config concerto_cluster_train concerto_node concerto_comm_nccl concerto_comm_gloo
   concerto_comm_audit concerto_comm_etcd concerto_comm_embedded concerto_comm_tls nlohmann_json::nlohmann_json)
 concerto_layer(doctor src/doctor USES concerto_runtime nlohmann_json::nlohmann_json)
-concerto_layer(serve src/serve
-  USES concerto_runtime concerto_recommend concerto_comm_tls nlohmann_json::nlohmann_json OpenSSL::SSL)
+concerto_layer(http src/serve/http src/serve/access USES concerto_comm_tls concerto_comm OpenSSL::SSL)
+concerto_layer(monitor src/monitor USES concerto_http concerto_node concerto_comm nlohmann_json::nlohmann_json)
+concerto_layer(serve src/serve EXCEPT src/serve/http src/serve/access
+  USES concerto_http concerto_runtime concerto_recommend concerto_comm_tls nlohmann_json::nlohmann_json OpenSSL::SSL)
 concerto_embed_page(serve src/serve/page serve_pages.cpp)
 
 concerto_layer(relay src/sweep/relay USES Threads::Threads)
@@ -37,5 +39,5 @@ add_custom_command(OUTPUT ${PROJECT_BINARY_DIR}/generated/page_files.cpp APPEND 
 
 concerto_small_batches(7 serve)
 concerto_small_batches(16 app runtime)
-concerto_optimize(serve QUICK -O1)
-concerto_optimize(app doctor launcher relay runtime sweep RELEASE -O1 QUICK -Og)
+concerto_optimize(http serve QUICK -O1)
+concerto_optimize(app doctor launcher monitor relay runtime sweep RELEASE -O1 QUICK -Og)

@@ -17,6 +17,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/comm/run_keys.hpp"
 
+#include "monitor/log/events.hpp"
 #include "process/error_lines.hpp"
 #include "process/line_buffer.hpp"
 #include "process/memory_kills.hpp"
@@ -179,7 +180,8 @@ class Loop {
     process.streams[1] = {std::move(started.err), {}, &sink_of(OutputStream::kErr)};
     if (const auto log = logs_.find(rank); log != logs_.end()) {
       log->second.file.write_line(
-          fmt::format("=== rank {}, node {}, process {}", rank, options_.supervisor.node, started.id));
+          formatted({rank, OutputStream::kErr,
+                     fmt::format("=== rank {}, node {}, process {}", rank, options_.supervisor.node, started.id)}));
     }
   }
 
@@ -190,7 +192,7 @@ class Loop {
   }
   void perform(const PrintLine& effect) {
     if (!errors_.holds(effect, now())) show(effect);
-    if (const auto log = logs_.find(effect.rank); log != logs_.end()) log->second.file.write_line(effect.text);
+    if (const auto log = logs_.find(effect.rank); log != logs_.end()) log->second.file.write_line(formatted(effect));
   }
   void perform(const Notice& effect) { say(effect.text); }
   void perform(const PublishFailure& effect) { services_.publish_failure(effect.failure); }
@@ -218,8 +220,13 @@ class Loop {
     }
   }
 
-  void say(std::string_view text) { notices().write_line(options_.name + ": ", text); }
-  void show(const PrintLine& line) { sink_of(line.stream).write_line(fmt::format("[rank {}] ", line.rank), line.text); }
+  void say(std::string_view text) { notices().write_line("", events::notice(text)); }
+  void show(const PrintLine& line) {
+    sink_of(line.stream).write_line(events::is_json() ? "" : fmt::format("[rank {}] ", line.rank), formatted(line));
+  }
+  static std::string formatted(const PrintLine& line) {
+    return events::is_json() ? events::json_line_of_worker(line.rank, line.text) : line.text;
+  }
 
   void show_errors() {
     for (ErrorLines::Held& held : errors_.release()) {

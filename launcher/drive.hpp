@@ -23,7 +23,6 @@ struct DriveOptions {
   std::function<ProcessSpec(const StartLife&, const RankGrant&)> joining_process_of;
   std::filesystem::path log_folder;  ///< empty: no files
   std::uint64_t log_bytes = 0;       ///< of one file; 0: any
-  std::string name = "concerto-launch";
 };
 
 /// Runs the job to its end and returns the exit status; lines of ranks go to standard output and error, each behind

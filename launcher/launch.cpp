@@ -21,6 +21,7 @@
 #include "concerto/comm/stores.hpp"
 
 #include "drive.hpp"
+#include "monitor/log/events.hpp"
 #include "plan.hpp"
 #include "process/guard.hpp"
 #include "process/stop_watcher.hpp"
@@ -29,7 +30,10 @@
 namespace concerto {
 namespace {
 
-constexpr const char* kName = "concerto-launch";
+/// In one write, because launchers may share a log.
+void print_notice(const std::string& text) {
+  std::cerr << events::notice(text) + '\n';
+}
 
 EnvironmentVariables own_environment() {
   EnvironmentVariables variables;
@@ -68,8 +72,7 @@ std::string one_line(std::string text) {
 }
 
 int failed(const std::string& what, int status) {
-  // In one write: launchers may share a log.
-  std::cerr << fmt::format("{}: error: {}\n", kName, one_line(what));
+  print_notice("error: " + one_line(what));
   return status;
 }
 
@@ -113,8 +116,8 @@ void check_joining(const LaunchPlan& plan, const Machine& machine) {
 /// Finds the job. Says what it waits for when that takes long, and ends at once on a signal.
 std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
   constexpr const char* kStopped = "stopped while waiting for the other launchers";
-  StopWatcher watcher(guard,
-                      {exit_status(ErrorCode::kCancelled), fmt::format("{}: error: signal: {}\n", kName, kStopped)});
+  StopWatcher watcher(
+      guard, {exit_status(ErrorCode::kCancelled), events::notice(fmt::format("error: signal: {}", kStopped)) + '\n'});
   ServiceOptions serving;
   serving.assignment = plan.assignment;
   serving.join_file = plan.options.join_file;
@@ -133,7 +136,7 @@ std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& mac
   auto remind_at = std::chrono::steady_clock::now() + kFirstReminder;
   serving.pause = [&](const std::string& awaited) {
     if (const auto time = std::chrono::steady_clock::now(); time >= remind_at) {
-      std::cerr << fmt::format("{}: waiting for {}\n", kName, one_line(awaited));
+      print_notice("waiting for " + one_line(awaited));
       remind_at = time + kNextReminder;
     }
     // All launchers together try at most about a thousand times a second.
@@ -176,18 +179,15 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   const JobSeat seat = services->seat();
   const bool has_own_limits = plan.options.max_restarts || plan.options.min_ranks || plan.options.max_ranks;
   if (has_own_limits && !plan.options.joins && seat.policy != plan.policy) {
-    std::cerr << fmt::format(
-        "{}: --max-restarts, --min-ranks or --max-ranks differs from launcher 0; using the values of launcher 0\n",
-        kName);
+    print_notice("--max-restarts, --min-ranks or --max-ranks differs from launcher 0; using the values of launcher 0");
   }
   if (plan.assignment.takes_any_port() && !services->rendezvous().empty()) {
     plan.assignment.rendezvous = services->rendezvous();
-    std::cerr << fmt::format("{}: listening at {}\n", kName, plan.assignment.rendezvous);
+    print_notice("listening at " + plan.assignment.rendezvous);
   }
   take_seat(plan, seat);
   DriveOptions options;
   options.recovery = recovery_of(plan, seat);
-  options.name = kName;
   options.log_folder = plan.options.log_folder;
   options.log_bytes = std::uint64_t{plan.options.log_size_mib} << 20U;
   options.supervisor.rendezvous = plan.assignment.rendezvous;
@@ -221,7 +221,7 @@ int launch(const std::vector<std::string>& arguments) {
   const Machine machine{own_environment(), allowed_processors(), machine_processors(), installed_devices(),
                         processor_quota()};
   const LaunchPlan plan = make_plan(*options, machine, random_job_name(), found_program(*options, machine));
-  for (const std::string& notice : plan.notices) std::cerr << kName << ": " << notice << std::endl;
+  for (const std::string& notice : plan.notices) print_notice(notice);
   if (options->is_dry_run) {
     LaunchPlan seated = plan;
     take_seat(seated, {plan.policy, plan.assignment.node_rank});
@@ -234,7 +234,7 @@ int launch(const std::vector<std::string>& arguments) {
     return with_errors_reported([&] { return run_job(plan, machine, guard); });
   };
   const int status = run_guarded(
-      body, [](const char* line) { std::cerr << kName << ": error: " << line << std::endl; },
+      body, [](const char* line) { print_notice(std::string("error: ") + line); },
       options->dies_with_parent ? parent : 0);
   // A launcher that was killed has left its own. One that joins has only read its file, which may be a copy.
   if (!options->joins) remove_stale_control_files(options->control_file);
@@ -245,6 +245,7 @@ int launch(const std::vector<std::string>& arguments) {
 
 int run_launcher(const std::vector<std::string>& arguments) {
   open_standard_descriptors();
+  events::choose_format("concerto-launch", arguments);
   return with_errors_reported([&] { return launch(arguments); });
 }
 

@@ -11,6 +11,7 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/trust.hpp"
 
+#include "monitor/log/events.hpp"
 #include "options/devices.hpp"
 
 namespace concerto {
@@ -154,6 +155,8 @@ ProcessSpec process_of(const LaunchPlan& plan, const RankPlan& rank, const Machi
   for (auto& [name, value] : additions(rank, job, machine)) spec.environment[name] = value;
   if (const auto life = plan.options.certificate_life_s)
     spec.environment[kCertificateLifeVariable] = std::to_string(*life);
+  spec.environment.erase(events::kFormatVariable);
+  if (events::is_json()) spec.environment[events::kFormatVariable] = "json";
   spec.processors = rank.processors;
   spec.credentials = grant.credentials.get();
   return spec;

@@ -176,7 +176,7 @@ target_sources(comm_nccl_test PRIVATE support/thread_sanitizer_settings.cpp)
 # The program with the cuda backend on the host machine. The library of the app asks for the device's backend; naming its
 # file alone leaves that out.
 set(program_rooms concerto_app concerto_serve concerto_library concerto_tune concerto_sweep concerto_doctor concerto_runtime
-  concerto_pipeline concerto_recommend concerto_setup)
+  concerto_monitor concerto_http concerto_pipeline concerto_recommend concerto_setup)
 list(TRANSFORM program_rooms REPLACE "(.+)" "$<TARGET_FILE:\\1>" OUTPUT_VARIABLE program_files)
 set(emulated_libraries ${program_files} concerto_relay concerto_config concerto_settings concerto_cluster_train concerto_train concerto_node
   concerto_replication concerto_comm_audit concerto_comm_gloo concerto_comm_nccl concerto_comm_etcd concerto_comm_embedded concerto_comm_tls

@@ -15,6 +15,7 @@
 #include "concerto/comm/join.hpp"
 #include "concerto/comm/trust.hpp"
 
+#include "monitor/log/events.hpp"
 #include "options/variables.hpp"
 
 namespace concerto {
@@ -212,6 +213,11 @@ void declare(CLI::App& program, LauncherOptions& options) {
                   "Rotate a log at this size and keep three old logs; 0 disables rotation (default: 64)")
       ->type_name("MIB")
       ->check(whole(0, 1U << 20U));
+  program.add_option("--log-format")
+      ->description(std::string(events::kFormatHelp) + ".\nThe workers use the same format")
+      ->type_name("FORMAT")
+      ->check(CLI::IsMember({"text", "json"}))
+      ->envname(events::kFormatVariable);
   add_seconds(program, "--grace", options.grace,
               "Time between SIGTERM and SIGKILL when workers are stopped after a failure\n"
               "(default: 10, or up to 600 while a worker is saving its last epoch)");

@@ -11,6 +11,8 @@
 #include "concerto/comm/roles.hpp"
 #include "concerto/comm/run_keys.hpp"
 
+#include "monitor/log/events.hpp"
+
 namespace concerto {
 namespace {
 
@@ -18,8 +20,8 @@ namespace {
 constexpr std::size_t kMostWaitingEvents = 10'000;
 constexpr std::string_view kFollowedKey = "audit/followed";
 
-void warn_of_audit(LogLevel /*level*/, const std::string& line) {
-  std::cerr << fmt::format("concerto-launch: {}\n", line);
+void warn_of_audit(LogLevel level, const std::string& line) {
+  std::cerr << events::notice(events::is_json() && level == LogLevel::kWarning ? "warning: " + line : line) + '\n';
 }
 
 std::string event_of_change(RosterChange change) {

@@ -193,6 +193,10 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   AllArguments arguments;
   bool is_quiet = false;
   program.add_flag("--quiet", is_quiet, "Log only warnings and errors. With train, print a one-line summary");
+  program.add_option("--log-format")
+      ->description(events::kFormatHelp)
+      ->check(CLI::IsMember({"text", "json"}))
+      ->envname(events::kFormatVariable);
   add_commands(program, arguments);
   try {
     program.parse(std::vector<std::string>(words.rbegin(), words.rend()));
@@ -203,19 +207,21 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
                 "command line");
   }
   const Log log = log_to(err, is_quiet);
-  Console console{out, err, log, !is_quiet && &err == &std::cerr && isatty(STDERR_FILENO) == 1, is_quiet};
+  Console console{out, err, log, !is_quiet && !events::is_json() && &err == &std::cerr && isatty(STDERR_FILENO) == 1,
+                  is_quiet};
   console.is_terminal = &out == &std::cout && isatty(STDOUT_FILENO) == 1;
   return run_chosen(program, arguments, console);
 }
 
 /// In one piece: a rank may be ended at any moment.
-void print_error(const char* what, std::ostream& err) {
-  err << "concerto: error: " + one_line(what) + '\n' << std::flush;
+void print_error(const std::string& what, std::ostream& err) {
+  err << events::notice("error: " + one_line(what)) + '\n' << std::flush;
 }
 
 }  // namespace
 
 int run_program(const std::vector<std::string>& arguments, std::ostream& out, std::ostream& err) {
+  events::choose_format("concerto", arguments);
   try {
     const int status = parse_and_run(arguments, out, err);
     if (!out.flush()) throw Error(ErrorCode::kIo, "writing failed, so the output is incomplete", "standard output");
@@ -224,12 +230,11 @@ int run_program(const std::vector<std::string>& arguments, std::ostream& out, st
     print_error(error.what(), err);
     return exit_status(error.code());
   } catch (const std::bad_alloc&) {
-    err << "concerto: error: memory: out of memory; use less data, fewer factors or fewer threads" << std::endl;
+    print_error("memory: out of memory; use less data, fewer factors or fewer threads", err);
     return 1;
   } catch (const std::system_error& error) {
     const bool lacks_thread = error.code() == std::errc::resource_unavailable_try_again;
-    err << "concerto: error: " << (lacks_thread ? "memory: cannot start another thread; " : "")
-        << one_line(error.what()) << std::endl;
+    print_error(std::string(lacks_thread ? "memory: cannot start another thread; " : "") + error.what(), err);
     return 1;
   } catch (const std::exception& error) {
     print_error(error.what(), err);

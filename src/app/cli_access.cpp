@@ -78,6 +78,15 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
   add("--certificate", arguments.certificate, "TLS certificate chain of the server (PEM file)");
   add("--private-key", arguments.private_key, "Private key of the certificate (PEM file)");
   add("--tokens", arguments.tokens, "Token file from concerto token. Requests must then carry one of its tokens");
+  command
+      .add_option(
+          "--allow-host", arguments.allowed_hosts,
+          "Accept this name in the Host header, in addition to localhost, for example behind a proxy. Can be repeated")
+      ->type_name("NAME")
+      ->allow_extra_args(false)
+      ->delimiter(',');
+  add("--drain-delay", arguments.drain_delay,
+      "After SIGTERM, keep answering requests for this time, such as 5s, while /readyz reports 503");
   add("--audit-log", arguments.audit_log, "File in which denied requests and requests by operators are recorded");
   add("--exclude", arguments.exclude,
       "Do not recommend items that the user has interacted with in this file, in addition to those that the model "
@@ -112,7 +121,8 @@ void add_serve(CLI::App& program, ServeArguments& arguments) {
       "  concerto serve my.model &\n"
       "  curl 'localhost:8080/recommend?user=1&top=3'\n\n"
       "The page at / documents every request. If the model is replaced, the new one is served within about two\n"
-      "seconds. The server exits with status 0 on SIGTERM or Ctrl-C, or when the job finishes training.");
+      "seconds. The server exits with status 0 on SIGTERM or Ctrl-C, or when the job finishes training.\n"
+      "SIGHUP reloads the certificate, the tokens and the files with exclusions.");
 }
 
 void add_token(CLI::App& program, TokenArguments& arguments) {
@@ -122,7 +132,9 @@ void add_token(CLI::App& program, TokenArguments& arguments) {
       .add_option("FILE", arguments.file, "The file for serve --tokens. It stores hashes, not the tokens themselves")
       ->required();
   command.add_option("NAME", arguments.name, "Name of the client that uses the token");
-  command.add_option("--role", arguments.role, "For new: reader, or operator, which may also read /metrics")
+  command
+      .add_option("--role", arguments.role,
+                  "For new: reader makes requests, monitor reads only metrics, and operator does both")
       ->capture_default_str();
   command.add_option("--expires", arguments.expires, "For new: the lifetime of the token")->capture_default_str();
   command.add_option("--out", arguments.out, "For new: write the token to a new file that only you can read");

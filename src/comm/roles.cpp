@@ -8,7 +8,7 @@
 namespace concerto {
 namespace {
 
-constexpr std::array<std::string_view, kRoles.size()> kRoleWords = {"launcher", "rank", "operator", "reader"};
+constexpr auto kRoleWords = std::to_array<std::string_view>({"launcher", "rank", "operator", "reader", "monitor"});
 
 bool is_share_of(const Identity& who, KeySpace::Share share, std::string_view rest) {
   const auto is_under = [rest](const std::string& folder) {
@@ -32,6 +32,7 @@ bool is_share_of(const Identity& who, KeySpace::Share share, std::string_view re
 }  // namespace
 
 bool may(Role role, Privilege privilege) noexcept {
+  if (role == Role::kMonitor) return privilege == Privilege::kReadMetrics;
   const auto* const row = std::ranges::find(kPermissions, privilege, &Permission::privilege);
   const auto column = static_cast<std::size_t>(role);
   return row != kPermissions.end() && column < kRoles.size() && row->roles[column];
@@ -66,7 +67,7 @@ std::string_view to_string(Role role) noexcept {
 
 std::optional<Role> parse_role(std::string_view word) noexcept {
   const auto* const found = std::ranges::find(kRoleWords, word);
-  return found != kRoleWords.end() ? std::optional(kRoles[found - kRoleWords.begin()]) : std::nullopt;
+  return found != kRoleWords.end() ? std::optional(static_cast<Role>(found - kRoleWords.begin())) : std::nullopt;
 }
 
 std::string name_in_keys(const Identity& identity) {

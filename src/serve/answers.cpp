@@ -36,8 +36,10 @@ void add_element(std::string& list, const std::string& element) {
 /// What a list or a user's scores are made of.
 class Answerer {
  public:
-  Answerer(const Query& query, const View& view, Backend& backend, Deadline deadline)
-      : query_(query),
+  /// Counts its recommendations in `counts`.
+  Answerer(const Query& query, const View& view, Backend& backend, Deadline deadline, Answer& counts)
+      : counts_(counts),
+        query_(query),
         view_(view),
         catalog_(view.catalog()),
         deadline_(deadline),
@@ -73,6 +75,8 @@ class Answerer {
     }
     text += fmt::format(R"("items":[{}])", is_list ? elements_of(lists_[place]) : scores_of(place));
     if (lack != Lack::kNone) text += R"(,"fallback":"popular")";
+    counts_.lists += query_.kind == Query::Kind::kRecommend ? 1 : 0;
+    counts_.fallbacks += query_.kind == Query::Kind::kRecommend && lack != Lack::kNone ? 1 : 0;
     const std::size_t unknown =
         folded_[place].unknown_items + look_up(ask.allow).unknown + look_up(ask.exclude).unknown;
     return unknown > 0 ? fmt::format(R"({},"unknown_items":{})", text, unknown) : text;
@@ -172,6 +176,7 @@ class Answerer {
     return text;
   }
 
+  Answer& counts_;
   const Query& query_;
   const View& view_;
   const Catalog& catalog_;
@@ -210,22 +215,24 @@ std::string error_member(const std::string& code, const std::string& message) {
   return fmt::format(R"("error":{{"code":"{}","message":{}}})", code, json_quote(message));
 }
 
-std::string answer(const Query& query, const Reading& reading, Backend& backend, Deadline deadline) {
+Answer answer(const Query& query, const Reading& reading, Backend& backend, Deadline deadline) {
   const View& view = *reading.view;
+  Answer made;
   std::string members;
   if (query.kind == Query::Kind::kFactors) {
     members = fmt::format(R"({},{},"mean":{})", factors_member(view, Side::kUsers, query.users),
                           factors_member(view, Side::kItems, query.items), view.catalog().model().objective.mean);
-  } else if (Answerer answerer(query, view, backend, deadline); query.is_batch) {
+  } else if (Answerer answerer(query, view, backend, deadline, made); query.is_batch) {
     for (RowIndex place = 0; place < query.asks.size(); ++place)
       add_element(members, "{" + answerer.result(place) + "}");
     members = fmt::format(R"("results":[{}])", members);
   } else {
     members = answerer.result(0);
   }
-  return fmt::format(R"({{{},"level":"{}","version":{},"lag":{},"age_seconds":{:.3f}}})", members,
-                     to_string(query.level), id_text(reading.version), reading.lag, reading.age_seconds) +
-         '\n';
+  made.body = fmt::format(R"({{{},"level":"{}","version":{},"lag":{},"age_seconds":{:.3f}}})", members,
+                          to_string(query.level), id_text(reading.version), reading.lag, reading.age_seconds) +
+              '\n';
+  return made;
 }
 
 }  // namespace concerto::serve

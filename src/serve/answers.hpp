@@ -8,8 +8,14 @@
 
 namespace concerto::serve {
 
+struct Answer {
+  std::string body;
+  std::size_t lists = 0;      ///< of recommendations
+  std::size_t fallbacks = 0;  ///< among these
+};
+
 /// `backend` is this thread's. Refusal where one request that is no batch cannot be answered, or the time is over.
-[[nodiscard]] std::string answer(const Query& query, const Reading& reading, Backend& backend, Deadline deadline);
+[[nodiscard]] Answer answer(const Query& query, const Reading& reading, Backend& backend, Deadline deadline);
 
 /// "error":{"code":...,"message":...}
 [[nodiscard]] std::string error_member(const std::string& code, const std::string& message);

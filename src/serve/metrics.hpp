@@ -9,6 +9,7 @@
 #include <string_view>
 #include <utility>
 
+#include "serve/http/prometheus_text.hpp"
 #include "serve/sources/source.hpp"
 
 namespace concerto::serve {
@@ -18,7 +19,8 @@ class ServerMetrics {
  public:
   /// `path` is one of few, and outlives this.
   void count(std::string_view path, unsigned status, double seconds);
-  [[nodiscard]] std::string text(const SourceStatus& source, std::size_t in_flight) const;
+  void count_lists(std::size_t lists, std::size_t fallbacks);
+  void write(PrometheusText& text, const SourceStatus& source, std::size_t in_flight, bool is_ready) const;
 
  private:
   static constexpr std::array kBounds = {0.0005, 0.001, 0.0025, 0.005, 0.01, 0.02, 0.03,
@@ -31,6 +33,8 @@ class ServerMetrics {
   mutable std::mutex mutex_;
   std::map<std::pair<std::string_view, unsigned>, std::uint64_t> requests_;
   std::map<std::string_view, Durations> durations_;
+  std::uint64_t lists_ = 0;
+  std::uint64_t fallbacks_ = 0;
 };
 
 }  // namespace concerto::serve

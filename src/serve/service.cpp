@@ -4,7 +4,6 @@
 #include <algorithm>
 #include <array>
 #include <atomic>
-#include <ctime>
 #include <exception>
 #include <map>
 #include <mutex>
@@ -15,10 +14,10 @@
 #include "concerto/comm/roles.hpp"
 #include "concerto/compute/backends.hpp"
 
+#include "serve/access/rate_limit.hpp"
 #include "serve/answers.hpp"
 #include "serve/metrics.hpp"
 #include "serve/pages.hpp"
-#include "serve/rate_limit.hpp"
 #include "serve/requests.hpp"
 #include "serve/workers.hpp"
 #include "setup/json_text.hpp"
@@ -53,6 +52,8 @@ constexpr std::array kRoutes = std::to_array<Route>({
     {"/factors", Privilege::kQuery, Query::Kind::kFactors},
     {"/metrics", Privilege::kReadMetrics},
     {"/health"},
+    {"/livez"},
+    {"/readyz"},
     {"/openapi.json"},
     {"/"},
 });
@@ -61,16 +62,8 @@ constexpr std::string_view kOtherPath = "other";
 HttpResponse response_of(const Refusal& refusal) {
   HttpResponse response{refusal.status(), "{" + error_member(refusal.code(), refusal.what()) + "}\n"};
   if (refusal.status() == 429 || refusal.status() == 503) response.headers.emplace_back("Retry-After", "1");
-  if (refusal.status() == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
   if (refusal.status() == 405) response.headers.emplace_back("Allow", "GET, HEAD");
   return response;
-}
-
-/// A page of any site can make its own name lead to 127.0.0.1; then a browser sends that name.
-bool is_name_of_loopback(std::string_view host) {
-  const std::string_view name = host.substr(0, host.starts_with('[') ? host.find(']') + 1 : host.find(':'));
-  const bool is_number = name.starts_with("127.") && name.find_first_not_of("0123456789.") == std::string_view::npos;
-  return host.empty() || is_number || name == "[::1]" || name == "localhost";
 }
 
 /// For the audit log.
@@ -121,6 +114,7 @@ class Service final : public HttpHandler {
     std::string client{};      ///< whose rate and turn it counts for
     bool has_place = false;    ///< in `places_`
     std::string audited_as{};  ///< an operator
+    std::string challenge{};   ///< of a denial
     Query query{};
   };
   struct Engine {
@@ -149,7 +143,8 @@ class Service final : public HttpHandler {
     const auto* const route = std::ranges::find(kRoutes, path, &Route::path);
     if (route == kRoutes.end()) {
       throw Refusal(404, "unknown_path",
-                    "unknown path; the endpoints are /recommend, /similar, /score, /factors, /health, /metrics and "
+                    "unknown path; the endpoints are /recommend, /similar, /score, /factors, /health, /livez, /readyz, "
+                    "/metrics and "
                     "/openapi.json, and / documents them");
     }
     call.route = route;
@@ -168,29 +163,17 @@ class Service final : public HttpHandler {
 
   /// Returns whose rate it counts for.
   std::string authorize(Call& call, Privilege privilege) {
-    const HttpRequest& request = call.request;
-    if (options_.tokens == nullptr) {
-      if (!is_name_of_loopback(request.host))
-        deny(call, 403, "without --tokens, the Host header must be localhost or a loopback address such as 127.0.0.1");
-      call.audited_as = "somebody on this machine";
-      return request.client;
+    Admission admission = options_.gate.admit(call.request, privilege);
+    if (admission.status != 200) {
+      const std::string what = fmt::format("{} from {}: {}", call.route->path, call.request.client, admission.words);
+      if (options_.audit) options_.audit({"refused", "serve", what});
+      warn("denied " + what);
+      call.challenge = std::move(admission.challenge);
+      throw Refusal(admission.status, admission.status == 401 ? "unauthorized" : "forbidden", admission.words);
     }
-    if (request.authorization.empty())
-      deny(call, 401, "a token is required; send the header Authorization: Bearer TOKEN");
-    const std::optional<Token> token = options_.tokens->find(request.authorization);
-    if (!token) deny(call, 401, "the token is unknown or has been revoked");
-    std::string who = fmt::format("{} {}", to_string(token->role), token->name);
-    if (token->expires_s <= std::time(nullptr)) deny(call, 401, fmt::format("the token of {} has expired", who));
-    if (!may(token->role, privilege)) deny(call, 403, refusal_of(who, privilege));
-    if (token->role == Role::kOperator) call.audited_as = who;
-    return who;
-  }
-
-  [[noreturn]] void deny(const Call& call, unsigned status, const std::string& why) {
-    const std::string what = fmt::format("{} from {}: {}", call.route->path, call.request.client, why);
-    if (options_.audit) options_.audit({"refused", "serve", what});
-    warn("denied " + what);
-    throw Refusal(status, status == 401 ? "unauthorized" : "forbidden", why);
+    if (admission.role == Role::kOperator)
+      call.audited_as = options_.gate.tokens != nullptr ? admission.words : "somebody on this machine";
+    return std::move(admission.words);
   }
 
   /// Clients must not fill the disk by the log.
@@ -202,11 +185,30 @@ class Service final : public HttpHandler {
   [[nodiscard]] HttpResponse page_of(std::string_view path) const {
     if (path == "/") return {200, std::string(api_page()), "text/html; charset=utf-8"};
     if (path == "/openapi.json") return {200, std::string(api_description())};
+    if (path == "/livez")
+      return {200, R"({"status":"ok"})"
+                   "\n"};
     const SourceStatus status = source_.status();
-    if (path == "/metrics")
-      return {200, metrics_.text(status, in_flight_ - 1), "text/plain; version=0.0.4; charset=utf-8"};
-    if (status.version.empty()) throw Refusal(503, "starting", "the server is starting and has no model yet");
+    const std::optional<Refusal> obstacle = why_not_ready(status);
+    if (path == "/metrics") {
+      PrometheusText text;
+      metrics_.write(text, status, in_flight_ - 1, !obstacle);
+      options_.gate.add_metrics(text);
+      return std::move(text).response();
+    }
+    if (obstacle) throw Refusal(*obstacle);
     return {200, fmt::format(R"({{"status":"{}"}})", status.trouble.empty() ? "ok" : "stale") + '\n'};
+  }
+
+  /// The reason is public, so it names no file.
+  [[nodiscard]] std::optional<Refusal> why_not_ready(const SourceStatus& status) const {
+    if (options_.is_draining != nullptr && *options_.is_draining)
+      return Refusal(503, "draining", "the server is shutting down");
+    if (status.version.empty()) return still_starting();
+    if (status.is_unreadable)
+      return Refusal(503, "failing", "the files of the model can no longer be read; see the server's log");
+    const std::string closed = options_.gate.why_closed(Privilege::kQuery);
+    return closed.empty() ? std::nullopt : std::optional(Refusal(503, "failing", closed));
   }
 
   void begin(const std::shared_ptr<Call>& call, unsigned worker) {
@@ -243,7 +245,9 @@ class Service final : public HttpHandler {
   void compute(Call& call, const Reading& reading, Engine& engine) {
     if (ServiceClock::now() >= call.deadline)
       throw Refusal(503, "busy", "the server is busy; the request timed out in the queue");
-    finish(call, {200, answer(call.query, reading, *engine.backend, call.deadline)});
+    Answer made = answer(call.query, reading, *engine.backend, call.deadline);
+    metrics_.count_lists(made.lists, made.fallbacks);
+    finish(call, {200, std::move(made.body)});
   }
 
   /// What `step` throws is the answer.
@@ -263,6 +267,7 @@ class Service final : public HttpHandler {
     const std::chrono::duration<double> took = ServiceClock::now() - call.began;
     metrics_.count(call.route != nullptr ? call.route->path : kOtherPath, response.status, took.count());
     if (response.status == 405 && call.route->kind) response.headers.back().second += ", POST";
+    if (!call.challenge.empty()) response.headers.emplace_back("WWW-Authenticate", call.challenge);
     --in_flight_;
     if (const std::scoped_lock lock(placing_); call.has_place && --places_[call.client] == 0)
       places_.erase(call.client);

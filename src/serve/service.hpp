@@ -2,6 +2,7 @@
 // has to wait for its level does so apart, and keeps no thread that computes.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstddef>
 #include <memory>
@@ -9,9 +10,9 @@
 #include "concerto/base/log.hpp"
 #include "concerto/comm/audit_event.hpp"
 
+#include "serve/access/gate.hpp"
 #include "serve/http/http_server.hpp"
 #include "serve/sources/source.hpp"
-#include "serve/tokens.hpp"
 
 namespace concerto::serve {
 
@@ -20,9 +21,10 @@ struct ServiceOptions {
   std::size_t most_list = 10'000;
   unsigned rate = 10'000;  ///< requests a second, of each token or address; 0: any number
   std::chrono::milliseconds time_limit{10'000};
-  const TokenFile* tokens = nullptr;  ///< null: whoever reaches it under a name of loopback is an operator
+  Gate gate{};
   Log log{};
   AuditSink audit{};
+  const std::atomic<bool>* is_draining = nullptr;  ///< While it is set, the server answers but is not ready.
 };
 
 /// `source` and the tokens outlive it, and it outlives the requests that it was given.

@@ -11,7 +11,7 @@
 #include "concerto/comm/roles.hpp"
 
 #include "cluster/reads/read_messages.hpp"
-#include "serve/tokens.hpp"
+#include "serve/access/tokens.hpp"
 
 namespace {
 

@@ -12,7 +12,8 @@
 
 namespace concerto {
 
-enum class Role : std::uint8_t { kLauncher, kRank, kOperator, kReader };
+/// A monitor reads metrics over HTTP. It has a token, but never a certificate.
+enum class Role : std::uint8_t { kLauncher, kRank, kOperator, kReader, kMonitor };
 
 struct Identity {
   std::string job;  ///< letters, digits, '-' and '_', 1 to 64 of them

@@ -14,6 +14,7 @@
 
 namespace concerto {
 
+/// The roles that take part in a job.
 inline constexpr std::array kRoles = {Role::kLauncher, Role::kRank, Role::kOperator, Role::kReader};
 
 enum class Privilege : std::uint8_t {
@@ -93,6 +94,7 @@ inline constexpr std::array kKeySpaces = std::to_array<KeySpace>({
 inline constexpr std::array kKeysOfMembers = std::to_array<std::string_view>(
     {"job/", "launchers/", run_keys::kRosters, run_keys::kRevoked, run_keys::kReplicas});
 
+/// A monitor has no column, and may only read metrics.
 [[nodiscard]] bool may(Role role, Privilege privilege) noexcept;
 /// "reader 7 may not read metrics"
 [[nodiscard]] std::string refusal_of(const std::string& who, Privilege privilege);

@@ -18,6 +18,7 @@ struct ServeArguments {
   std::string certificate;
   std::string private_key;
   std::string tokens;
+  std::vector<std::string> allowed_hosts;
   std::string audit_log;
   std::string exclude;  ///< as in RecommendArguments, like the next five
   std::string items_file;
@@ -34,6 +35,7 @@ struct ServeArguments {
   std::uint32_t most_connections = 1'024;
   std::uint32_t rate = 10'000;
   std::string time_limit = "10s";
+  std::string drain_delay;  ///< empty: none
 };
 void run_serve(const ServeArguments& arguments, Console& console);
 

@@ -1,7 +1,8 @@
 // `concerto serve MODEL | JOB`: lists, scores and factors over HTTP. What is wrong with the options is said before a
 // model is loaded.
 #include <algorithm>
-#include <condition_variable>
+#include <array>
+#include <atomic>
 #include <filesystem>
 #include <functional>
 #include <optional>
@@ -11,6 +12,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
 #include "concerto/base/processors.hpp"
 #include "concerto/comm/audit_log.hpp"
 #include "concerto/comm/trust.hpp"
@@ -20,6 +22,7 @@
 #include "app/commands/sizes.hpp"
 #include "app/process/signals.hpp"
 #include "base/storage/storage.hpp"
+#include "serve/http/repeating.hpp"
 #include "serve/service.hpp"
 #include "serve/sources/job_source.hpp"
 #include "serve/sources/model_source.hpp"
@@ -40,9 +43,6 @@ std::chrono::milliseconds parse_wait(const std::string& text, const std::string&
 }
 
 serve::HttpOptions http_options_of(const ServeArguments& arguments) {
-  if (arguments.certificate.empty() != arguments.private_key.empty()) {
-    throw Error(ErrorCode::kBadInput, "--certificate and --private-key must be used together", "command line");
-  }
   return {.address = arguments.listen,
           .certificate = arguments.certificate,
           .private_key = arguments.private_key,
@@ -124,23 +124,49 @@ std::unique_ptr<serve::Source> source_of(const ServeArguments& arguments, unsign
       {{cache > 0 ? cache : kCacheOfUsers, refresh, rules, log}, refresh, arguments.snapshots, on_end});
 }
 
-std::jthread each_second(std::function<void()> chore) {
-  return std::jthread([chore = std::move(chore)](const std::stop_token& stop) {
-    std::mutex mutex;
-    std::unique_lock lock(mutex);
-    std::condition_variable_any never;
-    while (!never.wait_for(lock, stop, std::chrono::seconds(1), [&] { return stop.stop_requested(); })) chore();
-  });
+/// Notices when the lists of items have been rewritten, and have then been left alone for one look.
+class ListWatch {
+ public:
+  explicit ListWatch(const ServeArguments& arguments) : arguments_(arguments), loaded_(look()), last_(loaded_) {}
+
+  [[nodiscard]] bool take_change() {
+    const Identities now = look();
+    return std::exchange(last_, now) == now && std::exchange(loaded_, now) != now;
+  }
+
+ private:
+  using Identities = std::array<FileIdentity, 2>;
+  [[nodiscard]] Identities look() const {
+    return {identity_of(arguments_.items_file), identity_of(arguments_.exclude_items_file)};
+  }
+
+  const ServeArguments& arguments_;
+  Identities loaded_;
+  Identities last_;
+};
+
+std::vector<std::string> host_names(const std::vector<std::string>& given) {
+  std::vector<std::string> names;
+  for (const std::string& host : given) {
+    if (host.empty() || host.find_first_of("/* ") != std::string::npos)
+      throw Error(ErrorCode::kBadInput, "must be a host name, such as shop.example", "--allow-host " + host);
+    names.push_back(serve::host_name(host));
+  }
+  return names;
 }
 
 }  // namespace
 
 void run_serve(const ServeArguments& arguments, Console& console) {
   const Log& log = console.log;
-  StopSignals signals(console.err);
+  StopSignals signals(console.err, true);
   signals.leaves("requests in progress will be completed");
   signals.cuts_short("stopped before the server was ready");
   const serve::HttpOptions http = http_options_of(arguments);
+  const auto drain_delay = arguments.drain_delay.find_first_not_of("0s") == std::string::npos
+                               ? std::chrono::milliseconds(0)
+                               : parse_wait(arguments.drain_delay, "--drain-delay");
+  const std::vector<std::string> hosts = host_names(arguments.allowed_hosts);
   serve::HttpServer server(http);
   if (!arguments.tokens.empty()) (void)serve::read_tokens(arguments.tokens);
   std::optional<AuditLog> audit_log;
@@ -152,17 +178,42 @@ void run_serve(const ServeArguments& arguments, Console& console) {
   if (!arguments.tokens.empty()) tokens.emplace(arguments.tokens, log, audit);
   const unsigned threads = arguments.compute.threads > 0 ? arguments.compute.threads : default_threads();
   ServerEnd end;
-  const std::unique_ptr<serve::Source> source = source_of(arguments, threads, log, audit, end);
-  const auto service = serve::make_service(*source, {threads, arguments.most_list, arguments.rate, http.transfer_limit,
-                                                     tokens ? &*tokens : nullptr, log, audit});
-  const std::jthread chores = each_second([&] {
+  serve::PendingSource source;
+  std::atomic<bool> is_draining = false;
+  const auto service = serve::make_service(source, {threads,
+                                                    arguments.most_list,
+                                                    arguments.rate,
+                                                    http.transfer_limit,
+                                                    {&server, tokens ? &*tokens : nullptr, hosts},
+                                                    log,
+                                                    audit,
+                                                    &is_draining});
+  // Probes are answered while the model loads. If that fails, the thread is stopped with this function.
+  std::jthread serving([&](const std::stop_token& stop) {
+    try {
+      server.run(*service, stop);
+    } catch (const std::exception& error) {
+      end.request(Error(ErrorCode::kIo, error.what(), "server"));
+    }
+  });
+  ListWatch lists(arguments);
+  source.set(source_of(arguments, threads, log, audit, end));
+  const std::jthread chores = serve::each_second([&] {
+    const bool is_asked = signals.take_hangup();
+    if (is_asked) log.info("SIGHUP: reloading the certificate, the tokens and the exclusions");
+    server.reload_certificate(is_asked, log);
     if (tokens) tokens->reload();
+    if (lists.take_change() || is_asked) source.reload_rules();
     if (audit_log) (void)audit_log->sync();
   });
   const std::stop_callback on_signal(signals.token(), [&end] { end.request(std::nullopt); });
   signals.cuts_short(nullptr);
-  console.out << "listening at " << server.url() << std::endl;
-  server.run(*service, end.token());
+  print_result(console, "listening", "listening at " + server.url(), {{"url", server.url()}});
+  while (serve::sleep_unless_stopped(std::chrono::hours(1), end.token())) {
+  }
+  is_draining = true;
+  if (signals.was_terminated()) std::this_thread::sleep_for(drain_delay);
+  serving = {};
   if (audit_log) console.out << fmt::format(R"({{"audit":{}}})", encode_audit_head(audit_log->sync())) << std::endl;
   end.throw_if_failed();
 }

@@ -14,7 +14,7 @@
 #include "concerto/comm/roles.hpp"
 
 #include "app/commands/access.hpp"
-#include "serve/tokens.hpp"
+#include "serve/access/tokens.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -28,8 +28,8 @@ void write_tokens(const std::filesystem::path& file, const std::vector<serve::To
 void add_token(const TokenArguments& arguments, Console& console) {
   constexpr double kLongestTokenLife = 100 * 365.25 * 86'400;
   const std::optional<Role> role = parse_role(arguments.role);
-  if (!role || !may(*role, Privilege::kQuery))
-    throw Error(ErrorCode::kBadInput, "must be reader or operator", "--role " + arguments.role);
+  if (!role || !(may(*role, Privilege::kQuery) || may(*role, Privilege::kReadMetrics)))
+    throw Error(ErrorCode::kBadInput, "must be reader, monitor or operator", "--role " + arguments.role);
   if (!is_job_name(arguments.name))
     throw Error(ErrorCode::kBadInput, "must be 1 to 64 letters, digits, hyphens or underscores", "NAME");
   const double life = std::min(parse_duration(arguments.expires, "--expires"), kLongestTokenLife);

@@ -69,11 +69,19 @@ void Progress::epoch(const EpochRecord& record) {
     line += "  validation:";
     for (const auto& [name, value] : record.validation) line += fmt::format(" {} {:.4f}", name, value);
   }
+  events::Fields fields = {{"epoch", std::uint64_t{record.epoch}},
+                           {"epochs", std::uint64_t{epochs_}},
+                           {"seconds", record.seconds},
+                           {"interactions_per_second", static_cast<double>(entries_) / std::max(record.seconds, 1e-9)}};
+  if (record.loss) fields.emplace_back("loss", *record.loss);
+  if (!record.test.empty()) fields.emplace_back("test", record.test);
+  if (!record.validation.empty()) fields.emplace_back("validation", record.validation);
   if (record.epoch < epochs_) {
     const double each = seconds_between(begin_, Clock::now()) / (record.epoch - first_epoch_ + 1);
     line += fmt::format("  {} left", duration_text(each * (epochs_ - record.epoch)));
+    fields.emplace_back("seconds_left", each * (epochs_ - record.epoch));
   }
-  console_.log.info(line);
+  log_event(console_, "epoch", line, fields);
 }
 
 std::string duration_text(double seconds) {

@@ -77,6 +77,12 @@ std::string recommend_command(const Config& config, const TrainReport& report) {
 
 void print_summary(const Config& config, const TrainReport& report, Console& console) {
   std::ostream& out = console.out;
+  if (events::is_json()) {
+    events::Fields fields = {{"model", report.publication.model.string()}, {"epoch", std::uint64_t{report.kept_epoch}}};
+    if (report.test) fields.emplace_back("test", report.test->values);
+    if (report.validation) fields.emplace_back("validation", report.validation->values);
+    return print_result(console, "summary", outcome(config, report), fields);
+  }
   if (console.is_quiet) {
     if (report.publication.fate == Fate::kPublished) out << outcome(config, report) << std::endl;
     return;  // the log has said what went wrong

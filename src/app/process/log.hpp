@@ -2,8 +2,12 @@
 #pragma once
 
 #include <ostream>
+#include <string>
+#include <string_view>
 
 #include "concerto/base/log.hpp"
+
+#include "monitor/log/events.hpp"
 
 namespace concerto {
 
@@ -18,5 +22,10 @@ struct Console {
   bool is_quiet = false;     ///< of results that people read, one line is enough
   bool is_terminal = false;  ///< `out` is a terminal
 };
+
+/// Logs `message`. In the JSON format, the line also has the name of the event and the fields.
+void log_event(Console& console, std::string_view event, const std::string& message, const events::Fields& fields);
+/// The same on standard output, and also with --quiet.
+void print_result(Console& console, std::string_view event, const std::string& message, const events::Fields& fields);
 
 }  // namespace concerto

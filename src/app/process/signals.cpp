@@ -16,14 +16,15 @@
 
 #include "concerto/base/check.hpp"
 
+#include "monitor/log/events.hpp"
+
 namespace concerto {
 namespace {
 
-sigset_t stop_signals() {
+sigset_t set_of(const std::vector<int>& numbers) {
   sigset_t set;
   sigemptyset(&set);
-  sigaddset(&set, SIGINT);
-  sigaddset(&set, SIGTERM);
+  for (const int number : numbers) sigaddset(&set, number);
   return set;
 }
 
@@ -35,8 +36,9 @@ void pass_on(int number, siginfo_t* /*info*/, void* context) {
 
 }  // namespace
 
-StopSignals::StopSignals(std::ostream& err) : err_(err) {
-  const sigset_t set = stop_signals();
+StopSignals::StopSignals(std::ostream& err, bool takes_hangups) : err_(err) {
+  if (takes_hangups) numbers_.push_back(SIGHUP);
+  const sigset_t set = set_of(numbers_);
   CONCERTO_CHECK(pthread_sigmask(SIG_BLOCK, &set, nullptr) == 0, "signals cannot be blocked");
   signal_descriptor_ = signalfd(-1, &set, SFD_CLOEXEC);
   end_descriptor_ = eventfd(0, EFD_CLOEXEC);
@@ -44,7 +46,7 @@ StopSignals::StopSignals(std::ostream& err) : err_(err) {
   struct sigaction action {};
   action.sa_sigaction = pass_on;
   action.sa_flags = SA_SIGINFO | SA_RESTART;
-  for (const int number : {SIGINT, SIGTERM}) {
+  for (const int number : numbers_) {
     CONCERTO_CHECK(sigaction(number, &action, nullptr) == 0, "a signal cannot be handled");
   }
   watcher_ = std::thread([this] { watch(); });
@@ -58,8 +60,8 @@ StopSignals::~StopSignals() {
   close(end_descriptor_);
   struct sigaction by_default {};
   by_default.sa_handler = SIG_DFL;
-  for (const int number : {SIGINT, SIGTERM}) sigaction(number, &by_default, nullptr);
-  const sigset_t set = stop_signals();
+  for (const int number : numbers_) sigaction(number, &by_default, nullptr);
+  const sigset_t set = set_of(numbers_);
   pthread_sigmask(SIG_UNBLOCK, &set, nullptr);
 }
 
@@ -71,21 +73,26 @@ void StopSignals::watch() {
     const int ready =
         poll(waits.data(), waits.size(), source_.stop_requested() ? static_cast<int>(kPatience.count()) : -1);
     if (const char* const error = cut_short_; ready == 0 && error != nullptr) {
-      err_ << "concerto: error: " << error << std::endl;
+      err_ << events::notice(std::string("error: ") + error) + '\n' << std::flush;
       _exit(kInterrupted);
     }
     if (ready <= 0) continue;
     if (waits[1].revents != 0) return;
     signalfd_siginfo info{};
     if (read(signal_descriptor_, &info, sizeof info) != sizeof info) continue;
+    if (info.ssi_signo == SIGHUP) {
+      has_hangup_ = true;
+      continue;
+    }
     const StopWishes::Answer answer = wishes.take(std::chrono::steady_clock::now());
     if (answer == StopWishes::Answer::kEndNow) _exit(kInterrupted);
     if (answer == StopWishes::Answer::kNothingNew) continue;
     was_terminated_ = info.ssi_signo == SIGTERM;
     source_.request_stop();
     // SIGTERM usually comes from a program, such as a launcher that ends a failed job.
-    err_ << "\nconcerto: stopping; " << left_.load()
-         << (was_terminated_ ? "" : " (repeat the signal to exit immediately)") << std::endl;
+    const std::string line = events::notice(std::string("stopping; ") + left_.load() +
+                                            (was_terminated_ ? "" : " (repeat the signal to exit immediately)"));
+    err_ << (events::is_json() ? "" : "\n") + line + '\n' << std::flush;
   }
 }
 

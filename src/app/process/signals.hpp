@@ -3,10 +3,12 @@
 
 #include <atomic>
 #include <chrono>
+#include <csignal>
 #include <optional>
 #include <ostream>
 #include <stop_token>
 #include <thread>
+#include <vector>
 
 namespace concerto {
 
@@ -34,7 +36,8 @@ class StopWishes {
 /// signals end the process again, as by default.
 class StopSignals {
  public:
-  explicit StopSignals(std::ostream& err);
+  /// With `takes_hangups`, SIGHUP does not end the process, but is noted for take_hangup().
+  explicit StopSignals(std::ostream& err, bool takes_hangups = false);
   ~StopSignals();
   StopSignals(const StopSignals&) = delete;
   StopSignals& operator=(const StopSignals&) = delete;
@@ -49,11 +52,15 @@ class StopSignals {
   [[nodiscard]] std::stop_token token() const { return source_.get_token(); }
   /// Was it SIGTERM that requested the stop: a service's end, not a person's wish?
   [[nodiscard]] bool was_terminated() const noexcept { return was_terminated_; }
+  /// Whether SIGHUP has arrived since the last call.
+  [[nodiscard]] bool take_hangup() noexcept { return has_hangup_.exchange(false); }
 
  private:
   void watch();
 
   std::ostream& err_;
+  std::vector<int> numbers_ = {SIGINT, SIGTERM};
+  std::atomic<bool> has_hangup_ = false;
   std::atomic<bool> was_terminated_ = false;
   std::atomic<const char*> left_ = "nothing will be saved";
   std::atomic<const char*> cut_short_ = nullptr;

@@ -11,8 +11,8 @@ namespace concerto::serve {
 
 struct HttpRequest {
   std::string method;
-  std::string target;  ///< path and query, as they were sent
-  std::string host{};
+  std::string target;  ///< path and query
+  std::string host{};  ///< in lower case and without the port; empty only with HTTP/1.0
   std::string authorization{};
   std::string body{};
   bool keeps_alive = true;
@@ -32,5 +32,8 @@ struct HttpProblem {
   std::string code;
   std::string message;
 };
+
+/// "Example.org:80" becomes "example.org".
+[[nodiscard]] std::string host_name(std::string_view host);
 
 }  // namespace concerto::serve

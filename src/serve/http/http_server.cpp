@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <array>
+#include <atomic>
+#include <ctime>
 #include <list>
 #include <optional>
 #include <utility>
@@ -19,6 +21,7 @@
 #include <sys/resource.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/file.hpp"
 
 #include "serve/http/http_parser.hpp"
 
@@ -44,7 +47,7 @@ using Sessions = std::list<std::weak_ptr<Session>>;
 /// What the connections of a server share.
 struct Hall {
   HttpOptions options;
-  std::optional<asio::ssl::context> tls{};
+  std::shared_ptr<asio::ssl::context> tls{};
   HttpHandler* handler = nullptr;
   bool is_ending = false;
   std::size_t unsent_bytes = 0;
@@ -68,7 +71,8 @@ class Session : public std::enable_shared_from_this<Session> {
     place_ = list_->insert(list_->end(), weak_from_this());
     allow(hall_.options.transfer_limit);
     if (!hall_.tls) return read();
-    tls_.emplace(socket_, *hall_.tls)
+    context_ = hall_.tls;
+    tls_.emplace(socket_, *context_)
         .async_handshake(asio::ssl::stream_base::server, [self = shared_from_this()](const SocketError& error) {
           error ? self->close() : self->read();
         });
@@ -98,8 +102,8 @@ class Session : public std::enable_shared_from_this<Session> {
   }
 
   void time_is_over() {
-    if (list_ == nullptr || !is_reading_ || !parser_.has_begun()) return close();
-    is_reading_ = false;
+    if (list_ == nullptr || !std::exchange(is_reading_, false)) return close();
+    if (!parser_.has_begun()) return end_tls([](Session& session) { session.close(); });
     refuse({408, "request_too_slow",
             fmt::format("the complete request did not arrive within {} ms", hall_.options.transfer_limit.count())});
   }
@@ -108,6 +112,7 @@ class Session : public std::enable_shared_from_this<Session> {
     is_reading_ = true;
     Transferred done = [self = shared_from_this()](const SocketError& error, std::size_t count) {
       if (self->list_ == nullptr || !std::exchange(self->is_reading_, false)) return;
+      if (error == asio::error::eof) return self->end_tls([](Session& session) { session.close(); });
       if (error) return self->close();
       if (!self->parser_.has_begun()) self->allow(self->hall_.options.transfer_limit);
       self->parser_.feed({self->buffer_.data(), count});
@@ -184,11 +189,20 @@ class Session : public std::enable_shared_from_this<Session> {
     socket_.async_write_some(rest, std::move(done));
   }
 
-  void say_goodbye() {
-    SocketError ignored;
-    socket_.shutdown(tcp::socket::shutdown_send, ignored);
+  /// Sends close_notify, without waiting for the client's.
+  void end_tls(void (*then)(Session&)) {
     allow(kLinger);
-    discard();
+    if (!tls_) return then(*this);
+    SSL_set_shutdown(tls_->native_handle(), SSL_RECEIVED_SHUTDOWN);
+    tls_->async_shutdown([self = shared_from_this(), then](const SocketError&) { then(*self); });
+  }
+
+  void say_goodbye() {
+    end_tls([](Session& session) {
+      SocketError ignored;
+      session.socket_.shutdown(tcp::socket::shutdown_send, ignored);
+      session.discard();
+    });
   }
 
   void discard() {
@@ -202,6 +216,7 @@ class Session : public std::enable_shared_from_this<Session> {
 
   Hall& hall_;
   tcp::socket socket_;
+  std::shared_ptr<asio::ssl::context> context_;
   std::optional<asio::ssl::stream<tcp::socket&>> tls_;
   asio::steady_timer timer_;
   std::uint64_t turn_ = 0;  ///< of the timer: one that has run out cannot be cancelled
@@ -214,7 +229,7 @@ class Session : public std::enable_shared_from_this<Session> {
   std::string unsent_;
 };
 
-tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address) {
+tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address, const std::string& option) {
   const std::size_t colon = address.rfind(':');
   std::string host = address.substr(0, colon);
   const std::string port = colon == std::string::npos ? "" : address.substr(colon + 1);
@@ -222,30 +237,51 @@ tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address) {
   const bool is_port = !port.empty() && port.size() <= 5 && port.find_first_not_of("0123456789") == std::string::npos &&
                        std::stoul(port) <= 65'535;
   if (host.empty() || !is_port) {
-    throw Error(ErrorCode::kBadInput, "must be HOST:PORT, such as 127.0.0.1:8080", "--listen " + address);
+    throw Error(ErrorCode::kBadInput, "must be HOST:PORT, such as 127.0.0.1:8080", option);
   }
   SocketError error;
   const auto found =
       tcp::resolver(io).resolve(host == "localhost" ? "127.0.0.1" : host, port, tcp::resolver::passive, error);
-  if (error)
-    throw Error(ErrorCode::kBadInput, "cannot resolve the host name: " + error.message(), "--listen " + address);
+  if (error) throw Error(ErrorCode::kBadInput, "cannot resolve the host name: " + error.message(), option);
   return found->endpoint();
+}
+
+int select_protocol(SSL* /*connection*/, const unsigned char** selected, unsigned char* length,
+                    const unsigned char* offered, unsigned offered_length, void* /*argument*/) {
+  for (unsigned at = 0; at < offered_length; at += 1U + offered[at]) {
+    const std::string_view name(reinterpret_cast<const char*>(offered + at + 1),
+                                std::min<unsigned>(offered[at], offered_length - at - 1));
+    if (name != "http/1.1") continue;
+    *selected = offered + at + 1;
+    *length = offered[at];
+    return SSL_TLSEXT_ERR_OK;
+  }
+  return SSL_TLSEXT_ERR_NOACK;
+}
+
+std::int64_t expiry_of(asio::ssl::context& tls) {
+  std::tm time{};
+  ASN1_TIME_to_tm(X509_get0_notAfter(SSL_CTX_get0_certificate(tls.native_handle())), &time);
+  return timegm(&time);
 }
 
 asio::ssl::context tls_of(const HttpOptions& options) {
   asio::ssl::context tls(asio::ssl::context::tls_server);
+  SSL_CTX_set_cipher_list(tls.native_handle(), "ECDHE+AESGCM:ECDHE+CHACHA20");
+  SSL_CTX_set_alpn_select_cb(tls.native_handle(), select_protocol, nullptr);
   SSL_CTX_set_min_proto_version(tls.native_handle(), TLS1_2_VERSION);
   SSL_CTX_set_default_passwd_cb(tls.native_handle(), [](char*, int, int, void*) { return 0; });
   SocketError error;
   tls.use_certificate_chain_file(options.certificate, error);
   if (error)
     throw Error(ErrorCode::kBadInput, "cannot read a TLS certificate chain; the file must be in PEM format",
-                "--certificate " + options.certificate);
+                options.option_prefix + "certificate " + options.certificate);
   tls.use_private_key_file(options.private_key, asio::ssl::context::pem, error);
   if (error || SSL_CTX_check_private_key(tls.native_handle()) != 1) {
     throw Error(ErrorCode::kBadInput,
-                "cannot read the private key; it must match --certificate and be in PEM format, without a password",
-                "--private-key " + options.private_key);
+                "cannot read the private key; it must match " + options.option_prefix +
+                    "certificate and be in PEM format, without a password",
+                options.option_prefix + "private-key " + options.private_key);
   }
   return tls;
 }
@@ -265,14 +301,24 @@ std::size_t room_for_connections(std::size_t wanted) {
 class HttpServer::Impl {
  public:
   explicit Impl(const HttpOptions& options) : hall_{options} {
-    const tcp::endpoint endpoint = endpoint_of(hall_.io, options.address);
-    if (!options.may_leave_machine && !endpoint.address().is_loopback()) {
-      throw Error(ErrorCode::kBadInput,
-                  "an address that other machines can reach requires --certificate, --private-key and --tokens; pass "
-                  "all three or listen on 127.0.0.1",
-                  "--listen " + options.address);
+    const std::string& prefix = options.option_prefix;
+    if (options.certificate.empty() != options.private_key.empty()) {
+      throw Error(ErrorCode::kBadInput, fmt::format("{0}certificate and {0}private-key must be used together", prefix),
+                  "command line");
     }
-    if (!options.certificate.empty()) hall_.tls.emplace(tls_of(options));
+    const std::string option = prefix + "listen " + options.address;
+    const tcp::endpoint endpoint = endpoint_of(hall_.io, options.address, option);
+    is_loopback_ = endpoint.address().is_loopback();
+    if (!options.may_leave_machine && !is_loopback_) {
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format(
+              "an address that other machines can reach requires {0}certificate, {0}private-key and {0}tokens; pass "
+              "all three or listen on 127.0.0.1",
+              prefix),
+          option);
+    }
+    if (!options.certificate.empty()) hall_.tls = load_certificate();
     hall_.options.most_connections = room_for_connections(options.most_connections);
     try {
       acceptor_ = tcp::acceptor(hall_.io, endpoint);
@@ -280,7 +326,7 @@ class HttpServer::Impl {
       throw Error(
           ErrorCode::kIo,
           fmt::format("cannot listen on this address: {}; choose another address or port", error.code().message()),
-          "--listen " + options.address);
+          option);
     }
     const tcp::endpoint taken = acceptor_.local_endpoint();
     const std::string host = taken.address().to_string();
@@ -290,6 +336,21 @@ class HttpServer::Impl {
 
   [[nodiscard]] const std::string& url() const noexcept { return url_; }
 
+  [[nodiscard]] bool is_loopback() const noexcept { return is_loopback_; }
+  [[nodiscard]] std::optional<std::int64_t> certificate_expiry() const {
+    return hall_.options.certificate.empty() ? std::nullopt : std::optional(expiry_.load());
+  }
+
+  void reload_certificate(bool is_forced, const Log& log) {
+    if (hall_.options.certificate.empty() || (!is_forced && certificate_files() == loaded_files_)) return;
+    try {
+      asio::post(hall_.io, [this, tls = load_certificate()] { hall_.tls = tls; });
+      log.info("loaded the certificate " + hall_.options.certificate);
+    } catch (const Error& error) {
+      log.warn(fmt::format("still using the previous certificate: {}", error.what()));
+    }
+  }
+
   void run(HttpHandler& handler, const std::stop_token& stop) {
     hall_.handler = &handler;
     accept();
@@ -298,6 +359,17 @@ class HttpServer::Impl {
   }
 
  private:
+  [[nodiscard]] std::array<FileIdentity, 2> certificate_files() const {
+    return {identity_of(hall_.options.certificate), identity_of(hall_.options.private_key)};
+  }
+
+  [[nodiscard]] std::shared_ptr<asio::ssl::context> load_certificate() {
+    loaded_files_ = certificate_files();
+    auto tls = std::make_shared<asio::ssl::context>(tls_of(hall_.options));
+    expiry_ = expiry_of(*tls);
+    return tls;
+  }
+
   void accept() {
     acceptor_.async_accept([this](const SocketError& error, tcp::socket socket) {
       if (!error && make_room()) std::make_shared<Session>(hall_, std::move(socket))->start();
@@ -338,6 +410,9 @@ class HttpServer::Impl {
   tcp::acceptor acceptor_{hall_.io};
   asio::steady_timer pause_{hall_.io};
   std::string url_;
+  bool is_loopback_ = false;
+  std::array<FileIdentity, 2> loaded_files_{};
+  std::atomic<std::int64_t> expiry_ = 0;
 };
 
 HttpServer::HttpServer(const HttpOptions& options) : impl_(std::make_unique<Impl>(options)) {}
@@ -345,6 +420,18 @@ HttpServer::~HttpServer() = default;
 
 std::string HttpServer::url() const {
   return impl_->url();
+}
+
+bool HttpServer::is_loopback() const {
+  return impl_->is_loopback();
+}
+
+void HttpServer::reload_certificate(bool is_forced, const Log& log) {
+  impl_->reload_certificate(is_forced, log);
+}
+
+std::optional<std::int64_t> HttpServer::certificate_expiry() const {
+  return impl_->certificate_expiry();
 }
 
 void HttpServer::run(HttpHandler& handler, const std::stop_token& stop) {

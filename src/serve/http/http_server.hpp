@@ -3,10 +3,14 @@
 
 #include <chrono>
 #include <cstddef>
+#include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <stop_token>
 #include <string>
+
+#include "concerto/base/log.hpp"
 
 #include "serve/http/http_message.hpp"
 
@@ -21,6 +25,7 @@ struct HttpOptions {
   std::size_t most_connections = 1024;               ///< for one more, the one that has waited longest is closed
   std::chrono::milliseconds transfer_limit{10'000};  ///< to send a request, or to take a response
   std::chrono::milliseconds idle_limit{75'000};      ///< between two requests
+  std::string option_prefix = "--";                  ///< of the options that errors name
 };
 
 /// On the server's thread; neither may wait.
@@ -43,6 +48,12 @@ class HttpServer {
 
   /// "http://127.0.0.1:8080", with the port that was really taken.
   [[nodiscard]] std::string url() const;
+  [[nodiscard]] bool is_loopback() const;
+  /// Reads the certificate and its key again if their files have changed, or if `is_forced`. New connections then use
+  /// them. If they cannot be read, this warns and keeps the old ones. For one thread at a time.
+  void reload_certificate(bool is_forced, const Log& log);
+  /// In seconds since 1970; nothing without TLS. Thread-safe.
+  [[nodiscard]] std::optional<std::int64_t> certificate_expiry() const;
   /// Until `stop`, and then until the requests that have begun are answered.
   void run(HttpHandler& handler, const std::stop_token& stop);
 

@@ -103,6 +103,8 @@ class JobSource final : public Source {
     return status;
   }
 
+  void reload_rules() override { replica_.reload_rules(); }
+
  private:
   [[nodiscard]] std::string place() const { return "job " + client_->job(); }
   [[nodiscard]] std::string own_key() const { return std::string(run_keys::kReaders) + name_in_keys(self_); }
@@ -132,7 +134,9 @@ class JobSource final : public Source {
         throw Refusal(404, "unknown_version", "the checkpoint was trained on different data than the job");
       return view_of_snapshot(found, facts->catalog);
     };
-    return {named_.find_or_load(entry->name, deadline, load), entry->name};
+    // A view keeps its catalog alive, so no other catalog can have this address.
+    const std::string key = fmt::format("{} {}", entry->name, fmt::ptr(facts->catalog.get()));
+    return {named_.find_or_load(key, deadline, load), entry->name};
   }
 
   [[nodiscard]] Result<void> register_self() {

@@ -2,7 +2,10 @@
 #include "serve/sources/model_source.hpp"
 
 #include <condition_variable>
+#include <ctime>
 #include <exception>
+#include <iomanip>
+#include <sstream>
 #include <thread>
 #include <utility>
 
@@ -18,6 +21,7 @@
 #include "base/storage/storage.hpp"
 #include "recommend/lists.hpp"
 #include "serve/views/model_views.hpp"
+#include "setup/json_text.hpp"
 
 namespace concerto::serve {
 namespace {
@@ -42,7 +46,16 @@ struct LoadedModel {
   ModelPlace place;
   std::string version;
   std::shared_ptr<const View> view;
+  std::uint64_t rules = 0;  ///< how often the rules had been reloaded
+  std::optional<std::int64_t> trained_at{};
 };
+
+/// Models of the first format do not say when they were trained.
+std::optional<std::int64_t> time_of_training(const Model& model) {
+  std::tm time{};
+  std::istringstream text(json_text(model.trained_json, "/at").value_or(""));
+  return text >> std::get_time(&time, "%Y-%m-%dT%H:%M:%S") ? std::optional<std::int64_t>(timegm(&time)) : std::nullopt;
+}
 
 class ModelSource final : public Source {
  public:
@@ -90,14 +103,23 @@ class ModelSource final : public Source {
 
   [[nodiscard]] SourceStatus status() const override {
     const std::scoped_lock lock(mutex_);
-    return {current_.version, trouble_, loads_, failed_loads_, counts_.hits, counts_.misses};
+    return {current_.version, trouble_,       loads_,         failed_loads_,
+            counts_.hits,     counts_.misses, is_unreadable_, current_.trained_at};
+  }
+
+  void reload_rules() override {
+    const std::scoped_lock lock(mutex_);
+    ++rules_;
+    ++asked_;
+    changed_.notify_all();
   }
 
  private:
   using Clock = std::chrono::steady_clock;
 
-  [[nodiscard]] static std::string key_of(const ModelPlace& place) {
-    return fmt::format("{} {} {}", place.folder.string(), place.manifest.number, place.manifest.changed_ns);
+  [[nodiscard]] std::string key_of(const ModelPlace& place) const {
+    return fmt::format("{} {} {} {}", place.folder.string(), place.manifest.number, place.manifest.changed_ns,
+                       rules_.load());
   }
 
   [[nodiscard]] Reading current_reading() const {
@@ -135,7 +157,9 @@ class ModelSource final : public Source {
       if (!reader || storage::identity_in(place.folder, "manifest.json") != place.manifest) continue;
       const std::string version =
           place.folder == path ? checksum_text(reader->digest()) : place.folder.filename().string();
-      return {place, version, view_of_model(*std::move(reader), cache_bytes, counts_, options_.rules, options_.log)};
+      const std::uint64_t rules = rules_;
+      const auto view = view_of_model(*std::move(reader), cache_bytes, counts_, options_.rules, options_.log);
+      return {place, version, view, rules, time_of_training(view->catalog().model())};
     }
   }
 
@@ -150,12 +174,29 @@ class ModelSource final : public Source {
     const std::scoped_lock lock(mutex_);
     std::swap(current_, loaded);
     ++loads_;
+    is_unreadable_ = false;
+  }
+
+  /// Files in an object store never change.
+  void check_files() {
+    bool is_unreadable = false;
+    try {
+      if (!storage::is_remote(options_.model)) current_.view->check_files();
+    } catch (const Error& error) {
+      if (!is_unreadable_) options_.log.warn(fmt::format("the served model can no longer be read: {}", error.what()));
+      is_unreadable = true;
+    }
+    const std::scoped_lock lock(mutex_);
+    is_unreadable_ = is_unreadable;
   }
 
   /// Why the model that is served is not the one at the path; empty: it is.
   [[nodiscard]] std::string catch_up() {
-    if (is_at(current_.place)) return {};
-    if (failed_ && Clock::now() < retry_at_ && is_at(*failed_)) return trouble_;
+    check_files();
+    const std::uint64_t rules = rules_;
+    if (is_at(current_.place) && current_.rules == rules && !is_unreadable_) return {};
+    if (std::exchange(tried_rules_, rules) == rules && failed_ && Clock::now() < retry_at_ && is_at(*failed_))
+      return trouble_;
     {
       const std::scoped_lock lock(mutex_);
       is_behind_ = true;
@@ -198,7 +239,9 @@ class ModelSource final : public Source {
   ModelSourceOptions options_;
   CacheCounts counts_;
   NamedViews named_;
-  std::optional<ModelPlace> failed_;  ///< these three are the loading thread's
+  std::atomic<std::uint64_t> rules_ = 0;
+  std::optional<ModelPlace> failed_;  ///< these four are the loading thread's
+  std::uint64_t tried_rules_ = 0;
   Clock::time_point retry_at_;
   bool was_encrypted_ = false;
   mutable std::mutex mutex_;  // held to change what follows, and by other threads to read it
@@ -206,6 +249,7 @@ class ModelSource final : public Source {
   LoadedModel current_;
   Clock::time_point looked_ = Clock::now();
   bool is_behind_ = false;
+  bool is_unreadable_ = false;
   std::string trouble_;
   std::uint64_t asked_ = 0;
   std::uint64_t answered_ = 0;

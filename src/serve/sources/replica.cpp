@@ -187,8 +187,17 @@ void Replica::survey(Deadline deadline) {
   const std::uint32_t start = latest != answers.end() ? start_of(*latest) : 0;
   if (!newest_ && start == 0) throw no_owner();
   Copy next = newest_ ? *newest_ : Copy{};
-  if (start > 0 && (!next.layout || next.layout->digest != latest->layout)) {
-    next = {fetch_layout(questions[latest - answers.begin()].rank, latest->layout)};
+  const bool is_other_layout = start > 0 && (!next.layout || next.layout->digest != latest->layout);
+  if (start > 0 && (are_rules_stale_.exchange(false) || is_other_layout)) {
+    try {
+      next = {fetch_layout(questions[latest - answers.begin()].rank, latest->layout)};
+    } catch (const Refusal&) {
+      are_rules_stale_ = true;
+      throw;
+    } catch (const Error& error) {
+      if (is_other_layout) throw;
+      options_.log.warn(fmt::format("still using the previous exclusions: {}", error.what()));
+    }
     next.claims.resize(next.layout->blocks);
     next.items.resize(next.layout->units.size());
   }
@@ -367,6 +376,7 @@ SourceStatus Replica::status() const {
   if (!copy) return status;
   std::uint32_t oldest = std::numeric_limits<std::uint32_t>::max();
   for (const Copy::Held& held : copy->items) oldest = std::min(oldest, held.stamp.epoch);
+  status.epoch = oldest;
   status.version = fmt::format("epoch-{}", oldest);
   return status;
 }

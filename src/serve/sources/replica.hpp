@@ -68,6 +68,9 @@ class Replica {
   /// A survey alone: `eventual` learns how far it lags, and who the owners are.
   void look(Deadline deadline);
 
+  /// The next survey reads the files of the rules again, and all items are then fetched again.
+  void reload_rules() noexcept { are_rules_stale_ = true; }
+
   struct Facts {
     std::shared_ptr<const Catalog> catalog;
     std::string snapshots;  ///< as in JobDescription, like the next
@@ -99,6 +102,7 @@ class Replica {
   CacheCounts counts_;
   std::atomic<std::uint64_t> surveys_{0};  ///< that have begun
   std::atomic<std::uint64_t> loads_{0};
+  std::atomic<bool> are_rules_stale_{false};
   std::timed_mutex working_;            // held to survey and to fetch items
   std::shared_ptr<const Copy> newest_;  ///< may lack items
   mutable std::mutex mutex_;

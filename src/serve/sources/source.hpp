@@ -1,6 +1,7 @@
 // Where views come from, each at the level that its request names.
 #pragma once
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <list>
@@ -23,7 +24,14 @@ struct SourceStatus {
   std::uint64_t failed_loads = 0;
   std::uint64_t cache_hits = 0;
   std::uint64_t cache_misses = 0;
+  bool is_unreadable = false;                ///< Requests fail, because the files of the served model are damaged.
+  std::optional<std::int64_t> trained_at{};  ///< of a model, in seconds since 1970
+  std::optional<std::uint32_t> epoch{};      ///< of a job
 };
+
+[[nodiscard]] inline Refusal still_starting() {
+  return {503, "starting", "the server is starting and has no model yet"};
+}
 
 /// Thread-safe. Both ways to a reading throw Refusal, and the Errors of files.
 class Source {
@@ -33,6 +41,36 @@ class Source {
   [[nodiscard]] virtual std::optional<Reading> at_once(const Query& query) = 0;
   [[nodiscard]] virtual Reading awaited(const Query& query, Deadline deadline) = 0;
   [[nodiscard]] virtual SourceStatus status() const = 0;
+  /// Reads the files of the ListRules again, in the background.
+  virtual void reload_rules() = 0;
+};
+
+/// Answers in the place of a source while that is being loaded.
+class PendingSource final : public Source {
+ public:
+  /// Once.
+  void set(std::unique_ptr<Source> source) {
+    source_ = std::move(source);
+    is_set_ = true;
+  }
+
+  [[nodiscard]] std::optional<Reading> at_once(const Query& query) override { return loaded().at_once(query); }
+  [[nodiscard]] Reading awaited(const Query& query, Deadline deadline) override {
+    return loaded().awaited(query, deadline);
+  }
+  [[nodiscard]] SourceStatus status() const override {
+    return is_set_ ? source_->status() : SourceStatus{"", "the model is being loaded"};
+  }
+  void reload_rules() override { loaded().reload_rules(); }
+
+ private:
+  [[nodiscard]] Source& loaded() const {
+    if (!is_set_) throw still_starting();
+    return *source_;
+  }
+
+  std::unique_ptr<Source> source_;
+  std::atomic<bool> is_set_ = false;
 };
 
 /// The few versions that were last asked for by name. Thread-safe.

@@ -83,7 +83,7 @@ class PagedView final : public View {
     }
     for (const auto& [piece, places] : missing) {
       const RowRange range = range_of(side, reader_.piece_rows(side), piece);
-      const FactorTable read = reader_.rows(side, range);
+      const FactorTable read = read_rows(side, range);
       for (const RowIndex place : places) {
         FactorTable one(catalog_->shape(1));
         copy_factors(read, rows[place] - range.begin, one, 0);
@@ -99,8 +99,30 @@ class PagedView final : public View {
     for (std::uint64_t s = held_.size(); s < count_of(Side::kItems, segment_rows_); ++s) visit(*read_segment(s));
   }
 
+  /// The last rows show a truncated file. Other damage is known once a request has met it.
+  void check_files() const override {
+    for (const Side side : {Side::kUsers, Side::kItems}) {
+      const RowIndex piece = reader_.piece_rows(side);
+      (void)reader_.rows(side, range_of(side, piece, count_of(side, piece) - 1));
+    }
+    std::unique_lock lock(mutex_);
+    const auto failed = failed_;
+    lock.unlock();
+    if (failed) (void)reader_.rows(failed->first, failed->second);
+  }
+
  private:
   static constexpr std::uint64_t kAlignmentBytes = 64;
+
+  [[nodiscard]] FactorTable read_rows(Side side, RowRange rows) const {
+    try {
+      return reader_.rows(side, rows);
+    } catch (const Error&) {
+      const std::scoped_lock lock(mutex_);
+      failed_.emplace(side, rows);
+      throw;
+    }
+  }
 
   [[nodiscard]] std::uint64_t count_of(Side side, std::uint64_t step) const {
     return (reader_.shape(side).rows + step - 1) / step;
@@ -111,7 +133,7 @@ class PagedView final : public View {
   }
   [[nodiscard]] std::unique_ptr<const Segment> read_segment(std::uint64_t number) const {
     const RowRange range = range_of(Side::kItems, segment_rows_, number);
-    return std::make_unique<const Segment>(rows_in(range), reader_.rows(Side::kItems, range), *catalog_);
+    return std::make_unique<const Segment>(rows_in(range), read_rows(Side::kItems, range), *catalog_);
   }
 
   std::shared_ptr<const Catalog> catalog_;
@@ -120,6 +142,8 @@ class PagedView final : public View {
   std::uint64_t segment_rows_ = 1;
   std::vector<std::unique_ptr<const Segment>> held_;
   mutable RowCache<FactorTable> hot_;
+  mutable std::mutex mutex_;  // guards the next
+  mutable std::optional<std::pair<Side, RowRange>> failed_;
 };
 
 /// A model of format 1 has one checksum for each table.

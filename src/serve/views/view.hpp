@@ -22,6 +22,9 @@ class View : public FactorSource {
   /// Every item is in one.
   virtual void for_each_segment(const std::function<void(const Segment&)>& visit) const = 0;
 
+  /// Throws the Error that requests would meet if the files that are read on demand have been damaged.
+  virtual void check_files() const {}
+
   void for_each_part(const std::function<void(const Candidates&)>& visit) const final { for_each_segment(visit); }
   [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items) const final {
     FactorTable table = factors(Side::kItems, items);

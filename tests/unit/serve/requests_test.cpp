@@ -8,9 +8,9 @@
 
 #include "concerto/base/error.hpp"
 
+#include "serve/access/rate_limit.hpp"
+#include "serve/access/tokens.hpp"
 #include "serve/http/http_parser.hpp"
-#include "serve/rate_limit.hpp"
-#include "serve/tokens.hpp"
 
 namespace concerto::serve {
 namespace {

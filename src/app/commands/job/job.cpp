@@ -74,9 +74,10 @@ void print_job_token(const JobArguments& arguments, Console& console) {
     refuse_job_words("only the job's owner can create join tokens; use the control file instead of --access-file");
   (void)reach_job(arguments.place, name);  // no token of a job that is over
   if (!arguments.place.rendezvous.empty()) {
-    console.err << fmt::format(
-        "concerto: no token is needed with etcd; run concerto-launch --join --job {} --rendezvous {} ...\n", name,
-        arguments.place.rendezvous);
+    console.err << events::notice(fmt::format(
+                       "no token is needed with etcd; run concerto-launch --join --job {} --rendezvous {} ...", name,
+                       arguments.place.rendezvous))
+                << '\n';
     return;
   }
   const auto expires = std::chrono::system_clock::now() + life;

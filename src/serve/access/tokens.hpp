@@ -35,6 +35,9 @@ struct Token {
 /// Also where it is missing, or all users may write it.
 [[nodiscard]] std::vector<Token> read_tokens(const std::filesystem::path& file);
 
+/// The token in the value of a header Authorization, or nothing if its scheme is not Bearer.
+[[nodiscard]] std::optional<std::string_view> bearer_token(std::string_view authorization);
+
 /// What a file says now. Thread-safe.
 class TokenFile {
  public:
@@ -44,6 +47,7 @@ class TokenFile {
   void reload();
   /// Of the value of a header Authorization; expired ones too.
   [[nodiscard]] std::optional<Token> find(std::string_view authorization) const;
+  [[nodiscard]] std::vector<Token> tokens() const;
 
  private:
   void take(std::vector<Token> tokens);

@@ -1,5 +1,5 @@
 // Digests are compared, so the time of a comparison tells nothing of a token.
-#include "serve/tokens.hpp"
+#include "serve/access/tokens.hpp"
 
 #include <algorithm>
 #include <array>
@@ -119,11 +119,22 @@ void TokenFile::take(std::vector<Token> tokens) {
   tokens_ = std::move(tokens);
 }
 
-std::optional<Token> TokenFile::find(std::string_view authorization) const {
+std::vector<Token> TokenFile::tokens() const {
+  const std::scoped_lock lock(mutex_);
+  return tokens_;
+}
+
+std::optional<std::string_view> bearer_token(std::string_view authorization) {
   constexpr std::string_view kBearer = "bearer ";
   const auto is_alike = [](unsigned char given, char wanted) { return std::tolower(given) == wanted; };
   if (!std::ranges::equal(authorization.substr(0, kBearer.size()), kBearer, is_alike)) return std::nullopt;
-  const std::string digest = digest_of_token(authorization.substr(kBearer.size()));
+  return authorization.substr(std::min(authorization.find_first_not_of(' ', kBearer.size()), authorization.size()));
+}
+
+std::optional<Token> TokenFile::find(std::string_view authorization) const {
+  const std::optional<std::string_view> secret = bearer_token(authorization);
+  if (!secret) return std::nullopt;
+  const std::string digest = digest_of_token(*secret);
   const std::scoped_lock lock(mutex_);
   const auto found = std::ranges::lower_bound(tokens_, digest, {}, &Token::digest);
   return found != tokens_.end() && found->digest == digest ? std::optional(*found) : std::nullopt;
