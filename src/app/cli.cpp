@@ -171,7 +171,7 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   add_at_rest_key(program, arguments.at_rest_key);
 }
 
-int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std::ostream& err) {
+int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std::ostream& err, bool& may_lose_output) {
   CLI::App program{"Matrix factorization for recommender systems, on ratings or implicit feedback.", "concerto"};
   program.formatter(std::make_shared<WrappingFormatter>());
   program.set_version_flag("--version", std::string("concerto ") + CONCERTO_VERSION);
@@ -210,7 +210,12 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   Console console{out, err, log, !is_quiet && !events::is_json() && &err == &std::cerr && isatty(STDERR_FILENO) == 1,
                   is_quiet};
   console.is_terminal = &out == &std::cout && isatty(STDOUT_FILENO) == 1;
-  return run_chosen(program, arguments, console);
+  const int status = run_chosen(program, arguments, console);
+  if (console.has_settled && !out.flush()) {
+    log.warn("the command has done its work, but could not write to standard output");
+    may_lose_output = true;
+  }
+  return status;
 }
 
 /// In one piece: a rank may be ended at any moment.
@@ -223,8 +228,10 @@ void print_error(const std::string& what, std::ostream& err) {
 int run_program(const std::vector<std::string>& arguments, std::ostream& out, std::ostream& err) {
   events::choose_format("concerto", arguments);
   try {
-    const int status = parse_and_run(arguments, out, err);
-    if (!out.flush()) throw Error(ErrorCode::kIo, "writing failed, so the output is incomplete", "standard output");
+    bool may_lose_output = false;
+    const int status = parse_and_run(arguments, out, err, may_lose_output);
+    if (!may_lose_output && !out.flush())
+      throw Error(ErrorCode::kIo, "writing failed, so the output is incomplete", "standard output");
     return status;
   } catch (const Error& error) {
     print_error(error.what(), err);

@@ -169,6 +169,11 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
   command.add_flag("--refit", arguments.refit,
                    "After early stopping, train again on the training and validation sets together (solver.refit)");
   command.add_flag("--resume", arguments.resume, "Resume from the newest intact checkpoint in output.snapshots");
+  command
+      .add_flag("--auto-resume", arguments.auto_resume,
+                "Resume if output.snapshots has an unfinished run with the same data and settings, and otherwise start "
+                "anew. Use this where a scheduler retries the command")
+      ->envname("CONCERTO_AUTO_RESUME");
   command.add_flag("--list-keys", arguments.lists_keys, "Describe all configuration keys and exit");
   command.footer(
       "Hyperparameters that you do not set are chosen from the data.\n\n"

@@ -23,6 +23,7 @@
 
 #include "base/pages/file_pages.hpp"
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto {
@@ -63,11 +64,6 @@ fs::path parent_of(const fs::path& path) {
   return parent.empty() ? fs::path(".") : parent;
 }
 
-/// A hidden name beside `target` that no other process takes.
-fs::path sibling(const fs::path& target, const char* kind) {
-  return parent_of(target) / ("." + target.filename().string() + "." + kind + "-" + std::to_string(::getpid()));
-}
-
 /// fsync where the file has one (a pipe has none), and close, which may be what reports a failed write.
 void sync_and_close(int& descriptor, const fs::path& path) {
   const bool is_pipe_like = ::fsync(descriptor) != 0;
@@ -82,6 +78,8 @@ fs::path real_target(const fs::path& target) {
   if (normal.filename().empty()) normal = normal.parent_path();
   std::error_code error;
   if (!fs::is_symlink(fs::symlink_status(normal, error))) return normal;
+  if (const auto aside = storage::set_aside_for(normal))
+    return aside->parent_path() / storage::normal(fs::read_symlink(normal)).filename();
   if (fs::exists(normal, error) && !fs::is_regular_file(normal, error) && !fs::is_directory(normal, error)) {
     return normal;  // such as /dev/stdout, which may lead to a pipe without a name
   }
@@ -142,21 +140,6 @@ bool make_file(const fs::path& path) {
   return file >= 0 && ::close(file) == 0;
 }
 
-/// Puts `from` in the place of the directory `to`, which then bears the name `from`.
-void exchange_directories(const fs::path& from, const fs::path& to) {
-  if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_EXCHANGE) == 0) return;
-  if (errno != EINVAL && errno != ENOSYS && errno != ENOTSUP) throw io_error("move into place", to.string());
-  const fs::path aside = sibling(to, "old");
-  if (::rename(to.c_str(), aside.c_str()) != 0) throw io_error("move aside", to.string());
-  if (::rename(from.c_str(), to.c_str()) != 0) {
-    const int reason = errno;
-    (void)::rename(aside.c_str(), to.c_str());
-    errno = reason;
-    throw io_error("move into place", to.string());
-  }
-  if (::rename(aside.c_str(), from.c_str()) != 0) throw io_error("rename", aside.string());
-}
-
 }  // namespace
 
 void sync_directory(const fs::path& path) {
@@ -192,13 +175,14 @@ std::vector<fs::path> remove_abandoned(const fs::path& target) {
     if (name.starts_with(prefix) && is_drawn(std::string_view(name).substr(prefix.size())))
       found.push_back(entry.path());
   }
-  std::erase_if(found, [](const fs::path& path) {
+  const std::size_t in_use = std::erase_if(found, [](const fs::path& path) {
     const Descriptor left(::open(path.c_str(), O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
     if (left.get() < 0 || ::flock(left.get(), LOCK_EX | LOCK_NB) != 0) return true;
     std::error_code failed;
     fs::remove_all(path, failed);
     return static_cast<bool>(failed);
   });
+  if (in_use == 0) storage::settle_exchanges(real);
   return found;
 }
 
@@ -436,6 +420,7 @@ StagedFile::Staging StagedFile::stage(const fs::path& target) {
   remove_abandoned(target);
   Staging staging;
   staging.lock = make_staged(target, staging.path, make_file);
+  storage::inherit_access(target, staging.path);
   return staging;
 }
 
@@ -526,12 +511,14 @@ void StagedDirectory::commit() {
     if (is_remote) {
       storage::publish_directory(staging_, target_);
     } else if (replaces) {
-      exchange_directories(staging_, target_);
+      storage::inherit_access_of_directory(target_, staging_);
+      storage::exchange_directories(staging_, target_);
     } else if (::rename(staging_.c_str(), target_.c_str()) != 0) {
       throw io_error("move into place", target_.string());
     }
   } catch (const Error& error) {
-    const fs::path kept = is_remote ? storage::keep_staged(staging_, target_) : staging_;
+    fs::path kept = is_remote ? storage::keep_staged(staging_, target_) : storage::unpublished_place(target_);
+    if (!is_remote && ::rename(staging_.c_str(), kept.c_str()) != 0) kept = staging_;
     throw Error(error.code(), error.message() + "; the output is kept in " + kept.string(), error.where());
   }
   if (replaces) {

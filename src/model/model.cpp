@@ -15,6 +15,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "base/storage/remote_directory.hpp"
+#include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
@@ -103,7 +104,7 @@ IdMap load_model_ids(const fs::path& path, Side side) {
 }
 
 bool is_model(const fs::path& path) {
-  if (!storage::is_present(split_reference(path).directory)) return false;
+  if (!storage::is_present(split_reference(path).directory) && !storage::set_aside_for(path)) return false;
   try {
     if (!is_encrypted(storage::contents_of(model_folder(path)) / model::kManifestName)) (void)read_manifest(path);
   } catch (const Error& error) {

@@ -96,6 +96,10 @@ void fence_model_writers(const ModelTarget& target, std::chrono::milliseconds pa
   end_lost_turn(model::file_of_turn_to_change(directory), directory / model::kPointerName, patience);
 }
 
+bool is_in_place(const Model& model, const ModelTarget& target) {
+  return stands_at(model, target.becomes_current ? target.directory : target.reference());
+}
+
 bool complete_if_placed(const Model& model, const ModelTarget& target) {
   if (!stands_at(model, target.reference())) return false;
   sync_directory(model_folder(target.reference()) / "..");

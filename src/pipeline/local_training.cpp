@@ -10,6 +10,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "pipeline/trained_model.hpp"
+#include "pipeline/unpublished.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/train_options.hpp"
@@ -93,7 +94,7 @@ Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks
 }
 
 Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                            bool was_terminated, Engine& engine, const Log& log) {
+                            bool was_terminated, Engine& engine, const Log& log, bool keeps_on_failure) {
   const OutputConfig& output = setup.config.output;
   const bool is_before_refit = !outcome.awaited_sizes_json.empty();
   // The model from before a refit is complete, so conditions may make it the first one to be published.
@@ -112,7 +113,9 @@ Publication publish_locally(const TrainingSetup& setup, const Model& model, Trai
                    is_before_refit ? outcome.awaited_sizes_json : model.trained_json},
                   result, was_terminated, log);
   publication.target.keeps_seen = output.keep_seen;
-  if (is_written(publication.fate, output)) save_model(model, publication.target);
+  if (!is_written(publication.fate, output)) return publication;
+  const ModelWriting writing{[&model](const ModelTarget& target) { save_model(model, target); }};
+  keeps_on_failure ? publish_or_keep(model, publication.target, writing, log) : writing.write(publication.target);
   return publication;
 }
 

@@ -66,7 +66,9 @@ struct Trained {
                                     const Log& log, const std::stop_token& stop);
 
 /// Judges the model by the setup's output settings, and writes it unless it is rejected.
+/// With `keeps_on_failure`, it is written as by publish_or_keep.
 [[nodiscard]] Publication publish_locally(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
-                                          bool was_terminated, Engine& engine, const Log& log);
+                                          bool was_terminated, Engine& engine, const Log& log,
+                                          bool keeps_on_failure = false);
 
 }  // namespace concerto

@@ -14,6 +14,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
+#include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 #include "data/bytes/part_files.hpp"
 
@@ -23,6 +24,7 @@ namespace {
 namespace fs = std::filesystem;
 
 void require_readable(const fs::path& path, const std::string& what) {
+  if (storage::set_aside_for(path)) return;
   if (!storage::is_present(path)) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} does not exist", path.string()), what);
   }

@@ -25,4 +25,7 @@ void fence_model_writers(const ModelTarget& target, std::chrono::milliseconds pa
 /// there. Error{kIo}.
 [[nodiscard]] bool complete_if_placed(const Model& model, const ModelTarget& target);
 
+/// Whether readers of `target` get this model, for example although an error followed the rename that put it there.
+[[nodiscard]] bool is_in_place(const Model& model, const ModelTarget& target);
+
 }  // namespace concerto

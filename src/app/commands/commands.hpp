@@ -21,10 +21,11 @@ namespace concerto {
 
 struct TrainArguments {
   config::RunSettings settings;
-  bool lists_keys = false;  ///< Call run_list_keys instead of training.
-  std::string report;       ///< overrides output.report
-  bool refit = false;       ///< sets solver.refit
-  bool resume = false;      ///< goes on from the newest snapshot
+  bool lists_keys = false;   ///< Call run_list_keys instead of training.
+  std::string report;        ///< overrides output.report
+  bool refit = false;        ///< sets solver.refit
+  bool resume = false;       ///< goes on from the newest snapshot
+  bool auto_resume = false;  ///< does so only if it is of an unfinished run with the same data and settings
 };
 /// Returns the exit status: 3 where the conditions of output.publish_if do not hold, 4 where SIGTERM ended the run and
 /// a model that stood there was left.

@@ -37,6 +37,7 @@ void run_export(const ExportArguments& arguments, Console& console) {
   export_model(model, format, arguments.out);
   if (model.key)
     console.log.warn(arguments.out + " is NOT encrypted, although the model is; exported files are always unencrypted");
+  console.begin_summary();
   console.out << "exported to " << arguments.out << std::endl;
 }
 

@@ -215,6 +215,7 @@ void run_import(const ImportArguments& arguments, Console& console) {
   const ModelTarget target(arguments.out, arguments.tag, true);
   save_model(model, target);
   if (console.is_quiet) return;
+  console.begin_summary();
   console.out << fmt::format("imported {} users and {} items with {} factors to {}", model.users.rows(),
                              model.items.rows(), model.items.rank(), target.reference().string())
               << std::endl;

@@ -1,16 +1,23 @@
 // `concerto key new|show|change`: keys at rest, and what is encrypted with them.
 #include <algorithm>
+#include <deque>
 #include <filesystem>
 #include <map>
+#include <optional>
+#include <set>
 
 #include <fmt/format.h>
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/base/folder.hpp"
 #include "concerto/base/secret_file.hpp"
 #include "concerto/base/stored_file.hpp"
+#include "concerto/model/snapshot.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "app/commands/access.hpp"
+#include "base/storage/directory_in_use.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto {
@@ -55,6 +62,7 @@ std::string files_in_words(std::size_t count) {
 
 void make_key_file(const std::string& file, Console& console) {
   write_secret_file(file, AtRestKey::draw_text());
+  console.begin_summary();
   if (console.is_quiet) return;
   console.out << fmt::format(
       "{} contains the key {}. Back it up: without the key, encrypted data cannot be recovered.\n", file,
@@ -77,6 +85,36 @@ void show_keys(const std::string& path, Console& console) {
   for (const auto& [keys, count] : counts) console.out << fmt::format("{}: {} {}\n", path, files_in_words(count), keys);
 }
 
+/// Holds the directories of some files, and throws if a run uses one of them.
+class UnusedDirectories {
+ public:
+  /// A file may be in a version of a model, or in one checkpoint of several, so the directories above it count too.
+  void add(const std::filesystem::path& file) {
+    constexpr int kLevels = 3;
+    std::filesystem::path directory = std::filesystem::canonical(file);
+    for (int level = 0; level < kLevels && directory.has_relative_path(); ++level) {
+      directory = directory.parent_path();
+      const bool has_lock = level == 1 && !list_snapshots(directory).empty();
+      const bool is_relevant = level == 0 || has_lock || (level == 2 && has_versions(directory));
+      if (is_relevant && seen_.insert(directory).second) hold(directory, has_lock);
+    }
+  }
+
+ private:
+  void hold(const std::filesystem::path& directory, bool has_lock) {
+    const bool is_free = has_lock ? locks_.emplace_back(FolderLock::take(directory)).has_value()
+                                  : uses_.emplace_back(storage::DirectoryInUse::exclusively(directory)).has_value();
+    if (is_free) return;
+    throw Error(ErrorCode::kBadInput,
+                "a training run is using this directory; change the key when the run has ended. Nothing was changed",
+                directory.string());
+  }
+
+  std::set<std::filesystem::path> seen_;
+  std::deque<std::optional<FolderLock>> locks_;
+  std::deque<std::optional<storage::DirectoryInUse>> uses_;
+};
+
 void change_keys(const KeyArguments& arguments, Console& console) {
   const SharedKey key = AtRestKey::read(arguments.to);
   std::vector<std::filesystem::path> encrypted;
@@ -93,7 +131,10 @@ void change_keys(const KeyArguments& arguments, Console& console) {
     warn_of_plain_files(path, console.log);
     encrypted.insert(encrypted.end(), files.begin(), files.end());
   }
+  UnusedDirectories unused;
+  for (const std::filesystem::path& file : encrypted) unused.add(file);
   change_key(encrypted, *key);
+  console.begin_summary();
   if (!console.is_quiet)
     console.out << fmt::format("{} now encrypted under the key {}\n", files_in_words(encrypted.size()),
                                checksum_text(key->id()));

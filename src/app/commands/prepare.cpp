@@ -38,6 +38,7 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   const auto on_last_step = [&signals] { signals.leaves("the prepared directory will be completed first"); };
   const PreparedSizes sizes =
       prepare({arguments.data, rules, budget, arguments.out, signals.token(), on_last_step, key}, pool, console.log);
+  console.begin_summary();
   console.out << fmt::format("prepared {} users, {} items, {} interactions{} in {}\n", sizes.users, sizes.items,
                              sizes.entries, sizes.held_out > 0 ? fmt::format(", {} held out", sizes.held_out) : "",
                              arguments.out)

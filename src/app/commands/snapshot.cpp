@@ -228,6 +228,7 @@ int run_snapshot_rollback(const SnapshotArguments& arguments, Console& console) 
   std::vector<std::string> set_aside = roll_back_snapshots(arguments.folder, name, pool);
   if (audit)
     audit->add({"rollback", "snapshot rollback", fmt::format("{} is rolled back to {}", arguments.folder, name)});
+  console.begin_summary();
   if (arguments.is_json) {
     std::ranges::transform(set_aside, set_aside.begin(), json_quote);
     console.out << fmt::format(R"({{"resume":"{}","set_aside":[{}]}})", name, fmt::join(set_aside, ",")) << '\n';

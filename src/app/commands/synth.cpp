@@ -32,6 +32,7 @@ void run_synth(const SynthArguments& arguments, Console& console) {
                                  100.0 * static_cast<double>(done) / static_cast<double>(total)));
   };
   const SynthSummary summary = synthesize(arguments.options, arguments.out, pool, progress);
+  console.begin_summary();
   print_row(console.out, "train.txt", fmt::format("{} interactions", summary.train_entries));
   print_row(console.out, "test.txt", fmt::format("{} interactions", summary.test_entries));
   if (!arguments.options.is_implicit) {

@@ -5,6 +5,7 @@
 
 #include <fmt/chrono.h>
 #include <fmt/format.h>
+#include <sys/stat.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
@@ -20,8 +21,18 @@
 namespace concerto {
 namespace {
 
-void write_tokens(const std::filesystem::path& file, const std::vector<serve::Token>& tokens) {
+std::optional<gid_t> group_of(const std::filesystem::path& file) {
+  struct stat facts {};
+  return ::stat(file.c_str(), &facts) == 0 ? std::optional(facts.st_gid) : std::nullopt;
+}
+
+void write_tokens(const std::filesystem::path& file, const std::vector<serve::Token>& tokens, const Log& log) {
+  const std::optional<gid_t> group = group_of(file);
   write_file(file, serve::format_tokens(tokens));
+  if (group && group_of(file) != group) {
+    log.warn(fmt::format("{0} has lost its group, to which you do not belong; if a server needs it, run chgrp {1} {0}",
+                         file.string(), *group));
+  }
   std::filesystem::permissions(file, std::filesystem::perms::others_write, std::filesystem::perm_options::remove);
 }
 
@@ -50,8 +61,16 @@ void add_token(const TokenArguments& arguments, Console& console) {
   tokens.push_back({arguments.name, *role, std::time(nullptr) + 1 + static_cast<std::int64_t>(life),
                     serve::digest_of_token(secret)});
   if (!arguments.out.empty()) write_secret_file(arguments.out, secret + '\n');
-  write_tokens(arguments.file, tokens);
-  if (arguments.out.empty()) console.out << secret << '\n';
+  try {
+    write_tokens(arguments.file, tokens, console.log);
+  } catch (const Error&) {
+    std::error_code ignored;
+    std::filesystem::remove(arguments.out, ignored);
+    throw;
+  }
+  if (!arguments.out.empty() || (console.out << secret << std::endl)) return;
+  tokens.pop_back();  // Nobody has received it.
+  write_tokens(arguments.file, tokens, console.log);
 }
 
 void revoke_token(const TokenArguments& arguments, Console& console) {
@@ -62,7 +81,8 @@ void revoke_token(const TokenArguments& arguments, Console& console) {
                 fmt::format("no token named {}; `concerto token list` shows the names", arguments.name),
                 arguments.file);
   }
-  write_tokens(arguments.file, tokens);
+  write_tokens(arguments.file, tokens, console.log);
+  console.begin_summary();
   if (!console.is_quiet) console.out << arguments.name << " is revoked\n";
 }
 

@@ -226,6 +226,7 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const std::string from = best.point == tune::Point{}
                                ? std::string("no trial was clearly better than the initial settings")
                                : fmt::format("the initial settings scored {:.5g}", outcome.first_settings().score);
+  console.begin_summary();
   console.out << fmt::format("\nbest of {} trial{} in {}: trial {}, {} {:.5g}; {}\n", outcome.trials.size(),
                              outcome.trials.size() == 1 ? "" : "s", duration_text(facts.seconds), outcome.best + 1,
                              metric.name, best.score, from);

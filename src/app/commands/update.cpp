@@ -26,6 +26,7 @@ void run_update(const UpdateArguments& arguments, Console& console) {
   const Recommender updated =
       model.updated(model.read(arguments.data, arguments.files), {history ? &*history : nullptr, console.log});
   save_model(updated.model(), target);
+  console.begin_summary();
   if (!console.is_quiet) console.out << "the updated model is written to " << target.reference().string() << std::endl;
 }
 

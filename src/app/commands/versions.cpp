@@ -110,10 +110,11 @@ void run_versions(const VersionsArguments& arguments, Console& console) {
     show_versions(settled, console);
   } else if (settled.action == "diff") {
     show_difference(settled, console);
-  } else if (const std::string done = change_versions(settled); settled.is_json) {
-    console.out << versions_to_json(list_versions(settled.model)) << '\n';
-  } else if (!console.is_quiet) {
-    console.out << settled.model << ": " << done << '\n';
+  } else {
+    const std::string done = change_versions(settled);
+    console.begin_summary();
+    if (settled.is_json) console.out << versions_to_json(list_versions(settled.model)) << '\n';
+    if (!settled.is_json && !console.is_quiet) console.out << settled.model << ": " << done << '\n';
   }
 }
 

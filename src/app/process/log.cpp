@@ -1,6 +1,7 @@
 // Log lines by spdlog; the only file that sees it.
 #include "app/process/log.hpp"
 
+#include <csignal>
 #include <memory>
 
 #include <spdlog/logger.h>
@@ -23,6 +24,11 @@ Log log_to(std::ostream& stream, bool is_quiet) {
       logger->info("{}", line);
     }
   });
+}
+
+void Console::begin_summary() {
+  has_settled = true;
+  (void)std::signal(SIGPIPE, SIG_IGN);
 }
 
 void log_event(Console& console, std::string_view event, const std::string& message, const events::Fields& fields) {

@@ -21,6 +21,10 @@ struct Console {
   bool shows_bar = false;    ///< `err` is a terminal
   bool is_quiet = false;     ///< of results that people read, one line is enough
   bool is_terminal = false;  ///< `out` is a terminal
+  bool has_settled = false;
+
+  /// The command's files are final. From now on, a failure to print does not change the exit status.
+  void begin_summary();
 };
 
 /// Logs `message`. In the JSON format, the line also has the name of the event and the fields.

@@ -15,6 +15,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 
 namespace concerto::storage {
@@ -87,6 +88,7 @@ void clean_up(const Action& action) {
 }  // namespace
 
 Location contents_of(const Location& directory) {
+  if (!is_remote(directory)) return set_aside_for(directory).value_or(directory);
   const std::optional<Pointer> pointer = read_pointer(directory);
   return pointer ? normal(directory / pointer->current) : directory;
 }

@@ -14,6 +14,7 @@
 
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
+#include "concerto/data/partition.hpp"
 
 #include "setup/json_text.hpp"
 
@@ -43,6 +44,8 @@ bool shapes_the_state(const std::string& key, const Config& config) {
   return key.starts_with("model.") || key.starts_with("solver.");
 }
 
+}  // namespace
+
 std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config) {
   std::map<std::string, std::pair<std::string, std::string>> values;
   // A key that is newer than the checkpoint had its default.
@@ -58,8 +61,6 @@ std::vector<std::string> differing_settings(const Snapshot& snapshot, const Conf
   return found;
 }
 
-}  // namespace
-
 void require_own_snapshots(const OutputConfig& output, bool resumes) {
   if (resumes && output.snapshots.empty()) {
     throw Error(ErrorCode::kBadInput,
@@ -69,7 +70,7 @@ void require_own_snapshots(const OutputConfig& output, bool resumes) {
   throw Error(ErrorCode::kBadInput,
               output.snapshots +
                   " contains checkpoints of an earlier run; pass --resume to continue that run, or remove the "
-                  "directory or choose another one to start over",
+                  "directory or choose another one to start over; --auto-resume decides this by itself",
               "output.snapshots");
 }
 
@@ -84,6 +85,20 @@ std::string data_line(const Dataset& train, EntryIndex validation_entries, std::
                      train.lengths(Side::kItems).rows, train.entries(),
                      validation_entries > 0 ? fmt::format(", {} for validation", validation_entries) : "",
                      checksum_text(digest));
+}
+
+std::string data_line(const Dataset& train, const SharedHeldOut& validation, ThreadPool& pool) {
+  const RowLengths users = train.lengths(Side::kUsers);
+  const std::uint64_t bytes_of_user = sizeof(EntryIndex) * (1 + train.entries() / std::max<RowIndex>(users.rows, 1));
+  std::uint64_t digest = 0;
+  for (const RowRange rows : cut_batches(users.rows, bytes_of_user)) {
+    const LocalRows numbers(std::vector{rows});
+    const std::optional<HeldOut> held_out =
+        validation.is_there() ? std::optional(validation.of_users(numbers.ranges(), false, numbers)) : std::nullopt;
+    digest += digest_of_users(train.local_rows(Side::kUsers, numbers.ranges()).view(), held_out ? &*held_out : nullptr,
+                              numbers, pool);
+  }
+  return data_line(train, validation.facts().entries(), digest);
 }
 
 void require_fit(const Snapshot& snapshot, const std::string& data, const Config& config) {

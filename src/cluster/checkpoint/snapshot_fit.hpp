@@ -4,10 +4,12 @@
 
 #include <cstdint>
 #include <string>
+#include <vector>
 
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/config/config.hpp"
 #include "concerto/data/dataset.hpp"
+#include "concerto/data/held_out.hpp"
 #include "concerto/model/snapshot.hpp"
 
 namespace concerto {
@@ -23,6 +25,12 @@ void require_own_snapshots(const OutputConfig& output, bool resumes);
 
 /// SnapshotHead::data.
 [[nodiscard]] std::string data_line(const Dataset& train, EntryIndex validation_entries, std::uint64_t digest);
+
+/// The same from a pass over all of the data, a part at a time.
+[[nodiscard]] std::string data_line(const Dataset& train, const SharedHeldOut& validation, ThreadPool& pool);
+
+/// A sentence for each setting that shapes the state and differs. The number of epochs is not among them.
+[[nodiscard]] std::vector<std::string> differing_settings(const Snapshot& snapshot, const Config& config);
 
 /// Error{kBadInput} that names all that differs.
 void require_fit(const Snapshot& snapshot, const std::string& data, const Config& config);

@@ -27,6 +27,7 @@
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
 #include "model/model_files.hpp"
+#include "model/snapshot/earlier_runs.hpp"
 #include "model/snapshot/remote_snapshots.hpp"
 #include "model/snapshot/snapshot_format.hpp"
 
@@ -39,6 +40,7 @@ using Path = std::filesystem::path;
 constexpr std::string_view kRunPrefix = ".run-";
 constexpr std::string_view kReceiptPrefix = "receipt-";
 constexpr std::string_view kFailedPrefix = "failed-";
+constexpr std::string_view kFinishedMark = ".finished";
 constexpr std::string_view kRemoteMark = "running";  // an object store has no empty directories
 constexpr const char* kInUse =
     "another run is writing checkpoints to this directory; stop that run, or set output.snapshots to another directory";
@@ -255,8 +257,49 @@ std::vector<std::string> set_aside_after(const Path& folder, const SnapshotEntry
   return set_aside;
 }
 
+/// Numbers start again in a folder that was emptied, so a name alone does not identify a checkpoint.
+std::string finished_mark_of(const Snapshot& snapshot) {
+  return fmt::format("{} {}\n", snapshot.path.filename().string(), checksum_text(snapshot.run));
+}
+
+/// No half of a checkpoint keeps its name.
+void remove_snapshot(const Path& snapshot, std::uint64_t run) {
+  if (storage::is_remote(snapshot)) return storage::remove_directory(snapshot);
+  const Path leaving = run_directory(snapshot.parent_path(), run) / "leaving";
+  remove_quietly(leaving);  // of an attempt that failed
+  move_to(snapshot, leaving);
+  sync_directory(snapshot.parent_path());
+  remove_quietly(leaving);
+}
+
 }  // namespace
 }  // namespace snapshots
+
+void mark_run_as_finished(const std::filesystem::path& folder) {
+  const std::vector<SnapshotEntry> entries = list_snapshots(folder);
+  const auto newest = std::ranges::find(entries, false, &SnapshotEntry::is_set_aside);
+  if (newest != entries.end())
+    write_file(folder / snapshots::kFinishedMark, snapshots::finished_mark_of(read_snapshot(newest->path)));
+}
+
+bool is_of_finished_run(const Snapshot& snapshot) {
+  const std::filesystem::path mark = snapshot.path.parent_path() / snapshots::kFinishedMark;
+  return storage::is_file(mark) && read_file(mark) == snapshots::finished_mark_of(snapshot);
+}
+
+void clear_snapshots(const SnapshotFolder& folder, const std::string& spared) {
+  std::vector<SnapshotEntry> entries = list_snapshots(folder.path());
+  std::ranges::reverse(entries);  // The newest goes last, so that a run after a kill decides the same.
+  for (const SnapshotEntry& entry : entries) {
+    if (entry.is_set_aside) continue;
+    if (entry.name != spared && snapshots::holds_only_a_snapshot(entry.path)) {
+      snapshots::remove_snapshot(entry.path, folder.run());
+    } else {
+      snapshots::move_to(entry.path, folder.path() / (entry.name + std::string(snapshots::kSetAside)));
+    }
+  }
+  sync_directory(folder.path());
+}
 
 std::vector<SnapshotEntry> list_snapshots(const std::filesystem::path& folder) {
   std::vector<SnapshotEntry> entries;
@@ -420,7 +463,6 @@ bool SnapshotFolder::is_whole(const SnapshotEntry& entry) {
 }
 
 void SnapshotFolder::remove_oldest() {
-  const std::filesystem::path leaving = snapshots::run_directory(path_, run_) / "leaving";
   const std::vector<SnapshotEntry> entries = list_snapshots(path_);
   if (entries.size() <= keep_) return;
   std::uint32_t kept = 0;
@@ -430,15 +472,7 @@ void SnapshotFolder::remove_oldest() {
       if (is_whole(entry)) ++kept;
     } else if (snapshots::holds_only_a_snapshot(entry.path)) {
       const std::scoped_lock lock(sparing_);
-      if (entry.name == spared_) continue;
-      if (storage::is_remote(path_)) {
-        storage::remove_directory(entry.path);
-        continue;
-      }
-      snapshots::remove_quietly(leaving);  // of an attempt that failed
-      snapshots::move_to(entry.path, leaving);
-      sync_directory(path_);
-      snapshots::remove_quietly(leaving);
+      if (entry.name != spared_) snapshots::remove_snapshot(entry.path, run_);
     }
   }
 }

@@ -2,6 +2,7 @@
 //
 // Everything that can be refused is refused before training: configuration, paths, memory, disk, data. The model is
 // written before the report, so a report tells of a model that is there.
+#include <array>
 #include <filesystem>
 #include <optional>
 #include <string>
@@ -22,6 +23,8 @@
 #include "app/commands/train/train_checks.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/process/signals.hpp"
+#include "base/storage/directory_in_use.hpp"
+#include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
 #include "cluster/checkpoint/snapshot_fit.hpp"
 #include "cluster/rendezvous/job_store.hpp"
@@ -74,6 +77,12 @@ int run_train(const TrainArguments& arguments, Console& console) {
   const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for all that the run reads and writes
   const std::optional<JobEnvironment> job = job_of_this_process();
   const bool joins = job && job->joins;
+  const bool is_automatic = arguments.auto_resume && !arguments.resume && !config.output.snapshots.empty();
+  if (!joins && (!job || job->rank == 0) && storage::set_aside_for(config.output.model))
+    clear_abandoned(config.output.model, console.log);
+  const std::array uses = {storage::DirectoryInUse::by_run(config.output.model),
+                           storage::DirectoryInUse::by_run(config.data.train),
+                           storage::DirectoryInUse::by_run(config.model.warm_start)};
   if (!joins) begin_without_warm_start(config, console.log);
   TrainingSetup setup(config);
   // What a rank that joins finds at the outputs is the work of its own run.
@@ -86,7 +95,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
                 "output.versions");
   }
   if (!joins && !config.model.warm_start.empty()) require_model(config.model.warm_start, "model.warm_start");
-  if (is_first) require_own_snapshots(config.output, arguments.resume);
+  if (is_first) require_own_snapshots(config.output, arguments.resume || is_automatic);
   if (arguments.resume && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported,
                 "the version log must cover a whole run; remove this setting if you pass --resume", "output.versions");
@@ -101,7 +110,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
     clear_abandoned(config.output.model, console.log);
     if (!config.output.report.empty()) clear_abandoned(config.output.report, console.log);
   }
-  TrainRun run{std::move(setup), engine, signals, console, arguments.resume};
+  TrainRun run{std::move(setup), engine, signals, console, arguments.resume || is_automatic, is_automatic};
   return job ? train_as_rank(run, *job) : train_alone(run);
 }
 

@@ -7,6 +7,7 @@
 
 #include <fmt/format.h>
 
+#include "app/commands/train/auto_resume.hpp"
 #include "app/commands/train/train_checks.hpp"
 #include "app/commands/train/train_outcome.hpp"
 #include "app/commands/train/train_run.hpp"
@@ -43,6 +44,8 @@ int train_alone(TrainRun& run) {
   LoadedData loaded = load_data(config.data, run.rules, run.budget(), run.engine.pool(), log, stop);
   run.signals.cuts_short(nullptr);
   require_test_set_for_baseline(config, loaded.test.has_value());
+  if (run.resumes_automatically)
+    prepare_auto_resume(run, loaded.train, loaded.validation ? &*loaded.validation : nullptr);
   TrainReport report;
   report.load_seconds = run.seconds();
   report.data = data_facts(loaded.train, loaded.test ? &*loaded.test : nullptr,
@@ -87,7 +90,7 @@ int train_alone(TrainRun& run) {
   auto [model, outcome] = train_locally(run, std::move(loaded), hooks, run.engine, log, stop);
 
   const bool was_terminated = outcome.result.was_stopped && run.signals.was_terminated();
-  report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log);
+  report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log, true);
   tell_of_publication(config.output.model, report.publication, log);
   report.trained_json = model.trained_json;
   report.popularity = outcome.popularity;

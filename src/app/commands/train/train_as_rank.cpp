@@ -11,6 +11,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "app/commands/train/auto_resume.hpp"
 #include "app/commands/train/train_keeping.hpp"
 #include "app/commands/train/train_publishing.hpp"
 #include "app/commands/train/train_run.hpp"
@@ -93,6 +94,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const SharedData& data = loaded.data;
   run.kept.data = remembered_reading(run.kept.data, data.format, data.read_as);
   const double load_seconds = run.seconds();
+  if (is_first && run.resumes_automatically) prepare_auto_resume(run, data.train, data.validation);
   // Only rank 0 may see the checkpoints, and only it compares the losses.
   const bool is_loss_open = run.config.model.loss == "auto";
   const bool follows = !is_first && (job.joins || run.resumes || is_loss_open);

@@ -5,11 +5,13 @@
 
 #include <fmt/format.h>
 
+#include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 #include "concerto/compute/backends.hpp"
 
 #include "app/output/train_summary.hpp"
 #include "base/device_counters.hpp"
+#include "model/snapshot/earlier_runs.hpp"
 #include "setup/machine.hpp"
 
 namespace concerto {
@@ -32,6 +34,26 @@ std::string first_user(const IdMap& users) {
   const auto rows = users.row_order();
   const auto row = std::ranges::find_if(rows, [&](RowIndex one) { return users.is_used(one); });
   return row == rows.end() ? std::string() : users.text(*row);
+}
+
+/// An earlier run's file is removed if this one cannot be written, so that it does not pass for this run's.
+void write_or_warn(const std::string& path, const char* what, const std::string& text,
+                   const std::function<void()>& confirm, const Log& log) {
+  const auto give_up = [&](const Error& error) {
+    confirm();
+    std::error_code ignored;
+    const bool is_removed = std::filesystem::is_regular_file(path, ignored) && std::filesystem::remove(path, ignored);
+    log.warn(fmt::format("{} was not written{}: {}", what, is_removed ? ", and the previous one was removed" : "",
+                         error.what()));
+  };
+  try {
+    StagedFile file(path);
+    confirm();
+    file.write(text);
+    file.commit();
+  } catch (const Error& error) {
+    give_up(error);  // If it was `confirm` that failed, it fails again.
+  }
 }
 
 std::string ending(const TrainResult& result) {
@@ -102,9 +124,23 @@ void complete_report(TrainRun& run, const TrainResult& result, TrainReport& repo
   if (report.device_bytes > 0) report.device_counts.assign(device_counts().begin(), device_counts().end());
 }
 
+void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& report,
+                   const std::function<void()>& confirm) {
+  const OutputConfig& output = run.config.output;
+  const Log& log = run.console.log;
+  if (!output.report.empty()) write_or_warn(output.report, "the report", to_json(report), confirm, log);
+  if (output.snapshots.empty() || result.was_stopped) return;
+  try {
+    mark_run_as_finished(output.snapshots);
+  } catch (const Error& error) {
+    log.warn(fmt::format("cannot note that the run has finished, so --auto-resume would resume it: {}", error.what()));
+  }
+}
+
 int report_run(TrainRun& run, TrainResult& result, TrainReport& report) {
   complete_report(run, result, report);
-  if (!run.config.output.report.empty()) write_file(run.config.output.report, to_json(report));
+  write_reports(run, result, report, [] {});
+  run.console.begin_summary();
   print_summary(run.config, report, run.console);
   return exit_status(report.publication.fate);
 }

@@ -1,6 +1,7 @@
 // What comes of a run of `concerto train`: whether its model is published, and what is said and reported of it.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <string>
 #include <vector>
@@ -29,5 +30,10 @@ void complete_report(TrainRun& run, const TrainResult& result, TrainReport& repo
 [[nodiscard]] int report_run(TrainRun& run, TrainResult& result, TrainReport& report);
 
 [[nodiscard]] AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication);
+
+/// Writes the report, and notes among the checkpoints that the run has finished. The fate of the model is settled by
+/// then, so a failure is only a warning. `confirm` throws if this process may no longer write.
+void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& report,
+                   const std::function<void()>& confirm);
 
 }  // namespace concerto

@@ -22,6 +22,7 @@
 #include "cluster/run/share_measures.hpp"
 #include "cluster/run/spread_users.hpp"
 #include "pipeline/trained_model.hpp"
+#include "pipeline/unpublished.hpp"
 #include "setup/machine.hpp"
 #include "setup/paths.hpp"
 
@@ -174,8 +175,19 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
   if (sum_over_ranks(steps, is_missing ? 1 : 0) > 0) {
     const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
                              [this] { training_.confirm(); }};
-    const WritingFacts written =
-        write_model_together(model_, publication.target, plan_, communicator, roster.formed, hooks);
+    WritingFacts written{1, true};
+    const ModelWriting writing{[&](const ModelTarget& target) {
+                                 written =
+                                     write_model_together(model_, target, plan_, communicator, roster.formed, hooks);
+                               },
+                               [&](const std::function<std::string()>& ask) {
+                                 std::string answer;
+                                 steps.work_together([&] { answer = is_first_ ? ask() : ""; });
+                                 return steps.text_of_first(answer);
+                               },
+                               [](const Error& error) { return dynamic_cast<const SharedError*>(&error) != nullptr; },
+                               [&](const Error& error) { steps.fail_together(error); }};
+    publish_or_keep(model_, publication.target, writing, is_first_ ? run_.console.log : Log());
     writers = fmt::format(", with rows from {} of {} workers", written.writers, steps.ranks());
     if (!written.is_seen_here) word += ", in a directory that is not shared with this machine";
   }
@@ -226,13 +238,10 @@ void RankPublisher::write_report() {
   report_.audit = training_.meeting_place().audit_head();
   complete_report(run_, training_.result(), report_);
   if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
-  if (const std::string& path = run_.config.output.report; !path.empty()) {
-    StagedFile file(path);
-    // A successor that comes after this question finds the file, and takes it away. A failed run has none.
+  // A successor that comes after this question finds the staged files, and takes them away. A failed run has none.
+  write_reports(run_, training_.result(), report_, [this] {
     if (!training_.has_ended(GroupEnd::Kind::kFailed)) training_.confirm();
-    file.write(to_json(report_));
-    file.commit();
-  }
+  });
   is_settled_ = has_reported_ = true;
 }
 
@@ -242,6 +251,7 @@ int RankPublisher::finish() {
     if (snapshots_ != nullptr) report_.snapshots = snapshots_->finish();
     write_report();
   }
+  run_.console.begin_summary();
   print_summary(run_.config, report_, run_.console);
   return exit_status(verdict_.publication.fate);
 }

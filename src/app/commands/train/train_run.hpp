@@ -19,6 +19,7 @@ struct TrainRun : TrainingSetup {
   StopSignals& signals;
   Console& console;
   bool resumes = false;
+  bool resumes_automatically = false;  ///< implies `resumes`
   Clock::time_point begin = Clock::now();
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }

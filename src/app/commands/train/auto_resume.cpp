@@ -1,0 +1,75 @@
+// Compares the newest intact checkpoint with the run that is about to start.
+#include "app/commands/train/auto_resume.hpp"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/error.hpp"
+
+#include "cluster/checkpoint/snapshot_fit.hpp"
+#include "model/snapshot/earlier_runs.hpp"
+#include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
+
+namespace concerto {
+namespace {
+
+/// Compares with the settings that the run would choose without a checkpoint, except for the choice of the loss.
+std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& train, const Snapshot& snapshot) {
+  const std::string& earlier = snapshot.head.config;
+  if (fresh.config.model.loss == "auto")
+    fresh.config = with_loss(fresh.config, json_text(earlier, "/model/loss").value_or("squared"));
+  // The model that the run would start from may be the one that it saved when it was stopped.
+  if (json_text(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
+  fresh.settle(train, Log{});
+  std::vector<std::string> changes = differing_settings(snapshot, fresh.config);
+  if (const auto epochs = json_number(earlier, "/solver/epochs"); epochs != fresh.config.solver.epochs)
+    changes.push_back(
+        fmt::format("solver.epochs was {} and is now {}", epochs.value_or(0), fresh.config.solver.epochs));
+  return changes;
+}
+
+/// An empty string if the run can continue from the checkpoint.
+std::string why_not_continue(TrainRun& run, const Dataset& train, const SharedHeldOut& validation,
+                             const Snapshot& snapshot) {
+  if (!run.config.output.versions.empty()) return "output.versions must cover a whole run";
+  if (snapshot.head.data != data_line(train, validation, run.engine.pool())) return "the data has changed";
+  return fmt::format("{}", fmt::join(changed_settings(run, train, snapshot), "; "));
+}
+
+}  // namespace
+
+void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOut& validation) {
+  const Log& log = run.console.log;
+  const OutputConfig& output = run.config.output;
+  const std::vector<SnapshotEntry> entries = list_snapshots(output.snapshots);
+  const auto first = std::ranges::find(entries, false, &SnapshotEntry::is_set_aside);
+  if (first == entries.end()) return;
+  const SnapshotFolder folder(output.snapshots, output.snapshot_keep, log);
+  std::optional<Snapshot> newest;
+  try {  // Resuming warns of those that are damaged.
+    newest = restore_snapshot(
+        output.snapshots, [](const Snapshot&) { return std::vector<SnapshotTarget>(); }, run.engine.pool(), Log{});
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kCorrupt) throw;
+  }
+  if (newest && is_of_finished_run(*newest)) {
+    log.info(fmt::format("starting a new run, because the run in {} has finished; its checkpoints are removed",
+                         output.snapshots));
+    return clear_snapshots(folder, "");
+  }
+  const std::string why = newest ? why_not_continue(run, train, validation, *newest) : "all checkpoints are damaged";
+  if (newest && why.empty()) return run.continue_from(newest->head.config);
+  const std::string spared = newest ? newest->path.filename().string() : first->name;
+  log.warn(
+      fmt::format("starting a new run instead of the unfinished one in {}, because {}; its checkpoint {} is set aside",
+                  output.snapshots, why, spared));
+  clear_snapshots(folder, spared);
+}
+
+}  // namespace concerto

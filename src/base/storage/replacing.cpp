@@ -1,0 +1,129 @@
+// Permissions and renames (see replacing.hpp).
+#include "base/storage/replacing.hpp"
+
+#include <algorithm>
+#include <array>
+#include <cerrno>
+#include <cstdio>
+#include <string>
+#include <system_error>
+#include <vector>
+
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "concerto/base/error.hpp"
+
+#include "base/storage/storage.hpp"
+
+namespace concerto::storage {
+namespace {
+
+namespace fs = std::filesystem;
+
+/// Where a link leads, even if nothing is there at the moment.
+fs::path place_of_directory(const fs::path& directory) {
+  const fs::path place = normal(directory);
+  std::error_code not_a_link;
+  const fs::path linked = fs::read_symlink(place, not_a_link);
+  return not_a_link ? place : normal(place.parent_path() / linked);
+}
+
+std::string prefix_of_set_aside(const fs::path& directory) {
+  return "." + directory.filename().string() + ".old-";
+}
+
+/// The newest comes first.
+std::vector<fs::path> all_set_aside(const fs::path& directory) {
+  const std::string prefix = prefix_of_set_aside(directory);
+  std::vector<fs::path> found;
+  std::error_code ignored;
+  for (const auto& entry :
+       fs::directory_iterator(directory.has_parent_path() ? directory.parent_path() : ".", ignored)) {
+    const std::string name = entry.path().filename().string();
+    if (name.size() > prefix.size() && name.starts_with(prefix) &&
+        name.find_first_not_of("0123456789", prefix.size()) == std::string::npos && entry.is_directory(ignored)) {
+      found.push_back(entry.path());
+    }
+  }
+  if (found.size() > 1)
+    std::ranges::sort(found, std::greater(), [&](const fs::path& one) { return fs::last_write_time(one, ignored); });
+  return found;
+}
+
+}  // namespace
+
+void inherit_access(const fs::path& old, const fs::path& made) noexcept {
+  struct stat before {};
+  if (::stat(old.c_str(), &before) != 0) return;
+  if (::chown(made.c_str(), before.st_uid, before.st_gid) != 0 &&
+      ::chown(made.c_str(), static_cast<uid_t>(-1), before.st_gid) != 0) {
+    return;
+  }
+  for (const char* name : {"system.posix_acl_access", "system.posix_acl_default"}) {
+    std::array<char, 4096> list{};
+    const ssize_t size = ::getxattr(old.c_str(), name, list.data(), list.size());
+    if (size > 0) (void)::setxattr(made.c_str(), name, list.data(), static_cast<std::size_t>(size), 0);
+  }
+  constexpr mode_t kPermissions = 0777;
+  const mode_t own = S_ISDIR(before.st_mode) ? (S_IRWXU | (before.st_mode & S_ISGID)) : (S_IRUSR | S_IWUSR);
+  (void)::chmod(made.c_str(), (before.st_mode & kPermissions) | own);
+}
+
+void inherit_access_of_directory(const fs::path& old, const fs::path& made) {
+  std::error_code ignored;
+  fs::path any_file;
+  for (const auto& entry : fs::directory_iterator(old, ignored)) {
+    if (entry.is_regular_file(ignored)) any_file = entry.path();
+  }
+  for (const auto& entry : fs::directory_iterator(made, ignored)) {
+    const fs::path namesake = old / entry.path().filename();
+    if (entry.is_regular_file(ignored)) inherit_access(is_file(namesake) ? namesake : any_file, entry.path());
+  }
+  inherit_access(old, made);
+}
+
+void exchange_directories(const fs::path& from, const fs::path& to) {
+  if (::renameat2(AT_FDCWD, from.c_str(), AT_FDCWD, to.c_str(), RENAME_EXCHANGE) == 0) return;
+  if (errno != EINVAL && errno != ENOSYS && errno != ENOTSUP) throw io_error("move into place", to.string());
+  const fs::path aside = to.parent_path() / (prefix_of_set_aside(to) + std::to_string(::getpid()));
+  std::error_code ignored;
+  fs::remove_all(aside, ignored);  // Process numbers repeat in containers.
+  if (::rename(to.c_str(), aside.c_str()) != 0) throw io_error("move aside", to.string());
+  if (::rename(from.c_str(), to.c_str()) != 0) {
+    const int reason = errno;
+    (void)::rename(aside.c_str(), to.c_str());
+    errno = reason;
+    throw io_error("move into place", to.string());
+  }
+  (void)::rename(aside.c_str(), from.c_str());  // Otherwise the next run removes it.
+}
+
+std::optional<fs::path> set_aside_for(const fs::path& directory) {
+  if (directory.empty() || is_remote(directory) || is_present(directory)) return std::nullopt;
+  const std::vector<fs::path> found = all_set_aside(place_of_directory(directory));
+  return found.empty() ? std::nullopt : std::optional(found.front());
+}
+
+void settle_exchanges(const fs::path& directory) {
+  const fs::path place = place_of_directory(directory);
+  for (const fs::path& aside : all_set_aside(place)) {
+    std::error_code ignored;
+    if (!is_present(place)) {
+      if (::rename(aside.c_str(), place.c_str()) != 0) return;
+    } else {
+      fs::remove_all(aside, ignored);
+    }
+  }
+}
+
+fs::path unpublished_place(const fs::path& target) {
+  const std::string stem = normal(target).string() + ".unpublished";
+  std::string name = stem;
+  for (unsigned number = 2; is_present(name); ++number) name = stem + "-" + std::to_string(number);
+  return name;
+}
+
+}  // namespace concerto::storage

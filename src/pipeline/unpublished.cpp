@@ -1,0 +1,66 @@
+// Other places for a model that cannot be published (see unpublished.hpp).
+#include "pipeline/unpublished.hpp"
+
+#include <filesystem>
+#include <system_error>
+
+#include <fmt/format.h>
+
+#include "concerto/model/succession.hpp"
+
+#include "base/storage/remote_directory.hpp"
+#include "base/storage/replacing.hpp"
+#include "base/storage/storage.hpp"
+
+namespace concerto {
+namespace {
+
+/// An empty string if there is no such place.
+std::string other_place(const std::filesystem::path& model, bool is_beside) {
+  try {
+    if (!is_beside) return storage::folder_to_keep(std::filesystem::temp_directory_path() / "model").string();
+    return storage::is_remote(model) ? "" : storage::unpublished_place(model).string();
+  } catch (const std::exception&) {
+    return {};
+  }
+}
+
+/// Returns where the model is now, or an empty string.
+std::string keep_elsewhere(const ModelTarget& target, const ModelWriting& writing) {
+  for (const bool is_beside : {true, false}) {
+    std::string place = writing.ask_first([&] { return other_place(target.directory, is_beside); });
+    if (place.empty()) continue;
+    ModelTarget other(place);
+    other.keeps_seen = target.keeps_seen;
+    try {
+      writing.write(other);
+      return place;
+    } catch (const Error& error) {
+      if (!writing.is_shared(error)) throw;
+      std::error_code not_empty;
+      std::filesystem::remove(place, not_empty);
+    }
+  }
+  return {};
+}
+
+}  // namespace
+
+void publish_or_keep(const Model& model, const ModelTarget& target, const ModelWriting& writing, const Log& log) {
+  try {
+    writing.write(target);
+  } catch (const Error& error) {
+    if (!writing.is_shared(error)) throw;
+    const bool is_remote = storage::is_remote(target.directory);  // A pointer that was not switched says so itself.
+    if (!writing.ask_first([&] { return !is_remote && is_in_place(model, target) ? "yes" : ""; }).empty())
+      return log.warn(fmt::format("the new model is in place, but may not survive a power failure: {}", error.what()));
+    if (!writing.ask_first([&] { return error.message().find(" is kept ") != std::string::npos ? "yes" : ""; }).empty())
+      throw;
+    const std::string place = keep_elsewhere(target, writing);
+    if (place.empty()) throw;
+    writing.fail(
+        Error(error.code(), fmt::format("{}; the new model is kept in {}", error.message(), place), error.where()));
+  }
+}
+
+}  // namespace concerto
