@@ -84,11 +84,19 @@ void AuditScribe::try_to_open(Store& store) {
   } catch (const Error& error) {
     if (std::exchange(retry_at_, std::chrono::steady_clock::now() + kReopenAfter)) return;
     warn_of_audit(LogLevel::kWarning, fmt::format("the audit log is NOT being written: {}", error.what()));
-    (void)store.put(run_keys::kAuditFailure, error.what());
-    return;
+    untold_failure_ = error.what();
+    return tell_failure(store);
   }
   if (retry_at_) warn_of_audit(LogLevel::kInfo, "the audit log is being written again");
-  (void)store.erase(run_keys::kAuditFailure);
+  untold_failure_ = "";
+  tell_failure(store);
+}
+
+void AuditScribe::tell_failure(Store& store) {
+  if (!untold_failure_) return;
+  if (untold_failure_->empty() ? store.erase(run_keys::kAuditFailure).ok()
+                               : store.put(run_keys::kAuditFailure, *untold_failure_).ok())
+    untold_failure_.reset();
 }
 
 void AuditScribe::follow(const Roster& roster) {
@@ -100,6 +108,7 @@ void AuditScribe::follow(const Roster& roster) {
 
 void AuditScribe::collect(Store& store) {
   if (!log_ && retry_at_ && std::chrono::steady_clock::now() >= *retry_at_) try_to_open(store);
+  tell_failure(store);
   if (!log_) return;
   auto listing = store.list(run_keys::kAuditEvents);
   std::vector<StoreEntry> entries = listing ? std::move(listing).value().entries : std::vector<StoreEntry>();

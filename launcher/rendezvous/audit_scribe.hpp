@@ -36,10 +36,12 @@ class AuditScribe {
 
  private:
   void try_to_open(Store& store);
+  void tell_failure(Store& store);
 
   std::string job_;
   std::string name_;
   std::string path_;
+  std::optional<std::string> untold_failure_;  ///< until the store has it; empty: there is no failure any more
   std::optional<std::chrono::steady_clock::time_point> retry_at_;  ///< once opening has failed
   Revision taken_ = 0;                                             ///< by add_once
   std::uint32_t followed_ = 0;                                     ///< the last roster that is logged

@@ -275,8 +275,10 @@ class JoinedServices final : public EmbeddedServices {
     }
     meet_peers(options);
     // For `concerto job access`: the number by which it is revoked need not be that of its node.
-    (void)client_->put(std::string(run_keys::kGranted) + name_in_keys(holder_of(joined.credentials.launcher)),
-                       fmt::format("0 node {} on {}", seat().node, machine_name()));
+    (void)repeat_until(std::chrono::steady_clock::now() + patience_, [&] {
+      return client_->put(std::string(run_keys::kGranted) + name_in_keys(holder_of(joined.credentials.launcher)),
+                          fmt::format("0 node {} on {}", seat().node, machine_name()));
+    });
   }
   ~JoinedServices() override {
     ending_.request_stop();

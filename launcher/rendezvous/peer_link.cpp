@@ -67,7 +67,8 @@ JobFailure parse_job_failure(const std::string& text) {
 }
 
 void fail_job(Store& store, const JobFailure& failure) {
-  (void)store.compare_and_swap(kFailureKey, 0, to_json(failure));
+  constexpr std::chrono::seconds kPatience{10};
+  (void)write_once(store, kFailureKey, to_json(failure), std::chrono::steady_clock::now() + kPatience);
 }
 
 std::optional<std::string> host_of_launcher(Store& store, std::uint32_t node) {

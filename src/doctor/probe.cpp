@@ -13,6 +13,7 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/comm/communicators.hpp"
+#include "concerto/comm/patient_calls.hpp"
 
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
@@ -290,7 +291,7 @@ std::vector<Facts> probe_together(const JobEnvironment& job, const JobStore& mee
   } catch (const Error& error) {
     (ranks.empty() ? mine.meeting_problem : mine.links_problem) = error.what();
   }
-  const auto told = store.put(key_of(job.rank), to_json(mine));
+  const auto told = repeat_until(deadline, [&] { return store.put(key_of(job.rank), to_json(mine)); });
   if (!told) mine.store_problem = told.failure().message;
   if (job.rank != 0) return {std::move(mine)};
   std::vector<Facts> all = collect(store, job.world_size, deadline + std::chrono::seconds(5));

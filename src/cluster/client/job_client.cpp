@@ -115,7 +115,8 @@ void JobClient::audit(const std::string& kind, const std::string& what) const {
   if (credentials_ || !audit_head_in(*store_)) return;
   const StoreEntry entry = reported_entry({job_, Role::kOperator, 0, 0}, draw_join_secret().substr(0, 12),
                                           {kind, "", fmt::format("{}, from {}", what, machine_name())});
-  (void)store_->put(entry.key, entry.value);
+  (void)repeat_until(std::chrono::steady_clock::now() + kOperatorPatience,
+                     [&] { return store_->put(entry.key, entry.value); });
 }
 
 std::vector<AccessStatus> JobClient::access() const {

@@ -11,6 +11,7 @@
 #include <fmt/format.h>
 
 #include "cluster/exchange/record_bytes.hpp"
+#include "cluster/rendezvous/lasting_put.hpp"
 
 namespace concerto {
 namespace {
@@ -66,8 +67,9 @@ void MembershipLog::resumed(const Roster& roster, Resumption resumption) {
     RecordEncoder record;
     resumption_fields(record, one.epoch, own);
     std::string key = fmt::format("{}{}{}{}", kDetailsOfRanks, setup.job.rank, kResumptions, one.epoch);
-    writing_.push(
-        [&store = setup.meeting_place.store(), key = std::move(key), record] { (void)store.put(key, record.bytes()); });
+    writing_.push([&store = setup.meeting_place.store(), key = std::move(key), record, stop = ending_.get_token()] {
+      (void)put_until_stopped(store, key, record.bytes(), stop);
+    });
   }
   const std::size_t ranks = roster.members.size();
   setup.log.info(fmt::format("training continues with {} worker{} after {:.2f} s; {} of {} blocks were moved", ranks,

@@ -7,6 +7,7 @@
 #include <map>
 #include <memory>
 #include <mutex>
+#include <stop_token>
 
 #include "concerto/node/roster.hpp"
 
@@ -21,6 +22,9 @@ class MembershipLog {
  public:
   /// `group` outlives this.
   explicit MembershipLog(Group& group);
+  ~MembershipLog() { ending_.request_stop(); }
+  MembershipLog(const MembershipLog&) = delete;
+  MembershipLog& operator=(const MembershipLog&) = delete;
 
   /// This rank's first step under `roster`, or a later one, begins. Does not block. A formation that it was told of
   /// before, or the first, is passed over.
@@ -38,6 +42,7 @@ class MembershipLog {
   std::map<std::uint32_t, Clock::time_point> heard_;  ///< by the epoch that was the newest then
   std::map<std::uint32_t, Resumption> own_;           ///< by epoch
   std::uint32_t told_ = 1;
+  std::stop_source ending_;
   ComputeLane writing_;
   std::shared_ptr<void> subscription_;
 };

@@ -10,11 +10,11 @@
 #include <fmt/format.h>
 
 #include "concerto/comm/networks.hpp"
-#include "concerto/comm/patient_calls.hpp"
 #include "concerto/comm/roles.hpp"
 #include "concerto/comm/run_keys.hpp"
 #include "concerto/comm/trust.hpp"
 
+#include "cluster/rendezvous/lasting_put.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/paths.hpp"
 
@@ -26,6 +26,7 @@ ReplicaServer::ReplicaServer(Group& group, const RankedInputs& inputs) : group_(
 
 ReplicaServer::~ReplicaServer() {
   subscription_.reset();
+  ending_.request_stop();
   opening_.reset();
   listener_.reset();
   {
@@ -100,9 +101,9 @@ void ReplicaServer::listen() {
   const std::uint16_t port = port_.emplace(host, parse_port_range(setup.config.cluster.ports)).number();
   listener_ = network_->listen(host_and_port(host, port), std::bind_front(&ReplicaServer::accept, this));
   const std::string key = run_keys::of_life(run_keys::kReplicas, setup.job.rank, setup.job.incarnation);
-  const auto told = repeat_until(std::chrono::steady_clock::now() + std::chrono::seconds(10),
-                                 [&] { return meeting_place.store().put(key, listener_->address() + authority); });
-  if (!told) throw Error(ErrorCode::kIo, told.failure().message, "rendezvous store");
+  const auto told =
+      put_until_stopped(meeting_place.store(), key, listener_->address() + authority, ending_.get_token());
+  if (!told && !ending_.stop_requested()) throw Error(ErrorCode::kIo, told.failure().message, "rendezvous store");
 }
 
 ChannelEvents ReplicaServer::accept(std::shared_ptr<Channel> channel) {

@@ -78,6 +78,7 @@ class ReplicaServer {
   std::shared_ptr<Keyring> own_keyring_;  ///< with etcd: readers are trusted at this door alone
   std::unique_ptr<Network> network_;
   std::unique_ptr<Listener> listener_;
+  std::stop_source ending_;
   std::optional<ComputeLane> opening_;
   std::shared_ptr<void> subscription_;
 };

@@ -1,0 +1,28 @@
+// A write to the store that outlasts an outage of any length.
+#pragma once
+
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <stop_token>
+#include <string_view>
+
+#include "concerto/comm/patient_calls.hpp"
+#include "concerto/comm/store.hpp"
+
+namespace concerto {
+
+/// Tries until the store has taken or refused the value, or until `stop`.
+inline Result<Revision> put_until_stopped(Store& store, std::string_view key, std::string_view value,
+                                          const std::stop_token& stop) {
+  constexpr std::chrono::milliseconds kPause{200};
+  std::mutex mutex;
+  std::unique_lock lock(mutex);
+  for (std::condition_variable_any never;;) {
+    Result<Revision> put = store.put(key, value);
+    if (put || !may_pass(put.failure()) || never.wait_for(lock, stop, kPause, [&] { return stop.stop_requested(); }))
+      return put;
+  }
+}
+
+}  // namespace concerto
