@@ -99,13 +99,25 @@ class Loop {
     kill_descendants(kCleaning_ms);
     if (finish_->job_goes_on) services_.bequeath_job();
     say_how_it_ended();
-    return flush() || finish_->status != 0 ? finish_->status : kIncomplete;
+    return flush() || finish_->status != 0 || is_training_done() ? finish_->status : kIncomplete;
   }
 
  private:
+  /// Its result is then in files, and the output is only a log.
+  [[nodiscard]] bool is_training_done() const { return recovery_.view().has_begun() && finish_->status == 0; }
+
   void open_log(Rank rank) {
     const std::filesystem::path path = options_.log_folder / fmt::format("rank-{}.log", rank);
     logs_.emplace(rank, Log{RankLog(path, options_.log_bytes)});
+  }
+
+  /// The job is under way, and needs the worker more than its log.
+  void open_late_log(Rank rank) {
+    try {
+      open_log(rank);
+    } catch (const Error& error) {
+      say(fmt::format("warning: {}; rank {} has no log file", error.what(), rank));
+    }
   }
 
   OutputSink& sink_of(OutputStream stream) { return stream == OutputStream::kErr && !is_one_sink_ ? err_ : out_; }
@@ -152,7 +164,7 @@ class Loop {
   template <class Launch>
   std::optional<Refusal> start_rank(Rank rank, const Launch& launch) {
     try {
-      if (!options_.log_folder.empty() && !logs_.contains(rank)) open_log(rank);
+      if (!options_.log_folder.empty() && !logs_.contains(rank)) open_late_log(rank);
       Result<StartedProcess> started = launch();
       if (started.ok()) {
         add_process(rank, std::move(started).value());
@@ -250,6 +262,9 @@ class Loop {
     }
   };
 
+  /// A full disk for the output must not end the training.
+  [[nodiscard]] static bool outlasts(const OutputSink& sink) { return sink.error() != EPIPE; }
+
   Waits waits() {
     Waits waits;
     waits.add(run_.wake_descriptor(), POLLIN, [this] { take_run_events(); });
@@ -266,7 +281,7 @@ class Loop {
       for (const OutputStream which : {OutputStream::kOut, OutputStream::kErr}) {
         Stream& stream = process.streams[static_cast<std::size_t>(which)];
         // Nobody reads it any more: the rank learns that as it would without a launcher, unless a file still takes it.
-        if (stream.sink->is_broken() && !logs_.contains(rank)) stream.source.reset();
+        if (stream.sink->is_broken() && !logs_.contains(rank) && !outlasts(*stream.sink)) stream.source.reset();
         if (!stream.source || stream.sink->is_full()) continue;
         waits.add(stream.source.get(), POLLIN, [this, r = rank, which, &stream] { read_some(r, which, stream); });
       }
@@ -422,7 +437,7 @@ class Loop {
       log.file.pump();
       if (log.file.error() != 0 && !log.is_reported) {
         log.is_reported = true;
-        say(fmt::format("{}: cannot write: {}; the log is incomplete", log.file.path(),
+        say(fmt::format("warning: {}: cannot write: {}; the log is incomplete", log.file.path(),
                         std::strerror(log.file.error())));
       }
     }
@@ -430,8 +445,8 @@ class Loop {
 
   void say_how_it_ended() {
     if (out_.is_broken()) {
-      say(fmt::format("error: standard output: cannot write: {}; the output is incomplete",
-                      std::strerror(out_.error())));
+      say(fmt::format("{}: standard output: cannot write: {}; the output is incomplete",
+                      is_training_done() ? "warning" : "error", std::strerror(out_.error())));
     }
     if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_begun() && !recovery_.view().is_done()) {
       advise(*finish_->failure);

@@ -169,6 +169,7 @@ RecoveryOptions recovery_of(const LaunchPlan& plan, const JobSeat& seat) {
   options.is_successor = options.entries > 0 && !plan.options.joins;
   options.serves_store = seat.node == 0 && !is_etcd(plan.assignment.rendezvous);
   if (has_devices(plan)) options.slots = plan.assignment.ranks_per_node;
+  options.leaves_on_sigterm = plan.options.leaves_on_sigterm;
   options.join_limit = plan.options.join_limit;
   return options;
 }
@@ -196,7 +197,7 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   if (seat.policy.has_coordinator) options.supervisor.coordinated_ranks = seat.policy.ranks_per_node;
   options.supervisor.grace = plan.options.grace;
   if (!plan.options.is_grace_given) options.supervisor.keeping_grace = std::chrono::minutes(10) - plan.options.grace;
-  options.supervisor.fails_on_sigterm = plan.options.fails_on_sigterm;
+  options.supervisor.fails_on_sigterm = plan.options.fails_on_sigterm || plan.options.leaves_on_sigterm;
   options.supervisor.time_limit = plan.options.time_limit;
   if (options.recovery.entries == 0) {
     for (const RankPlan& rank : plan.ranks) options.supervisor.ranks.push_back(rank.job.rank);

@@ -57,6 +57,7 @@ Exit status:
   1      system error
   2      invalid command line
   124    --time-limit was reached
+  143    SIGTERM, with --leave-on-sigterm or --fail-on-sigterm
   other  the status of the first worker that failed; 128 + N if signal N ended it (130 for Ctrl-C))";
 
 CLI::Validator whole(std::uint32_t lowest, std::uint32_t highest) {
@@ -224,6 +225,9 @@ void declare(CLI::App& program, LauncherOptions& options) {
   add_seconds(program, "--time-limit", options.time_limit, "Stop the job after this time (default: 0, no limit)");
   program.add_flag("--fail-on-sigterm", options.fails_on_sigterm,
                    "Exit with status 143 if SIGTERM to any launcher stops the job, so that a scheduler retries");
+  program.add_flag("--leave-on-sigterm", options.leaves_on_sigterm,
+                   "On SIGTERM, let this node's workers leave the job and exit with status 143, while the\n"
+                   "others continue. If the job needs this launcher, act as with --fail-on-sigterm");
   program.add_flag("--die-with-parent", options.dies_with_parent,
                    "Kill the workers on this node and exit when the process that started the launcher ends");
   program.add_flag("--dry-run", options.is_dry_run, "Print what would be started and exit");

@@ -32,6 +32,7 @@ struct LauncherOptions {
   bool is_grace_given = false;
   std::chrono::milliseconds time_limit{0};
   bool fails_on_sigterm = false;
+  bool leaves_on_sigterm = false;
   bool is_dry_run = false;
   std::optional<std::uint32_t> max_restarts;  ///< these three: nothing where they are not given
   std::optional<Rank> min_ranks;

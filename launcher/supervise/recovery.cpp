@@ -18,6 +18,9 @@ namespace {
 /// After it, what can be judged without the store is.
 constexpr Tick kReadingPatience{3'000};
 
+/// If all launchers are drained at once, the first one's workers thus remain to write the checkpoint.
+constexpr Tick kFirstLeavesAfter{500};
+
 /// The signal that has ended a process, also as the status of a shell around the program; 0: none.
 int ending_signal(const ExitStatus& status) {
   const int number = status.code() - ExitStatus{.is_signal = true, .value = 0}.code();
@@ -102,13 +105,23 @@ void JobRecovery::heed_signal(int number, Tick now) {
   const bool do_others_train = std::ranges::any_of(view_.postings(), [this](const auto& one) {
     return one.second.node != options_.node && view_.is_member(one.second.life);
   });
+  const bool is_drained = options_.leaves_on_sigterm && number == SIGTERM;
+  const bool is_finishing = view_.is_past_training() && !supervisor_->is_stopping() && !supervisor_->is_guest();
   if (leave_) {
     const ExitStatus status{.is_signal = true, .value = number};
     const std::string words =
         fmt::format("interrupted by {} before the workers on this node had left the job", signal_name(number));
     supervisor_->withdraw(launcher_failure(options_.node, status.code(), words), now);
-  } else if (is_joiner && takes_part && do_others_train) {
+  } else if (is_drained && is_finishing) {
     leave_ = {.signal = number, .request = {}, .refusal = {}};
+    supervisor_->notice(
+        "SIGTERM: training has finished, so the workers go on to write the model; send it again to kill them");
+  } else if ((is_joiner || (is_drained && !options_.serves_store)) && takes_part && do_others_train) {
+    leave_ = {.signal = number,
+              .request = {},
+              .refusal = {},
+              .status = is_drained ? ExitStatus{.is_signal = true, .value = number}.code() : 0,
+              .not_before = is_drained && supervisor_->is_first_remaining() ? now + kFirstLeavesAfter : now};
     options_.entries = 0;
     supervisor_->notice(
         signal_name(number) +
@@ -121,7 +134,7 @@ void JobRecovery::heed_signal(int number, Tick now) {
 /// Asks anew under each roster but orders: a loss may call a leave off, and a life may have been on its way in.
 void JobRecovery::leave_run(Tick now) {
   const std::optional<Roster>& roster = view_.roster();
-  if (!leave_ || !roster || is_closing()) return;
+  if (!leave_ || !roster || is_closing() || !is_due(leave_->not_before, now)) return;
   Leave& leave = *leave_;
   const auto next = std::ranges::find_if(roster->members, [this](const RosterMember& one) {
     return !one.is_leaving && is_running({one.rank, one.incarnation});
@@ -216,10 +229,12 @@ void JobRecovery::tick(Tick now) {
   end_stuck_lives(now);
   leave_run(now);
   relay_stop();
-  const bool have_all_left = !locals_.empty() && std::ranges::all_of(locals_, [this](const auto& one) {
-    return one.second.state == Local::State::kOver && (leave_ || view_.has_left(one.second.life));
-  });
-  if (have_all_left && !options_.serves_store && !is_closing() && !expects_lives()) supervisor_->depart();
+  const bool have_all_left =
+      (leave_ || !locals_.empty()) && std::ranges::all_of(locals_, [this](const auto& one) {
+        return one.second.state == Local::State::kOver && (leave_ || view_.has_left(one.second.life));
+      });
+  if (have_all_left && !options_.serves_store && !is_closing() && !expects_lives())
+    supervisor_->depart(leave_ ? leave_->status : 0);
   supervisor_->expect_lives(expects_lives(), now);
 }
 

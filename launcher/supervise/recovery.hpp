@@ -8,6 +8,7 @@
 // launcher is a guest until one of its ranks has joined: it decides nothing for others, and its failure is its own.
 // Members watch each other; a life that has not joined yet, whose run is over, or whose fellows are dead, is watched
 // from here. A signal to a launcher with --join takes its ranks out of the run, and stops only a job that needs them.
+// With --leave-on-sigterm, SIGTERM does the same to any launcher that does not serve the store.
 #pragma once
 
 #include <cstdint>
@@ -33,6 +34,7 @@ struct RecoveryOptions {
   std::uint32_t entries = 0;  ///< ranks that a late launcher brings
   bool is_successor = false;  ///< it replaces a lost launcher: as many adopted ranks leave as it brings
   bool serves_store = false;
+  bool leaves_on_sigterm = false;
   std::uint32_t slots = std::numeric_limits<std::uint32_t>::max();  ///< the most ranks here, where each needs a GPU
   Tick join_limit{300'000};                                         ///< for a run to begin, and for a life to join
   Tick fencing_grace{10'000};  ///< for a rank that is no member any more to end by itself
@@ -195,6 +197,8 @@ class JobRecovery {
     int signal = 0;
     std::string request;  ///< the name of the last one
     std::string refusal;  ///< of that request
+    int status = 0;       ///< of this launcher, once its workers have left
+    Tick not_before{0};
   };
   std::optional<Leave> leave_;
   bool has_member_finished_ = false;

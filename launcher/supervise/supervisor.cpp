@@ -480,7 +480,7 @@ void Supervisor::finish_if_done(Tick now) {
   if (options_.fails_on_sigterm && is_terminated_) {
     status = kSignalBase + SIGTERM;
     effects_.emplace_back(
-        Notice{fmt::format("the job was stopped by SIGTERM; exiting with status {} (--fail-on-sigterm)", status)});
+        Notice{fmt::format("the job was stopped by SIGTERM; exiting with status {} so that it is retried", status)});
   }
   if (peers() > 0 && options_.node > 0) effects_.push_back(PublishLeft{});
   std::erase_if(losses_, [this](const JobFailure& loss) { return failure_ && loss.node == failure_->node; });

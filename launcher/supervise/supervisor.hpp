@@ -182,8 +182,8 @@ class Supervisor {
   void fail_job(JobFailure failure, Tick now);
   /// Kills the ranks here and ends with `failure`, without a word to the others, to whom this launcher is then lost.
   void withdraw(JobFailure failure, Tick now);
-  /// Ends when its ranks have, without waiting for the job.
-  void depart() noexcept { is_departing_ = true; }
+  /// Ends with `status` when its ranks have, without waiting for the job.
+  void depart(int status = 0) noexcept { departure_ = status; }
   /// A rank of this launcher has joined: it is no guest any more.
   void settle_in() noexcept { is_guest_ = false; }
   /// In the place of signalled(), where the ranks here have ended and others train. False: it is not so, or this is
@@ -259,7 +259,6 @@ class Supervisor {
   bool is_over_ = false;
   bool is_guest_ = false;
   bool is_withdrawn_ = false;
-  bool is_departing_ = false;
   bool expects_lives_ = false;
   bool stops_for_others_ = false;  ///< and has had no signal of its own
   bool has_published_end_ = false;
@@ -271,6 +270,7 @@ class Supervisor {
   int stop_signal_ = 0;             ///< what the user asked with; 0: nothing
   std::size_t next_to_spawn_ = 0;
   std::optional<JobFailure> failure_;
+  std::optional<int> departure_;  ///< the exit status
   std::optional<Tick> time_limit_at_;
   std::optional<Tick> kill_at_;
   std::optional<Tick> give_up_at_;

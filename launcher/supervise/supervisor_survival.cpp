@@ -77,15 +77,17 @@ void Supervisor::stop_for_others() {
 }
 
 bool Supervisor::finish_alone() {
-  if (!is_withdrawn_ && (!is_departing_ || failure_)) return false;
+  if (!is_withdrawn_ && (!departure_ || failure_)) return false;
   if (!is_withdrawn_) {
     notice("all workers on this node have left; the job continues without this launcher");
     effects_.emplace_back(PublishEnded{});
     effects_.emplace_back(PublishLeft{});
   }
   is_over_ = true;
-  effects_.emplace_back(
-      Finish{.status = failure_ ? failure_->status : 0, .failure = failure_, .losses = {}, .job_goes_on = true});
+  effects_.emplace_back(Finish{.status = failure_ ? failure_->status : departure_.value_or(0),
+                               .failure = failure_,
+                               .losses = {},
+                               .job_goes_on = true});
   return true;
 }
 
