@@ -215,7 +215,10 @@ class Loop {
   void perform(const ReadRun& effect) { run_.read(effect); }
   void perform(const CreateKey& effect) { run_.create(effect); }
   void perform(const StartLife& effect) { run_.admit(effect); }
-  void perform(const InheritJob& /*effect*/) { services_.inherit_job(); }
+  void perform(const InheritJob& /*effect*/) {
+    services_.inherit_job();
+    options_.on_inheritance();
+  }
 
   void bear_witness() {
     const std::optional<Roster>& roster = recovery_.view().roster();

@@ -21,6 +21,8 @@ struct DriveOptions {
   std::function<ProcessSpec(Rank, const RankGrant&)> process_of;
   /// The same for a life that joins the run.
   std::function<ProcessSpec(const StartLife&, const RankGrant&)> joining_process_of;
+  /// Called when all launchers before this one are gone. Must not wait.
+  std::function<void()> on_inheritance = [] {};
   std::filesystem::path log_folder;  ///< empty: no files
   std::uint64_t log_bytes = 0;       ///< of one file; 0: any
 };

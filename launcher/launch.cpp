@@ -21,6 +21,7 @@
 #include "concerto/comm/stores.hpp"
 
 #include "drive.hpp"
+#include "metrics.hpp"
 #include "monitor/log/events.hpp"
 #include "plan.hpp"
 #include "process/guard.hpp"
@@ -176,7 +177,10 @@ RecoveryOptions recovery_of(const LaunchPlan& plan, const JobSeat& seat) {
 
 int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   allow_connections(plan.assignment);
-  std::unique_ptr<JobServices> services = find_job(plan, machine, guard);
+  std::unique_ptr<JobServices> services;
+  LauncherMetrics metrics(plan);  // It reads the store of the services, so it ends before them.
+  services = find_job(plan, machine, guard);
+  metrics.begin(*services);
   const JobSeat seat = services->seat();
   const bool has_own_limits = plan.options.max_restarts || plan.options.min_ranks || plan.options.max_ranks;
   if (has_own_limits && !plan.options.joins && seat.policy != plan.policy) {
@@ -205,12 +209,14 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   options.joining_process_of = [&](const StartLife& start, const RankGrant& grant) {
     return process_of(plan, plan_joining(plan, start.life.first, start.slot), machine, *services, grant);
   };
+  options.on_inheritance = [&] { metrics.take_over(*services); };
   options.process_of = [&](Rank rank, const RankGrant& grant) {
     return process_of(plan, plan.ranks[rank - plan.assignment.first_rank()], machine, *services, grant);
   };
   const int status = drive(options, *services, guard);
   // What is left to do may wait for a store or a name server. After a failure only etcd's keys are worth that.
   const StopWatcher watcher(guard, {status, "", Tick{1'500}, status != 0 && !is_etcd(plan.assignment.rendezvous)});
+  metrics.stop();
   services.reset();
   return status;
 }

@@ -219,6 +219,9 @@ void declare(CLI::App& program, LauncherOptions& options) {
       ->type_name("FORMAT")
       ->check(CLI::IsMember({"text", "json"}))
       ->envname(events::kFormatVariable);
+  options.metrics.declare([&program](const char* name, const char* type, std::string& value, const char* help) {
+    program.add_option(name, value, help)->type_name(type);
+  });
   add_seconds(program, "--grace", options.grace,
               "Time between SIGTERM and SIGKILL when workers are stopped after a failure\n"
               "(default: 10, or up to 600 while a worker is saving its last epoch)");
@@ -277,6 +280,7 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
   if (options.store_silence < std::chrono::seconds(1)) {
     throw Error(ErrorCode::kBadInput, "must be at least 1 second", "--store-silence");
   }
+  options.metrics.check();
   if (options.rendezvous) options.rendezvous = checked_rendezvous(*options.rendezvous);
   if (options.store_files.certificate.empty() != options.store_files.private_key.empty()) {
     throw Error(ErrorCode::kBadInput, "--store-certificate and --store-key must be used together",

@@ -10,6 +10,8 @@
 
 #include "concerto/comm/job_environment.hpp"
 
+#include "monitor/metrics_server.hpp"
+
 namespace concerto {
 
 struct LauncherOptions {
@@ -41,6 +43,7 @@ struct LauncherOptions {
   bool has_coordinator = false;
   bool dies_with_parent = false;
   std::string control_file;
+  monitor::MetricsOptions metrics;
   std::optional<std::uint32_t> certificate_life_s;
   std::vector<std::string> command;  ///< the program to run and its arguments, never empty
 };

@@ -16,6 +16,7 @@
 namespace concerto {
 
 class RunLink;
+class Store;
 
 /// A launcher's place in its job.
 struct JobSeat {
@@ -83,6 +84,8 @@ class JobServices {
   [[nodiscard]] virtual JobSeat seat() const { return {}; }
   /// Lives as long as this; null where there is no store.
   [[nodiscard]] virtual RunLink* run_link() { return nullptr; }
+  /// Likewise.
+  [[nodiscard]] virtual Store* store_client() { return nullptr; }
   /// From now on this launcher keeps what launcher 0 has kept, and clears it away in the end. Never waits.
   virtual void inherit_job() {}
   /// The job goes on: nothing is cleared away when this launcher ends.

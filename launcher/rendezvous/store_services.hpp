@@ -22,6 +22,7 @@ class StoreServices : public JobServices {
   [[nodiscard]] RankGrant admit(Rank rank) final;
   [[nodiscard]] JobSeat seat() const final { return seat_; }
   [[nodiscard]] RunLink* run_link() final { return run_.get(); }
+  [[nodiscard]] Store* store_client() final { return client_.get(); }
   void publish_failure(const JobFailure& failure) final;
   void publish_stopping(int signal) final;
   void publish_ended() final;

@@ -166,6 +166,12 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
   add_run_settings(command, arguments.settings);
   command.add_option("--report", arguments.report, "Write a JSON report to this file (output.report)")
       ->type_name("FILE");
+  command
+      .add_option("--page", arguments.page, "Write an HTML page with the learning curve and a timeline of the workers")
+      ->type_name("FILE");
+  arguments.metrics.declare([&command](const char* name, const char* type, std::string& value, const char* help) {
+    command.add_option(name, value, help)->type_name(type);
+  });
   command.add_flag("--refit", arguments.refit,
                    "After early stopping, train again on the training and validation sets together (solver.refit)");
   command.add_flag("--resume", arguments.resume, "Resume from the newest intact checkpoint in output.snapshots");

@@ -118,7 +118,7 @@ FOLDERS = {
                           "src/doctor", "src/library", "src/model", "src/monitor", "src/monitor/log", "src/pipeline",
                           "src/recommend", "src/serve", "src/serve/access", "src/serve/http", "src/serve/sources",
                           "src/setup", "src/sweep", "src/tune"]),
-    "launcher": (ORDER, EVERYTHING, ["src/monitor", "src/monitor/log"]),
+    "launcher": (ORDER, EVERYTHING, ["src/monitor", "src/monitor/log", "src/serve/http"]),
 }
 
 # Training on one machine includes none of this, not even through another header.

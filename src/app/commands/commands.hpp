@@ -13,6 +13,7 @@
 #include "app/output/list_output.hpp"
 #include "app/process/log.hpp"
 #include "config/toml/run_settings.hpp"
+#include "monitor/metrics_server.hpp"
 
 namespace concerto {
 
@@ -21,8 +22,10 @@ namespace concerto {
 
 struct TrainArguments {
   config::RunSettings settings;
-  bool lists_keys = false;   ///< Call run_list_keys instead of training.
-  std::string report;        ///< overrides output.report
+  bool lists_keys = false;  ///< Call run_list_keys instead of training.
+  std::string report;       ///< overrides output.report
+  std::string page;
+  monitor::MetricsOptions metrics;
   bool refit = false;        ///< sets solver.refit
   bool resume = false;       ///< goes on from the newest snapshot
   bool auto_resume = false;  ///< does so only if it is of an unfinished run with the same data and settings

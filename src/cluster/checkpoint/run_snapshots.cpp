@@ -29,7 +29,8 @@ RunSnapshots::RunSnapshots(const Config& config, const TrainOptions& options, co
       pool_(pool),
       log_(log),
       finishing_{AtRestKey::held_or_read(config.security.at_rest_key),
-                 [audit](const Snapshot& snapshot) {
+                 [this, audit](const Snapshot& snapshot) {
+                   last_finished_ = snapshot.finished;
                    if (audit) audit({"snapshot", "train", snapshot.path.string()});
                  }},
       interval_(parse_snapshot_interval(config.output.snapshot_every)),

@@ -6,6 +6,7 @@
 // and what was unfinished is dropped and due again.
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <deque>
@@ -51,6 +52,8 @@ class RunSnapshots final : public StateTaker {
   /// By a rank that joins, with the origin() of one that began. Touches no file.
   void begin_late(SnapshotOrigin origin);
   [[nodiscard]] const SnapshotOrigin& origin() const noexcept { return origin_; }
+  /// When this process last finished a snapshot, in seconds since 1970, or 0. From any thread.
+  [[nodiscard]] std::int64_t last_finished() const noexcept { return last_finished_; }
 
   /// Why the run cannot go back to that snapshot. Empty: it can, and the snapshot stays until it has. Reads all of it.
   /// From any thread, once begun.
@@ -154,6 +157,7 @@ class RunSnapshots final : public StateTaker {
   bool resumes_;
   ThreadPool& pool_;
   const Log& log_;
+  std::atomic<std::int64_t> last_finished_ = 0;
   SnapshotFinishing finishing_;
   SnapshotInterval interval_;
   Rank rank_;

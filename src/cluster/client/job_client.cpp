@@ -174,6 +174,16 @@ std::vector<MemberStatus> JobClient::members(const Roster& roster) const {
   return all;
 }
 
+std::vector<monitor::WorkerProgress> JobClient::progress(const Roster& roster) const {
+  std::vector<monitor::WorkerProgress> all;
+  if (!may_read_any_key()) return all;
+  for (const RosterMember& member : roster.members) {
+    const auto entry = answer_of_job(job_, [&] { return store_->get(monitor::progress_key(member.rank)); });
+    if (auto one = entry ? monitor::parse_progress(entry->value) : std::nullopt) all.push_back(*std::move(one));
+  }
+  return all;
+}
+
 RequestOutcome JobClient::request(const std::string& what, const std::stop_token& stop) const {
   const std::string name = fmt::format("request-{:.12}", draw_join_secret());
   const std::string key = run_keys::request(name);

@@ -18,6 +18,7 @@
 #include "concerto/node/roster.hpp"
 
 #include "cluster/client/request_tracker.hpp"
+#include "monitor/progress.hpp"
 
 namespace concerto {
 
@@ -64,6 +65,8 @@ class JobClient {
   [[nodiscard]] std::vector<Roster> rosters() const;
   /// Up to three calls of the store for each.
   [[nodiscard]] std::vector<MemberStatus> members(const Roster& roster) const;
+  /// The workers' last reports. A reader gets none.
+  [[nodiscard]] std::vector<monitor::WorkerProgress> progress(const Roster& roster) const;
   /// Asks for `what` (run_keys::request) and waits for as long as the job lives. Error{kCancelled} on `stop`: the
   /// request is then withdrawn, but may have been granted. The last use of this client.
   [[nodiscard]] RequestOutcome request(const std::string& what, const std::stop_token& stop) const;

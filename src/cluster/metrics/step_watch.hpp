@@ -12,12 +12,16 @@
 namespace concerto {
 
 class EpochShelf;
+namespace monitor {
+class WorkerMeter;
+}  // namespace monitor
 
 /// All outlive the run; nullptr: not asked for.
 struct StepWatch {
   Pace* pace = nullptr;
   VersionLog* versions = nullptr;
   EpochShelf* shelf = nullptr;
+  monitor::WorkerMeter* meter = nullptr;
 
   void paced(std::uint32_t sweep, Side side, const std::function<void()>& work) const {
     if (pace != nullptr) {

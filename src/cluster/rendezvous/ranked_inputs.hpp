@@ -24,6 +24,7 @@ struct RankedInputs {
   double load_seconds = 0.0;              ///< that `data` took
   const MemoryVerdict* memory = nullptr;  ///< nullptr: there is enough for any layout
   std::string why_not_gpu{};              ///< as Engine::why_not_gpu
+  bool has_page = false;                  ///< The first worker keeps a history for `train --page`.
 };
 
 }  // namespace concerto

@@ -135,7 +135,13 @@ std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cl
 
 RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
                                Backend& backend, const Log& log, std::stop_token stop)
-    : job_(job), inputs_(inputs), backend_(backend), log_(log), stop_(std::move(stop)), founders_(job.world_size) {
+    : job_(job),
+      inputs_(inputs),
+      backend_(backend),
+      log_(log),
+      stop_(std::move(stop)),
+      founders_(job.world_size),
+      reporter_(meeting_place.store(), inputs) {
   if (!job.joins) load_as_founder(meeting_place.store());
   group_ = std::make_unique<Group>(
       GroupSetup{job, meeting_place, inputs.config, log, facts_of(job, meeting_place, inputs, backend), stop_,
@@ -223,7 +229,12 @@ std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
 
 // -- the loop --
 
-void RankedTraining::run(const TrainObserver& observer, const Publish& publish) {
+void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
+  TrainObserver observer = shown;
+  observer.on_epoch = [&](const EpochRecord& record) {
+    reporter_.meter().finished_epoch(point_of(record));
+    if (shown.on_epoch) shown.on_epoch(record);
+  };
   if (!job_.joins) {
     log_.info(fmt::format("rank {} of {} completed the rendezvous; communicating over {}", job_.rank, founders_,
                           describe_transport(group_->links(roster()), facts_.collectives, is_asynchronous())));
@@ -244,10 +255,13 @@ void RankedTraining::run(const TrainObserver& observer, const Publish& publish) 
         has_nccl = false;
         log_.warn("the workers have stopped using NCCL: " + group_->links(now).why_not_nccl);
       }
+      if (!reporting_ && now.stage != RunStage::kStarting)
+        reporting_ = reporter_.start(*group_, origin_.dial.setting, !is_asynchronous());
       if (now.stage == RunStage::kStarting) {
         start(now);
       } else if (now.stage == RunStage::kPublishing) {
         if (!has_result_) take_result(observer);
+        reporter_.flush();
         Communicator& communicator = assembly_->of(now);
         gather_facts(now, communicator);
         const int status = publish(now, communicator);
@@ -400,7 +414,7 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
   setup.seconds = [this] { return seconds_of_training(); };
   setup.options.objective.mean = origin_.mean;
   setup.epochs_before = origin_.epochs_before;
-  setup.watch = {pace_.get(), versions_.get()};
+  setup.watch = {pace_.get(), versions_.get(), nullptr, &reporter_.meter()};
   setup.snapshots = inputs_.snapshots;
   setup.readers = readers_.get();
   setup.is_partitioned = layout_.is_partitioned;
@@ -463,7 +477,7 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
   };
   if (roster.stage == RunStage::kTraining) {
     hooks.on_epoch = observer.on_epoch;
-    hooks.watch = {pace_.get(), versions_.get(), &shelf};
+    hooks.watch = {pace_.get(), versions_.get(), &shelf, &reporter_.meter()};
   }
   if (asynchronous_ && are_epochs_measured()) {
     hooks.agree_on_course = [&](Communicator& communicator, std::uint32_t epoch) {

@@ -25,6 +25,7 @@
 #include "cluster/rendezvous/ranked_inputs.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
 #include "cluster/run/asynchronous_training.hpp"
+#include "cluster/run/progress_reporter.hpp"
 #include "cluster/sync/strong_training.hpp"
 
 namespace concerto {
@@ -44,7 +45,7 @@ class RankedTraining {
   /// no member before all is written.
   using Publish = std::function<int(const Roster&, Communicator&)>;
   /// Until the run is done. Else throws why it is over for this rank, which the others know by then.
-  void run(const TrainObserver& observer, const Publish& publish);
+  void run(const TrainObserver& shown, const Publish& publish);
 
   [[nodiscard]] const RankedInputs& inputs() const noexcept { return inputs_; }
   [[nodiscard]] const FounderOrigin& founder() const noexcept { return origin_.founder; }
@@ -70,6 +71,7 @@ class RankedTraining {
   [[nodiscard]] Rank eldest(const Roster& roster) const;
   [[nodiscard]] const ReplicationFacts& replication() const noexcept { return facts_; }
   [[nodiscard]] MembershipFacts membership() const;
+  [[nodiscard]] monitor::JobWatch* watch() { return reporter_.watch(); }
   /// Before what cannot be taken back: throws if the run may have gone on without this rank.
   void confirm();
 
@@ -124,7 +126,9 @@ class RankedTraining {
   BlocksWithoutCopy without_copy_;
 
   std::unique_ptr<StrongTraining> strong_;  // outlives the exchanges, which use its buffers
+  ProgressReporter reporter_;
   std::unique_ptr<Group> group_;
+  std::shared_ptr<void> reporting_;
   std::unique_ptr<MembershipLog> changes_;
   std::unique_ptr<ReplicaServer> readers_;
   DialMeter dial_meter_;

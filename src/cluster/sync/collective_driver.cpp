@@ -16,6 +16,7 @@
 #include "cluster/reads/epoch_shelf.hpp"
 #include "cluster/sync/sharded_way.hpp"
 #include "comm/nccl/device_collectives.hpp"
+#include "monitor/worker_meter.hpp"
 
 namespace concerto {
 namespace {
@@ -51,6 +52,7 @@ class Driver {
     if (in_place_ == nullptr) return nullptr;
     return [link = &communicator_] { return link->failure().has_value(); };
   }
+  [[nodiscard]] double computed_seconds() const { return trainer_.compute_seconds() + run_.watch.held_seconds(); }
   void loop();
   void look_at_exchanges();
   void perform_effects();
@@ -205,7 +207,9 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
   lane_->push([this, work = std::move(work), finished = std::move(finished)] {
     if (has_failed_) return;
     try {
+      const double before = computed_seconds();
       work();
+      if (run_.watch.meter != nullptr) run_.watch.meter->computed(computed_seconds() - before);
       events_.push(finished);
     } catch (const std::exception& error) {
       // In place, a failed exchange leaves kernels with arbitrary inputs, so their errors are not this worker's.
@@ -319,6 +323,10 @@ void Driver::perform(const DecideEpoch& e) {
         outcome_.epochs.push_back(trainer_.last_epoch());
         outcome_.bytes_sent.push_back(counters.bytes_sent - bytes_before_);
         bytes_before_ = counters.bytes_sent;
+        if (monitor::WorkerMeter* const meter = run_.watch.meter) {
+          meter->sent(outcome_.bytes_sent.back());
+          meter->passed(1.0 / run_.node.ranks);
+        }
         if (run_.on_epoch) run_.on_epoch(outcome_.epochs.back());
         gather_snapshot(outcome_.epochs.back().epoch, [this, goes_on] {
           outcome_.is_adjourned = trainer_.is_adjourned();
@@ -421,7 +429,7 @@ RankOutcome Driver::run() {
   }
   const Clock::time_point begin = Clock::now();
   if (!run_.trained) log(trainer_.own_rows());
-  const double computed_before = trainer_.compute_seconds() + run_.watch.held_seconds();
+  const double computed_before = computed_seconds();
   lane_.emplace();
   try {
     loop();
@@ -446,7 +454,7 @@ RankOutcome Driver::run() {
   }
   keep_what_came();
   outcome_.seconds = std::chrono::duration<double>(Clock::now() - begin).count();
-  outcome_.compute_seconds = trainer_.compute_seconds() + run_.watch.held_seconds() - computed_before;
+  outcome_.compute_seconds = computed_seconds() - computed_before;
   outcome_.bytes_sent_at_end = communicator_.counters().bytes_sent - bytes_before_;
   return std::move(outcome_);
 }

@@ -64,6 +64,7 @@ void show_job(const JobArguments& arguments, Console& console) {
   JobStatus status{client.job(), client.rosters()};
   if (client.may_read_any_key()) status.audit = audit_head_in(client.store());
   if (!status.rosters.empty()) status.members = client.members(status.rosters.back());
+  if (!status.rosters.empty()) status.progress = client.progress(status.rosters.back());
   console.out << (arguments.is_json ? job_status_json(status) : job_status_text(status));
 }
 

@@ -8,9 +8,11 @@
 
 #include <fmt/format.h>
 
+#include "app/output/progress.hpp"
 #include "app/output/report.hpp"
 #include "cluster/control/dial/dial_position.hpp"
 #include "cluster/rendezvous/run_origin.hpp"
+#include "monitor/job_page.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {
@@ -46,6 +48,38 @@ std::string job_dial_text(const JobDial& dial) {
                      describe(setting), of_table(Side::kItems), of_table(Side::kUsers), dial.facts.control,
                      is_overruled ? ", held by an operator until the level is set to auto" : "", dial.facts.placement,
                      dial.sweep > 0 ? std::to_string(dial.sweep) : "-");
+}
+
+monitor::JobState state_of_job(const JobStatus& status) {
+  monitor::JobHistory history(status.job, "");
+  for (const Roster& roster : status.rosters) history.take(roster, std::nullopt);
+  for (const monitor::WorkerProgress& progress : status.progress) history.take(progress);
+  return history.state();
+}
+
+std::string job_progress_text(const monitor::JobState& state) {
+  if (!state.run) return {};
+  std::string text = fmt::format("progress   {} of {} epochs\n", state.run->epoch, state.run->epochs);
+  if (const auto& point = state.evaluated) {
+    if (point->loss) text += fmt::format("loss       {:.6g}\n", *point->loss);
+    for (const auto& [set, values] : {std::pair("test", &point->test), std::pair("validation", &point->validation)}) {
+      for (const auto& [name, value] : *values) text += fmt::format("{:<10} {} {:.4f}\n", set, name, value);
+    }
+  }
+  if (const auto rate = state.interactions_per_second()) {
+    text += fmt::format("rate       {} interactions/s, {} per epoch\ntime left  {}\n", count_text(*rate),
+                        duration_text(state.run->epoch_seconds), duration_text(state.seconds_left().value_or(0.0)));
+  }
+  if (state.slowest) {
+    const monitor::WorkerState& worker = state.workers[*state.slowest];
+    text += fmt::format("slowest    rank {} on {}, which takes {:.1f} times as long as the others\n",
+                        worker.progress.rank, worker.progress.host, worker.slowdown.value_or(1.0));
+  }
+  if (state.run->checkpoint_time > 0.0) {
+    text += fmt::format("unsaved    {} of training since the last checkpoint\n",
+                        duration_text(std::max(monitor::seconds_since_1970() - state.run->checkpoint_time, 0.0)));
+  }
+  return text + '\n';
 }
 
 std::string job_changes_text(const std::vector<Roster>& rosters) {
@@ -98,6 +132,7 @@ std::string job_status_text(const JobStatus& status) {
   constexpr std::string_view kRow = "{:>4}  {:>11}  {:>8}  {:>7}  {}{}\n";
   std::string text = fmt::format("job {}: {}, {} worker{}\n\n", status.job, to_string(status.rosters.back().stage),
                                  status.members.size(), status.members.size() == 1 ? "" : "s");
+  text += job_progress_text(state_of_job(status));
   if (const auto dial = dial_of_job(status)) text += job_dial_text(*dial);
   text += fmt::format(kRow, "rank", "incarnation", "process", "epoch", "host", "");
   for (const MemberStatus& one : status.members) {
@@ -111,9 +146,12 @@ std::string job_status_text(const JobStatus& status) {
 std::string job_status_json(const JobStatus& status) {
   const std::string_view stage = status.rosters.empty() ? "launched" : to_string(status.rosters.back().stage);
   const std::optional<JobDial> dial = dial_of_job(status);
-  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}{}{}}})", status.job, stage,
+  return fmt::format(R"({{"job":"{}","stage":"{}","members":{},"changes":{}{}{}{}}})", status.job, stage,
                      job_array(status.members, job_member_json), job_array(status.rosters, job_change_json),
                      dial ? R"(,"replication":)" + job_dial_json(*dial) : "",
+                     status.progress.empty()
+                         ? ""
+                         : R"(,"progress":)" + monitor::state_json(state_of_job(status), monitor::seconds_since_1970()),
                      status.audit ? R"(,"audit":)" + encode_audit_head(*status.audit) : "") +
          '\n';
 }

@@ -16,6 +16,7 @@ struct JobStatus {
   std::vector<Roster> rosters;          ///< none until ranks have met
   std::vector<MemberStatus> members{};  ///< of the last
   std::optional<AuditHead> audit{};
+  std::vector<monitor::WorkerProgress> progress{};
 };
 
 [[nodiscard]] std::string job_status_text(const JobStatus& status);

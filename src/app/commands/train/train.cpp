@@ -60,6 +60,28 @@ void warn_of_what_stays_plain(const Config& config, const Log& log) {
   if (storage::is_folder(config.output.snapshots)) warn_of_plain_files(config.output.snapshots, log);
 }
 
+void check_monitoring(const TrainArguments& arguments, const Config& config, const std::string& config_file,
+                      bool is_rank, bool is_first) {
+  arguments.metrics.check();
+  if (is_rank && !arguments.metrics.listen.empty())
+    throw Error(ErrorCode::kBadInput, "pass this option to concerto-launch, which serves the metrics of all workers",
+                "--metrics-listen");
+  if (arguments.page.empty() || !is_first) return;
+  require_file_target(arguments.page, "--page");
+  require_apart({"--page", arguments.page}, {{"CONFIG", config_file},
+                                             {"data.train", config.data.train},
+                                             {"data.test", config.data.test},
+                                             {"data.validation", config.data.validation_file},
+                                             {"output.model", config.output.model},
+                                             {"output.report", config.output.report},
+                                             {"security.audit_log", config.security.audit_log}});
+  for (const std::string& other : {config.output.model, config.output.report}) {
+    if (!other.empty() && is_same_place(arguments.page, other))
+      throw Error(ErrorCode::kBadInput, "the model or the report is written to this path; choose another one",
+                  "--page");
+  }
+}
+
 }  // namespace
 
 std::string text_override(const std::string& key, const std::string& text) {
@@ -88,6 +110,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   // What a rank that joins finds at the outputs is the work of its own run.
   const bool is_first = !job || (job->rank == 0 && !joins);
   check_paths(config, config_file, is_first);
+  check_monitoring(arguments, config, config_file, job.has_value(), is_first);
   if (is_first) require_key_to_follow(config.output.model, key);
   if (key && !config.output.versions.empty()) {
     throw Error(ErrorCode::kUnsupported,
@@ -110,8 +133,14 @@ int run_train(const TrainArguments& arguments, Console& console) {
     clear_abandoned(config.output.model, console.log);
     if (!config.output.report.empty()) clear_abandoned(config.output.report, console.log);
   }
-  TrainRun run{std::move(setup), engine, signals, console, arguments.resume || is_automatic, is_automatic};
-  return job ? train_as_rank(run, *job) : train_alone(run);
+  TrainRun run{std::move(setup), engine,        signals, console, arguments.resume || is_automatic,
+               is_automatic,     arguments.page};
+  if (job) return train_as_rank(run, *job);
+  monitor::JobWatch watch(storage::normal(config.output.model).filename().string(), "starting");
+  std::optional<monitor::MetricsServer> server;
+  if (!arguments.metrics.listen.empty()) server.emplace(arguments.metrics, console.log).serve(watch);
+  if (server || !run.page.empty()) run.watch = &watch;
+  return train_alone(run);
 }
 
 }  // namespace concerto

@@ -8,6 +8,7 @@
 #include <fmt/format.h>
 
 #include "app/commands/train/auto_resume.hpp"
+#include "app/commands/train/local_progress.hpp"
 #include "app/commands/train/train_checks.hpp"
 #include "app/commands/train/train_outcome.hpp"
 #include "app/commands/train/train_run.hpp"
@@ -52,6 +53,11 @@ int train_alone(TrainRun& run) {
                            loaded.validation ? &*loaded.validation : nullptr, loaded.counts);
   std::optional<AuditLog> audit_log;
   std::optional<RunSnapshots> snapshots;
+  std::optional<LocalProgress> progress;
+  const auto enter_stage = [&](const char* stage) {
+    progress.reset();
+    if (run.watch != nullptr) run.watch->with([stage](monitor::JobHistory& history) { history.set_stage(stage); });
+  };
 
   TrainingHooks hooks;
   hooks.begin = [&](const LoadedData& data, const TrainOptions& options, bool is_refit) -> EpochControl {
@@ -77,9 +83,17 @@ int train_alone(TrainRun& run) {
       continuity.from = snapshots->begin_alone(data.validation ? &*data.validation : nullptr);
       if (continuity.from) run.signals.leaves(kLeavesLastEpoch);
     }
+    if (run.watch != nullptr) {
+      progress.emplace(*run.watch, options.epochs, data.train.entries(), snapshots ? &*snapshots : nullptr);
+      control.observer.on_epoch = [&progress, show = control.observer.on_epoch](const EpochRecord& record) {
+        progress->finished(record);
+        show(record);
+      };
+    }
     return control;
   };
   hooks.reload = [&] {
+    enter_stage("refitting");
     if (snapshots) log.info("the refit writes no checkpoints; --resume restarts it from the beginning");
     run.signals.leaves(kLeavesFirstModel);
     const Log without_warnings([&log](LogLevel level, const std::string& line) {  // They would be the same again.
@@ -88,6 +102,7 @@ int train_alone(TrainRun& run) {
     return load_with_validation(config.data, run.rules, run.budget(), run.engine.pool(), without_warnings, stop);
   };
   auto [model, outcome] = train_locally(run, std::move(loaded), hooks, run.engine, log, stop);
+  enter_stage("publishing");
 
   const bool was_terminated = outcome.result.was_stopped && run.signals.was_terminated();
   report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log, true);

@@ -138,7 +138,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
                       std::bind_front(&JobStore::audit, &meeting_place));
   RankedTraining training(job, meeting_place,
                           {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr, load_seconds,
-                           &memory, run.engine.why_not_gpu()},
+                           &memory, run.engine.why_not_gpu(), !run.page.empty()},
                           run.engine.backend(), log, run.signals.token());
   has_met = true;
   run.signals.cuts_short(nullptr);

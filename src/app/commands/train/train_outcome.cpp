@@ -11,7 +11,9 @@
 
 #include "app/output/train_summary.hpp"
 #include "base/device_counters.hpp"
+#include "cluster/run/progress_reporter.hpp"
 #include "model/snapshot/earlier_runs.hpp"
+#include "monitor/job_page.hpp"
 #include "setup/machine.hpp"
 
 namespace concerto {
@@ -54,6 +56,18 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
   } catch (const Error& error) {
     give_up(error);  // If it was `confirm` that failed, it fails again.
   }
+}
+
+/// The result has the whole learning curve, also of a run that was resumed.
+std::string final_page(const TrainRun& run, const TrainResult& result) {
+  const auto page_of = [&](monitor::JobHistory history) {
+    for (const EpochRecord& record : result.epochs) {
+      if (record.loss || !record.test.empty() || !record.validation.empty()) history.take(point_of(record));
+    }
+    history.set_stage(result.was_stopped ? "stopped" : "done");
+    return monitor::page_html(history, monitor::seconds_since_1970(), false);
+  };
+  return run.watch != nullptr ? run.watch->with(page_of) : page_of({run.config.output.model, ""});
 }
 
 std::string ending(const TrainResult& result) {
@@ -129,6 +143,7 @@ void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& 
   const OutputConfig& output = run.config.output;
   const Log& log = run.console.log;
   if (!output.report.empty()) write_or_warn(output.report, "the report", to_json(report), confirm, log);
+  if (!run.page.empty()) write_or_warn(run.page, "the page", final_page(run, result), confirm, log);
   if (output.snapshots.empty() || result.was_stopped) return;
   try {
     mark_run_as_finished(output.snapshots);

@@ -31,8 +31,8 @@ void complete_report(TrainRun& run, const TrainResult& result, TrainReport& repo
 
 [[nodiscard]] AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication);
 
-/// Writes the report, and notes among the checkpoints that the run has finished. The fate of the model is settled by
-/// then, so a failure is only a warning. `confirm` throws if this process may no longer write.
+/// Writes the report and the page, and notes among the checkpoints that the run has finished. The fate of the model is
+/// settled by then, so a failure is only a warning. `confirm` throws if this process may no longer write.
 void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& report,
                    const std::function<void()>& confirm);
 

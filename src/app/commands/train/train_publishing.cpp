@@ -46,8 +46,8 @@ std::string whereabouts(const std::string& target, const Publication& publicatio
 }
 
 /// Only the machine of the founders' rank 0 was asked to have a place for the outputs. Writing tells what is wrong.
-void make_places_for_outputs(const OutputConfig& output) {
-  for (const std::string& path : {output.model, output.report}) {
+void make_places_for_outputs(const OutputConfig& output, const std::string& page) {
+  for (const std::string& path : {output.model, output.report, page}) {
     std::error_code ignored;
     if (!path.empty()) std::filesystem::create_directories(storage::folder_beside(path), ignored);
   }
@@ -68,7 +68,7 @@ RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTra
 int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
   RankSteps steps(communicator, roster.formed, Purpose::kPublication);
   is_first_ = steps.rank() == 0;
-  if (is_first_ && roster.formed > 1) make_places_for_outputs(run_.config.output);
+  if (is_first_ && roster.formed > 1) make_places_for_outputs(run_.config.output, run_.page);
   const bool has_new_first = training_.first_of_publishing().members.front().rank != roster.members.front().rank;
   if (has_new_first) {
     is_settled_ = false;
@@ -98,6 +98,7 @@ void RankPublisher::fence_predecessor() {
   std::ranges::for_each(staged_, revoke_staged);
   if (is_written(publication.fate, output)) fence_model_writers(publication.target, kLivingWritersEndWithin);
   if (!output.report.empty()) revoke_staged_for(output.report, kLivingWritersEndWithin);
+  if (!run_.page.empty()) revoke_staged_for(run_.page, kLivingWritersEndWithin);
   break_survivors_turn(run_.config);
 }
 
@@ -238,6 +239,8 @@ void RankPublisher::write_report() {
   report_.audit = training_.meeting_place().audit_head();
   complete_report(run_, training_.result(), report_);
   if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
+  run_.watch = training_.watch();
+  if (run_.watch != nullptr) run_.watch->catch_up(training_.meeting_place().store());
   // A successor that comes after this question finds the staged files, and takes them away. A failed run has none.
   write_reports(run_, training_.result(), report_, [this] {
     if (!training_.has_ended(GroupEnd::Kind::kFailed)) training_.confirm();

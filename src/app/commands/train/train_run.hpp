@@ -7,6 +7,7 @@
 
 #include "app/process/log.hpp"
 #include "app/process/signals.hpp"
+#include "monitor/job_watch.hpp"
 #include "pipeline/training_setup.hpp"
 #include "setup/engine.hpp"
 
@@ -20,6 +21,8 @@ struct TrainRun : TrainingSetup {
   Console& console;
   bool resumes = false;
   bool resumes_automatically = false;  ///< implies `resumes`
+  std::string page{};
+  monitor::JobWatch* watch = nullptr;  ///< of one process, if it has a page or serves metrics
   Clock::time_point begin = Clock::now();
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }

@@ -90,7 +90,7 @@ void AsynchronousLoop::begin(const BlockStep& step) {
     const Clock::time_point loaded = Clock::now();
     run_.watch.paced(sweep, step.table, [&] { trainer_.run(step); });
     hand_in([this, step, began, loaded, ended = Clock::now()] {
-      outcome_.compute_seconds += std::chrono::duration<double>(ended - began).count();
+      meter_.step_ended(step, std::chrono::duration<double>(ended - began).count());
       step_done(step, std::chrono::duration<double>(ended - loaded).count());
     });
   });

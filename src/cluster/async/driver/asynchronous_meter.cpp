@@ -4,7 +4,10 @@
 #include <algorithm>
 #include <numeric>
 #include <span>
+#include <utility>
 #include <vector>
+
+#include "monitor/worker_meter.hpp"
 
 namespace concerto {
 namespace {
@@ -63,6 +66,7 @@ void AsynchronousMeter::published(BlockId block, const Version& version) {
 
 void AsynchronousMeter::sent(Rank peer, const ReplicaMessage& message, std::size_t bytes) {
   outcome_.bytes_sent[static_cast<std::size_t>(message.kind)] += bytes;
+  if (run_.watch.meter != nullptr) run_.watch.meter->sent(bytes);
   if (message.kind == ReplicaMessageKind::kPut) propagation_.sent(message.block, peer);
 }
 
@@ -74,18 +78,37 @@ void AsynchronousMeter::received(Rank peer, const ReplicaMessage& message) {
 /// Lags are by what replicas say, as the bound is.
 void AsynchronousMeter::step_begins(const AsynchronousNode& node, const BlockStep& step) {
   const SweepClock need = node.need(step);
+  std::uint32_t largest = 0;
   const auto count = [&](BlockId b) {
     const std::uint32_t lag = lag_of(need, node.replicator().clock(b));
     if (outcome_.lags.size() <= lag) outcome_.lags.resize(lag + std::size_t{1});
     ++outcome_.lags[lag];
+    largest = std::max(largest, lag);
   };
   if (run_.node.is_adding) {
     for (const BlockId b : step.blocks) count(b);
-    return;
+  } else {
+    for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
+      if (plan_.blocks[b].table == node.reads(step)) count(b);
+    }
   }
-  for (BlockId b = 0; b < plan_.blocks.size(); ++b) {
-    if (plan_.blocks[b].table == node.reads(step)) count(b);
+  if (run_.watch.meter != nullptr) run_.watch.meter->read_with_staleness(largest);
+}
+
+/// A step of SGD covers a block of items for the users that this worker owns, so their share is its work.
+void AsynchronousMeter::step_ended(const BlockStep& step, double seconds) {
+  outcome_.compute_seconds += seconds;
+  monitor::WorkerMeter* const meter = run_.watch.meter;
+  if (meter == nullptr) return;
+  meter->computed(seconds);
+  for (const BlockId b : step.blocks) work_of_sweep_ += static_cast<double>(plan_.weights[b]);
+  if (!step.ends_sweep) return;
+  double own_users = 0.0;
+  for (BlockId b = 0; run_.node.is_adding && b < outcome_.record.places.size(); ++b) {
+    if (plan_.blocks[b].table == Side::kUsers && outcome_.record.places[b].owner == run_.node.replicator.self)
+      own_users += static_cast<double>(plan_.weights[b]);
   }
+  meter->passed(std::exchange(work_of_sweep_, 0.0) * (run_.node.is_adding ? own_users : 1.0));
 }
 
 void AsynchronousMeter::set_blocked(bool is_blocked) {
@@ -126,6 +149,9 @@ void AsynchronousMeter::take_sample(std::uint64_t number, double seconds, std::i
     rest = rest.subspan(trainer_.row_values());
   }
   sample->copied_us = microseconds_since_1970();
+  if (run_.watch.meter != nullptr)
+    run_.watch.meter->sampled(
+        monitor::sketch_of(number, sample->values, sample->owners, places[run_.node.replicator.self]));
 }
 
 void AsynchronousMeter::finish() {

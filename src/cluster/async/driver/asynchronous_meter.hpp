@@ -31,6 +31,7 @@ class AsynchronousMeter {
   void sent(Rank peer, const ReplicaMessage& message, std::size_t bytes);
   void received(Rank peer, const ReplicaMessage& message);
   void step_begins(const AsynchronousNode& node, const BlockStep& step);
+  void step_ended(const BlockStep& step, double seconds);
   void set_blocked(bool is_blocked);
   /// On the coordinator: takes the sample that is due, and returns its number for the others' markers.
   [[nodiscard]] std::optional<std::uint64_t> sample_if_due();
@@ -51,6 +52,7 @@ class AsynchronousMeter {
   PropagationDelay propagation_;
   ConsistencySamples samples_;
   std::optional<double> blocked_since_;
+  double work_of_sweep_ = 0.0;  ///< so far
 };
 
 }  // namespace concerto

@@ -1,0 +1,60 @@
+// A launcher that takes over may find the port still held by the one before it.
+#include "metrics.hpp"
+
+#include <chrono>
+#include <iostream>
+
+#include "monitor/log/events.hpp"
+#include "serve/http/repeating.hpp"
+
+namespace concerto {
+namespace {
+
+void log_of_metrics(LogLevel level, const std::string& line) {
+  std::cerr << events::notice(level == LogLevel::kWarning ? "warning: " + line : line) + '\n';
+}
+
+}  // namespace
+
+LauncherMetrics::LauncherMetrics(const LaunchPlan& plan)
+    : options_(plan.options.metrics), is_first_(plan.assignment.node_rank == 0 && !plan.options.joins) {
+  if (options_.listen.empty() || !is_first_) return;
+  try {
+    server_.emplace(options_, Log(log_of_metrics));
+  } catch (const Error& error) {
+    // With etcd, this launcher may replace one whose heir runs on the same machine.
+    if (error.code() != ErrorCode::kIo || !is_etcd(plan.assignment.rendezvous)) throw;
+    port_taken_ = error;
+  }
+}
+
+void LauncherMetrics::begin(JobServices& services) {
+  if (port_taken_ && services.seat().node == 0) throw Error(*port_taken_);
+  if (is_first_) take_over(services);
+}
+
+void LauncherMetrics::take_over(JobServices& services) {
+  if (options_.listen.empty() || watch_ || services.store_client() == nullptr) return;
+  watch_.emplace(services.job(), "launched").follow(*services.store_client());
+  if (server_) return server_->serve(*watch_);
+  starting_ = std::jthread([this](const std::stop_token& stop) {
+    constexpr int kWarnAtAttempt = 25;
+    for (int attempt = 1; serve::sleep_unless_stopped(std::chrono::milliseconds(200), stop); ++attempt) {
+      try {
+        return server_.emplace(options_, Log(log_of_metrics)).serve(*watch_);
+      } catch (const std::exception& error) {
+        if (attempt == kWarnAtAttempt)
+          log_of_metrics(LogLevel::kWarning,
+                         std::string("this launcher cannot serve the metrics yet: ") + error.what());
+      }
+    }
+  });
+}
+
+void LauncherMetrics::stop() noexcept {
+  starting_ = {};
+  server_.reset();
+  watch_.reset();
+}
+
+}  // namespace concerto

@@ -1,0 +1,53 @@
+// Keeps the history of a run in one process up to date, for its metrics and its page.
+#pragma once
+
+#include <cstdint>
+#include <thread>
+
+#include "cluster/run/progress_reporter.hpp"
+
+namespace concerto {
+
+class LocalProgress {
+ public:
+  /// Training begins now. `watch` and `snapshots`, which may be null, must outlive this.
+  LocalProgress(monitor::JobWatch& watch, std::uint32_t epochs, std::uint64_t interactions,
+                const RunSnapshots* snapshots)
+      : watch_(watch), snapshots_(snapshots), meter_(epochs, interactions) {
+    watch.with([](monitor::JobHistory& history) { history.set_stage("training"); });
+    report();
+    thread_ = std::jthread([this](const std::stop_token& stop) {
+      meter_.report_until(stop, std::chrono::milliseconds(100), [this] { report(); });
+    });
+  }
+  ~LocalProgress() {
+    thread_ = {};
+    report();
+  }
+  LocalProgress(const LocalProgress&) = delete;
+  LocalProgress& operator=(const LocalProgress&) = delete;
+
+  void finished(const EpochRecord& record) {
+    meter_.computed(record.seconds + record.eval_seconds);
+    meter_.finished_epoch(point_of(record));
+  }
+
+ private:
+  void report() noexcept {
+    try {
+      monitor::WorkerProgress progress = meter_.take();
+      complete_progress(progress, snapshots_, began_);
+      watch_.with([&](monitor::JobHistory& history) { history.take(std::move(progress)); });
+    } catch (const std::exception&) {  // Memory may be short, and training matters more.
+      return;
+    }
+  }
+
+  monitor::JobWatch& watch_;
+  const RunSnapshots* snapshots_;
+  monitor::WorkerMeter meter_;
+  double began_ = monitor::seconds_since_1970();
+  std::jthread thread_;
+};
+
+}  // namespace concerto

@@ -1,0 +1,57 @@
+// Tells the job's store how this worker is getting on, for `job status`, the metrics and the page.
+#pragma once
+
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <thread>
+
+#include "concerto/train/trainer.hpp"
+
+#include "cluster/control/dial/dial_position.hpp"
+#include "cluster/membership/group.hpp"
+#include "cluster/rendezvous/ranked_inputs.hpp"
+#include "monitor/job_watch.hpp"
+#include "monitor/worker_meter.hpp"
+
+namespace concerto {
+
+class RunSnapshots;
+
+[[nodiscard]] monitor::EpochPoint point_of(const EpochRecord& record);
+
+/// Adds what a meter does not know about this process. `began` is when training began, and `snapshots` may be null.
+void complete_progress(monitor::WorkerProgress& progress, const RunSnapshots* snapshots, double began);
+
+/// A report that the store does not take is not repeated, because the next one follows within seconds.
+class ProgressReporter {
+ public:
+  ProgressReporter(Store& store, const RankedInputs& inputs);
+
+  [[nodiscard]] monitor::WorkerMeter& meter() noexcept { return meter_; }
+  /// Reports for as long as the result lives, which must not outlive `group`. `dial` is the setting at the start.
+  [[nodiscard]] std::shared_ptr<void> start(const Group& group, const DialSetting& dial, bool is_synchronous);
+  /// Makes a last report before the page is written. Does nothing if there is no page.
+  void flush();
+  /// Null unless the run has a page and this worker has been the first member.
+  [[nodiscard]] monitor::JobWatch* watch();
+
+ private:
+  [[nodiscard]] std::optional<monitor::WorkerProgress> next_report();
+  void report();
+
+  Store& store_;
+  RankedInputs inputs_;
+  monitor::WorkerMeter meter_;
+  double began_ = monitor::seconds_since_1970();
+  std::mutex writing_;
+  std::mutex mutex_;  // guards the rest
+  const Group* group_ = nullptr;
+  DialPosition dial_;
+  std::uint32_t followed_ = 0;  ///< the last membership view that `dial_` knows
+  bool is_synchronous_ = true;
+  std::optional<monitor::JobWatch> watch_;
+  std::jthread thread_;
+};
+
+}  // namespace concerto

@@ -1,0 +1,12 @@
+// The state of a run as metrics for Prometheus. docs/monitoring.md lists them.
+#pragma once
+
+#include "monitor/job_history.hpp"
+#include "serve/http/prometheus_text.hpp"
+
+namespace concerto::monitor {
+
+/// `now` is in seconds since 1970. A value that is not known yet has no series.
+void write_metrics(const JobState& state, double now, serve::PrometheusText& text);
+
+}  // namespace concerto::monitor
