@@ -4,8 +4,8 @@ kind: Job
 metadata:
   name: concerto-train
 spec:
-  # A lost pod is replaced and rejoins the run. If the run fails, for example because pod 0 is lost, all pods fail and
-  # the run starts again. The first matching rule applies. Exit statuses that match no rule count towards backoffLimit:
+  # A lost or drained pod is replaced and rejoins the run. If the run fails, for example because pod 0 is lost, all
+  # pods fail and the run resumes. The first matching rule applies. Other exit statuses count towards backoffLimit:
   # 1 (lost peer or disk), 4, 130 and 143 (stopped by a signal such as SIGTERM), and 137 (killed).
   podFailurePolicy:
     rules:

@@ -13,10 +13,11 @@ spec:
         - name: launcher
           # Nodes cache images by tag, so give every new image a new tag.
           imagePullPolicy: IfNotPresent
-          # Without --fail-on-sigterm, an eviction may mark the Job as complete with a partly trained model.
+          # --leave-on-sigterm lets the other pods continue when a node is drained. If they cannot, the Job retries,
+          # and --auto-resume continues from the last checkpoint. Set output.snapshots in run.toml for that.
           # With --min-ranks, the other pods do not restart a lost pod's workers while waiting for its replacement.
-          command: ["concerto-launch", "--nproc-per-node", "2", "--grace", "60", "--fail-on-sigterm",
-                    "--", "concerto", "train", "run.toml"]
+          command: ["concerto-launch", "--nproc-per-node", "2", "--grace", "60", "--leave-on-sigterm",
+                    "--", "concerto", "train", "run.toml", "--auto-resume"]
           # Keep requests equal to limits: the slowest worker sets the pace, and running out of memory ends the run.
           resources:
             requests:

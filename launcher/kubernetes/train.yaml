@@ -49,7 +49,8 @@ spec:
           image: concerto:latest
           workingDir: /data
           terminationMessagePolicy: FallbackToLogsOnError
-          command: ["concerto-launch", "--nproc-per-node", "8", "--grace", "60", "--", "concerto", "train", "/data/run.toml"]
+          command: ["concerto-launch", "--nproc-per-node", "8", "--grace", "60", "--leave-on-sigterm",
+                    "--", "concerto", "train", "/data/run.toml", "--auto-resume"]
           env:
             - name: CONCERTO_JOB
               value: concerto-train

@@ -22,7 +22,7 @@
 # Only a minimum. --cpus-per-task would also be a maximum, and would conflict with --exclusive and --cpus-per-gpu.
 #SBATCH --mincpus=2
 #SBATCH --output=%x-%j.log
-# A requeued job starts again and appends to the log of its earlier attempts.
+# A requeued job resumes from its last checkpoint, if output.snapshots is set, and appends to the log of its earlier attempts.
 #SBATCH --open-mode=append
 # Send SIGTERM two minutes before the time limit, so that the workers can save the last complete epoch.
 #SBATCH --signal=TERM@120
@@ -37,6 +37,9 @@ if [ "${SLURM_CPUS_PER_TASK:-$SLURM_CPUS_ON_NODE}" -lt "$ranks" ]; then
   echo "warning: a node has fewer CPUs than its $ranks workers; pass --cpus-per-task=$ranks or more to sbatch" >&2
 fi
 
+# This is `concerto train --auto-resume`, also if PROGRAM is a script that calls it.
+export CONCERTO_AUTO_RESUME=${CONCERTO_AUTO_RESUME:-1}
+
 read -ra options <<<"${LAUNCH_OPTIONS:-}"
 # --cpus-per-task: since Slurm 22.05, srun does not inherit this from the job and may bind a launcher to one CPU.
 # --kill-on-bad-exit: if a task fails, Slurm stops the other tasks, even unresponsive ones.
@@ -45,7 +48,7 @@ step=(srun --ntasks-per-node=1 --kill-on-bad-exit=1 --no-kill
   ${SLURM_CPUS_PER_TASK:+"--cpus-per-task=$SLURM_CPUS_PER_TASK"})
 # --join-file: each attempt of the job uses a new file, because a failed node leaves the old file behind.
 life=$SLURM_JOB_ID-${SLURM_RESTART_COUNT:-0}
-launcher=(concerto-launch --nproc-per-node "$ranks" --log-dir "logs/$SLURM_JOB_ID"
+launcher=(concerto-launch --nproc-per-node "$ranks" --log-dir "logs/$SLURM_JOB_ID" --leave-on-sigterm
   --join-file "$SLURM_SUBMIT_DIR/.concerto-join-$life" "${options[@]}" -- "$@")
 
 # Hide the failure of a killed or disconnected launcher from Slurm; the other launchers decide if the job continues.

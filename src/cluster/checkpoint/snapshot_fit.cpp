@@ -1,6 +1,7 @@
 // Comparing a snapshot with a run (see snapshot_fit.hpp).
 #include "cluster/checkpoint/snapshot_fit.hpp"
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstddef>
@@ -66,7 +67,9 @@ void require_own_snapshots(const OutputConfig& output, bool resumes) {
     throw Error(ErrorCode::kBadInput,
                 "output.snapshots is not set; set it to the directory of the checkpoints to resume from", "--resume");
   }
-  if (resumes || output.snapshots.empty() || list_snapshots(output.snapshots).empty()) return;
+  if (resumes || output.snapshots.empty() ||
+      std::ranges::all_of(list_snapshots(output.snapshots), &SnapshotEntry::is_set_aside))
+    return;
   throw Error(ErrorCode::kBadInput,
               output.snapshots +
                   " contains checkpoints of an earlier run; pass --resume to continue that run, or remove the "

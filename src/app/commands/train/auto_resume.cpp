@@ -49,6 +49,7 @@ void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOu
   const OutputConfig& output = run.config.output;
   const std::vector<SnapshotEntry> entries = list_snapshots(output.snapshots);
   const auto first = std::ranges::find(entries, false, &SnapshotEntry::is_set_aside);
+  run.resumes = false;
   if (first == entries.end()) return;
   const SnapshotFolder folder(output.snapshots, output.snapshot_keep, log);
   std::optional<Snapshot> newest;
@@ -64,7 +65,8 @@ void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOu
     return clear_snapshots(folder, "");
   }
   const std::string why = newest ? why_not_continue(run, train, validation, *newest) : "all checkpoints are damaged";
-  if (newest && why.empty()) return run.continue_from(newest->head.config);
+  run.resumes = why.empty();
+  if (newest && run.resumes) return run.continue_from(newest->head.config);
   const std::string spared = newest ? newest->path.filename().string() : first->name;
   log.warn(
       fmt::format("starting a new run instead of the unfinished one in {}, because {}; its checkpoint {} is set aside",

@@ -20,7 +20,7 @@ struct TrainRun : TrainingSetup {
   StopSignals& signals;
   Console& console;
   bool resumes = false;
-  bool resumes_automatically = false;  ///< implies `resumes`
+  bool resumes_automatically = false;  ///< `resumes` then holds until prepare_auto_resume has decided
   std::string page{};
   monitor::JobWatch* watch = nullptr;  ///< of one process, if it has a page or serves metrics
   Clock::time_point begin = Clock::now();

@@ -1,0 +1,83 @@
+# Alert rules for Prometheus. Add this file to rule_files, and adjust the thresholds to your schedule.
+# docs/monitoring.md describes the metrics. To test changes, run: promtool test rules alerts_test.yaml
+groups:
+  - name: concerto-training
+    rules:
+      - alert: ConcertoTrainingStalled
+        expr: >-
+          concerto_job_epoch_age_seconds > 600
+          and concerto_job_epoch_age_seconds > 5 * concerto_job_epoch_duration_seconds
+          and on (job, instance) concerto_job_info{stage="training"}
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "No epoch has ended for {{ $value | humanizeDuration }}."
+      - alert: ConcertoWorkerSlow
+        expr: concerto_worker_slowdown > 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: >-
+            Rank {{ $labels.rank }} on {{ $labels.host }} takes {{ $value | humanize }} times as long as the others.
+      - alert: ConcertoWorkersLost
+        expr: increase(concerto_job_changes_total{change="lost"}[30m]) > 2.5
+        labels: {severity: warning}
+        annotations:
+          summary: "The job has lost three or more workers in 30 minutes."
+      - alert: ConcertoCheckpointOld
+        expr: concerto_job_checkpoint_age_seconds > 3600
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The last checkpoint is more than an hour old."
+      - alert: ConcertoReplicasDiverge
+        expr: concerto_job_consistency_index < 0.9
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "The consistency index is {{ $value | printf `%.2g` }}. Consider a stronger consistency level."
+  - name: concerto-serving
+    rules:
+      - alert: ConcertoServerNotReady
+        expr: concerto_ready == 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "The server cannot answer requests. /readyz gives the reason."
+      - alert: ConcertoServerStale
+        expr: concerto_source_up == 0 and concerto_ready == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The server cannot load the latest model or exclusions. See its log."
+      - alert: ConcertoServerErrors
+        expr: >-
+          sum without (path, code) (rate(concerto_requests_total{code=~"5..", path!~"/health|/readyz"}[5m]))
+          / sum without (path, code) (rate(concerto_requests_total{path!~"/health|/readyz|/livez|/metrics"}[5m])) > 0.01
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "More than 1 % of the requests fail."
+      - alert: ConcertoModelOld
+        expr: concerto_model_age_seconds > 2 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The served model was trained more than two days ago."
+      - alert: ConcertoManyFallbacks
+        expr: rate(concerto_fallbacks_total[15m]) / rate(concerto_recommendations_total[15m]) > 0.5
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Most lists consist of popular items, because the model does not know the users."
+  - name: concerto-credentials
+    rules:
+      - alert: ConcertoTokenExpires
+        expr: concerto_token_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The token {{ $labels.name }} expires within 14 days. Replace and revoke it."
+      - alert: ConcertoCertificateExpires
+        expr: concerto_certificate_expiry_timestamp_seconds - time() < 14 * 86400
+        labels: {severity: warning}
+        annotations:
+          summary: "The TLS certificate expires within 14 days."

@@ -1,0 +1,100 @@
+# Each rule must fire for the instance "bad", and not for the instance "good".
+rule_files: [alerts.yaml]
+tests:
+  - interval: 1m
+    input_series:
+      - {series: 'concerto_ready{instance="bad"}', values: 1x40}
+      - {series: 'concerto_ready{instance="down"}', values: 0x40}
+      - {series: 'concerto_job_epoch_age_seconds{instance="bad"}', values: 0+60x40}
+      - {series: 'concerto_job_epoch_age_seconds{instance="good"}', values: 0+60x40}
+      - {series: 'concerto_job_epoch_duration_seconds{instance="bad"}', values: 30x40}
+      - {series: 'concerto_job_epoch_duration_seconds{instance="good"}', values: 900x40}
+      - {series: 'concerto_job_info{instance="bad",stage="training"}', values: 1x40}
+      - {series: 'concerto_job_info{instance="good",stage="training"}', values: 1x40}
+      - {series: 'concerto_worker_slowdown{instance="bad",rank="2",host="node2"}', values: 3x40}
+      - {series: 'concerto_worker_slowdown{instance="good",rank="2",host="node2"}', values: 3x5 1.1x35}
+      - {series: 'concerto_job_changes_total{instance="bad",change="lost"}', values: 0x10 1 2 3x28}
+      - {series: 'concerto_job_changes_total{instance="good",change="lost"}', values: 0x10 1x30}
+      - {series: 'concerto_job_checkpoint_age_seconds{instance="bad"}', values: 3000+60x40}
+      - {series: 'concerto_job_checkpoint_age_seconds{instance="good"}', values: 600x40}
+      - {series: 'concerto_job_consistency_index{instance="bad"}', values: 0.8x40}
+      - {series: 'concerto_job_consistency_index{instance="good"}', values: 0.5x5 0.99x35}
+      - {series: 'concerto_ready{instance="good"}', values: 0x3 1x37}
+      - {series: 'concerto_source_up{instance="bad"}', values: 0x40}
+      - {series: 'concerto_source_up{instance="good"}', values: 1x40}
+      - {series: 'concerto_requests_total{instance="bad",path="/recommend",code="200"}', values: 0+90x40}
+      - {series: 'concerto_requests_total{instance="good",path="/recommend",code="200"}', values: 0+1000x40}
+      - {series: 'concerto_requests_total{instance="bad",path="/recommend",code="500"}', values: 0+10x40}
+      - {series: 'concerto_requests_total{instance="good",path="/recommend",code="500"}', values: 0+1x40}
+      - {series: 'concerto_requests_total{instance="good",path="/readyz",code="503"}', values: 0+30x40}
+      - {series: 'concerto_model_age_seconds{instance="bad"}', values: 200000x40}
+      - {series: 'concerto_model_age_seconds{instance="good"}', values: 90000x40}
+      - {series: 'concerto_fallbacks_total{instance="bad"}', values: 0+80x40}
+      - {series: 'concerto_fallbacks_total{instance="good"}', values: 0+10x40}
+      - {series: 'concerto_recommendations_total{instance="bad"}', values: 0+90x40}
+      - {series: 'concerto_recommendations_total{instance="good"}', values: 0+1000x40}
+      - {series: 'concerto_token_expiry_timestamp_seconds{instance="bad",name="shop",role="reader"}', values: 86400x40}
+      - {series: 'concerto_token_expiry_timestamp_seconds{instance="good",name="shop",role="reader"}', values: 8640000x40}
+      - {series: 'concerto_certificate_expiry_timestamp_seconds{instance="bad"}', values: 86400x40}
+      - {series: 'concerto_certificate_expiry_timestamp_seconds{instance="good"}', values: 8640000x40}
+    alert_rule_test:
+      - alertname: ConcertoTrainingStalled
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations: {summary: "No epoch has ended for 30m 0s."}
+      - alertname: ConcertoWorkerSlow
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, rank: "2", host: node2}
+            exp_annotations: {summary: "Rank 2 on node2 takes 3 times as long as the others."}
+      - alertname: ConcertoWorkersLost
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, change: lost}
+            exp_annotations: {summary: "The job has lost three or more workers in 30 minutes."}
+      - alertname: ConcertoCheckpointOld
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "The last checkpoint is more than an hour old."}
+      - alertname: ConcertoReplicasDiverge
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "The consistency index is 0.8. Consider a stronger consistency level."}
+      - alertname: ConcertoServerNotReady
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: down, severity: critical}
+            exp_annotations: {summary: "The server cannot answer requests. /readyz gives the reason."}
+      - alertname: ConcertoServerStale
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "The server cannot load the latest model or exclusions. See its log."}
+      - alertname: ConcertoServerErrors
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations: {summary: "More than 1 % of the requests fail."}
+      - alertname: ConcertoModelOld
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "The served model was trained more than two days ago."}
+      - alertname: ConcertoManyFallbacks
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "Most lists consist of popular items, because the model does not know the users."}
+      - alertname: ConcertoTokenExpires
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning, name: shop, role: reader}
+            exp_annotations: {summary: "The token shop expires within 14 days. Replace and revoke it."}
+      - alertname: ConcertoCertificateExpires
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: warning}
+            exp_annotations: {summary: "The TLS certificate expires within 14 days."}
