@@ -67,7 +67,13 @@ bool JobRecovery::has_local(Local::State state) const {
 
 bool JobRecovery::is_closing() const {
   return view_.is_past_training() || has_member_finished_ || supervisor_->is_stopping() ||
-         (!view_.has_begun() && supervisor_->have_founders_ended());
+         (!view_.has_begun() && is_deserted_);
+}
+
+/// A launcher may learn that all founders have ended before it has read that their replacements are training.
+void JobRecovery::note_desertion(Tick now) {
+  if (is_deserted_ || view_.has_begun() || !supervisor_->have_founders_ended()) return;
+  is_deserted_ = options_.node < options_.policy.nodes || has_read(desertion_reading_, now);
 }
 
 bool JobRecovery::is_due(Tick when, Tick now) {
@@ -183,10 +189,13 @@ bool JobRecovery::is_over(const Reading& reading, Tick now) {
   return reading.ticket <= read_ || supervisor_->is_store_away() || is_due(reading.since + kReadingPatience, now);
 }
 
+bool JobRecovery::has_read(std::optional<Reading>& reading, Tick now) {
+  if (!reading) reading = begin_reading(now);
+  return is_over(*reading, now);
+}
+
 bool JobRecovery::knows_last_members(Tick now) {
-  if (view_.is_past_training()) return true;
-  if (!closing_reading_) closing_reading_ = begin_reading(now);
-  return is_over(*closing_reading_, now);
+  return view_.is_past_training() || has_read(closing_reading_, now);
 }
 
 void JobRecovery::open_case(Case one, Tick now) {
@@ -215,6 +224,7 @@ void JobRecovery::tick(Tick now) {
                                            "and the job has continued without it; use --join to rejoin"),
                           now);
   }
+  note_desertion(now);
   if (held_signal_ != 0 && knows_last_members(now)) heed_signal(std::exchange(held_signal_, 0), now);
   judge_cases(now);
   follow_nodes(now);

@@ -128,6 +128,8 @@ class JobRecovery {
   [[nodiscard]] Reading begin_reading(Tick now);
   /// Answered, or not worth more waiting.
   [[nodiscard]] bool is_over(const Reading& reading, Tick now);
+  /// Whether the store has been read since the first call with this `reading`.
+  [[nodiscard]] bool has_read(std::optional<Reading>& reading, Tick now);
   /// Whether the store has been read since the job began to close: a life may have joined just before.
   [[nodiscard]] bool knows_last_members(Tick now);
   void open_case(Case one, Tick now);
@@ -141,6 +143,7 @@ class JobRecovery {
   void heed_signal(int number, Tick now);
   void leave_run(Tick now);
   void relay_stop();
+  void note_desertion(Tick now);
   void end_outsiders(Tick now);
   void end_stuck_lives(Tick now);
   /// Empty where it is not stuck, or is the members' to judge.
@@ -202,6 +205,9 @@ class JobRecovery {
   };
   std::optional<Leave> leave_;
   bool has_member_finished_ = false;
+  bool is_deserted_ = false;  ///< all founders have ended, and no run had begun
+  std::optional<Reading> desertion_reading_;
+  std::optional<Reading> room_reading_;
   bool has_inherited_ = false;
 };
 

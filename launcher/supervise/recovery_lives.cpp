@@ -167,6 +167,7 @@ void JobRecovery::enter(Tick now) {
               fmt::format("joining the job as rank {}", free.front()));
       return;
     }
+    if (!has_read(room_reading_, now)) return;  // Ranks may have left that this launcher does not know of yet.
     const std::string why =
         fmt::format("the job has room for {} more worker{}, not {}, because it was started with --max-ranks {}",
                     free.size(), free.size() == 1 ? "" : "s", options_.entries, options_.policy.max_ranks);

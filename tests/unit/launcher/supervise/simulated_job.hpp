@@ -51,8 +51,8 @@ class SimulatedJob {
   };
 
   /// Its ranks have met, and not yet joined. No launcher serves the store.
-  explicit SimulatedJob(const JobPolicy& policy, std::uint64_t seed = 1, std::uint32_t slots = 100)
-      : policy_(policy), random_(seed), slots_(slots) {
+  explicit SimulatedJob(const JobPolicy& policy, std::uint64_t seed = 1, std::uint32_t slots = 100, bool drains = false)
+      : policy_(policy), random_(seed), slots_(slots), drains_(drains) {
     for (std::uint32_t node = 0; node < policy.nodes; ++node) add_launcher(0);
     for (Rank rank = 0; rank < policy.world_size(); ++rank) roster.members.push_back({.rank = rank, .incarnation = 1});
     write(run_keys::roster(1), encode_roster(roster));
@@ -64,11 +64,16 @@ class SimulatedJob {
     SupervisorOptions supervising;
     supervising.node = node;
     supervising.nodes = policy_.nodes;
+    supervising.fails_on_sigterm = drains_;
     for (Rank i = 0; entries == 0 && i < policy_.ranks_per_node; ++i) {
       supervising.ranks.push_back(node * policy_.ranks_per_node + i);
     }
-    const RecoveryOptions recovering{
-        .policy = policy_, .node = node, .entries = entries, .is_successor = is_successor, .slots = slots_};
+    const RecoveryOptions recovering{.policy = policy_,
+                                     .node = node,
+                                     .entries = entries,
+                                     .is_successor = is_successor,
+                                     .leaves_on_sigterm = drains_,
+                                     .slots = slots_};
     launchers.emplace_back(supervising, recovering, now).supervisor.gather(now);
     words_.emplace_back([this, node](SimulatedLauncher& to) { to.supervisor.node_joined(node, "host", now); });
   }
@@ -166,9 +171,24 @@ class SimulatedJob {
       const LifeId life{member.rank, member.incarnation};
       if (roster.members.size() > 1 && is_dead(life)) change(RosterChange::kLost, life);
     }
+    if (drains_ && roster.stage == RunStage::kTraining) serve_a_leave();
     for (const LifeId& life : others) {
       const bool is_welcome = admits && roster.stage == RunStage::kTraining && !roster.index_of(life.first);
       if (is_welcome && !is_dead(life) && applicants_.erase(life) > 0) change(RosterChange::kJoined, life);
+    }
+  }
+
+  /// One at a time, as the first member does.
+  void serve_a_leave() {
+    for (const RosterMember& member : std::vector(roster.members)) {
+      const std::string wish = "leave " + std::to_string(member.rank) + " " + std::to_string(member.incarnation);
+      for (const auto& [key, value] : store) {
+        if (value != wish || !served_.insert(key).second) continue;
+        if (roster.members.size() <= std::max<std::size_t>(policy_.min_ranks, 1))
+          return write(run_keys::answer(key.substr(run_keys::kRequests.size())), "too few would remain");
+        change(RosterChange::kLeft, {member.rank, member.incarnation});
+        return end_process(member.rank, {});
+      }
     }
   }
 
@@ -239,6 +259,8 @@ class SimulatedJob {
   JobPolicy policy_;
   Random random_;
   std::uint32_t slots_;
+  bool drains_;  ///< launchers have --leave-on-sigterm, and the run serves their requests
+  std::set<std::string> served_;
   std::vector<std::string> history_;
   std::vector<std::function<void(SimulatedLauncher&)>> words_;
   std::set<LifeId> applicants_;
