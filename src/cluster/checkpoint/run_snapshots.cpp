@@ -201,4 +201,9 @@ void RunSnapshots::wait() {
   }
 }
 
+void RunSnapshots::complete_together(RankSteps& steps) {
+  steps.work_together([this] { wait(); });
+  if (place_ == 0) wait();
+}
+
 }  // namespace concerto

@@ -98,6 +98,8 @@ class RunSnapshots final : public StateTaker {
 
   /// Until this process's parts are durable.
   void wait();
+  /// By all members: until what they have taken is a whole snapshot. The errors of `steps`.
+  void complete_together(RankSteps& steps);
   /// Of the first process, once all others have waited: finishes what they have written.
   [[nodiscard]] SnapshotFacts finish();
 

@@ -252,6 +252,14 @@ StrongTraining::Ending StrongTraining::drive(const ConnectedRoster& formation, c
         fmt::format("; replicas of users go to {} of the other workers after each epoch", run.successors->size());
   }
   if (outcome.failure) return Ending::kInterrupted;
+  if (hooks.snapshots != nullptr && standing.phase != Standing::Phase::kOver) {
+    // A later formation would drop the checkpoint of a stop, and has no further epoch in which to write one.
+    const Standing last = trainer_->standing();
+    if (last.phase == Standing::Phase::kOver && last.epoch < setup_.options.epochs) {
+      RankSteps steps(formation.communicator, roster.formed, Purpose::kSnapshots);
+      hooks.snapshots->complete_together(steps);
+    }
+  }
   return outcome.is_adjourned ? Ending::kAdjourned : Ending::kFinished;
 }
 
