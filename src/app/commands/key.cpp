@@ -85,23 +85,34 @@ void show_keys(const std::string& path, Console& console) {
   for (const auto& [keys, count] : counts) console.out << fmt::format("{}: {} {}\n", path, files_in_words(count), keys);
 }
 
-/// Holds the directories of some files, and throws if a run uses one of them.
+/// Holds directories, and throws if a run uses one of them.
 class UnusedDirectories {
  public:
-  /// A file may be in a version of a model, or in one checkpoint of several, so the directories above it count too.
-  void add(const std::filesystem::path& file) {
-    constexpr int kLevels = 3;
-    std::filesystem::path directory = std::filesystem::canonical(file);
-    for (int level = 0; level < kLevels && directory.has_relative_path(); ++level) {
-      directory = directory.parent_path();
-      const bool has_lock = level == 1 && !list_snapshots(directory).empty();
-      const bool is_relevant = level == 0 || has_lock || (level == 2 && has_versions(directory));
-      if (is_relevant && seen_.insert(directory).second) hold(directory, has_lock);
+  /// `path` may be one checkpoint of several, or a version of a model, so the directories above it count too.
+  void add(const std::filesystem::path& path) {
+    const std::filesystem::path directory = std::filesystem::canonical(path);
+    const std::filesystem::path parent = directory.parent_path();
+    if (!list_snapshots(parent).empty()) hold(parent, true);
+    for (const std::filesystem::path& above : {parent, parent.parent_path()}) {
+      if (has_versions(above)) hold(above, false);
     }
+    add_tree(directory);
   }
 
  private:
+  /// From the top, because a run adds and removes what is inside its directories.
+  void add_tree(const std::filesystem::path& directory) {
+    const bool has_checkpoints = !list_snapshots(directory).empty();
+    hold(directory, has_checkpoints);
+    if (has_checkpoints) return;
+    for (const std::filesystem::directory_entry& entry : std::filesystem::directory_iterator(directory)) {
+      const bool is_hidden = entry.path().filename().native().starts_with('.');
+      if (entry.is_directory() && !entry.is_symlink() && !is_hidden) add_tree(entry.path());
+    }
+  }
+
   void hold(const std::filesystem::path& directory, bool has_lock) {
+    if (!seen_.insert(directory).second) return;
     const bool is_free = has_lock ? locks_.emplace_back(FolderLock::take(directory)).has_value()
                                   : uses_.emplace_back(storage::DirectoryInUse::exclusively(directory)).has_value();
     if (is_free) return;
@@ -118,9 +129,11 @@ class UnusedDirectories {
 void change_keys(const KeyArguments& arguments, Console& console) {
   const SharedKey key = AtRestKey::read(arguments.to);
   std::vector<std::filesystem::path> encrypted;
+  UnusedDirectories unused;
   for (const std::string& path : arguments.paths) {
     storage::require_local(path, "keys cannot be changed",
                            "download the directory, change its key, and upload it again");
+    if (storage::is_folder(path)) unused.add(path);
     std::vector<std::filesystem::path> files = stored_files_under(path);
     std::erase_if(files, [](const std::filesystem::path& file) { return !is_encrypted(file); });
     if (files.empty()) {
@@ -131,8 +144,6 @@ void change_keys(const KeyArguments& arguments, Console& console) {
     warn_of_plain_files(path, console.log);
     encrypted.insert(encrypted.end(), files.begin(), files.end());
   }
-  UnusedDirectories unused;
-  for (const std::filesystem::path& file : encrypted) unused.add(file);
   change_key(encrypted, *key);
   console.begin_summary();
   if (!console.is_quiet)
