@@ -155,8 +155,8 @@ concerto_test(library unit/library concerto_library)
 add_executable(library_front_end support/library_front_end/main.cpp)
 target_compile_options(library_front_end PRIVATE -O0)
 target_link_libraries(library_front_end PRIVATE concerto_flags concerto_library nlohmann_json::nlohmann_json)
-concerto_test(serve unit/serve concerto_serve concerto_runtime concerto_recommend concerto_setup concerto_config concerto_comm
-  concerto_kernels_cpu concerto_model concerto_data)
+concerto_test(serve "unit/serve;unit/monitor" concerto_monitor concerto_http concerto_node concerto_serve
+  concerto_runtime concerto_recommend concerto_setup concerto_config concerto_comm concerto_kernels_cpu concerto_model concerto_data)
 list(TRANSFORM transports PREPEND unit/comm/ OUTPUT_VARIABLE transport_tests)
 concerto_test(comm "unit/comm;EXCEPT;${transport_tests}" concerto_comm)
 

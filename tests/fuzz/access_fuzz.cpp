@@ -11,6 +11,7 @@
 #include "concerto/comm/roles.hpp"
 
 #include "cluster/reads/read_messages.hpp"
+#include "monitor/progress.hpp"
 #include "serve/access/tokens.hpp"
 
 namespace {
@@ -48,6 +49,8 @@ void check_reads(std::span<const std::byte> bytes) try {
     must(encode_read(*question).payload == payload);
   if (const auto answer = parse_read_answer({encode_read(ReadAnswer{}).type, 0, payload}))
     must(encode_read(*answer).payload == payload);
+  if (const auto progress = monitor::parse_progress({reinterpret_cast<const char*>(bytes.data()), bytes.size()}))
+    must(monitor::parse_progress(monitor::encode_progress(*progress)).has_value());
   (void)parse_description(bytes);
 } catch (const Error& error) {
   must(error.code() == ErrorCode::kCorrupt || error.code() == ErrorCode::kUnsupported);

@@ -102,15 +102,17 @@ class ContainerTest(ImageTest):
         self.assert_is_of_the_reported_epoch("model")
         self.assert_nothing_is_left()
 
-    def test_a_container_is_stopped(self):
+    def test_a_stopped_container_leaves_and_the_first_one_stops_the_job(self):
         self.podman.output(*self.one(*TRAIN, "--set", "solver.epochs=1"))
         older = self.files_of("model")
         finish = self.follow(self.podman.start(*self.job("--", *TRAIN, *ENDLESS)))
-        self.podman.run("podman", "stop", "job-1")
+        self.podman.output("podman", "stop", "job-1")
+        self.podman.output("podman", "stop", "job-0")
         status, said = finish()
         self.assertEqual((status, said.splitlines()[-1]),
-                         (4, "run-job: error: container job-1 (ranks 2 to 3) was stopped by SIGTERM; the old model is "
+                         (4, "run-job: error: container job-0 (ranks 0 to 1) was stopped by SIGTERM; the old model is "
                              f"unchanged, and the last complete epoch is saved in {self.scratch}/model.partial"), said)
+        self.assertEqual(self.report()["membership"]["ranks_left"], 2)
         self.assertTrue(self.files_of("model") == older)
         self.assert_is_of_the_reported_epoch("model.partial")
 

@@ -1,10 +1,17 @@
 #!/usr/bin/env python3
 """The job files of launcher/: the Kubernetes description holds together and gives the launcher what it needs; the
 Containerfile names what is there."""
+import contextlib
+import http.client
+import json
 import re
+import shutil
+import ssl
+import subprocess
 import unittest
 
-from launching import SOURCE, LaunchingTest, clean_environment
+from launching import PROGRAM, SOURCE, LaunchingTest, clean_environment
+from training_jobs import TrainingJobsTest
 
 try:
     import yaml
@@ -64,6 +71,29 @@ class KubernetesTest(LaunchingTest):
             self.assertIn(f"job         {self.variables['CONCERTO_JOB']}\n", finished.stdout)
             self.assertIn(f"join file   {self.variables['CONCERTO_JOIN_FILE']}\n", finished.stdout)
             self.assertIn(f"rendezvous  {self.variables['CONCERTO_RENDEZVOUS']}\n", finished.stdout)
+
+
+@unittest.skipIf(yaml is None or not shutil.which("openssl"), "SKIPPED: the Deployment needs python3-yaml and openssl")
+class DeploymentTest(TrainingJobsTest):
+    def test_its_command_serves_and_its_probes_succeed(self):
+        *_, deployment = yaml.safe_load_all((SOURCE / "launcher/kubernetes/serve/deployment.yaml").read_text())
+        (container,) = deployment["spec"]["template"]["spec"]["containers"]
+        command = " ".join(container["command"][1:]).replace(f"0.0.0.0:{container['ports'][0]['containerPort']}", "127.0.0.1:0")
+        for mount in container["volumeMounts"]:
+            command = command.replace(mount["mountPath"] + "/", "./")
+        self.train(0, "solver.epochs=1", "output.model=my.model")
+        self.call(PROGRAM, "token", "new", "tokens", "shop")
+        self.call("openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=shop", "-keyout", "tls.key",
+                  "-out", "tls.crt")
+        server = subprocess.Popen([PROGRAM, *command.split()], cwd=self.scratch, stdout=subprocess.PIPE)
+        self.addCleanup(self.end, server)
+        port = int(json.loads(server.stdout.readline())["url"].rpartition(":")[2])
+        unverified = ssl.create_default_context()  # as the kubelet probes
+        unverified.check_hostname, unverified.verify_mode = False, ssl.CERT_NONE
+        for probe in ("livenessProbe", "readinessProbe"):
+            with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", port, context=unverified)) as connection:
+                connection.request("GET", container[probe]["httpGet"]["path"], headers={"Host": "pod:8443"})
+                self.assertEqual(connection.getresponse().status, 200)
 
 
 class ContainerTest(unittest.TestCase):

@@ -36,8 +36,9 @@ class DescriptionTest(TrainingTest):
         path = self.scratch / "all.yaml"
         path.write_text(rendered())
         versions = [f"--kubernetes-version=1.{minor}" for minor in range(29, 38)]
-        said = tool("kubernetes-validate", "--strict", *versions, path, FILES / "train.yaml")
-        self.assertEqual(said.count(" passed for resource "), 4 * len(versions), said)
+        said = tool("kubernetes-validate", "--strict", *versions, path, FILES / "train.yaml",
+                    FILES / "serve/deployment.yaml")
+        self.assertEqual(said.count(" passed for resource "), 7 * len(versions), said)
         path.write_text(rendered().replace("workingDir", "workDir"))
         self.assertRaises(subprocess.CalledProcessError, tool, "kubernetes-validate", "--strict", path)
 

@@ -216,7 +216,7 @@ class ServeTest(ProgramTest):
         server.answer("/health")  # an idle connection
         body = json.dumps({"user": self.users[0]}).encode()
         with socket.create_connection(("127.0.0.1", server.port), SECONDS) as client, client.makefile("rb") as lines:
-            client.sendall(b"POST /recommend HTTP/1.1\r\nExpect: 100-continue\r\n")
+            client.sendall(b"POST /recommend HTTP/1.1\r\nHost: localhost\r\nExpect: 100-continue\r\n")
             client.sendall(b"Content-Length: %d\r\n\r\n" % len(body))
             self.assertIn(b" 100 ", lines.readline())
             server.process.terminate()
@@ -293,7 +293,8 @@ class ServeTest(ProgramTest):
         server = Server(self, "m")
         self.assertIn("openapi.json", server.answer("/"))
         paths = server.answer("/openapi.json")["paths"]
-        self.assertEqual(set(paths), {"/health", "/metrics", *(query.partition("?")[0] for query in QUERIES)})
+        self.assertEqual(set(paths), {"/health", "/livez", "/readyz", "/metrics",
+                                      *(query.partition("?")[0] for query in QUERIES)})
         self.assertEqual({server.ask(path).status for path in paths}, {200, 422})
         metrics = server.answer("/metrics")
         self.assertIn('concerto_requests_total{path="/score",code="422"} 1\n', metrics)

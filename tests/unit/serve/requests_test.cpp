@@ -116,9 +116,10 @@ TEST(Http, RequestsAreTheSameHoweverTheBytesAreCut) {
 
 TEST(Http, LimitsAreKeptBeforeTheBytesAre) {
   const std::vector<std::pair<std::string, unsigned>> cases = {
-      {"POST / HTTP/1.1\r\nContent-Length: 17\r\n\r\n", 413},
-      {"POST / HTTP/1.1\r\nTransfer-Encoding: chunked\r\n\r\n11\r\n", 413},
-      {"GET /" + std::string(HttpParser::kMostHeaderBytes, 'a'), 431},
+      {"POST / HTTP/1.1\r\nHost: h\r\nContent-Length: 17\r\n\r\n", 413},
+      {"POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n11\r\n", 413},
+      {"GET /" + std::string(HttpParser::kMostHeaderBytes, 'a'), 414},
+      {"GET / HTTP/1.1\r\nA: " + std::string(HttpParser::kMostHeaderBytes, 'a'), 431},
       {"POST / HTTP/1.1\r\nContent-Length: 1\r\nContent-Length: 2\r\n\r\n", 400},
       {"\x16\x03\x01 hello\r\n\r\n", 400},
   };
