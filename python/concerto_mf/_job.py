@@ -15,7 +15,7 @@ from typing import IO, Any, cast
 from . import _engine
 from ._messages import tell
 from ._paths import absolute
-from ._programs import path_of
+from ._programs import environment, path_of
 
 OnEpoch = Callable[[dict[str, Any], int], bool]
 
@@ -34,7 +34,7 @@ class Workspace:
         self._guard = subprocess.Popen(
             [sys.executable, "-I", "-S", os.path.join(os.path.dirname(__file__), "_guard.py"), str(os.getpid()),
              tempfile.gettempdir(), _PREFIX],
-            stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True)
+            stdin=subprocess.PIPE, stdout=subprocess.PIPE, start_new_session=True, env=environment())
         self._input, self._output = cast(IO[bytes], self._guard.stdin), cast(IO[bytes], self._guard.stdout)
         self._folder = ""
         self._is_running = self.is_stopping = False

@@ -12,6 +12,11 @@ def path_of(program: str) -> str:
     return os.path.join(os.path.dirname(os.path.abspath(__file__)), "bin", program)
 
 
+def environment() -> dict[str, str]:
+    """Returns the environment for a program whose log the package reads, which it does as text."""
+    return os.environ | {"CONCERTO_LOG_FORMAT": "text"}
+
+
 def concerto() -> None:
     """Replaces this process with the `concerto` command."""
     _become("concerto")

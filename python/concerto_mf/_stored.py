@@ -9,7 +9,7 @@ from typing import Any
 
 from ._job import error_of
 from ._paths import absolute
-from ._programs import path_of
+from ._programs import environment, path_of
 
 
 def list_versions(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
@@ -61,7 +61,7 @@ def list_checkpoints(path: str | os.PathLike[str]) -> list[dict[str, Any]]:
 
 def _ask(command: str, *arguments: str) -> Any:
     done = subprocess.run([path_of("concerto"), command, "--json", "--", *arguments], capture_output=True,
-                          encoding="utf-8", errors="replace", check=False)
+                          encoding="utf-8", errors="replace", check=False, env=environment())
     if done.returncode != 0:
         raise error_of(done.stderr.strip().rpartition("\n")[2], done.returncode)
     return json.loads(done.stdout)

@@ -90,13 +90,13 @@ std::string history_json(const JobHistory& history, double now) {
 }
 
 std::string page_html(const JobHistory& history, double now, bool is_live) {
-  constexpr std::string_view kPlaceholder = "{{history}}";
+  constexpr std::string_view kDataSlot = "{{history}}";
   std::string data = is_live ? R"({"live":true,"history":)" : R"({"live":false,"history":)";
   for (const char letter : history_json(history, now)) {  // Nothing in a name may end the script element.
     letter == '<' ? data += "\\u003c" : data += letter;
   }
   std::string page(page_skeleton());
-  return page.replace(page.find(kPlaceholder), kPlaceholder.size(), data + '}');
+  return page.replace(page.find(kDataSlot), kDataSlot.size(), data + '}');
 }
 
 }  // namespace concerto::monitor

@@ -25,7 +25,7 @@ from pyspark.sql import DataFrame
 
 from .._job import error_of
 from .._messages import tell, warn
-from .._programs import path_of
+from .._programs import environment, path_of
 from ._columns import Interactions
 from ._logs import cause_in
 from ._params import EstimatorParams
@@ -87,7 +87,7 @@ def _launcher(job: _Job, node: int, address: str, gpu: str | None = None,
         try:
             process = subprocess.Popen(command, stdin=subprocess.DEVNULL, stdout=writing, stderr=writing,
                                        pass_fds=[reading], start_new_session=True, text=True,
-                                       env=os.environ | {"CONCERTO_JOIN_TOKEN": job.token})
+                                       env=environment() | {"CONCERTO_JOIN_TOKEN": job.token})
         finally:
             os.close(writing)
         try:

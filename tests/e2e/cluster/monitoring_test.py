@@ -51,9 +51,9 @@ class MonitoringTest(ElasticJobsTest):
         self.call(PROGRAM, "synth", "--users", 4000, "--items", 4000, "--entries", 80000, "--rank", 3, "--out", "text")
         for level, solver in (("strong", "als"), ("eventual", "als"), ("bounded", "sgd")):
             with self.subTest(level=level):
-                job = self.start_job(3, *SLOW, "data.train=text/train.txt", "data.test=text/test.txt", "evaluate.every=1",
-                                     f"replication.level={level}", f"solver.kind={solver}", "--page", "run.html",
-                                     options=("--metrics-listen", 0))
+                job = self.start_job(3, *SLOW, "data.train=text/train.txt", "data.test=text/test.txt",
+                                     "evaluate.every=1", f"replication.level={level}", f"solver.kind={solver}",
+                                     "--page", "run.html", options=("--metrics-listen", 0))
                 port = self.port_of(job)
 
                 def is_known(port=port):
@@ -69,7 +69,8 @@ class MonitoringTest(ElasticJobsTest):
                 job.process.send_signal(2)
                 job.await_end(0)
                 history = history_in((self.scratch / "run.html").read_text())
-                self.assertEqual(([one["rank"] for one in history["timelines"]], history["stage"]), ([0, 1, 2], "stopped"))
+                self.assertEqual([one["rank"] for one in history["timelines"]], [0, 1, 2])
+                self.assertEqual(history["stage"], "stopped")
                 self.assertIn(level, history["levels"][0][1])
                 # Asynchronous training goes on after its last evaluated epoch.
                 self.assertAlmostEqual(history["curve"][-1]["loss"] / self.read_json("report.json")["final"]["loss"], 1,
@@ -110,14 +111,16 @@ class MonitoringTest(ElasticJobsTest):
     def test_one_process_serves_a_monitor_and_nobody_else(self):
         tokens = {role: self.call(PROGRAM, "token", "new", "tokens", role, "--role", role).stdout.strip()
                   for role in ("monitor", "reader")}
-        process = subprocess.Popen(train_command("--metrics-listen", ":0", "--metrics-tokens", "tokens", "--page", "run.html"),
+        command = train_command("--metrics-listen", ":0", "--metrics-tokens", "tokens", "--page", "run.html")
+        process = subprocess.Popen(command,
                                    cwd=self.scratch, text=True, stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
                                    env=clean_environment())
         self.addCleanup(self.end, process)
         port = self.port_of(job := Launcher(process))
-        self.await_that(lambda: "concerto_job_loss " in fetch(port, Authorization=f"Bearer {tokens['monitor']}")[1], "a loss")
+        monitor, reader = (f"Bearer {tokens[role]}" for role in ("monitor", "reader"))
+        self.await_that(lambda: "concerto_job_loss " in fetch(port, Authorization=monitor)[1], "a loss")
         for path in ("/metrics", "/", "/progress.json"):
-            self.assertEqual([fetch(port, path)[0], fetch(port, path, Authorization=f"Bearer {tokens['reader']}")[0]], [401, 403])
+            self.assertEqual([fetch(port, path)[0], fetch(port, path, Authorization=reader)[0]], [401, 403])
         process.send_signal(2)
         job.await_end(0)
         self.assertEqual(history_in((self.scratch / "run.html").read_text())["curve"][0]["epoch"], 1)
@@ -136,10 +139,12 @@ class MonitoringTest(ElasticJobsTest):
         alone = events(self.call(*command, "--log-format", "json"))
         job = events(self.launch("--nproc-per-node", 2, "--log-format=json", "--log-dir", "logs", "--", *command))
         for logged in (alone, job):
-            self.assertEqual([(one["epoch"], sorted(one["test"])) for one in logged if one["event"] in ("epoch", "summary")],
+            results = [one for one in logged if one["event"] in ("epoch", "summary")]
+            self.assertEqual([(one["epoch"], sorted(one["test"])) for one in results],
                              [(epoch, ["mae", "rmse"]) for epoch in (1, 2, 2)])
         self.assertEqual({one.get("rank") for one in job} - {None}, {0, 1})
-        self.assertEqual({json.loads(line)["rank"] for line in (self.scratch / "logs/rank-1.log").read_text().splitlines()}, {1})
+        lines = (self.scratch / "logs/rank-1.log").read_text().splitlines()
+        self.assertEqual({json.loads(line)["rank"] for line in lines}, {1})
         (error,) = events(self.call(PROGRAM, "--log-format", "json", "inspect", 'a"\n\udcff', status=2))
         self.assertEqual((error["level"], error["program"]), ("error", "concerto"))
         failed = events(self.launch_shell(1, "echo '{\"time\":\"}'; exit 7", "--log-format", "json"))
@@ -148,7 +153,8 @@ class MonitoringTest(ElasticJobsTest):
     def test_the_alert_rules(self):
         self.promtool("test", "rules", SOURCE / "launcher/prometheus/alerts_test.yaml")
         manual = (SOURCE / "docs/monitoring.md").read_text()
-        code = "".join(path.read_text() for folder in ("monitor", "serve") for path in (SOURCE / "src" / folder).rglob("*.cpp"))
+        code = "".join(path.read_text() for folder in ("monitor", "serve")
+                       for path in (SOURCE / "src" / folder).rglob("*.cpp"))
         for name in set(re.findall(r"\bconcerto_(\w+)", (SOURCE / "launcher/prometheus/alerts.yaml").read_text())):
             self.assertTrue(f'"{name}"' in code and f"`{name}`" in manual, name)
 

@@ -78,7 +78,8 @@ class DeploymentTest(TrainingJobsTest):
     def test_its_command_serves_and_its_probes_succeed(self):
         *_, deployment = yaml.safe_load_all((SOURCE / "launcher/kubernetes/serve/deployment.yaml").read_text())
         (container,) = deployment["spec"]["template"]["spec"]["containers"]
-        command = " ".join(container["command"][1:]).replace(f"0.0.0.0:{container['ports'][0]['containerPort']}", "127.0.0.1:0")
+        address = f"0.0.0.0:{container['ports'][0]['containerPort']}"
+        command = " ".join(container["command"][1:]).replace(address, "127.0.0.1:0")
         for mount in container["volumeMounts"]:
             command = command.replace(mount["mountPath"] + "/", "./")
         self.train(0, "solver.epochs=1", "output.model=my.model")

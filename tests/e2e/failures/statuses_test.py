@@ -108,7 +108,8 @@ class StatusesTest(ElasticJobsTest):
         (self.scratch / "link").symlink_to("out/model")
         lists = self.call(PROGRAM, "recommend", "out/model", "--users", 1).stdout
         for step in (1, 2, 3):
-            killed = self.shell("exec " + self.training(0), LD_PRELOAD=str(self.scratch / "nfs.so"), KILL_AFTER=str(step),
+            killed = self.shell("exec " + self.training(0), LD_PRELOAD=str(self.scratch / "nfs.so"),
+                                KILL_AFTER=str(step),
                                 ASAN_OPTIONS="verify_asan_link_order=0")
             self.assertEqual(killed.returncode, -9)
             for path in ("out/model", "out/model/", "link"):
@@ -128,7 +129,8 @@ class StatusesTest(ElasticJobsTest):
         job = self.start_job(2, "output.snapshots=snaps", "output.snapshot_every=1", *key)
         job.await_line("snapshot .* is written")
         for path in ("out/model", "out", "snaps", "data"):
-            self.assertIn("is using", self.call(PROGRAM, "key", "change", path, *key, "--to", "new.key", status=2).stderr)
+            refused = self.call(PROGRAM, "key", "change", path, *key, "--to", "new.key", status=2)
+            self.assertIn("is using", refused.stderr)
         job.process.send_signal(2)
         job.await_end(0)
         self.call(PROGRAM, "key", "change", "out", "snaps", "data", *key, "--to", "new.key")

@@ -59,7 +59,8 @@ class OperationsTest(ElasticJobsTest):
         self.train(0, "solver.epochs=1", "--at-rest-key", "key")
         (port,) = free_ports(1)
         wait = "command:until test -e go; do sleep 0.05; done; cat key"
-        self.spawn("env", f"CONCERTO_AT_REST_KEY={wait}", PROGRAM, "serve", "out/model", "--listen", f"127.0.0.1:{port}")
+        self.spawn("env", f"CONCERTO_AT_REST_KEY={wait}", PROGRAM, "serve", "out/model",
+                   "--listen", f"127.0.0.1:{port}")
         self.addCleanup((self.scratch / "go").touch)
         self.await_that(lambda: status_at(port, "/livez") == 200, "the port")
         self.assertEqual([status_at(port, path) for path in ("/health", "/readyz", LIST)], [503] * 3)
@@ -72,7 +73,8 @@ class OperationsTest(ElasticJobsTest):
         for name in ("tokens", "out/model/item_factors.bin"):
             content = (self.scratch / name).read_bytes()
             os.truncate(self.scratch / name, 70)
-            self.assertEqual(server.await_reply("/health", lambda reply: reply.status == 503)["error"]["code"], "failing")
+            failing = server.await_reply("/health", lambda reply: reply.status == 503)
+            self.assertEqual(failing["error"]["code"], "failing")
             self.assertEqual([server.ask(path).status for path in ("/readyz", "/livez")], [503, 200])
             (self.scratch / name).write_bytes(content)
             server.await_reply("/readyz")
@@ -157,7 +159,8 @@ class OperationsTest(ElasticJobsTest):
         (self.scratch / "web").mkdir()
         self.spawn("nginx", "-p", self.scratch / "web", "-c", self.scratch / "nginx.conf", "-e", "stderr")
         self.await_that(lambda: status_at(port, "/similar?item=1") == 200, "nginx")
-        self.assertEqual([status_at(port, LIST, Host=host) for host in ("shop.example:8080", "other.example")], [200, 403])
+        self.assertEqual([status_at(port, LIST, Host=host) for host in ("shop.example:8080", "other.example")],
+                         [200, 403])
 
     def test_the_log_as_json(self):
         with subprocess.Popen([PROGRAM, "serve", "out/model", "--listen", "127.0.0.1:0", "--log-format", "json"],
