@@ -67,6 +67,7 @@ nav:
   - Production:
       - docs/nightly.md
       - docs/versions.md
+      - docs/monitoring.md
       - docs/security.md
       - docs/access.md
       - docs/encryption.md
