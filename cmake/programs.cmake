@@ -21,10 +21,10 @@ concerto_layer(runtime src/cluster EXCEPT ${state_machines} ${cluster_trainers}
   USES concerto_monitor concerto_setup concerto_config concerto_cluster_train concerto_node concerto_comm_nccl concerto_comm_gloo
   concerto_comm_audit concerto_comm_etcd concerto_comm_embedded concerto_comm_tls nlohmann_json::nlohmann_json)
 concerto_layer(doctor src/doctor USES concerto_runtime nlohmann_json::nlohmann_json)
-concerto_layer(http src/serve/http src/serve/access USES concerto_comm_tls concerto_comm OpenSSL::SSL)
+concerto_layer(http src/http USES concerto_comm_tls concerto_comm nlohmann_json::nlohmann_json OpenSSL::SSL)
 concerto_layer(monitor src/monitor USES concerto_http concerto_node concerto_comm nlohmann_json::nlohmann_json)
 concerto_embed_page(monitor src/monitor/page monitor_page.cpp)
-concerto_layer(serve src/serve EXCEPT src/serve/http src/serve/access
+concerto_layer(serve src/serve
   USES concerto_http concerto_runtime concerto_recommend concerto_comm_tls nlohmann_json::nlohmann_json OpenSSL::SSL)
 concerto_embed_page(serve src/serve/page serve_pages.cpp)
 

@@ -4,8 +4,8 @@
 #include <chrono>
 #include <iostream>
 
+#include "http/repeating.hpp"
 #include "monitor/log/events.hpp"
-#include "serve/http/repeating.hpp"
 
 namespace concerto {
 namespace {

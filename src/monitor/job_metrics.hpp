@@ -1,8 +1,8 @@
 // The state of a run as metrics for Prometheus. docs/monitoring.md lists them.
 #pragma once
 
+#include "http/prometheus_text.hpp"
 #include "monitor/job_history.hpp"
-#include "serve/http/prometheus_text.hpp"
 
 namespace concerto::monitor {
 

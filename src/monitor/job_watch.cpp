@@ -5,7 +5,7 @@
 
 #include "concerto/comm/run_keys.hpp"
 
-#include "serve/http/repeating.hpp"
+#include "http/repeating.hpp"
 
 namespace concerto::monitor {
 

@@ -9,11 +9,11 @@
 
 #include "concerto/base/error.hpp"
 
+#include "http/access/gate.hpp"
+#include "http/http_server.hpp"
+#include "http/repeating.hpp"
 #include "monitor/job_metrics.hpp"
 #include "monitor/job_page.hpp"
-#include "serve/access/gate.hpp"
-#include "serve/http/http_server.hpp"
-#include "serve/http/repeating.hpp"
 
 namespace concerto::monitor {
 namespace {

@@ -9,7 +9,7 @@
 #include <string_view>
 #include <utility>
 
-#include "serve/http/prometheus_text.hpp"
+#include "http/prometheus_text.hpp"
 #include "serve/sources/source.hpp"
 
 namespace concerto::serve {

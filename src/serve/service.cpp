@@ -14,7 +14,7 @@
 #include "concerto/comm/roles.hpp"
 #include "concerto/compute/backends.hpp"
 
-#include "serve/access/rate_limit.hpp"
+#include "http/access/rate_limit.hpp"
 #include "serve/answers.hpp"
 #include "serve/metrics.hpp"
 #include "serve/pages.hpp"

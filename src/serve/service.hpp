@@ -10,8 +10,8 @@
 #include "concerto/base/log.hpp"
 #include "concerto/comm/audit_event.hpp"
 
-#include "serve/access/gate.hpp"
-#include "serve/http/http_server.hpp"
+#include "http/access/gate.hpp"
+#include "http/http_server.hpp"
 #include "serve/sources/source.hpp"
 
 namespace concerto::serve {

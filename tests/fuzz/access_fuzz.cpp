@@ -11,8 +11,8 @@
 #include "concerto/comm/roles.hpp"
 
 #include "cluster/reads/read_messages.hpp"
+#include "http/access/tokens.hpp"
 #include "monitor/progress.hpp"
-#include "serve/access/tokens.hpp"
 
 namespace {
 

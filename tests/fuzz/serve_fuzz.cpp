@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <string_view>
 
-#include "serve/http/http_parser.hpp"
+#include "http/http_parser.hpp"
 #include "serve/requests.hpp"
 
 namespace {

@@ -22,7 +22,7 @@
 #include "app/commands/sizes.hpp"
 #include "app/process/signals.hpp"
 #include "base/storage/storage.hpp"
-#include "serve/http/repeating.hpp"
+#include "http/repeating.hpp"
 #include "serve/service.hpp"
 #include "serve/sources/job_source.hpp"
 #include "serve/sources/model_source.hpp"
@@ -38,7 +38,9 @@ std::uint64_t parse_size(const std::string& text, const std::string& option) {
 
 std::chrono::milliseconds parse_wait(const std::string& text, const std::string& option) {
   constexpr double kLongestWait = 86'400.0;
-  const std::chrono::duration<double> seconds(std::min(parse_duration(text, option), kLongestWait));
+  const bool is_number = !text.empty() && text.find_first_not_of("0123456789.") == std::string::npos;
+  const std::chrono::duration<double> seconds(
+      std::min(parse_duration(is_number ? text + 's' : text, option), kLongestWait));
   return std::chrono::ceil<std::chrono::milliseconds>(seconds);
 }
 

@@ -15,7 +15,7 @@
 #include "concerto/comm/roles.hpp"
 
 #include "app/commands/access.hpp"
-#include "serve/access/tokens.hpp"
+#include "http/access/tokens.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {

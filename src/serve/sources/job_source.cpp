@@ -98,7 +98,7 @@ class JobSource final : public Source {
   [[nodiscard]] SourceStatus status() const override {
     SourceStatus status = replica_.status();
     const std::scoped_lock lock(mutex_);
-    status.trouble = trouble_;
+    if (!trouble_.empty()) status.trouble = trouble_;
     status.failed_loads = failed_refreshes_;
     return status;
   }

@@ -48,6 +48,7 @@ struct LoadedModel {
   std::shared_ptr<const View> view;
   std::uint64_t rules = 0;  ///< how often the rules had been reloaded
   std::optional<std::int64_t> trained_at{};
+  std::shared_ptr<const ModelReader> files{};  ///< They stay open, so new rules apply even if the path has no model.
 };
 
 /// Models of the first format do not say when they were trained.
@@ -157,9 +158,24 @@ class ModelSource final : public Source {
       if (!reader || storage::identity_in(place.folder, "manifest.json") != place.manifest) continue;
       const std::string version =
           place.folder == path ? checksum_text(reader->digest()) : place.folder.filename().string();
-      const std::uint64_t rules = rules_;
-      const auto view = view_of_model(*std::move(reader), cache_bytes, counts_, options_.rules, options_.log);
-      return {place, version, view, rules, time_of_training(view->catalog().model())};
+      return with_rules(place, version, std::make_shared<const ModelReader>(*std::move(reader)), cache_bytes);
+    }
+  }
+
+  [[nodiscard]] LoadedModel with_rules(const ModelPlace& place, const std::string& version,
+                                       const std::shared_ptr<const ModelReader>& files, std::uint64_t cache_bytes) {
+    const std::uint64_t rules = rules_;
+    const auto view = view_of_model(files, cache_bytes, counts_, options_.rules, options_.log);
+    return {place, version, view, rules, time_of_training(view->catalog().model()), files};
+  }
+
+  /// For when the latest model cannot be loaded.
+  void apply_rules_to_current(const std::string& trouble) {
+    try {
+      take(with_rules(current_.place, current_.version, current_.files, options_.cache_bytes));
+    } catch (const std::exception& error) {
+      if (trouble != trouble_ && trouble != error.what())
+        options_.log.warn(fmt::format("still using the previous exclusions: {}", error.what()));
     }
   }
 
@@ -211,8 +227,9 @@ class ModelSource final : public Source {
     } catch (const std::exception& error) {
       retry_at_ = Clock::now() + kRetryLoadAfter;
       if (trouble_ != error.what())
-        options_.log.warn(
-            fmt::format("cannot load the latest model, still serving version {}: {}", current_.version, error.what()));
+        options_.log.warn(fmt::format("cannot load the latest model{}, still serving version {}: {}",
+                                      current_.rules != rules ? " or exclusions" : "", current_.version, error.what()));
+      if (current_.rules != rules) apply_rules_to_current(error.what());
       const std::scoped_lock lock(mutex_);
       ++failed_loads_;
       return error.what();

@@ -188,7 +188,9 @@ void Replica::survey(Deadline deadline) {
   if (!newest_ && start == 0) throw no_owner();
   Copy next = newest_ ? *newest_ : Copy{};
   const bool is_other_layout = start > 0 && (!next.layout || next.layout->digest != latest->layout);
-  if (start > 0 && (are_rules_stale_.exchange(false) || is_other_layout)) {
+  const bool is_retry_due = retry_rules_at_ && began >= *retry_rules_at_;
+  if (start > 0 && (are_rules_stale_.exchange(false) || is_retry_due || is_other_layout)) {
+    std::string trouble;
     try {
       next = {fetch_layout(questions[latest - answers.begin()].rank, latest->layout)};
     } catch (const Refusal&) {
@@ -196,8 +198,12 @@ void Replica::survey(Deadline deadline) {
       throw;
     } catch (const Error& error) {
       if (is_other_layout) throw;
-      options_.log.warn(fmt::format("still using the previous exclusions: {}", error.what()));
+      trouble = fmt::format("still using the previous exclusions: {}", error.what());
+      if (trouble != rules_trouble_) options_.log.warn(trouble);
     }
+    retry_rules_at_ = trouble.empty() ? std::nullopt : std::optional(began + std::chrono::seconds(10));
+    const std::scoped_lock lock(mutex_);
+    rules_trouble_ = std::move(trouble);
     next.claims.resize(next.layout->blocks);
     next.items.resize(next.layout->units.size());
   }
@@ -377,6 +383,8 @@ SourceStatus Replica::status() const {
   std::uint32_t oldest = std::numeric_limits<std::uint32_t>::max();
   for (const Copy::Held& held : copy->items) oldest = std::min(oldest, held.stamp.epoch);
   status.epoch = oldest;
+  const std::scoped_lock lock(mutex_);
+  status.trouble = rules_trouble_;
   status.version = fmt::format("epoch-{}", oldest);
   return status;
 }

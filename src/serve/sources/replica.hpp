@@ -105,7 +105,9 @@ class Replica {
   std::atomic<bool> are_rules_stale_{false};
   std::timed_mutex working_;            // held to survey and to fetch items
   std::shared_ptr<const Copy> newest_;  ///< may lack items
+  std::optional<Deadline> retry_rules_at_;
   mutable std::mutex mutex_;
+  std::string rules_trouble_;
   std::shared_ptr<const Copy> ready_;  ///< the newest that has all
 };
 

@@ -44,9 +44,11 @@ class WholeView final : public View {
 /// Lists go through all items in turn, so a cache of the last used would never have the next one: the first are kept.
 class PagedView final : public View {
  public:
-  PagedView(std::shared_ptr<const Catalog> catalog, ModelReader reader, std::uint64_t cache_bytes, CacheCounts& counts)
+  PagedView(std::shared_ptr<const Catalog> catalog, std::shared_ptr<const ModelReader> files, std::uint64_t cache_bytes,
+            CacheCounts& counts)
       : catalog_(std::move(catalog)),
-        reader_(std::move(reader)),
+        files_(std::move(files)),
+        reader_(*files_),
         counts_(counts),
         hot_(cache_bytes / 4, FactorTable::bytes(catalog_->shape(1)) + 2 * kAlignmentBytes) {
     constexpr std::uint64_t kSegmentBytes = std::uint64_t{2} << 20U;  // stay in the processor's cache once verified
@@ -137,7 +139,8 @@ class PagedView final : public View {
   }
 
   std::shared_ptr<const Catalog> catalog_;
-  ModelReader reader_;
+  std::shared_ptr<const ModelReader> files_;
+  const ModelReader& reader_;
   CacheCounts& counts_;
   std::uint64_t segment_rows_ = 1;
   std::vector<std::unique_ptr<const Segment>> held_;
@@ -161,8 +164,9 @@ void require_small_pieces(const ModelReader& reader, std::uint64_t cache_bytes) 
 
 }  // namespace
 
-std::shared_ptr<const View> view_of_model(ModelReader reader, std::uint64_t cache_bytes, CacheCounts& counts,
-                                          const ListRules& rules, const Log& log) {
+std::shared_ptr<const View> view_of_model(const std::shared_ptr<const ModelReader>& files, std::uint64_t cache_bytes,
+                                          CacheCounts& counts, const ListRules& rules, const Log& log) {
+  const ModelReader& reader = *files;
   const TableShape users = reader.shape(Side::kUsers);
   const TableShape items = reader.shape(Side::kItems);
   const std::uint64_t whole = FactorTable::bytes(users) + Segment::bytes(items);
@@ -174,7 +178,7 @@ std::shared_ptr<const View> view_of_model(ModelReader reader, std::uint64_t cach
   auto catalog = std::make_shared<const Catalog>(std::move(model), items.rank, rules, log);
   if (is_paged) {
     require_small_pieces(reader, cache_bytes);
-    return std::make_shared<const PagedView>(std::move(catalog), std::move(reader), cache_bytes, counts);
+    return std::make_shared<const PagedView>(std::move(catalog), files, cache_bytes, counts);
   }
   auto view = std::make_shared<const WholeView>(std::move(catalog), reader.rows(Side::kUsers, {0, users.rows}),
                                                 reader.rows(Side::kItems, {0, items.rows}));

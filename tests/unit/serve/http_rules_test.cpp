@@ -6,7 +6,8 @@
 
 #include <gmock/gmock.h>
 
-#include "serve/http/http_parser.hpp"
+#include "http/http_parser.hpp"
+#include "http/prometheus_text.hpp"
 
 namespace concerto::serve {
 namespace {
@@ -21,6 +22,21 @@ std::string outcome_of(std::string_view bytes, std::size_t piece) {
     if (const auto* request = std::get_if<HttpRequest>(&step)) return request->host + " " + request->target;
   }
   return "incomplete";
+}
+
+TEST(HttpRules, ATrailerIsNoHeader) {
+  HttpParser parser(64);
+  parser.feed(
+      "POST / HTTP/1.1\r\nHost: h\r\nTransfer-Encoding: chunked\r\n\r\n1\r\na\r\n0\r\nAuthorization: x\r\n\r\n");
+  const auto request = std::get<HttpRequest>(parser.next());
+  EXPECT_EQ(request.authorization, "");
+  EXPECT_EQ(request.body, "a");
+}
+
+TEST(HttpRules, LabelsAreValidText) {
+  PrometheusText text;
+  text.family("a", "A.").add(1, {{"name", "caf\xe9\"\n"}});
+  EXPECT_THAT(std::move(text).response().body, testing::HasSubstr("{name=\"caf\xef\xbf\xbd\\\"\\n\"} 1"));
 }
 
 TEST(HttpRules, HoldForEverySplit) {
@@ -38,6 +54,7 @@ TEST(HttpRules, HoldForEverySplit) {
       {post + "Transfer-Encoding: Chunked\r\n" + rest, "h /"},
       {post + "Content-Encoding: gzip\r\nContent-Length: 5\r\n" + rest, "415"},
       {"GET / HTTP/1.1\r\n\r\n", "400"},
+      {post + "Transfer-Encoding: chunked\r\n\r\n0\r\nHost: trailer\r\n\r\n", "h /"},
       {"GET / HTTP/1.0\r\n\r\n", " /"},
       {"GET / HTTP/1.1\r\nHost: a\r\nHost: a\r\n\r\n", "400"},
       {"GET / HTTP/1.1\r\nHost: a b\r\n\r\n", "400"},

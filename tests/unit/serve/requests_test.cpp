@@ -8,9 +8,9 @@
 
 #include "concerto/base/error.hpp"
 
-#include "serve/access/rate_limit.hpp"
-#include "serve/access/tokens.hpp"
-#include "serve/http/http_parser.hpp"
+#include "http/access/rate_limit.hpp"
+#include "http/access/tokens.hpp"
+#include "http/http_parser.hpp"
 
 namespace concerto::serve {
 namespace {

@@ -10,7 +10,7 @@
 
 #include <fmt/format.h>
 
-#include "serve/http/http_message.hpp"
+#include "http/http_message.hpp"
 
 namespace concerto::serve {
 
@@ -33,10 +33,7 @@ class PrometheusText {
     char separator = '{';
     for (const auto& [name, value] : labels) {
       text_.append(1, std::exchange(separator, ',')).append(name).append("=\"");
-      for (const char letter : value) {
-        if (letter == '"' || letter == '\\' || letter == '\n') text_ += '\\';
-        text_ += letter == '\n' ? 'n' : letter;
-      }
+      add_label_value(value);
       text_ += '"';
     }
     const auto value = static_cast<double>(number);
@@ -48,6 +45,8 @@ class PrometheusText {
   }
 
  private:
+  void add_label_value(std::string_view value);
+
   std::string text_;
   std::string name_;
 };

@@ -1,5 +1,5 @@
 // Host names and bearer tokens (RFC 6750).
-#include "serve/access/gate.hpp"
+#include "http/access/gate.hpp"
 
 #include <algorithm>
 #include <ctime>
@@ -27,10 +27,16 @@ Admission bearer_denial(unsigned status, std::string why, std::string_view error
 Admission Gate::admit(const HttpRequest& request, Privilege privilege) const {
   const bool checks_host = tokens == nullptr || !allowed_hosts.empty();
   if (checks_host && !is_name_of_loopback(request.host) && std::ranges::count(allowed_hosts, request.host) == 0) {
-    return {403, privilege == Privilege::kQuery || !allowed_hosts.empty()
-                     ? "the Host header must be localhost, a loopback address such as 127.0.0.1, or a name that is "
-                       "passed to --allow-host"
-                     : "without tokens, the Host header must be localhost or a loopback address such as 127.0.0.1"};
+    constexpr std::size_t kLongestName = 100;
+    std::string name = request.host.substr(0, kLongestName);
+    std::ranges::replace_if(
+        name, [](unsigned char letter) { return letter < ' ' || letter > '~'; }, '?');
+    const char* const allowed =
+        privilege == Privilege::kQuery || !allowed_hosts.empty()
+            ? "the Host header must be localhost, a loopback address such as 127.0.0.1, or a name that is passed to "
+              "--allow-host"
+            : "without tokens, the Host header must be localhost or a loopback address such as 127.0.0.1";
+    return {403, fmt::format("{}, but it is {}", allowed, name)};
   }
   if (tokens == nullptr) return {200, request.client};
   if (!bearer_token(request.authorization))
@@ -49,7 +55,8 @@ std::string Gate::why_closed(Privilege privilege) const {
   if (server != nullptr && server->certificate_expiry().value_or(now) < now) return "the TLS certificate has expired";
   const auto is_good = [&](const Token& token) { return token.expires_s > now && may(token.role, privilege); };
   if (tokens == nullptr || std::ranges::any_of(tokens->tokens(), is_good)) return {};
-  return "the token file cannot be read, or has no valid token for these requests";
+  return "the token file cannot be read, or has no valid token for these requests; create one with `concerto token new "
+         "--role reader`";
 }
 
 void Gate::add_metrics(PrometheusText& text) const {

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <variant>
 
-#include "serve/http/http_message.hpp"
+#include "http/http_message.hpp"
 
 namespace concerto::serve {
 

@@ -1,5 +1,5 @@
 // Digests are compared, so the time of a comparison tells nothing of a token.
-#include "serve/access/tokens.hpp"
+#include "http/access/tokens.hpp"
 
 #include <algorithm>
 #include <array>

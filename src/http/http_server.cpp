@@ -1,5 +1,5 @@
 // On Asio and OpenSSL. A connection has one request at a time; its timer runs whenever it is the client's turn.
-#include "serve/http/http_server.hpp"
+#include "http/http_server.hpp"
 
 #include <algorithm>
 #include <array>
@@ -23,7 +23,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
 
-#include "serve/http/http_parser.hpp"
+#include "http/http_parser.hpp"
 
 namespace concerto::serve {
 namespace {
@@ -236,7 +236,7 @@ tcp::endpoint endpoint_of(asio::io_context& io, const std::string& address, cons
   if (host.starts_with('[') && host.ends_with(']')) host = host.substr(1, host.size() - 2);
   const bool is_port = !port.empty() && port.size() <= 5 && port.find_first_not_of("0123456789") == std::string::npos &&
                        std::stoul(port) <= 65'535;
-  if (host.empty() || !is_port) {
+  if (host.empty() || !is_port || host.find('/') != std::string::npos) {
     throw Error(ErrorCode::kBadInput, "must be HOST:PORT, such as 127.0.0.1:8080", option);
   }
   SocketError error;

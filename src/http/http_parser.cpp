@@ -1,5 +1,5 @@
 // By Boost.Beast.
-#include "serve/http/http_parser.hpp"
+#include "http/http_parser.hpp"
 
 #include <algorithm>
 #include <cctype>
@@ -87,6 +87,7 @@ struct HttpParser::State {
   std::size_t most_body_bytes = 0;
   std::string unread{};
   std::optional<http::request_parser<http::string_body>> parser{};
+  HttpRequest request{};
 
   [[nodiscard]] HttpProblem too_large() const {
     return {
@@ -107,9 +108,9 @@ struct HttpParser::State {
     return {400, "bad_http", "the request is not valid HTTP/1.1: " + error.message()};
   }
 
-  [[nodiscard]] HttpRequest take_request() {
-    auto message = parser->release();
-    parser.reset();
+  /// Beast adds the trailer to the header, which RFC 9110 forbids, so the header is read before the body.
+  void read_header() {
+    const auto& message = parser->get();
     std::string target = owned_text(message.target());
     std::string host = owned_text(message[http::field::host]);
     if (const std::size_t start = start_of_host(target); start > 0) {
@@ -117,12 +118,18 @@ struct HttpParser::State {
       host = target.substr(start, end - start);
       target = (target[end] == '/' ? "" : "/") + target.substr(end);
     }
-    return {owned_text(message.method_string()),
-            std::move(target),
-            host_name(host),
-            owned_text(message[http::field::authorization]),
-            std::move(message.body()),
-            message.keep_alive()};
+    request = {owned_text(message.method_string()),
+               std::move(target),
+               host_name(host),
+               owned_text(message[http::field::authorization]),
+               "",
+               message.keep_alive()};
+  }
+
+  [[nodiscard]] HttpRequest take_request() {
+    request.body = std::move(parser->get().body());
+    parser.reset();
+    return std::exchange(request, {});
   }
 };
 
@@ -159,6 +166,7 @@ HttpParser::Step HttpParser::next() {
     if (error && state.unread.size() > kMostHeaderBytes) return state.problem_of(http::error::header_limit);
     if (!had_header && parser.is_header_done()) {
       if (std::optional<HttpProblem> problem = problem_of_header(parser)) return *std::move(problem);
+      state.read_header();
     }
     if (parser.is_done()) return state.take_request();
     if (error || taken == 0) break;

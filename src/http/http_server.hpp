@@ -12,7 +12,7 @@
 
 #include "concerto/base/log.hpp"
 
-#include "serve/http/http_message.hpp"
+#include "http/http_message.hpp"
 
 namespace concerto::serve {
 

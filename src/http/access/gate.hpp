@@ -6,10 +6,10 @@
 
 #include "concerto/comm/roles.hpp"
 
-#include "serve/access/tokens.hpp"
-#include "serve/http/http_message.hpp"
-#include "serve/http/http_server.hpp"
-#include "serve/http/prometheus_text.hpp"
+#include "http/access/tokens.hpp"
+#include "http/http_message.hpp"
+#include "http/http_server.hpp"
+#include "http/prometheus_text.hpp"
 
 namespace concerto::serve {
 
