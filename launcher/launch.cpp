@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <csignal>
 #include <filesystem>
 #include <iostream>
 #include <memory>
@@ -114,11 +115,16 @@ void check_joining(const LaunchPlan& plan, const Machine& machine) {
               "--join-file");
 }
 
+bool fails_on_sigterm(const LaunchPlan& plan) {
+  return plan.options.fails_on_sigterm || plan.options.leaves_on_sigterm;
+}
+
 /// Finds the job. Says what it waits for when that takes long, and ends at once on a signal.
 std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
   constexpr const char* kStopped = "stopped while waiting for the other launchers";
-  StopWatcher watcher(
-      guard, {exit_status(ErrorCode::kCancelled), events::notice(fmt::format("error: signal: {}", kStopped)) + '\n'});
+  StopWatcher watcher(guard, {.status = exit_status(ErrorCode::kCancelled),
+                              .line = events::notice(fmt::format("error: signal: {}", kStopped)) + '\n',
+                              .fails_on_sigterm = fails_on_sigterm(plan)});
   ServiceOptions serving;
   serving.assignment = plan.assignment;
   serving.join_file = plan.options.join_file;
@@ -179,7 +185,13 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   allow_connections(plan.assignment);
   std::unique_ptr<JobServices> services;
   LauncherMetrics metrics(plan);  // It reads the store of the services, so it ends before them.
-  services = find_job(plan, machine, guard);
+  try {
+    services = find_job(plan, machine, guard);
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kCancelled || !fails_on_sigterm(plan) || !is_sigterm_pending()) throw;
+    print_notice("SIGTERM arrived while waiting for the other launchers");
+    return 128 + SIGTERM;
+  }
   metrics.begin(*services);
   const JobSeat seat = services->seat();
   const bool has_own_limits = plan.options.max_restarts || plan.options.min_ranks || plan.options.max_ranks;
@@ -201,7 +213,7 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
   if (seat.policy.has_coordinator) options.supervisor.coordinated_ranks = seat.policy.ranks_per_node;
   options.supervisor.grace = plan.options.grace;
   if (!plan.options.is_grace_given) options.supervisor.keeping_grace = std::chrono::minutes(10) - plan.options.grace;
-  options.supervisor.fails_on_sigterm = plan.options.fails_on_sigterm || plan.options.leaves_on_sigterm;
+  options.supervisor.fails_on_sigterm = fails_on_sigterm(plan);
   options.supervisor.time_limit = plan.options.time_limit;
   if (options.recovery.entries == 0) {
     for (const RankPlan& rank : plan.ranks) options.supervisor.ranks.push_back(rank.job.rank);

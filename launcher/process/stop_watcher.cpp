@@ -14,6 +14,11 @@
 
 namespace concerto {
 
+bool is_sigterm_pending() noexcept {
+  sigset_t pending;
+  return sigpending(&pending) == 0 && sigismember(&pending, SIGTERM) == 1;
+}
+
 StopWatcher::StopWatcher(const Descriptor& guard, Ending ending)
     : guard_(guard.get()), dismissed_(eventfd(0, EFD_CLOEXEC)) {
   sigset_t set;
@@ -40,7 +45,7 @@ void StopWatcher::watch(const Ending& ending) const {
   for (bool is_woken = ending.is_wished_already; !is_woken;) is_woken = poll(waits.data(), waits.size(), -1) > 0;
   if (poll(waits.data(), 1, static_cast<int>(ending.delay.count())) > 0) return;
   [[maybe_unused]] const ssize_t count = write(STDERR_FILENO, ending.line.data(), ending.line.size());
-  _exit(ending.status);
+  _exit(ending.fails_on_sigterm && is_sigterm_pending() ? 128 + SIGTERM : ending.status);
 }
 
 }  // namespace concerto

@@ -10,6 +10,9 @@
 
 namespace concerto {
 
+/// Whether SIGTERM has come, and nobody has read it yet.
+[[nodiscard]] bool is_sigterm_pending() noexcept;
+
 class StopWatcher {
  public:
   struct Ending {
@@ -17,6 +20,7 @@ class StopWatcher {
     std::string line;                      ///< for standard error, with its newline; may be empty
     std::chrono::milliseconds delay{500};  ///< what the main thread is given to end in order
     bool is_wished_already = false;
+    bool fails_on_sigterm = false;  ///< whether the status after SIGTERM is 143 instead
   };
   /// Ends the process, without destructors, `ending.delay` after SIGINT, SIGTERM or SIGHUP has come or `guard` has hung
   /// up. It takes no signal away from whoever reads them later. Signals as run_guarded() leaves them.

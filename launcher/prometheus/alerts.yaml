@@ -3,10 +3,12 @@
 groups:
   - name: concerto-training
     rules:
+      # The duration of an epoch is not known during the first one, which may take an hour.
       - alert: ConcertoTrainingStalled
         expr: >-
           concerto_job_epoch_age_seconds > 600
-          and concerto_job_epoch_age_seconds > 5 * concerto_job_epoch_duration_seconds
+          and (concerto_job_epoch_age_seconds > 5 * concerto_job_epoch_duration_seconds
+            or (concerto_job_epoch_age_seconds > 3600 unless concerto_job_epoch_duration_seconds))
           and on (job, instance) concerto_job_info{stage="training"}
         for: 1m
         labels: {severity: critical}

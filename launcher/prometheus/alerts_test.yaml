@@ -98,3 +98,15 @@ tests:
         exp_alerts:
           - exp_labels: {instance: bad, severity: warning}
             exp_annotations: {summary: "The TLS certificate expires within 14 days."}
+  - name: The first epoch never ends
+    interval: 1m
+    input_series:
+      - {series: 'concerto_job_epoch_age_seconds{instance="bad"}', values: 0+60x90}
+      - {series: 'concerto_job_info{instance="bad",stage="training"}', values: 1x90}
+    alert_rule_test:
+      - {alertname: ConcertoTrainingStalled, eval_time: 50m, exp_alerts: []}
+      - alertname: ConcertoTrainingStalled
+        eval_time: 70m
+        exp_alerts:
+          - exp_labels: {instance: bad, severity: critical}
+            exp_annotations: {summary: "No epoch has ended for 1h 10m 0s."}

@@ -74,13 +74,15 @@ std::string option_hint(const CLI::App& command, const std::string& name, const 
 std::string unknown_word(const CLI::App& program, const std::vector<std::string>& words) {
   std::vector<std::string> commands;
   for (const CLI::App* command : program.get_subcommands({})) commands.push_back(command->get_name());
-  const auto named = std::ranges::find_if(words, [](const std::string& word) { return !word.starts_with('-'); });
+  auto named = words.begin();
+  while (named != words.end() && named->starts_with('-'))
+    named += *named == "--log-format" && named + 1 != words.end() ? 2 : 1;
   if (named == words.end()) return {};
   if (std::ranges::find(commands, *named) == commands.end()) {
     return fmt::format("unknown command {}{}", *named, command_hint(*named, commands));
   }
   const CLI::App& command = *program.get_subcommand(*named);
-  std::vector<std::string> options{"quiet"};
+  std::vector<std::string> options{"quiet", "log-format"};
   for (const CLI::Option* option : command.get_options()) {
     for (const std::string& name : option->get_lnames()) options.push_back(name);
   }

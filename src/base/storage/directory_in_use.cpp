@@ -1,4 +1,5 @@
-// flock on a directory, which leaves no file behind.
+// Locks on a directory leave no file behind. A change holds a flock. A run holds a record lock instead, because a flock
+// would keep its old model from being removed as abandoned.
 #include "base/storage/directory_in_use.hpp"
 
 #include <cerrno>
@@ -10,6 +11,15 @@
 #include <unistd.h>
 
 namespace concerto::storage {
+namespace {
+
+struct flock lock_of_type(short type) {
+  struct flock lock {};
+  lock.l_type = type;
+  return lock;
+}
+
+}  // namespace
 
 DirectoryInUse::DirectoryInUse(const std::filesystem::path& directory)
     : descriptor_(::open(directory.c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC)) {}
@@ -24,15 +34,21 @@ bool DirectoryInUse::is_blocked(int operation) const noexcept {
 
 DirectoryInUse DirectoryInUse::by_run(const std::filesystem::path& directory) {
   DirectoryInUse use(directory);
+  struct flock mark = lock_of_type(F_RDLCK);
+  (void)::fcntl(use.descriptor_, F_OFD_SETLK, &mark);
   const auto end = std::chrono::steady_clock::now() + std::chrono::seconds(3);
   while (use.is_blocked(LOCK_SH) && std::chrono::steady_clock::now() < end)
     std::this_thread::sleep_for(std::chrono::milliseconds(10));
+  (void)::flock(use.descriptor_, LOCK_UN);
   return use;
 }
 
 std::optional<DirectoryInUse> DirectoryInUse::exclusively(const std::filesystem::path& directory) {
   DirectoryInUse use(directory);
-  return use.is_blocked(LOCK_EX) ? std::nullopt : std::optional(std::move(use));
+  struct flock mark = lock_of_type(F_WRLCK);
+  if (use.is_blocked(LOCK_EX) || (::fcntl(use.descriptor_, F_OFD_GETLK, &mark) == 0 && mark.l_type != F_UNLCK))
+    return std::nullopt;
+  return use;
 }
 
 }  // namespace concerto::storage

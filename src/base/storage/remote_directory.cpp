@@ -88,7 +88,7 @@ void clean_up(const Action& action) {
 }  // namespace
 
 Location contents_of(const Location& directory) {
-  if (!is_remote(directory)) return set_aside_for(directory).value_or(directory);
+  if (const auto aside = set_aside_for(directory)) return *aside;
   const std::optional<Pointer> pointer = read_pointer(directory);
   return pointer ? normal(directory / pointer->current) : directory;
 }

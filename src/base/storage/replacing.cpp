@@ -32,7 +32,7 @@ fs::path place_of_directory(const fs::path& directory) {
 }
 
 std::string prefix_of_set_aside(const fs::path& directory) {
-  return "." + directory.filename().string() + ".old-";
+  return "." + directory.filename().string() + ".concerto-old-";
 }
 
 /// The newest comes first.

@@ -40,6 +40,9 @@ class RunSnapshots final : public StateTaker {
   RunSnapshots(const Config& config, const TrainOptions& options, const Dataset& train, bool resumes, ThreadPool& pool,
                const Log& log, Rank rank = 0, const AuditSink& audit = {});
 
+  /// With a value, taking the folder removes its checkpoints, except that the one of that name is set aside.
+  void replace_earlier_run(std::optional<std::string> spared) { spared_of_earlier_run_ = std::move(spared); }
+
   /// The users that this worker needs of a state if they are partitioned; nothing if it needs all.
   using NeededUsers = std::optional<std::vector<RowRange>>;
 
@@ -156,6 +159,7 @@ class RunSnapshots final : public StateTaker {
   const Config& config_;
   const TrainOptions& options_;
   const Dataset& train_;
+  std::optional<std::string> spared_of_earlier_run_;
   bool resumes_;
   ThreadPool& pool_;
   const Log& log_;

@@ -13,6 +13,7 @@
 #include "cluster/checkpoint/run_snapshots.hpp"
 #include "cluster/checkpoint/snapshot_fit.hpp"
 #include "cluster/exchange/gathered_values.hpp"
+#include "model/snapshot/earlier_runs.hpp"
 
 namespace concerto {
 namespace {
@@ -95,6 +96,7 @@ std::optional<TrainingState> RunSnapshots::take_folder(bool is_partitioned) {
   Term& term = terms_.back();
   SnapshotFolder& held = term.folder.emplace(output.snapshots, output.snapshot_keep, log_, finishing_);
   term.writer.emplace(held, rank_, log_);
+  if (const auto spared = std::exchange(spared_of_earlier_run_, std::nullopt)) clear_snapshots(held, *spared);
   require_own_snapshots(output, resumes_);  // once more, now that no other run can write there
   origin_.run = held.run();
   origin_.began = std::time(nullptr);

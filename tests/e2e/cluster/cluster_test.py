@@ -293,7 +293,7 @@ class ClusterTest(LaunchingTest):
         finished = self.run_in_namespace(
             f"mount -t tmpfs -o size=160k none out; {train}; cp -r out/model before; "
             f"mount -o remount,size=1m,nr_inodes=15 out; touch out/filler; status=0; "  # bytes would be missed beforehand
-            f"{launch} --nproc-per-node 2 -- {train} || status=$?; "
+            f"TMPDIR=$PWD {launch} --nproc-per-node 2 -- {train} --set solver.epochs=2 || status=$?; "
             f"echo status $status; diff -r out/model before && echo unchanged; rm out/filler; ls -A out")
         self.assertIn("No space left on device", finished.stderr)
         self.assertIn("status 1\nunchanged\nmodel\n", finished.stdout)

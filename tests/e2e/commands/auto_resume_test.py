@@ -43,6 +43,12 @@ class AutoResumeTest(TrainingJobsTest):
             self.assertIn(setting.partition("=")[0] + " was 6", self.said)
         self.assertEqual(self.checkpoints().count("epoch-4.set-aside"), 2)
 
+    def test_a_rejected_run_changes_no_checkpoint(self):
+        self.leave_unfinished(0)
+        for ranks in (0, 2):
+            self.train(ranks, *SETTINGS, "model.rank=5", "model.warm_start=out/model", "--auto-resume", status=2)
+        self.assertEqual(self.resumed_epoch(0), 4)
+
     def test_one_changed_value_starts_anew_as_if_there_had_been_no_run(self):
         text = ("data.train=text/train.txt", "data.test=text/test.txt")
         self.leave_unfinished(2, *text)

@@ -123,7 +123,7 @@ class BadInputTest(ProgramTest):
         self.refuse(["train", "run.toml"], ["output.model"])
         self.refuse(["prepare", "ratings.txt", "--out", "model"], ["model"])
 
-    def test_a_full_output_is_an_error(self):
+    def test_a_full_output_is_an_error_unless_the_result_is_in_files(self):
         self.run_well("train", "run.toml")
         commands = (["similar", "model", "--items", "1"], ["recommend", "model", "--users", "all"], ["inspect", "model"],
                     ["evaluate", "model", "--data", "ratings.txt"], ["prepare", "ratings.txt", "--out", "prepared"],
@@ -132,8 +132,10 @@ class BadInputTest(ProgramTest):
         for command in commands:
             with self.subTest(command[0]), open("/dev/full", "w") as full:
                 finished = self.call(*command, out=full)
-                self.assertEqual(finished.returncode, 1, finished.stderr)
-                self.assertIn("concerto: error: standard output: ", finished.stderr)
+                has_written = command[0] in ("prepare", "export", "train", "synth")
+                self.assertEqual(finished.returncode, 0 if has_written else 1, finished.stderr)
+                self.assertRegex(finished.stderr, "warning: .* standard output" if has_written else
+                                 "concerto: error: standard output: ")
                 if command[0] == "train":
                     self.assertIn("the model is written to model", finished.stderr)
 

@@ -45,6 +45,7 @@ class SnapshotDiskTest(ProgramTest):
 
     def test_everything_is_durable_before_what_rests_on_it(self):
         steps = [re.sub(r" \d+$", " TURN", re.sub(r" .*/", " ", call)) for call in self.calls]
+        steps = steps[:next(n for n, step in enumerate(steps) if ".finished" in step)]
         self.assertEqual([step for step in steps if step.startswith(("fsync", "rename"))],
                          ["fsync part-0.bin", "rename draft-0", "fsync manifest.bin", "fsync TURN", "rename TURN",
                           f"fsync {SNAPSHOTS}", f"rename {FIRST}", f"fsync {SNAPSHOTS}"])

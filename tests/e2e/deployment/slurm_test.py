@@ -173,7 +173,7 @@ class SlurmTest(LaunchingTest):
         self.await_that(lambda: "epoch 1/" in log.read_text(), "an epoch")
         os.kill(lost, signal.SIGKILL)
         self.await_that(lambda: "the job continues without it" in log.read_text(), "the verdict")
-        os.kill(survivor, signal.SIGTERM)
+        os.kill(survivor, signal.SIGINT)
         self.await_that(lambda: "JobState=COMPLETED" in self.cluster.call("scontrol", "show", "job", job).stdout,
                         "the job's success")
         self.assertTrue((self.scratch / "model/manifest.json").exists())

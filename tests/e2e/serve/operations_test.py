@@ -147,6 +147,15 @@ class OperationsTest(ElasticJobsTest):
         self.assertAlmostEqual(float(found['concerto_token_expiry_timestamp_seconds{name="reader",role="reader"}']),
                                time.time() + 90 * 86400, delta=SECONDS)
 
+    def test_a_block_list_applies_while_the_path_has_no_model(self):
+        (self.scratch / "blocked.txt").write_text("")
+        server = Server(self, "out/model", "--exclude-items-file", "blocked.txt")
+        first = server.answer(LIST)["items"][0]["item"]
+        (self.scratch / "out/model").rename(self.scratch / "away")
+        (self.scratch / "blocked.txt").write_text(f"{first}\n")
+        self.await_that(lambda: server.answer(LIST)["items"][0]["item"] != first, "the block list")
+        self.assertEqual(server.answer("/health")["status"], "stale")
+
     def test_behind_nginx(self):
         self.require("nginx")
         server = Server(self, "out/model", "--allow-host", "Shop.example", "--allow-host", "concerto")

@@ -60,18 +60,19 @@ void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOu
     if (error.code() != ErrorCode::kCorrupt) throw;
   }
   if (newest && is_of_finished_run(*newest)) {
-    log.info(fmt::format("starting a new run, because the run in {} has finished; its checkpoints are removed",
+    log.info(fmt::format("starting a new run, because the run in {} has finished; its checkpoints will be removed",
                          output.snapshots));
-    return clear_snapshots(folder, "");
+    run.spared_checkpoint = "";
+    return;
   }
   const std::string why = newest ? why_not_continue(run, train, validation, *newest) : "all checkpoints are damaged";
   run.resumes = why.empty();
   if (newest && run.resumes) return run.continue_from(newest->head.config);
   const std::string spared = newest ? newest->path.filename().string() : first->name;
-  log.warn(
-      fmt::format("starting a new run instead of the unfinished one in {}, because {}; its checkpoint {} is set aside",
-                  output.snapshots, why, spared));
-  clear_snapshots(folder, spared);
+  log.warn(fmt::format(
+      "starting a new run instead of the unfinished one in {}, because {}; its checkpoint {} will be set aside",
+      output.snapshots, why, spared));
+  run.spared_checkpoint = spared;
 }
 
 }  // namespace concerto

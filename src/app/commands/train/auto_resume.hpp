@@ -9,8 +9,8 @@
 namespace concerto {
 
 /// Called by the first process, when the data is loaded but no setting has been chosen from it. Either the
-/// checkpoints fit `run`, or this clears them away and resets `run.resumes`. Throws Error if another run uses the
-/// directory or it cannot be read.
+/// checkpoints fit `run`, or this resets `run.resumes` and sets `run.spared_checkpoint`. It changes no file, because
+/// the run may still be rejected. Throws Error if another run uses the directory or it cannot be read.
 void prepare_auto_resume(TrainRun& run, const Dataset& train, const SharedHeldOut& validation);
 
 }  // namespace concerto

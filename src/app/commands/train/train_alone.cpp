@@ -80,6 +80,7 @@ int train_alone(TrainRun& run) {
       const AuditSink audit = audit_log ? std::bind_front(&AuditLog::add, &*audit_log) : AuditSink();
       continuity.taker =
           &snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, 0, audit);
+      snapshots->replace_earlier_run(run.spared_checkpoint);
       continuity.from = snapshots->begin_alone(data.validation ? &*data.validation : nullptr);
       if (continuity.from) run.signals.leaves(kLeavesLastEpoch);
     }

@@ -136,6 +136,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   if (!config.output.snapshots.empty())
     snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, job.rank,
                       std::bind_front(&JobStore::audit, &meeting_place));
+  if (snapshots) snapshots->replace_earlier_run(run.spared_checkpoint);
   RankedTraining training(job, meeting_place,
                           {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr, load_seconds,
                            &memory, run.engine.why_not_gpu(), !run.page.empty()},

@@ -44,7 +44,10 @@ void write_or_warn(const std::string& path, const char* what, const std::string&
   const auto give_up = [&](const Error& error) {
     confirm();
     std::error_code ignored;
-    const bool is_removed = std::filesystem::is_regular_file(path, ignored) && std::filesystem::remove(path, ignored);
+    const bool is_stream = path.starts_with("/dev/std") || path.starts_with("/dev/fd/") || path.starts_with("/proc/");
+    const std::filesystem::path file = std::filesystem::canonical(path, ignored);  // A link stays.
+    const bool is_removed =
+        !is_stream && std::filesystem::is_regular_file(file, ignored) && std::filesystem::remove(file, ignored);
     log.warn(fmt::format("{} was not written{}: {}", what, is_removed ? ", and the previous one was removed" : "",
                          error.what()));
   };

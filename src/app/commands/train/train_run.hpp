@@ -22,7 +22,8 @@ struct TrainRun : TrainingSetup {
   bool resumes = false;
   bool resumes_automatically = false;  ///< `resumes` then holds until prepare_auto_resume has decided
   std::string page{};
-  monitor::JobWatch* watch = nullptr;  ///< of one process, if it has a page or serves metrics
+  monitor::JobWatch* watch = nullptr;              ///< of one process, if it has a page or serves metrics
+  std::optional<std::string> spared_checkpoint{};  ///< for RunSnapshots::replace_earlier_run
   Clock::time_point begin = Clock::now();
 
   [[nodiscard]] double seconds() const { return std::chrono::duration<double>(Clock::now() - begin).count(); }
