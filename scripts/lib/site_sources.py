@@ -25,18 +25,23 @@ class Site:
         self.folder = folder
         self.seen: set[Path] = set()
 
-    def write(self, path: Path, text: str) -> None:
+    def place_of(self, path: Path) -> Path:
         target = self.folder / path.relative_to(ROOT)
         target.parent.mkdir(parents=True, exist_ok=True)
-        target.write_text(text, encoding="utf-8")
+        return target
+
+    def write(self, path: Path, text: str) -> None:
+        self.place_of(path).write_text(text, encoding="utf-8")
 
     def add(self, path: Path) -> str:
         """Adds a file and everything that it links to. Returns the suffix that links to it need."""
-        is_shown_as_code = path.suffix not in (".md", ".svg", ".css")
+        is_shown_as_code = path.suffix not in (".md", ".svg", ".css", ".png")
         if path not in self.seen:
             self.seen.add(path)
             if is_shown_as_code:
                 self.write(path.with_name(path.name + ".md"), code_page(path))
+            elif path.suffix == ".png":
+                self.place_of(path).write_bytes(path.read_bytes())
             else:
                 text = path.read_text(encoding="utf-8")
                 self.write(path, self.converted(path, text) if path.suffix == ".md" else text)
