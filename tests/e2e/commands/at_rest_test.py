@@ -57,7 +57,8 @@ class AtRestTest(LaunchingTest):
     def files(self, *folders):
         """Path -> bytes."""
         return {str(path.relative_to(self.scratch)): path.read_bytes() for folder in folders or (".",)
-                for path in (self.scratch / folder).rglob("*") if path.is_file() and path.name not in (".lock", ".finished")}
+                for path in (self.scratch / folder).rglob("*")
+                if path.is_file() and path.name not in (".lock", ".finished")}
 
     def factors(self, model, *key):
         shutil.rmtree(self.scratch / "exported", ignore_errors=True)
