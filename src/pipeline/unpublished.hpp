@@ -19,6 +19,7 @@ struct ModelWriting {
   /// Whether an error is known to all workers, so that they can go on together.
   std::function<bool(const Error&)> is_shared = [](const Error&) { return true; };
   /// Throws the error on all workers.
+  // NOLINTNEXTLINE(bugprone-exception-copy-constructor-throws,cert-err60-cpp): Error is always thrown by value
   std::function<void(const Error&)> fail = [](const Error& error) { throw error; };
 };
 

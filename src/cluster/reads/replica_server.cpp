@@ -20,6 +20,7 @@
 
 namespace concerto {
 
+// NOLINTNEXTLINE(modernize-pass-by-value): the inputs are mostly references
 ReplicaServer::ReplicaServer(Group& group, const RankedInputs& inputs) : group_(group), inputs_(inputs) {
   subscription_ = group.on_readers([this](const ReaderRoll& roll) { follow(roll); });
 }

@@ -39,7 +39,7 @@ std::string why_not_continue(TrainRun& run, const Dataset& train, const SharedHe
                              const Snapshot& snapshot) {
   if (!run.config.output.versions.empty()) return "output.versions must cover a whole run";
   if (snapshot.head.data != data_line(train, validation, run.engine.pool())) return "the data has changed";
-  return fmt::format("{}", fmt::join(changed_settings(run, train, snapshot), "; "));
+  return fmt::format("{}", fmt::join(changed_settings(static_cast<const TrainingSetup&>(run), train, snapshot), "; "));
 }
 
 }  // namespace
