@@ -21,6 +21,8 @@ namespace {
 
 namespace http = boost::beast::http;
 
+constexpr std::string_view kLastChunk = "0\r\n\r\n";
+
 std::string owned_text(boost::beast::string_view view) {
   return {view.data(), view.size()};
 }
@@ -158,6 +160,8 @@ HttpParser::Step HttpParser::next() {
     }
     auto& parser = *state.parser;
     const bool had_header = parser.is_header_done();
+    // At least the last chunk is still to come, and Beast 1.74 fails an assertion if it gets only a part of it.
+    if (had_header && parser.chunked() && state.unread.size() < kLastChunk.size()) break;
     boost::beast::error_code error;
     const std::size_t taken = parser.put(boost::asio::buffer(state.unread), error);
     state.unread.erase(0, taken);
