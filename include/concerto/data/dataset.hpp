@@ -25,7 +25,7 @@ namespace concerto {
 /// naming the pair.
 enum class Duplicates { kSum, kLast, kKeep, kError };
 
-enum class SplitBy { kRandom, kUser, kLast, kTime };
+enum class SplitBy { kRandom, kUser, kLast, kTime, kNewItems, kNewUsers };
 
 /// What happens to the few values or times that lie far outside all others.
 enum class OutlierAction : std::uint8_t { kKeep, kCap, kError };
@@ -37,6 +37,7 @@ enum class IdRule : std::uint8_t { kAuto, kLabels, kIndices };
 /// count), drawn at random. kLast: of each user's entries the last ceil(share * count) by time (drawing puts equal
 /// times in order; the file's order counts where the input has no times; at least one entry always stays in training).
 /// kTime: all entries from one point in time on, which is chosen so that they come closest to `share`.
+/// kNewItems and kNewUsers: each item or user with probability `share`, with all of its entries.
 /// What is drawn follows from the seed and the ids of the pair, so that it stays drawn when other entries come, go or
 /// change places. Entries are split as they were read, before duplicates are merged; unless duplicates are kept, a
 /// held-out entry whose pair is in the training part too is then left out, because it asks for what was shown.
@@ -187,6 +188,7 @@ struct DatasetOptions {
   bool has_ratings = true;                        ///< false: values are counts or weights, which may vary far more
   IdRule ids = IdRule::kAuto;
   bool keep_left_out = false;  ///< whether to fill BuiltDataset::left_out
+  bool names_unknown = false;  ///< whether to fill HeldOut::named_unknown
 
   [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value; }
   /// The limits are rounded like the values, so that a value that is written like a limit is within it.

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <memory>
 #include <span>
+#include <string>
 #include <vector>
 
 #include "concerto/base/ids.hpp"
@@ -16,6 +17,13 @@ namespace concerto {
 struct UnknownEntry {
   RowIndex user = kNoRow;
   RowIndex item = kNoRow;
+  float value = 1.0F;
+};
+
+/// The same with its ids.
+struct NamedEntry {
+  std::string user;
+  std::string item;
   float value = 1.0F;
 };
 
@@ -47,6 +55,7 @@ struct HeldOut {
   IdMatch item_ids = {};
   EntryIndex merged = 0;        ///< likewise: entries that repeated a pair and were merged
   EntryIndex not_positive = 0;  ///< likewise: of value 0 or less, counted as 1 because values are ignored
+  std::vector<NamedEntry> named_unknown = {};  ///< with DatasetOptions::names_unknown, the entries of `unknown`
   [[nodiscard]] EntryIndex entries() const noexcept { return known.columns.size() + unknown.size(); }
   [[nodiscard]] HeldOutFacts facts() const;
 };

@@ -12,11 +12,11 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/base/file.hpp"
-#include "concerto/base/little_endian.hpp"
 #include "concerto/library/recommender.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/commands.hpp"
+#include "data/npz/npy_matrix.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -90,42 +90,9 @@ ImportedMatrix read_text_matrix(const std::filesystem::path& file) {
   return matrix;
 }
 
-/// The rows and columns in the header of a NumPy file. A vector has one column.
-std::pair<std::uint32_t, std::uint32_t> npy_shape(std::string header, const std::filesystem::path& file) {
-  std::erase(header, ' ');
-  std::string_view rest = std::string_view(header).substr(std::min(header.size(), header.find("'shape':(")));
-  take_until(rest, '(');
-  std::string_view sizes = take_until(rest, ')');
-  const auto rows = parse_imported<std::uint32_t>(take_until(sizes, ','));
-  const auto columns = sizes.empty() ? 1U : parse_imported<std::uint32_t>(sizes);
-  if (!rows || !columns || *columns == 0) refuse_import("the array must have one or two dimensions", file);
-  return {*rows, *columns};
-}
-
-/// Source of the format: numpy.lib.format.
 ImportedMatrix read_npy_matrix(const std::filesystem::path& file) {
-  const MappedFile mapped(file);
-  LittleEndianReader in(mapped.bytes());
-  const bool has_magic = in.text(6) == "\x93NUMPY";
-  const auto major = in.number<std::uint16_t>() % 256;
-  const std::string header(in.text(major == 1 ? in.number<std::uint16_t>() : in.number<std::uint32_t>()));
-  if (!has_magic || !in.ok()) refuse_import("this is not a NumPy array; write it with numpy.save", file);
-  const auto has = [&header](std::string_view text) { return header.find(text) != std::string::npos; };
-  if (!has("'<f4'") && !has("'<f8'")) refuse_import("the array must have the type float32 or float64", file);
-  const std::size_t size = has("'<f4'") ? sizeof(float) : sizeof(double);
-  const auto [rows, columns] = npy_shape(header, file);
-  const std::uint64_t count = std::uint64_t{rows} * columns;
-  if (in.rest().size() % size != 0 || in.rest().size() / size != count) {
-    refuse_import(fmt::format("the file's length does not fit its shape ({}, {}); write it again", rows, columns),
-                  file);
-  }
-  const bool is_by_columns = has("'fortran_order': True");
-  ImportedMatrix matrix{std::vector<float>(count), columns, {}};
-  for (std::uint64_t k = 0; k < count; ++k) {
-    matrix.values[is_by_columns ? k % rows * columns + k / rows : k] =
-        size == sizeof(float) ? in.number<float>() : static_cast<float>(in.number<double>());
-  }
-  return matrix;
+  data::NpyMatrix matrix = data::read_npy_matrix(file, false);
+  return {std::move(matrix.values), matrix.columns, {}};
 }
 
 std::vector<std::string> read_imported_ids(const std::filesystem::path& file) {

@@ -163,6 +163,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
     source->item_rows = &items.lookup;
     source->user_count = users.map.size();
     source->item_count = items.map.size();
+    if (options.names_unknown) source->names = &raw;
     source->pair_text = [&](std::uint32_t user, std::uint32_t item) {
       return raw_pair_text(raw.users, raw.items, user, item);
     };

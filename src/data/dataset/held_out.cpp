@@ -22,7 +22,7 @@ namespace {
 /// Merges unknown entries of equal (user, item) in the file's ids, so that a repeated one counts like a known one.
 /// Returns them in ascending order of those ids.
 [[nodiscard]] std::vector<UnknownEntry> merge_unknown(const HeldOutSource& source, std::vector<EntryIndex> positions,
-                                                      const MergeRule& rule) {
+                                                      const MergeRule& rule, std::vector<NamedEntry>& named) {
   const auto key = [&](EntryIndex i) { return std::pair(source.users[i], source.items[i]); };
   std::ranges::sort(positions, [&](EntryIndex a, EntryIndex b) { return key(a) != key(b) ? key(a) < key(b) : a < b; });
   std::vector<UnknownEntry> merged;
@@ -36,10 +36,13 @@ namespace {
     }
     if (!repeats || rule.duplicates == Duplicates::kKeep) {
       merged.push_back({source.user_rows->row(source.users[i]), source.item_rows->row(source.items[i]), value});
+      if (source.names != nullptr)
+        named.push_back({source.names->users.text(source.users[i]), source.names->items.text(source.items[i])});
     } else if (rule.use_values) {
       merged.back().value = rule.duplicates == Duplicates::kSum ? merged.back().value + value : value;
     }
   }
+  for (std::size_t k = 0; k < named.size(); ++k) named[k].value = merged[k].value;
   return merged;
 }
 
@@ -119,7 +122,7 @@ HeldOut make_held_out(HeldOutSource source, const MergeRule& rule, ThreadPool& p
     if (!source.values.empty()) known.values.push_back(source.values[i]);
   }
   result.unknown_users = count_unknown_users(source, unknown);
-  result.unknown = merge_unknown(source, std::move(unknown), rule);
+  result.unknown = merge_unknown(source, std::move(unknown), rule, result.named_unknown);
   GroupedEntries grouped = group_by_row(std::move(known), source.user_count, source.item_count, pool);
   (void)sort_and_merge(grouped, rule, pool);
   result.known = std::move(grouped.matrix);
@@ -158,6 +161,7 @@ HeldOut build_held_out(const RawRatings& raw, const IdMap& users, const IdMap& i
   source.item_rows = &item_rows;
   source.user_count = users.size();
   source.item_count = items.size();
+  if (options.names_unknown) source.names = &raw;
   source.pair_text = [&](std::uint32_t user, std::uint32_t item) {
     return raw_pair_text(raw.users, raw.items, user, item);
   };

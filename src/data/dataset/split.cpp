@@ -26,9 +26,13 @@ class Draws {
     return data::mix_bits(
         key_ ^ data::hash_of_pair(hashes_.users(raw_.users.values[entry]), hashes_.items(raw_.items.values[entry])));
   }
-  /// Uniform on [0, 1).
-  [[nodiscard]] double uniform(EntryIndex entry) const noexcept {
-    return static_cast<double>(bits(entry) >> 11U) * 0x1p-53;
+  /// Uniform on [0, 1). For new items or users it is the same for all entries of an item or user.
+  [[nodiscard]] double uniform(EntryIndex entry, SplitBy by) const noexcept {
+    const std::uint64_t drawn =
+        by == SplitBy::kNewItems   ? data::mix_bits(key_ ^ hashes_.items(raw_.items.values[entry]))
+        : by == SplitBy::kNewUsers ? data::mix_bits(key_ ^ hashes_.users(raw_.users.values[entry]))
+                                   : bits(entry);
+    return static_cast<double>(drawn >> 11U) * 0x1p-53;
   }
 
  private:
@@ -47,10 +51,11 @@ constexpr double kShareSlack = 1e-9;
   return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
 }
 
-void split_at_random(std::vector<Part>& parts, Part target, const Draws& draws, double share, ThreadPool& pool) {
+void split_at_random(std::vector<Part>& parts, Part target, const Draws& draws, const SplitOptions& options,
+                     ThreadPool& pool) {
   pool.parallel_for(parts.size(), kGrain, [&](std::size_t begin, std::size_t end, unsigned) {
     for (std::size_t i = begin; i < end; ++i) {
-      if (parts[i] == Part::kTrain && draws.uniform(i) < share) parts[i] = target;
+      if (parts[i] == Part::kTrain && draws.uniform(i, options.by) < options.share) parts[i] = target;
     }
   });
 }
@@ -181,7 +186,9 @@ void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, con
   const Draws draws(raw, hashes, options.seed, target);
   switch (options.by) {
     case SplitBy::kRandom:
-      split_at_random(parts, target, draws, options.share, pool);
+    case SplitBy::kNewItems:
+    case SplitBy::kNewUsers:
+      split_at_random(parts, target, draws, options, pool);
       break;
     case SplitBy::kUser:
       split_each_user(parts, target, raw, draws, options.share, pool);

@@ -94,7 +94,7 @@ Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
   }
   cap_spilled_values(all, ratings, options, counts, space);
   const bool needs_users = is_newest_kept(as_ratings(all.read(0, 1)), options) || options.min_item_entries > 1 ||
-                           (split && split->by != SplitBy::kRandom);
+                           (split && (split->by == SplitBy::kUser || split->by == SplitBy::kLast));
   if (!needs_users && !split && !options.filters_values()) {
     if (!options.keep_times) all.times.discard();
     result.kept = std::move(all);

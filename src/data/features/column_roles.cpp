@@ -1,0 +1,44 @@
+// See column_roles.hpp.
+#include "data/features/column_roles.hpp"
+
+#include <algorithm>
+#include <array>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+
+#include "data/text/text_fields.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::array<std::string_view, 6> kRoleNames{"ignore", "category", "number", "list", "embedding", "id"};
+
+}  // namespace
+
+std::string_view role_name(FeatureRole role) noexcept {
+  return kRoleNames[static_cast<std::size_t>(role)];
+}
+
+std::vector<GivenRole> parse_column_roles(const std::vector<std::string>& texts) {
+  std::vector<GivenRole> roles;
+  for (const std::string& text : texts) {
+    const std::size_t equals = text.rfind('=');
+    const auto* const found = std::ranges::find(kRoleNames, std::string_view(text).substr(equals + 1));
+    if (equals == std::string::npos || found == kRoleNames.end()) {
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format("{} is not COLUMN=ROLE; the roles are id, category, number, list and ignore", data::quote(text)));
+    }
+    roles.push_back({text.substr(0, equals), static_cast<FeatureRole>(found - kRoleNames.begin())});
+  }
+  return roles;
+}
+
+std::optional<FeatureRole> role_given_for(std::string_view column, const std::vector<GivenRole>& roles) {
+  const auto found = std::ranges::find(roles.rbegin(), roles.rend(), column, &GivenRole::column);
+  return found == roles.rend() ? std::nullopt : std::optional(found->role);
+}
+
+}  // namespace concerto

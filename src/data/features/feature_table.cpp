@@ -1,0 +1,320 @@
+// Reading a feature file. Decoding, separators and quotes are handled as for interactions.
+#include "data/features/feature_table.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+#include <utility>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include "concerto/base/error.hpp"
+
+#include "base/storage/storage.hpp"
+#include "data/bytes/encoding.hpp"
+#include "data/bytes/text_input.hpp"
+#include "data/npz/npy_matrix.hpp"
+#include "data/npz/npz_reader.hpp"
+#include "data/parquet/parquet_table.hpp"
+#include "data/parser/line_chunks.hpp"
+#include "data/parser/text_layout.hpp"
+#include "data/text/dialect.hpp"
+#include "data/text/foreign.hpp"
+#include "data/text/header.hpp"
+#include "data/text/ids.hpp"
+#include "data/text/lists.hpp"
+#include "data/text/missing.hpp"
+#include "data/text/sample.hpp"
+
+namespace concerto {
+namespace data {
+namespace {
+
+/// Calls `visit` with each line and its number from 0. A quoted field may contain line breaks.
+template <class Visit>
+void for_each_feature_line(TextInput& input, Delimiter delimiter, std::uint64_t skip_bytes, std::uint64_t number,
+                           const Visit& visit) {
+  LineChunks chunks(input.open(), input.file().string(), ReadOptions{}.chunk_bytes, skip_bytes, delimiter);
+  for (TextChunk chunk; chunks.next(chunk);) {
+    for (std::string_view text(chunk.begin(), chunk.size); !text.empty();) {
+      std::string_view line = text.substr(0, std::min(quoted_line_end(text, delimiter, true), text.size() - 1));
+      text.remove_prefix(line.size() + 1);
+      if (line.ends_with('\r')) line.remove_suffix(1);
+      visit(line, number);
+      number += 1 + static_cast<std::uint64_t>(std::ranges::count(line, '\n'));
+    }
+  }
+}
+
+class FeatureText {
+ public:
+  FeatureText(TextInput& input, const FeatureFileOptions& options, const std::string& source)
+      : input_(input), options_(options), table_{source} {}
+
+  /// `is_converted`: the text was made from Parquet.
+  FeatureTable read(bool is_converted) && {
+    TextSample sample = input_.sample(kSampleBytes);
+    if (!sample.is_whole && std::ranges::count(sample.text, '\n') < 20) sample = input_.sample(32 * kSampleBytes);
+    is_json_lines(sample.text, input_.file()) ? look_at_json(sample) : look_at_text(std::move(sample), is_converted);
+    id_ = find_id_column();
+    table_.id_column = names_[id_];
+    for (const std::string& name : names_) table_.columns.push_back({name});
+    for_each_feature_line(input_, delimiter_, skip_bytes_, skip_lines_,
+                          [this](std::string_view line, std::uint64_t number) { take_line(line, number); });
+    table_.columns.erase(table_.columns.begin() + static_cast<std::ptrdiff_t>(id_));
+    std::erase_if(table_.columns, [](const FeatureColumn& column) {  // the index of a data frame
+      return column.name.empty() || column.name == "Unnamed: 0" || column.name == "__index_level_0__";
+    });
+    if (table_.ids.size() == 0) refuse("the file has no rows with an id");
+    if (table_.columns.empty()) refuse("the file has only one column; it needs an id and at least one feature");
+    return std::move(table_);
+  }
+
+ private:
+  [[noreturn]] void refuse(const std::string& problem) const {
+    throw Error(ErrorCode::kBadInput, problem, table_.source);
+  }
+
+  void split(std::string_view line, Fields& fields) {
+    const bool may_have_lists = line.find('[') != std::string_view::npos && delimiter_ != Delimiter::kDoubleColon;
+    const QuoteFacts quotes =
+        may_have_lists ? split_around_lists(line, delimiter_, fields, masked_) : split_fields(line, delimiter_, fields);
+    has_escapes_ = quotes.has_escapes;
+  }
+
+  void look_at_json(const TextSample& sample) {
+    const std::vector<JsonField> fields = json_fields(sample.text);
+    if (fields.empty()) refuse("the file has no JSON object with fields; write one object per line");
+    text_ = json_rows(sample.text, fields);
+    input_.set_json_fields(fields);
+    delimiter_ = Delimiter::kTab;
+    first_lines_ = split_lines(sample_lines(text_, true, 0).text, delimiter_);
+    for (const JsonField& field : fields) names_.push_back(field.name);
+    table_.has_header = true;
+  }
+
+  /// Lists such as Action|Comedy must not be taken for fields, so a pipe separates fields only if nothing else does.
+  static Delimiter delimiter_of(const SampleLines& lines) {
+    if (!lines.separator.empty()) return parse_separator(std::string(lines.separator), lines.text);
+    for (const char* separator : {"::", "\t", ";", ",", "|"}) {
+      const Delimiter delimiter = parse_separator(separator, lines.text);
+      const std::vector<Fields> fields = split_lines(join_quoted(lines.text, delimiter), delimiter);
+      const auto alike = std::ranges::count(fields, fields.front().size(), &Fields::size);
+      if (fields.front().size() > 1 && 10 * static_cast<std::size_t>(alike) >= 9 * fields.size()) return delimiter;
+    }
+    for (const char* separator : {"\t", ",", ";"}) {
+      if (lines.text.front().find(separator) != std::string_view::npos) return parse_separator(separator, lines.text);
+    }
+    return detect_delimiter(lines.text);
+  }
+
+  void look_at_text(TextSample sample, bool is_converted) {
+    text_ = std::move(sample.text);
+    refuse_foreign(text_, input_.file().string());
+    SampleLines lines = sample_lines(text_, sample.is_whole, 0);
+    if (lines.text.empty()) refuse("the file is empty");
+    delimiter_ = is_converted ? Delimiter::kComma : delimiter_of(lines);
+    join_quoted(lines, delimiter_);
+    for (const std::string_view line : lines.text) split(line, first_lines_.emplace_back());
+    const std::string_view first = lines.text.front();
+    skip_bytes_ = static_cast<std::uint64_t>(first.data() - text_.data());
+    skip_lines_ = lines.numbers.front();
+    const Fields top = first_lines_.front();
+    if (top.empty()) refuse("the first line has no fields");
+    table_.has_header = is_converted || has_header();
+    for (std::size_t k = 0; k < top.size(); ++k)
+      names_.push_back(table_.has_header ? std::string(top[k]) : std::to_string(k + 1));
+    if (!table_.has_header) return;
+    header_ = first.substr(0, first.size() - (first.ends_with('\r') ? 1 : 0));
+    first_lines_.erase(first_lines_.begin());
+    input_.set_top({text_.substr(0, skip_bytes_ + first.size() + 1), delimiter_});
+  }
+
+  [[nodiscard]] bool is_known(std::string_view id) const {
+    std::string scratch;
+    return options_.known->find(feature_token(id, scratch)).has_value();
+  }
+
+  /// The lower the result, the likelier a column of this name has the ids. Other names give npos.
+  [[nodiscard]] std::size_t id_likelihood(std::string_view name) const {
+    const std::string key = name_key(name);
+    std::vector<std::string_view> likely(options_.id_names.begin(), options_.id_names.end());
+    const auto usual = known_names(options_.side == Side::kUsers ? ColumnRole::kUser : ColumnRole::kItem);
+    likely.insert(likely.end(), usual.begin(), usual.begin() + 2);
+    likely.emplace_back("id");
+    likely.insert(likely.end(), usual.begin() + 2, usual.end());
+    const auto found = std::ranges::find(likely, key, name_key);
+    return key.empty() || is_digits(key) || found == likely.end() ? std::string::npos
+                                                                  : static_cast<std::size_t>(found - likely.begin());
+  }
+
+  [[nodiscard]] bool has_header() const {
+    const Fields& top = first_lines_.front();
+    if (is_known(top.front())) return false;
+    const auto is_name = [this](std::string_view cell) {
+      return !is_digits(cell) &&
+             (role_given_for(cell, options_.roles) || std::ranges::count(options_.column_names, cell) > 0);
+    };
+    if (top.front().empty() || id_likelihood(top.front()) != std::string::npos || std::ranges::any_of(top, is_name))
+      return true;
+    if (is_number(top.front())) return false;
+    if (is_header(first_lines_)) return true;
+    // Unlike a name, the id of a new row usually has a digit, or its categories occur in other rows too.
+    const auto recurs = [&](const Fields& line) {
+      return &line != &top && std::ranges::mismatch(line, top, std::not_equal_to()).in2 != top.end();
+    };
+    return top.front().find_first_of("0123456789") == std::string_view::npos && std::ranges::none_of(top, is_number) &&
+           std::ranges::none_of(first_lines_, recurs) && first_lines_.size() > 1;
+  }
+
+  [[nodiscard]] std::size_t find_id_column() const {
+    for (const GivenRole& given : options_.roles) {
+      const auto found = std::ranges::find(names_, given.column);
+      if (given.role == FeatureRole::kId && found != names_.end())
+        return static_cast<std::size_t>(found - names_.begin());
+    }
+    std::vector<std::size_t> columns(names_.size());
+    std::iota(columns.begin(), columns.end(), 0);
+    std::ranges::stable_sort(columns, {}, [this](std::size_t k) { return id_likelihood(names_[k]); });
+    // A table of articles may have a column "artist", so a name counts for less than ids that are known.
+    const bool may_be_any = options_.known->kind() == IdKind::kLabel;
+    for (const std::size_t k : columns) {
+      const bool is_named = id_likelihood(names_[k]) != std::string::npos;
+      if (is_named && id_likelihood(names_[k]) < options_.id_names.size()) return k;
+      const auto has_known = [&](const Fields& line) { return k < line.size() && is_known(line[k]); };
+      if ((is_named || k == 0 || may_be_any) && std::ranges::any_of(first_lines_, has_known)) return k;
+    }
+    return columns.front();
+  }
+
+  void take_line(std::string_view line, std::uint64_t number) {
+    if (line == header_) return;
+    split(line, fields_);
+    if (has_escapes_) unescape_quotes(line, fields_, unescaped_);
+    while (fields_.size() > names_.size() && fields_.back().empty()) fields_.pop_back();
+    if (std::ranges::all_of(fields_, &std::string_view::empty)) return;
+    if (fields_.size() != names_.size() && (is_remark(line) || is_client_output(line))) return;
+    if (fields_.size() > names_.size()) {
+      throw Error(
+          ErrorCode::kBadInput,
+          fmt::format("the line has {}, but the first line has {}; put quotes around fields that contain the separator",
+                      counted(fields_.size(), "field"), names_.size()),
+          input_.place_of(number, 0));
+    }
+    const std::string_view id = id_ < fields_.size() ? feature_token(fields_[id_], scratch_) : "";
+    if (id.empty() || (cell_kind(id) == CellKind::kMissing && !is_known(id))) {
+      ++table_.lines_without_id;
+      return;
+    }
+    if (has_control_character(id))
+      throw Error(ErrorCode::kBadInput, quote(id) + " is not a valid id: it contains a control character",
+                  input_.place_of(number, id_ + 1));
+    const RowIndex row = table_.ids.add(id);
+    for (std::size_t k = 0; k < fields_.size(); ++k) {
+      // The two columns of long rows must keep their cells in step.
+      if (k != id_ && (names_.size() == 3 || !is_missing_feature(fields_[k]))) table_.columns[k].add(row, fields_[k]);
+    }
+    for (std::size_t k = fields_.size(); k < 3 && names_.size() == 3; ++k) table_.columns[k].add(row, "");
+  }
+
+  TextInput& input_;
+  const FeatureFileOptions& options_;
+  FeatureTable table_;
+  std::string text_;
+  std::vector<Fields> first_lines_;  // of `text_`
+  std::vector<std::string> names_;
+  std::string header_;
+  Delimiter delimiter_ = Delimiter::kComma;
+  std::uint64_t skip_bytes_ = 0;
+  std::uint64_t skip_lines_ = 0;
+  std::size_t id_ = 0;
+  Fields fields_;
+  bool has_escapes_ = false;
+  std::string masked_;
+  std::string unescaped_;
+  std::string scratch_;
+};
+
+CompressedMatrix dense_features(const std::filesystem::path& path) {
+  const NpyMatrix dense = read_npy_matrix(path, true);
+  CompressedMatrix matrix{static_cast<RowIndex>(dense.values.size() / dense.columns), dense.columns, {0}, {}, {}};
+  for (std::size_t k = 0; k < dense.values.size(); ++k) {
+    if (std::isfinite(dense.values[k])) {
+      matrix.columns.push_back(static_cast<RowIndex>(k % dense.columns));
+      matrix.values.push_back(dense.values[k]);
+    }
+    if ((k + 1) % dense.columns == 0) matrix.offsets.push_back(matrix.columns.size());
+  }
+  return matrix;
+}
+
+CompressedMatrix sparse_features(const std::filesystem::path& path) {
+  const RawRatings raw = read_npz(path, {});
+  CompressedMatrix matrix{raw.shape_users, raw.shape_items, std::vector<EntryIndex>(raw.shape_users + std::size_t{1}),
+                          std::vector<RowIndex>(raw.size()), std::vector<float>(raw.size(), 1.0F)};
+  for (const RowIndex row : raw.users.values) ++matrix.offsets[row + std::size_t{1}];
+  std::partial_sum(matrix.offsets.begin(), matrix.offsets.end(), matrix.offsets.begin());
+  std::vector<EntryIndex> next = matrix.offsets;
+  for (std::size_t k = 0; k < raw.size(); ++k) {
+    const EntryIndex place = next[raw.users.values[k]]++;
+    matrix.columns[place] = raw.items.values[k];
+    if (!raw.values.empty()) matrix.values[place] = raw.values[k];
+  }
+  return matrix;
+}
+
+FeatureTable read_feature_matrix(const std::filesystem::path& path) {
+  FeatureTable table{path.string()};
+  table.is_dense = path.extension() == ".npy";
+  const RowIndex rows = table.matrix.emplace(table.is_dense ? dense_features(path) : sparse_features(path)).rows;
+  const std::filesystem::path id_file = std::filesystem::path(path).replace_extension(".ids.txt");
+  if (!storage::is_file(id_file)) {
+    for (RowIndex row = 0; row < rows; ++row) table.ids.add(std::to_string(row));
+    return table;
+  }
+  TextInput input(id_file, "");
+  std::string scratch;
+  for_each_feature_line(input, Delimiter::kTab, 0, 0, [&](std::string_view line, std::uint64_t number) {
+    const std::string_view id = feature_token(line, scratch);
+    if (!id.empty() && table.ids.add(id) != number)
+      throw Error(ErrorCode::kBadInput, "each line must have an id of its own; correct " + quote(id),
+                  input.place_of(number, 0));
+  });
+  if (table.ids.size() == rows) return table;
+  throw Error(
+      ErrorCode::kBadInput,
+      fmt::format("there are {} ids for the {} rows of the matrix; write one id per line", table.ids.size(), rows),
+      id_file.string());
+}
+
+}  // namespace
+}  // namespace data
+
+bool is_missing_feature(std::string_view cell) noexcept {
+  return data::cell_kind(cell) == data::CellKind::kMissing;
+}
+
+std::string_view feature_token(std::string_view text, std::string& scratch) {
+  text = data::tidy_id(text, scratch);
+  const std::string_view whole = data::whole_number(text);
+  return whole.empty() ? text : whole;
+}
+
+FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options) {
+  if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path);
+  const std::vector<data::PartFile> files = data::files_of(path);
+  if (data::are_parquet(files)) {
+    data::TextInput converted(path, [&files] { return data::parquet_as_text(files); });
+    return data::FeatureText(converted, options, path.string()).read(true);
+  }
+  data::TextInput input(path, options.encoding, true);
+  try {
+    return data::FeatureText(input, options, path.string()).read(false);
+  } catch (const data::NotUtf8&) {
+    input.is_not_utf8();
+  }
+  return data::FeatureText(input, options, path.string()).read(false);
+}
+
+}  // namespace concerto

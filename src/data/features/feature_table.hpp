@@ -1,0 +1,63 @@
+// The content of a feature file, before anything is known about the meaning of its columns.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "concerto/data/id_map.hpp"
+
+#include "data/features/column_roles.hpp"
+#include "data/features/vocabulary.hpp"
+
+namespace concerto {
+
+/// The cells of a column that are not missing. A row may have several.
+struct FeatureColumn {
+  std::string name;
+  Vocabulary texts{};
+  std::vector<std::uint32_t> cells{};  ///< numbers in `texts`
+  std::vector<RowIndex> rows{};        ///< of each cell
+  std::vector<float> weights{};        ///< of each cell, if the file has long rows; otherwise empty
+
+  void add(RowIndex row, std::string_view text) {
+    cells.push_back(texts.add(text));
+    rows.push_back(row);
+  }
+};
+
+struct FeatureTable {
+  std::string source;  ///< for messages
+  Vocabulary ids{};    ///< by row
+  std::string id_column{};
+  bool has_header = false;  ///< Otherwise columns are named by their numbers.
+  std::vector<FeatureColumn> columns{};
+  /// A .npy or .npz file has this instead of columns.
+  std::optional<CompressedMatrix> matrix{};
+  bool is_dense = false;
+  std::uint64_t lines_without_id = 0;
+};
+
+struct FeatureFileOptions {
+  Side side = Side::kItems;
+  const IdMap* known = nullptr;  ///< helps to find the column of ids and the header
+  std::vector<GivenRole> roles{};
+  std::vector<std::string> id_names{};      ///< likely names of the column of ids, the likeliest first
+  std::vector<std::string> column_names{};  ///< that a header is likely to have
+  std::string encoding{};                   ///< of text that is not UTF-8
+};
+
+/// Reads delimited text, JSON lines, Parquet, .npy or .npz. The rows of a matrix in NAME.npy or NAME.npz have the ids
+/// in NAME.ids.txt, or else the ids from 0. Throws Error{kBadInput} with the file and line of a fault.
+[[nodiscard]] FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options);
+
+/// Whether a cell stands for a missing value.
+[[nodiscard]] bool is_missing_feature(std::string_view cell) noexcept;
+
+/// The form in which ids and categories are compared, in which "15.0" is "15". It may lie in `scratch`.
+[[nodiscard]] std::string_view feature_token(std::string_view text, std::string& scratch);
+
+}  // namespace concerto

@@ -1,0 +1,21 @@
+// Feature files with one line for each id, feature and value.
+#pragma once
+
+#include "data/features/feature_table.hpp"
+
+namespace concerto {
+
+/// Whether a table has such lines. Its two columns then have a cell for each line, even a missing one.
+[[nodiscard]] bool has_long_rows(const FeatureTable& table);
+
+/// Whether the values of long rows are the weights of many features, as with words and tags. Otherwise each feature is
+/// a property with values of its own kind, such as a price or a color.
+[[nodiscard]] bool has_weighted_features(const FeatureTable& table);
+
+/// Turns long rows into one column of features with weights. Throws Error{kBadInput} if a value is not a number.
+void weigh_long_rows(FeatureTable& table);
+
+/// Turns long rows into a column for each feature.
+void pivot_long_rows(FeatureTable& table);
+
+}  // namespace concerto

@@ -1,0 +1,106 @@
+// Reading and encoding feature files.
+#include "data/features/encoding.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <fstream>
+#include <numeric>
+#include <random>
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+
+#include "concerto/base/error.hpp"
+
+namespace concerto {
+namespace {
+
+class FeatureEncodingTest : public testing::Test {
+ protected:
+  FeatureTable read(const std::string& text, const std::vector<std::string>& roles = {}) {
+    const std::filesystem::path path = std::filesystem::path(testing::TempDir()) / "concerto_features.csv";
+    std::ofstream(path, std::ios::binary) << text;
+    return read_feature_table(path, {Side::kItems, &known_, parse_column_roles(roles)});
+  }
+
+  /// The inner products of all pairs of rows, which do not depend on the order of the features.
+  std::vector<float> products(const std::string& text, const std::vector<std::string>& roles = {}) {
+    FeatureTable table = read(text, roles);
+    encoding_ = learn_encoding(table, std::vector<bool>(table.ids.size(), true), parse_column_roles(roles), false);
+    std::vector<RowIndex> rows(table.ids.size());
+    std::iota(rows.begin(), rows.end(), 0);
+    const CompressedMatrix encoded = encode_rows(table, encoding_, rows);
+    std::vector<std::vector<float>> dense(rows.size(), std::vector<float>(encoding_.features()));
+    for (const RowIndex row : rows) {
+      for (EntryIndex e = encoded.offsets[row]; e < encoded.offsets[row + 1]; ++e)
+        dense[row][encoded.columns[e]] = encoded.values[e];
+    }
+    std::vector<float> all;
+    for (const auto& a : dense) {
+      for (const auto& b : dense) all.push_back(std::inner_product(a.begin(), a.end(), b.begin(), 0.0F));
+    }
+    return all;
+  }
+
+  IdMap known_ = IdMap::labels({"a0", "a1", "a2"}, 1, 0);
+  FeatureEncoding encoding_;
+};
+
+TEST_F(FeatureEncodingTest, RolesAreDetectedAndCanBeOverridden) {
+  const std::string text =
+      "item,title,year,kind,genres,shop_id\na0,One film,1990,x,A|B,7\na1,Two films,,y,B,7\na2,\"Film, "
+      "The\",2001,x,A|C,9\n";
+  (void)products(text);
+  EXPECT_EQ(
+      describe(encoding_),
+      R"("year" (number), "kind" (category, 2 values), "genres" (list, 3 values), "shop_id" (category, 2 values); left out: "title")");
+  (void)products(text, {"year=category", "kind=ignore", "genres=ignore", "shop_id=ignore", "title=list"});
+  EXPECT_THAT(describe(encoding_), testing::AllOf(testing::HasSubstr(R"("title" (list)"),
+                                                  testing::HasSubstr(R"("year" (category, 2 values))")));
+  EXPECT_THROW((void)products(text, {"kind=number"}), Error);
+  EXPECT_THROW((void)parse_column_roles({"kind"}), Error);
+}
+
+TEST_F(FeatureEncodingTest, TheUnitOfANumberDoesNotMatter) {
+  EXPECT_THAT(products("id,price\na0,1\na1,2.5\na2,1\n"),
+              testing::Pointwise(testing::FloatNear(1e-6F), products("id,price\na0,1e9\na1,2.5e9\na2,1e9\n")));
+}
+
+TEST_F(FeatureEncodingTest, EveryWayOfWritingATableGivesTheSameFeatures) {
+  for (unsigned seed = 0; seed < 30; ++seed) {
+    std::mt19937 random(seed);
+    std::string csv = "item,kind,size,tags\n";
+    std::string saved = "\xEF\xBB\xBFsize;item;tags;kind\r\n";
+    std::string colons;
+    std::string json;
+    std::string long_rows = "item\tfeature\tvalue\n";
+    for (unsigned row = 0; row < 25 + seed; ++row) {
+      const auto kind = random() % 4;
+      const std::string size = row > 0 && random() % 5 == 0 ? "" : std::to_string(random() % 1000);
+      const auto tag = random() % 5;
+      const auto other = 5 + random() % 3;
+      csv += fmt::format("a{},k{},{},t{}|t{}\n", row, kind, size, tag, other);
+      saved += fmt::format("{};\"a{}\";\"['t{}', 't{}']\";k{}\r\n", size.empty() ? "NA" : size, row, other, tag, kind);
+      colons += fmt::format("a{}::k{}::{}::t{}|t{}\n", row, kind, size, tag, other);
+      json += fmt::format(R"({{"item":"a{}","kind":"k{}","size":{},"tags":["t{}","t{}"]}})", row, kind,
+                          size.empty() ? "null" : size, tag, other) +
+              "\n";
+      long_rows += fmt::format("a{0}\tkind\tk{1}\na{0}\tsize\t{2}\na{0}\ttags\tt{3}\na{0}\ttags\tt{4}\n", row, kind,
+                               size, tag, other);
+    }
+    const std::vector<float> expected = products(csv);
+    for (const std::string& text : {saved, colons, json, long_rows})
+      ASSERT_THAT(products(text), testing::Pointwise(testing::FloatNear(1e-5F), expected)) << text;
+  }
+}
+
+TEST_F(FeatureEncodingTest, UnknownCategoriesAreLeftOut) {
+  (void)products("id,kind\na0,x\na1,y\na2,x\n");
+  FeatureTable table = read("id,Kind\nb0,z\nb1,y\n");
+  match_columns(table, encoding_, Log());
+  EXPECT_THAT(encode_rows(table, encoding_, std::vector<RowIndex>{0, 1, kNoRow}).offsets,
+              testing::ElementsAre(0, 0, 1, 1));
+}
+
+}  // namespace
+}  // namespace concerto
