@@ -275,6 +275,7 @@ std::string manifest_text(const Manifest& manifest) {
     json["files"][file.name] = file_json(file);
   }
   for (const FileRecord& file : manifest.seen_files) json["seen_files"][file.name] = file_json(file);
+  for (const FileRecord& file : manifest.feature_files) json["feature_files"][file.name] = file_json(file);
   std::string text = json.dump(2, ' ', false, Json::error_handler_t::replace);
   text.resize(text.size() - std::string_view("\n}").size());
   return fmt::format("{}{}{}{}", text, kChecksumMember, checksum_of(text), kTextEnd);
@@ -300,13 +301,12 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
                 std::string(where));
   }
   if (manifest.rank == 0) throw Error(ErrorCode::kCorrupt, "rank must be at least 1", std::string(where));
-  top.at("files").for_each(
-      [&](const std::string& name, const Member& file) { manifest.files.push_back(file_from(name, file)); });
-  if (top.has("seen_files")) {
-    top.at("seen_files").for_each([&](const std::string& name, const Member& file) {
-      manifest.seen_files.push_back(file_from(name, file));
-    });
-  }
+  const auto read_files = [&top](const char* list, std::vector<FileRecord>& files) {
+    top.at(list).for_each([&](const std::string& name, const Member& file) { files.push_back(file_from(name, file)); });
+  };
+  read_files("files", manifest.files);
+  if (top.has("seen_files")) read_files("seen_files", manifest.seen_files);
+  if (top.has("feature_files")) read_files("feature_files", manifest.feature_files);
   if (top.has("given_keys")) manifest.given_keys = top.at("given_keys").texts();
   if (top.has("user_id_type")) manifest.user_id_type = top.at("user_id_type").word(kIdTypes);
   if (top.has("item_id_type")) manifest.item_id_type = top.at("item_id_type").word(kIdTypes);

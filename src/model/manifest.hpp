@@ -39,6 +39,7 @@ struct Manifest {
   IdType user_id_type = IdType::kUnknown;
   IdType item_id_type = IdType::kUnknown;
   std::optional<std::vector<std::string>> given_keys{};
+  std::vector<FileRecord> feature_files{};
 };
 
 /// The text of a manifest, its own checksum at its end.

@@ -18,9 +18,10 @@ struct SideNames {
   std::string_view factors;
   std::string_view biases;
   std::string_view ids;
+  std::string_view features;  ///< optional; see feature_map.hpp
 };
-inline constexpr SideNames kUserFiles{"user_factors.bin", "user_biases.bin", "user_ids.bin"};
-inline constexpr SideNames kItemFiles{"item_factors.bin", "item_biases.bin", "item_ids.bin"};
+inline constexpr SideNames kUserFiles{"user_factors.bin", "user_biases.bin", "user_ids.bin", "user_features.bin"};
+inline constexpr SideNames kItemFiles{"item_factors.bin", "item_biases.bin", "item_ids.bin", "item_features.bin"};
 [[nodiscard]] constexpr const SideNames& names_of(Side side) noexcept {
   return side == Side::kUsers ? kUserFiles : kItemFiles;
 }
@@ -42,9 +43,10 @@ inline constexpr std::array kSeenFiles = {kSeenTrained.offsets,   kSeenTrained.i
                                           kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers};
 
 inline constexpr std::array kModelFiles = {
-    kUserFiles.factors, kUserFiles.biases, kUserFiles.ids,         kItemFiles.factors,   kItemFiles.biases,
-    kItemFiles.ids,     kItemCounts,       kTrainedPairs,          model::kManifestName, kSeenTrained.offsets,
-    kSeenTrained.items, kSeenValues,       kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers};
+    kUserFiles.factors,  kUserFiles.biases,  kUserFiles.ids,         kItemFiles.factors,   kItemFiles.biases,
+    kItemFiles.ids,      kItemCounts,        kTrainedPairs,          model::kManifestName, kSeenTrained.offsets,
+    kSeenTrained.items,  kSeenValues,        kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers,
+    kUserFiles.features, kItemFiles.features};
 
 /// Error{kBadInput} where the folder has none.
 [[nodiscard]] StoredInput open_manifest(const std::filesystem::path& folder);

@@ -17,6 +17,7 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
+#include "model/feature_map.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 
@@ -81,6 +82,12 @@ class ModelReader::Impl {
     result.user_id_type = manifest_.user_id_type;
     result.item_id_type = manifest_.item_id_type;
     result.given_keys = manifest_.given_keys;
+    for (const Side side : {Side::kUsers, Side::kItems}) {
+      const std::string_view name = model::names_of(side).features;
+      if (!files_.contains(name)) continue;
+      result.features[static_cast<std::size_t>(side)] =
+          model::read_feature_image(content(name).bytes(), shape(side), (folder_ / name).string());
+    }
     return result;
   }
 
@@ -154,7 +161,9 @@ class ModelReader::Impl {
 
   /// Null where the manifest has none.
   [[nodiscard]] const model::FileRecord* record(std::string_view name) const {
-    const auto& files = std::ranges::count(model::kSeenFiles, name) > 0 ? manifest_.seen_files : manifest_.files;
+    const auto& files = std::ranges::count(model::kSeenFiles, name) > 0 ? manifest_.seen_files
+                        : name.ends_with("_features.bin")               ? manifest_.feature_files
+                                                                        : manifest_.files;
     const auto found = std::ranges::find(files, name, &model::FileRecord::name);
     return found == files.end() ? nullptr : &*found;
   }
@@ -234,6 +243,7 @@ class ModelReader::Impl {
     }
     piece_rows_[static_cast<std::size_t>(side)] = step;
     open(names.ids, record(names.ids)->bytes, 1);
+    if (const model::FileRecord* const listed = record(names.features)) open(names.features, listed->bytes, 1);
   }
 
   /// A file of `least` to `most` numbers, if the model has it.

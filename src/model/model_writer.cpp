@@ -14,6 +14,7 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
+#include "model/feature_map.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
@@ -253,6 +254,11 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
           row_file(names_of(side).biases, shape.rows, sizeof(float), checksums.of(checksums.biases(side, all))));
     }
     manifest.files.push_back(write_id_map(folder(), names_of(side).ids, ids, model.key));
+    if (const SideFeatures& features = model.features_of(side); features.map) {
+      manifest.feature_files.push_back(
+          write_in_pieces(folder(), names_of(side).features, model.key,
+                          [&](const auto& write) { model::write_feature_image(features, write); }));
+    }
   }
   if (!model.item_counts.empty()) {
     manifest.files.push_back(
@@ -281,11 +287,9 @@ void save_model(const Model& model, const fs::path& path) {
   save_model(model, ModelTarget(path));
 }
 
-namespace {
-
-void write_staged(const Model& model, StagedModel& staged) {
+PieceChecksums write_all_rows(const Model& model, const fs::path& folder) {
   const ModelShape shape{model.users.shape(), model.items.shape()};
-  ModelRowFiles files(staged.folder(), shape, ModelRowFiles::Open::kMake, model.key);
+  ModelRowFiles files(folder, shape, ModelRowFiles::Open::kMake, model.key);
   PieceChecksums checksums(shape);
   if (model.read_users) {
     for (const RowRange rows : user_batches(model))
@@ -295,10 +299,8 @@ void write_staged(const Model& model, StagedModel& staged) {
   }
   files.write(Side::kItems, {0, shape.items.rows}, model.items, checksums);
   files.finish();
-  staged.commit(model, checksums);
+  return checksums;
 }
-
-}  // namespace
 
 void save_model(const Model& model, const ModelTarget& target) {
   check_shapes(model);
@@ -310,10 +312,11 @@ void save_model(const Model& model, const ModelTarget& target) {
     if (!storage::is_remote(target.directory) || error.code() != ErrorCode::kIo) throw;
     ModelTarget local(storage::folder_to_keep(target.directory));
     local.keeps_seen = target.keeps_seen;
-    write_staged(model, staged.emplace(local));
+    staged.emplace(local);
+    staged->commit(model, write_all_rows(model, staged->folder()));
     throw saying_where_kept(error, local.directory);
   }
-  write_staged(model, *staged);
+  staged->commit(model, write_all_rows(model, staged->folder()));
 }
 
 void require_key_to_follow(const fs::path& path, const SharedKey& key) {

@@ -8,11 +8,13 @@
 // them can be written and verified apart. It is written under a temporary name, fsynced and renamed; loading verifies
 // every length and checksum.
 //
-// The files seen_*.bin are optional. The manifest lists them apart from the others, so older readers ignore them.
+// The files seen_*.bin and *_features.bin are optional. The manifest lists them apart from the others, so older readers
+// ignore them.
 //
 // A directory may hold named versions instead (versions.hpp): what reads a model here takes MODEL and MODEL@NAME.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <filesystem>
 #include <memory>
@@ -49,6 +51,15 @@ enum class SeenPart : std::uint8_t { kNone, kPairs, kPairsAndValues };
 /// The type that ids had in the program that passed them. Files have no types.
 enum class IdType : std::uint8_t { kUnknown, kInteger, kString };
 
+struct FeatureMap;
+
+/// How the features of users or items become factors, and which rows were made in this way.
+struct SideFeatures {
+  std::shared_ptr<const FeatureMap> map{};  ///< null: this side has no features
+  std::vector<RowIndex> cold_rows{};        ///< ascending; they have no interactions
+  RowIndex trained_rows = 0;                ///< how many rows training had. Cold rows that were appended do not count.
+};
+
 struct Model {
   Objective objective;
   FactorTable users;
@@ -71,6 +82,11 @@ struct Model {
   std::optional<std::vector<std::string>> given_keys{};
   /// If this is set, `users` has only its shape, and the user factors come from here. See user_rows.
   RowReader read_users{};
+  std::array<SideFeatures, 2> features{};  ///< by side
+
+  [[nodiscard]] const SideFeatures& features_of(Side side) const noexcept {
+    return features[static_cast<std::size_t>(side)];
+  }
 };
 
 /// The factors of whole chunks of users, wherever they are.

@@ -98,4 +98,7 @@ class StagedModel {
   StagedDirectory directory_;
 };
 
+/// Writes the factors of a whole model into the folder of a StagedModel.
+[[nodiscard]] PieceChecksums write_all_rows(const Model& model, const std::filesystem::path& folder);
+
 }  // namespace concerto

@@ -1,0 +1,141 @@
+// See feature_map.hpp. The file has little-endian numbers, and each text or array follows its 64-bit length.
+#include "model/feature_map.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <memory>
+#include <numeric>
+#include <vector>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/little_endian.hpp"
+
+#include "model/model_files.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::uint32_t kFeatureImageVersion = 1;
+
+template <class Values>
+void put_counted(std::vector<std::byte>& out, const Values& values) {
+  append_numbers(out, std::uint64_t{values.size()});
+  append_array(out, values);
+}
+
+std::string_view take_text(LittleEndianReader& in) {
+  return in.text(in.number<std::uint64_t>());
+}
+
+std::vector<float> take_floats(LittleEndianReader& in) {
+  std::vector<float> values = in.array<float>(in.number<std::uint64_t>());
+  if (!model::all_finite(values)) in.fail();
+  return values;
+}
+
+ColumnEncoding take_column(LittleEndianReader& in) {
+  ColumnEncoding column{std::string(take_text(in))};
+  in.read(column.role, column.separator);
+  column.has_counts = in.number<std::uint8_t>() != 0;
+  for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left) column.tokens.add(take_text(in));
+  column.knots = take_floats(in);
+  column.centers = take_floats(in);
+  column.weights = take_floats(in);
+  const std::size_t features = column.weights.size();
+  const auto fits = [features](std::size_t size) { return size == 0 || size == features; };
+  if (column.role > FeatureRole::kEmbedding || (column.role == FeatureRole::kIgnore) != (features == 0) ||
+      !fits(column.tokens.size()) || !fits(column.knots.size()) || !fits(column.centers.size()) ||
+      !std::ranges::is_sorted(column.knots)) {
+    in.fail();
+  }
+  return column;
+}
+
+}  // namespace
+
+void apply_map(const FeatureMap& map, const CompressedRows& features, RowIndex row, FactorTable& to, RowIndex place) {
+  const std::span<float> factors = to.row(place);
+  std::ranges::fill(factors, 0.0F);
+  float bias = 0.0F;
+  for (EntryIndex e = features.offsets[row]; e < features.offsets[row + 1]; ++e) {
+    const std::span<const float> weights = map.weights.row(features.columns[e]);
+    const float value = features.value(e);
+    for (std::size_t c = 0; c < factors.size(); ++c) factors[c] += value * weights[c];
+    bias += value * map.weights.bias(features.columns[e]);
+  }
+  if (to.shape().biases) to.biases()[place] = bias;
+}
+
+void calibrate(const FeatureMap& map, const Objective& objective, std::span<float> factors) {
+  if (objective.nonnegative) std::ranges::for_each(factors, [](float& value) { value = std::max(value, 0.0F); });
+  const std::span<float> direction = factors.first(factors.size() - (objective.is_softmax() ? 1 : 0));
+  const double length = std::sqrt(std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0));
+  const auto factor = static_cast<float>(map.scale * std::pow(map.length / std::max(length, 1e-20), map.pull));
+  std::ranges::for_each(direction, [factor](float& value) { value *= factor; });
+  if (objective.is_softmax()) factors.back() = map.last_factor;
+}
+
+void model::write_feature_image(const SideFeatures& features,
+                                const std::function<void(std::span<const std::byte>)>& write) {
+  const FeatureMap& map = *features.map;
+  const FeatureEncoding& encoding = map.encoding;
+  std::vector<std::byte> out;
+  append_numbers(out, kFeatureImageVersion, features.trained_rows, map.length, map.pull, map.scale, map.strength,
+                 map.last_factor, encoding.scale);
+  for (const bool flag : {encoding.has_header, encoding.is_weighted, encoding.has_intercept})
+    append_numbers(out, static_cast<std::uint8_t>(flag));
+  put_counted(out, features.cold_rows);
+  put_counted(out, encoding.id_column);
+  append_numbers(out, static_cast<std::uint32_t>(encoding.columns.size()));
+  for (const ColumnEncoding& column : encoding.columns) {
+    put_counted(out, column.name);
+    append_numbers(out, column.role, column.separator, static_cast<std::uint8_t>(column.has_counts),
+                   column.tokens.size());
+    for (std::uint32_t k = 0; k < column.tokens.size(); ++k) put_counted(out, column.tokens[k]);
+    for (const std::vector<float>* values : {&column.knots, &column.centers, &column.weights})
+      put_counted(out, *values);
+  }
+  constexpr std::size_t kPieceBytes = std::size_t{1} << 20U;
+  for (RowIndex feature = 0; feature < map.weights.rows(); ++feature) {
+    append_array(out, map.weights.row(feature));
+    if (out.size() < kPieceBytes) continue;
+    write(out);
+    out.clear();
+  }
+  append_array(out, map.weights.biases());
+  write(out);
+}
+
+SideFeatures model::read_feature_image(std::span<const std::byte> image, const TableShape& shape,
+                                       const std::string& where) {
+  LittleEndianReader in(image);
+  if (in.number<std::uint32_t>() != kFeatureImageVersion)
+    throw Error(ErrorCode::kUnsupported, "the features were written by a later version of Concerto; upgrade it", where);
+  const auto map = std::make_shared<FeatureMap>();
+  FeatureEncoding& encoding = map->encoding;
+  SideFeatures features{map};
+  in.read(features.trained_rows, map->length, map->pull, map->scale, map->strength, map->last_factor, encoding.scale);
+  for (bool* flag : {&encoding.has_header, &encoding.is_weighted, &encoding.has_intercept})
+    *flag = in.number<std::uint8_t>() != 0;
+  features.cold_rows = in.array<RowIndex>(in.number<std::uint64_t>());
+  encoding.id_column = take_text(in);
+  for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left) encoding.columns.push_back(take_column(in));
+  const std::vector<RowIndex>& cold = features.cold_rows;
+  const std::uint64_t row_bytes = (std::uint64_t{shape.rank} + (shape.biases ? 1 : 0)) * sizeof(float);
+  bool is_valid =
+      in.ok() && !encoding.columns.empty() && in.rest().size() == encoding.features() * row_bytes &&
+      features.trained_rows <= shape.rows && std::ranges::adjacent_find(cold, std::greater_equal()) == cold.end() &&
+      (cold.empty() || cold.back() < shape.rows) &&
+      std::isfinite(map->length + map->pull + map->scale + map->strength + map->last_factor + encoding.scale);
+  const auto take = [&](std::span<float> values) {
+    std::ranges::copy(in.bytes(values.size_bytes()), std::as_writable_bytes(values).begin());
+    is_valid = is_valid && all_finite(values);
+  };
+  if (is_valid) map->weights = FactorTable({encoding.features(), shape.rank, shape.biases});
+  for (RowIndex feature = 0; feature < map->weights.rows(); ++feature) take(map->weights.row(feature));
+  take(map->weights.biases());
+  if (!is_valid) throw Error(ErrorCode::kCorrupt, "the features do not match the model", where);
+  return features;
+}
+
+}  // namespace concerto
