@@ -12,6 +12,7 @@
 
 #include "data/streaming/read_ahead.hpp"
 #include "train/metrics/item_penalty.hpp"
+#include "train/row_priors.hpp"
 #include "train/stopwatch.hpp"
 
 namespace concerto {
@@ -96,7 +97,10 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool ad
     for (const TrainedTable* table : compared()) layout_.digests += table->shards->blocks.size();
   }
   sums_.assign(layout_.bytes(), std::byte{0});
-  if (plan_.has_loss) measure_loss();
+  if (plan_.has_loss) {
+    measure_loss();
+    add_priors_to_loss();
+  }
   std::size_t at = layout_.segment(run_.sharding.rank);
   put_word(sums_, at,
            (stop ? kStops : 0) | (are_own_finite() ? 0 : kNotFinite) | (wish.is_due ? kStateIsDue : 0) |
@@ -196,6 +200,18 @@ void EpochMeasures::measure_loss() {
               ? run_.backend.penalty(*mine.ratings, mine.numbers.local(rows), mine.store.buffer(), run_.objective)
               : item_penalty(mine.store.factors(), rows, run_.item_counts, run_.objective, run_.plan.users.rows));
       run_.advance(1);
+    }
+  }
+}
+
+void EpochMeasures::add_priors_to_loss() {
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    RowPriors* const priors = RowPriors::of(run_, side);
+    if (priors == nullptr) continue;
+    const std::size_t penalties = side == Side::kUsers ? layout_.user_penalties() : layout_.item_penalties();
+    for (const RowRange rows : summed_rows(run_.table(side))) {
+      const std::size_t at = penalties + rows.begin / rows_of_sum(run_.plan.of(side)) * sizeof(double);
+      put_double(sums_, at, doubles_at(sums_, at, 1).front() + priors->penalty_change(rows));
     }
   }
 }

@@ -61,6 +61,7 @@ class EpochMeasures {
   [[nodiscard]] MetricSums measure_metrics(const MeasuredPart& part, const std::vector<Metric>& metrics,
                                            RowIndex one_in);
   void measure_loss();
+  void add_priors_to_loss();
   void measure_loss_on_device();
   /// The own rows of each of the sums that this worker adds to the loss.
   [[nodiscard]] std::vector<RowRange> summed_rows(const TrainedTable& table) const;

@@ -1,6 +1,7 @@
 // One system for one user, in double: what the kernels solve for many.
 #include "concerto/train/explain.hpp"
 
+#include <algorithm>
 #include <cmath>
 #include <cstddef>
 #include <numeric>
@@ -57,10 +58,12 @@ std::vector<double> vector_of(const FactorTable& items, RowIndex item) {
 }
 
 /// weight * Y'Y. A row of the result belongs to one worker, so sums do not depend on their number.
-void add_gram(const FactorTable& items, double weight, SymmetricMatrix& system, ThreadPool& pool) {
+void add_gram(const FactorTable& items, std::span<const RowIndex> left_out, double weight, SymmetricMatrix& system,
+              ThreadPool& pool) {
   constexpr std::size_t kRowsAtATime = 8;
   pool.parallel_for(items.rank(), kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned /*worker*/) {
     for (RowIndex item = 0; item < items.rows(); ++item) {
+      if (std::ranges::binary_search(left_out, item)) continue;
       const std::span<const float> factors = items.row(item);
       for (std::size_t r = begin; r < end; ++r) {
         const double scaled = weight * factors[r];
@@ -93,6 +96,12 @@ double Explanation::score() const noexcept {
 
 Explanation explain(const FactorTable& items, const Objective& objective, std::span<const RowIndex> history,
                     std::span<const float> values, RowIndex item, ThreadPool& pool) {
+  return explain(items, objective, history, values, item, pool, {}, items.rows());
+}
+
+Explanation explain(const FactorTable& items, const Objective& objective, std::span<const RowIndex> history,
+                    std::span<const float> values, RowIndex item, ThreadPool& pool, std::span<const RowIndex> cold_rows,
+                    RowIndex trained_rows) {
   CONCERTO_CHECK(values.empty() || values.size() == history.size(), "a value for each entry");
   if (objective.is_softmax()) return cosines_with(items, history, item);
   if (objective.nonnegative) {
@@ -102,13 +111,13 @@ Explanation explain(const FactorTable& items, const Objective& objective, std::s
   const auto value_of = [&](std::size_t k) { return values.empty() ? 1.0F : values[k]; };
   const std::vector<double> wanted = vector_of(items, item);
   SymmetricMatrix system(wanted.size());
-  if (objective.base_weight() > 0.0) add_gram(items, objective.base_weight(), system, pool);
+  if (objective.base_weight() > 0.0) add_gram(items, cold_rows, objective.base_weight(), system, pool);
   double count = 0.0;
   for (std::size_t k = 0; k < history.size(); ++k) {
     count += objective.counts(value_of(k)) ? 1.0 : 0.0;
     system.add_outer(objective.entry_weights(value_of(k), 0.0F).gram, vector_of(items, history[k]));
   }
-  const double penalty = objective.penalty(count, items.rows());
+  const double penalty = objective.penalty(count, trained_rows);
   for (std::size_t c = 0; c < items.rank(); ++c) system.at(c, c) += penalty;
   if (items.shape().biases) system.at(items.rank(), items.rank()) += objective.bias_penalty(count);
   std::vector<double> solved = wanted;

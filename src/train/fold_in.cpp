@@ -6,8 +6,9 @@
 
 #include "concerto/base/check.hpp"
 
-#include "train/packed_gram.hpp"
 #include "train/softmax/fold_in.hpp"
+#include "train/sums/packed_gram.hpp"
+#include "train/sums/summed_solve.hpp"
 
 namespace concerto {
 namespace {
@@ -98,35 +99,31 @@ std::vector<double> gram_of_items(Backend& backend, const FactorTable& items) {
 }
 
 FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
-                          const Objective& objective, std::span<const double> gram, RowIndex items) {
+                          const Objective& objective, std::span<const double> gram, RowIndex items,
+                          const FactorTable* prior) {
   CONCERTO_CHECK(!objective.is_softmax(), "the softmax loss needs all items to fold in");
   FactorTable users({histories.rows, met.rank(), met.shape().biases});
   const auto fixed = backend.create_table(met.shape());
   backend.write_rows(*fixed, {0, met.rows()}, met);
   const auto target = backend.create_table(users.shape());
   const auto ratings = backend.load_ratings(histories);
-  const std::vector<float> base(gram.begin(), gram.end());
-  std::vector<float> system(SystemLayout{met.rank(), objective.biases}.floats());
-  for (RowIndex user = 0; user < histories.rows; ++user) {
-    EntryIndex count = 0;
-    for (EntryIndex e = histories.offsets[user]; e < histories.offsets[user + 1]; ++e) {
-      count += objective.counts(histories.value(e)) ? 1 : 0;
-    }
-    const RowRange row{user, user + 1};
-    backend.sum_systems({.ratings = ratings.get(), .fixed = fixed.get(), .rows = row, .objective = objective}, system);
-    backend.solve_systems({.target = target.get(),
-                           .rows = row,
-                           .systems = system,
-                           .counts = {&count, 1},
-                           .gram = base,
-                           .fixed_rows = items,
-                           .objective = objective,
-                           .inner = met.rank() <= kMaxCholeskyRank ? InnerSolver::kCholesky : InnerSolver::kCg,
-                           .cg_steps = kCgStepsPerRound * kMostRounds,
-                           .cg_tolerance = kConverged});
-  }
-  backend.read_rows(*target, {0, histories.rows}, users);
+  const SolveStep step{.ratings = ratings.get(),
+                       .fixed = fixed.get(),
+                       .target = target.get(),
+                       .rows = {0, histories.rows},
+                       .objective = objective,
+                       .inner = met.rank() <= kMaxCholeskyRank ? InnerSolver::kCholesky : InnerSolver::kCg,
+                       .cg_steps = kCgStepsPerRound * kMostRounds,
+                       .cg_tolerance = kConverged,
+                       .prior = prior};
+  solve_from_sums(backend, step, histories, met.rank(), std::vector<float>(gram.begin(), gram.end()), items);
+  backend.read_rows(*target, step.rows, users);
   return users;
+}
+
+FactorTable fold_in_users(Backend& backend, const FactorTable& met, const CompressedRows& histories,
+                          const Objective& objective, std::span<const double> gram, RowIndex items) {
+  return fold_in_users(backend, met, histories, objective, gram, items, nullptr);
 }
 
 }  // namespace concerto

@@ -32,6 +32,8 @@ SubspaceStep subspace_step(const TrainOptions& options, const Objective& objecti
           .slice = options.slice};
 }
 
+}  // namespace
+
 SolveStep als_step(const TrainOptions& options, const Objective& objective, const HalfSweep& sweep, RowRange rows,
                    double momentum) {
   return {.ratings = sweep.ratings,
@@ -46,8 +48,6 @@ SolveStep als_step(const TrainOptions& options, const Objective& objective, cons
           .cg_tolerance = options.cg_tolerance,
           .is_of_half_sweep = sweep.has_one_gram};
 }
-
-}  // namespace
 
 SoftmaxStep softmax_step(const HalfSweep& sweep, RowRange rows) {
   return dynamic_cast<const SoftmaxSweep&>(*sweep.gram).step(sweep.ratings, sweep.fixed, sweep.target, rows);

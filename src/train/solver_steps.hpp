@@ -37,6 +37,8 @@ struct HalfSweep {
   Buffer* target = nullptr;
   bool has_one_gram = true;  ///< else each step makes its own
 };
+[[nodiscard]] SolveStep als_step(const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,
+                                 RowRange rows, double momentum);
 [[nodiscard]] SoftmaxStep softmax_step(const HalfSweep& sweep, RowRange rows);
 /// Solves these rows of the target.
 void solve_rows(Backend& backend, const TrainOptions& options, const Objective& objective, const HalfSweep& sweep,

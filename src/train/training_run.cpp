@@ -41,6 +41,7 @@ void TrainingRun::create_store(Side side, RowStore::HostRows host) {
 }
 
 void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, RowStore::HostRows host) {
+  starts_warm = warm_start.has_value();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = table(side);
     // Beside the backend, which waits for fresh memory meanwhile. Where no thread can be had, afterwards.

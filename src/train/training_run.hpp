@@ -16,13 +16,14 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/shards.hpp"
 
-#include "train/packed_gram.hpp"
 #include "train/row_store.hpp"
 #include "train/start.hpp"
+#include "train/sums/packed_gram.hpp"
 
 namespace concerto {
 
 class Holdings;
+class RowPriors;
 
 /// The clock of a block that is no epoch's version.
 inline constexpr std::uint32_t kNoClock = std::numeric_limits<std::uint32_t>::max();
@@ -39,6 +40,7 @@ struct TrainedTable {
   bool is_finite = true;                   ///< all own rows that were solved so far
   std::vector<std::uint32_t> clocks;       ///< on ranks, by block: the epoch that left it as it is in the backend
   std::vector<std::uint32_t> kept_clocks;  ///< the same of the kept table; empty: there is none
+  std::shared_ptr<RowPriors> priors;       ///< see RowPriors::of
 
   /// Sets the clocks of the blocks within `rows`. A block that is not held has none.
   void stamp(RowRange rows, std::uint32_t clock);
@@ -127,8 +129,9 @@ struct TrainingRun {
   std::unique_ptr<Buffer> grid;  ///< of sgd in one process: all entries, and no ratings beside it
   MeasuredPart test;
   MeasuredPart validation;
-  std::uint32_t epoch = 0;       ///< that is being trained; the last one while users are settled
-  double momentum = 0.0;         ///< of the present epoch
+  std::uint32_t epoch = 0;  ///< that is being trained; the last one while users are settled
+  double momentum = 0.0;    ///< of the present epoch
+  bool starts_warm = false;
   bool are_users_apart = false;  ///< users' rows are current on their owners only
   /// Where users are apart and the objective is implicit: the Gram matrices of own users, and of all items.
   std::optional<PackedGram> own_users_gram;

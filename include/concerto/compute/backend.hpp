@@ -71,6 +71,9 @@ struct SolveStep {
   /// One `gram` serves a whole half-sweep over `target`, so that it may pay to prepare `fixed` for all rows. Last bits
   /// then depend on how many rows the tables have.
   bool is_of_half_sweep = true;
+  /// Rows and biases are regularized towards these instead of zero. The table is in host memory, has the shape of
+  /// `target`, and holds `rows`. Only for steps for which Backend::takes_prior() is true.
+  const FactorTable* prior = nullptr;
 };
 
 /// What entries add to a row's system, packed: the upper triangle of sum_k g_k y_k y_k^T row by row, the right side
@@ -252,6 +255,8 @@ class Backend {
   /// tree_sum.hpp. rows * rank^2 flops.
   [[nodiscard]] virtual std::unique_ptr<Buffer> gram(const Buffer& table) = 0;
   virtual void solve_rows(const SolveStep& step) = 0;
+  /// Whether solve_rows supports SolveStep::prior for such a step. Otherwise the caller adds it to summed systems.
+  [[nodiscard]] virtual bool takes_prior(const SolveStep& /*step*/) const noexcept { return false; }
   virtual void solve_slices(const SubspaceStep& step) = 0;
   /// Sums of rows, one SystemLayout after another in the order of `rows`, in host memory. rank^2 flops an entry.
   virtual void sum_systems(const SumStep& step, std::span<float> systems) = 0;

@@ -27,4 +27,10 @@ struct Explanation {
                                   std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
                                   ThreadPool& pool);
 
+/// The same for items among which some are cold. These stay out of the sums over all items, of which training had
+/// `trained_rows`. `cold_rows` ascend.
+[[nodiscard]] Explanation explain(const FactorTable& items, const Objective& objective,
+                                  std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
+                                  ThreadPool& pool, std::span<const RowIndex> cold_rows, RowIndex trained_rows);
+
 }  // namespace concerto

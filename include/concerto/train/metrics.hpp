@@ -15,6 +15,7 @@
 #include <functional>
 #include <map>
 #include <memory>
+#include <optional>
 #include <span>
 #include <stop_token>
 #include <string>
@@ -61,6 +62,18 @@ struct MetricValues {
   /// What was not measured is a bug.
   [[nodiscard]] double at(std::string_view name) const;
   [[nodiscard]] std::optional<double> find(std::string_view name) const;
+};
+
+/// The metrics of a model with features on one part of a test set. Rankings contain only the items of that part.
+struct PartMetrics {
+  std::string name;  ///< "warm", "cold_items" or "cold_users"
+  std::uint64_t interactions = 0;
+  MetricValues model;
+  /// What a model without features can do for a cold part. Ratings are the mean plus the known bias, cold items are in
+  /// random order, and cold users get the most popular items.
+  std::optional<MetricValues> without_features{};
+  /// Ranks cold items by the similarity of their features to those of the user's items.
+  std::optional<MetricValues> content_only{};
 };
 
 /// What to score with: tables in a backend.

@@ -1,8 +1,10 @@
 // Training: epochs of steps over a backend, with a record of each.
 #pragma once
 
+#include <array>
 #include <cstdint>
 #include <functional>
+#include <memory>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -15,6 +17,8 @@
 #include "concerto/train/metrics.hpp"
 
 namespace concerto {
+
+struct RowFeatures;
 
 enum class SolverKind : std::uint8_t { kAls, kSubspace, kSgd, kSoftmax };
 
@@ -69,6 +73,10 @@ struct TrainOptions {
   std::uint32_t negatives = 512;    ///< softmax: the size of the samples in the last epoch
   bool is_warm = false;             ///< softmax: training starts from a model, so the temperature is constant
   bool center = true;               ///< explicit: whether `objective.mean` is the mean rating, or else 0
+  /// By side; null: none. ALS regularizes rows towards a linear map of them, and other solvers ignore them.
+  std::array<std::shared_ptr<const RowFeatures>, 2> features{};
+  double feature_regularization = 2.0;  ///< as in ModelConfig, like the next
+  double feature_strength = 0.5;
 
   [[nodiscard]] constexpr SolverTraits traits() const noexcept { return traits_of(solver); }
 };

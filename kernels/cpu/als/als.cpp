@@ -2,6 +2,7 @@
 // The formulas are those of model/objective.hpp.
 #include <fmt/format.h>
 
+#include "concerto/base/check.hpp"
 #include "concerto/base/error.hpp"
 
 #include "als/als_cg.hpp"
@@ -25,8 +26,14 @@ const TurnedTable* turned_table(ThreadPool& pool, const SolveStep& step, const R
 
 }  // namespace
 
+bool CpuBackend::takes_prior(const SolveStep& step) const noexcept {
+  return step.inner == InnerSolver::kCg && !step.objective.nonnegative;
+}
+
 void CpuBackend::solve_rows(const SolveStep& step) {
   RowStep view = make_row_step(step.ratings, step.fixed, step.gram, step.target, step.rows, step.objective);
+  CONCERTO_CHECK(step.prior == nullptr || takes_prior(step), "only conjugate gradient takes a prior");
+  view.prior = step.prior;
   view.cg_steps = step.cg_steps;
   view.cg_tolerance = step.cg_tolerance;
   view.momentum = static_cast<float>(step.momentum);

@@ -88,7 +88,10 @@ class CgSolver {
     added.row = row;
     added.end = step_.ratings.offsets[row + 1];
     added.penalty = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows));
-    if (has_biases()) added.bias.weight = counted + step_.objective.bias_penalty(counted);
+    if (!has_biases()) return;
+    const double bias_penalty = step_.objective.bias_penalty(counted);
+    added.bias.weight = counted + bias_penalty;
+    if (step_.prior != nullptr) added.bias.residuals = bias_penalty * step_.prior->bias(row);
   }
 
   /// As add, but first solves the others where they would not stay in the L2 cache between passes. Without Y^T Y they
@@ -155,6 +158,7 @@ class CgSolver {
     pass<Pass::kResidual>();
     for (std::size_t u = 0; u < size(); ++u) {
       CgRow& row = rows_[u];
+      if (step_.prior != nullptr) scale_add(row.penalty, step_.prior->row(row.row).data(), 1.0F, r(u), width_);
       if (has_biases()) scale_add(-bias(u), sum(u), 1.0F, r(u), width_);
       row.squared_residual = dot(r(u), r(u), width_);
       row.small_enough = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance) * row.squared_residual;

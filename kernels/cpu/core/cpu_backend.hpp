@@ -80,6 +80,7 @@ class CpuBackend final : public Backend {
 
   // als.cpp, subspace.cpp
   void solve_rows(const SolveStep& step) override;
+  [[nodiscard]] bool takes_prior(const SolveStep& step) const noexcept override;
   void solve_slices(const SubspaceStep& step) override;
 
   // systems.cpp

@@ -21,7 +21,8 @@ struct RowStep {
   const float* fixed_biases = nullptr;  ///< null without biases
   const float* gram = nullptr;          ///< Y^T Y, width x width; null for explicit objectives
   float* target = nullptr;
-  float* target_biases = nullptr;  ///< null without biases
+  float* target_biases = nullptr;      ///< null without biases
+  const FactorTable* prior = nullptr;  ///< as in SolveStep
   RowIndex fixed_rows = 0;
   std::size_t width = 0;
   std::uint32_t rank = 0;

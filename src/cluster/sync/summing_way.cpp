@@ -2,7 +2,8 @@
 // nothing of them travels during training. Items are solved from sums over all workers, a tile at a time
 // (tile_solver.hpp).
 //
-// Round 0 of the items' sweep adds up the Gram matrices of the users. Each later round is one pass over one tile.
+// Round 0 of the items' sweep adds up the Gram matrices of the users, and the sums to which the map of their features
+// is fitted. Each later round is one pass over one tile.
 // kRoundsInFlight tiles take turns, so that one is computed while the sums and results of the others travel.
 // Sums are added in the order of the workers, so they depend on the number of workers and on nothing else.
 #include <algorithm>
@@ -39,7 +40,8 @@ RowRange even_part(RowRange rows, std::uint32_t part, std::uint32_t parts) {
 
 class SummingWay final : public ShardedWay {
  public:
-  explicit SummingWay(TrainingRun& run) : ShardedWay(run), passes_(passes_of(run.options, run.sharding)), gram_(run) {
+  explicit SummingWay(TrainingRun& run)
+      : ShardedWay(run), passes_(passes_of(run.options, run.sharding)), gram_(run), terms_(run) {
     ThreadPool one(1);
     own_users_by_item_ = transpose(run.users.entries, one);
     ratings_ = run.backend.load_ratings(own_users_by_item_.view());
@@ -67,6 +69,8 @@ class SummingWay final : public ShardedWay {
       const FixedSide own{&run_.users.store.buffer(), Side::kUsers,        run_.users.entries,
                           run_.plan.items.rows,       run_.sharding.ranks, run_.sharding.rank};
       inputs_.softmax = std::make_unique<SoftmaxSweep>(run_.backend, run_.options, own, run_.epoch);
+    } else if (RowPriors* const priors = RowPriors::of(run_, side)) {
+      priors->begin_sweep();
     }
     run_.advance(1);
   }
@@ -102,10 +106,13 @@ class SummingWay final : public ShardedWay {
     std::span<float> totals = parts.first(parts.size() / ranks);
     if (step.round == 0) {
       gram_.reserve(totals.size());
-      inputs_.gram = totals = gram_.floats({0, totals.size()});
+      totals = gram_.floats({0, totals.size()});
+      inputs_.gram = totals.first(gram_floats());
     }
     add_in_worker_order(parts, totals);
+    if (step.round == 0) take_user_sums(totals.subspan(gram_floats()));
     const RowRange slice = slice_of(slot.tile, run_.sharding.rank);
+    if (slice.size() > 0 && slot.pass == 0) add_item_priors(slice, totals);
     const BufferPart own = results_of(slot, run_.sharding.rank);
     if (slice.size() > 0) slot.solver->solve(slot.pass, slice, totals, slot.buffer.floats(own));
     slot.buffer.give(own, kResults);
@@ -253,13 +260,50 @@ class SummingWay final : public ShardedWay {
       if (run_.items.clocks[b] != step.epoch) add_rows(unsolved_, run_.plan.items.blocks[b]);
     }
     slot.tile = {};
-    lay_out(step, slot, run_.own_users_gram ? SystemLayout{run_.options.rank, false}.gram_floats() : 0);
+    RowPriors* const priors = RowPriors::of(run_, Side::kUsers);
+    const std::vector<float> for_map = priors != nullptr ? priors->own_sums() : std::vector<float>();
+    lay_out(step, slot, gram_floats() + for_map.size());
+    if (priors != nullptr) copy_to_backend(for_map, slot.buffer.floats({gram_floats(), for_map.size()}));
     if (!run_.own_users_gram) return;
     const Buffer& users = run_.users.store.buffer();
-    if (run_.device != nullptr) return run_.own_users_gram->sum_on_device(users, slot.buffer.floats(slot.sums));
+    if (run_.device != nullptr)
+      return run_.own_users_gram->sum_on_device(users, slot.buffer.floats({0, gram_floats()}));
     const std::vector<float> measured = std::exchange(run_.measured_gram, {});
     std::ranges::copy(measured.empty() ? run_.own_users_gram->of(users) : measured,
                       slot.buffer.floats(slot.sums).begin());
+  }
+
+  [[nodiscard]] std::size_t gram_floats() const {
+    return run_.own_users_gram ? SystemLayout{run_.options.rank, false}.gram_floats() : 0;
+  }
+
+  void copy_to_backend(std::span<const float> host, std::span<float> to) const {
+    if (run_.device != nullptr) return run_.device->upload(host, to.data());
+    std::ranges::copy(host, to.begin());
+  }
+
+  void take_user_sums(std::span<const float> totals) {
+    RowPriors* const priors = RowPriors::of(run_, Side::kUsers);
+    if (priors == nullptr) return;
+    if (run_.device == nullptr) return priors->take_sums({totals.begin(), totals.end()});
+    std::vector<float> sums(totals.size());
+    run_.device->begin_download(totals.data(), sums);
+    run_.backend.finish_reads();
+    priors->take_sums(std::move(sums));
+  }
+
+  /// A prior is one more term of an item's right side, and so of its first residual.
+  void add_item_priors(RowRange slice, std::span<float> totals) {
+    RowPriors* const priors = RowPriors::of(run_, Side::kItems);
+    if (priors == nullptr) return;
+    const std::size_t floats = totals.size() / slice.size();
+    const std::size_t right = passes_ > 1 ? 0 : SystemLayout{run_.options.rank}.right();
+    if (run_.device == nullptr) return priors->add_to_sums(slice, totals, floats, right);
+    std::vector<float> terms(totals.size());
+    priors->add_to_sums(slice, terms, floats, right);
+    terms_.reserve(terms.size());
+    copy_to_backend(terms, terms_.floats({0, terms.size()}));
+    run_.device->add_in_order(terms_.floats({0, terms.size()}).data(), terms.size(), 1, totals, true);
   }
 
   void sum_tile(const StepId& step, Slot& slot) {
@@ -310,6 +354,7 @@ class SummingWay final : public ShardedWay {
   TileInputs inputs_;
   std::vector<Slot> slots_;
   ExchangeBuffer gram_;                 ///< of all users; it is never sent
+  ExchangeBuffer terms_;                ///< the priors of a slice, on a GPU
   std::vector<RowRange> unsolved_;      ///< the items of this sweep
   std::unique_ptr<Buffer> items_gram_;  ///< from prepare_sweep()
 };

@@ -7,14 +7,14 @@
 
 namespace concerto {
 
-std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& objective,
-                                        std::span<const RowRange> rows) {
-  const RowLengths lengths = data.lengths(Side::kItems);
+std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& objective, std::span<const RowRange> rows,
+                                        Side side) {
+  const RowLengths lengths = data.lengths(side);
   std::vector<EntryIndex> counts(lengths.rows);
   for (RowIndex r = 0; r < lengths.rows; ++r) counts[r] = lengths.count(r);
   if (objective.counts(0.0F) || !data.has_values()) return counts;
   for (const RowRange range : whole_chunks(rows, lengths.rows)) {
-    const CompressedMatrix read = data.local_rows(Side::kItems, std::span(&range, 1));
+    const CompressedMatrix read = data.local_rows(side, std::span(&range, 1));
     for (RowIndex r = 0; r < range.size(); ++r) {
       counts[range.begin + r] = static_cast<EntryIndex>(
           std::ranges::count_if(read.view().row_values(r), [&](float value) { return objective.counts(value); }));

@@ -10,10 +10,10 @@
 
 namespace concerto {
 
-/// By item, the number of entries that count for its penalty (Objective::counts). It is right for the items in `rows`,
-/// whose entries are read if that depends on their values.
+/// By item or user, the number of entries that count for its penalty (Objective::counts). It is right for those in
+/// `rows`, whose entries are read if that depends on their values.
 [[nodiscard]] std::vector<EntryIndex> counted_entries(const Dataset& data, const Objective& objective,
-                                                      std::span<const RowRange> rows);
+                                                      std::span<const RowRange> rows, Side side = Side::kItems);
 
 /// What Backend::penalty returns, from those counts and the number of users.
 [[nodiscard]] double item_penalty(const FactorTable& items, RowRange rows, std::span<const EntryIndex> counts,

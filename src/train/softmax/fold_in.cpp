@@ -40,7 +40,8 @@ CompressedMatrix copy_rows(const CompressedRows& from, std::span<const RowIndex>
 
 }  // namespace
 
-SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, RowIndex items, ReadItems read, const Objective& objective)
+SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, RowIndex items, ReadItems read, const Objective& objective,
+                             std::span<const RowIndex> cold_items)
     : read_(std::move(read)),
       terms_{Side::kUsers, static_cast<float>(objective.temperature), static_cast<float>(objective.balance),
              static_cast<float>(objective.popularity)} {
@@ -50,7 +51,7 @@ SoftmaxFoldIn::SoftmaxFoldIn(Backend& backend, RowIndex items, ReadItems read, c
   std::vector<EntryIndex> offsets{0};
   for (const RowIndex row : first) {
     const bool is_used = std::ranges::any_of(candidates.row(row), [](float value) { return value != 0.0F; });
-    offsets.push_back(offsets.back() + (is_used ? 1 : 0));
+    offsets.push_back(offsets.back() + (is_used && !std::ranges::binary_search(cold_items, row) ? 1 : 0));
   }
   DrawPlan plan = plan_draw({candidates.rows(), offsets}, Side::kItems, items, kNegatives, 0, 0);
   for (float& weight : plan.pool_weights) weight *= static_cast<float>(items) / static_cast<float>(first.size());

@@ -16,7 +16,9 @@ class SoftmaxFoldIn {
   /// Returns the factors of ascending items.
   using ReadItems = std::function<FactorTable(std::span<const RowIndex>)>;
 
-  SoftmaxFoldIn(Backend& backend, RowIndex items, ReadItems read, const Objective& objective);
+  /// Negatives come from the first `items` rows, except for `cold_items`, which ascend.
+  SoftmaxFoldIn(Backend& backend, RowIndex items, ReadItems read, const Objective& objective,
+                std::span<const RowIndex> cold_items = {});
 
   /// One row for each of `histories`, whose columns are items. Thread-safe if `read` is, with a backend for each
   /// thread.

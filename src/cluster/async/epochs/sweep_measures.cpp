@@ -12,9 +12,9 @@
 
 #include "train/epoch_measures.hpp"
 #include "train/metrics/item_penalty.hpp"
-#include "train/packed_gram.hpp"
 #include "train/softmax/schedule.hpp"
 #include "train/start.hpp"
+#include "train/sums/packed_gram.hpp"
 #include "train/training.hpp"
 
 namespace concerto {

@@ -1,5 +1,5 @@
 // See packed_gram.hpp.
-#include "train/packed_gram.hpp"
+#include "train/sums/packed_gram.hpp"
 
 #include <algorithm>
 
