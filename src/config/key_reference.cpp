@@ -18,6 +18,7 @@ struct ValueDescriber {
   std::string operator()(const MetricKey&) const { return "string"; }
   std::string operator()(const MetricListKey&) const { return "list of strings"; }
   std::string operator()(const ConditionListKey&) const { return "list of strings"; }
+  std::string operator()(const RoleListKey&) const { return "list of strings"; }
   std::string operator()(const FlagKey&) const { return "boolean"; }
   std::string operator()(const CountKey& key) const {
     return fmt::format("integer from {} to {}{}", key.lowest, key.highest,

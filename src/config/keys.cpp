@@ -11,7 +11,7 @@ namespace concerto::config {
 namespace {
 
 using Words = std::string_view;
-constexpr std::array<Words, 4> kSplits{"random", "user", "last", "time"};
+constexpr std::array<Words, 6> kSplits{"random", "user", "last", "time", "new_items", "new_users"};
 constexpr std::array<Words, 3> kOutliers{"cap", "keep", "error"};
 constexpr std::array<Words, 3> kIds{"auto", "labels", "indices"};
 constexpr std::array<Words, 2> kDefaults{"auto", "fixed"};
@@ -117,7 +117,8 @@ const std::vector<KeyRule>& rules() {
       {"data.split.by", WordKey{at_split<&SplitConfig::by>, kSplits},
        "How the test set is chosen: \"random\" samples from all interactions, \"user\" samples from each user's "
        "interactions, \"last\" takes each user's latest interactions, and \"time\" takes everything after one point in "
-       "time. The last two require timestamps."},
+       "time. These two require timestamps. \"new_items\" and \"new_users\" hold out all interactions of a fraction of "
+       "the items or users."},
       {"data.split.seed", LongCountKey{at_split<&SplitConfig::seed>, kMostInteger}, "The random seed of the split."},
       {"data.validation",
        FileOrShareKey{at<&Config::data, &DataConfig::validation_file>, at<&Config::data, &DataConfig::validation_share>,
@@ -167,6 +168,16 @@ const std::vector<KeyRule>& rules() {
        "The number of users, if ids are integers starting at 0. If 0, the number is taken from the data."},
       {"data.items", LongCountKey{at<&Config::data, &DataConfig::items>, kMaxRows},
        "The number of items, if ids are integers starting at 0. If 0, the number is taken from the data."},
+      {"data.item_features", TextKey{at<&Config::data, &DataConfig::item_features>},
+       "A file with features of the items: a table, long rows of id, feature and value, or a .npy or .npz matrix. "
+       "Items that occur only in this file can be recommended too."},
+      {"data.user_features", TextKey{at<&Config::data, &DataConfig::user_features>},
+       "A file with features of the users, in the same forms as data.item_features."},
+      {"data.item_feature_roles", RoleListKey{at<&Config::data, &DataConfig::item_feature_roles>},
+       "Overrides the detected roles of columns in data.item_features, as in [\"year=category\", \"title=list\"]. The "
+       "roles are id, category, number, list and ignore."},
+      {"data.user_feature_roles", RoleListKey{at<&Config::data, &DataConfig::user_feature_roles>},
+       "The same for the columns in data.user_features."},
       {"model.objective", WordKey{at<&Config::model, &ModelConfig::objective>, kObjectives},
        "\"explicit\" predicts the observed ratings. \"implicit\" ranks items from implicit feedback, and treats "
        "unobserved pairs as weak negatives."},
@@ -181,6 +192,17 @@ const std::vector<KeyRule>& rules() {
        "With \"auto\", every hyperparameter that you do not set is chosen from the data. With \"fixed\", setting "
        "model.regularization or solver.learning_rate also gives related keys constant defaults. Python and training "
        "without a configuration file default to \"auto\"."},
+      {"model.feature_regularization", RealKey{at<&Config::model, &ModelConfig::feature_regularization>, kPositive},
+       "The L2 penalty on the map from features to factors. Higher values make rare features count less."},
+      {"model.feature_strength", RealKey{at<&Config::model, &ModelConfig::feature_strength>, kShareOrAll},
+       "For ALS: each row is regularized towards this fraction of what its features predict. Higher values help "
+       "cold users and items if the features are informative, and harm the others if they are not."},
+      {"model.calibrate", FlagKey{at<&Config::model, &ModelConfig::calibrate>},
+       "For implicit feedback: whether cold items, whose factors come from their features, are scaled so that they can "
+       "compete with the other items."},
+      {"model.cold_scale", RealKey{at<&Config::model, &ModelConfig::cold_scale>, kPositive},
+       "For implicit feedback: multiplies the factors of cold items. Values above 1 put more cold items into the "
+       "recommendations."},
       {"model.biases", FlagKey{at<&Config::model, &ModelConfig::biases>},
        "Whether to learn a bias for each user and item. Explicit objective only. The default is true, or false with "
        "model.nonnegative or fixed defaults."},

@@ -42,6 +42,10 @@ struct MetricListKey {
 struct ConditionListKey {
   std::vector<std::string>& (*at)(Config&);
 };
+/// The roles of the columns of a feature file, each as "COLUMN=ROLE".
+struct RoleListKey {
+  std::vector<std::string>& (*at)(Config&);
+};
 struct FlagKey {
   bool& (*at)(Config&);
 };
@@ -84,8 +88,9 @@ struct PhaseListKey {
   std::vector<EmulationConfig::Phase>& (*at)(Config&);
 };
 
-using KeyKind = std::variant<TextKey, ColumnKey, IntervalKey, WordKey, MetricKey, MetricListKey, ConditionListKey,
-                             FlagKey, CountKey, LongCountKey, RealKey, OptionalRealKey, FileOrShareKey, PhaseListKey>;
+using KeyKind =
+    std::variant<TextKey, ColumnKey, IntervalKey, WordKey, MetricKey, MetricListKey, ConditionListKey, RoleListKey,
+                 FlagKey, CountKey, LongCountKey, RealKey, OptionalRealKey, FileOrShareKey, PhaseListKey>;
 
 struct KeyRule {
   std::string_view name;

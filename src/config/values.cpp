@@ -14,6 +14,7 @@
 
 #include "config/suggestions.hpp"
 #include "config/text.hpp"
+#include "data/features/column_roles.hpp"
 
 namespace concerto::config {
 namespace {
@@ -76,6 +77,12 @@ class Reader {
     std::vector<std::string> conditions = texts("a list of conditions, such as [\"rmse < popularity\"]");
     for (const std::string& condition : conditions) check([&] { (void)parse_condition(condition); });
     key.at(config_) = std::move(conditions);
+  }
+
+  void operator()(const RoleListKey& key) const {
+    std::vector<std::string> roles = texts(R"(a list of roles, such as ["year=number", "title=ignore"])");
+    check([&] { (void)parse_column_roles(roles); });
+    key.at(config_) = std::move(roles);
   }
 
   void operator()(const FlagKey& key) const {
@@ -224,6 +231,7 @@ class Getter {
   std::optional<Value> operator()(const MetricKey& key) const { return text(key.at(config_)); }
   std::optional<Value> operator()(const MetricListKey& key) const { return texts(key.at(config_)); }
   std::optional<Value> operator()(const ConditionListKey& key) const { return texts(key.at(config_)); }
+  std::optional<Value> operator()(const RoleListKey& key) const { return texts(key.at(config_)); }
   std::optional<Value> operator()(const FlagKey& key) const { return key.at(config_); }
   std::optional<Value> operator()(const CountKey& key) const { return std::int64_t{key.at(config_)}; }
   std::optional<Value> operator()(const LongCountKey& key) const {

@@ -61,6 +61,8 @@ TrainOptions train_options(const Config& given) {
   options.negatives = config.solver.negatives;
   options.is_warm = !config.model.warm_start.empty();
   options.inner = config.solver.inner == "cholesky" ? InnerSolver::kCholesky : InnerSolver::kCg;
+  options.feature_regularization = config.model.feature_regularization;
+  options.feature_strength = config.model.feature_strength;
   options.center = config.model.center;
   options.objective.nonnegative = options.nonnegative && options.solver == SolverKind::kAls;
   if (options.objective.nonnegative) options.inner = InnerSolver::kCholesky;

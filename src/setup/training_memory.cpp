@@ -74,12 +74,14 @@ std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
   return bytes_without_comparison(config, shape, backend) + predict_comparison_bytes(config, shape);
 }
 
-void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams) {
+void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams,
+                             std::uint64_t feature_bytes) {
   engine.settle_for(shape, fmt::format("training {} users and {} items with {} interactions at rank {}", shape.users,
                                        shape.items, shape.entries, shape.rank));
   const std::uint64_t comparison = predict_comparison_bytes(config, shape);
   const auto need_of = [&](const MemoryShape& one) {
-    return bytes_without_comparison(config, one, engine.backend().name()) + comparison;
+    return bytes_without_comparison(config, one, engine.backend().name()) + comparison +
+           feature_bytes * one.rank / shape.rank;
   };
   const auto need_at = [&](std::uint32_t rank) {
     MemoryShape other = shape;

@@ -15,7 +15,7 @@ namespace concerto {
 
 struct SplitConfig {
   double test = 0.0;          ///< share of the entries, in (0, 1)
-  std::string by = "random";  ///< "random", "user", "last", "time"
+  std::string by = "random";  ///< "random", "user", "last", "time", "new_items", "new_users"
   std::uint64_t seed = 1;
 };
 
@@ -47,6 +47,10 @@ struct DataConfig {
   std::optional<double> max_value{};
   std::string outliers = "cap";  ///< "cap", "keep", "error"
   std::string ids = "auto";      ///< "auto", "labels", "indices"
+  std::string item_features{};   ///< a file; empty: none
+  std::string user_features{};
+  std::vector<std::string> item_feature_roles{};  ///< each is "COLUMN=ROLE"
+  std::vector<std::string> user_feature_roles{};
 };
 
 struct ModelConfig {
@@ -71,7 +75,11 @@ struct ModelConfig {
   std::optional<double> temperature{};  ///< softmax only, like the next two
   std::optional<double> balance{};
   double popularity = 0.6;
-  bool center = true;  ///< explicit: whether the mean rating is subtracted before the factorization
+  bool center = true;                   ///< explicit: whether the mean rating is subtracted before the factorization
+  double feature_regularization = 2.0;  ///< the penalty on a feature's weights, in rows of average weight
+  double feature_strength = 0.5;        ///< ALS: the share of the map's prediction that a row is regularized towards
+  bool calibrate = true;                ///< implicit: whether cold items are scaled to compete with warm ones
+  double cold_scale = 1.0;              ///< multiplies their factors
 };
 
 struct SolverConfig {

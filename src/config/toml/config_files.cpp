@@ -36,7 +36,7 @@ bool is_any(const KeyRule& rule) {
 /// How a bare word of an override is read for this key.
 BareWords bare_words_of(const KeyRule* rule) {
   if (rule == nullptr) return BareWords::kValue;
-  if (is_any<config::MetricListKey, config::ConditionListKey>(*rule)) return BareWords::kList;
+  if (is_any<config::MetricListKey, config::ConditionListKey, config::RoleListKey>(*rule)) return BareWords::kList;
   const bool is_text =
       is_any<config::TextKey, config::ColumnKey, config::IntervalKey, config::WordKey, config::MetricKey>(*rule);
   return is_text ? BareWords::kText : BareWords::kValue;

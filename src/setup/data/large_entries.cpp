@@ -220,7 +220,9 @@ void SpilledText::add_other_users(UserItems& to) {
 bool is_large_text(const std::filesystem::path& path, const IdMap& users, const FileRules& rules) {
   constexpr std::uint64_t kSmallBytes = std::uint64_t{16} << 20U;
   if (Dataset::is_prepared(path) || stamp_of_input(path).bytes < kSmallBytes) return false;
-  if (rules.building.half_life_seconds != 0.0 || !can_be_spilled(path, rules.reading.format)) return false;
+  if (rules.building.half_life_seconds != 0.0 || rules.building.names_unknown ||
+      !can_be_spilled(path, rules.reading.format))
+    return false;
   constexpr std::uint64_t kBytesOfLabel = 100;
   const std::uint64_t labels =
       users.kind() == IdKind::kLabel ? std::min<std::uint64_t>(users.size(), estimate_entries(path)) : 0;

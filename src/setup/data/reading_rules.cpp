@@ -109,6 +109,7 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.has_ratings = !rules.is_implicit;
   options.ids = data.ids == "auto" ? IdRule::kAuto : data.ids == "labels" ? IdRule::kLabels : IdRule::kIndices;
   options.keep_left_out = rules.keep_left_out;
+  options.names_unknown = !data.item_features.empty() || !data.user_features.empty();
   options.min_item_entries = data.min_count;
   options.declared_users = data.users;
   options.declared_items = data.items;

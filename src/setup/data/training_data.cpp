@@ -38,7 +38,10 @@ SplitBy parse_split_by(const std::string& name) {
   if (name == "user") return SplitBy::kUser;
   if (name == "last") return SplitBy::kLast;
   if (name == "time") return SplitBy::kTime;
-  throw Error(ErrorCode::kBadInput, "must be random, user, last or time", fmt::format("data.split.by = \"{}\"", name));
+  if (name == "new_items") return SplitBy::kNewItems;
+  if (name == "new_users") return SplitBy::kNewUsers;
+  throw Error(ErrorCode::kBadInput, "must be random, user, last, time, new_items or new_users",
+              fmt::format("data.split.by = \"{}\"", name));
 }
 
 bool splits_off(const DataConfig& data) {
@@ -254,13 +257,20 @@ struct SharedPart {
   std::uint64_t digest = 0;
 };
 
+/// With features, users and items that training does not know are expected.
+void log_held_out_match(const fs::path& file, const HeldOut& part, const Log& log) {
+  if (part.named_unknown.empty()) return log_match(file, part, "the training data", FitLog(log));
+  log.info(fmt::format("{}: {} of {} interactions have a user or an item that is not in the training data",
+                       file.string(), part.unknown.size(), part.entries()));
+}
+
 /// A file beside opened training data, whose header has the digest `train_digest`: opened too where it is prepared.
 SharedPart open_part(const fs::path& file, std::uint64_t train_digest, const Dataset& train, const DataConfig& data,
                      const ReadingRules& rules, ThreadPool& pool, const Log& log) {
   if (!Dataset::is_prepared(file)) {
     HeldOut part = load_into_rows(file, train.users(), train.items(),
                                   held_out_rules(data, rules, FileFormat::kAuto, log), PreparedPart::kTest, pool);
-    log_match(file, part, "the training data", FitLog(log));
+    log_held_out_match(file, part, log);
     const std::uint64_t digest = digest_of(part.known.view());
     return {SharedHeldOut(std::move(part)), digest};
   }
@@ -317,7 +327,7 @@ LoadedData load(const DataConfig& data, const std::string& also, const ReadingRu
     require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
     HeldOut part = load_into_rows(file, loaded.train.users(), loaded.train.items(),
                                   held_out_rules(data, rules, loaded.format, log), PreparedPart::kTest, pool);
-    if (!Dataset::is_prepared(file)) log_match(file, part, "the training data", FitLog(log));
+    if (!Dataset::is_prepared(file)) log_held_out_match(file, part, log);
     warn_of_known_answers(file, count_common(part.known.view(), loaded.train.by_user()), part.known.columns.size(),
                           log);
     log_not_positive(part.not_positive, file, log);
@@ -462,6 +472,7 @@ SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, c
     SharedData shared{
         std::move(whole.train),    {}, {}, whole.counts, std::move(parts), whole.format, std::move(whole.read_as),
         std::move(whole.untrained)};
+    if (whole.test) shared.named_test = std::move(whole.test->named_unknown);
     if (whole.test) shared.test = SharedHeldOut(std::move(*whole.test));
     if (whole.validation) shared.validation = SharedHeldOut(std::move(*whole.validation));
     return shared;

@@ -15,6 +15,7 @@
 
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
+#include "setup/data/training_features.hpp"
 #include "setup/memory.hpp"
 
 namespace concerto {
@@ -34,6 +35,7 @@ struct LoadedData {
   ReadAs read_as = {};                    ///< how that file was read
   /// With ReadingRules::keep_left_out: the pairs of data.train and data.validation that are not trained on.
   UserItems untrained = {};
+  TrainingFeatures features = {};  ///< empty until load_features fills it
 };
 
 /// How a file beside the training data is read, whose format is `format`.
@@ -87,6 +89,11 @@ struct SharedData {
   ReadAs read_as = {};
   UserItems untrained = {};                          ///< likewise
   std::vector<SharedHeldOut> unread_untrained = {};  ///< more of that, which only the writer of the model reads
+  std::vector<NamedEntry> named_test = {};           ///< HeldOut::named_unknown of the test set
+  TrainingFeatures features = {};
+  /// With features, a test set that has only cold users or items is here instead, because it is measured after
+  /// training.
+  SharedHeldOut cold_test = {};
 };
 
 /// The same for a rank of several. `pool` outlives what is returned.

@@ -1,0 +1,111 @@
+// See training_features.hpp.
+#include "setup/data/training_features.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+#include "concerto/base/error.hpp"
+#include "concerto/base/pages.hpp"
+
+#include "data/text/text_fields.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+namespace {
+
+LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, ThreadPool& pool, const Log& log) {
+  const bool of_users = side == Side::kUsers;
+  const DataConfig& data = config.data;
+  const char* const noun = of_users ? "user" : "item";
+  const std::string& path = of_users ? data.user_features : data.item_features;
+  const IdMap& ids = of_users ? train.users() : train.items();
+  require_data(path, fmt::format("data.{}_features", noun));
+  FeatureFileOptions options{side, &ids,
+                             parse_column_roles(of_users ? data.user_feature_roles : data.item_feature_roles)};
+  if (const std::string& name = of_users ? data.columns.user : data.columns.item; !name.empty())
+    options.id_names = {name};
+  options.encoding = data.encoding;
+  FeatureTable table = read_feature_table(path, options);
+  if (table.lines_without_id > 0)
+    log.warn(fmt::format("{}: skipped {} lines without an id", path, table.lines_without_id));
+
+  LoadedFeatures loaded{path, {}, {}, {}};
+  std::vector<RowIndex> trained(ids.size(), kNoRow);
+  std::vector<RowIndex> cold;
+  std::vector<bool> is_trained(table.ids.size());
+  for (RowIndex row = 0; row < table.ids.size(); ++row) {
+    const std::optional<RowIndex> known = ids.find(table.ids[row]);
+    is_trained[row] = known && ids.is_used(*known);
+    if (known && is_trained[row]) {
+      trained[*known] = row;
+    } else {
+      cold.push_back(row);
+      loaded.cold.ids.emplace_back(table.ids[row]);
+    }
+  }
+  const std::size_t matched = table.ids.size() - cold.size();
+  if (matched == 0) {
+    const std::string remedy =
+        table.matrix
+            ? "list the ids of the rows in " + std::filesystem::path(path).replace_extension(".ids.txt").string()
+            : fmt::format(R"(if the ids are in another column, set data.{}_feature_roles = ["NAME=id"])", noun);
+    throw Error(ErrorCode::kBadInput,
+                fmt::format("none of the ids, such as {}, is among the training data's {}s, such as {}; {}",
+                            data::quote(table.ids[0]), noun, data::quote(ids.text(ids.used_rows().front())), remedy),
+                path);
+  }
+  // An intercept would give every item without known features the direction of the most popular ones.
+  loaded.encoding = learn_encoding(table, is_trained, options.roles, of_users || config.model.objective == "explicit");
+  loaded.cold.features = encode_rows(table, loaded.encoding, cold);
+  RowFeatures features{encode_rows(table, loaded.encoding, trained), {}};
+  table = {};
+  release_freed_memory();
+  features.by_feature = transpose(features.by_row.view(), pool);
+  loaded.trained = std::make_shared<const RowFeatures>(std::move(features));
+  log.info(fmt::format("features of {} of the {} {}s, and of {} cold {}s: {}", matched, ids.used(), noun, cold.size(),
+                       noun, describe(loaded.encoding)));
+  if (2 * matched < ids.used())
+    log.warn(fmt::format("{}: most {}s of the training data are missing; check that both files write their ids alike",
+                         path, noun));
+  return loaded;
+}
+
+}  // namespace
+
+void TrainingFeatures::give_to(TrainOptions& options) const {
+  for (std::size_t k = 0; k < sides.size(); ++k)
+    options.features[k] = sides[k].has_value() ? sides[k].value().trained : nullptr;
+}
+
+std::uint64_t TrainingFeatures::fitting_bytes(const TrainOptions& options) const {
+  std::uint64_t bytes = 0;
+  for (const std::optional<LoadedFeatures>& side : sides) {
+    if (!side) continue;
+    const std::uint64_t features = side->encoding.features();
+    const std::uint64_t rows = std::uint64_t{side->trained->by_row.rows} + side->cold.features.rows;
+    bytes += (2 * features + rows) *
+             (FactorTable::bytes({1, options.rank, options.objective.biases}) + sizeof(Ridge::Slice));
+  }
+  return bytes;
+}
+
+std::uint64_t TrainingFeatures::digest(Side side) const {
+  const std::optional<LoadedFeatures>& loaded = of(side);
+  if (!loaded) return 0;
+  const CompressedMatrix& rows = loaded->trained->by_row;  // The last bits of the values may depend on the machine.
+  return checksum(std::as_bytes(std::span(rows.offsets))) ^ checksum(std::as_bytes(std::span(rows.columns)));
+}
+
+TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool, const Log& log) {
+  TrainingFeatures features;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    if ((side == Side::kUsers ? config.data.user_features : config.data.item_features).empty()) continue;
+    features.sides[static_cast<std::size_t>(side)] = load_side(config, side, train, pool, log);
+  }
+  return features;
+}
+
+}  // namespace concerto
