@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "pipeline/cold_evaluation.hpp"
 #include "pipeline/item_to_item.hpp"
 #include "pipeline/measuring.hpp"
 #include "setup/data/value_checks.hpp"
@@ -77,7 +78,8 @@ Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine&
   MetricValues values = measure_model(model, task.test, task.trained.value_or(nothing.view()), task.metrics, task.clips,
                                       engine.backend());
   warn_of_unranked_users(values, log.log());
-  return {std::move(values), evaluate_baselines(model, task, {}, engine.pool(), log.log())};
+  return {std::move(values), evaluate_baselines(model, task, {}, engine.pool(), log.log()),
+          evaluate_parts(model, task, engine.backend(), engine.pool())};
 }
 
 Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,

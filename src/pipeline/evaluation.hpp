@@ -1,6 +1,7 @@
 // Evaluating a finished model on a test set, with baselines and with the checks that keep the numbers honest.
 #pragma once
 
+#include <functional>
 #include <optional>
 #include <stop_token>
 #include <string>
@@ -26,6 +27,8 @@ struct EvaluationTask {
   std::vector<Metric> metrics;
   bool clips = false;
   bool item_to_item = false;
+  /// Returns the encoded features of all items, for the content-only baseline. It may be empty.
+  std::function<CompressedMatrix()> item_content{};
 };
 
 struct Baselines {
@@ -36,6 +39,7 @@ struct Baselines {
 struct Evaluated {
   MetricValues values;
   Baselines baselines;
+  std::vector<PartMetrics> parts;  ///< if the test set has cold users or items
 };
 
 [[nodiscard]] bool has_ranking(const std::vector<Metric>& metrics);

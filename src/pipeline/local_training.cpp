@@ -9,24 +9,58 @@
 
 #include "concerto/data/partition.hpp"
 
+#include "pipeline/feature_fitting.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/model/model_files.hpp"
+#include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
 
 namespace concerto {
 namespace {
 
+/// Adds the cold rows, and measures the model again with them.
+void finish_features(Trained& trained, const LoadedData& data, const Config& config, const TrainOptions& options,
+                     Engine& engine) {
+  Model& model = trained.model;
+  TrainingOutcome& outcome = trained.outcome;
+  add_features(model, data.features, data.train, options, config.model, engine.pool());
+  const auto measure = [&](const HeldOut& part) {
+    return measure_with_features(model, data.features, part, data.train.all_by_user(), options, engine.backend(),
+                                 engine.pool());
+  };
+  if (outcome.result.was_stopped) {  // Nobody is kept waiting for metrics.
+    if (outcome.test) outcome.test = with_cold_entries(*outcome.test, model);
+    return;
+  }
+  if (data.validation && !outcome.result.final_validation)
+    outcome.result.final_validation = measure(*data.validation).all;
+  if (!outcome.test) return;
+  FeatureMeasures measures = measure(*outcome.test);
+  outcome.test = std::move(measures.held_out);
+  outcome.result.final_test = std::move(measures.all);
+  outcome.popularity = std::move(measures.popularity);
+  outcome.parts = std::move(measures.parts);
+  model.metrics_json = settled_metrics(outcome.result.final_test);
+}
+
 /// Frees the data, except for what the model and its publication need.
-Trained train_once(const TrainingSetup& setup, const Config& config, const TrainOptions& options, LoadedData data,
+Trained train_once(const TrainingSetup& setup, const Config& config, TrainOptions options, LoadedData data,
                    bool is_refit, const TrainingHooks& hooks, Engine& engine, const Log& log,
                    const std::stop_token& stop) {
   Dataset& train = data.train;
-  const HeldOut* const test = data.test ? &*data.test : nullptr;
-  const HeldOut* const validation = data.validation ? &*data.validation : nullptr;
-  require_training_memory(config, memory_shape(options, train, engine.pool().size()), engine, train.is_streamed());
+  const TrainingFeatures& features = data.features;
+  features.give_to(options);
+  if (data.validation) require_warm_validation(data.validation->facts(), config);
+  const auto measured = [&config](const std::optional<HeldOut>& part) {
+    return part && is_measured_in_training(part->facts(), config.data) ? &*part : nullptr;
+  };
+  const HeldOut* const test = measured(data.test);
+  const HeldOut* const validation = measured(data.validation);
+  require_training_memory(config, memory_shape(options, train, engine.pool().size()), engine, train.is_streamed(),
+                          features.fitting_bytes(options));
   const std::optional<WarmTables> warm = load_warm_start(config.model.warm_start, train, options, &log);
   check_warm_start(warm, test, validation, train, engine.pool(), log);
   EpochControl control = hooks.begin(data, options, is_refit);
@@ -47,10 +81,17 @@ Trained train_once(const TrainingSetup& setup, const Config& config, const Train
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
   outcome.test = std::move(data.test);
+  if (!features.empty()) {
+    model.seen = std::make_shared<const SeenItems>(SeenItems{train.all_by_user(), std::move(data.untrained)});
+    finish_features(trained, data, config, options, engine);
+    data.untrained = model.seen->untrained;
+    model.seen = nullptr;
+  }
   if (hooks.wants_seen || config.output.keep_seen || config.evaluate.item_to_item ||
       !config.output.publish_if.empty()) {
-    model.seen =
-        std::make_shared<const SeenItems>(SeenItems{std::move(train).share_by_user(), std::move(data.untrained)});
+    SharedRows rows = std::move(train).share_by_user();
+    if (!features.empty()) rows = with_more_rows(rows, model.user_ids.size(), model.item_ids.size());
+    model.seen = std::make_shared<const SeenItems>(SeenItems{std::move(rows), std::move(data.untrained)});
   }
   return trained;
 }
@@ -60,6 +101,7 @@ Trained train_once(const TrainingSetup& setup, const Config& config, const Train
 Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks& hooks, Engine& engine, const Log& log,
                       const std::stop_token& stop) {
   setup.kept.data = remembered_reading(setup.kept.data, data.format, data.read_as);
+  data.features = load_features(setup.config, data.train, engine.pool(), log);
   setup.settle_loss(data.train, engine, log, stop);
   setup.settle(data.train, log, data.train.by_user().values);
   require_test_set_for_conditions(setup.config.output, data.test.has_value());
@@ -76,6 +118,7 @@ Trained train_locally(TrainingSetup& setup, LoadedData data, const TrainingHooks
   log.info(fmt::format("refitting for {} epochs on the training and validation sets combined", options.epochs));
   try {
     LoadedData all = hooks.reload();
+    all.features = load_features(config, all.train, engine.pool(), Log());
     const EntryIndex entries = all.train.entries();
     Trained again = train_once(setup, config, options, std::move(all), true, hooks, engine, log, stop);
     if (TrainResult& second = again.outcome.result; !second.was_stopped) {

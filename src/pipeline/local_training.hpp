@@ -51,6 +51,7 @@ struct TrainingOutcome {
   std::optional<RefitFacts> refit;
   /// If a refit did not finish, the sizes that its model would have had. Conditions on sizes apply to these.
   std::string awaited_sizes_json;
+  std::vector<PartMetrics> parts;  ///< of the test set, if it has cold users or items
 
   [[nodiscard]] const std::vector<EpochRecord>& last_epochs() const { return refit ? refit->epochs : result.epochs; }
 };

@@ -16,7 +16,6 @@
 #include "setup/json_text.hpp"
 
 namespace concerto {
-namespace {
 
 std::string settled_metrics(const std::optional<MetricValues>& measured) {
   if (!measured) return "{}";
@@ -25,11 +24,9 @@ std::string settled_metrics(const std::optional<MetricValues>& measured) {
   return metrics_to_json(settled);
 }
 
-}  // namespace
-
 std::vector<std::string> model_keys(std::vector<std::string> keys) {
   std::erase_if(keys, [](const std::string& key) {
-    if (key.starts_with("data.")) return key == "data.train" || key == "data.test";
+    if (key.starts_with("data.")) return key == "data.train" || key == "data.test" || key.ends_with("_features");
     if (key.starts_with("output.")) return key != "output.keep_seen" && key != "output.publish_if";
     return !key.starts_with("model.") && !key.starts_with("solver.") && !key.starts_with("evaluate.");
   });

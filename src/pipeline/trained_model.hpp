@@ -21,6 +21,9 @@ inline constexpr float kUnknownValueBound = 1e30F;
 /// Returns those of `keys` that describe the model, as opposed to the files and machines of one run.
 [[nodiscard]] std::vector<std::string> model_keys(std::vector<std::string> keys);
 
+/// The text of Model::metrics_json.
+[[nodiscard]] std::string settled_metrics(const std::optional<MetricValues>& measured);
+
 /// Moves the tables out of `result`. Id maps are for the caller to add, who may be one of several ranks. Metrics have
 /// as many digits as do not depend on how many ranks added them up. `config`: what the model remembers of its settings.
 [[nodiscard]] Model trained_model(TrainResult& result, const TrainOptions& options, const Dataset& train,

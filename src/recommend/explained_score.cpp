@@ -8,7 +8,8 @@
 
 #include "concerto/compute/backends.hpp"
 #include "concerto/train/explain.hpp"
-#include "concerto/train/fold_in.hpp"
+
+#include "recommend/cold_rows.hpp"
 
 namespace concerto {
 namespace {
@@ -16,8 +17,7 @@ namespace {
 FactorTable folded_user(const Model& model, std::span<const RowIndex> history, std::span<const float> values,
                         ThreadPool& pool) {
   const std::array<EntryIndex, 2> offsets{0, history.size()};
-  return fold_in_users(*make_cpu_backend(pool), model.items, {1, model.items.rows(), offsets, history, values},
-                       model.objective);
+  return fold_in_users(*make_cpu_backend(pool), model, {1, model.items.rows(), offsets, history, values});
 }
 
 double folded_score(const Model& model, std::span<const RowIndex> history, std::span<const float> values, RowIndex item,
@@ -38,16 +38,19 @@ Explanation explain_nonnegative(const Model& model, std::span<const RowIndex> hi
   }
   Objective unconstrained = model.objective;
   unconstrained.nonnegative = false;
-  return explain(items, unconstrained, history, values, item, pool);
+  return explain(items, unconstrained, history, values, item, pool, model.features_of(Side::kItems).cold_rows,
+                 trained_item_rows(model, items.rows()));
 }
 
 }  // namespace
 
 ExplainedScore explain_score(const Model& model, std::span<const RowIndex> history, std::span<const float> values,
                              RowIndex item, ThreadPool& pool) {
-  const Explanation explanation = model.objective.nonnegative
-                                      ? explain_nonnegative(model, history, values, item, pool)
-                                      : explain(model.items, model.objective, history, values, item, pool);
+  const Explanation explanation =
+      model.objective.nonnegative
+          ? explain_nonnegative(model, history, values, item, pool)
+          : explain(model.items, model.objective, history, values, item, pool,
+                    model.features_of(Side::kItems).cold_rows, trained_item_rows(model, model.items.rows()));
   ExplainedScore explained{explanation.score(), explanation.base, {}};
   if (model.objective.is_softmax()) explained.score = folded_score(model, history, values, item, pool);
   explained.entries.reserve(history.size());

@@ -8,9 +8,8 @@
 
 #include <fmt/format.h>
 
-#include "concerto/train/fold_in.hpp"
-
 #include "data/dataset/age_weights.hpp"
+#include "recommend/cold_rows.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/user_items.hpp"
@@ -65,7 +64,7 @@ double half_life_of(const Model& model) {
 }
 
 FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend) {
-  users.factors = fold_in_users(backend, model.items, users.seen.view(), model.objective);
+  users.factors = fold_in_users(backend, model, users.seen.view());
   return users;
 }
 
@@ -142,7 +141,7 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
   RawRatings raw = read_entries(history, rules, pool);
   const auto is_left_out = [&](const std::string& id) {
     const auto row = only_unknown ? model.user_ids.find(id) : std::nullopt;
-    return row && model.user_ids.is_used(*row);
+    return row && is_warm(model, Side::kUsers, *row);
   };
   const auto build = [&](const IdMap& ids) {
     return build_in_rows(history, std::move(raw), ids, model.item_ids, rules, pool);
@@ -158,6 +157,7 @@ Model with_users(Model model, const FoldedUsers& added) {
   for (const RowIndex row : model.user_ids.used_rows()) ids.push_back(model.user_ids.text(row));
   for (const RowIndex row : added.ids.used_rows()) ids.push_back(added.ids.text(row));
   std::sort(ids.begin(), ids.end());
+  ids.erase(std::ranges::unique(ids).begin(), ids.end());  // A cold user may have a history.
   IdMap all = IdMap::labels(std::move(ids), kRowOrderSeed, kUserStream);
 
   FactorTable users({all.size(), model.users.rank(), model.users.shape().biases});
@@ -170,6 +170,10 @@ Model with_users(Model model, const FoldedUsers& added) {
   };
   copy_rows(model.user_ids, model.users);
   copy_rows(added.ids, added.factors);
+  std::vector<RowIndex>& cold = model.features[static_cast<std::size_t>(Side::kUsers)].cold_rows;
+  std::erase_if(cold, [&](RowIndex row) { return added.ids.find(model.user_ids.text(row)).has_value(); });
+  for (RowIndex& row : cold) row = all.find(model.user_ids.text(row)).value();
+  std::ranges::sort(cold);
   model.users = std::move(users);
   model.user_ids = std::move(all);
   model.seen = nullptr;

@@ -201,7 +201,7 @@ void warn_of_rare_items(const FactorSource& source, const std::vector<RowIndex>*
   const std::uint64_t mean =
       std::accumulate(counts.begin(), counts.end(), std::uint64_t{0}) / std::max<RowIndex>(model.item_ids.used(), 1);
   const std::uint64_t few = std::min(kFewRatings, mean / 4);
-  const auto is_rare = [&](RowIndex item) { return counts[item] <= few; };
+  const auto is_rare = [&](RowIndex item) { return counts[item] > 0 && counts[item] <= few; };
   const std::vector<RowIndex> listed = source.catalog().listed(allow);
   if (std::ranges::none_of(listed, is_rare)) return;
   const auto top = static_cast<std::uint32_t>(std::clamp<std::size_t>(listed.size() / 10, 1, 10));

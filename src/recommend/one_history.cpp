@@ -2,23 +2,50 @@
 #include "recommend/one_history.hpp"
 
 #include <algorithm>
+#include <array>
+#include <cmath>
+#include <numeric>
 #include <utility>
 
 #include "concerto/base/error.hpp"
 #include "concerto/train/fold_in.hpp"
 
+#include "recommend/cold_rows.hpp"
 #include "setup/data/value_checks.hpp"
 
 namespace concerto {
+namespace {
+
+/// The softmax loss has no penalty, so the features count like one more interaction.
+void blend_directions(std::span<const float> prior, std::size_t interactions, std::span<float> user) {
+  const std::span<float> direction = user.first(user.size() - 1);
+  for (std::size_t c = 0; c < direction.size(); ++c) direction[c] += prior[c] / static_cast<float>(interactions);
+  const float length = std::sqrt(std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0F));
+  for (float& value : direction) value /= std::max(length, 1e-20F);
+}
+
+}  // namespace
 
 SoftmaxFoldIn softmax_fold_in(const FactorSource& source, Backend& backend) {
-  return {backend, source.catalog().ids(Side::kItems).size(),
-          [&source](std::span<const RowIndex> items) { return source.factors(Side::kItems, items); },
-          source.catalog().model().objective};
+  const Model& model = source.catalog().model();
+  return {backend, trained_item_rows(model, model.item_ids.size()),
+          [&source](std::span<const RowIndex> items) { return source.factors(Side::kItems, items); }, model.objective,
+          model.features_of(Side::kItems).cold_rows};
+}
+
+FactorTable prior_of_user(const Catalog& catalog, FeatureTable table) {
+  const std::shared_ptr<const FeatureMap>& map = catalog.model().features_of(Side::kUsers).map;
+  if (!map)
+    throw Error(ErrorCode::kBadInput, "the model was trained without user features; pass a history instead",
+                "features");
+  if (!table.columns.empty()) match_columns(table, map->encoding, Log());
+  FactorTable prior(catalog.shape(1));
+  apply_map(*map, encode_rows(table, map->encoding, std::array{RowIndex{0}}).view(), 0, prior, 0);
+  return prior;
 }
 
 FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry> history, const FoldInBasis& basis,
-                       Backend& backend) {
+                       Backend& backend, const FactorTable* prior) {
   const Catalog& catalog = source.catalog();
   const DatasetOptions& rules = catalog.entry_rules();
   FoldedUser user{FactorTable(catalog.shape(1)), {}, 0};
@@ -45,21 +72,33 @@ FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry>
       row.values.back() = rules.duplicates == Duplicates::kSum ? row.values.back() + value : value;
     }
   }
+  const Objective& objective = catalog.model().objective;
+  if (items.empty() && prior != nullptr) {
+    user.factors = *prior;
+    calibrate(*catalog.model().features_of(Side::kUsers).map, objective, user.factors.row(0));
+  }
   if (items.empty()) return user;
   if (!rules.use_values) row.values.clear();
   row.rows = 1;
   row.column_count = static_cast<RowIndex>(items.size());
   row.offsets = {0, items.size()};
-  const Objective& objective = catalog.model().objective;
   require_weights(row.view(), objective, "history");
   if (basis.softmax) {
     row.columns = std::move(items);
     row.column_count = catalog.ids(Side::kItems).size();
     user.factors = basis.softmax->users(backend, row.view());
+    if (prior != nullptr) blend_directions(prior->row(0), row.columns.size(), user.factors.row(0));
     return user;
   }
+  FactorTable target = prior != nullptr ? *prior : FactorTable();
+  if (prior != nullptr) {  // as in training
+    const float strength = catalog.model().features_of(Side::kUsers).map->strength;
+    for (float& value : target.row(0)) value *= strength;
+    for (float& bias : target.biases()) bias *= strength;
+  }
   user.factors = fold_in_users(backend, source.factors(Side::kItems, items), row.view(), objective, basis.gram,
-                               catalog.ids(Side::kItems).size());
+                               trained_item_rows(catalog.model(), catalog.ids(Side::kItems).size()),
+                               prior != nullptr ? &target : nullptr);
   return user;
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "data/features/feature_table.hpp"
 #include "recommend/factor_source.hpp"
 #include "train/softmax/fold_in.hpp"
 
@@ -33,9 +34,13 @@ struct FoldInBasis {
 /// The source outlives the result.
 [[nodiscard]] SoftmaxFoldIn softmax_fold_in(const FactorSource& source, Backend& backend);
 
-/// The history counts as the same lines of a file would. Throws Error{kBadInput} for a history that the model's
-/// settings do not allow.
+/// What the map of a model with user features gives for the only row of `table`, before calibration. Throws
+/// Error{kBadInput} if the model has no user features, or if the table does not match them.
+[[nodiscard]] FactorTable prior_of_user(const Catalog& catalog, FeatureTable table);
+
+/// The history counts as the same lines of a file would. `prior` is null or comes from prior_of_user. Throws
+/// Error{kBadInput} for a history that the model's settings do not allow.
 [[nodiscard]] FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry> history,
-                                     const FoldInBasis& basis, Backend& backend);
+                                     const FoldInBasis& basis, Backend& backend, const FactorTable* prior = nullptr);
 
 }  // namespace concerto

@@ -12,7 +12,9 @@
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"
 
+#include "recommend/cold_rows.hpp"
 #include "setup/json_text.hpp"
+#include "setup/model/more_rows.hpp"
 #include "train/softmax/schedule.hpp"
 #include "train/softmax/sweep.hpp"
 #include "train/start.hpp"
@@ -73,8 +75,7 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
   for (RowIndex row = 0; row < is_touched.size(); ++row) {
     if (is_touched[row]) touched.rows.push_back(row);
   }
-  const IdMap& known = of_users ? old.user_ids : old.item_ids;
-  const auto is_new = [&known](RowIndex row) { return row >= known.size() || !known.is_used(row); };
+  const auto is_new = [&](RowIndex row) { return !is_warm(old, side, row); };
   touched.new_rows =
       static_cast<RowIndex>(std::ranges::stable_partition(touched.rows, is_new).begin() - touched.rows.begin());
   const RowIndex columns = of_users ? added.column_count : added.rows;
@@ -234,18 +235,19 @@ class UpdatedSide {
   std::uint64_t draws_ = 0;
 };
 
-FactorTable with_more_rows(const FactorTable& table, RowIndex rows) {
-  FactorTable longer({rows, table.rank(), table.shape().biases});
-  longer.copy_rows(table, {0, table.rows()}, 0);
-  return longer;
+/// Cold rows are zero, so that they stay out of Gram matrices.
+FactorTable warm_rows_of(const Model& old, Side side, RowIndex rows) {
+  FactorTable table = with_more_rows(side == Side::kUsers ? old.users : old.items, rows);
+  for (const RowIndex row : old.features_of(side).cold_rows) std::ranges::fill(table.row(row), 0.0F);
+  return table;
 }
 
 }  // namespace
 
 std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool,
                                              Model& model) {
-  model.users = with_more_rows(old.users, model.user_ids.size());
-  model.items = with_more_rows(old.items, model.item_ids.size());
+  model.users = warm_rows_of(old, Side::kUsers, model.user_ids.size());
+  model.items = warm_rows_of(old, Side::kItems, model.item_ids.size());
   if (data.added.entries() == 0) return {};
   const std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   UpdatedSide users(*backend, model.objective, Side::kUsers, data.all, touched_rows(old, data, Side::kUsers),

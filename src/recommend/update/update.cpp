@@ -13,12 +13,12 @@
 
 #include "data/dataset/extended_ids.hpp"
 #include "data/outliers/extremes.hpp"
-#include "data/text/ids.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/touched_rows.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
+#include "setup/model/more_rows.hpp"
 #include "setup/provenance.hpp"
 
 namespace concerto {
@@ -123,26 +123,6 @@ CompressedMatrix earlier_interactions(const Model& old, const Model& model, cons
   return given;
 }
 
-/// The model's pairs that were not trained on, in the rows of the updated model.
-UserItems untrained_after(const Model& old, const Model& model) {
-  if (!old.seen || old.seen->untrained.items.rows == 0) return {};
-  const UserItems& before = old.seen->untrained;
-  UserItems after{{0, model.item_ids.size(), {0}, {}, {}}, before.other_users};
-  const auto append = [&after](std::span<const RowIndex> items) {
-    after.items.columns.insert(after.items.columns.end(), items.begin(), items.end());
-    after.items.offsets.push_back(after.items.columns.size());
-    ++after.items.rows;
-  };
-  const RowIndex known = old.user_ids.size();
-  for (RowIndex row = 0; row < model.user_ids.size(); ++row) {
-    append(row < known ? items_of(before, old.user_ids, row, {})
-                       : items_of(before, old.user_ids, kNoRow, model.user_ids.text(row)));
-  }
-  for (RowIndex other = 0; other < before.other_users.size(); ++other)
-    append(before.items.view().row_columns(known + other));
-  return after;
-}
-
 std::vector<EntryIndex> item_offsets_of(const CompressedRows& by_user) {
   std::vector<EntryIndex> offsets(by_user.column_count + std::size_t{1});
   for (const RowIndex item : by_user.columns) ++offsets[item + std::size_t{1}];
@@ -160,14 +140,16 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
   ids.set_used({ids.size(), offsets});
 }
 
-/// Throws if the model's ids were given as integers, and a new one is none.
-void require_integers(IdType type, const IdMap& before, const IdMap& after, const char* noun, const std::string& name) {
-  for (RowIndex row = before.size(); type == IdType::kInteger && row < after.size(); ++row) {
-    const std::string id = after.text(row);
-    if (data::whole_number(id) == id) continue;
-    throw Error(ErrorCode::kBadInput,
-                fmt::format(R"(the model's {0} ids are integers, but the new {0} "{1:.100}" is not)", noun, id), name);
-  }
+/// Rows with new interactions are no longer cold. The others get back their factors, which were set to zero.
+void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model) {
+  SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
+  const FactorTable& before = side == Side::kUsers ? old.users : old.items;
+  FactorTable& after = side == Side::kUsers ? model.users : model.items;
+  const RowIndex warmed =
+      after.rows() - before.rows() +
+      static_cast<RowIndex>(std::erase_if(features.cold_rows, [&](RowIndex row) { return lengths.count(row) > 0; }));
+  features.trained_rows = std::min(features.trained_rows + warmed, after.rows());
+  for (const RowIndex row : features.cold_rows) after.copy_rows(before, {row, row + 1}, row);
 }
 
 /// Everything that does not depend on the interactions, with the extended ids.
@@ -210,6 +192,8 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   mark_used(model.item_ids, old.item_ids, item_lengths);
   const std::array<RowIndex, 2> touched =
       compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool, model);
+  keep_cold_rows(old, by_user, Side::kUsers, model);
+  keep_cold_rows(old, item_lengths, Side::kItems, model);
   log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
                        model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));
 
@@ -226,7 +210,9 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   model.trained_json =
       provenance_json(look_at_source(data.name), Dataset(by_user, item_lengths),
                       static_cast<std::uint32_t>(json_number(old.trained_json, "/epochs").value_or(0)));
-  UserItems untrained = untrained_after(old, model);
+  UserItems untrained = old.seen
+                            ? with_more_users(old.seen->untrained, old.user_ids, model.user_ids, model.item_ids.size())
+                            : UserItems();
   for (const RawRatings* raw : {&data.added, old.seen ? nullptr : data.history}) {
     if (raw != nullptr && entry_rules(old, std::nullopt).filters_values())
       add_pairs(untrained, pairs_in_rows(*raw, model.user_ids, model.item_ids, pool).known.view());

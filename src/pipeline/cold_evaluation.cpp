@@ -1,0 +1,179 @@
+// See cold_evaluation.hpp. A part is measured as a smaller model that has only the part's items.
+#include "pipeline/cold_evaluation.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+#include <utility>
+
+#include "concerto/base/rng.hpp"
+
+#include "pipeline/measuring.hpp"
+#include "recommend/cold_rows.hpp"
+#include "recommend/factor_source.hpp"
+
+namespace concerto {
+namespace {
+
+/// The entries of some users whose items are among the ascending `items`. Columns become places in `items`.
+template <class IsKept>
+CompressedMatrix entries_among(const CompressedRows& all, std::span<const RowIndex> items, const IsKept& is_kept_user) {
+  std::vector<RowIndex> places(all.column_count, kNoRow);
+  for (RowIndex k = 0; k < items.size(); ++k) places[items[k]] = k;
+  CompressedMatrix some{all.rows, static_cast<RowIndex>(items.size()), {0}, {}, {}};
+  for (RowIndex user = 0; user < all.rows; ++user) {
+    const EntryIndex end = all.count(user) > 0 && is_kept_user(user) ? all.offsets[user + 1] : 0;
+    for (EntryIndex e = all.offsets[user]; e < end; ++e) {
+      if (places[all.columns[e]] == kNoRow) continue;
+      some.columns.push_back(places[all.columns[e]]);
+      if (!all.values.empty()) some.values.push_back(all.values[e]);
+    }
+    some.offsets.push_back(some.columns.size());
+  }
+  return some;
+}
+
+void clear_factors(FactorTable& table, bool keeps_biases) {
+  std::fill_n(table.data(), table.rows() * table.stride(), 0.0F);
+  if (!keeps_biases) std::ranges::fill(table.biases(), 0.0F);
+}
+
+class PartEvaluator {
+ public:
+  /// The part has the interactions of cold or warm users with `items`.
+  PartEvaluator(const Model& model, const EvaluationTask& task, std::vector<RowIndex> items, bool has_cold_users,
+                Backend& backend, ThreadPool& pool)
+      : model_(model), task_(task), items_(std::move(items)), backend_(backend), pool_(pool) {
+    const std::vector<RowIndex>& cold = model.features_of(Side::kUsers).cold_rows;
+    test_.known = entries_among(task.test.known.view(), items_, [&](RowIndex user) {
+      return std::ranges::binary_search(cold, user) == has_cold_users;
+    });
+    const CompressedMatrix nothing = nothing_seen(model);
+    seen_ = entries_among(task.trained.value_or(nothing.view()), items_,
+                          [this](RowIndex user) { return test_.known.view().count(user) > 0; });
+    for (const Metric& metric : task.metrics) (metric.is_ranking() ? rankings_ : ratings_).push_back(metric);
+  }
+
+  [[nodiscard]] EntryIndex entries() const noexcept { return test_.entries(); }
+  [[nodiscard]] MetricValues of_model() const { return measure(task_.metrics, std::nullopt); }
+
+  [[nodiscard]] MetricValues without_features(Side cold) const {
+    MetricValues values = ratings_.empty() ? MetricValues() : measure(ratings_, cold);
+    if (rankings_.empty()) return values;
+    const MetricValues ranked = rank_by([&](RowIndex user, std::span<float> scores) {
+      Random random(user, 0);
+      const bool knows_counts = cold == Side::kUsers && !model_.item_counts.empty();
+      for (RowIndex k = 0; k < scores.size(); ++k)
+        scores[k] =
+            knows_counts ? static_cast<float>(model_.item_counts[items_[k]]) : static_cast<float>(random.uniform());
+    });
+    values.values.insert(values.values.end(), ranked.values.begin(), ranked.values.end());
+    return values;
+  }
+
+  /// An item's score is the sum of its cosine similarities to the user's items.
+  [[nodiscard]] std::optional<MetricValues> content_only() const {
+    if (rankings_.empty() || !task_.item_content || !task_.trained) return std::nullopt;
+    CompressedMatrix content = task_.item_content();
+    if (content.rows == 0) return std::nullopt;
+    CompressedMatrix candidates{static_cast<RowIndex>(items_.size()), content.column_count, {0}, {}, {}};
+    for (RowIndex item = 0; item < content.rows; ++item) {
+      const std::span<float> values =
+          std::span(content.values).subspan(content.offsets[item], content.view().count(item));
+      const float length = std::sqrt(std::inner_product(values.begin(), values.end(), values.begin(), 1e-30F));
+      for (float& value : values) value /= length;
+      if (!std::ranges::binary_search(items_, item)) continue;
+      std::ranges::copy(content.view().row_columns(item), std::back_inserter(candidates.columns));
+      std::ranges::copy(values, std::back_inserter(candidates.values));
+      candidates.offsets.push_back(candidates.columns.size());
+    }
+    const CompressedMatrix by_feature = transpose(candidates.view(), pool_);
+    const CompressedRows trained = *task_.trained;
+    return rank_by([&](RowIndex user, std::span<float> scores) {
+      std::vector<std::pair<RowIndex, float>> profile;
+      for (const RowIndex item : trained.row_columns(user)) {
+        for (EntryIndex e = content.offsets[item]; e < content.offsets[item + 1]; ++e)
+          profile.emplace_back(content.columns[e], content.values[e]);
+      }
+      std::ranges::sort(profile);
+      std::ranges::fill(scores, 0.0F);
+      for (std::size_t k = 0; k < profile.size();) {
+        const RowIndex feature = profile[k].first;
+        float weight = 0.0F;
+        for (; k < profile.size() && profile[k].first == feature; ++k) weight += profile[k].second;
+        for (EntryIndex e = by_feature.offsets[feature]; e < by_feature.offsets[feature + 1]; ++e)
+          scores[by_feature.columns[e]] += weight * by_feature.values[e];
+      }
+    });
+  }
+
+ private:
+  /// If a side is `unknown`, only the mean and the biases of the other side count.
+  [[nodiscard]] MetricValues measure(const std::vector<Metric>& metrics, std::optional<Side> unknown) const {
+    Model part;
+    part.objective = model_.objective;
+    part.lowest_value = model_.lowest_value;
+    part.highest_value = model_.highest_value;
+    part.items = gather_factors(model_.items, items_);
+    part.item_ids = IdMap::indices(part.items.rows(), kRowOrderSeed, 0);
+    if (unknown) clear_factors(part.items, unknown != Side::kItems);
+    part.users = FactorTable::partial(model_.users.shape());
+    part.read_users = [&](RowRange rows) {
+      FactorTable users = user_rows(model_, rows);
+      if (unknown == Side::kUsers) clear_factors(users, false);
+      return users;
+    };
+    return measure_model(part, test_, seen_.view(), metrics, task_.clips, backend_);
+  }
+
+  [[nodiscard]] MetricValues rank_by(const MetricSums::ScoreItems& score) const {
+    MetricSums sums(rankings_, seen_.column_count);
+    const IdMap order = IdMap::indices(seen_.column_count, kRowOrderSeed, 0);
+    (void)sums.measure(score, order.rank_order(), test_, seen_.view(), pool_, {});
+    return sums.values(test_.facts());
+  }
+
+  const Model& model_;
+  const EvaluationTask& task_;
+  std::vector<RowIndex> items_;
+  Backend& backend_;
+  ThreadPool& pool_;
+  HeldOut test_;
+  CompressedMatrix seen_;
+  std::vector<Metric> rankings_;
+  std::vector<Metric> ratings_;
+};
+
+}  // namespace
+
+std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask& task, Backend& backend,
+                                        ThreadPool& pool) {
+  std::vector<PartMetrics> parts;
+  std::vector<RowIndex> cold = model.features_of(Side::kItems).cold_rows;
+  if (cold.empty() && model.features_of(Side::kUsers).cold_rows.empty()) return parts;
+  std::vector<bool> is_tested(model.items.rows());
+  for (const RowIndex item : task.test.known.columns) is_tested[item] = true;
+  std::erase_if(cold, [&is_tested](RowIndex item) { return !is_tested[item]; });
+  std::vector<RowIndex> used = model.item_ids.used_rows();
+  std::ranges::sort(used);
+  if (const PartEvaluator part(model, task, std::move(cold), false, backend, pool); part.entries() > 0)
+    parts.push_back(
+        {"cold_items", part.entries(), part.of_model(), part.without_features(Side::kItems), part.content_only()});
+  if (const PartEvaluator part(model, task, used, true, backend, pool); part.entries() > 0)
+    parts.push_back({"cold_users", part.entries(), part.of_model(), part.without_features(Side::kUsers)});
+  if (parts.empty()) return parts;
+  std::erase_if(used, [&model](RowIndex item) { return !is_warm(model, Side::kItems, item); });
+  if (const PartEvaluator part(model, task, std::move(used), false, backend, pool); part.entries() > 0)
+    parts.insert(parts.begin(), {"warm", part.entries(), part.of_model()});
+  return parts;
+}
+
+bool do_features_help(const PartMetrics& part) {
+  const auto& [name, value] = part.model.values.front();
+  if (!part.without_features) return true;
+  const double without = part.without_features->at(name);
+  if (!parse_metric(name).higher_is_better()) return value < 0.9995 * without;
+  return value > (part.name == "cold_items" ? 1.25 : 1.0) * without;  // Random orders vary more.
+}
+
+}  // namespace concerto

@@ -1,0 +1,185 @@
+// See cold_rows.hpp.
+#include "recommend/cold_rows.hpp"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "concerto/base/error.hpp"
+#include "concerto/train/fold_in.hpp"
+
+#include "data/dataset/extended_ids.hpp"
+#include "recommend/factor_source.hpp"
+#include "setup/json_text.hpp"
+#include "setup/model/more_rows.hpp"
+#include "train/softmax/fold_in.hpp"
+
+namespace concerto {
+namespace {
+
+const char* noun_of(Side side) {
+  return side == Side::kUsers ? "user" : "item";
+}
+
+/// Extends `ids`, and returns the row of each of `added`.
+std::vector<RowIndex> add_ids(IdMap& ids, const std::vector<std::string>& added) {
+  IdColumn column{{}, true, added, std::nullopt};
+  for (std::uint32_t k = 0; k < added.size(); ++k) column.values.push_back(k);
+  const IdMap before = std::exchange(ids, extended_ids(ids, column, 0));
+  std::vector<RowIndex> rows;
+  std::vector<EntryIndex> offsets(ids.size() + std::size_t{1});
+  for (const std::string& id : added) offsets[rows.emplace_back(ids.find(id).value()) + std::size_t{1}] = 1;
+  for (RowIndex row = 0; row < ids.size(); ++row)
+    offsets[row + 1] += offsets[row] + (row < before.size() && before.is_used(row) ? 1 : 0);
+  ids.set_used({ids.size(), offsets});
+  return rows;
+}
+
+/// Reads the first `known` rows with `read`, and puts the rows of `cold` in their places.
+RowReader with_cold_users(RowReader read, RowIndex known, const std::vector<RowIndex>& places, FactorTable cold) {
+  struct Added {
+    std::vector<std::pair<RowIndex, RowIndex>> rows;
+    FactorTable factors;
+  };
+  const auto added = std::make_shared<Added>(Added{{}, std::move(cold)});
+  for (RowIndex k = 0; k < places.size(); ++k) added->rows.emplace_back(places[k], k);
+  std::ranges::sort(added->rows);
+  return [read = std::move(read), known, added](RowRange rows) {
+    FactorTable batch({rows.size(), added->factors.rank(), added->factors.shape().biases});
+    if (const RowRange old{rows.begin, std::min(rows.end, known)}; old.begin < old.end)
+      batch.copy_rows(read(old), {0, old.size()}, 0);
+    for (auto at = std::ranges::lower_bound(added->rows, std::pair(rows.begin, RowIndex{0}));
+         at != added->rows.end() && at->first < rows.end; ++at)
+      batch.copy_rows(added->factors, {at->second, at->second + 1}, at->first - rows.begin);
+    return batch;
+  };
+}
+
+}  // namespace
+
+void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source) {
+  if (rows.ids.empty()) return;
+  const bool of_users = side == Side::kUsers;
+  const IdMap users_before = model.user_ids;
+  IdMap& ids = of_users ? model.user_ids : model.item_ids;
+  const IdMap before = ids;
+  const std::vector<RowIndex> places = add_ids(ids, rows.ids);
+  require_integers(of_users ? model.user_id_type : model.item_id_type, before, ids, noun_of(side), source);
+
+  SideFeatures& features = model.features[static_cast<std::size_t>(side)];
+  FactorTable& table = of_users ? model.users : model.items;
+  FactorTable cold({rows.features.rows, table.rank(), table.shape().biases});
+  for (RowIndex k = 0; k < cold.rows(); ++k) {
+    apply_map(*features.map, rows.features.view(), k, cold, k);
+    calibrate(*features.map, model.objective, cold.row(k));
+  }
+  if (of_users && model.read_users) {
+    table = FactorTable::partial({ids.size(), cold.rank(), cold.shape().biases});
+    model.read_users = with_cold_users(std::move(model.read_users), before.size(), places, std::move(cold));
+  } else {
+    table = with_more_rows(table, ids.size());
+    for (RowIndex k = 0; k < cold.rows(); ++k) table.copy_rows(cold, {k, k + 1}, places[k]);
+  }
+  features.cold_rows.insert(features.cold_rows.end(), places.begin(), places.end());
+  std::ranges::sort(features.cold_rows);
+  features.cold_rows.erase(std::ranges::unique(features.cold_rows).begin(), features.cold_rows.end());
+  if (!model.item_counts.empty()) model.item_counts.resize(model.item_ids.size());
+  if (!model.seen) return;
+  model.seen = std::make_shared<const SeenItems>(
+      SeenItems{with_more_rows(model.seen->trained, model.user_ids.size(), model.item_ids.size()),
+                with_more_users(model.seen->untrained, users_before, model.user_ids, model.item_ids.size())});
+}
+
+FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path, const Log& log) {
+  const std::shared_ptr<const FeatureMap>& map = model.features_of(side).map;
+  if (!map) {
+    throw Error(
+        ErrorCode::kBadInput,
+        fmt::format(
+            "the model was trained without {0} features; train it again with --{0}-features, or {0}_features in Python",
+            noun_of(side)),
+        fmt::format("{} features", noun_of(side)));
+  }
+  FeatureFileOptions options{side, side == Side::kUsers ? &model.user_ids : &model.item_ids};
+  options.id_names = {map->encoding.id_column};
+  for (const ColumnEncoding& column : map->encoding.columns) options.column_names.push_back(column.name);
+  options.column_names.push_back(map->encoding.id_column);
+  options.encoding = json_text(model.config_json, "/data/encoding").value_or("");
+  FeatureTable table = read_feature_table(path, options);
+  if (table.lines_without_id > 0)
+    log.warn(fmt::format("{}: skipped {} lines without an id", table.source, table.lines_without_id));
+  match_columns(table, map->encoding, log);
+  return table;
+}
+
+namespace {
+
+void add_feature_file(Model& model, Side side, const std::filesystem::path& path, const Log& log) {
+  const FeatureTable table = read_model_features(model, side, path, log);
+  const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
+  const FeatureEncoding& encoding = model.features_of(side).map->encoding;
+  const RowIndex used = ids.used();
+  EncodedRows cold;
+  std::vector<RowIndex> rows;
+  for (RowIndex row = 0; row < table.ids.size(); ++row) {
+    if (is_warm(model, side, ids.find(table.ids[row]).value_or(kNoRow))) continue;
+    rows.push_back(row);
+    cold.ids.emplace_back(table.ids[row]);
+  }
+  cold.features = encode_rows(table, encoding, rows);
+  add_cold_rows(model, side, cold, table.source);
+  const std::size_t added = ids.used() - used;
+  log.info(fmt::format("added {0} {1}s and recomputed {2}; {3} {1}s have interactions and keep their factors", added,
+                       noun_of(side), rows.size() - added, table.ids.size() - rows.size()));
+  std::size_t featureless = 0;
+  for (RowIndex k = 0; k < cold.features.rows; ++k)
+    featureless += cold.features.view().count(k) == (encoding.has_intercept ? 1 : 0) ? 1 : 0;
+  if (featureless > 0)
+    log.warn(fmt::format("{} of these {}s have no feature that the model knows", featureless, noun_of(side)));
+}
+
+}  // namespace
+
+void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
+                       const Log& log) {
+  if (!items.empty()) add_feature_file(model, Side::kItems, items, log);
+  if (!users.empty()) add_feature_file(model, Side::kUsers, users, log);
+}
+
+CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log) {
+  const FeatureTable table = read_model_features(model, Side::kItems, path, log);
+  std::vector<RowIndex> rows(model.item_ids.size(), kNoRow);
+  for (RowIndex row = 0; row < table.ids.size(); ++row) {
+    if (const std::optional<RowIndex> item = model.item_ids.find(table.ids[row])) rows[*item] = row;
+  }
+  return encode_rows(table, model.features_of(Side::kItems).map->encoding, rows);
+}
+
+bool is_warm(const Model& model, Side side, RowIndex row) {
+  const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
+  return row < ids.size() && ids.is_used(row) && !std::ranges::binary_search(model.features_of(side).cold_rows, row);
+}
+
+RowIndex trained_item_rows(const Model& model, RowIndex all_rows) {
+  const SideFeatures& features = model.features_of(Side::kItems);
+  return features.map ? features.trained_rows : all_rows;
+}
+
+FactorTable fold_in_users(Backend& backend, const Model& model, const CompressedRows& histories) {
+  const SideFeatures& features = model.features_of(Side::kItems);
+  const FactorTable& items = model.items;
+  if (!features.map || !model.objective.is_implicit() || histories.rows == 0)
+    return fold_in_users(backend, items, histories, model.objective);
+  if (model.objective.is_softmax()) {
+    const auto read = [&items](std::span<const RowIndex> rows) { return gather_factors(items, rows); };
+    return SoftmaxFoldIn(backend, features.trained_rows, read, model.objective, features.cold_rows)
+        .users(backend, histories);
+  }
+  FactorTable warm = items;
+  for (const RowIndex row : features.cold_rows) std::ranges::fill(warm.row(row), 0.0F);
+  return fold_in_users(backend, items, histories, model.objective, gram_of_items(backend, warm), features.trained_rows);
+}
+
+}  // namespace concerto

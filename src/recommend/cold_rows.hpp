@@ -1,0 +1,43 @@
+// Cold rows: users and items without interactions, whose factors come from their features.
+//
+// A cold id gets a new last row, or its unused row if the ids are indices. Cold items stay out of everything that sums
+// or samples over all items, so adding one changes no other score.
+#pragma once
+
+#include <filesystem>
+#include <string>
+
+#include "concerto/base/log.hpp"
+#include "concerto/compute/backend.hpp"
+#include "concerto/model/model.hpp"
+
+#include "model/feature_map.hpp"
+
+namespace concerto {
+
+/// Gives these ids, which have no interactions, the factors of their features. A reader of users and the seen items are
+/// extended too. Throws Error{kBadInput} naming `source` if the model's ids are integers and a new one is not.
+void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source);
+
+/// Reads a file with the columns that the model was trained with. Throws Error{kBadInput} if the model has no features
+/// of that side, or if the file does not match them.
+[[nodiscard]] FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path,
+                                               const Log& log);
+
+/// Adds the ids of such files, except for those that have interactions. A path may be empty.
+void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
+                       const Log& log);
+
+/// The encoded features of a model's items by row, from such a file.
+[[nodiscard]] CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log);
+
+/// Whether a row has interactions.
+[[nodiscard]] bool is_warm(const Model& model, Side side, RowIndex row);
+
+/// The number of items that penalties and samples count.
+[[nodiscard]] RowIndex trained_item_rows(const Model& model, RowIndex all_rows);
+
+/// fold_in_users for the items of a model, among which some may be cold.
+[[nodiscard]] FactorTable fold_in_users(Backend& backend, const Model& model, const CompressedRows& histories);
+
+}  // namespace concerto
