@@ -9,6 +9,7 @@
 #include "model/index_vectors.hpp"
 #include "pipeline/evaluation.hpp"
 #include "pipeline/item_to_item.hpp"
+#include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/update.hpp"
 #include "setup/json_text.hpp"
@@ -59,6 +60,12 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
   const RawRatings history = options.history != nullptr ? options.history->entries_->all() : RawRatings{};
   const UpdateData data{raw, added.entries_->name_or("the new interactions"), history.size() > 0 ? &history : nullptr};
   return from_model(updated_model(model(), data, state_->engine.pool(), options.log), state_->compute);
+}
+
+Recommender Recommender::with_added(const AddOptions& options) const {
+  Model more = model();
+  add_feature_files(more, options.item_features, options.user_features, options.log);
+  return from_model(std::move(more), state_->compute);
 }
 
 FactorTable Recommender::index_vectors(Side side) const {
@@ -190,7 +197,7 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
       model(), {test, name, training_set, "the training set", metrics, options.clip, options.item_to_item},
       state_->engine, fit);
   return {std::move(evaluated.values), std::move(evaluated.baselines.popularity),
-          std::move(evaluated.baselines.item_to_item)};
+          std::move(evaluated.baselines.item_to_item), std::move(evaluated.parts)};
 }
 
 std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out, const Ratings& trained,
@@ -206,7 +213,8 @@ std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings&
 Evaluation Recommender::test_evaluation() const {
   Evaluation evaluation;
   if (const std::optional<State::Run>& run = state_->run) {
-    evaluation = {run->outcome.result.final_test.value_or(MetricValues()), run->outcome.popularity, run->item_to_item};
+    evaluation = {run->outcome.result.final_test.value_or(MetricValues()), run->outcome.popularity, run->item_to_item,
+                  run->outcome.parts};
   }
   evaluation.model.values = metrics();
   return evaluation;

@@ -4,15 +4,22 @@
 #include <algorithm>
 #include <chrono>
 #include <deque>
+#include <set>
 #include <utility>
+
+#include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "pipeline/cold_evaluation.hpp"
+#include "pipeline/feature_fitting.hpp"
 #include "pipeline/loss_choice.hpp"
+#include "pipeline/trained_model.hpp"
 #include "setup/machine.hpp"
 #include "setup/model/fitted_settings.hpp"
+#include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
 
@@ -32,28 +39,41 @@ void keep_some_users(HeldOut& part, RowIndex enough) {
   std::erase_if(part.unknown, [&](const UnknownEntry& entry) { return entry.user == kNoRow || entry.user >= end; });
 }
 
+/// Whether a held-out set has items that only the features know.
+bool has_cold_items(const HeldOut& part, const TrainingFeatures& features) {
+  const std::optional<LoadedFeatures>& items = features.of(Side::kItems);
+  if (!items) return false;
+  const std::set<std::string_view> cold(items->cold.ids.begin(), items->cold.ids.end());
+  return std::ranges::any_of(part.named_unknown,
+                             [&cold](const NamedEntry& entry) { return cold.contains(entry.item); });
+}
+
 }  // namespace
 
 /// Trains and scores trials within a budget.
 class SettingSearch::TrialTrainer {
  public:
-  TrialTrainer(Engine& engine, const Dataset& data, const HeldOut& validation, Metric metric,
-               const SearchBudget& budget, std::stop_token stop)
+  TrialTrainer(Engine& engine, const Dataset& data, const HeldOut& validation, const TrainingFeatures& features,
+               Metric metric, const SearchBudget& budget, std::stop_token stop)
       : engine_(engine),
         data_(data),
         validation_(validation),
+        features_(features),
         metric_(std::move(metric)),
         budget_(budget),
         stop_(std::move(stop)) {}
 
+  /// The score of these settings without features. Nothing after a stop.
+  std::optional<double> score_without_features(const Config& config, std::uint32_t epochs) {
+    if (validation_.known.columns.empty()) return of_cold_part_without_features_;
+    const TrainResult result = train(engine_.backend(), data_, nullptr, &validation_, options_of(config, epochs),
+                                     std::nullopt, TrainObserver{}, stop_);
+    return result.was_stopped ? std::nullopt : std::optional(result.final_validation.value().values.front().second);
+  }
+
   std::optional<tune::Trial> run(const tune::Point& point, const Config& config, std::uint32_t epochs) {
-    TrainOptions options = train_options(config);
-    options.metrics = {metric_};
-    options.evaluate_every = 0;
-    options.stop_after = 0;
-    options.stop_metric.reset();
-    options.epochs = epochs;
-    options.is_warm = false;
+    TrainOptions options = options_of(config, epochs);
+    features_.give_to(options);
     const Kept* const before = kept_of(point);
     std::optional<WarmStart> warm;
     if (before != nullptr) {
@@ -63,11 +83,13 @@ class SettingSearch::TrialTrainer {
     if (!is_affordable(options.epochs)) return std::nullopt;
     const Clock::time_point begin = Clock::now();
     try {
-      require_training_memory(config, memory_shape(options, data_, engine_.pool().size()), engine_);
-      TrainResult result =
-          train(engine_.backend(), data_, nullptr, &validation_, options, warm, TrainObserver{}, stop_);
+      require_training_memory(config, memory_shape(options, data_, engine_.pool().size()), engine_, false,
+                              features_.fitting_bytes(options));
+      TrainResult result = train(engine_.backend(), data_, nullptr, features_.empty() ? &validation_ : nullptr, options,
+                                 warm, TrainObserver{}, stop_);
       if (result.was_stopped) return std::nullopt;
-      const double score = result.final_validation->values.front().second;
+      const double score = features_.empty() ? result.final_validation->values.front().second
+                                             : score_with_features(result, config, options);
       const double seconds = std::chrono::duration<double>(Clock::now() - begin).count();
       epochs_ += options.epochs;
       seconds_per_epoch_ = seconds / options.epochs;
@@ -84,6 +106,40 @@ class SettingSearch::TrialTrainer {
   }
 
  private:
+  [[nodiscard]] TrainOptions options_of(const Config& config, std::uint32_t epochs) const {
+    TrainOptions options = train_options(config);
+    options.metrics = {metric_};
+    options.evaluate_every = 0;
+    options.stop_after = 0;
+    options.stop_metric.reset();
+    options.epochs = epochs;
+    options.is_warm = false;
+    return options;
+  }
+
+  /// A validation set without warm interactions is scored among its cold items, and any other with all items in one
+  /// list.
+  double score_with_features(TrainResult result, const Config& config, const TrainOptions& options) {
+    Model model = trained_model(result, options, data_, config);
+    add_training_facts({}, data_, options.epochs, model);
+    add_features(model, features_, data_, options, config.model, engine_.pool());
+    const HeldOut held_out = with_cold_entries(validation_, model);
+    require_measurable(held_out.facts(), options.metrics, "the validation set");
+    const SharedRows seen = with_more_rows(data_.all_by_user(), model.user_ids.size(), model.item_ids.size());
+    if (!validation_.known.columns.empty())
+      return measure_model(model, held_out, seen.rows, options.metrics, options.clip_to_range, engine_.backend())
+          .values.front()
+          .second;
+    const EvaluationTask task{held_out, {}, seen.rows, {}, options.metrics, options.clip_to_range};
+    const std::vector<PartMetrics> parts = evaluate_parts(model, task, engine_.backend(), engine_.pool());
+    if (parts.empty())
+      throw Error(ErrorCode::kBadInput, "none of its interactions has a known user and item; add their features",
+                  "the validation set");
+    const PartMetrics& largest = *std::ranges::max_element(parts, {}, &PartMetrics::interactions);
+    of_cold_part_without_features_ = largest.without_features.value().values.front().second;
+    return largest.model.values.front().second;
+  }
+
   /// Solved rows go on from where a shorter run ended. SGD and softmax begin anew: their rates depend on the epoch.
   struct Kept {
     tune::Point point;
@@ -119,6 +175,8 @@ class SettingSearch::TrialTrainer {
   Engine& engine_;
   const Dataset& data_;
   const HeldOut& validation_;
+  const TrainingFeatures& features_;
+  std::optional<double> of_cold_part_without_features_;
   Metric metric_;
   SearchBudget budget_;
   std::stop_token stop_;
@@ -130,7 +188,7 @@ class SettingSearch::TrialTrainer {
 
 SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchData& data, const Metric& metric,
                              const SearchBudget& budget, std::stop_token stop, const Log& log)
-    : higher_is_better_(metric.higher_is_better()) {
+    : metric_(metric), features_(load_features(given, data.train, engine.pool(), log)) {
   Config config = given;
   if (config.model.loss == "auto") {
     config.evaluate.metrics = {metric.name};
@@ -140,9 +198,13 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   space_ = tune::space_of(config, shape);
   if (data.is_borrowed) shape.entries += data.validation.entries();
   whole_space_ = tune::space_of(config, shape);
+  space_.with_cold_scale = whole_space_.with_cold_scale =
+      config.model.objective != "explicit" && config.model.calibrate && !data.validation.known.columns.empty() &&
+      has_cold_items(data.validation, features_);
   // Softmax trials are whole runs, whose scores differ by less than the noise of a small sample.
-  keep_some_users(data.validation, config.model.loss == "softmax" ? 40'000 : 10'000);
-  trainer_ = std::make_unique<TrialTrainer>(engine, data.train, data.validation, metric, budget, std::move(stop));
+  if (features_.empty()) keep_some_users(data.validation, config.model.loss == "softmax" ? 40'000 : 10'000);
+  trainer_ =
+      std::make_unique<TrialTrainer>(engine, data.train, data.validation, features_, metric, budget, std::move(stop));
 }
 
 SettingSearch::~SettingSearch() = default;
@@ -153,7 +215,16 @@ tune::Outcome SettingSearch::run(const std::function<void(const tune::Trial&)>& 
     if (trial && on_trial) on_trial(*trial);
     return trial;
   };
-  return tune::search(space_, higher_is_better_, score);
+  return tune::search(space_, metric_.higher_is_better(), score);
+}
+
+std::string SettingSearch::gain_of_features(const tune::Trial& trial) {
+  if (features_.empty()) return {};
+  const std::optional<double> without = trainer_->score_without_features(space_.at(trial.point), trial.epochs);
+  if (!without) return {};
+  const bool helps = metric_.higher_is_better() ? trial.score > 1.003 * *without : trial.score < 0.9995 * *without;
+  return fmt::format("{}without them, these settings score {:.5g}",
+                     helps ? "the features help: " : "the features do not help on this validation set: ", *without);
 }
 
 double usual_validation_share(const Config& config) {

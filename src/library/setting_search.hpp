@@ -11,6 +11,7 @@
 #include "concerto/library/training.hpp"
 #include "concerto/train/metrics.hpp"
 
+#include "setup/data/training_features.hpp"
 #include "setup/engine.hpp"
 #include "tune/search.hpp"
 
@@ -40,11 +41,15 @@ class SettingSearch {
   /// The first trial is always made, unless a stop was requested. Error{kBadInput, kOutOfMemory} where it fails.
   [[nodiscard]] tune::Outcome run(const std::function<void(const tune::Trial&)>& on_trial);
 
+  /// With features: a sentence on what they gain at this trial's settings. It may train once more, without them.
+  [[nodiscard]] std::string gain_of_features(const tune::Trial& trial);
+
  private:
   class TrialTrainer;
   tune::Space space_;
   tune::Space whole_space_;
-  bool higher_is_better_;
+  Metric metric_;
+  TrainingFeatures features_;
   std::unique_ptr<TrialTrainer> trainer_;
 };
 

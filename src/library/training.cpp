@@ -21,6 +21,7 @@
 #include "pipeline/local_training.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/model/fitted_settings.hpp"
+#include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {
@@ -169,6 +170,10 @@ class Training {
     auto& [model, outcome] = trained;
     model.user_id_type = origin.user_id_type;
     model.item_id_type = origin.item_id_type;
+    if (!config.data.user_features.empty())
+      require_integers(model.user_id_type, {}, model.user_ids, "user", config.data.user_features);
+    if (!config.data.item_features.empty())
+      require_integers(model.item_id_type, {}, model.item_ids, "item", config.data.item_features);
     const TrainResult& result = outcome.result;
     review_model(model, result.final_test, log);
     const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,  result.final_loss,

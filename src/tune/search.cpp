@@ -18,15 +18,21 @@ bool is_softmax(const Config& config) {
   return config.model.loss == "softmax";
 }
 
+bool has_priors(const Space& space, const Config& config) {
+  return space.with_features && config.solver.kind == "als" && !is_softmax(config);
+}
+
 /// Steps of a round, as logarithms of factors, and of the exponent.
 struct Steps {
   double regularization;  // errors of ratings have their minimum in a narrower valley than rankings
   double weight = std::log(2.5);
   double exponent = 0.2;
+  double features = std::log(3.0);
   void halve() {
     regularization /= 2.0;
     weight /= 2.0;
     exponent /= 2.0;
+    features /= 2.0;
   }
   /// Below it differences drown in those between two random starts.
   [[nodiscard]] bool matter() const { return regularization > std::log(1.1); }
@@ -55,6 +61,13 @@ std::vector<Point> round_around(const Point& centre, const Space& space, const S
   };
   // Twice the epochs gain too little to be told from the noise of one trial.
   if (space.with_epochs && centre.epoch_doublings == 0) add([](Point& point) { point.epoch_doublings = 2; });
+  for (const double step : {-steps.features, steps.features}) {
+    if (space.with_features) add([&](Point& point) { point.feature_regularization *= std::exp(step); });
+    const double strength = base.model.feature_strength + centre.feature_strength + step / 5.0;
+    if (has_priors(space, base) && strength > 0.05 && strength <= 1.0)
+      add([&](Point& point) { point.feature_strength += step / 5.0; });
+    if (space.with_cold_scale) add([&](Point& point) { point.cold_scale *= std::exp(step / 6.0); });
+  }
   add([&](Point& point) { point.regularization *= std::exp(-steps.regularization); });
   add([&](Point& point) { point.regularization *= std::exp(steps.regularization); });
   if (!is_explicit(base)) {
@@ -206,7 +219,8 @@ bool operator==(const Point& a, const Point& b) noexcept {
   const auto are_near = [](double x, double y) { return std::abs(x - y) <= 1e-9 * std::max(std::abs(x), 1.0); };
   return a.solver == b.solver && a.rank_doublings == b.rank_doublings && a.epoch_doublings == b.epoch_doublings &&
          are_near(a.exponent, b.exponent) && are_near(a.regularization, b.regularization) &&
-         are_near(a.weight, b.weight);
+         are_near(a.weight, b.weight) && are_near(a.feature_regularization, b.feature_regularization) &&
+         are_near(a.cold_scale, b.cold_scale) && are_near(a.feature_strength, b.feature_strength);
 }
 
 Space space_of(const Config& config, const DataShape& shape) {
@@ -217,6 +231,7 @@ Space space_of(const Config& config, const DataShape& shape) {
   };
   space.with_rank = is_open("model.rank");
   space.with_epochs = is_softmax(config) && is_open("solver.epochs");
+  space.with_features = !config.data.item_features.empty() || !config.data.user_features.empty();
   space.bases.push_back(fit_to_data(config, shape));
   const bool may_be_als = is_open("solver.kind") && is_explicit(config) && !config.model.nonnegative;
   if (may_be_als && config.solver.kind == "sgd") {
@@ -230,6 +245,10 @@ Space space_of(const Config& config, const DataShape& shape) {
 Config Space::at(const Point& point) const {
   Config config = bases[point.solver];
   is_softmax(config) ? move_softmax(point, config.model) : move_squared(point, shape, config);
+  if (with_features)
+    config.model.feature_regularization = rounded(config.model.feature_regularization * point.feature_regularization);
+  if (with_features) config.model.feature_strength = rounded(config.model.feature_strength + point.feature_strength);
+  if (with_cold_scale) config.model.cold_scale = rounded(config.model.cold_scale * point.cold_scale);
   config.model.rank <<= point.rank_doublings;
   config.solver.epochs <<= point.epoch_doublings;
   config.unnamed.clear();           // all of it is said now
@@ -244,6 +263,9 @@ std::vector<std::pair<std::string, std::string>> Space::settings(const Point& po
   if (bases.size() > 1) settings.emplace_back("solver.kind", config.solver.kind);
   if (with_rank) add("model.rank", config.model.rank);
   if (with_epochs) add("solver.epochs", config.solver.epochs);
+  if (with_features) add("model.feature_regularization", config.model.feature_regularization);
+  if (has_priors(*this, bases.back())) add("model.feature_strength", config.model.feature_strength);
+  if (with_cold_scale) add("model.cold_scale", config.model.cold_scale);
   if (is_softmax(config)) {
     add("model.temperature", *config.model.temperature);
     add("model.popularity", config.model.popularity);
@@ -265,6 +287,9 @@ std::vector<double> Space::steps(const Point& point) const {
   if (bases.size() > 1) steps.push_back(static_cast<double>(point.solver));
   if (with_rank) steps.push_back(point.rank_doublings);
   if (with_epochs) steps.push_back(point.epoch_doublings);
+  if (with_features) steps.push_back(point.feature_regularization);
+  if (has_priors(*this, bases.back())) steps.push_back(point.feature_strength);
+  if (with_cold_scale) steps.push_back(point.cold_scale);
   steps.push_back(point.regularization);
   steps.push_back(point.exponent);
   if (!is_explicit(bases.front())) steps.push_back(point.weight);

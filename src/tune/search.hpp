@@ -28,6 +28,9 @@ struct Point {
   double exponent = 0.0;        ///< plus
   int rank_doublings = 0;
   int epoch_doublings = 0;
+  double feature_regularization = 1.0;  ///< times, like the next
+  double cold_scale = 1.0;
+  double feature_strength = 0.0;  ///< plus
   /// Steps there and back lead to the same point, whatever rounding says.
   friend bool operator==(const Point& a, const Point& b) noexcept;
 };
@@ -36,8 +39,10 @@ struct Point {
 struct Space {
   std::vector<Config> bases;  ///< settings that fit the data, one for each solver that may be tried
   DataShape shape;
-  bool with_rank = false;    ///< the rank is open too
-  bool with_epochs = false;  ///< and so is the number of epochs, which only the softmax loss gains from
+  bool with_rank = false;        ///< the rank is open too
+  bool with_epochs = false;      ///< and so is the number of epochs, which only the softmax loss gains from
+  bool with_features = false;    ///< model.feature_regularization is open, and for ALS model.feature_strength
+  bool with_cold_scale = false;  ///< and model.cold_scale, if cold and warm items are measured in one list
 
   /// The configuration at a point.
   [[nodiscard]] Config at(const Point& point) const;

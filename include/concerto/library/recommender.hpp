@@ -62,6 +62,14 @@ struct Evaluation {
   MetricValues model;
   std::optional<MetricValues> popularity;  ///< Missing if the training set is unknown.
   std::optional<MetricValues> item_to_item;
+  std::vector<PartMetrics> parts{};  ///< The warm and cold parts of the test set, if it has cold users or items.
+};
+
+/// The new users and items of Recommender::with_added.
+struct AddOptions {
+  std::filesystem::path item_features{};  ///< A file with the columns that the model was trained with, or empty.
+  std::filesystem::path user_features{};  ///< The same for users.
+  Log log{};                              ///< Gets the messages that `concerto add` would print.
 };
 
 /// How Recommender::publish writes a model. Unset fields take their values from the training configuration.
@@ -124,6 +132,12 @@ class Recommender {
   ///         interactions
   /// @throws Error{kUnsupported} for a non-negative model that SGD trained
   [[nodiscard]] Recommender updated(const Ratings& added, const UpdateOptions& options = {}) const;
+
+  /// Returns a copy with more users or items, whose factors are computed from their features. No other score changes.
+  /// An id that has interactions keeps its factors, and a cold one gets new factors.
+  ///
+  /// @throws Error{kBadInput} if the model was trained without such features, or if a file does not match them
+  [[nodiscard]] Recommender with_added(const AddOptions& options) const;
 
   /// Writes the model to a directory atomically, replacing an existing model. A failure leaves the old model intact.
   /// This is publish() with the default options.
