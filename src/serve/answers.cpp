@@ -10,6 +10,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "recommend/cold_rows.hpp"
 #include "recommend/lists.hpp"
 #include "serve/requests.hpp"
 #include "setup/json_text.hpp"
@@ -115,17 +116,19 @@ class Answerer {
       request.row = catalog_.find(side_, *ask.id).value_or(kNoRow);
       request.id = *ask.id;
     }
-    if (!ask.history) return request;
+    const bool has_own_factors = is_warm(catalog_.model(), Side::kUsers, request.row);
+    if (!ask.history && (!ask.features || has_own_factors)) return request;
+    const std::span<const HistoryEntry> history = ask.history ? *ask.history : std::span<const HistoryEntry>();
     require_time(deadline_);
     const bool is_implicit = catalog_.model().objective.is_implicit();
-    if (!is_implicit &&
-        !std::ranges::all_of(*ask.history, [](const HistoryEntry& one) { return one.value.has_value(); })) {
+    if (!is_implicit && !std::ranges::all_of(history, [](const HistoryEntry& one) { return one.value.has_value(); })) {
       throw Refusal(422, "invalid",
                     R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
     }
     const FoldInBasis& basis = view_.fold_in_basis(backend);
     try {
-      folded_[place] = fold_in_one(view_, *ask.history, basis, backend);
+      const FactorTable prior = ask.features ? prior_of_user(catalog_, *ask.features) : FactorTable();
+      folded_[place] = fold_in_one(view_, history, basis, backend, ask.features ? &prior : nullptr);
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kBadInput) throw;
       throw Refusal(422, "invalid", error.what());

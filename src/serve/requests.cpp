@@ -210,6 +210,28 @@ class QueryReader {
     return {id_of(*item, "history"), value->get<float>()};
   }
 
+  /// An object becomes long rows, and a list one cell. In a URL, the JSON is a string.
+  static std::shared_ptr<const FeatureTable> features_of(const Json& given) {
+    if (given.is_string()) require_shallow(given.get<std::string>());
+    const Json json = given.is_string() ? Json::parse(given.get<std::string>(), nullptr, false) : given;
+    const auto table = std::make_shared<FeatureTable>(FeatureTable{"features"});
+    table->ids.add("new user");
+    if (!json.is_object() && !json.is_array())
+      throw unfit(R"(features must be an object such as {"age": 25, "likes": ["a", "b"]}, or a list)");
+    if (json.empty()) return table;
+    if (json.is_array()) {
+      table->columns.emplace_back().add(0, json.dump(-1, ' ', false, Json::error_handler_t::replace));
+      return table;
+    }
+    table->columns = {{"feature"}, {"value"}};
+    for (const auto& [name, value] : json.items()) {
+      if (value.is_object()) throw unfit("the feature " + shown(name) + " must be a string, a number or a list");
+      table->columns[0].add(0, name);
+      table->columns[1].add(0, value.is_string() ? value.get<std::string>() : value.dump());
+    }
+    return table;
+  }
+
   [[nodiscard]] std::uint32_t top_of(const Json& json) const {
     const auto top = whole_number_of(json.is_string() ? json.get<std::string>() : json.is_number() ? json.dump() : "");
     if (!top || *top == 0) throw unfit("top must be a positive integer");
@@ -219,9 +241,9 @@ class QueryReader {
 
   /// What `object` says, and else what `ask` does. Their exclusions add up.
   [[nodiscard]] Ask ask_of(const Json& object, Ask ask, const Names& more) const {
-    Names names = {"user", "history", "top", "allow", "exclude", "fallback", "include_seen"};
+    Names names = {"user", "history", "top", "allow", "exclude", "fallback", "include_seen", "features"};
     if (query_.kind == Query::Kind::kSimilar) names = {"item", "top", "allow", "exclude"};
-    if (query_.kind == Query::Kind::kScore) names = {"user", "history", "items"};
+    if (query_.kind == Query::Kind::kScore) names = {"user", "history", "items", "features"};
     names.insert(names.end(), more.begin(), more.end());
     require_names(object, names);
     const char* const subject = names.front().data();
@@ -235,6 +257,7 @@ class QueryReader {
       for (const Json& one : *history) entries.push_back(entry_of(one));
       ask.history = std::make_shared<const std::vector<HistoryEntry>>(std::move(entries));
     }
+    if (const Json* features = member(object, "features")) ask.features = features_of(*features);
     if (const Json* fallback = member(object, "fallback")) {
       if (*fallback != "popular" && *fallback != "none") throw unfit("fallback must be popular or none");
       ask.falls_back = *fallback == "popular";
@@ -251,7 +274,7 @@ class QueryReader {
     const Json* const batch = list(object, "batch");
     const Ids subjects = ids(object, many);
     query_.is_batch = batch != nullptr || subjects;
-    if ((batch != nullptr && subjects) || (query_.is_batch && (common.id || common.history))) {
+    if ((batch != nullptr && subjects) || (query_.is_batch && (common.id || common.history || common.features))) {
       throw unfit(fmt::format("a single query, {} and batch cannot be combined; pass only one of them", many));
     }
     if (!query_.is_batch) add(common);
@@ -269,9 +292,9 @@ class QueryReader {
   }
 
   void add(Ask ask) {
-    if (!ask.id && !ask.history) {
+    if (!ask.id && !ask.history && !ask.features) {
       throw unfit(query_.kind == Query::Kind::kSimilar ? "item is required"
-                                                       : "user is required, or history for a new user");
+                                                       : "user is required, or history or features for a new user");
     }
     if (query_.kind == Query::Kind::kScore && !ask.items)
       throw unfit("items is required; pass the ids of the items to score");

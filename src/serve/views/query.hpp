@@ -56,6 +56,7 @@ struct Ask {
   Ids items{};              ///< to be scored
   bool falls_back = false;  ///< to popular items, where the model has nothing of the user
   bool include_seen = false;
+  std::shared_ptr<const FeatureTable> features{};  ///< of a new user, in one row
 };
 
 struct Query {

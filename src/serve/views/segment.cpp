@@ -53,8 +53,15 @@ TopKResult Segment::rank(const FactorTable& queries, const CompressedRows& exclu
   return index_for(queries.rows(), cosine)->top_k(queries, &exclude, k);
 }
 
-const std::vector<double>& Segment::gram(Backend& backend) const {
-  std::call_once(summing_, [&] { gram_ = gram_of_items(backend, factors_); });
+const std::vector<double>& Segment::gram(Backend& backend, std::span<const RowIndex> cold_items) const {
+  std::call_once(summing_, [&] {
+    std::optional<FactorTable> warm;
+    for (const RowIndex item : cold_items) {
+      const std::optional<RowIndex> place = place_of(item);
+      if (place) std::ranges::fill((warm ? *warm : warm.emplace(factors_)).row(*place), 0.0F);
+    }
+    gram_ = gram_of_items(backend, warm ? *warm : factors_);
+  });
   return gram_;
 }
 

@@ -24,8 +24,8 @@ class Segment final : public Candidates {
   [[nodiscard]] const FactorTable& factors() const noexcept { return factors_; }
   /// Makes the screen for scores now.
   void prepare(ThreadPool& pool) const;
-  /// gram_of_items; made by the first call.
-  [[nodiscard]] const std::vector<double>& gram(Backend& backend) const;
+  /// gram_of_items without the model's `cold_items`; made by the first call.
+  [[nodiscard]] const std::vector<double>& gram(Backend& backend, std::span<const RowIndex> cold_items) const;
 
  private:
   struct Ranking {

@@ -43,7 +43,7 @@ class View : public FactorSource {
     if (objective.needs_gram()) {
       basis.gram.resize(SystemLayout{catalog().shape(0).rank}.gram_floats());
       for_each_segment([&](const Segment& segment) {
-        const std::vector<double>& part = segment.gram(backend);
+        const std::vector<double>& part = segment.gram(backend, catalog().model().features_of(Side::kItems).cold_rows);
         for (std::size_t k = 0; k < part.size(); ++k) basis.gram[k] += part[k];
       });
     }
