@@ -37,6 +37,7 @@ struct AllArguments {
   ExportArguments exporting;
   ImportArguments importing;
   UpdateArguments update;
+  AddArguments add;
   VersionsArguments versions;
   std::string snapshot_action;
   SnapshotArguments snapshot;
@@ -68,7 +69,7 @@ int run_snapshot_action(const std::string& action, const SnapshotArguments& argu
 
 void add_at_rest_key(CLI::App& program, std::string& source) {
   for (const char* name : {"train", "tune", "evaluate", "recommend", "explain", "similar", "serve", "inspect", "export",
-                           "import", "update", "versions", "snapshot", "key", "prepare", "doctor"}) {
+                           "import", "update", "add", "versions", "snapshot", "key", "prepare", "doctor"}) {
     program.get_subcommand(name)
         ->add_option("--at-rest-key", source,
                      fmt::format("Key for encryption at rest: a key file, or command:LINE for a shell command that "
@@ -108,6 +109,7 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   if (name == "inspect") run_inspect(arguments.inspect, console);
   if (name == "export") run_export(arguments.exporting, console);
   if (name == "import") run_import(arguments.importing, console);
+  if (name == "add") run_add(arguments.add, console);
   if (name == "update") run_update(arguments.update, console);
   if (name == "versions") run_versions(arguments.versions, console);
   if (name == "snapshot") return run_snapshot_action(arguments.snapshot_action, arguments.snapshot, console);
@@ -153,6 +155,7 @@ void add_commands(CLI::App& program, AllArguments& arguments) {
   add_export(program, arguments.exporting);
   add_import(program, arguments.importing);
   add_update(program, arguments.update);
+  add_cold_rows_command(program, arguments.add);
   add_versions(program, arguments.versions);
   close_group("Model commands");
   add_inspect(program, arguments.inspect);

@@ -172,6 +172,22 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
       "  concerto update my.model today.csv --out my.model");
 }
 
+void add_cold_rows_command(CLI::App& program, AddArguments& arguments) {
+  CLI::App& command = *program.add_subcommand("add", "Add new items or users to a model from their features");
+  command.add_option("MODEL", arguments.model, kModelHelp)->required();
+  command.add_option("--item-features", arguments.item_features, "File with the features of the new items")
+      ->type_name("FILE");
+  command.add_option("--user-features", arguments.user_features, "File with the features of the new users")
+      ->type_name("FILE");
+  command.add_option("--out", arguments.out, "Model directory to write. The default is MODEL")->type_name("PATH");
+  command.add_option("--tag", arguments.tag, "Write the result as a version with this name")->type_name("NAME");
+  command.footer(
+      "The model must have been trained with features, and the files need the same columns. Nothing is\n"
+      "trained, so no other score changes. Ids that have interactions keep their factors.\n\n"
+      "Example:\n"
+      "  concerto add my.model --item-features new-products.csv");
+}
+
 void add_versions(CLI::App& program, VersionsArguments& arguments) {
   CLI::App& command = *program.add_subcommand("versions", "List, compare and switch the versions of a model");
   command.add_option("MODEL", arguments.model, "Model directory that was written with output.tag")->required();

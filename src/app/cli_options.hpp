@@ -56,6 +56,7 @@ void add_similar(CLI::App& program, SimilarArguments& arguments);
 void add_explain(CLI::App& program, ExplainArguments& arguments);
 void add_export(CLI::App& program, ExportArguments& arguments);
 void add_import(CLI::App& program, ImportArguments& arguments);
+void add_cold_rows_command(CLI::App& program, AddArguments& arguments);
 void add_update(CLI::App& program, UpdateArguments& arguments);
 void add_versions(CLI::App& program, VersionsArguments& arguments);
 

@@ -9,8 +9,8 @@ namespace {
 
 constexpr const char* kSplitHelp = "Hold out this fraction of the data as the test set, such as 0.1";
 constexpr const char* kSplitByHelp =
-    "How to choose the test set: random, user (a fraction of each user's interactions), last (each user's latest) or "
-    "time (all after one point in time)";
+    "How to choose the test set: random, user (a fraction of each user's interactions), last (each user's latest), "
+    "time (all after one point in time), new_items or new_users (whole items or users)";
 
 constexpr const char* kMaxValueHelp = "Drop interactions with a value above this number";
 
@@ -39,6 +39,8 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   auto* split_by = add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
   auto* split_seed = add("--split-seed", "UINT", "data.split.seed", "Random seed of the split");
   add("--test", "FILE", "data.test", "File with the test set")->excludes(split, split_by, split_seed);
+  add("--item-features", "FILE", "data.item_features", "Features of the items, so that new items can be recommended");
+  add("--user-features", "FILE", "data.user_features", "Features of the users, so that new users get recommendations");
   add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
   add("--max-value", "FLOAT", "data.max_value", kMaxValueHelp);
   add("--threads", "UINT", "compute.threads", "Number of threads; the default is all available cores");
@@ -240,6 +242,10 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
   command.add_option("--clip", arguments.clip, "Set to range to clip predictions to the range of the training ratings");
   command.add_flag("--item-to-item", arguments.item_to_item,
                    "Also evaluate an item-to-item baseline, which is harder to beat than popularity");
+  command
+      .add_option("--item-features", arguments.item_features,
+                  "The features of all items, to compare cold items with a content-only baseline")
+      ->type_name("FILE");
   command.add_option("--report", arguments.report, "Write a JSON report to this file")->type_name("FILE");
   add_strict(command, arguments.is_strict);
   add_backend(command, arguments.compute);

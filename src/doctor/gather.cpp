@@ -206,6 +206,8 @@ void run_gpu_check(const Config& config, Rank ranks, std::optional<MemoryShape> 
 void look_at_files(const Config& config, Rank ranks, Facts& facts, std::optional<MemoryShape>& shape) {
   facts.data_problem = problem_of([&] {
     require_data(config.data.train, "data.train");
+    if (!config.data.item_features.empty()) require_data(config.data.item_features, "data.item_features");
+    if (!config.data.user_features.empty()) require_data(config.data.user_features, "data.user_features");
     if (!config.data.test.empty()) require_data(config.data.test, "data.test");
     if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
     predict_needs(config, ranks, facts, shape);

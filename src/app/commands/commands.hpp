@@ -56,6 +56,7 @@ struct EvaluateArguments {
   std::string data;
   std::string exclude;
   std::string history;
+  std::string item_features;  ///< for the content-only baseline
   std::vector<std::string> metrics;
   DataConfig files = as_in_training();  ///< how they are laid out: format, columns, separator, header, missing
   std::optional<double> min_value;      ///< absent: as in training
@@ -147,6 +148,15 @@ struct UpdateArguments {
   ComputeConfig compute;
 };
 void run_update(const UpdateArguments& arguments, Console& console);
+
+struct AddArguments {
+  std::string model;
+  std::string item_features;
+  std::string user_features;
+  std::string out;  ///< empty: `model`
+  std::string tag;
+};
+void run_add(const AddArguments& arguments, Console& console);
 
 struct VersionsArguments {
   std::string model;

@@ -13,6 +13,7 @@
 #include "app/output/summary.hpp"
 #include "pipeline/evaluation.hpp"
 #include "pipeline/item_to_item.hpp"
+#include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/data/overlaps.hpp"
@@ -39,11 +40,13 @@ void check_arguments(const EvaluateArguments& arguments) {
   }
   if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
   if (!arguments.history.empty()) require_data(arguments.history, "--history");
+  if (!arguments.item_features.empty()) require_data(arguments.item_features, "--item-features");
   if (!arguments.report.empty()) require_file_target(arguments.report, "--report");
   require_apart({"--report", arguments.report}, {{"MODEL", arguments.model},
                                                  {"--data", arguments.data},
                                                  {"--exclude", arguments.exclude},
-                                                 {"--history", arguments.history}});
+                                                 {"--history", arguments.history},
+                                                 {"--item-features", arguments.item_features}});
 }
 
 /// The training set is needed, and neither --exclude nor the model has it.
@@ -105,14 +108,18 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   }
   const HeldOut held_out =
       load_into_rows(arguments.data, model.user_ids, model.item_ids, measured, PreparedPart::kTest, pool);
-  const EvaluationTask task{held_out,
-                            arguments.data,
-                            trained ? std::optional(trained->rows) : std::nullopt,
-                            trained_name,
-                            metrics,
-                            arguments.clip == "range",
-                            arguments.item_to_item};
-  const auto [values, baselines] = evaluate_model(model, task, engine, fit);
+  EvaluationTask task{held_out,
+                      arguments.data,
+                      trained ? std::optional(trained->rows) : std::nullopt,
+                      trained_name,
+                      metrics,
+                      arguments.clip == "range",
+                      arguments.item_to_item};
+  if (!arguments.item_features.empty()) {
+    task.item_content = [content = read_item_content(model, arguments.item_features, console.log)] { return content; };
+  }
+  const auto [values, baselines, parts] = evaluate_model(model, task, engine, fit);
+  report.parts = parts;
   report.values = values;
   report.popularity = baselines.popularity;
   report.item_to_item = baselines.item_to_item;
@@ -128,6 +135,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   print_metrics(console.out, report.values,
                 {{"popularity", report.popularity ? &*report.popularity : nullptr},
                  {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr}});
+  print_parts(console.out, report.parts);
   console.out << std::flush;
   if (!arguments.report.empty()) write_file(arguments.report, to_json(report));
 }

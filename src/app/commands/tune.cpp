@@ -112,6 +112,8 @@ Targets targets_of(const TuneArguments& arguments, const Config& config, const s
                                    {"data.train", config.data.train},
                                    {"data.test", config.data.test},
                                    {"data.validation", config.data.validation_file},
+                                   {"data.item_features", config.data.item_features},
+                                   {"data.user_features", config.data.user_features},
                                    {"model.warm_start", config.model.warm_start},
                                    {"output.model", config.output.model}};
   require_apart({"--page", targets.page}, inputs);
@@ -226,10 +228,12 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   const std::string from = best.point == tune::Point{}
                                ? std::string("no trial was clearly better than the initial settings")
                                : fmt::format("the initial settings scored {:.5g}", outcome.first_settings().score);
+  const std::string gain = search.gain_of_features(best);
   console.begin_summary();
   console.out << fmt::format("\nbest of {} trial{} in {}: trial {}, {} {:.5g}; {}\n", outcome.trials.size(),
                              outcome.trials.size() == 1 ? "" : "s", duration_text(facts.seconds), outcome.best + 1,
                              metric.name, best.score, from);
+  if (!gain.empty()) console.out << gain << '\n';
   if (outcome.is_settled) console.out << "the search ended early, because smaller steps would be lost in the noise\n";
   if (is_borrowed)
     console.out << "the saved settings are rescaled to the whole training set, so they differ from the trial's\n";

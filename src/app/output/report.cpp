@@ -31,6 +31,19 @@ Json counts_json(const MetricValues& values) {
           {"unknown_entries", values.unknown_entries}};
 }
 
+Json parts_json(const std::vector<PartMetrics>& parts) {
+  Json json = Json::object();
+  for (const PartMetrics& part : parts) {
+    Json& one = json[part.name];
+    one = {{"interactions", part.interactions},
+           {"metrics", pairs_json(part.model.values)},
+           {"evaluated", counts_json(part.model)}};
+    if (part.without_features) one["without_features"] = pairs_json(part.without_features->values);
+    if (part.content_only) one["content_only"] = pairs_json(part.content_only->values);
+  }
+  return json;
+}
+
 Json epoch_json(const EpochRecord& record) {
   Json json = {{"epoch", record.epoch}, {"seconds", record.seconds}, {"eval_seconds", record.eval_seconds}};
   json["loss"] = record.loss ? Json(*record.loss) : Json(nullptr);
@@ -92,6 +105,7 @@ Json final_json(const TrainReport& report) {
   json["validation"] = report.validation ? pairs_json(report.validation->values) : Json::object();
   json["popularity"] = report.popularity ? pairs_json(report.popularity->values) : Json::object();
   if (report.item_to_item) json["item_to_item"] = pairs_json(report.item_to_item->values);
+  if (!report.parts.empty()) json["parts"] = parts_json(report.parts);
   if (report.test) json["evaluated"] = counts_json(*report.test);
   json["loss"] = report.loss ? Json(*report.loss) : Json(nullptr);
   json["kept_epoch"] = report.kept_epoch;
@@ -381,6 +395,7 @@ std::string to_json(const EvaluateReport& report) {
                    {"evaluated", counts_json(report.values)},
                    {"folded_in_users", report.folded_in_users},
                    {"total_seconds", report.total_seconds}};
+  if (!report.parts.empty()) json["final"]["parts"] = parts_json(report.parts);
   if (report.item_to_item) json["final"]["item_to_item"] = pairs_json(report.item_to_item->values);
   return text_of(json);
 }

@@ -58,6 +58,7 @@ struct TrainReport {
   std::optional<MetricValues> validation;
   std::optional<MetricValues> popularity;
   std::optional<MetricValues> item_to_item;  ///< rankings alone
+  std::vector<PartMetrics> parts;            ///< of the test set, if it has cold users or items
   std::optional<RefitFacts> refit;
   Publication publication;
   double load_seconds = 0.0;
@@ -89,6 +90,7 @@ struct EvaluateReport {
   MetricValues values;
   std::optional<MetricValues> popularity;
   std::optional<MetricValues> item_to_item;  ///< rankings alone
+  std::vector<PartMetrics> parts;
   std::uint64_t folded_in_users = 0;
   double total_seconds = 0.0;
 };

@@ -6,6 +6,8 @@
 
 #include <fmt/format.h>
 
+#include "pipeline/cold_evaluation.hpp"
+
 namespace concerto {
 
 namespace {
@@ -30,9 +32,9 @@ void print_better(std::ostream& out, const MetricValues& model, const Baseline& 
   }
 }
 
-}  // namespace
-
-void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines) {
+/// Returns the baselines that were measured.
+std::vector<Baseline> print_table(std::ostream& out, const MetricValues& model,
+                                  const std::vector<Baseline>& baselines) {
   std::vector<Baseline> measured;
   std::ranges::copy_if(baselines, std::back_inserter(measured),
                        [](const Baseline& one) { return one.values != nullptr; });
@@ -47,6 +49,13 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
     }
     out << '\n';
   }
+  return measured;
+}
+
+}  // namespace
+
+void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines) {
+  const std::vector<Baseline> measured = print_table(out, model, baselines);
   if (model.users_evaluated > 0) {
     out << fmt::format("ranking metrics cover {} users; {} were skipped because they have no held-out interactions\n",
                        model.users_evaluated, model.users_skipped);
@@ -56,6 +65,20 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
                        model.unknown_entries, model.unknown_users);
   }
   for (const Baseline& one : measured) print_better(out, model, one);
+}
+
+void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts) {
+  for (const PartMetrics& part : parts) {
+    const char* const name = part.name == "warm"         ? "warm users and items"
+                             : part.name == "cold_items" ? "cold items"
+                                                         : "cold users";
+    out << fmt::format("\non the {} ({} interactions):\n", name, part.interactions);
+    (void)print_table(out, part.model,
+                      {{"no features", part.without_features ? &*part.without_features : nullptr},
+                       {"content only", part.content_only ? &*part.content_only : nullptr}});
+    if (!do_features_help(part))
+      out << fmt::format("the features do not help the {}; try other columns, or run `concerto tune`\n", name);
+  }
 }
 
 void print_row(std::ostream& out, const std::string& name, const std::string& value) {

@@ -19,6 +19,9 @@ struct Baseline {
 /// them is better by the first metric that both have.
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines);
 
+/// A table for each part of a test set, and a line if the features do not help there.
+void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts);
+
 /// "name    value" with the values in one column. At least two spaces follow a name that is too long for it.
 void print_row(std::ostream& out, const std::string& name, const std::string& value);
 

@@ -81,6 +81,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     events::Fields fields = {{"model", report.publication.model.string()}, {"epoch", std::uint64_t{report.kept_epoch}}};
     if (report.test) fields.emplace_back("test", report.test->values);
     if (report.validation) fields.emplace_back("validation", report.validation->values);
+    for (const PartMetrics& part : report.parts) fields.emplace_back(part.name, part.model.values);
     return print_result(console, "summary", outcome(config, report), fields);
   }
   if (console.is_quiet) {
@@ -114,6 +115,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
                    {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr},
                    {"previous", report.publication.previous ? &*report.publication.previous : nullptr}});
   }
+  print_parts(out, report.parts);
   if (report.validation) {
     out << "\non the validation set:\n";
     print_metrics(out, *report.validation, {});

@@ -36,6 +36,7 @@ struct TextRecord {
   CompressedMatrix untrained;
   std::vector<std::byte> untrained_users;  ///< the image of UserItems::other_users
   bool is_spilled = false;                 ///< Then the last two are missing.
+  std::vector<NamedEntry> named_test{};
 };
 
 /// Only what workers and the report use.
@@ -61,6 +62,7 @@ void text_record_fields(auto& fields, auto& record) {
     fields(part.unknown_users);
   });
   matrix(record.untrained);
+  fields.each(record.named_test, [&](auto& entry) { fields(entry.user, entry.item, entry.value); });
 }
 
 /// Changes with the files and with all settings that decide what is read from them.
@@ -89,7 +91,9 @@ TextRecord prepare_in_one_piece(const Preparation& task, ThreadPool& pool, const
           data_parts(loaded.train, test, loaded.validation ? &*loaded.validation : nullptr, task.data),
           std::move(loaded.validation),
           std::move(loaded.untrained.items),
-          others.size() > 0 ? others.serialize() : std::vector<std::byte>{}};
+          others.size() > 0 ? others.serialize() : std::vector<std::byte>{},
+          false,
+          test != nullptr ? test->named_unknown : std::vector<NamedEntry>()};
 }
 
 TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const Log& log) {
@@ -146,6 +150,7 @@ SharedData open_text(const std::filesystem::path& directory, const Preparation& 
     if (task.data.split) data.unread_untrained.push_back(data.test);
     if (data.validation.is_there()) data.unread_untrained.push_back(data.validation);
   }
+  data.named_test = std::move(record.named_test);
   data.untrained.items = std::move(record.untrained);
   if (!record.untrained_users.empty()) {
     data.untrained.other_users = IdMap::deserialize(record.untrained_users, directory.string());

@@ -17,6 +17,7 @@
 #include "concerto/base/file.hpp"
 #include "concerto/model/model_writer.hpp"
 
+#include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/run/spread_users.hpp"
 
@@ -186,6 +187,29 @@ WritingFacts write_model_together(const Model& model, const ModelTarget& target,
     if (is_first) writing.commit();
   });
   return {writing.writers(), writing.is_seen_here()};
+}
+
+WritingFacts write_model_by_first(const Model& model, const std::function<const Model&(const RowReader&)>& whole,
+                                  const ModelTarget& target, const ShardPlan& plan, Communicator& communicator,
+                                  std::uint32_t membership, const WritingHooks& hooks) {
+  RankSteps steps(communicator, membership, Purpose::kModelFiles);
+  std::optional<StagedModel> staged;
+  steps.work_together([&] {
+    if (communicator.rank() != 0) return;
+    require_key_to_follow(target.directory, model.key);
+    staged.emplace(target);
+  });
+  const fs::path folder = steps.text_of_first(staged ? fs::absolute(staged->folder()).string() : "");
+  if (hooks.on_staged) hooks.on_staged(folder);
+  std::optional<PieceChecksums> checksums;
+  work_with_all_users(steps, plan.users, model,
+                      [&](const RowReader& all_users) { checksums = write_all_rows(whole(all_users), folder); });
+  if (staged && hooks.before_commit) hooks.before_commit();
+  steps.work_together([&] {
+    if (staged && checksums) staged->commit(whole(model.read_users), *checksums);
+  });
+  std::error_code ignored;
+  return {1, fs::exists(target.directory, ignored) || storage::is_remote(target.directory)};
 }
 
 }  // namespace concerto

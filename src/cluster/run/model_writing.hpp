@@ -48,4 +48,10 @@ struct WritingHooks {
 WritingFacts write_model_together(const Model& model, const ModelTarget& target, const ShardPlan& plan,
                                   Communicator& communicator, std::uint32_t membership, const WritingHooks& hooks = {});
 
+/// The same if rank 0 writes all of another model, such as one with more rows. It gets that model from `whole`, to
+/// which it passes a reader of the users of `model`, or an empty one if those are all in memory.
+WritingFacts write_model_by_first(const Model& model, const std::function<const Model&(const RowReader&)>& whole,
+                                  const ModelTarget& target, const ShardPlan& plan, Communicator& communicator,
+                                  std::uint32_t membership, const WritingHooks& hooks = {});
+
 }  // namespace concerto

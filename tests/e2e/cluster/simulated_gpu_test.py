@@ -105,6 +105,17 @@ class SimulatedGpuTest(LaunchingTest):
                 on_cpus = self.train(3, *settings, "compute.backend=cpu")[1]
                 self.assertAlmostEqual(loss / on_cpus, 1, delta=0.02 if "solver.kind=sgd" in settings else 1e-4)
 
+    def test_side_features_give_the_loss_of_cpus(self):
+        self.make_data()
+        for name, count in (("items", 140), ("users", 270)):
+            (self.scratch / f"{name}.csv").write_text("id,kind\n" + "".join(f"{k},k{k % 5}\n" for k in range(count)))
+        features = ("data.item_features=items.csv", "data.user_features=users.csv", "compute.gather=fp32",
+                    "solver.inner=cholesky")
+        for workers, settings in ((1, ("model.biases=true",)), (2, (*IMPLICIT, *REPLICATED)), (2, PARTITIONED)):
+            with self.subTest(settings=settings):
+                on_cpu = self.train(1, *features, *settings, "compute.backend=cpu")[1]
+                self.assertAlmostEqual(self.train(workers, *features, *settings)[1] / on_cpu, 1, delta=1e-3)
+
     def test_rows_that_the_gpu_rounds_agree_between_workers(self):
         self.make_data()
         settings = ("data.train=text/train.txt", "data.test=text/test.txt", "model.biases=true", "solver.epochs=10",

@@ -102,6 +102,9 @@ class ManualTest(ProgramTest):
         self.assertIn('"items":[{"item":"assam"', outputs[-1])
         self.follow("docs/recommending.md")  # Many of its scores are tied, so their order is arbitrary.
 
+    def test_side_features(self):
+        self.assertIn("gyokuro", "".join(map(str, self.follow("docs/features.md"))))
+
     def test_migration_guide(self):
         self.write("ratings.csv", "user,item,rating\n" + generated_ratings(","))
         (self.scratch / "ratings").mkdir()

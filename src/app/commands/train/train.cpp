@@ -71,6 +71,8 @@ void check_monitoring(const TrainArguments& arguments, const Config& config, con
   require_apart({"--page", arguments.page}, {{"CONFIG", config_file},
                                              {"data.train", config.data.train},
                                              {"data.test", config.data.test},
+                                             {"data.item_features", config.data.item_features},
+                                             {"data.user_features", config.data.user_features},
                                              {"data.validation", config.data.validation_file},
                                              {"output.model", config.output.model},
                                              {"output.report", config.output.report},

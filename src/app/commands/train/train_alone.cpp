@@ -110,6 +110,7 @@ int train_alone(TrainRun& run) {
   tell_of_publication(config.output.model, report.publication, log);
   report.trained_json = model.trained_json;
   report.popularity = outcome.popularity;
+  report.parts = std::move(outcome.parts);
   report.refit = std::move(outcome.refit);
   if (config.evaluate.item_to_item) {
     const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, run.options.metrics, false, true};

@@ -12,6 +12,7 @@
 #include "concerto/base/error.hpp"
 
 #include "app/commands/train/auto_resume.hpp"
+#include "app/commands/train/train_features.hpp"
 #include "app/commands/train/train_keeping.hpp"
 #include "app/commands/train/train_publishing.hpp"
 #include "app/commands/train/train_run.hpp"
@@ -89,8 +90,9 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const Log& log = run.console.log;
   const bool is_first = job.rank == 0 && !job.joins;
   const std::uint32_t sharing = job.joins ? 1 : job.local_size;  // ranks that run have taken their memory
-  const JobData loaded =
+  JobData loaded =
       load_job_data(run.config, run.rules, run.budget(sharing), run.engine.pool(), log, run.signals.token());
+  load_job_features(run, loaded.data, is_first ? log : Log{});
   const SharedData& data = loaded.data;
   run.kept.data = remembered_reading(run.kept.data, data.format, data.read_as);
   const double load_seconds = run.seconds();
@@ -100,7 +102,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const bool follows = !is_first && (job.joins || run.resumes || is_loss_open);
   if (!follows && !is_loss_open) run.settle(data.train, is_first ? log : Log{});
   const Config& config = run.config;
-  require_test_set_for_conditions(config.output, data.test.is_there());
+  require_test_set_for_conditions(config.output, data.test.is_there() || data.cold_test.is_there());
   const JobStore meeting_place(job, config);
   if (is_first && !config.security.audit_log.empty()) {
     begin_audit_log(meeting_place.store(), config.security.audit_log, job.job,
@@ -113,6 +115,11 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   }
   if (is_first) share_settings(meeting_place.store(), config, run.options.is_warm);
   if (follows) settle_as_founder_did(run, data.train, meeting_place.store(), job.joins);
+  if (!config.replication.is_asynchronous()) {
+    data.features.give_to(run.options);
+  } else if (is_first && !data.features.empty()) {
+    log.info("training is asynchronous, so the features do not take part in it; their map is fitted at the end");
+  }
   job = with_policy(job, meeting_place.store(), config.cluster);
   const MemoryVerdict memory = require_rank_memory(config, run.options, data, run.engine, job, sharing);
   if (is_first)

@@ -54,12 +54,16 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
   require_data(config.data.train, "data.train");
   if (!config.data.test.empty()) require_data(config.data.test, "data.test");
   if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
+  if (!config.data.item_features.empty()) require_data(config.data.item_features, "data.item_features");
+  if (!config.data.user_features.empty()) require_data(config.data.user_features, "data.user_features");
   if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
   if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
   std::vector<NamedPath> inputs = {{"CONFIG", config_file},
                                    {"data.train", config.data.train},
                                    {"data.test", config.data.test},
-                                   {"data.validation", config.data.validation_file}};
+                                   {"data.validation", config.data.validation_file},
+                                   {"data.item_features", config.data.item_features},
+                                   {"data.user_features", config.data.user_features}};
   require_apart({"output.model", config.output.model}, inputs);
   inputs.push_back({"model.warm_start", config.model.warm_start});  // which a model may replace
   require_apart({"output.report", config.output.report}, inputs);

@@ -16,6 +16,7 @@
 
 #include "base/storage/storage.hpp"
 #include "cluster/run/spread_users.hpp"
+#include "pipeline/feature_fitting.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/paths.hpp"
 
@@ -52,7 +53,7 @@ void break_survivors_turn(const Config& config) {
   std::filesystem::remove(file_of_survivors_turn(config), ignored);
 }
 
-LastEpochKeeper::LastEpochKeeper(const TrainRun& run, const Dataset& data, RankedTraining& training)
+LastEpochKeeper::LastEpochKeeper(TrainRun& run, const Dataset& data, RankedTraining& training)
     : run_(run),
       data_(data),
       training_(training),
@@ -106,6 +107,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
   add_training_facts(run_.source, data_, training_.kept_epoch(), model);
   if (output.keep_seen) add_seen_items(training_.inputs().data, model);
+  add_features(model, training_.inputs().data.features, data_, run_.options, run_.config.model, run_.engine.pool());
   mark_as_salvaged(model, mark);
   const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
   std::string beside;

@@ -30,7 +30,7 @@ void break_survivors_turn(const Config& config);
 class LastEpochKeeper {
  public:
   /// Before training. What is given outlives this.
-  LastEpochKeeper(const TrainRun& run, const Dataset& data, RankedTraining& training);
+  LastEpochKeeper(TrainRun& run, const Dataset& data, RankedTraining& training);
 
   /// Writes the last complete epoch, unless another survivor has, and says where it is or why there is none. What goes
   /// wrong is a warning: the run ends with `failure`. A rank that is expelled writes nothing, and one that is cut off
@@ -41,7 +41,7 @@ class LastEpochKeeper {
   void write_in_turn(RankAchievement achieved, bool may_go_on);
   [[nodiscard]] Model salvaged_model();
 
-  const TrainRun& run_;
+  TrainRun& run_;
   const Dataset& data_;
   RankedTraining& training_;
   ModelPlaces places_;

@@ -24,6 +24,7 @@
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
 #include "setup/machine.hpp"
+#include "setup/model/more_rows.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -62,7 +63,8 @@ RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTra
       data_(training.inputs().data),
       snapshots_(training.inputs().snapshots) {
   report_.load_seconds = training.founder().load_seconds;
-  report_.data = data_facts(data_.train, data_.test, data_.validation, data_.counts);
+  report_.data =
+      data_facts(data_.train, data_.test.is_there() ? data_.test : data_.cold_test, data_.validation, data_.counts);
 }
 
 int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
@@ -130,6 +132,7 @@ void RankPublisher::agree_on_verdict(RankSteps& steps) {
   work_with_all_users(steps, plan_.users, model_, [&](const RowReader& all_users) {
     add_training_facts(run_.source, data_.train, result.kept_epoch, model_);
     if (run_.config.output.keep_seen) add_seen_items(data_, model_);
+    if (!data_.features.empty()) add_features_as_first(all_users);
     bytes = encode_verdict(has_verdict_ ? verdict_ : judged(was_terminated, all_users));
   });
   verdict_ = parse_verdict(steps.text_of_first(bytes));
@@ -137,24 +140,42 @@ void RankPublisher::agree_on_verdict(RankSteps& steps) {
   has_verdict_ = true;
   report_.publication = verdict_.publication;
   report_.trained_json = model_.trained_json = verdict_.trained_json;
+  if (with_features_) model_to_write(model_.read_users).trained_json = verdict_.trained_json;
   result.final_test = verdict_.test;
+}
+
+void RankPublisher::add_features_as_first(const RowReader& all_users) {
+  with_features_.emplace(model_, all_users, data_, run_).measure(training_.result());
+  const std::optional<FeatureMeasures>& test = with_features_->test();
+  if (!test || training_.result().was_stopped) return;
+  report_.popularity = test->popularity;
+  report_.parts = test->parts;
+}
+
+Model& RankPublisher::model_to_write(const RowReader& all_users) {
+  return with_features_ ? with_features_->reading_with(all_users) : model_;
 }
 
 ModelVerdict RankPublisher::judged(bool was_terminated, const RowReader& all_users) {
   TrainResult& result = training_.result();
+  std::optional<Model> whole;
+  if (all_users && !with_features_) whole.emplace(model_).read_users = all_users;
+  const Model& model = whole ? *whole : model_to_write(all_users);
+  const auto trained = [&](RowRange users) {
+    const RowIndex known = data_.train.lengths(Side::kUsers).rows;  // Cold users follow.
+    const RowRange warm{std::min(users.begin, known), std::min(users.end, known)};
+    const SharedRows rows(warm.size() > 0 ? data_.train.local_rows(Side::kUsers, std::span(&warm, 1))
+                                          : CompressedMatrix{0, 0, {0}, {}, {}});
+    return with_features_ ? with_more_rows(rows, users.size(), model.items.rows()) : rows;
+  };
+  const bool has_cold_test = with_features_ && with_features_->test();
+  const SharedHeldOut test = has_cold_test ? SharedHeldOut(&with_features_->test().value().held_out) : data_.test;
   const MeasuredRun measured{
-      [this](RowRange users) { return SharedRows(data_.train.local_rows(Side::kUsers, std::span(&users, 1))); },
-      data_.test,
-      run_.options.metrics,
-      run_.options.clip_to_range,
-      run_.engine.backend(),
-      run_.engine.pool()};
+      trained, test, run_.options.metrics, run_.options.clip_to_range, run_.engine.backend(), run_.engine.pool()};
   const TrainedFacts facts{result.epochs,     result.kept_epoch,  result.final_loss,
                            result.final_test, report_.popularity, model_.trained_json};
-  std::optional<Model> whole;
-  if (all_users) whole.emplace(model_).read_users = all_users;
-  Publication publication = judge_model(run_.config.output, run_.options, whole ? *whole : model_, measured, facts,
-                                        result, was_terminated, run_.console.log);
+  Publication publication =
+      judge_model(run_.config.output, run_.options, model, measured, facts, result, was_terminated, run_.console.log);
   return {std::move(publication), result.final_test, model_.trained_json};
 }
 
@@ -171,23 +192,26 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
   steps.work_together([&] {
     if (!is_first_ || !is_written(publication.fate, output)) return;
     if (steps.ranks() > 1 || roster.formed > 1) turn = hold_off_survivors(run_.config);
-    is_missing = staged_.empty() || !complete_if_placed(model_, publication.target);
+    is_missing = staged_.empty() || !complete_if_placed(model_to_write(model_.read_users), publication.target);
   });
   if (sum_over_ranks(steps, is_missing ? 1 : 0) > 0) {
     const WritingHooks hooks{[this](const std::filesystem::path& staged) { staged_.push_back(staged); },
                              [this] { training_.confirm(); }};
     WritingFacts written{1, true};
-    const ModelWriting writing{[&](const ModelTarget& target) {
-                                 written =
-                                     write_model_together(model_, target, plan_, communicator, roster.formed, hooks);
-                               },
-                               [&](const std::function<std::string()>& ask) {
-                                 std::string answer;
-                                 steps.work_together([&] { answer = is_first_ ? ask() : ""; });
-                                 return steps.text_of_first(answer);
-                               },
-                               [](const Error& error) { return dynamic_cast<const SharedError*>(&error) != nullptr; },
-                               [&](const Error& error) { steps.fail_together(error); }};
+    const ModelWriting writing{
+        [&](const ModelTarget& target) {
+          written = data_.features.empty()
+                        ? write_model_together(model_, target, plan_, communicator, roster.formed, hooks)
+                        : write_model_by_first(model_, std::bind_front(&RankPublisher::model_to_write, this), target,
+                                               plan_, communicator, roster.formed, hooks);
+        },
+        [&](const std::function<std::string()>& ask) {
+          std::string answer;
+          steps.work_together([&] { answer = is_first_ ? ask() : ""; });
+          return steps.text_of_first(answer);
+        },
+        [](const Error& error) { return dynamic_cast<const SharedError*>(&error) != nullptr; },
+        [&](const Error& error) { steps.fail_together(error); }};
     publish_or_keep(model_, publication.target, writing, is_first_ ? run_.console.log : Log());
     writers = fmt::format(", with rows from {} of {} workers", written.writers, steps.ranks());
     if (!written.is_seen_here) word += ", in a directory that is not shared with this machine";

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "app/commands/train/train_features.hpp"
 #include "app/commands/train/train_keeping.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/commands/train/train_verdict.hpp"
@@ -33,6 +34,8 @@ class RankPublisher {
   void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void fence_predecessor();
   void agree_on_verdict(RankSteps& steps);
+  void add_features_as_first(const RowReader& all_users);
+  [[nodiscard]] Model& model_to_write(const RowReader& all_users);
   [[nodiscard]] ModelVerdict judged(bool was_terminated, const RowReader& all_users);
   void place_model(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void tell(const std::string& word, const std::string& writers, bool is_displaced);
@@ -46,8 +49,9 @@ class RankPublisher {
   RunSnapshots* snapshots_;
   TrainReport report_;
   Model model_;
-  std::vector<RowRange> held_users_;  ///< if they are partitioned
-  ShardPlan plan_;                    ///< who writes which rows
+  std::optional<ModelWithFeatures> with_features_;  ///< on the first member, which then writes this one alone
+  std::vector<RowRange> held_users_;                ///< if they are partitioned
+  ShardPlan plan_;                                  ///< who writes which rows
   ModelVerdict verdict_;
   std::vector<std::filesystem::path> staged_;  ///< temporary directories that the members were told of
   bool is_first_ = false;

@@ -1,0 +1,35 @@
+// `concerto add MODEL --item-features FILE`: adds cold items or users to a model.
+#include <string>
+
+#include "concerto/base/error.hpp"
+#include "concerto/model/versions.hpp"
+
+#include "app/commands/commands.hpp"
+#include "recommend/cold_rows.hpp"
+#include "setup/model/model_files.hpp"
+#include "setup/paths.hpp"
+
+namespace concerto {
+
+void run_add(const AddArguments& arguments, Console& console) {
+  require_model(arguments.model, "MODEL");
+  if (arguments.item_features.empty() && arguments.user_features.empty())
+    throw Error(ErrorCode::kBadInput, "there is nothing to add; pass --item-features or --user-features", "add");
+  if (!arguments.item_features.empty()) require_data(arguments.item_features, "--item-features");
+  if (!arguments.user_features.empty()) require_data(arguments.user_features, "--user-features");
+  const std::string out = arguments.out.empty() ? arguments.model : arguments.out;
+  require_output_parent(out, "--out");
+  require_apart({"--out", out},
+                {{"--item-features", arguments.item_features}, {"--user-features", arguments.user_features}});
+  ModelTarget target(out, arguments.tag, true);
+  check_model_target(target);
+  Model model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
+  if (!model.key) model.key = AtRestKey::held_or_read("");
+  add_feature_files(model, arguments.item_features, arguments.user_features, console.log);
+  target.keeps_seen = model.seen != nullptr;
+  save_model(model, target);
+  console.begin_summary();
+  if (!console.is_quiet) console.out << "the model is written to " << target.reference().string() << std::endl;
+}
+
+}  // namespace concerto
