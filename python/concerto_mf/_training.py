@@ -10,7 +10,7 @@ from typing import Any, NamedTuple
 import numpy as np
 
 from . import _engine, _job
-from ._metrics import Metrics, metrics_of
+from ._metrics import Metrics, metrics_of_report
 from ._progress import bar
 from ._settings import opening_settings
 
@@ -103,9 +103,8 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
     model = _engine.Recommender.open(space.path("model"), opening_settings(settings),
                                      _engine.Ratings() if ratings is None else ratings)
     final = report["final"]
-    baselines = {name: final[name].items() for name in ("popularity", "item_to_item") if final.get(name)}
     return Result(model, [_flat({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],
-                  metrics_of(final["metrics"].items(), baselines, final["evaluated"]) if final["metrics"] else None)
+                  metrics_of_report(final) if final["metrics"] else None)
 
 
 def _flat(record: Mapping[str, Any]) -> Epoch:

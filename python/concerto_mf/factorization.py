@@ -13,6 +13,7 @@ from . import _engine, _given, _training
 from ._answers import Answers
 from ._display import model_html
 from ._entries import is_text_file
+from ._features import feature_files
 from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
 from ._messages import ConcertoWarning, warn
@@ -264,7 +265,8 @@ class Factorization(Answers, FittedModel):
     # -- training --
 
     def fit(self, X: Any, y: Any = None, *, init_model: Any = None,  # noqa: N803, as scikit-learn has it
-            callback: Callable[[dict[str, Any]], Any] | None = None, resume: bool = False) -> Factorization:
+            callback: Callable[[dict[str, Any]], Any] | None = None, resume: bool = False,
+            item_features: Any = None, user_features: Any = None) -> Factorization:
         """Train a new model. Ctrl-C stops training within about a second and keeps the previous model.
 
         Parameters
@@ -282,6 +284,12 @@ class Factorization(Answers, FittedModel):
             epoch. An exception ends `fit`. Workers do not wait for it, so they may stop a few epochs later.
         resume : bool, default=False
             Whether to continue from the newest checkpoint in the folder `checkpoints`, if there is one.
+        item_features : features or None, default=None
+            The features of the items: a path, a data frame with a column of ids, a dict from ids to lists of tags or
+            to dicts of columns, a sparse or dense matrix whose row numbers are the ids, or a tuple `(ids, matrix)`.
+            Items that have features but no interactions can be recommended too.
+        user_features : features or None, default=None
+            The same for the users.
 
         Returns
         -------
@@ -299,14 +307,15 @@ class Factorization(Answers, FittedModel):
             raise ValueError(f"workers must be a positive integer, not {self.workers!r}")
         start = self._start_of(init_model)
         data: _engine.Ratings | str
-        with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}):
+        with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}), \
+                feature_files(item_features, user_features) as features:
             is_read_by_command = is_text_file(X) and _training.needs_command(dict(self._settings()), self.workers)
             if is_read_by_command and y is None and may_exist(X):
                 data, settings = os.fsdecode(X), dict(self._settings()) | column_settings(self.columns)
             else:
                 data, settings = self._training_data(X, y)
-            result = _training.train(
-                _training.Request(data, settings, int(self.workers), start, bool(resume), callback, self.progress))
+            result = _training.train(_training.Request(data, settings | features, int(self.workers), start,
+                                                       bool(resume), callback, self.progress))
         self._take(result.model, {key: value for key, value in layout_of(settings).items() if key != "data.format"},
                    False)
         self._history, self._metrics, self._frame_library = tuple(result.history), result.metrics, library_of(X)
@@ -349,8 +358,44 @@ class Factorization(Answers, FittedModel):
         self._known_ids, self._metrics = {}, None
         return self
 
+    def add(self, *, item_features: Any = None, user_features: Any = None) -> Factorization:
+        """Add new items or users from their features, without training. No other score changes.
+
+        The model must have been fitted with features that have the same columns. Ids that have interactions keep
+        their factors.
+
+        Parameters
+        ----------
+        item_features : features or None, default=None
+            The features of the items, as in `fit`.
+        user_features : features or None, default=None
+            The same for the users.
+
+        Returns
+        -------
+        self : Factorization
+            The estimator. Known users and items keep their rows in the factors.
+
+        Examples
+        --------
+        >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+        >>> kinds = {"assam": "black", "keemun": "black", "bancha": "green", "sencha": "green"}
+        >>> model = Factorization("implicit", rank=2).fit(likes, item_features=kinds)
+        >>> model.add(item_features={"gyokuro": "green"}).recommend("gus", n=1)[0].tolist()
+        ['gyokuro']
+        """
+        model = self._fitted()
+        with feature_files(item_features, user_features) as files:
+            if not files:
+                raise ValueError("there is nothing to add; pass item_features or user_features")
+            metrics = self.metrics_
+            self._model = model.with_added(files.get("data.item_features", ""), files.get("data.user_features", ""))
+        self._known_ids, self._metrics = {}, metrics
+        return self
+
     def tune(self, X: Any, y: Any = None, *, metric: str | None = None,  # noqa: N803
-             epochs: int | None = None, seconds: float = float("inf")) -> Factorization:
+             epochs: int | None = None, seconds: float = float("inf"), item_features: Any = None,
+             user_features: Any = None) -> Factorization:
         """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
 
         The search starts from the current values and always varies the regularization and any implicit feedback weight,
@@ -373,6 +418,10 @@ class Factorization(Answers, FittedModel):
             600, because each trial of the softmax loss is a whole run.
         seconds : float, default=inf
             The time budget. The search ends when either budget is used up, but always runs at least one trial.
+        item_features : features or None, default=None
+            The features of the items, as in `fit`. The search then also varies "model.feature_regularization".
+        user_features : features or None, default=None
+            The same for the users.
 
         Returns
         -------
@@ -385,14 +434,15 @@ class Factorization(Answers, FittedModel):
             raise ValueError(f"epochs must be at least 1, not {epochs}")
         trials: list[dict[str, Any]] = []
         ratings, _ = self._training_data(X, y)
-        with bar(None, self.progress) as shown:
+        with feature_files(item_features, user_features) as features, bar(None, self.progress) as shown:
             def tell(trial: dict[str, Any]) -> None:
                 trial["settings"] = {key: parse_number(text) for key, text in trial["settings"].items()}
                 trials.append(trial)
                 shown.set_postfix({"score": trial["score"]})
                 shown.update(1)
             settings = [one for one in self._settings() if not one[0].startswith(("output.snapshot", "replication."))]
-            found = _engine.tune(ratings, settings, epochs, seconds, metric or "", tell)
+            found = _engine.tune(ratings, list((dict(settings) | features).items()),
+                                 epochs, seconds, metric or "", tell)
         self.set_params(**tuned_parameters(found, self.settings))
         self.trials_ = trials
         return self

@@ -127,17 +127,28 @@ Pairs pairs_of(const std::vector<ScoredItem>& list) {
   return pairs;
 }
 
-/// (metrics, baselines by name, counts by name)
+nb::dict counts_of(const MetricValues& values) {
+  nb::dict counts;
+  counts["users_evaluated"] = values.users_evaluated;
+  counts["users_skipped"] = values.users_skipped;
+  counts["unknown_users"] = values.unknown_users;
+  counts["unknown_entries"] = values.unknown_entries;
+  return counts;
+}
+
+/// (metrics, baselines by name, counts by name, the same three for each part by name)
 nb::tuple tuple_of(const Evaluation& evaluation) {
+  nb::dict parts;
+  for (const PartMetrics& part : evaluation.parts) {
+    nb::dict baselines;
+    if (part.without_features) baselines["without_features"] = part.without_features->values;
+    if (part.content_only) baselines["content_only"] = part.content_only->values;
+    parts[part.name.c_str()] = nb::make_tuple(part.model.values, baselines, counts_of(part.model));
+  }
   nb::dict baselines;
   if (evaluation.popularity) baselines["popularity"] = evaluation.popularity->values;
   if (evaluation.item_to_item) baselines["item_to_item"] = evaluation.item_to_item->values;
-  nb::dict counts;
-  counts["users_evaluated"] = evaluation.model.users_evaluated;
-  counts["users_skipped"] = evaluation.model.users_skipped;
-  counts["unknown_users"] = evaluation.model.unknown_users;
-  counts["unknown_entries"] = evaluation.model.unknown_entries;
-  return nb::make_tuple(evaluation.model.values, baselines, counts);
+  return nb::make_tuple(evaluation.model.values, baselines, counts_of(evaluation.model), parts);
 }
 
 void bind_answers(nb::class_<Recommender>& model) {
@@ -174,6 +185,12 @@ void bind_answers(nb::class_<Recommender>& model) {
             return with_messages([&](const Log& log) { return self.updated(added, {history.value_or(nullptr), log}); });
           },
           "added"_a, "history"_a.none())
+      .def(
+          "with_added",
+          [](const Recommender& self, const std::string& items, const std::string& users) {
+            return with_messages([&](const Log& log) { return self.with_added({items, users, log}); });
+          },
+          "item_features"_a, "user_features"_a)
       .def(
           "explain",
           [](const Recommender& self, const std::string& user, const std::string& item,

@@ -18,7 +18,7 @@ def examples(page):
 
 
 @pytest.mark.parametrize("page", ["README.md", "python/README.md", "docs/python.md", "docs/python-training.md",
-                                  "docs/migrating.md"])
+                                  "docs/migrating.md", "docs/features.md"])
 def test_examples(page, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for file, text in re.findall(r"^cat > (\S+) <<END\n(.*?)^END$", (MANUAL / "README.md").read_text(encoding="utf-8"),
