@@ -53,6 +53,7 @@ nav:
   - Training:
       - docs/training.md
       - docs/softmax.md
+      - docs/features.md
       - docs/quality.md
       - docs/configuration.md
       - configs/README.md
