@@ -6,6 +6,7 @@ import contextlib
 import csv
 import json
 import os
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -16,6 +17,7 @@ from ._entries import is_missing
 from ._frames import library_of
 
 _FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
+_ID_NAME = re.compile(r"^(item|user|product|movie|customer|article)?[ _]?(id|sku|asin|isbn)?$", re.IGNORECASE)
 
 
 @contextlib.contextmanager
@@ -50,6 +52,8 @@ def _write(features: Any, name: str, stem: str) -> str:
         return _write_columns(table.to_pydict(), stem)
     if isinstance(features, Mapping):
         return _write_columns(_columns_of_dict(features), stem)
+    if isinstance(features, list) and features and all(isinstance(row, Mapping) for row in features):
+        return _write_columns(_columns_of_records(features), stem)
     if library_of(features) is not None:
         return _write_columns(_columns_of_frame(features, name), stem)
     ids, matrix = features if isinstance(features, tuple) and len(features) == 2 else (None, features)
@@ -75,9 +79,14 @@ def _write(features: Any, name: str, stem: str) -> str:
 
 def _columns_of_dict(features: Mapping[Any, Any]) -> dict[str, list[Any]]:
     """Each value is a dict of columns, or else one cell such as a list of tags."""
-    rows = [row if isinstance(row, Mapping) else {"features": row} for row in features.values()]
-    names = dict.fromkeys(column for row in rows for column in row if column != "id")
-    return {"id": list(features), **{str(column): [row.get(column) for row in rows] for column in names}}
+    columns = _columns_of_records([row if isinstance(row, Mapping) else {"features": row} for row in features.values()])
+    columns.pop("id", None)
+    return {"id": list(features), **columns}
+
+
+def _columns_of_records(rows: list[Mapping[Any, Any]]) -> dict[str, list[Any]]:
+    names = dict.fromkeys(column for row in rows for column in row)
+    return {str(column): [row.get(column) for row in rows] for column in names}
 
 
 def _columns_of_frame(frame: Any, name: str) -> dict[str, list[Any]]:
@@ -86,14 +95,17 @@ def _columns_of_frame(frame: Any, name: str) -> dict[str, list[Any]]:
             raise ValueError(f"{name} must be {_FORMS}, not {type(frame).__name__}")
         columns: dict[str, list[Any]] = frame.lazy().collect().to_dict(as_series=False)
         return columns
-    is_series = frame.ndim == 1
-    if is_series:
+    if frame.ndim == 1:
         frame = frame.to_frame(frame.name or "features")
     columns = {str(label): frame.iloc[:, k].tolist() for k, label in enumerate(frame.columns)}
-    # An unnamed index of integers is usually left over from filtering or sorting, unless nothing else can be an id.
-    has_ids = is_series or len(columns) == 1 or all(kind.kind == "f" for kind in frame.dtypes) and not any(
-        "id" in label.lower() for label in columns)
-    if frame.index.name not in columns and (frame.index.name is not None or frame.index.dtype.kind != "i" or has_ids):
+    # An unnamed index of integers is left over from filtering or sorting if a column looks like the ids.
+    first = frame.iloc[:, 0] if columns else None
+    has_id_column = first is not None and len(columns) > 1 and (
+        any(_ID_NAME.search(label) for label in columns) or
+        (first.dtype.kind != "f" and all(0 <= row < len(frame) for row in frame.index if isinstance(row, int))) or
+        (first.dtype.kind == "O" and first.astype(str).is_unique))
+    if frame.index.name not in columns and (frame.index.name is not None or frame.index.dtype.kind != "i" or
+                                            not has_id_column):
         return {str(frame.index.name or "id"): frame.index.tolist(), **columns}
     return columns
 

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from types import MappingProxyType
 from typing import Any
 
 Pairs = Iterable[tuple[str, float]]
@@ -29,7 +28,10 @@ class Metrics(dict[str, float]):
 
     baselines: dict[str, dict[str, float]]
     counts: dict[str, int]
-    parts: Mapping[str, Metrics] = MappingProxyType({})  # Older pickles have none.
+    parts: dict[str, Metrics]
+
+    def __setstate__(self, state: dict[str, Any]) -> None:
+        vars(self).update({"parts": {}} | state)  # Older pickles have no parts.
 
 
 def metrics_of(values: Pairs, baselines: Mapping[str, Pairs], counts: dict[str, int],

@@ -41,7 +41,8 @@ class FeaturesTest(unittest.TestCase):
                      "floats": pd.DataFrame(ONE_HOT), "sparse": sparse.csc_array(ONE_HOT),
                      "ids": (IDS[::-1], ONE_HOT[::-1]), "tags": {k: [f"g{k % GROUPS}", "any"] for k in IDS},
                      "dicts": {k: {"genre": f"g{k % GROUPS}", "price": None} for k in IDS},
-                     "long": frame.melt("item", ["genre"]), "csv": Path(folder, "items.csv"),
+                     "records": frame.to_dict("records"), "long": frame.melt("item", ["genre"]),
+                     "csv": Path(folder, "items.csv"),
                      "parquet": Path(folder, "items.parquet")}
             for name, features in forms.items():
                 with self.subTest(name):
@@ -75,7 +76,7 @@ class FeaturesTest(unittest.TestCase):
     def test_errors_name_the_argument(self):
         for features, words in ((3, "item_features must be"), ((IDS[:3], ONE_HOT), "a distinct id"),
                                 ({"a": "x", "b": "y"}, "^item_features: none of the ids"),
-                                ({0: "x", "new": "x"}, "^item_features: .*integer")):
+                                (dict.fromkeys([*range(WARM), "new"], "x"), "^item_features: .*integer")):
             with self.assertRaisesRegex(ValueError, words):
                 fit(features)
         with self.assertRaisesRegex(ValueError, "^item_features: the matrix has 2 columns"):

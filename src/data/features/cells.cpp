@@ -2,16 +2,70 @@
 #include "data/features/cells.hpp"
 
 #include <algorithm>
+#include <utility>
 
+#include "data/features/feature_table.hpp"
+#include "data/text/ids.hpp"
+#include "data/text/times.hpp"
 #include "data/text/values.hpp"
 
 namespace concerto {
+namespace {
+
+std::string_view without_unit(std::string_view cell) {
+  for (const std::string_view sign : {"$", "€", "£", "¥", "₹", "%", "USD", "EUR", "GBP", "CHF", " ", "\u00a0"}) {
+    if (cell.starts_with(sign)) cell.remove_prefix(sign.size());
+    if (cell.ends_with(sign)) cell.remove_suffix(sign.size());
+  }
+  return cell;
+}
+
+/// Removes the marks between groups of three digits, as in "1,299.00", "1.299,00" and "1 299".
+std::string without_grouping(std::string_view number) {
+  const std::size_t first = number.find_first_of(",.' ");
+  if (first == 0 || first > (number.starts_with('-') ? 4U : 3U) || number.starts_with('0')) return std::string(number);
+  std::string plain(number.substr(0, first));
+  std::size_t at = first;
+  for (; at + 4 <= number.size() && number[at] == number[first] && data::is_digits(number.substr(at + 1, 3)); at += 4)
+    plain += number.substr(at + 1, 3);
+  if (at == number.size()) return plain;
+  const bool has_decimals = at > first && number[at] != number[first] && (number[at] == '.' || number[at] == ',');
+  return has_decimals ? plain + '.' + std::string(number.substr(at + 1)) : std::string(number);
+}
+
+std::optional<float> finite_number(std::string_view text) {
+  const data::ParsedFloat parsed = data::parse_value(text, data::DecimalMark::kEither);
+  return parsed.kind == data::NumberKind::kFinite ? std::optional(parsed.value) : std::nullopt;
+}
+
+}  // namespace
 
 std::optional<float> number_in_cell(std::string_view cell) {
-  const data::ParsedFloat parsed = data::parse_value(cell, data::DecimalMark::kEither);
-  if (parsed.kind == data::NumberKind::kFinite) return parsed.value;
+  constexpr std::size_t kLongest = 40;
+  if (const std::optional<float> number = finite_number(cell); number || cell.size() > kLongest) return number;
+  if (const std::optional<std::int64_t> date =
+          cell.size() > 4 && data::is_digits(cell.substr(0, 4)) ? data::parse_date(cell) : std::nullopt)
+    return static_cast<float>(static_cast<double>(*date) / (86'400.0 * data::kTicksPerSecond));
+  if (const std::optional<float> number = finite_number(without_unit(cell))) return number;
+  if (const std::optional<float> number = finite_number(without_grouping(without_unit(cell)))) return number;
   const std::optional<bool> flag = cell.size() > 1 ? data::parse_boolean(cell) : std::nullopt;  // "F" may be a sex.
   return flag ? std::optional(*flag ? 1.0F : 0.0F) : std::nullopt;
+}
+
+std::string_view category_token(std::string_view cell, std::string& scratch) {
+  const std::string_view token = feature_token(cell, scratch);
+  if (is_missing_feature(token)) return {};
+  const auto is_upper = [](char letter) { return letter >= 'A' && letter <= 'Z'; };
+  if (std::ranges::none_of(token, is_upper)) return token;
+  std::string lower(token);
+  for (char& letter : lower) letter = is_upper(letter) ? static_cast<char>(letter - 'A' + 'a') : letter;
+  return scratch = std::move(lower);
+}
+
+std::string quoted_name(std::string_view name) {
+  constexpr std::size_t kLongest = 80;
+  return name.size() > kLongest || data::has_control_character(name) ? data::quote(name)
+                                                                     : '"' + std::string(name) + '"';
 }
 
 const data::Fields& CellSplitter::split(std::string_view cell, char separator) {

@@ -2,14 +2,22 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <string_view>
 
 #include "data/text/lists.hpp"
 
 namespace concerto {
 
-/// A finite number, or 1 and 0 for true and false.
+/// A finite number, which may have a currency or percent sign and separators between thousands. True and false give 1
+/// and 0, and a date that begins with the year gives its days since 1970.
 [[nodiscard]] std::optional<float> number_in_cell(std::string_view cell);
+
+/// The form in which categories are compared: that of ids, but in lower case. It may lie in `scratch`.
+[[nodiscard]] std::string_view category_token(std::string_view cell, std::string& scratch);
+
+/// The name of a column in quotes, for a message.
+[[nodiscard]] std::string quoted_name(std::string_view name);
 
 /// Splits cells into the elements of lists, and reuses its memory.
 class CellSplitter {

@@ -13,6 +13,7 @@
 
 #include "data/features/cells.hpp"
 #include "data/text/header.hpp"
+#include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
 
 namespace concerto {
@@ -40,9 +41,10 @@ class ColumnSurvey {
 
   [[nodiscard]] FeatureRole likely_role() {
     if (embedding_length(true) > 0) return FeatureRole::kEmbedding;
-    if (!is_named_like_a_code() && share([](std::string_view text) { return number_in_cell(text).has_value(); }) >= 0.9)
-      return FeatureRole::kNumber;
-    if (separator() != ' ' || name_.ends_with(":token_seq") ||
+    const double numbers = share([](std::string_view text) { return number_in_cell(text).has_value(); });
+    const double gaps = share([](std::string_view text) { return data::cell_kind(text) != data::CellKind::kData; });
+    if (!is_named_like_a_code() && numbers > 0.0 && numbers >= 0.9 * (1.0 - gaps)) return FeatureRole::kNumber;
+    if (separator(false) != ' ' || name_.ends_with(":token_seq") ||
         share([this](auto text) { return is_bracket_list(text); }) > 0.5)
       return FeatureRole::kList;
     constexpr std::uint64_t kEnoughToTell = 20;
@@ -52,15 +54,19 @@ class ColumnSurvey {
   }
 
   /// A space unless the cells look like lists. Sentences have commas too, but their parts do not repeat.
-  [[nodiscard]] char separator() {
-    for (const char mark : {'|', ';', ','}) {
+  [[nodiscard]] char separator(bool is_list) {
+    const auto is_sentence = [](std::string_view text) {
+      return std::ranges::count(text, ' ') > 3 * (1 + std::ranges::count(text, ',') + std::ranges::count(text, ';'));
+    };
+    for (const char mark : std::string_view(share(is_sentence) > 0.5 ? "|>" : is_list ? "|>;,/" : "|>;,")) {
       const double with_mark =
           share([mark](std::string_view text) { return text.find(mark) != std::string_view::npos; });
       if (with_mark < (mark == '|' ? 0.01 : 0.1)) continue;
       if (mark == '|' && with_mark >= 0.5) return mark;
       std::uint64_t elements = 0;
       for (const Text& one : texts_) elements += one.cells * splitter_.split(one.text, mark).size();
-      if (std::uint64_t{2} * tokens(mark).size() <= elements + 20) return mark;
+      const std::uint64_t distinct = tokens(mark).size();
+      if (distinct < elements && 2 * distinct <= elements + 20) return mark;
     }
     return ' ';
   }
@@ -69,7 +75,7 @@ class ColumnSurvey {
     Vocabulary all;
     std::string scratch;
     const auto add = [&](std::string_view text) {
-      if (const std::string_view token = feature_token(text, scratch); !is_missing_feature(token)) all.add(token);
+      if (const std::string_view token = category_token(text, scratch); !token.empty()) all.add(token);
     };
     for (const Text& one : texts_) {
       if (!separator) add(one.text);
@@ -139,7 +145,9 @@ class ColumnSurvey {
   [[nodiscard]] bool is_named_like_a_code() const {
     constexpr auto kEndings = std::to_array<std::string_view>({"_id", "_ID", " id", " ID", "Id", "ID", ":token"});
     const std::string key = data::name_key(name_);
-    return key.ends_with("code") || key == "zip" ||
+    constexpr auto kNames =
+        std::to_array<std::string_view>({"zip", "brand", "category", "ean", "gtin", "upc", "isbn", "sku", "id"});
+    return key.ends_with("code") || std::ranges::count(kNames, key) > 0 ||
            std::ranges::any_of(kEndings, [this](std::string_view ending) { return name_.ends_with(ending); });
   }
 
@@ -180,7 +188,7 @@ class TextEncoder {
   }
 
   bool add_token(std::string_view text) {
-    const std::string_view token = feature_token(text, scratch_);
+    const std::string_view token = category_token(text, scratch_);
     std::optional<std::uint64_t> feature = encoding_.tokens.find(token);
     if (encoding_.tokens.size() == 0 && data::is_digits(token)) feature = data::digits_value(token);
     if (!feature || *feature >= encoding_.weights.size()) return false;
@@ -236,7 +244,7 @@ ColumnEncoding survey_column(const FeatureColumn& column, const std::vector<bool
     features = survey.embedding_length(false);
   } else {
     const bool is_split = encoding.role == FeatureRole::kList && !is_weighted;
-    encoding.separator = is_split ? survey.separator() : '|';
+    encoding.separator = is_split ? survey.separator(given.has_value()) : '|';
     if (encoding.separator == ' ' && !given && !column.name.ends_with(":token_seq")) encoding.separator = '|';
     encoding.tokens = survey.tokens(is_split ? std::optional(encoding.separator) : std::nullopt);
     features = encoding.tokens.size();
@@ -244,7 +252,7 @@ ColumnEncoding survey_column(const FeatureColumn& column, const std::vector<bool
   if (features == 0 && given) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("the column {} has no values for the role {}; choose another role",
-                            data::quote(column.name), role_name(*given)),
+                            quoted_name(column.name), role_name(*given)),
                 source);
   }
   if (features == 0) return {column.name};
@@ -261,7 +269,7 @@ CompressedMatrix values_of_column(const FeatureTable& table, const FeatureColumn
     const RowIndex row =
         column.rows[static_cast<std::size_t>(std::ranges::find(column.cells, text) - column.cells.begin())];
     throw Error(ErrorCode::kBadInput,
-                fmt::format("the embedding {} of id {} must be a list of {} numbers", data::quote(encoding.name),
+                fmt::format("the embedding {} of id {} must be a list of {} numbers", quoted_name(encoding.name),
                             data::quote(table.ids[row]), encoding.weights.size()),
                 table.source);
   }

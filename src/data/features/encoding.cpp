@@ -14,6 +14,7 @@
 #include "data/features/column_values.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/text/header.hpp"
+#include "data/text/missing.hpp"
 
 namespace concerto {
 namespace {
@@ -119,7 +120,7 @@ std::string names_of_columns(const Columns& columns) {
   constexpr std::size_t kMostNames = 12;
   std::vector<std::string> names;
   for (const auto& column : std::span(columns).first(std::min(columns.size(), kMostNames)))
-    names.push_back(data::quote(column.name));
+    names.push_back(quoted_name(column.name));
   return fmt::format("{}{}", fmt::join(names, ", "), columns.size() > kMostNames ? ", ..." : "");
 }
 
@@ -130,9 +131,9 @@ void require_given_columns(const FeatureTable& table, const std::vector<GivenRol
     if (given.role == FeatureRole::kId ? is_id : is_feature) continue;
     throw Error(
         ErrorCode::kBadInput,
-        is_id ? fmt::format("the column {} has the ids; give the role id to another column", data::quote(given.column))
+        is_id ? fmt::format("the column {} has the ids; give the role id to another column", quoted_name(given.column))
               : fmt::format("the role {} cannot be given to {}; the feature columns are: {}", role_name(given.role),
-                            data::quote(given.column),
+                            quoted_name(given.column),
                             table.matrix ? "none, in a matrix" : names_of_columns(table.columns)),
         table.source);
   }
@@ -196,7 +197,7 @@ FeatureEncoding learn_encoding(FeatureTable& table, const std::vector<bool>& is_
   const bool is_wide = has_many_numbers(table);
   for (const FeatureColumn& column : table.columns) {
     if (column_named(table, column.name) != &column)
-      throw Error(ErrorCode::kBadInput, fmt::format("two columns are named {}; rename one", data::quote(column.name)),
+      throw Error(ErrorCode::kBadInput, fmt::format("two columns are named {}; rename one", quoted_name(column.name)),
                   table.source);
     ColumnEncoding& one = encoding.columns.emplace_back(
         survey_column(column, is_trained, role_given_for(column.name, roles), is_wide, table.source));
@@ -244,6 +245,7 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
     if (!is_there) missing.push_back({wanted.name});
     has_any = has_any || is_there;
   }
+  warn_of_unread_numbers(table, encoding, log);
   if (!has_any)
     throw Error(ErrorCode::kBadInput, "none of the model's feature columns is there: " + names_of_columns(missing),
                 table.source);
@@ -288,6 +290,20 @@ CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& e
   return encoded;
 }
 
+void warn_of_unread_numbers(const FeatureTable& table, const FeatureEncoding& encoding, const Log& log) {
+  for (const ColumnEncoding& wanted : encoding.columns) {
+    const FeatureColumn* const column =
+        wanted.role == FeatureRole::kNumber ? column_named(table, wanted.name) : nullptr;
+    for (std::uint32_t k = 0; column != nullptr && k < column->texts.size(); ++k) {
+      const std::string_view text = column->texts[k];
+      if (data::cell_kind(text) != data::CellKind::kData || number_in_cell(text)) continue;
+      log.warn(fmt::format("{}: the column {} has values that are not numbers, such as {}; they count as missing",
+                           table.source, quoted_name(wanted.name), quoted_name(text)));
+      break;
+    }
+  }
+}
+
 std::string describe(const FeatureEncoding& encoding) {
   constexpr std::size_t kMostShown = 12;
   std::vector<std::string> used;
@@ -301,7 +317,7 @@ std::string describe(const FeatureEncoding& encoding) {
                                  ? ""
                                  : fmt::format(", {} {}", column.weights.size(),
                                                column.role == FeatureRole::kEmbedding ? "dimensions" : "values");
-    used.push_back(fmt::format("{} ({}{})", data::quote(column.name), role_name(column.role), size));
+    used.push_back(fmt::format("{} ({}{})", quoted_name(column.name), role_name(column.role), size));
   }
   if (used.size() > kMostShown) {
     used[kMostShown - 1] = fmt::format("and {} more columns", used.size() - kMostShown + 1);

@@ -60,6 +60,9 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
 [[nodiscard]] CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,
                                            std::span<const RowIndex> rows);
 
+/// Warns of each column of numbers in which some cells are not numbers, and so count as missing.
+void warn_of_unread_numbers(const FeatureTable& table, const FeatureEncoding& encoding, const Log& log);
+
 /// "genres (list of 18), year (number); ignored: title"
 [[nodiscard]] std::string describe(const FeatureEncoding& encoding);
 

@@ -117,9 +117,18 @@ class FeatureText {
     delimiter_ = is_converted ? Delimiter::kComma : delimiter_of(lines);
     join_quoted(lines, delimiter_);
     for (const std::string_view line : lines.text) split(line, first_lines_.emplace_back());
-    const std::string_view first = lines.text.front();
+    const auto is_title = [&] {  // of a spreadsheet, above the header
+      const auto filled = [](const Fields& line) {
+        return line.size() - static_cast<std::size_t>(std::ranges::count(line, ""));
+      };
+      return first_lines_.size() > 2 && filled(first_lines_[0]) == 1 && filled(first_lines_[1]) > 1 &&
+             first_lines_[0][0].find(' ') != std::string_view::npos && !is_known(first_lines_[0][0]);
+    };
+    const std::size_t titles = !is_converted && is_title() ? 1 : 0;
+    if (titles > 0) first_lines_.erase(first_lines_.begin());
+    const std::string_view first = lines.text[titles];
     skip_bytes_ = static_cast<std::uint64_t>(first.data() - text_.data());
-    skip_lines_ = lines.numbers.front();
+    skip_lines_ = lines.numbers[titles];
     const Fields top = first_lines_.front();
     if (top.empty()) refuse("the first line has no fields");
     table_.has_header = is_converted || has_header();
@@ -158,7 +167,7 @@ class FeatureText {
     };
     if (top.front().empty() || id_likelihood(top.front()) != std::string::npos || std::ranges::any_of(top, is_name))
       return true;
-    if (is_number(top.front())) return false;
+    if (is_number(top.front()) || options_.had_header == false) return false;
     if (is_header(first_lines_)) return true;
     // Unlike a name, the id of a new row usually has a digit, or its categories occur in other rows too.
     const auto recurs = [&](const Fields& line) {
@@ -173,6 +182,10 @@ class FeatureText {
       const auto found = std::ranges::find(names_, given.column);
       if (given.role == FeatureRole::kId && found != names_.end())
         return static_cast<std::size_t>(found - names_.begin());
+    }
+    if (options_.had_header == false && !table_.has_header) {
+      const auto found = std::ranges::find(names_, options_.id_names.front());
+      if (found != names_.end()) return static_cast<std::size_t>(found - names_.begin());
     }
     std::vector<std::size_t> columns(names_.size());
     std::iota(columns.begin(), columns.end(), 0);
@@ -203,7 +216,7 @@ class FeatureText {
           input_.place_of(number, 0));
     }
     const std::string_view id = id_ < fields_.size() ? feature_token(fields_[id_], scratch_) : "";
-    if (id.empty() || (cell_kind(id) == CellKind::kMissing && !is_known(id))) {
+    if (id.empty() || ((cell_kind(id) == CellKind::kMissing || is_total(id)) && !is_known(id))) {
       ++table_.lines_without_id;
       return;
     }

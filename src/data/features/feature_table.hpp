@@ -48,6 +48,7 @@ struct FeatureFileOptions {
   std::vector<std::string> id_names{};      ///< likely names of the column of ids, the likeliest first
   std::vector<std::string> column_names{};  ///< that a header is likely to have
   std::string encoding{};                   ///< of text that is not UTF-8
+  std::optional<bool> had_header{};         ///< of the file that a model was trained with, whose ids are `id_names[0]`
 };
 
 /// Reads delimited text, JSON lines, Parquet, .npy or .npz. The rows of a matrix in NAME.npy or NAME.npz have the ids

@@ -28,10 +28,17 @@ bool has_long_rows(const FeatureTable& table) {
   if (table.columns.size() != 2 || table.columns[0].rows != table.columns[1].rows) return false;
   constexpr auto kFeatureNames =
       std::to_array<std::string_view>({"feature", "featurename", "attribute", "key", "variable", "property"});
-  if (std::ranges::count(kFeatureNames, data::name_key(table.columns[0].name)) > 0) return true;
   const std::size_t lines = table.columns[0].cells.size();
   const bool do_ids_repeat = lines > table.ids.size() + table.ids.size() / 5;
-  return do_ids_repeat && (data::name_key(table.columns[1].name) == "value" || holds_only_numbers(table.columns[1]));
+  // Under any other name, the last column is a property of its own, as in a table of variants with their prices.
+  constexpr auto kWeightNames = std::to_array<std::string_view>(
+      {"count", "n", "weight", "score", "relevance", "freq", "frequency", "tf", "tfidf"});
+  const std::string last = data::name_key(table.columns[1].name);
+  if (std::ranges::count(kFeatureNames, data::name_key(table.columns[0].name)) > 0 &&
+      (do_ids_repeat || last == "value"))
+    return true;
+  const bool may_be_weights = !table.has_header || std::ranges::count(kWeightNames, last) > 0;
+  return do_ids_repeat && (last == "value" || (may_be_weights && holds_only_numbers(table.columns[1])));
 }
 
 bool has_weighted_features(const FeatureTable& table) {

@@ -12,6 +12,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/features/cells.hpp"
+
 namespace concerto {
 namespace {
 
@@ -92,6 +94,21 @@ TEST_F(FeatureEncodingTest, EveryWayOfWritingATableGivesTheSameFeatures) {
     for (const std::string& text : {saved, colons, json, long_rows})
       ASSERT_THAT(products(text), testing::Pointwise(testing::FloatNear(1e-5F), expected)) << text;
   }
+}
+
+TEST_F(FeatureEncodingTest, PricesAndDatesAreNumbers) {
+  for (const char* price : {"1299.5", "$1,299.50", "1.299,50 €", "EUR 1 299,5", "1299,5%", "1'299.50"})
+    EXPECT_EQ(number_in_cell(price), 1299.5F) << price;
+  EXPECT_EQ(number_in_cell("1,234,567"), 1234567.0F);
+  EXPECT_EQ(number_in_cell("1970-01-11"), 10.0F);
+  for (const char* text : {"4K", "1,2,3", "1,2345.6", "$", "500 g", "10.0.0.1"})
+    EXPECT_EQ(number_in_cell(text), std::nullopt) << text;
+}
+
+TEST_F(FeatureEncodingTest, VariantsOfAProductAreNotLongRows) {
+  (void)products("Export of May,,\nsku,color,price\na0,Red,1\na0,blue,2\na1,red,3\na1,blue,3\nTotal,,9\n");
+  EXPECT_EQ(describe(encoding_), R"("color" (category, 2 values), "price" (number))");
+  EXPECT_EQ(encoding_.columns.back().knots.size(), 3U);
 }
 
 TEST_F(FeatureEncodingTest, UnknownCategoriesAreLeftOut) {
