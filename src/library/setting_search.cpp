@@ -40,9 +40,10 @@ void keep_some_users(HeldOut& part, RowIndex enough) {
 }
 
 /// Whether a held-out set has items that only the features know.
-bool has_cold_items(const HeldOut& part, const TrainingFeatures& features) {
+bool has_cold_items(const HeldOut& part, const IdMap& ids, const TrainingFeatures& features) {
   const std::optional<LoadedFeatures>& items = features.of(Side::kItems);
   if (!items) return false;
+  if (!std::ranges::all_of(part.known.columns, [&ids](RowIndex item) { return ids.is_used(item); })) return true;
   const std::set<std::string_view> cold(items->cold.ids.begin(), items->cold.ids.end());
   return std::ranges::any_of(part.named_unknown,
                              [&cold](const NamedEntry& entry) { return cold.contains(entry.item); });
@@ -65,7 +66,7 @@ class SettingSearch::TrialTrainer {
 
   /// The score of these settings without features. Nothing after a stop.
   std::optional<double> score_without_features(const Config& config, std::uint32_t epochs) {
-    if (validation_.known.columns.empty()) return of_cold_part_without_features_;
+    if (!is_measured_in_training(&validation_, data_, config.data)) return of_cold_part_without_features_;
     const TrainResult result = train(engine_.backend(), data_, nullptr, &validation_, options_of(config, epochs),
                                      std::nullopt, TrainObserver{}, stop_);
     return result.was_stopped ? std::nullopt : std::optional(result.final_validation.value().values.front().second);
@@ -126,7 +127,7 @@ class SettingSearch::TrialTrainer {
     const HeldOut held_out = with_cold_entries(validation_, model);
     require_measurable(held_out.facts(), options.metrics, "the validation set");
     const SharedRows seen = with_more_rows(data_.all_by_user(), model.user_ids.size(), model.item_ids.size());
-    if (!validation_.known.columns.empty())
+    if (is_measured_in_training(&validation_, data_, config.data))
       return measure_model(model, held_out, seen.rows, options.metrics, options.clip_to_range, engine_.backend())
           .values.front()
           .second;
@@ -199,8 +200,9 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   if (data.is_borrowed) shape.entries += data.validation.entries();
   whole_space_ = tune::space_of(config, shape);
   space_.with_cold_scale = whole_space_.with_cold_scale =
-      config.model.objective != "explicit" && config.model.calibrate && !data.validation.known.columns.empty() &&
-      has_cold_items(data.validation, features_);
+      config.model.objective != "explicit" && config.model.calibrate &&
+      is_measured_in_training(&data.validation, data.train, config.data) &&
+      has_cold_items(data.validation, data.train.items(), features_);
   // Softmax trials are whole runs, whose scores differ by less than the noise of a small sample.
   if (features_.empty()) keep_some_users(data.validation, config.model.loss == "softmax" ? 40'000 : 10'000);
   trainer_ =

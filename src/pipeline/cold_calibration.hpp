@@ -6,7 +6,9 @@
 // the features are, the less is therefore changed.
 #pragma once
 
+#include "concerto/base/log.hpp"
 #include "concerto/config/config.hpp"
+#include "concerto/data/dataset.hpp"
 #include "concerto/model/model.hpp"
 
 #include "model/feature_map.hpp"
@@ -16,5 +18,8 @@ namespace concerto {
 /// Sets the calibration of the items' map for an implicit model. `features` and `counts` have a row for each item.
 void calibrate_items(const Model& model, const CompressedRows& features, const RowLengths& counts,
                      const ModelConfig& config, FeatureMap& map);
+
+/// Says how much of the lists of a few users the cold items fill. `model` has the cold rows and the rows of `train`.
+void log_share_of_cold_items(const Model& model, const Dataset& train, const Log& log);
 
 }  // namespace concerto

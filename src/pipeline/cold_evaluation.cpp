@@ -170,10 +170,12 @@ std::vector<PartMetrics> evaluate_parts(const Model& model, const EvaluationTask
 
 bool do_features_help(const PartMetrics& part) {
   const auto& [name, value] = part.model.values.front();
-  if (!part.without_features) return true;
+  constexpr std::uint64_t kEnoughToTell = 100;
+  if (!part.without_features || part.interactions < kEnoughToTell) return true;
   const double without = part.without_features->at(name);
   if (!parse_metric(name).higher_is_better()) return value < 0.9995 * without;
-  return value > (part.name == "cold_items" ? 1.25 : 1.0) * without;  // Random orders vary more.
+  const double margin = part.name == "cold_items" ? 0.25 : 0.0;  // Random orders vary more.
+  return value >= without + margin * std::min(without, 1.0 - without);
 }
 
 }  // namespace concerto

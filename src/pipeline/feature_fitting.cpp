@@ -8,6 +8,8 @@
 #include <tuple>
 #include <utility>
 
+#include <fmt/format.h>
+
 #include "concerto/base/error.hpp"
 
 #include "pipeline/cold_calibration.hpp"
@@ -43,12 +45,28 @@ SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loade
 
 }  // namespace
 
-bool is_measured_in_training(const HeldOutFacts& held_out, const DataConfig& data) {
-  return held_out.known_entries > 0 || (data.item_features.empty() && data.user_features.empty());
+bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train, const DataConfig& data) {
+  if (!held_out.is_there() || (data.item_features.empty() && data.user_features.empty())) return true;
+  // If ids are indices, a cold one has a row too.
+  const HeldOut whole = held_out.of_users(std::vector<RowRange>{{0, train.users().size()}}, false);
+  const auto is_warm_item = [&train](RowIndex item) { return train.items().is_used(item); };
+  for (RowIndex user = 0; user < whole.known.rows; ++user) {
+    if (train.users().is_used(user) && std::ranges::any_of(whole.known.view().row_columns(user), is_warm_item))
+      return true;
+  }
+  return false;
 }
 
-void require_warm_validation(const HeldOutFacts& validation, const Config& config) {
-  if (config.solver.stop_after == 0 || is_measured_in_training(validation, config.data)) return;
+void warn_of_unnamed_entries(const HeldOut& test, const Log& log) {
+  if (test.named_unknown.size() == test.unknown.size()) return;
+  log.warn(
+      fmt::format("{} test interactions count as unknown, because prepared data does not store the ids of cold users "
+                  "and items; pass the test set as a file",
+                  test.unknown.size()));
+}
+
+void require_warm_validation(const SharedHeldOut& validation, const Dataset& train, const Config& config) {
+  if (config.solver.stop_after == 0 || is_measured_in_training(validation, train, config.data)) return;
   throw Error(ErrorCode::kBadInput,
               "the validation set has only cold users or items, which are measured after training; pass a file with "
               "warm ones as data.validation, or turn early stopping off",

@@ -14,10 +14,13 @@ namespace concerto {
 
 /// Whether training can measure something on a held-out set. With features, a set that has only cold users or items is
 /// measured afterwards instead.
-[[nodiscard]] bool is_measured_in_training(const HeldOutFacts& held_out, const DataConfig& data);
+[[nodiscard]] bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train, const DataConfig& data);
 
 /// Throws Error{kBadInput} if early stopping would have no validation set because of that.
-void require_warm_validation(const HeldOutFacts& validation, const Config& config);
+void require_warm_validation(const SharedHeldOut& validation, const Dataset& train, const Config& config);
+
+/// Warns if the ids of a test set's cold interactions were lost when it was prepared.
+void warn_of_unnamed_entries(const HeldOut& test, const Log& log);
 
 /// `model` has the rows and ids of `train`.
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,

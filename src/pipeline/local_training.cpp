@@ -9,6 +9,7 @@
 
 #include "concerto/data/partition.hpp"
 
+#include "pipeline/cold_calibration.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
@@ -35,8 +36,7 @@ void finish_features(Trained& trained, const LoadedData& data, const Config& con
     if (outcome.test) outcome.test = with_cold_entries(*outcome.test, model);
     return;
   }
-  if (data.validation && !outcome.result.final_validation)
-    outcome.result.final_validation = measure(*data.validation).all;
+  if (data.validation) outcome.result.final_validation = measure(*data.validation).all;
   if (!outcome.test) return;
   FeatureMeasures measures = measure(*outcome.test);
   outcome.test = std::move(measures.held_out);
@@ -53,9 +53,9 @@ Trained train_once(const TrainingSetup& setup, const Config& config, TrainOption
   Dataset& train = data.train;
   const TrainingFeatures& features = data.features;
   features.give_to(options);
-  if (data.validation) require_warm_validation(data.validation->facts(), config);
-  const auto measured = [&config](const std::optional<HeldOut>& part) {
-    return part && is_measured_in_training(part->facts(), config.data) ? &*part : nullptr;
+  if (data.validation) require_warm_validation(&*data.validation, train, config);
+  const auto measured = [&](const std::optional<HeldOut>& part) {
+    return part && is_measured_in_training(&*part, train, config.data) ? &*part : nullptr;
   };
   const HeldOut* const test = measured(data.test);
   const HeldOut* const validation = measured(data.validation);
@@ -83,7 +83,9 @@ Trained train_once(const TrainingSetup& setup, const Config& config, TrainOption
   outcome.test = std::move(data.test);
   if (!features.empty()) {
     model.seen = std::make_shared<const SeenItems>(SeenItems{train.all_by_user(), std::move(data.untrained)});
+    if (outcome.test) warn_of_unnamed_entries(*outcome.test, log);
     finish_features(trained, data, config, options, engine);
+    if (!outcome.result.was_stopped) log_share_of_cold_items(model, train, log);
     data.untrained = model.seen->untrained;
     model.seen = nullptr;
   }

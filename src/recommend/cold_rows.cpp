@@ -103,6 +103,7 @@ FeatureTable read_model_features(const Model& model, Side side, const std::files
         fmt::format("{} features", noun_of(side)));
   }
   FeatureFileOptions options{side, side == Side::kUsers ? &model.user_ids : &model.item_ids};
+  options.had_header = map->encoding.has_header;
   options.id_names = {map->encoding.id_column};
   for (const ColumnEncoding& column : map->encoding.columns) options.column_names.push_back(column.name);
   options.column_names.push_back(map->encoding.id_column);

@@ -36,7 +36,8 @@ SoftmaxFoldIn softmax_fold_in(const FactorSource& source, Backend& backend) {
 FactorTable prior_of_user(const Catalog& catalog, FeatureTable table) {
   const std::shared_ptr<const FeatureMap>& map = catalog.model().features_of(Side::kUsers).map;
   if (!map)
-    throw Error(ErrorCode::kBadInput, "the model was trained without user features; pass a history instead",
+    throw Error(ErrorCode::kBadInput,
+                "only a saved model that was trained with user features takes them; pass a history instead",
                 "features");
   if (!table.columns.empty()) match_columns(table, map->encoding, Log());
   FactorTable prior(catalog.shape(1));

@@ -223,7 +223,7 @@ class QueryReader {
       table->columns.emplace_back().add(0, json.dump(-1, ' ', false, Json::error_handler_t::replace));
       return table;
     }
-    table->columns = {{"feature"}, {"value"}};
+    table->columns = {{"(feature)"}, {"(value)"}};  // A model may have a column named "value".
     for (const auto& [name, value] : json.items()) {
       if (value.is_object()) throw unfit("the feature " + shown(name) + " must be a string, a number or a list");
       table->columns[0].add(0, name);

@@ -17,7 +17,9 @@ void run_add(const AddArguments& arguments, Console& console) {
     throw Error(ErrorCode::kBadInput, "there is nothing to add; pass --item-features or --user-features", "add");
   if (!arguments.item_features.empty()) require_data(arguments.item_features, "--item-features");
   if (!arguments.user_features.empty()) require_data(arguments.user_features, "--user-features");
-  const std::string out = arguments.out.empty() ? arguments.model : arguments.out;
+  const std::string out = arguments.out.empty() ? split_reference(arguments.model).directory.string() : arguments.out;
+  if (arguments.tag.empty() && has_versions(out))
+    throw Error(ErrorCode::kBadInput, "the directory contains versions; name the new one with --tag", out);
   require_output_parent(out, "--out");
   require_apart({"--out", out},
                 {{"--item-features", arguments.item_features}, {"--user-features", arguments.user_features}});

@@ -41,6 +41,7 @@ std::uint64_t sum_of_row_digests(const CompressedRows& rows, const LocalRows& nu
 bool shapes_the_state(const std::string& key, const Config& config) {
   if (key == "evaluate.clip") return config.solver.stop_after > 0;  // the best score was measured so
   if (key == "solver.epochs" || key == "solver.refit" || key == "model.warm_start") return false;
+  if (key == "model.calibrate" || key == "model.cold_scale") return false;
   if (key == "model.defaults") return false;  // The keys that it decides are compared themselves.
   return key.starts_with("model.") || key.starts_with("solver.");
 }
@@ -56,7 +57,10 @@ std::vector<std::string> differing_settings(const Snapshot& snapshot, const Conf
   const auto shown = [](const std::string& value) { return value.empty() || value == "null" ? "not set" : value; };
   std::vector<std::string> found;
   for (const auto& [key, both] : values) {
-    if (shown(both.first) == shown(both.second) || !shapes_the_state(key, config)) continue;
+    // A feature file may move or grow, because the map is fitted again.
+    const bool has_other_features =
+        key.ends_with("_features") && (shown(both.first) == shown("")) != (shown(both.second) == shown(""));
+    if (!has_other_features && (shown(both.first) == shown(both.second) || !shapes_the_state(key, config))) continue;
     found.push_back(fmt::format("{} was {} and is now {}", key, shown(both.first), shown(both.second)));
   }
   return found;

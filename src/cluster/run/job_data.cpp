@@ -125,7 +125,9 @@ TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const 
 
 void fill_with_text(const std::filesystem::path& directory, Preparation task, ThreadPool& pool, const Log& log) {
   task.directory = directory / kPreparedName;
-  const bool can_spill = task.data.validation_share == 0.0 && task.rules.half_life_seconds == 0.0;
+  const bool has_features = !task.data.item_features.empty() || !task.data.user_features.empty();
+  const bool needs_names = has_features && (task.data.split || !task.data.test.empty());  // Spilling drops cold ids.
+  const bool can_spill = !needs_names && task.data.validation_share == 0.0 && task.rules.half_life_seconds == 0.0;
   const TextRecord record =
       can_spill && needs_spilling(task) ? prepare_by_spilling(task, pool, log) : prepare_in_one_piece(task, pool, log);
   RecordEncoder encoder;

@@ -18,6 +18,8 @@
 #include "train/softmax/schedule.hpp"
 #include "train/softmax/sweep.hpp"
 #include "train/start.hpp"
+#include "train/sums/packed_gram.hpp"
+#include "train/sums/summed_solve.hpp"
 
 namespace concerto {
 namespace {
@@ -89,13 +91,14 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
 class UpdatedSide {
  public:
   UpdatedSide(Backend& backend, const Objective& objective, Side side, const RowLengths& lengths, TouchedRows touched,
-              FactorTable& factors)
+              FactorTable& factors, RowIndex cold_rows)
       : backend_(backend),
         objective_(objective),
         side_(side),
         lengths_(lengths),
         touched_(std::move(touched)),
         factors_(factors),
+        counted_rows_(factors.rows() - cold_rows),
         gathered_({touched_.entries.rows, factors.rank(), factors.shape().biases}),
         whole_(backend.create_table(factors.shape())),
         target_(backend.create_table(gathered_.shape())),
@@ -181,7 +184,7 @@ class UpdatedSide {
              const Buffer* other_ratings = nullptr) {
     if (rows.size() == 0) return;
     const bool is_direct = is_exact && factors_.rank() <= kMaxCholeskyRank;
-    backend_.solve_rows({.ratings = other_ratings != nullptr ? other_ratings : ratings_.get(),
+    const SolveStep step{.ratings = other_ratings != nullptr ? other_ratings : ratings_.get(),
                          .fixed = fixed.whole_.get(),
                          .gram = gram,
                          .target = target_.get(),
@@ -189,7 +192,11 @@ class UpdatedSide {
                          .objective = objective_,
                          .inner = is_direct ? InnerSolver::kCholesky : InnerSolver::kCg,
                          .cg_steps = is_exact ? 64 : kUpdateCgSteps,
-                         .is_of_half_sweep = false});
+                         .is_of_half_sweep = false};
+    const RowRange all{0, fixed.factors_.rows()};
+    if (gram == nullptr || fixed.counted_rows_ == all.end) return backend_.solve_rows(step);
+    solve_from_sums(backend_, step, touched_.entries.view(), factors_.rank(),
+                    PackedGram(backend_, fixed.factors_.shape(), {&all, 1}).of(*fixed.whole_), fixed.counted_rows_);
   }
 
   [[nodiscard]] std::unique_ptr<Buffer> draw(const UpdatedSide& fixed, std::uint32_t negatives = kUpdateNegatives) {
@@ -228,12 +235,18 @@ class UpdatedSide {
   RowLengths lengths_;
   TouchedRows touched_;
   FactorTable& factors_;
+  RowIndex counted_rows_;  ///< those that the penalty of the other side counts
   FactorTable gathered_;
   std::unique_ptr<Buffer> whole_;
   std::unique_ptr<Buffer> target_;
   std::unique_ptr<Buffer> ratings_;
   std::uint64_t draws_ = 0;
 };
+
+RowIndex appended_cold_rows(const Model& old, Side side) {
+  const SideFeatures& features = old.features_of(side);
+  return features.map ? (side == Side::kUsers ? old.users : old.items).rows() - features.trained_rows : 0;
+}
 
 /// Cold rows are zero, so that they stay out of Gram matrices.
 FactorTable warm_rows_of(const Model& old, Side side, RowIndex rows) {
@@ -251,9 +264,9 @@ std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatri
   if (data.added.entries() == 0) return {};
   const std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   UpdatedSide users(*backend, model.objective, Side::kUsers, data.all, touched_rows(old, data, Side::kUsers),
-                    model.users);
+                    model.users, appended_cold_rows(old, Side::kUsers));
   UpdatedSide items(*backend, model.objective, Side::kItems, data.item_lengths, touched_rows(old, data, Side::kItems),
-                    model.items);
+                    model.items, appended_cold_rows(old, Side::kItems));
   users.start(items);
   items.start(users);
   items.sweep(users);

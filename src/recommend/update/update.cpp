@@ -140,14 +140,19 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
   ids.set_used({ids.size(), offsets});
 }
 
-/// Rows with new interactions are no longer cold. The others get back their factors, which were set to zero.
+/// Rows with enough interactions are no longer cold. The others get back their factors, which were set to zero. The
+/// first few interactions of an item say less than its features, and would give it very short factors.
 void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model) {
   SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
   const FactorTable& before = side == Side::kUsers ? old.users : old.items;
   FactorTable& after = side == Side::kUsers ? model.users : model.items;
+  const EntryIndex enough = side == Side::kItems ? 5 : 1;
+  const auto has_warmed = [&](RowIndex row) {  // A row that occurs only in the earlier interactions was not computed.
+    return lengths.count(row) >= enough &&
+           std::ranges::any_of(after.row(row), [](float value) { return value != 0.0F; });
+  };
   const RowIndex warmed =
-      after.rows() - before.rows() +
-      static_cast<RowIndex>(std::erase_if(features.cold_rows, [&](RowIndex row) { return lengths.count(row) > 0; }));
+      after.rows() - before.rows() + static_cast<RowIndex>(std::erase_if(features.cold_rows, has_warmed));
   features.trained_rows = std::min(features.trained_rows + warmed, after.rows());
   for (const RowIndex row : features.cold_rows) after.copy_rows(before, {row, row + 1}, row);
 }

@@ -255,6 +255,7 @@ bool is_same_directory(const fs::path& one, const fs::path& other) {
 struct SharedPart {
   SharedHeldOut held_out;
   std::uint64_t digest = 0;
+  std::vector<NamedEntry> named_unknown = {};
 };
 
 /// With features, users and items that training does not know are expected.
@@ -272,7 +273,8 @@ SharedPart open_part(const fs::path& file, std::uint64_t train_digest, const Dat
                                   held_out_rules(data, rules, FileFormat::kAuto, log), PreparedPart::kTest, pool);
     log_held_out_match(file, part, log);
     const std::uint64_t digest = digest_of(part.known.view());
-    return {SharedHeldOut(std::move(part)), digest};
+    std::vector<NamedEntry> named = std::move(part.named_unknown);
+    return {SharedHeldOut(std::move(part)), digest, std::move(named)};
   }
   Dataset::Opened opened = Dataset::open(file, pool);
   if (opened.digest != train_digest) require_same_ids(opened.dataset, train.users(), train.items(), file);
@@ -495,6 +497,7 @@ SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, c
   const auto share_part = [&](const char* key, const std::string& file) {
     const SharedPart part = open_part(file, opened.digest, shared.train, data, rules, pool, log);
     shared.parts.push_back(held_out_part(key, part.digest, part.held_out.facts().entries()));
+    if (file == data.test) shared.named_test = part.named_unknown;
     return part.held_out;
   };
   if (!data.test.empty()) shared.test = share_part("data.test", data.test);

@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/pages.hpp"
 
+#include "data/features/cells.hpp"
 #include "data/text/text_fields.hpp"
 #include "setup/paths.hpp"
 
@@ -51,7 +52,9 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
     const std::string remedy =
         table.matrix
             ? "list the ids of the rows in " + std::filesystem::path(path).replace_extension(".ids.txt").string()
-            : fmt::format(R"(if the ids are in another column, set data.{}_feature_roles = ["NAME=id"])", noun);
+            : fmt::format(
+                  R"(check that both files write the ids alike, or if they are in another column, set data.{}_feature_roles = ["NAME=id"])",
+                  noun);
     throw Error(ErrorCode::kBadInput,
                 fmt::format("none of the ids, such as {}, is among the training data's {}s, such as {}; {}",
                             data::quote(table.ids[0]), noun, data::quote(ids.text(ids.used_rows().front())), remedy),
@@ -59,14 +62,17 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   }
   // An intercept would give every item without known features the direction of the most popular ones.
   loaded.encoding = learn_encoding(table, is_trained, options.roles, of_users || config.model.objective == "explicit");
+  warn_of_unread_numbers(table, loaded.encoding, log);
   loaded.cold.features = encode_rows(table, loaded.encoding, cold);
   RowFeatures features{encode_rows(table, loaded.encoding, trained), {}};
   table = {};
   release_freed_memory();
   features.by_feature = transpose(features.by_row.view(), pool);
   loaded.trained = std::make_shared<const RowFeatures>(std::move(features));
+  const std::string& id_column = loaded.encoding.id_column;
+  const std::string columns = (id_column.empty() ? "" : quoted_name(id_column) + " (id), ") + describe(loaded.encoding);
   log.info(fmt::format("features of {} of the {} {}s, and of {} cold {}s: {}", matched, ids.used(), noun, cold.size(),
-                       noun, describe(loaded.encoding)));
+                       noun, columns));
   if (2 * matched < ids.used())
     log.warn(fmt::format("{}: most {}s of the training data are missing; check that both files write their ids alike",
                          path, noun));
@@ -102,7 +108,13 @@ std::uint64_t TrainingFeatures::digest(Side side) const {
 TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool, const Log& log) {
   TrainingFeatures features;
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if ((side == Side::kUsers ? config.data.user_features : config.data.item_features).empty()) continue;
+    const char* const noun = side == Side::kUsers ? "user" : "item";
+    if ((side == Side::kUsers ? config.data.user_features : config.data.item_features).empty()) {
+      if (config.data.split && config.data.split->by == fmt::format("new_{}s", noun))
+        log.warn(
+            fmt::format("the model cannot know the held-out {0}s without their features; set data.{0}_features", noun));
+      continue;
+    }
     features.sides[static_cast<std::size_t>(side)] = load_side(config, side, train, pool, log);
   }
   return features;

@@ -75,9 +75,15 @@ class JobFeaturesTest(ElasticJobsTest):
         loss = self.final()["loss"]
         snapshots = ("output.snapshots=snaps", "output.snapshot_every=4")
         self.train(2, *snapshots, *PARTITIONED, "solver.epochs=8")
+        self.assertIn("data.item_features was", self.train(0, *snapshots, "data.item_features=", "--resume", status=2))
         self.train(3, *snapshots, *PARTITIONED, "solver.epochs=20", "--resume")
         self.assertAlmostEqual(self.final()["loss"] / loss, 1, delta=0.005)
         self.check_cold_rows()
+
+    def test_prepared_training_data_keeps_the_cold_ids_of_a_test_file(self):
+        self.call(PROGRAM, "prepare", "train.csv", "--objective", "implicit", "--out", "prepared")
+        self.train(2, "data.train=prepared")
+        self.assertEqual(self.final()["parts"]["cold_items"]["interactions"], 1200)
 
     def test_conditions_compare_models_with_their_cold_rows(self):
         condition = 'output.publish_if=["recall@10 >= 0.9 * previous"]'

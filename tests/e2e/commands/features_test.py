@@ -1,6 +1,7 @@
 """Side features in the commands of one process, and in the server."""
 import json
 import random
+import re
 import struct
 import unittest
 
@@ -67,6 +68,12 @@ class FeaturesTest(ProgramTest):
         self.write("new.csv", "".join([header, *rows[WARM:]]))
         self.write("warm.txt", "".join(f"i{item}\n" for item in range(WARM)))
         self.write("history.csv", "user,item\nnew,i5\nnew,i17\n")
+        self.train(*IMPLICIT, "--item-features", "items.csv", out="all")
+        self.train(*IMPLICIT, "--item-features", "old.csv")
+        for model in ("m", "all"):
+            self.run_well("update", model, "history.csv", "--history", "train.csv", "--out", model)
+        scores = [dict(self.lists("new", "--top", ITEMS, model=model))["i29"] for model in ("m", "all")]
+        self.assertAlmostEqual(float(scores[0]), float(scores[1]), places=4)
         for loss in ("squared", "softmax"):
             def answers(model):
                 return (self.lists("u1,u2", "--items-file", "warm.txt", model=model),
@@ -95,10 +102,13 @@ class FeaturesTest(ProgramTest):
         self.assertFalse(seen & {item for item, _ in self.lists("u1", "--top", 50)})
         self.assertNotIn("fresh", self.run_well("recommend", "m@a", "--users", "u1", "--top", 1000))
 
-    def test_a_cold_item_becomes_warm_by_an_update(self):
+    def test_a_cold_item_becomes_warm_with_five_interactions(self):
         self.train(*IMPLICIT, *FEATURES, "--set", "output.keep_seen=true")
-        self.write("today.csv", "user,item\nu0,i599\nu0,unlisted\nu1259,i3\n")
+        self.write("today.csv", "user,item\nu2,i482\nu0,unlisted\nu1259,i3\n" +
+                   "".join(f"u{GROUPS * k},i588\n" for k in range(5)))
+        before = dict(self.lists("u14", "--top", ITEMS))
         self.run_well("update", "m", "today.csv", "--out", "m")
+        self.assertEqual(dict(self.lists("u14", "--top", ITEMS))["i482"], before["i482"])
         described = self.run_well("inspect", "m")
         self.assertRegex(described, rf"cold items +{ITEMS - WARM - 1}\n")
         self.assertRegex(described, r"cold users +59\n")
@@ -142,7 +152,7 @@ class FeaturesTest(ProgramTest):
 
             def groups(server=server, **body):
                 return {group_of(one["item"]) for one in server.answer("/recommend", body)["items"]}
-            self.assertEqual(groups(features={"city": "c4", "age": 30, "unknown": 1}), {4})
+            self.assertEqual(groups(features={"city": "C4", "age": 30, "value": 1}), {4})
             self.assertEqual(groups(history=["i5"]), {5})
             alone, both = (server.answer("/score", {"history": ["i5"], "items": ["i4", "i17", "i9"], **more})["items"]
                            for more in ({}, {"features": {"city": "c4"}}))
@@ -162,6 +172,28 @@ class FeaturesTest(ProgramTest):
         self.assertIn('"genre"', self.error(*train, "items.csv", "--set", "data.item_feature_roles=gnere=list"))
         self.assertIn("only cold", self.error(*train, "items.csv", "--set", "data.validation=cold.csv", "--set",
                                               "solver.stop_after=2"))
+
+    def test_indices_without_interactions_are_cold(self):
+        for name in ("train.csv", "items.csv"):
+            self.write(name, re.sub(r"\b[ui](?=\d)", "", (self.scratch / name).read_text()))
+        arguments = (*IMPLICIT, "--item-features", "items.csv", "--split", 0.04, "--split-by", "new_items")
+        self.assertGreater(self.train(*arguments)["parts"]["cold_items"]["metrics"]["ndcg@20"], 0.4)
+        self.assertIn("only cold", self.error("train", *arguments, "--out", "m", "--set", "data.validation=0.03", "--set",
+                                              "solver.stop_after=2"))
+
+    def test_add_reads_a_file_without_a_header_as_training_did(self):
+        self.write("bare.csv", "".join(f"i{item},g{item % GROUPS},i{item // 9}\n" for item in range(WARM)))
+        self.train(*IMPLICIT, "--item-features", "bare.csv")
+        self.write("new.csv", "first,ga,i3\nsecond,gb,i4\n")
+        self.assertIn("added 2 items", self.call("add", "m", "--item-features", "new.csv").stderr)
+
+    def test_a_history_with_cold_users_leaves_their_factors(self):
+        self.train(*IMPLICIT, *FEATURES)
+        before = self.lists("u1203")
+        self.write("all.csv", (self.scratch / "train.csv").read_text() + "u1203,i0\n")
+        self.write("today.csv", "user,item\nu0,i1\n")
+        self.run_well("update", "m", "today.csv", "--history", "all.csv", "--out", "m")
+        self.assertEqual(self.lists("u1203")[0], before[0])
 
     def test_a_damaged_map_is_detected(self):
         self.train(*IMPLICIT, *FEATURES)

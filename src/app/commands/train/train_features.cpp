@@ -6,6 +6,7 @@
 
 #include <fmt/format.h>
 
+#include "pipeline/cold_calibration.hpp"
 #include "pipeline/trained_model.hpp"
 
 namespace concerto {
@@ -20,11 +21,10 @@ void load_job_features(TrainRun& run, SharedData& data, const Log& log) {
         {side == Side::kUsers ? "data.user_features" : "data.item_features", data.features.digest(side),
          fmt::format("{} values of {} features", loaded->trained->by_row.columns.size(), loaded->encoding.features())});
   }
-  if (data.validation.is_there()) require_warm_validation(data.validation.facts(), config);
-  if (!is_measured_in_training(data.test.facts(), config.data)) std::swap(data.test, data.cold_test);
-  if (!is_measured_in_training(data.validation.facts(), config.data)) {
-    if (data.validation.is_there())
-      log.warn("the validation set is not measured, because it has only cold users or items; use it as the test set");
+  require_warm_validation(data.validation, data.train, config);
+  if (!is_measured_in_training(data.test, data.train, config.data)) std::swap(data.test, data.cold_test);
+  if (!is_measured_in_training(data.validation, data.train, config.data)) {
+    log.warn("the validation set is not measured, because it has only cold users or items; use it as the test set");
     data.validation = {};
   }
 }
@@ -34,6 +34,7 @@ ModelWithFeatures::ModelWithFeatures(const Model& trained, const RowReader& all_
     : data_(data), run_(run), reader_(std::make_shared<RowReader>(all_users)), model_(trained) {
   if (all_users) model_.read_users = [reader = reader_](RowRange rows) { return (*reader)(rows); };
   add_features(model_, data.features, data.train, run.options, run.config.model, run.engine.pool());
+  log_share_of_cold_items(model_, data.train, run.console.log);
 }
 
 void ModelWithFeatures::measure(TrainResult& result) {
@@ -41,6 +42,7 @@ void ModelWithFeatures::measure(TrainResult& result) {
   if (!test.is_there()) return;
   HeldOut whole = test.of_users(std::vector<RowRange>{{0, data_.train.lengths(Side::kUsers).rows}}, true);
   whole.named_unknown = data_.named_test;
+  warn_of_unnamed_entries(whole, run_.console.log);
   whole.unknown_users = test.facts().unknown_users;
   if (result.was_stopped) {  // Nobody is kept waiting for metrics.
     test_ = {with_cold_entries(whole, model_), result.final_test};
