@@ -17,6 +17,7 @@ namespace {
 
 constexpr std::uint32_t kRidgeStepsOfSweep = 2;
 constexpr std::uint32_t kRidgeStepsToCatchUp = 20;
+constexpr std::uint64_t kLargePriorBytes = std::uint64_t{64} << 20U;
 
 }  // namespace
 
@@ -54,6 +55,7 @@ void RowPriors::begin_sweep() {
   packed_gram_.clear();
   if (run_.epoch <= 1 && !run_.starts_warm && !run_.options.is_warm) return;  // The rows are still random.
   predicted_.clear();
+  if (FactorTable::bytes(priors_.shape()) > kLargePriorBytes) priors_ = {};  // The fit needs about as much.
   const std::uint32_t steps = is_fitted_ || run_.epoch == 2 ? kRidgeStepsOfSweep : kRidgeStepsToCatchUp;
   if (side_ == Side::kItems || !run_.are_users_apart) {
     ridge_.fit(run_.table(side_).store.factors(), steps);

@@ -79,7 +79,10 @@ class ColumnSurvey {
     };
     for (const Text& one : texts_) {
       if (!separator) add(one.text);
-      if (separator) std::ranges::for_each(splitter_.split(one.text, *separator), add);
+      if (!separator) continue;
+      const data::Fields& elements = splitter_.split(one.text, *separator);
+      for (const std::string_view element : elements) all.prefetch(element);
+      std::ranges::for_each(elements, add);
     }
     return all;
   }
@@ -172,7 +175,9 @@ class TextEncoder {
     } else if (is_one_token) {
       (void)add_token(text);
     } else if (encoding_.role == FeatureRole::kList || !add_token(text)) {
-      for (const std::string_view element : splitter_.split(text, encoding_.separator)) (void)add_token(element);
+      const data::Fields& elements = splitter_.split(text, encoding_.separator);
+      for (const std::string_view element : elements) encoding_.tokens.prefetch(element);
+      for (const std::string_view element : elements) (void)add_token(element);
     }
     matrix_.offsets.push_back(matrix_.columns.size());
     ++matrix_.rows;

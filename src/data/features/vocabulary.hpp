@@ -1,4 +1,4 @@
-// Distinct texts, numbered in the order in which they were added. A text takes about 20 bytes besides its own.
+// Distinct texts, numbered in the order in which they were added. A text takes about 50 bytes besides its own.
 #pragma once
 
 #include <cstdint>
@@ -18,34 +18,60 @@ class Vocabulary {
   }
 
   [[nodiscard]] std::optional<std::uint32_t> find(std::string_view text) const noexcept {
-    const std::uint32_t found = slots_[slot_of(text)];
+    const std::uint32_t found = slots_[slot_of(text)].number;
     return found == 0 ? std::nullopt : std::optional(found - 1);
   }
+
+  /// Makes a later lookup of this text faster.
+  void prefetch(std::string_view text) const noexcept { __builtin_prefetch(&slots_[first_slot(key_of(text))]); }
 
   /// Returns the number of the text, which may have been added before.
   std::uint32_t add(std::string_view text) {
     if (const std::optional<std::uint32_t> known = find(text)) return *known;
     if (2 * begins_.size() > slots_.size()) {
-      slots_.assign(2 * slots_.size(), 0);
-      for (std::uint32_t number = 0; number < size(); ++number) slots_[slot_of((*this)[number])] = number + 1;
+      slots_.assign(2 * slots_.size(), {});
+      for (std::uint32_t number = 0; number < size(); ++number)
+        slots_[slot_of((*this)[number])] = {key_of((*this)[number]), number + 1};
     }
-    slots_[slot_of(text)] = size() + 1;
+    slots_[slot_of(text)] = {key_of(text), size() + 1};
     letters_ += text;
     begins_.push_back(letters_.size());
     return size() - 1;
   }
 
  private:
+  struct Slot {
+    std::uint64_t key = 0;
+    std::uint32_t number = 0;  ///< plus 1, or 0 if the slot is free
+  };
+  static constexpr std::size_t kLongestInKey = 7;
+
+  /// A short text is its own key, so that looking it up reads only its slot. A longer one has its hash.
+  [[nodiscard]] static std::uint64_t key_of(std::string_view text) noexcept {
+    if (text.size() > kLongestInKey) return std::hash<std::string_view>()(text) | (std::uint64_t{1} << 63U);
+    std::uint64_t key = text.size();
+    for (const char letter : text) key = (key << 8U) | static_cast<unsigned char>(letter);
+    return key;
+  }
+
+  [[nodiscard]] std::size_t first_slot(std::uint64_t key) const noexcept {
+    constexpr std::uint64_t kGoldenRatio = 0x9E3779B97F4A7C15;
+    return (((key ^ (key >> 29U)) * kGoldenRatio) >> 32U) & (slots_.size() - 1);
+  }
+
   /// The slot that has the text, or the free one where it belongs.
   [[nodiscard]] std::size_t slot_of(std::string_view text) const noexcept {
-    std::size_t slot = std::hash<std::string_view>()(text) & (slots_.size() - 1);
-    while (slots_[slot] != 0 && (*this)[slots_[slot] - 1] != text) slot = (slot + 1) & (slots_.size() - 1);
-    return slot;
+    const std::uint64_t key = key_of(text);
+    for (std::size_t at = first_slot(key);; at = (at + 1) & (slots_.size() - 1)) {
+      const Slot& slot = slots_[at];
+      if (slot.number == 0 || (slot.key == key && (text.size() <= kLongestInKey || (*this)[slot.number - 1] == text)))
+        return at;
+    }
   }
 
   std::string letters_;
   std::vector<std::uint64_t> begins_{0};
-  std::vector<std::uint32_t> slots_{0, 0};  ///< a number plus 1, or 0 if free
+  std::vector<Slot> slots_{Slot{}, Slot{}};
 };
 
 }  // namespace concerto

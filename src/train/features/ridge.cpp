@@ -2,6 +2,7 @@
 #include "train/features/ridge.hpp"
 
 #include <algorithm>
+#include <cstring>
 #include <numeric>
 #include <utility>
 
@@ -29,6 +30,27 @@ void write_slice(const Slice& values, FactorTable& table, RowIndex row, std::siz
   std::copy_n(values.at.begin(), std::min(kSliceWidth, table.rank() - first), table.row(row).data() + first);
   if (table.shape().biases && table.rank() / kSliceWidth == slice)
     table.biases()[row] = values.at[table.rank() - first];
+}
+
+/// The compiler does not vectorize this loop by itself.
+Slice row_product(const CompressedRows& matrix, RowIndex row, const Slice* vectors) {
+  using Four = float __attribute__((vector_size(16)));
+  constexpr EntryIndex kAhead = 24;
+  const EntryIndex last = matrix.columns.size() - 1;
+  std::array<Four, kSliceWidth / 4> sums{};
+  for (EntryIndex e = matrix.offsets[row]; e < matrix.offsets[row + 1]; ++e) {
+    __builtin_prefetch(&vectors[matrix.columns[std::min(e + kAhead, last)]]);
+    const float* const vector = vectors[matrix.columns[e]].at.data();
+#pragma GCC unroll 4
+    for (std::size_t k = 0; k < sums.size(); ++k) {
+      Four four;
+      std::memcpy(&four, vector + 4 * k, sizeof four);
+      sums[k] += matrix.values[e] * four;
+    }
+  }
+  Slice product;
+  std::memcpy(product.at.data(), sums.data(), sizeof sums);
+  return product;
 }
 
 Slice ratios(const std::array<double, kSliceWidth>& above, const std::array<double, kSliceWidth>& below) {
@@ -78,21 +100,11 @@ Ridge::Sums Ridge::sum_over(RowRange rows, std::size_t grain, const Visit& visit
 
 template <class Visit>
 Ridge::Sums Ridge::multiply(const CompressedRows& matrix, RowRange rows, const Slices& vectors, const Visit& visit) {
-  constexpr EntryIndex kAhead = 24;
   constexpr EntryIndex kEntriesOfTask = 16'384;
   const EntryIndex entries = matrix.entries();
   const std::size_t grain = std::clamp<EntryIndex>(kEntriesOfTask * matrix.rows / (entries + 1), 1, kRidgeGrain);
-  const Sums total = sum_over(rows, grain, [&](RowIndex row, Slice& sums) {
-    Slice product;
-    for (EntryIndex e = matrix.offsets[row]; e < matrix.offsets[row + 1]; ++e) {
-      __builtin_prefetch(&vectors[matrix.columns[std::min(e + kAhead, entries - 1)]]);
-      const Slice& vector = vectors[matrix.columns[e]];
-      const float value = matrix.values[e];
-#pragma GCC unroll 16
-      for (std::size_t c = 0; c < kWidth; ++c) product.at[c] += value * vector.at[c];
-    }
-    visit(row, product, sums);
-  });
+  const Sums total = sum_over(
+      rows, grain, [&](RowIndex row, Slice& sums) { visit(row, row_product(matrix, row, vectors.data()), sums); });
   if (on_pass_) on_pass_();
   return total;
 }
