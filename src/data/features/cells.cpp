@@ -13,7 +13,8 @@ namespace concerto {
 namespace {
 
 std::string_view without_unit(std::string_view cell) {
-  for (const std::string_view sign : {"$", "€", "£", "¥", "₹", "%", "USD", "EUR", "GBP", "CHF", " ", "\u00a0"}) {
+  for (const std::string_view sign :
+       {"$", "\u20ac", "\u00a3", "\u00a5", "\u20b9", "%", "USD", "EUR", "GBP", "CHF", " ", "\u00a0"}) {
     if (cell.starts_with(sign)) cell.remove_prefix(sign.size());
     if (cell.ends_with(sign)) cell.remove_suffix(sign.size());
   }

@@ -97,7 +97,7 @@ TEST_F(FeatureEncodingTest, EveryWayOfWritingATableGivesTheSameFeatures) {
 }
 
 TEST_F(FeatureEncodingTest, PricesAndDatesAreNumbers) {
-  for (const char* price : {"1299.5", "$1,299.50", "1.299,50 €", "EUR 1 299,5", "1299,5%", "1'299.50"})
+  for (const char* price : {"1299.5", "$1,299.50", "1.299,50 \u20ac", "EUR 1 299,5", "1299,5%", "1'299.50"})
     EXPECT_EQ(number_in_cell(price), 1299.5F) << price;
   EXPECT_EQ(number_in_cell("1,234,567"), 1234567.0F);
   EXPECT_EQ(number_in_cell("1970-01-11"), 10.0F);
