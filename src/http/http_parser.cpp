@@ -161,7 +161,8 @@ HttpParser::Step HttpParser::next() {
     auto& parser = *state.parser;
     const bool had_header = parser.is_header_done();
     // At least the last chunk is still to come, and Beast 1.74 fails an assertion if it gets only a part of it.
-    if (had_header && parser.chunked() && state.unread.size() < kLastChunk.size()) break;
+    if (had_header && parser.chunked() && state.unread.starts_with('0') && state.unread.size() < kLastChunk.size())
+      break;
     boost::beast::error_code error;
     const std::size_t taken = parser.put(boost::asio::buffer(state.unread), error);
     state.unread.erase(0, taken);
