@@ -7,9 +7,8 @@ from pathlib import Path
 import numpy as np
 import pandas as pd
 import polars as pl
-from scipy import sparse
-
 from concerto_mf import Factorization
+from scipy import sparse
 
 GROUPS, WARM, ITEMS = 6, 120, 150
 DRAW = np.random.default_rng(3)
@@ -36,7 +35,8 @@ class FeaturesTest(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             frame.to_csv(Path(folder, "items.csv"))
             pl.DataFrame({"item": IDS, "vector": (ONE_HOT + 0.5).tolist()}).write_parquet(Path(folder, "items.parquet"))
-            forms = {"pandas": frame, "index": frame.set_index("item"), "shuffled": frame.sample(frac=1, random_state=1),
+            forms = {"pandas": frame, "index": frame.set_index("item"),
+                     "shuffled": frame.sample(frac=1, random_state=1),
                      "series": frame["genre"], "polars": pl.DataFrame(TABLE), "dense": ONE_HOT,
                      "floats": pd.DataFrame(ONE_HOT), "sparse": sparse.csc_array(ONE_HOT),
                      "ids": (IDS[::-1], ONE_HOT[::-1]), "tags": {k: [f"g{k % GROUPS}", "any"] for k in IDS},

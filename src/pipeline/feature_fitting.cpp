@@ -94,8 +94,11 @@ HeldOut with_cold_entries(const HeldOut& held_out, const Model& model) {
     const RowIndex user = model.user_ids.find(entry.user).value_or(kNoRow);
     const RowIndex item = model.item_ids.find(entry.item).value_or(kNoRow);
     if (user == kNoRow) strangers.insert(entry.user);
-    user == kNoRow || item == kNoRow ? all.unknown.push_back({user, item, entry.value})
-                                     : entries.push_back({user, item, entry.value});
+    if (user == kNoRow || item == kNoRow) {
+      all.unknown.push_back({user, item, entry.value});
+    } else {
+      entries.emplace_back(user, item, entry.value);
+    }
   }
   all.unknown_users = has_names ? strangers.size() : held_out.unknown_users;
   for (RowIndex user = 0; user < known.rows; ++user) {

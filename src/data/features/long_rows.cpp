@@ -51,6 +51,7 @@ void weigh_long_rows(FeatureTable& table) {
   FeatureColumn& features = table.columns[0];
   const FeatureColumn& values = table.columns[1];
   std::vector<std::optional<float>> numbers;
+  numbers.reserve(values.texts.size());
   for (std::uint32_t k = 0; k < values.texts.size(); ++k)
     numbers.push_back(is_missing_feature(values.texts[k]) ? 0.0F : number_in_cell(values.texts[k]));
   features.weights.reserve(values.cells.size());

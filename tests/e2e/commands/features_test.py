@@ -48,8 +48,9 @@ class FeaturesTest(ProgramTest):
 
     def test_conjugate_gradient_and_the_exact_solver_minimize_one_loss(self):
         for data in (IMPLICIT, ("ratings.csv", "--factors", 16)):
-            losses = [self.train(*data, *FEATURES, "--epochs", 8, "--set", "solver.kind=als", "--set", "solver.cg_steps=20",
-                                 "--set", f"solver.inner={inner}")["loss"] for inner in ("cg", "cholesky")]
+            losses = [self.train(*data, *FEATURES, "--epochs", 8, "--set", "solver.kind=als", "--set",
+                                 "solver.cg_steps=20", "--set", f"solver.inner={inner}")["loss"]
+                      for inner in ("cg", "cholesky")]
             self.assertAlmostEqual(losses[0] / losses[1], 1, delta=1e-3)
             curve = [epoch["loss"] for epoch in json.loads((self.scratch / "report.json").read_text())["epochs"]]
             self.assertEqual(curve, sorted(curve, reverse=True))
@@ -126,8 +127,8 @@ class FeaturesTest(ProgramTest):
     def test_the_summary_says_if_features_do_not_help(self):
         draw = random.Random(1)
         self.write("noise.csv", "item,color\n" + "".join(f"i{item},c{draw.randrange(40)}\n" for item in range(ITEMS)))
-        self.assertIn("the features do not help the cold items",
-                      self.run_well("train", *IMPLICIT, "--item-features", "noise.csv", "--test", "cold.csv", "--out", "m"))
+        out = self.run_well("train", *IMPLICIT, "--item-features", "noise.csv", "--test", "cold.csv", "--out", "m")
+        self.assertIn("the features do not help the cold items", out)
 
     def test_matrices_are_features(self):
         header = f"{{'descr': '<f4', 'fortran_order': False, 'shape': ({ITEMS}, {GROUPS}), }}".ljust(117) + "\n"
@@ -178,8 +179,8 @@ class FeaturesTest(ProgramTest):
             self.write(name, re.sub(r"\b[ui](?=\d)", "", (self.scratch / name).read_text()))
         arguments = (*IMPLICIT, "--item-features", "items.csv", "--split", 0.04, "--split-by", "new_items")
         self.assertGreater(self.train(*arguments)["parts"]["cold_items"]["metrics"]["ndcg@20"], 0.4)
-        self.assertIn("only cold", self.error("train", *arguments, "--out", "m", "--set", "data.validation=0.03", "--set",
-                                              "solver.stop_after=2"))
+        self.assertIn("only cold", self.error("train", *arguments, "--out", "m", "--set", "data.validation=0.03",
+                                              "--set", "solver.stop_after=2"))
 
     def test_add_reads_a_file_without_a_header_as_training_did(self):
         self.write("bare.csv", "".join(f"i{item},g{item % GROUPS},i{item // 9}\n" for item in range(WARM)))

@@ -38,7 +38,7 @@ TEST(ConfigKeys, AreDistinctAndExplained) {
     EXPECT_FALSE(one.help.empty()) << one.name;
     EXPECT_EQ(one.help.find('\n'), std::string::npos) << one.name;
   }
-  EXPECT_EQ(names.size(), 128U);
+  EXPECT_EQ(names.size(), 136U);
 }
 
 TEST(ConfigKeys, DefaultsShownAreThoseOfADefaultConfig) {
@@ -83,9 +83,11 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       config_to_json(config),
       R"({"data": {"train": "in.txt", "test": null, "validation": null, "format": "auto", "separator": null, )"
       R"("header": "auto", "encoding": null, "missing": "error", "duplicates": "last", )"
-      R"("min_value": null, "max_value": null, "outliers": "cap", "min_count": 1, "ids": "auto", "users": 0, "items": 0, "split": null, )"
+      R"("min_value": null, "max_value": null, "outliers": "cap", "min_count": 1, "ids": "auto", "users": 0, "items": 0, )"
+      R"("item_features": null, "user_features": null, "item_feature_roles": null, "user_feature_roles": null, "split": null, )"
       R"("columns": null}, )"
-      R"("model": {"objective": "explicit", "loss": "squared", "rank": 64, "defaults": "fixed", "biases": false, "bias_regularization": null, )"
+      R"("model": {"objective": "explicit", "loss": "squared", "rank": 64, "defaults": "fixed", )"
+      R"("feature_regularization": 2.0, "feature_strength": 0.5, "calibrate": true, "cold_scale": 1.0, "biases": false, "bias_regularization": null, )"
       R"("regularization": 0.07, "regularization_exponent": 1.0, "values": "ignore", "unobserved_weight": null, )"
       R"("alpha": null, "confidence": "one_plus", "temperature": null, "balance": null, "popularity": 0.6, )"
       R"("nonnegative": false, "center": true, "seed": 1, "init_stddev": 0.1, )"

@@ -29,9 +29,8 @@ void load_job_features(TrainRun& run, SharedData& data, const Log& log) {
   }
 }
 
-ModelWithFeatures::ModelWithFeatures(const Model& trained, const RowReader& all_users, const SharedData& data,
-                                     TrainRun& run)
-    : data_(data), run_(run), reader_(std::make_shared<RowReader>(all_users)), model_(trained) {
+ModelWithFeatures::ModelWithFeatures(Model trained, const RowReader& all_users, const SharedData& data, TrainRun& run)
+    : data_(data), run_(run), reader_(std::make_shared<RowReader>(all_users)), model_(std::move(trained)) {
   if (all_users) model_.read_users = [reader = reader_](RowRange rows) { return (*reader)(rows); };
   add_features(model_, data.features, data.train, run.options, run.config.model, run.engine.pool());
   log_share_of_cold_items(model_, data.train, run.console.log);

@@ -17,7 +17,7 @@ void load_job_features(TrainRun& run, SharedData& data, const Log& log);
 class ModelWithFeatures {
  public:
   /// `trained` has its ids. `all_users` reads its users if they are partitioned, and is empty otherwise.
-  ModelWithFeatures(const Model& trained, const RowReader& all_users, const SharedData& data, TrainRun& run);
+  ModelWithFeatures(Model trained, const RowReader& all_users, const SharedData& data, TrainRun& run);
 
   /// Measures the held-out sets again with the cold rows, and puts the metrics into `result`.
   void measure(TrainResult& result);
