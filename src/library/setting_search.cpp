@@ -200,8 +200,7 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   if (data.is_borrowed) shape.entries += data.validation.entries();
   whole_space_ = tune::space_of(config, shape);
   space_.with_cold_scale = whole_space_.with_cold_scale =
-      config.model.objective != "explicit" && config.model.calibrate &&
-      is_measured_in_training(&data.validation, data.train, config.data) &&
+      config.model.objective != "explicit" && is_measured_in_training(&data.validation, data.train, config.data) &&
       has_cold_items(data.validation, data.train.items(), features_);
   // Softmax trials are whole runs, whose scores differ by less than the noise of a small sample.
   if (features_.empty()) keep_some_users(data.validation, config.model.loss == "softmax" ? 40'000 : 10'000);

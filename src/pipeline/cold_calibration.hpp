@@ -2,8 +2,8 @@
 //
 // The map predicts the mean of the items that have the same features, which is shorter than any of them, so cold items
 // would rarely reach a list. Calibration gives them one length, a little above that of the average warm item. Coarse
-// features, such as a few genres, give many items the same direction, and these would fill a list together. The coarser
-// the features are, the less is therefore changed.
+// features, such as a few genres, give many items the same direction, and these would fill a list together. Such
+// items therefore stay closer to their predicted length.
 #pragma once
 
 #include "concerto/base/log.hpp"

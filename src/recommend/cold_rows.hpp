@@ -1,4 +1,5 @@
-// Cold rows: users and items without interactions, whose factors come from their features.
+// Cold rows: users and items whose factors come from their features. They have no interactions, except that an
+// update keeps an item cold until it has several.
 //
 // A cold id gets a new last row, or its unused row if the ids are indices. Cold items stay out of everything that sums
 // or samples over all items, so adding one changes no other score.
@@ -24,14 +25,14 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
 [[nodiscard]] FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path,
                                                const Log& log);
 
-/// Adds the ids of such files, except for those that have interactions. A path may be empty.
+/// Adds the ids of such files, except for the warm ones. A path may be empty.
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
                        const Log& log);
 
 /// The encoded features of a model's items by row, from such a file.
 [[nodiscard]] CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log);
 
-/// Whether a row has interactions.
+/// Whether the factors of a row were computed from interactions.
 [[nodiscard]] bool is_warm(const Model& model, Side side, RowIndex row);
 
 /// The number of items that penalties and samples count.

@@ -56,7 +56,7 @@ struct FeatureMap;
 /// How the features of users or items become factors, and which rows were made in this way.
 struct SideFeatures {
   std::shared_ptr<const FeatureMap> map{};  ///< null: this side has no features
-  std::vector<RowIndex> cold_rows{};        ///< ascending; they have no interactions
+  std::vector<RowIndex> cold_rows{};        ///< ascending; their factors come from the map
   RowIndex trained_rows = 0;                ///< how many rows training had. Cold rows that were appended do not count.
 };
 
