@@ -35,6 +35,10 @@ TEST_P(Subspace, RowsAgree) {
   }
 }
 
+TEST_P(Subspace, ALongRowFitsThePanelOfANarrowLastSlice) {
+  if (!backend().is_slow) compare(awkward_problem(3, 300, 400, objective().values, 6), 136, 128);
+}
+
 TEST_P(Subspace, SingleRowsAndColumnsAgree) {
   for (const auto& [users, items] : {std::pair(1U, 1U), std::pair(1U, 257U), std::pair(257U, 1U), std::pair(2U, 3U)}) {
     compare(awkward_problem(users, items, 300, objective().values, 6), 13, 5);

@@ -111,7 +111,7 @@ HWY_INLINE void start_slice_system(const RowStep& step, const Slice& slice, floa
 HWY_INLINE void add_entries(const RowStep& step, const Slice& slice, const SubspaceRow& row, SubspaceScratch& scratch,
                             std::size_t apart) {
   const bool weighted = !step.uniform_weights();
-  const std::size_t panel_rows = gram_panel_rows(slice.width);
+  const std::size_t panel_rows = scratch.panel_rows;
   float* panel = scratch.panel.data();
   float* left = weighted ? scratch.weighted.data() : panel;
   float* weights = scratch.weights.data();
@@ -133,7 +133,7 @@ HWY_INLINE void add_entries(const RowStep& step, const Slice& slice, const Subsp
 HWY_INLINE void update_scores(const RowStep& step, const Slice& slice, const SubspaceRow& row, const float* change,
                               SubspaceScratch& scratch) {
   HWY_ALIGN float dots[kGroup];
-  const std::size_t panel_rows = gram_panel_rows(slice.width);
+  const std::size_t panel_rows = scratch.panel_rows;
   const float* rows[kGroup];
   const bool one_panel = row.end - row.begin <= panel_rows;
   for (EntryIndex from = row.begin; from < row.end; from += panel_rows) {
@@ -261,7 +261,7 @@ namespace {
 HWY_EXPORT(solve_run_slices);
 
 void allocate(SubspaceScratch& scratch, const RowStep& step, std::size_t width, EntryIndex longest_row) {
-  const std::size_t rows = gram_panel_rows(width);
+  const std::size_t rows = scratch.panel_rows = gram_panel_rows(width);
   scratch.panel.resize(rows * width);
   if (!step.uniform_weights()) scratch.weighted.resize(rows * width);
   scratch.system.resize(width * system_step(width));

@@ -13,6 +13,7 @@ inline constexpr std::size_t kSubspaceRows = 32;
 inline constexpr std::size_t kSubspaceEntries = 65536;
 
 struct SubspaceScratch {
+  std::size_t panel_rows = 0;     ///< for every slice, also a narrower last one
   AlignedVector<float> panel;     ///< gathered slices of rows
   AlignedVector<float> weighted;  ///< the same times their weights
   AlignedVector<float> system;    ///< the slice's matrix, then its factor
