@@ -7,7 +7,12 @@
 #include <array>
 #include <bit>
 #include <cmath>
+#include <cstring>
 #include <numbers>
+
+#ifdef __x86_64__
+#include <immintrin.h>
+#endif
 
 #include "concerto/base/rng.hpp"
 
@@ -62,27 +67,84 @@ constexpr Series kSineSeries = [] {
   return odd_series(kSineSeries, 2.0 * std::numbers::pi * (std::fabs(exactly(word) * 0x1p-32 - 0.5) - 0.25));
 }
 
-[[gnu::always_inline]] inline void draw_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
-                                            std::span<float> values) noexcept {
-  constexpr std::size_t kColumns = 32;
-  constexpr double kDoubt = 1e-12;  // values are below 7, and both ways are within 2e-14 of the truth
+constexpr std::size_t kColumns = 32;
+
+/// The random words of kColumns columns.
+struct ColumnWords {
   std::array<std::uint32_t, kColumns> radii;
   std::array<std::uint32_t, kColumns> angles;
+};
+
+void draw_words(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std::uint32_t first,
+                ColumnWords& words) noexcept {
+  for (std::uint32_t pair = 0; pair < kColumns / 2; ++pair) {
+    const auto block = rng::normal_block(seed, table, row, first / 2 + pair);
+    const std::size_t column = std::size_t{2} * pair;
+    words.radii[column] = block[0];
+    words.angles[column] = block[1];
+    words.radii[column + 1] = block[2];
+    words.angles[column + 1] = block[3];
+  }
+}
+
+#ifdef __x86_64__
+using Lanes = std::uint64_t __attribute__((vector_size(32)));
+
+/// The 64-bit products of the lower halves.
+[[gnu::target("avx2")]] inline Lanes times(Lanes lanes, std::uint32_t factor) noexcept {
+  return reinterpret_cast<Lanes>(_mm256_mul_epu32(reinterpret_cast<__m256i>(lanes), _mm256_set1_epi64x(factor)));
+}
+
+/// The same words. Each stays in the lower half of a 64-bit lane, where the multiplication takes it from, whereas a
+/// compiler packs and unpacks them in every round.
+[[gnu::target("avx2")]] void draw_words_with_avx2(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
+                                                  std::uint32_t first, ColumnWords& words) noexcept {
+  constexpr std::size_t kVectors = kColumns / 8;
+  Lanes counters[kVectors][4];
+  for (std::size_t v = 0; v < kVectors; ++v) {
+    counters[v][0] = Lanes{0, 1, 2, 3} + (first / 2 + 4 * v);
+    counters[v][1] = Lanes{} + row;
+    counters[v][2] = Lanes{} + table;
+    counters[v][3] = Lanes{} + rng::kNormalTag;
+  }
+  Lanes keys[2] = {Lanes{} + seed, Lanes{} + (seed >> 32U)};
+  for (int round = 0; round < rng::kRounds; ++round) {
+#pragma GCC unroll 4
+    for (Lanes* const counter : counters) {
+      const Lanes product0 = times(counter[0], rng::kMultiplier0);
+      const Lanes product1 = times(counter[2], rng::kMultiplier1);
+      counter[0] = (product1 >> 32U) ^ counter[1] ^ keys[0];
+      counter[1] = product1;
+      counter[2] = (product0 >> 32U) ^ counter[3] ^ keys[1];
+      counter[3] = product0;
+    }
+    keys[0] += rng::kWeyl0;
+    keys[1] += rng::kWeyl1;
+  }
+  for (std::size_t v = 0; v < kVectors; ++v) {
+    const Lanes radii = (counters[v][0] & 0xFFFFFFFFU) | (counters[v][2] << 32U);
+    const Lanes angles = (counters[v][1] & 0xFFFFFFFFU) | (counters[v][3] << 32U);
+    std::memcpy(&words.radii[8 * v], &radii, sizeof(radii));
+    std::memcpy(&words.angles[8 * v], &angles, sizeof(angles));
+  }
+}
+#endif
+
+template <auto kDrawWords>
+[[gnu::always_inline]] inline void draw_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
+                                            std::span<float> values) noexcept {
+  constexpr double kDoubt = 1e-12;  // values are below 7, and both ways are within 2e-14 of the truth
+  ColumnWords words;
+  std::array<double, kColumns> radii;
   std::array<float, kColumns> low;
   std::array<float, kColumns> high;
   for (std::uint32_t first = 0; first < values.size(); first += kColumns) {
-    for (std::uint32_t pair = 0; pair < kColumns / 2; ++pair) {
-      const auto block = rng::normal_block(seed, table, row, first / 2 + pair);
-      const std::size_t column = std::size_t{2} * pair;
-      radii[column] = block[0];
-      angles[column] = block[1];
-      radii[column + 1] = block[2];
-      angles[column + 1] = block[3];
-    }
+    kDrawWords(seed, table, row, first, words);
     const std::size_t count = std::min(kColumns, values.size() - first);
+    for (std::size_t k = 0; k < count; ++k) radii[k] = radius_of(words.radii[k]);  // Short loops overlap better.
     std::uint32_t doubts = 0;
     for (std::size_t k = 0; k < count; ++k) {
-      const double value = radius_of(radii[k]) * cosine_of(angles[k]);
+      const double value = radii[k] * cosine_of(words.angles[k]);
       low[k] = static_cast<float>(value - kDoubt);
       high[k] = static_cast<float>(value + kDoubt);
       doubts += low[k] != high[k] ? 1 : 0;
@@ -97,7 +159,7 @@ constexpr Series kSineSeries = [] {
 #ifdef __x86_64__
 [[gnu::target("avx2,fma")]] void draw_row_with_avx2(std::uint64_t seed, std::uint32_t table, std::uint32_t row,
                                                     std::span<float> values) noexcept {
-  draw_row(seed, table, row, values);
+  draw_row<draw_words_with_avx2>(seed, table, row, values);
 }
 #endif
 
@@ -110,7 +172,7 @@ void normal_row(std::uint64_t seed, std::uint32_t table, std::uint32_t row, std:
     return;
   }
 #endif
-  draw_row(seed, table, row, values);
+  draw_row<draw_words>(seed, table, row, values);
 }
 
 }  // namespace concerto

@@ -29,12 +29,14 @@ inline constexpr int kRounds = 10;
   return counter;
 }
 
-/// The words of normal_at for a pair of columns, two each. The tag keeps these counters apart from those of Random.
+/// Keeps the counters of normal_at apart from those of Random.
+inline constexpr std::uint32_t kNormalTag = 0x6e6f726dU;
+
+/// The words of normal_at for a pair of columns, two each.
 [[gnu::always_inline]] inline std::array<std::uint32_t, 4> normal_block(std::uint64_t seed, std::uint32_t table,
                                                                         std::uint32_t row,
                                                                         std::uint32_t pair) noexcept {
-  constexpr std::uint32_t kTag = 0x6e6f726dU;
-  return philox_rounds({pair, row, table, kTag}, seed);
+  return philox_rounds({pair, row, table, kNormalTag}, seed);
 }
 
 }  // namespace concerto::rng
