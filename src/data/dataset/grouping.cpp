@@ -114,25 +114,64 @@ struct Buckets {
   return buckets;
 }
 
-/// Swaps entries until each lies within its bucket's range (McIlroy, Bostic and McIlroy 1993, "American flag sort").
-void partition_in_place(RowEntries& entries, const Buckets& buckets, std::span<const EntryIndex> offsets) {
-  const std::size_t count = buckets.first_row.size() - 1;
-  std::vector<EntryIndex> next(count);
-  for (std::size_t b = 0; b < count; ++b) next[b] = offsets[buckets.first_row[b]];
-  for (std::size_t b = 0; b < count; ++b) {
-    const EntryIndex end = offsets[buckets.first_row[b + 1]];
-    while (next[b] < end) {
-      RowIndex row = entries.rows[next[b]];
-      RowIndex column = entries.columns[next[b]];
-      for (std::size_t home = buckets.of_row[row]; home != b; home = buckets.of_row[row]) {
-        const EntryIndex place = next[home]++;
-        std::swap(row, entries.rows[place]);
-        std::swap(column, entries.columns[place]);
+/// The places [next, end) of one bucket still hold entries of any bucket.
+struct OpenPlaces {
+  EntryIndex next = 0;
+  EntryIndex end = 0;
+};
+
+/// Swaps entries into the open places of their buckets, as long as there are some. A swap does not wait for the one
+/// before, because the entry that it brings back is left for the next round (Skarupke 2016, "ska sort").
+void fill_places(RowEntries& entries, const Buckets& buckets, std::span<OpenPlaces> places) {
+  constexpr EntryIndex kAhead = 16;
+  RowIndex* const rows = entries.rows.data();
+  RowIndex* const columns = entries.columns.data();
+  for (bool has_moved = true; std::exchange(has_moved, false);) {
+    for (const OpenPlaces own : places) {
+      for (EntryIndex i = own.next; i < own.end; ++i) {
+        if (i + kAhead < own.end) __builtin_prefetch(&buckets.of_row[rows[i + kAhead]]);
+        OpenPlaces& home = places[buckets.of_row[rows[i]]];
+        if (home.next == home.end) continue;
+        __builtin_prefetch(rows + std::min(home.next + kAhead, home.end), 1);
+        __builtin_prefetch(columns + std::min(home.next + kAhead, home.end), 1);
+        std::swap(rows[i], rows[home.next]);
+        std::swap(columns[i], columns[home.next++]);
+        has_moved = true;
       }
-      entries.rows[next[b]] = row;
-      entries.columns[next[b]++] = column;
     }
   }
+}
+
+/// Swaps entries until each lies within its bucket's range, in any order. Each thread first works within a stripe of
+/// every bucket, and one thread then places the few entries that found no room (Cho et al. 2015, "PARADIS").
+void partition_in_place(RowEntries& entries, const Buckets& buckets, std::span<const EntryIndex> offsets,
+                        ThreadPool& pool) {
+  const std::size_t count = buckets.first_row.size() - 1;
+  const std::size_t stripes = pool.size();
+  const auto stripe_begin = [&](std::size_t b, std::size_t stripe) {
+    const EntryIndex begin = offsets[buckets.first_row[b]];
+    return begin + (offsets[buckets.first_row[b + 1]] - begin) * stripe / stripes;
+  };
+  std::vector<std::vector<OpenPlaces>> open(stripes);
+  pool.parallel_for(stripes, 1, [&](std::size_t stripe, std::size_t, unsigned) {
+    for (std::size_t b = 0; b < count; ++b)
+      open[stripe].push_back({stripe_begin(b, stripe), stripe_begin(b, stripe + 1)});
+    fill_places(entries, buckets, open[stripe]);
+  });
+  std::vector<OpenPlaces> rest(count);
+  pool.parallel_for(count, 1, [&](std::size_t b, std::size_t, unsigned) {  // Moves the open places to the end.
+    EntryIndex next = stripe_begin(b, 0);
+    for (std::size_t stripe = 0; stripe < stripes; ++stripe) {
+      const EntryIndex begin = stripe_begin(b, stripe);
+      const EntryIndex end = open[stripe][b].next;
+      const EntryIndex moved = std::min(begin - next, end - begin);
+      for (RowIndex* const values : {entries.rows.data(), entries.columns.data()})
+        std::swap_ranges(values + next, values + next + moved, values + end - moved);
+      next += end - begin;
+    }
+    rest[b] = {next, stripe_begin(b, stripes)};
+  });
+  fill_places(entries, buckets, rest);
 }
 
 void group_in_place(RowEntries& entries, CompressedMatrix& matrix, ThreadPool& pool) {
@@ -140,7 +179,7 @@ void group_in_place(RowEntries& entries, CompressedMatrix& matrix, ThreadPool& p
   matrix.offsets = offsets_of(count_keys(entries.rows, matrix.rows, parts, pool), matrix.rows);
   const std::span<const EntryIndex> offsets = matrix.offsets;
   const Buckets buckets = cut_buckets(offsets);
-  partition_in_place(entries, buckets, offsets);
+  partition_in_place(entries, buckets, offsets, pool);
   pool.parallel_for(buckets.first_row.size() - 1, 1, [&](std::size_t b, std::size_t, unsigned) {
     const RowIndex first = buckets.first_row[b];
     const RowIndex last = buckets.first_row[b + 1];
@@ -204,7 +243,7 @@ GroupedEntries group_by_row(RowEntries entries, RowIndex rows, RowIndex column_c
   GroupedEntries grouped;
   grouped.matrix.rows = rows;
   grouped.matrix.column_count = column_count;
-  constexpr std::size_t kWorthSaving = std::size_t{1} << 24U;  // in place is the work of one thread
+  constexpr std::size_t kWorthSaving = std::size_t{1} << 24U;  // Below this, a copy is small and faster.
   if (entries.values.empty() && entries.times.empty() && entries.rows.size() > kWorthSaving) {
     group_in_place(entries, grouped.matrix, pool);
   } else {

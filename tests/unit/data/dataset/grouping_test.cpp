@@ -1,0 +1,35 @@
+// Grouping in place, which only many entries without values reach.
+#include "data/dataset/grouping.hpp"
+
+#include <gtest/gtest.h>
+
+namespace concerto::test::of_grouping {
+namespace {
+
+TEST(Grouping, InPlaceEveryEntryReachesItsRowOnAnyNumberOfThreads) {
+  constexpr RowIndex kEntries = (1U << 24U) + 1001, kRows = 50'000;
+  // The first order leaves the threads few entries without room, and the second nearly all.
+  for (const unsigned threads : {3U, 16U}) {
+    const auto row_of = [threads](RowIndex entry) -> RowIndex {
+      if (entry % 7 == 0) return 123;  // one giant row
+      return threads == 3 ? entry / 5 * 2654435761U % kRows : (kEntries - entry) / (kEntries / kRows + 1);
+    };
+    RowEntries entries{std::vector<RowIndex>(kEntries), std::vector<RowIndex>(kEntries), {}, {}};
+    for (RowIndex entry = 0; entry < kEntries; ++entry) entries.rows[entries.columns[entry] = entry] = row_of(entry);
+    ThreadPool pool(threads);
+    const CompressedMatrix matrix = group_by_row(std::move(entries), kRows, kEntries, pool).matrix;
+    ASSERT_EQ(matrix.offsets.back(), kEntries);
+    std::vector<bool> is_seen(kEntries);
+    std::size_t wrong = 0;
+    for (RowIndex row = 0; row < kRows; ++row) {
+      for (const RowIndex entry : matrix.view().row_columns(row)) {
+        wrong += row_of(entry) != row || is_seen[entry] ? 1 : 0;
+        is_seen[entry] = true;
+      }
+    }
+    EXPECT_EQ(wrong, 0U) << threads;
+  }
+}
+
+}  // namespace
+}  // namespace concerto::test::of_grouping
