@@ -128,7 +128,8 @@ concerto_test(kernels_cuda unit/kernels/cuda concerto_cluster_train concerto_tra
 set_target_properties(kernels_cuda_test PROPERTIES UNITY_BUILD OFF)  # nearly all have the same private names
 add_test(NAME kernels_cuda_solvers COMMAND kernels_cuda_test)  # schedule.cmake divides the cases between the two.
 set_tests_properties(kernels_cuda_solvers PROPERTIES TIMEOUT 3000 ENVIRONMENT "${sanitizer_settings}")
-concerto_test(kernels_cpu unit/kernels/cpu concerto_kernels_cpu concerto_model concerto_data)
+concerto_test(kernels_cpu unit/kernels/cpu concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
+target_include_directories(kernels_cpu_test PRIVATE ${PROJECT_SOURCE_DIR}/kernels/cpu)
 # It links none of the cluster code, and so shows that one machine does not need any.
 concerto_test(train unit/train concerto_train concerto_kernels_cpu concerto_kernels_reference concerto_model concerto_data)
 # The public headers as an earlier release declared them.

@@ -8,7 +8,8 @@
 
 #include "als/batched_cholesky-inl.h"
 #include "als/cholesky-inl.h"
-#include "als/entry_pass-inl.h"
+#include "als/entry_block-inl.h"
+#include "als/entry_pass.hpp"
 #include "core/row_system.hpp"
 
 HWY_BEFORE_NAMESPACE();
@@ -34,8 +35,9 @@ void pass_of_width(const float* table, const std::uint32_t* indices, std::size_t
                    const float* x, float* out) {
   HWY_ALIGN float dots[kMostBlockEntries];
   for (std::size_t k = 0; k < rows; k += block_entries(width)) {
-    const EntryBlock<kWidth> block{table, width, indices + k, std::min(block_entries(width), rows - k)};
-    block_products<2>(block, x, dots);
+    const std::size_t most = block_entries(width);
+    const EntryBlock<kWidth> block{table, width, indices + k, std::min(most, rows - k), indices + k + most};
+    for (std::size_t group = 0; group < block.count; group += kGroup) group_products<2>(block, group, x, dots + group);
     add_block<2>(block, dots, out);
   }
 }

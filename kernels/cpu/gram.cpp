@@ -11,45 +11,50 @@
 #include <hwy/foreach_target.h>
 #include <hwy/highway.h>
 
-#include "core/dense-inl.h"
+#include "core/bf16-inl.h"
+#include "core/row_system.hpp"
 #include "gram_tile.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// Copies columns [first, first + count) of `rows` rows to a contiguous panel.
-HWY_INLINE void pack(const float* table, std::size_t width, std::size_t rows, std::size_t first, std::size_t count,
-                     float* panel) {
+/// Copies columns [first, first + count) of `rows` rows from `begin` to a contiguous panel, and returns its depth.
+HWY_INLINE std::size_t pack(const GramSource& source, std::size_t begin, std::size_t rows, std::size_t first,
+                            std::size_t count, float* panel) {
   for (std::size_t k = 0; k < rows; ++k) {
-    const float* from = table + k * width + first;
-    std::copy(from, from + count, panel + k * count);
+    if (source.rounded != nullptr) {
+      widen_row(source.rounded + (begin + k) * rounded_stride(source.width) + first / 2, count, panel + k * count);
+    } else {
+      copy_row(source.rows + (begin + k) * source.width + first, count, panel + k * count);
+    }
+  }
+  return source.multiplies_pairs ? pair_rows(panel, rows, count, panel) : rows;
+}
+
+template <class Multiply>
+HWY_NOINLINE void add_panel_to_tile(const GramSource& source, std::size_t begin, std::size_t rows, const GramTile& tile,
+                                    float* panels, float* c) {
+  float* const packed = panels + kGramPanelRows * kGramTile;
+  const bool is_panel = tile.rows == source.width && source.rounded == nullptr;  // The whole matrix is one tile.
+  const std::size_t depth = is_panel ? rows : pack(source, begin, rows, tile.first_column, tile.columns, packed);
+  const float* const right = is_panel ? source.rows + begin * source.width : packed;
+  if (tile.first_row == tile.first_column) {
+    return add_outer_products<Multiply>(depth, right, right, tile.columns, tile.columns, 1.0F, c, tile.columns);
+  }
+  pack(source, begin, rows, tile.first_row, tile.rows, panels);
+  for (std::size_t i = 0; i < tile.rows; i += kTileRows) {
+    outer_tile_row<kTileRows, Multiply>(depth, panels + i, tile.rows, right, tile.columns, tile.columns / kLanes, 1.0F,
+                                        c + i * tile.columns, tile.columns);
   }
 }
 
-/// c (tile.rows x tile.columns) = the tile of the Gram of `rows` rows at `table`. `panels` holds 2 * kGramPanelRows *
-/// kGramTile floats. On the diagonal only the upper triangle has meaning.
-void gram_of_rows(const float* table, std::size_t width, std::size_t rows, const GramTile& tile, float* panels,
-                  float* c) {
+/// c (tile.rows x tile.columns) = the tile of the Gram of these rows. `panels` holds 2 * kGramPanelRows * kGramTile
+/// floats. On the diagonal only the upper triangle has meaning.
+void gram_of_rows(const GramSource& source, RowRange rows, const GramTile& tile, float* panels, float* c) {
   std::fill(c, c + tile.rows * tile.columns, 0.0F);
-  for (std::size_t k = 0; k < rows; k += kGramPanelRows) {
-    const std::size_t depth = std::min(kGramPanelRows, rows - k);
-    const float* from = table + k * width;
-    if (tile.rows == width) {  // the whole matrix is one tile: its rows are a panel already
-      add_outer_products(depth, from, from, width, width, 1.0F, c, width);
-      continue;
-    }
-    float* right = panels + kGramPanelRows * kGramTile;
-    pack(from, width, depth, tile.first_column, tile.columns, right);
-    if (tile.first_row == tile.first_column) {
-      add_outer_products(depth, right, right, tile.columns, tile.columns, 1.0F, c, tile.columns);
-      continue;
-    }
-    pack(from, width, depth, tile.first_row, tile.rows, panels);
-    for (std::size_t i = 0; i < tile.rows; i += kTileRows) {
-      outer_tile_row<kTileRows>(depth, panels + i, tile.rows, right, tile.columns, tile.columns / kLanes, 1.0F,
-                                c + i * tile.columns, tile.columns);
-    }
-  }
+  const auto add = source.multiplies_pairs ? add_panel_to_tile<PairProducts> : add_panel_to_tile<Products>;
+  for (std::size_t k = rows.begin; k < rows.end; k += kGramPanelRows)
+    add(source, k, std::min<std::size_t>(kGramPanelRows, rows.end - k), tile, panels, c);
 }
 
 /// a += b
@@ -85,15 +90,15 @@ struct ChunkRange {
 /// Sums one tile over chunks of one table along the tree.
 class TileSum {
  public:
-  TileSum(const FactorTable& table, const GramTile& tile)
+  TileSum(const GramSource& table, const GramTile& tile)
       : table_(table), tile_(tile), panels_(2 * kGramPanelRows * kGramTile) {}
 
   /// out = the sum over `chunks`. Buffers of right halves are kept, one a level.
   void sum(ChunkRange chunks, float* out, std::size_t level = 0) {
     if (chunks.size() == 1) {
-      const RowRange rows = chunk_range(table_.rows(), static_cast<RowIndex>(chunks.begin));
+      const RowRange rows = chunk_range(table_.count, static_cast<RowIndex>(chunks.begin));
       HWY_DYNAMIC_DISPATCH(gram_of_rows)
-      (table_.data() + rows.begin * table_.stride(), table_.stride(), rows.size(), tile_, panels_.data(), out);
+      (table_, rows, tile_, panels_.data(), out);
       return;
     }
     if (buffers_.size() <= level) buffers_.resize(level + 1);
@@ -106,7 +111,7 @@ class TileSum {
   }
 
  private:
-  const FactorTable& table_;
+  GramSource table_;
   GramTile tile_;
   AlignedVector<float> panels_;
   std::vector<AlignedVector<float>> buffers_;
@@ -162,9 +167,17 @@ void place_tile(const GramTile& tile, const float* sums, GramBuffer& gram) {
 std::unique_ptr<Buffer> CpuBackend::gram(const Buffer& table) {
   const FactorTable& factors = buffer_as<TableBuffer>(&table).factors;
   auto gram = std::make_unique<GramBuffer>(factors.rank());
-  const ChunkRange chunks{0, chunk_count(factors.rows())};
-  if (chunks.size() == 0) return gram;
-  const std::vector<GramTile> tiles = cut_tiles(gram->stride);
+  sum_gram(factors, *gram);
+  return gram;
+}
+
+void CpuBackend::sum_gram(const FactorTable& table, GramBuffer& gram) {
+  const RoundedTable& rounded = gram.rounded;
+  const GramSource factors{table.data(), rounded.rows ? rounded.rows->data() : nullptr, table.rows(), table.stride(),
+                           rounded.multiplies_pairs};
+  const ChunkRange chunks{0, chunk_count(table.rows())};
+  if (chunks.size() == 0) return;
+  const std::vector<GramTile> tiles = cut_tiles(gram.stride);
   const std::size_t tasks_wanted = std::size_t{4} * pool_.size();
   const unsigned depth = pool_.size() == 1 || tiles.size() >= tasks_wanted
                              ? 0
@@ -177,10 +190,10 @@ std::unique_ptr<Buffer> CpuBackend::gram(const Buffer& table) {
       for (std::size_t t = begin; t < end; ++t) {
         AlignedVector<float> sums(tiles[t].floats());
         TileSum(factors, tiles[t]).sum(chunks, sums.data());
-        place_tile(tiles[t], sums.data(), *gram);
+        place_tile(tiles[t], sums.data(), gram);
       }
     });
-    return gram;
+    return;
   }
   std::vector<std::vector<AlignedVector<float>>> partials(tiles.size());
   for (auto& of_tile : partials) of_tile.resize(subtrees.size());
@@ -194,9 +207,8 @@ std::unique_ptr<Buffer> CpuBackend::gram(const Buffer& table) {
   });
   for (std::size_t t = 0; t < tiles.size(); ++t) {
     join_subtrees(chunks, depth, partials[t], 0);
-    place_tile(tiles[t], partials[t][0].data(), *gram);
+    place_tile(tiles[t], partials[t][0].data(), gram);
   }
-  return gram;
 }
 
 double CpuBackend::inner_product(const Buffer& gram_a, const Buffer& gram_b) {

@@ -7,6 +7,8 @@
 
 #include "als/als_cg.hpp"
 #include "als/als_exact.hpp"
+#include "als/cg_long_rows.hpp"
+#include "als/cg_short_rows.hpp"
 #include "als/subspace_scratch.hpp"
 #include "core/cpu_backend.hpp"
 #include "core/row_system.hpp"
@@ -38,12 +40,26 @@ std::uint64_t short_and_batched_bytes(std::uint64_t width) {
   return (2 * width * (width + 16) + 24 * batched * (batched + 3)) * sizeof(float);
 }
 
-/// The larger of the tables that exact implicit half-sweeps turn.
-std::uint64_t turned_bytes(const MemoryShape& shape, std::uint64_t width) {
-  const auto of = [&](RowIndex rows, RowIndex fixed_rows) -> std::uint64_t {
-    return cpu::is_worth_turning(rows, fixed_rows, width) ? cpu::TurnedTable::bytes(fixed_rows, width) : 0;
+/// The copies of the fixed matrix in the ALS sweep that needs more. The backend keeps their memory for the next sweep.
+std::uint64_t copied_bytes(const MemoryShape& shape, std::uint64_t width) {
+  const bool is_exact = shape.solver == MemoryShape::Solver::kCholesky;
+  const auto turned = [&](RowIndex rows, RowIndex fixed_rows) -> std::uint64_t {
+    const bool is_turned = is_exact ? cpu::is_worth_turning(rows, fixed_rows, width)
+                                    : cpu::is_worth_turning_for_cg(rows, fixed_rows, width, 3);
+    return shape.is_implicit && is_turned ? cpu::TurnedTable::bytes(fixed_rows, width) : 0;
   };
-  return std::max(of(shape.users, shape.items), of(shape.items, shape.users));
+  const std::uint64_t rounded =
+      shape.gathers_bf16 ? std::max(shape.users, shape.items) * cpu::rounded_stride(width) : 0;
+  return rounded * sizeof(float) + std::max(turned(shape.users, shape.items), turned(shape.items, shape.users));
+}
+
+/// A batch of the long rows of conjugate gradient.
+std::uint64_t long_row_bytes(const MemoryShape& shape, std::uint64_t width) {
+  const EntryIndex shortest = cpu::most_grouped_entries(width);
+  if (std::max(shape.users, shape.items) <= shortest) return 0;
+  return std::min<std::uint64_t>(
+      cpu::LongRowSolver::kBatchBytes,
+      shape.entries / shortest * cpu::LongRowSolver::row_bytes(shortest, width, shape.biases));
 }
 
 /// A draw's copy of its pool, the affinities of the anchors that are sampled at a time, the samples, and the rows that
@@ -64,13 +80,15 @@ std::uint64_t scratch_bytes(const MemoryShape& shape, std::uint64_t width) {
     case MemoryShape::Solver::kCholesky:
       return system_bytes(width) + short_and_batched_bytes(width);
     case MemoryShape::Solver::kCg:
-      return cpu::kCgVectors * cpu::most_cg_rows(width) * width * sizeof(float);
+      return 2 * cpu::CgGroup::bytes(width) + cpu::short_cg_bytes(width) +
+             cpu::LongRowSolver::row_bytes(longest, width, shape.biases);
     case MemoryShape::Solver::kSubspace:
       return system_bytes(slice) + (std::max<std::uint64_t>(cpu::kSubspaceEntries, longest + 8) +
                                     cpu::kSubspaceRows * (slice + (shape.biases ? width : 0)) + width) *
                                        sizeof(float);
     case MemoryShape::Solver::kSoftmax:
-      return ((width + 20) * shape.negatives + (3 * width + cpu::kMostStripRows) * cpu::kMostPanelLanes) *
+      return (((shape.gathers_bf16 ? 2 * width + 8 : width) + 20) * shape.negatives +
+              (4 * width + cpu::kMostStripRows) * cpu::kMostPanelLanes) *
              sizeof(float);
     case MemoryShape::Solver::kSgd:
       return 0;

@@ -37,6 +37,10 @@ std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool) {
   return std::make_unique<cpu::CpuBackend>(pool);
 }
 
+std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool, Gather gather) {
+  return std::make_unique<cpu::CpuBackend>(pool, gather);
+}
+
 std::vector<std::string> cpu_instruction_sets() {
   std::vector<std::string> names;
   for (const std::int64_t target : usable_targets()) names.emplace_back(hwy::TargetName(target));
@@ -63,8 +67,11 @@ void select_cpu_instruction_set(const std::string& name) {
 namespace cpu {
 
 std::string CpuBackend::description() const {
-  return fmt::format("cpu: {} thread{}, {}", pool_.size(), pool_.size() == 1 ? "" : "s",
-                     readable_name(hwy::TargetName(usable_targets().front())));
+  const char* const rounding = multiplies_pairs()         ? ", bf16 gathers and products"
+                               : gather_ == Gather::kBf16 ? ", bf16 gathers"
+                                                          : "";
+  return fmt::format("cpu: {} thread{}, {}{}", pool_.size(), pool_.size() == 1 ? "" : "s",
+                     readable_name(hwy::TargetName(usable_targets().front())), rounding);
 }
 
 std::unique_ptr<Buffer> CpuBackend::create_table(const TableShape& shape) {

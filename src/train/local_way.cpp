@@ -16,11 +16,12 @@ namespace {
 
 /// Threads wait for each other after each step, so none is cut shorter than anybody would wait for a stop.
 std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) {
-  constexpr double kShortestSeconds = 0.25;
+  // At the backend's guarded rate, which ALS exceeds about fivefold. Its long rows share more memory in longer steps.
+  const double shortest_seconds = run.options.solver == SolverKind::kAls ? 2.0 : 0.25;
   if (run.options.steps_per_half_sweep > 0) return run.options.steps_per_half_sweep;
   const WorkModel model = work_of(run.options);
   const double work = model.per_entry * static_cast<double>(entries.entries()) + model.per_row * entries.rows;
-  const double most = std::max(1.0, work / (kShortestSeconds * run.backend.work_per_second()));
+  const double most = std::max(1.0, work / (shortest_seconds * run.backend.work_per_second()));
   return static_cast<std::uint32_t>(std::min<double>(most, run.backend.steps_per_half_sweep()));
 }
 

@@ -89,6 +89,7 @@ TrainOptions exact_solver(TrainOptions options) {
 std::unique_ptr<Buffer> prepare_sweep(Backend& backend, const TrainOptions& options, const FixedSide& fixed,
                                       std::uint32_t epoch) {
   if (options.solver == SolverKind::kSoftmax) return std::make_unique<SoftmaxSweep>(backend, options, fixed, epoch);
+  if (options.solver == SolverKind::kAls) return backend.prepare_fixed(*fixed.table, options.objective);
   return options.objective.needs_gram() ? backend.gram(*fixed.table) : nullptr;
 }
 

@@ -23,7 +23,7 @@ namespace concerto {
 /// The options under which one half-sweep makes rows from nothing but their entries and the other table.
 [[nodiscard]] TrainOptions exact_solver(TrainOptions options);
 
-/// What the steps of a half-sweep share: the Gram matrix of the fixed side, a SoftmaxSweep, or nothing for ratings.
+/// What the steps of a half-sweep share: Backend::prepare_fixed(), a Gram matrix, a SoftmaxSweep, or nothing.
 [[nodiscard]] std::unique_ptr<Buffer> prepare_sweep(Backend& backend, const TrainOptions& options,
                                                     const FixedSide& fixed, std::uint32_t epoch);
 /// A whole matrix of the data, under its global row numbers.

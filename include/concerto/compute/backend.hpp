@@ -59,7 +59,7 @@ inline constexpr double kCgNegligible = 1e-14;
 struct SolveStep {
   const Buffer* ratings = nullptr;  ///< orientation whose rows are the rows of `target`
   const Buffer* fixed = nullptr;    ///< Y
-  const Buffer* gram = nullptr;     ///< gram() of Y as it is now; for implicit objectives, else ignored
+  const Buffer* gram = nullptr;     ///< gram() or prepare_fixed() of Y as it is now; implicit objectives need one
   Buffer* target = nullptr;
   RowRange rows;
   Objective objective;
@@ -254,6 +254,11 @@ class Backend {
   /// Y^T Y of a whole table (rank x rank, symmetric): per chunk of rows (partition.hpp), then along the tree of
   /// tree_sum.hpp. rows * rank^2 flops.
   [[nodiscard]] virtual std::unique_ptr<Buffer> gram(const Buffer& table) = 0;
+  /// What an ALS sweep passes as SolveStep::gram while `table` does not change: its Gram matrix if the objective needs
+  /// one, with any copy of the table that the backend reads instead. May be null.
+  [[nodiscard]] virtual std::unique_ptr<Buffer> prepare_fixed(const Buffer& table, const Objective& objective) {
+    return objective.needs_gram() ? gram(table) : nullptr;
+  }
   virtual void solve_rows(const SolveStep& step) = 0;
   /// Whether solve_rows supports SolveStep::prior for such a step. Otherwise the caller adds it to summed systems.
   [[nodiscard]] virtual bool takes_prior(const SolveStep& /*step*/) const noexcept { return false; }
@@ -328,6 +333,7 @@ struct MemoryShape {
   bool sums_systems = false;  ///< row systems may be summed for other ranks, and solved from sums
   unsigned threads = 1;
   std::uint32_t negatives = 0;  ///< of the softmax loss
+  bool gathers_bf16 = false;    ///< on the CPU
 };
 
 }  // namespace concerto

@@ -21,8 +21,12 @@ namespace concerto {
 /// Working memory of the cpu backend beyond ratings and tables: Grams, per-thread scratch, SGD grid. Bytes.
 [[nodiscard]] std::uint64_t cpu_working_bytes(const MemoryShape& shape);
 
-/// In which precision the cuda backend reads the fixed side of a step: bf16 halves the bytes; fp32 is the whole value.
+/// In which precision a backend reads the fixed side of a step: bf16 halves the bytes; fp32 is the whole value.
 enum class Gather : std::uint8_t { kBf16, kFp32 };
+
+/// With bf16, ALS steps read the rounded copy that Backend::prepare_fixed makes. If the processor has bf16 dot
+/// products, Gram matrices of that copy and softmax steps use them. Sums and all other operations stay in fp32.
+[[nodiscard]] std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool, Gather gather);
 
 struct CudaOptions {
   Gather gather = Gather::kBf16;

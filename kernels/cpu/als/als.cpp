@@ -12,16 +12,25 @@
 namespace concerto::cpu {
 namespace {
 
-/// The fixed side as short rows need it, or null. It is made once a half-sweep, and kept with its Gram matrix.
-const TurnedTable* turned_table(ThreadPool& pool, const SolveStep& step, const RowStep& view) {
-  if (view.gram == nullptr || !step.is_of_half_sweep) return nullptr;
-  if (!is_worth_turning(view.ratings.rows, view.fixed_rows, view.width)) return nullptr;
+/// Whether a step gains from a turned table. For the exact solver, that takes a short row.
+bool wants_turned_table(const SolveStep& step, const RowStep& view) {
+  if (view.gram == nullptr || !step.is_of_half_sweep || step.objective.nonnegative) return false;
+  if (step.inner == InnerSolver::kCg) {
+    return step.prior == nullptr &&
+           is_worth_turning_for_cg(view.ratings.rows, view.fixed_rows, view.width, view.cg_steps);
+  }
+  if (!is_worth_turning(view.ratings.rows, view.fixed_rows, view.width)) return false;
   RowIndex row = step.rows.begin;
   while (row < step.rows.end && (view.ratings.count(row) == 0 || view.ratings.count(row) >= view.rank)) ++row;
-  if (row == step.rows.end) return nullptr;
+  return row < step.rows.end;
+}
+
+/// The turned table is made once in a sweep, and kept with the Gram matrix.
+const TurnedTable& turned_table(ThreadPool& pool, const SolveStep& step, const RowStep& view, SpareMemory& memory) {
+  const bool is_rounded = view.rounded != nullptr && step.inner == InnerSolver::kCg;
   std::optional<TurnedTable>& kept = buffer_as<GramBuffer>(step.gram).turned;
-  if (!kept || !kept->serves(view)) kept.emplace(pool, view);
-  return &*kept;
+  if (!kept || !kept->serves(view, is_rounded)) kept.emplace(pool, view, is_rounded, memory);
+  return *kept;
 }
 
 }  // namespace
@@ -33,6 +42,11 @@ bool CpuBackend::takes_prior(const SolveStep& step) const noexcept {
 void CpuBackend::solve_rows(const SolveStep& step) {
   RowStep view = make_row_step(step.ratings, step.fixed, step.gram, step.target, step.rows, step.objective);
   CONCERTO_CHECK(step.prior == nullptr || takes_prior(step), "only conjugate gradient takes a prior");
+  const auto* const prepared = dynamic_cast<const GramBuffer*>(step.gram);
+  if (prepared != nullptr && prepared->rounded.rows && prepared->rounded.source == view.fixed) {
+    view.rounded = prepared->rounded.rows->data();
+    view.multiplies_pairs = prepared->rounded.multiplies_pairs;
+  }
   view.prior = step.prior;
   view.cg_steps = step.cg_steps;
   view.cg_tolerance = step.cg_tolerance;
@@ -45,12 +59,11 @@ void CpuBackend::solve_rows(const SolveStep& step) {
                 "solver.inner");
   }
   if (step.rows.size() == 0) return;
-  if (step.objective.nonnegative) {
-    solve_rows_exactly(pool_, view, step.rows, nullptr);
-  } else if (step.inner == InnerSolver::kCholesky) {
-    solve_rows_exactly(pool_, view, step.rows, turned_table(pool_, step, view));
+  const TurnedTable* const turned = wants_turned_table(step, view) ? &turned_table(pool_, step, view, spare_) : nullptr;
+  if (step.objective.nonnegative || step.inner == InnerSolver::kCholesky) {
+    solve_rows_exactly(pool_, view, step.rows, turned);
   } else {
-    solve_rows_by_cg(pool_, view, step.rows);
+    solve_rows_by_cg(pool_, view, step.rows, turned);
   }
 }
 

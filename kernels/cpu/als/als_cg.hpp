@@ -1,23 +1,25 @@
 // Rows of an ALS step by conjugate gradient. Private to kernels/cpu.
 #pragma once
 
-#include <algorithm>
 #include <cstddef>
+#include <cstdint>
 
 #include "concerto/base/thread_pool.hpp"
 
 #include "core/row_system.hpp"
+#include "core/turned_table.hpp"
 
 namespace concerto::cpu {
 
-/// At most so many rows are solved side by side, each with kCgVectors vectors of its width.
-[[nodiscard]] constexpr std::size_t most_cg_rows(std::size_t width) noexcept {
-  return std::clamp<std::size_t>(32768 / width / 8 * 8, 8, 256);
+/// Whether a turned table pays for conjugate gradient. It costs one dense product for each fixed row and two for each
+/// solved row, and saves `steps` and a half for each solved row. Only shapes decide, so that all workers agree.
+[[nodiscard]] constexpr bool is_worth_turning_for_cg(std::size_t rows, std::size_t fixed_rows, std::size_t width,
+                                                     std::uint32_t steps) noexcept {
+  return width >= 32 && steps >= 3 && rows >= 2 * fixed_rows + 256 * width;
 }
-inline constexpr std::size_t kCgVectors = 5;
 
 /// Moves `rows` of the target by up to step.cg_steps steps. (4 steps + 2) width flops an entry, and for implicit
-/// objectives (2 steps + 1) width^2 a row. Source: Takacs, Pilaszy and Tikk 2011.
-void solve_rows_by_cg(ThreadPool& pool, const RowStep& step, RowRange rows);
+/// objectives (2 steps + 1) width^2 a row, or 4 width^2 with a turned table. Source: Takacs, Pilaszy and Tikk 2011.
+void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const TurnedTable* turned);
 
 }  // namespace concerto::cpu

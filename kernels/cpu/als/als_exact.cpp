@@ -3,8 +3,8 @@
 #include "als/als_exact.hpp"
 
 #include <algorithm>
-#include <atomic>
 #include <cmath>
+#include <memory>
 #include <span>
 #include <vector>
 
@@ -158,16 +158,18 @@ class ExactSolver {
   AlignedVector<float> batch_;
 };
 
-/// Takes runs until none is left.
-void solve_exact_runs(const RowStep& step, const TurnedTable* turned, std::span<const RowRange> runs,
-                      std::atomic<std::size_t>& next) {
-  std::size_t run = next++;
-  if (run >= runs.size()) return;
-  ExactSolver solver(step, turned);
-  for (; run < runs.size(); run = next++) {
-    for (RowIndex row = runs[run].begin; row < runs[run].end; ++row) solver.add(row);
-  }
-  solver.finish();
+/// A thread keeps its solver from run to run, so that its batches stay full.
+void solve_exact_runs(ThreadPool& pool, const RowStep& step, const TurnedTable* turned,
+                      std::span<const RowRange> runs) {
+  std::vector<std::unique_ptr<ExactSolver>> solvers(pool.size());
+  pool.parallel_for(runs.size(), 1, [&](std::size_t run, std::size_t, unsigned worker) HWY_ATTR {
+    if (!solvers[worker]) solvers[worker] = std::make_unique<ExactSolver>(step, turned);
+    for (RowIndex row = runs[run].begin; row < runs[run].end; ++row) solvers[worker]->add(row);
+  });
+  pool.parallel_for(solvers.size(), 1, [&](std::size_t k, std::size_t, unsigned) HWY_ATTR {
+    if (solvers[k]) solvers[k]->finish();
+    solvers[k].reset();
+  });
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE
@@ -182,8 +184,7 @@ HWY_EXPORT(solve_exact_runs);
 void solve_rows_exactly(ThreadPool& pool, const RowStep& step, RowRange rows, const TurnedTable* turned) {
   const double per_row = 8.0 + static_cast<double>(step.width) / 4.0;  // in entries
   const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, {1.0, per_row}, pool.size());
-  std::atomic<std::size_t> next{0};
-  pool.run_on_all([&](unsigned) { HWY_DYNAMIC_DISPATCH(solve_exact_runs)(step, turned, runs, next); });
+  HWY_DYNAMIC_DISPATCH(solve_exact_runs)(pool, step, turned, runs);
 }
 
 }  // namespace concerto::cpu

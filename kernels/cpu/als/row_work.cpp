@@ -3,68 +3,59 @@
 
 #include <algorithm>
 #include <functional>
-#include <queue>
-#include <utility>
+#include <ranges>
 
 namespace concerto::cpu {
+namespace {
 
-std::vector<RowRange> schedule_rows(const CompressedRows& ratings, RowRange rows, const WorkModel& work,
-                                    unsigned threads) {
-  constexpr double kRunsPerThread = 32.0;
-  const auto cost = [&](RowIndex row) {
-    return work.per_entry * static_cast<double>(ratings.count(row)) + work.per_row;
-  };
-  const double total = work.per_entry * static_cast<double>(ratings.offsets[rows.end] - ratings.offsets[rows.begin]) +
-                       work.per_row * static_cast<double>(rows.size());
-  const double target = total / (kRunsPerThread * static_cast<double>(threads));
-
-  std::vector<RowRange> heavy;
-  std::vector<RowRange> runs;
-  RowRange run{rows.begin, rows.begin};
-  double in_run = 0.0;
-  const auto close_run = [&](RowIndex next) {
-    if (run.size() != 0) runs.push_back(run);
-    run = {next, next};
-    in_run = 0.0;
-  };
-  for (RowIndex row = rows.begin; row < rows.end; ++row) {
-    const double row_cost = cost(row);
-    if (row_cost > target) {
-      close_run(row + 1);
-      heavy.push_back({row, row + 1});
-      continue;
-    }
-    run.end = row + 1;
-    in_run += row_cost;
-    if (in_run >= target) close_run(row + 1);
-  }
-  close_run(rows.end);
-  std::stable_sort(heavy.begin(), heavy.end(), [&](const RowRange& a, const RowRange& b) {
-    return ratings.count(a.begin) > ratings.count(b.begin);
-  });
-  heavy.insert(heavy.end(), runs.begin(), runs.end());
-  return heavy;
+void add_rows_longer_than(const CompressedRows& ratings, RowRange rows, EntryIndex entries,
+                          std::vector<RowIndex>& found) {
+  if (ratings.offsets[rows.end] - ratings.offsets[rows.begin] <= entries) return;
+  if (rows.size() == 1) return found.push_back(rows.begin);
+  const RowIndex middle = rows.begin + rows.size() / 2;
+  add_rows_longer_than(ratings, {rows.begin, middle}, entries, found);
+  add_rows_longer_than(ratings, {middle, rows.end}, entries, found);
 }
 
-std::vector<std::vector<RowIndex>> deal_long_rows(const CompressedRows& ratings, RowRange rows, EntryIndex longest,
-                                                  std::size_t most, unsigned threads) {
-  std::vector<RowIndex> long_rows;
-  for (RowIndex row = rows.begin; row < rows.end; ++row) {
-    if (ratings.count(row) > longest) long_rows.push_back(row);
+}  // namespace
+
+double work_of_rows(const CompressedRows& ratings, RowRange rows, const WorkModel& work) {
+  return work.per_entry * static_cast<double>(ratings.offsets[rows.end] - ratings.offsets[rows.begin]) +
+         work.per_row * static_cast<double>(rows.size());
+}
+
+std::vector<RowIndex> rows_longer_than(const CompressedRows& ratings, RowRange rows, EntryIndex entries) {
+  std::vector<RowIndex> found;
+  add_rows_longer_than(ratings, rows, entries, found);
+  return found;
+}
+
+std::vector<RowRange> schedule_rows(const CompressedRows& ratings, RowRange rows, const WorkModel& work,
+                                    unsigned threads, EntryIndex most) {
+  constexpr double kRunsPerThread = 32.0;
+  double total = work_of_rows(ratings, rows, work);
+  for (const RowIndex row : rows_longer_than(ratings, rows, most)) total -= work_of_rows(ratings, {row, row + 1}, work);
+  const double target = total / (kRunsPerThread * static_cast<double>(threads));
+  const auto most_in_run = static_cast<EntryIndex>(std::max(0.0, target - work.per_row) / work.per_entry);
+  const std::vector<RowIndex> apart = rows_longer_than(ratings, rows, std::min(most, most_in_run));
+
+  std::vector<RowRange> runs;
+  for (const RowIndex row : apart) {
+    if (ratings.count(row) <= most) runs.push_back({row, row + 1});
   }
-  std::ranges::sort(long_rows, std::greater(), [&](RowIndex row) { return ratings.count(row); });
-  const std::size_t each = (long_rows.size() + most * threads - 1) / (most * threads);
-  std::vector<std::vector<RowIndex>> teams(std::min(long_rows.size(), each * threads));
-  using Load = std::pair<EntryIndex, std::size_t>;  // entries of a team that has room, and its number
-  std::priority_queue<Load, std::vector<Load>, std::greater<>> lightest;
-  for (std::size_t team = 0; team < teams.size(); ++team) lightest.emplace(0, team);
-  for (const RowIndex row : long_rows) {
-    const auto [entries, team] = lightest.top();
-    lightest.pop();
-    teams[team].push_back(row);
-    if (teams[team].size() < most) lightest.emplace(entries + ratings.count(row), team);
+  std::ranges::stable_sort(runs, std::greater(), [&](RowRange run) { return ratings.count(run.begin); });
+  RowIndex begin = rows.begin;
+  for (std::size_t k = 0; k <= apart.size(); ++k, ++begin) {
+    const RowIndex end = k < apart.size() ? apart[k] : rows.end;
+    while (begin < end) {
+      const auto is_too_early = [&](RowIndex row) { return work_of_rows(ratings, {begin, row}, work) < target; };
+      const auto candidates = std::views::iota(begin + 1, end);
+      const auto skipped = std::ranges::partition_point(candidates, is_too_early) - candidates.begin();
+      runs.push_back({begin, begin + 1 + static_cast<RowIndex>(skipped)});
+      begin = runs.back().end;
+    }
   }
-  return teams;
+  return runs;
 }
 
 void allocate_system(RowScratch& scratch, const RowStep& step) {

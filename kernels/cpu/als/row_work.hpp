@@ -1,6 +1,7 @@
 // How rows are handed to threads when their work differs by orders of magnitude. Private to kernels/cpu.
 #pragma once
 
+#include <limits>
 #include <vector>
 
 #include "concerto/data/partition.hpp"
@@ -12,14 +13,15 @@ namespace concerto::cpu {
 
 /// Cuts `rows` into runs of consecutive rows of about equal predicted work, a few dozen for each thread. A row heavier
 /// than a run stands alone; such rows come first, the heaviest at the front, so that none is left for the end while
-/// other threads idle. Every row is in exactly one run.
+/// other threads idle. Every row with at most `most` entries is in exactly one run, and the others are in none.
 [[nodiscard]] std::vector<RowRange> schedule_rows(const CompressedRows& ratings, RowRange rows, const WorkModel& work,
-                                                  unsigned threads);
+                                                  unsigned threads,
+                                                  EntryIndex most = std::numeric_limits<EntryIndex>::max());
 
-/// Those of `rows` with more than `longest` entries, in teams of up to `most` rows and of about equal numbers of
-/// entries: as few teams as give each thread the same number.
-[[nodiscard]] std::vector<std::vector<RowIndex>> deal_long_rows(const CompressedRows& ratings, RowRange rows,
-                                                                EntryIndex longest, std::size_t most, unsigned threads);
+[[nodiscard]] double work_of_rows(const CompressedRows& ratings, RowRange rows, const WorkModel& work);
+
+/// In ascending order. Like schedule_rows, it bisects the offsets, so that one thread need not visit every row.
+[[nodiscard]] std::vector<RowIndex> rows_longer_than(const CompressedRows& ratings, RowRange rows, EntryIndex entries);
 
 /// The memory of forming and solving one system at a time.
 void allocate_system(RowScratch& scratch, const RowStep& step);

@@ -10,7 +10,7 @@
 
 #include <algorithm>
 
-#include "core/dense-inl.h"
+#include "core/bf16-inl.h"
 #include "core/row_system.hpp"
 
 HWY_BEFORE_NAMESPACE();
@@ -27,12 +27,15 @@ HWY_INLINE void gather(const RowStep& step, EntryIndex begin, EntryIndex end, co
   const Tag d;
   const std::size_t width = step.width;
   const std::size_t ahead = rows_ahead(width);
+  const float* const table = step.gathered();
+  const std::size_t stride = step.gathered_stride();
   const RowIndex* columns = step.ratings.columns.data();
   const EntryIndex last = step.ratings.columns.size() - 1;
   for (EntryIndex e = begin; e < end; ++e) {
-    prefetch_row(step.fixed + columns[std::min<EntryIndex>(e + ahead, last)] * width, width);
-    const float* row = step.fixed + columns[e] * width;
-    for (std::size_t j = 0; j < width; j += kLanes) hn::Store(hn::Load(d, row + j), d, panel + j);
+    prefetch_row(table + columns[std::min<EntryIndex>(e + ahead, last)] * stride, stride);
+    const float* const from = table + columns[e] * stride;
+    step.rounded != nullptr ? widen_row(from, width, panel) : copy_row(from, width, panel);
+    const float* const row = panel;
     panel += width;
     if (weighted != nullptr) {
       const Vec weight = hn::Set(d, *weights++);
@@ -47,8 +50,8 @@ HWY_INLINE void bring_near(const RowStep& step, EntryIndex begin, EntryIndex end
   const RowIndex* columns = step.ratings.columns.data();
   end = std::min<EntryIndex>(end, step.ratings.columns.size());
   for (EntryIndex e = begin; e < end; ++e) {
-    const float* row = step.fixed + columns[e] * step.width;
-    for (std::size_t j = 0; j < step.width; j += 16) __builtin_prefetch(row + j, 0, 2);
+    const float* row = step.gathered() + columns[e] * step.gathered_stride();
+    for (std::size_t j = 0; j < step.gathered_stride(); j += 16) __builtin_prefetch(row + j, 0, 2);
   }
 }
 
@@ -134,11 +137,17 @@ HWY_INLINE double add_entries(const RowStep& step, RowIndex row, RowScratch& scr
     }
     // While tiles are computed, the rows that are gathered next come near, a share of them before each row of tiles.
     const std::size_t tile_rows = width / kTileRows;
-    add_outer_products(count, left, panel, width, width, weighted ? 1.0F : scratch.weights[0], system, apart,
-                       [&](std::size_t i) {
-                         const std::size_t tile_row = i / kTileRows;
-                         bring_near(step, to + count * tile_row / tile_rows, to + count * (tile_row + 1) / tile_rows);
-                       });
+    const auto between = [&](std::size_t i) {
+      const std::size_t tile_row = i / kTileRows;
+      bring_near(step, to + count * tile_row / tile_rows, to + count * (tile_row + 1) / tile_rows);
+    };
+    const float scale = weighted ? 1.0F : scratch.weights[0];
+    if (step.multiplies_pairs && !weighted) {  // A weighted row is not exact in bf16.
+      add_outer_products<PairProducts>(pair_rows(panel, count, width, panel), panel, panel, width, width, scale, system,
+                                       apart, between);
+    } else {
+      add_outer_products(count, left, panel, width, width, scale, system, apart, between);
+    }
   }
   return residuals;
 }
@@ -151,7 +160,7 @@ HWY_INLINE void fill(float* x, std::size_t count, float value) {
 HWY_INLINE void store_row(const RowStep& step, RowIndex row, const float* solved, float bias) {
   float* target = step.target + row * step.width;
   if (step.momentum == 0.0F) {
-    std::copy(solved, solved + step.width, target);
+    copy_row(solved, step.width, target);
   } else {
     scale_add(1.0F + step.momentum, solved, -step.momentum, target, step.width);
   }

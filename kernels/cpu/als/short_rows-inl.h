@@ -18,7 +18,7 @@
 #include <numeric>
 #include <span>
 
-#include "als/entry_pass-inl.h"
+#include "als/entry_block-inl.h"
 #include "als/rows-inl.h"
 #include "core/turned_table.hpp"
 

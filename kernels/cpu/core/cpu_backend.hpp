@@ -16,6 +16,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/base/thread_pool.hpp"
 #include "concerto/compute/backend.hpp"
+#include "concerto/compute/backends.hpp"
 #include "concerto/compute/host_table.hpp"
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
@@ -33,8 +34,15 @@ struct RatingsBuffer final : Buffer {
   CompressedRows view;
 };
 
+/// A table in bf16, laid out as bf16-inl.h describes.
+struct RoundedTable {
+  const float* source = nullptr;
+  std::shared_ptr<SpareMemory::Floats> rows;
+  bool multiplies_pairs = false;
+};
+
 /// Y^T Y: stride x stride floats, both triangles filled, zero padding, and one vector more: slices of its rows may be
-/// read in whole vectors.
+/// read in whole vectors. It also keeps the copies of Y that a sweep reads. For an explicit objective its rank is 0.
 struct GramBuffer final : Buffer {
   explicit GramBuffer(std::uint32_t gram_rank)
       : rank(gram_rank), stride(FactorTable::padded(gram_rank)), values(stride * stride + 16, 0.0F) {}
@@ -42,6 +50,7 @@ struct GramBuffer final : Buffer {
   std::uint32_t rank;
   std::size_t stride;
   AlignedVector<float> values;
+  RoundedTable rounded;
   mutable std::optional<TurnedTable> turned;  ///< Y, from the first step on that needs it so
 };
 
@@ -61,7 +70,9 @@ template <class T>
 
 class CpuBackend final : public Backend {
  public:
-  explicit CpuBackend(ThreadPool& pool) : pool_(pool) {}
+  /// `imitates_pairs` makes an instruction set without products of bf16 pairs run the code for them. It is for tests.
+  explicit CpuBackend(ThreadPool& pool, Gather gather = Gather::kFp32, bool imitates_pairs = false)
+      : pool_(pool), gather_(gather), imitates_pairs_(imitates_pairs) {}
 
   // storage.cpp
   [[nodiscard]] std::string_view name() const noexcept override { return "cpu"; }
@@ -77,6 +88,10 @@ class CpuBackend final : public Backend {
   // gram.cpp
   [[nodiscard]] std::unique_ptr<Buffer> gram(const Buffer& table) override;
   [[nodiscard]] double inner_product(const Buffer& gram_a, const Buffer& gram_b) override;
+
+  // rounding.cpp
+  [[nodiscard]] std::unique_ptr<Buffer> prepare_fixed(const Buffer& table, const Objective& objective) override;
+  [[nodiscard]] bool multiplies_pairs() const;
 
   // als.cpp, subspace.cpp
   void solve_rows(const SolveStep& step) override;
@@ -117,7 +132,12 @@ class CpuBackend final : public Backend {
   [[nodiscard]] TopKResult top_k(const TopKQuery& query) override;
 
  private:
+  void sum_gram(const FactorTable& table, GramBuffer& gram);
+
   ThreadPool& pool_;
+  Gather gather_;
+  bool imitates_pairs_;
+  SpareMemory spare_;
 };
 
 }  // namespace concerto::cpu

@@ -55,9 +55,14 @@ HWY_INLINE V in_register(V v) {
   return v;
 }
 
+/// How a tile multiplies its operands.
+struct Products {
+  static HWY_INLINE Vec add(Vec a, Vec b, Vec sum) { return hn::MulAdd(a, b, sum); }
+};
+
 /// c[i][v] += scale * sum over k < depth of a[k * a_step + i] * b[k * b_step + v], for kRows rows i and kVectors
 /// vectors v. 2 * depth * kRows * kVectors * kLanes flops.
-template <std::size_t kRows, std::size_t kVectors>
+template <std::size_t kRows, std::size_t kVectors, class Multiply = Products>
 HWY_INLINE void outer_tile(std::size_t depth, const float* HWY_RESTRICT a, std::size_t a_step,
                            const float* HWY_RESTRICT b, std::size_t b_step, float scale, float* HWY_RESTRICT c,
                            std::size_t c_step) {
@@ -68,6 +73,7 @@ HWY_INLINE void outer_tile(std::size_t depth, const float* HWY_RESTRICT a, std::
 #pragma GCC unroll 4
     for (std::size_t v = 0; v < kVectors; ++v) sums[i][v] = hn::Zero(d);
   }
+#pragma GCC unroll 2
   for (std::size_t k = 0; k < depth; ++k) {
     Vec right[kVectors];
 #pragma GCC unroll 4
@@ -76,7 +82,7 @@ HWY_INLINE void outer_tile(std::size_t depth, const float* HWY_RESTRICT a, std::
     for (std::size_t i = 0; i < kRows; ++i) {
       const Vec left = hn::Set(d, a[i]);
 #pragma GCC unroll 4
-      for (std::size_t v = 0; v < kVectors; ++v) sums[i][v] = hn::MulAdd(left, right[v], sums[i][v]);
+      for (std::size_t v = 0; v < kVectors; ++v) sums[i][v] = Multiply::add(left, right[v], sums[i][v]);
     }
     a += a_step;
     b += b_step;
@@ -93,18 +99,18 @@ HWY_INLINE void outer_tile(std::size_t depth, const float* HWY_RESTRICT a, std::
 }
 
 /// outer_tile over any number of vectors: the row of tiles that starts at column vector 0 of b and c.
-template <std::size_t kRows>
+template <std::size_t kRows, class Multiply = Products>
 HWY_INLINE void outer_tile_row(std::size_t depth, const float* a, std::size_t a_step, const float* b,
                                std::size_t b_step, std::size_t vectors, float scale, float* c, std::size_t c_step) {
   while (vectors != 0) {
     // 4 = 2 + 2 rather than 3 + 1: narrow tiles wait for loads.
     const std::size_t take = vectors == 4 ? 2 : vectors < kTileVectors ? vectors : kTileVectors;
     if (take == 3) {
-      if constexpr (kTileVectors >= 3) outer_tile<kRows, 3>(depth, a, a_step, b, b_step, scale, c, c_step);
+      if constexpr (kTileVectors >= 3) outer_tile<kRows, 3, Multiply>(depth, a, a_step, b, b_step, scale, c, c_step);
     } else if (take == 2) {
-      outer_tile<kRows, 2>(depth, a, a_step, b, b_step, scale, c, c_step);
+      outer_tile<kRows, 2, Multiply>(depth, a, a_step, b, b_step, scale, c, c_step);
     } else {
-      outer_tile<kRows, 1>(depth, a, a_step, b, b_step, scale, c, c_step);
+      outer_tile<kRows, 1, Multiply>(depth, a, a_step, b, b_step, scale, c, c_step);
     }
     b += take * kLanes;
     c += take * kLanes;
@@ -116,21 +122,22 @@ HWY_INLINE void outer_tile_row(std::size_t depth, const float* a, std::size_t a_
 /// c += scale * sum over k of left_k^T right_k, where left and right are `depth` rows of `width` floats, `step` apart.
 /// left == right, or left is right with weighted rows.
 /// between(i) is called before the tiles of rows [i, i + kTileRows): a place to ask for memory that is needed next.
-template <class Between>
+template <class Multiply = Products, class Between>
 HWY_INLINE void add_outer_products(std::size_t depth, const float* left, const float* right, std::size_t step,
                                    std::size_t width, float scale, float* c, std::size_t c_step,
                                    const Between& between) {
   for (std::size_t i = 0; i < width; i += kTileRows) {
     between(i);
     const std::size_t j = i / kLanes * kLanes;
-    outer_tile_row<kTileRows>(depth, left + i, step, right + j, step, (width - j) / kLanes, scale, c + i * c_step + j,
-                              c_step);
+    outer_tile_row<kTileRows, Multiply>(depth, left + i, step, right + j, step, (width - j) / kLanes, scale,
+                                        c + i * c_step + j, c_step);
   }
 }
 
+template <class Multiply = Products>
 HWY_INLINE void add_outer_products(std::size_t depth, const float* left, const float* right, std::size_t step,
                                    std::size_t width, float scale, float* c, std::size_t c_step) {
-  add_outer_products(depth, left, right, step, width, scale, c, c_step, [](std::size_t) {});
+  add_outer_products<Multiply>(depth, left, right, step, width, scale, c, c_step, [](std::size_t) {});
 }
 
 /// sums[u][v] += p_u[k] * m[k * m_step + v], summed over k < depth, for kRows vectors p_u = p + u * p_step. `m` may
@@ -336,6 +343,13 @@ HWY_INLINE void scale_add(float a, const float* HWY_RESTRICT x, float b, float* 
   for (std::size_t j = 0; j < width; j += kLanes) {
     hn::Store(hn::MulAdd(va, hn::Load(d, x + j), hn::Mul(vb, hn::Load(d, y + j))), d, y + j);
   }
+}
+
+/// Short rows are copied faster by a loop than by a call of memcpy, which the compiler would substitute.
+HWY_INLINE void copy_row(const float* HWY_RESTRICT from, std::size_t width, float* HWY_RESTRICT to) {
+  const Tag d;
+#pragma GCC unroll 2
+  for (std::size_t j = 0; j < width; j += kLanes) hn::Store(in_register(hn::Load(d, from + j)), d, to + j);
 }
 
 /// Asks for the cache lines of one row.

@@ -13,11 +13,17 @@
 
 namespace concerto::cpu {
 
+/// The floats that a row of this width takes in bf16 (see bf16-inl.h): whole cache lines.
+[[nodiscard]] constexpr std::size_t rounded_stride(std::size_t width) noexcept {
+  return (width + 31) / 32 * 16;
+}
+
 /// One side's update: pointers into the buffers of a step. `width` is the stride of every row.
 struct RowStep {
   CompressedRows ratings;
   Objective objective;
   const float* fixed = nullptr;         ///< Y
+  const float* rounded = nullptr;       ///< Y in bf16, or null
   const float* fixed_biases = nullptr;  ///< null without biases
   const float* gram = nullptr;          ///< Y^T Y, width x width; null for explicit objectives
   float* target = nullptr;
@@ -29,6 +35,13 @@ struct RowStep {
   std::uint32_t cg_steps = 0;
   double cg_tolerance = 0.0;
   float momentum = 0.0F;
+  bool multiplies_pairs = false;  ///< whether products of rounded rows use PairProducts
+
+  /// The rows that passes over entries read.
+  [[nodiscard]] const float* gathered() const noexcept { return rounded != nullptr ? rounded : fixed; }
+  [[nodiscard]] std::size_t gathered_stride() const noexcept {
+    return rounded != nullptr ? rounded_stride(width) : width;
+  }
 
   [[nodiscard]] float other_bias(RowIndex column) const noexcept {
     return fixed_biases == nullptr ? 0.0F : fixed_biases[column];
@@ -67,9 +80,9 @@ struct RowScratch {
   AlignedVector<float> zero_row;  ///< stands in for missing rows of a group
 };
 
-/// Rows gathered at a time for a Gram matrix: 32 KB of narrow ones, else 128 KB; at least 32, at most 256.
+/// Rows gathered at a time for a Gram matrix: 16 or 32 KB of narrow ones, else 128 KB; at least 32, at most 256.
 [[nodiscard]] constexpr std::size_t gram_panel_rows(std::size_t width) noexcept {
-  const std::size_t rows = (width <= 128 ? 8192 : 32768) / width / 8 * 8;
+  const std::size_t rows = (width <= 64 ? 4096 : width <= 128 ? 8192 : 32768) / width / 8 * 8;
   return rows < 32 ? 32 : rows > 256 ? 256 : rows;
 }
 /// Rows of a system apart in memory: off powers of two, so that a column does not fall into one cache set.

@@ -12,7 +12,7 @@
 #include <hwy/foreach_target.h>
 #include <hwy/highway.h>
 
-#include "core/dense-inl.h"
+#include "core/bf16-inl.h"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
@@ -59,10 +59,15 @@ void tridiagonalize(double* a, std::size_t rank, std::size_t step, double* below
   }
 }
 
-void turn_rows(const RowStep& step, std::size_t begin, std::size_t end, const float* q, float* turned) {
+void turn_rows(const RowStep& step, std::size_t begin, std::size_t end, const float* q, bool is_rounded,
+               float* turned) {
   const std::size_t width = step.width;
-  multiply_rows(end - begin, step.fixed + begin * width, width, step.rank, q, width, width, turned + begin * width,
-                width);
+  std::vector<float, UninitializedAllocator<float>> unrounded(is_rounded ? (end - begin) * width : 0);
+  float* const products = is_rounded ? unrounded.data() : turned + begin * width;
+  multiply_rows(end - begin, step.fixed + begin * width, width, step.rank, q, width, width, products, width);
+  for (std::size_t row = begin; is_rounded && row < end; ++row) {
+    round_row(products + (row - begin) * width, width, turned + row * rounded_stride(width));
+  }
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE
@@ -75,21 +80,25 @@ namespace concerto::cpu {
 HWY_EXPORT(tridiagonalize);
 HWY_EXPORT(turn_rows);
 
-TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step)
+TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded, SpareMemory& memory)
     : source_(step.fixed),
       objective_(step.objective),
       width_(step.width),
-      rows_({step.fixed_rows, step.rank, false}),
+      is_rounded_(is_rounded),
+      rows_(memory.take(step.fixed_rows * (is_rounded ? rounded_stride(width_) : width_))),
+      bands_(2 * width_ + 1),
+      forth_(width_ * width_),
       back_(width_ * width_),
       factors_(2 * width_ * width_) {
   AlignedVector<double> reduced(step.gram, step.gram + width_ * width_);
   AlignedVector<double> q(reduced.size());
   std::vector<double> off_diagonal(width_);
   HWY_DYNAMIC_DISPATCH(tridiagonalize)(reduced.data(), step.rank, width_, off_diagonal.data(), q.data());
-  AlignedVector<float> forth(q.size());
   for (std::size_t i = 0; i < width_; ++i) {
+    bands_[i] = static_cast<float>(reduced[i * width_ + i]);
+    bands_[width_ + i] = static_cast<float>(off_diagonal[i]);
     for (std::size_t j = 0; j < width_; ++j) {
-      forth[i * width_ + j] = back_[j * width_ + i] = static_cast<float>(q[i * width_ + j]);
+      forth_[i * width_ + j] = back_[j * width_ + i] = static_cast<float>(q[i * width_ + j]);
     }
   }
   const double base = objective_.base_weight();
@@ -105,15 +114,15 @@ TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step)
     }
   }
   pool.parallel_for(step.fixed_rows, 128, [&](std::size_t begin, std::size_t end, unsigned) {
-    HWY_DYNAMIC_DISPATCH(turn_rows)(step, begin, end, forth.data(), rows_.data());
+    HWY_DYNAMIC_DISPATCH(turn_rows)(step, begin, end, forth_.data(), is_rounded, rows_->data());
   });
 }
 
-bool TurnedTable::serves(const RowStep& step) const noexcept {
+bool TurnedTable::serves(const RowStep& step, bool is_rounded) const noexcept {
   const auto weights = [](const Objective& of) {
     return std::tuple(of.kind, of.base_weight(), of.regularization, of.regularization_exponent);
   };
-  return source_ == step.fixed && weights(objective_) == weights(step.objective);
+  return source_ == step.fixed && is_rounded_ == is_rounded && weights(objective_) == weights(step.objective);
 }
 
 }  // namespace concerto::cpu

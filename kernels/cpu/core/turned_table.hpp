@@ -6,11 +6,13 @@
 #pragma once
 
 #include <cstddef>
+#include <memory>
 
 #include "concerto/base/aligned.hpp"
 #include "concerto/base/thread_pool.hpp"
 
 #include "core/row_system.hpp"
+#include "core/spare_memory.hpp"
 
 namespace concerto::cpu {
 
@@ -22,17 +24,23 @@ namespace concerto::cpu {
 class TurnedTable {
  public:
   /// 4 rank^3 flops by one thread, and 2 rank^2 for each row of Y by all.
-  TurnedTable(ThreadPool& pool, const RowStep& step);
+  TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded, SpareMemory& memory);
   /// The most that one takes while it is made.
   [[nodiscard]] static constexpr std::size_t bytes(std::size_t fixed_rows, std::size_t width) noexcept {
-    return (fixed_rows + 8 * width) * width * sizeof(float);
+    return (fixed_rows + 9 * width) * width * sizeof(float);
   }
 
   /// Is it of this step's table, and of its weights?
-  [[nodiscard]] bool serves(const RowStep& step) const noexcept;
+  [[nodiscard]] bool serves(const RowStep& step, bool is_rounded) const noexcept;
 
-  /// Y Q, laid out as Y.
-  [[nodiscard]] const float* rows() const noexcept { return rows_.data(); }
+  /// Y Q, laid out as RowStep::rounded if is_rounded(), and otherwise as Y.
+  [[nodiscard]] const float* rows() const noexcept { return rows_->data(); }
+  [[nodiscard]] bool is_rounded() const noexcept { return is_rounded_; }
+  /// Q, width x width.
+  [[nodiscard]] const float* forth() const noexcept { return forth_.data(); }
+  /// T(j, j) and T(j, j - 1). Both are zero beyond the rank, and the second has a float more than the width.
+  [[nodiscard]] const float* diagonal() const noexcept { return bands_.data(); }
+  [[nodiscard]] const float* off_diagonal() const noexcept { return &bands_[width_]; }
   /// Q^T, width x width: a turned row times it is in the model's basis again.
   [[nodiscard]] const float* back() const noexcept { return back_.data(); }
   /// For rows with `counted` < width entries, width floats each: L(j, j - 1), and D(j)^-1/2, which is not finite where
@@ -44,7 +52,10 @@ class TurnedTable {
   const float* source_;
   Objective objective_;
   std::size_t width_;
-  FactorTable rows_;
+  bool is_rounded_;
+  std::shared_ptr<SpareMemory::Floats> rows_;
+  AlignedVector<float> bands_;
+  AlignedVector<float> forth_;
   AlignedVector<float> back_;
   AlignedVector<float> factors_;
 };

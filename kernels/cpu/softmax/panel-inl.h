@@ -17,7 +17,8 @@
 
 #include "concerto/compute/softmax.hpp"
 
-#include "core/dense-inl.h"
+#include "core/bf16-inl.h"
+#include "core/rows_ahead.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
@@ -28,7 +29,7 @@ inline constexpr std::size_t kStrip = 48;
 inline constexpr float kLog2OfE = std::numbers::log2e_v<float>;
 
 /// Lane l of c[i] becomes, or grows by, the sum over k of a[i * row_step + k * depth_step] times lane l of b[k].
-template <std::size_t kRows, bool kAdds>
+template <std::size_t kRows, bool kAdds, class Multiply>
 HWY_INLINE void panel_tile(std::size_t depth, const float* HWY_RESTRICT a, std::size_t row_step, std::size_t depth_step,
                            const float* HWY_RESTRICT b, float* HWY_RESTRICT c) {
   const Tag d;
@@ -40,43 +41,32 @@ HWY_INLINE void panel_tile(std::size_t depth, const float* HWY_RESTRICT a, std::
   for (std::size_t k = 0; k < depth; ++k, a += depth_step, b += kPanel) {
     const Vec lanes[2] = {in_register(hn::Load(d, b)), in_register(hn::Load(d, b + kLanes))};
     for_each_of_tile(sums, [&](Vec& sum, std::size_t i, std::size_t v) {
-      sum = hn::MulAdd(hn::Set(d, a[i * row_step]), lanes[v], sum);
+      sum = Multiply::add(hn::Set(d, a[i * row_step]), lanes[v], sum);
     });
   }
-  for_each_of_tile(sums, [&](Vec& sum, std::size_t i, std::size_t v) { hn::Store(sum, d, c + i * kPanel + v * kLanes); });
+  for_each_of_tile(sums,
+                   [&](Vec& sum, std::size_t i, std::size_t v) { hn::Store(sum, d, c + i * kPanel + v * kLanes); });
 }
 
-/// Rows that a later panel needs. The products leave the memory system idle, so they fetch a few before each tile.
-struct RowsAhead {
-  std::span<const float* const> rows;
-  std::size_t width = 0;
-  std::size_t per_tile = 0;
-
-  HWY_INLINE void fetch(std::size_t count) {
-    count = std::min(count, rows.size());
-    for (const float* row : rows.first(count)) {
-      for (std::size_t c = 0; c < width; c += 16) __builtin_prefetch(row + c, 0, 2);
-    }
-    rows = rows.subspan(count);
-  }
-};
-
-template <bool kAdds>
+template <bool kAdds, class Multiply = Products>
 HWY_INLINE void panel_product(std::size_t rows, std::size_t depth, const float* a, std::size_t row_step,
                               std::size_t depth_step, const float* b, float* c, RowsAhead& ahead) {
   std::size_t i = 0;
   for (; i + 6 <= rows; i += 6) {
     ahead.fetch(ahead.per_tile);
-    panel_tile<6, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
+    panel_tile<6, kAdds, Multiply>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
   }
-  for (; i + 4 <= rows; i += 4) panel_tile<4, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
-  for (; i < rows; ++i) panel_tile<1, kAdds>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
+  for (; i + 4 <= rows; i += 4)
+    panel_tile<4, kAdds, Multiply>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
+  for (; i < rows; ++i)
+    panel_tile<1, kAdds, Multiply>(depth, a + i * row_step, row_step, depth_step, b, c + i * kPanel);
 }
 
 /// The inner products of a panel with `count` rows that lie `width` floats apart.
-HWY_NOINLINE inline void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
-                                    std::size_t width, float* scores, RowsAhead& ahead) {
-  panel_product<false>(count, rank, rows, width, 1, panel, scores, ahead);
+template <class Multiply = Products>
+HWY_NOINLINE void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
+                             std::size_t width, float* scores, RowsAhead& ahead) {
+  panel_product<false, Multiply>(count, rank, rows, width, 1, panel, scores, ahead);
 }
 
 HWY_INLINE void score_rows(const float* panel, const float* rows, std::size_t count, std::size_t rank,
@@ -86,9 +76,10 @@ HWY_INLINE void score_rows(const float* panel, const float* rows, std::size_t co
 }
 
 /// Adds these rows, each times its lane of `weights`, to a panel.
-HWY_NOINLINE inline void add_rows_to_panel(const float* weights, const float* rows, std::size_t count, std::size_t rank,
-                                           std::size_t width, float* panel, RowsAhead& ahead) {
-  panel_product<true>(rank, count, rows, 1, width, weights, panel, ahead);
+template <class Multiply = Products>
+HWY_NOINLINE void add_rows_to_panel(const float* weights, const float* rows, std::size_t count, std::size_t rank,
+                                    std::size_t width, float* panel, RowsAhead& ahead) {
+  panel_product<true, Multiply>(rank, count, rows, 1, width, weights, panel, ahead);
 }
 
 /// Fills a panel with at most kPanel rows of a table, times `scale`. The other lanes become zero.

@@ -14,6 +14,7 @@
 #include <hwy/foreach_target.h>
 #include <hwy/highway.h>
 
+#include "core/row_system.hpp"
 #include "softmax/panel-inl.h"
 #include "softmax/work.hpp"
 
@@ -56,6 +57,13 @@ HWY_INLINE void gather_negatives(const SoftmaxView& view, RowIndex anchor, Softm
     scratch.filter[rows[j] % scratch.filter.size()] = true;
   }
   scratch.anchor = anchor;
+  if (!view.multiplies_pairs) return;
+  const std::size_t width = fixed.stride();
+  const std::size_t words = rounded_stride(width);
+  scratch.rounded.resize(rows.size() * words + (rows.size() + 1) / 2 * width);
+  for (std::size_t j = 0; j < rows.size(); ++j)
+    round_row(&scratch.negatives[j * width], width, &scratch.rounded[j * words]);
+  pair_rows(scratch.negatives.data(), rows.size(), width, scratch.rounded.data() + rows.size() * words);
 }
 
 /// Sums kVectors vectors of a row's entries, from the column `first` on, in registers.
@@ -97,30 +105,66 @@ HWY_INLINE float pull_row(const SoftmaxView& view, RowIndex row, std::size_t lan
                         : static_cast<float>(std::accumulate(values.begin(), values.end(), 0.0));
 }
 
-/// Fills the panel `push` and the lanes of `masses`, and clears the masks.
-HWY_INLINE void push_panel(const float* panel, std::size_t rank, std::size_t width, SoftmaxScratch& scratch,
-                           float* HWY_RESTRICT scores, float* HWY_RESTRICT push, float* HWY_RESTRICT masses) {
+/// Pairs the columns of a panel as a rounded row does, and returns the number of pairs. The last factor is left out,
+/// because it holds a user's normalizer in its low bits.
+HWY_INLINE std::size_t pair_columns(const float* panel, std::size_t rank, float* pairs) {
+  const Tag d;
+  const std::size_t words = (rank - 1 + 2 * kLanes - 1) / (2 * kLanes) * kLanes;
+  for (std::size_t k = 0; k < words * kPanel; k += kLanes) {
+    const std::size_t word = k / kPanel;
+    const auto column = [&](std::size_t c) HWY_ATTR {
+      return c + 1 < rank ? hn::Load(d, panel + c * kPanel + k % kPanel) : hn::Zero(d);
+    };
+    const std::size_t lower = word / kLanes * 2 * kLanes + word % kLanes;
+    hn::Store(pair_of(column(lower), column(lower + kLanes)), d, pairs + k);
+  }
+  return words;
+}
+
+/// Fills the panel `push` and the lanes of `masses`, and clears the masks. `pairs` has room for a panel.
+template <bool kPairs>
+HWY_NOINLINE void push_panel(const float* panel, float* HWY_RESTRICT pairs, std::size_t rank, std::size_t width,
+                             SoftmaxScratch& scratch, float* HWY_RESTRICT scores, float* HWY_RESTRICT push,
+                             float* HWY_RESTRICT masses) {
   const Tag d;
   std::fill_n(push, rank * kPanel, 0.0F);
   const std::size_t tiles = scratch.exponents.size() / 6 + scratch.exponents.size() / kStrip * (rank / 6);
   RowsAhead ahead{scratch.ahead, width, scratch.ahead.size() / (tiles + 1) + 1};
   Vec sums[2] = {hn::Zero(d), hn::Zero(d)};
+  const std::size_t depth = kPairs ? pair_columns(panel, rank, pairs) : rank;
+  const std::size_t words = rounded_stride(width);
   for (std::size_t begin = 0; begin < scratch.exponents.size(); begin += kStrip) {
     const std::size_t count = std::min(kStrip, scratch.exponents.size() - begin);
     const float* const negatives = &scratch.negatives[begin * width];
-    score_rows(panel, negatives, count, rank, width, scores, ahead);
+    if constexpr (kPairs) {
+      score_rows<PairProducts>(pairs, &scratch.rounded[begin * words], count, depth, words, scores, ahead);
+    } else {
+      score_rows(panel, negatives, count, depth, width, scores, ahead);
+    }
     for (std::size_t j = 0; j < count; ++j) {
       const Vec exponent = hn::Set(d, scratch.exponents[begin + j]);
-      for (float* next : {scores + j * kPanel, scores + j * kPanel + kLanes})
-        hn::Store(bounded_exp2(hn::Add(hn::Load(d, next), exponent)), d, next);
+      for (const std::size_t lane : {std::size_t{0}, kLanes}) {
+        Vec score = hn::Load(d, scores + j * kPanel + lane);
+        if constexpr (kPairs) {
+          const Vec last = hn::Set(d, negatives[j * width + rank - 1]);
+          score = hn::MulAdd(last, hn::Load(d, panel + (rank - 1) * kPanel + lane), score);
+        }
+        hn::Store(bounded_exp2(hn::Add(score, exponent)), d, scores + j * kPanel + lane);
+      }
     }
     for (std::size_t j = 0; j < count; ++j) {
       for (std::uint32_t& lanes = scratch.masks[begin + j]; lanes != 0; lanes &= lanes - 1)
         scores[j * kPanel + static_cast<std::size_t>(std::countr_zero(lanes))] = 0.0F;
     }
-    add_rows_to_panel(scores, negatives, count, rank, width, push, ahead);
     for (std::size_t j = 0; j < count; ++j) {
       for (std::size_t v = 0; v < 2; ++v) sums[v] = hn::Add(sums[v], hn::Load(d, scores + j * kPanel + v * kLanes));
+    }
+    if constexpr (kPairs) {
+      const float* const paired = &scratch.rounded[scratch.exponents.size() * words + begin / 2 * width];
+      add_rows_to_panel<PairProducts>(scores, paired, pair_rows(scores, count, kPanel, scores), rank, width, push,
+                                      ahead);
+    } else {
+      add_rows_to_panel(scores, negatives, count, rank, width, push, ahead);
     }
   }
   ahead.fetch(ahead.rows.size());
@@ -152,9 +196,10 @@ void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowInde
   const std::size_t rank = view.fixed->rank();
   const std::size_t width = view.fixed->stride();
   if (scratch.anchor != anchor) gather_negatives(view, anchor, scratch);
-  scratch.panels.resize((3 * width + kStrip) * kPanel + 2 * width);
+  scratch.panels.resize((4 * width + kStrip) * kPanel + 2 * width);
   float* const panel = scratch.panels.data();
-  float* const push = panel + width * kPanel;
+  float* const pairs = panel + width * kPanel;
+  float* const push = pairs + width * kPanel;
   float* const scores = push + width * kPanel;
   float* const pulls = scores + kStrip * kPanel;
   const std::span<float> sums(pulls + width * kPanel, softmax_sum_floats(view.fixed->rank()));
@@ -168,7 +213,8 @@ void step_rows(const SoftmaxView& view, RowIndex anchor, std::span<const RowInde
       weights[lane] = pull_row(view, some[lane], lane, scratch, pulls + lane * width);
     look_ahead(view, rows.subspan(first + some.size()), scratch);
     load_panel(*view.target, some, kLog2OfE / step.terms.temperature, panel);
-    push_panel(panel, rank, width, scratch, scores, push, masses);
+    (view.multiplies_pairs ? push_panel<true> : push_panel<false>)(panel, pairs, rank, width, scratch, scores, push,
+                                                                   masses);
     for (std::size_t lane = 0; lane < some.size(); ++lane) {
       const std::span<float> row = view.target->row(some[lane]);
       const bool is_zero = dot_of(row.data(), row.data(), rank - 1) == 0.0F;
@@ -226,8 +272,12 @@ std::vector<SoftmaxTask> group_rows(std::vector<RowIndex>& rows, std::span<const
 
 void CpuBackend::softmax_step(const SoftmaxStep& step) {
   const NegativeSamples& samples = buffer_as<HostNegatives>(step.negatives).samples;
-  const SoftmaxView view{&step, buffer_as<RatingsBuffer>(step.ratings).view, samples.lists.view(),
-                         &buffer_as<TableBuffer>(step.fixed).factors, &buffer_as<TableBuffer>(step.target).factors};
+  const SoftmaxView view{&step,
+                         buffer_as<RatingsBuffer>(step.ratings).view,
+                         samples.lists.view(),
+                         &buffer_as<TableBuffer>(step.fixed).factors,
+                         &buffer_as<TableBuffer>(step.target).factors,
+                         multiplies_pairs()};
   CONCERTO_CHECK(step.rows.end <= std::min(view.ratings.rows, view.target->rows()) &&
                      view.target->rank() == view.fixed->rank() && view.lists.column_count <= view.fixed->rows(),
                  "the buffers of a softmax step differ in size");

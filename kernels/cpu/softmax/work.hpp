@@ -29,12 +29,14 @@ struct SoftmaxView {
   CompressedRows lists;
   const FactorTable* fixed = nullptr;
   FactorTable* target = nullptr;
+  bool multiplies_pairs = false;  ///< whether both products round their operands, and use PairProducts
 };
 
 /// One thread's memory during a step.
 struct SoftmaxScratch {
-  RowIndex anchor = kNoRow;        ///< whose sample the next four members hold
+  RowIndex anchor = kNoRow;        ///< whose sample the next five members hold
   AlignedVector<float> negatives;  ///< gathered rows
+  AlignedVector<float> rounded;    ///< For products of pairs: the rounded rows, and then the pairs of rows.
   std::vector<float> exponents;    ///< what each adds to its scores, to base 2
   /// A hash table with open addressing, from a row of the fixed matrix to its place in the sample.
   std::vector<std::pair<RowIndex, std::uint32_t>> places;

@@ -1,0 +1,244 @@
+// Warm-started conjugate gradient for a group of rows (see cg_group.hpp).
+#include "als/cg_group.hpp"
+
+#include <algorithm>
+#include <array>
+
+#undef HWY_TARGET_INCLUDE
+#define HWY_TARGET_INCLUDE "als/cg_group.cpp"  // NOLINT: Highway compiles this file once for each instruction set
+#include <hwy/foreach_target.h>
+#include <hwy/highway.h>
+
+#include "als/rows-inl.h"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+/// Columns [j, j + kVectors kLanes) of p_u M for a tile of rows p_u, which are `apart` like those of `out`. From the
+/// upper half of a symmetric M alone it is another vector, but with the same product with p_u.
+template <std::size_t kVectors>
+HWY_INLINE void multiply_by_strip(const float* p, std::size_t apart, const float* matrix, std::size_t width,
+                                  std::size_t j, bool is_upper_half, float* out) {
+  const Tag d;
+  Vec sums[kTileRows][kVectors];
+  for_each_of_tile(sums, [&](Vec& sum, std::size_t, std::size_t) HWY_ATTR { sum = hn::Zero(d); });
+  add_products(is_upper_half ? j : width, p, apart, matrix + j, width, sums);
+  if (is_upper_half) {
+    for_each_of_tile(sums, [&](Vec& sum, std::size_t, std::size_t) HWY_ATTR { sum = hn::Add(sum, sum); });
+    add_products(kVectors * kLanes, p + j, apart, matrix + j * width + j, width, sums);
+  }
+  for_each_of_tile(sums, [&](Vec& sum, std::size_t u, std::size_t v)
+                             HWY_ATTR { hn::Store(sum, d, out + u * apart + j + v * kLanes); });
+}
+
+/// kWidth is the width of rows where the compiler knows it, and otherwise 0.
+template <std::size_t kWidth>
+class CgGroupOf final : public CgGroup {
+ public:
+  CgGroupOf(const RowStep& step, const TurnedTable* turned)
+      : step_(step), turned_(turned), memory_(bytes(step.width) / sizeof(float)) {}
+
+  [[nodiscard]] std::size_t tile_rows() const override {
+    return step_.gram == nullptr ? 2 : width() <= 128 ? kTileRows : kMostRows;
+  }
+  [[nodiscard]] std::span<EntryPiece> pieces() override { return std::span(pieces_).first(size_); }
+  [[nodiscard]] ProductForm form() const override { return form_; }
+
+  void begin(std::span<const RowIndex> rows) override {
+    for (const RowIndex row : rows) add(row);
+    if (size_ == 0) return;
+    if (turned_ != nullptr) multiply(p(0), turned_->forth(), false, x(0));
+    form_ = ProductForm::kResidual;
+    steps_left_ = step_.cg_steps;
+    prepare_pass(x(0), -1.0F, r(0));
+  }
+
+  void advance() override {
+    form_ == ProductForm::kResidual ? take_residuals() : take_step();
+    if (steps_left_ == 0 || std::ranges::none_of(std::span(rows_).first(size_), &Row::is_active)) return store();
+    // The last step needs no new residual, so it saves half of the work.
+    form_ = --steps_left_ == 0 ? ProductForm::kCurvature : ProductForm::kProduct;
+    prepare_pass(p(0), 1.0F, product(0));
+  }
+
+ private:
+  struct Row {
+    RowIndex row = 0;
+    float penalty = 0.0F;
+    BiasSums bias;
+    double squared_residual = 0.0;
+    double small_enough = 0.0;  ///< a squared residual
+    bool is_active = true;
+  };
+
+  [[nodiscard]] std::size_t width() const { return kWidth != 0 ? kWidth : step_.width; }
+  /// Vectors have a cache line of zeros between them, which a tridiagonal product reads.
+  [[nodiscard]] std::size_t apart() const { return width() + 16; }
+  float* x(std::size_t u) { return memory_.data() + 16 + u * apart(); }
+  float* r(std::size_t u) { return x(kMostRows + u); }
+  float* p(std::size_t u) { return x(2 * kMostRows + u); }
+  float* product(std::size_t u) { return x(3 * kMostRows + u); }
+  float* sum(std::size_t u) { return x(4 * kMostRows + u); }  ///< of the row's y, for an eliminated bias
+  [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
+
+  /// The best one for the present x.
+  float bias(std::size_t u) {
+    return static_cast<float>((rows_[u].bias.residuals - dot(sum(u), x(u), width())) / rows_[u].bias.weight);
+  }
+
+  HWY_INLINE void add(RowIndex row) {
+    const double counted = step_.counted(row);
+    if (counted == 0.0) return clear_row(step_, row);
+    const std::size_t u = size_++;
+    copy_row(step_.target + row * width(), width(), turned_ != nullptr ? p(u) : x(u));
+    rows_[u] = {.row = row, .penalty = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows)), .bias{}};
+    if (!has_biases()) return;
+    fill(sum(u), width(), 0.0F);
+    const double bias_penalty = step_.objective.bias_penalty(counted);
+    rows_[u].bias.weight = counted + bias_penalty;
+    if (step_.prior != nullptr) rows_[u].bias.residuals = bias_penalty * step_.prior->bias(row);
+  }
+
+  /// out_u = in_u M for whole tiles of rows; see multiply_by_strip.
+  HWY_NOINLINE void multiply(const float* in, const float* matrix, bool is_upper_half, float* out) {
+    const auto strip = [&]<std::size_t kVectors>(std::size_t j) HWY_ATTR {
+      for (std::size_t u = 0; u < size_; u += kTileRows) {
+        multiply_by_strip<kVectors>(in + u * apart(), apart(), matrix, width(), j, is_upper_half, out + u * apart());
+      }
+      return kVectors * kLanes;
+    };
+    for (std::size_t j = 0; j < width();) {
+      const std::size_t left = (width() - j) / kLanes;
+      if (kTileVectors == 3 && !is_upper_half && (left == 3 || left > 4)) {
+        j += strip.template operator()<kTileVectors>(j);
+      } else {
+        j += left >= 2 ? strip.template operator()<2>(j) : strip.template operator()<1>(j);
+      }
+    }
+  }
+
+  /// out = (base T + penalty) in, where T is Y^T Y in the turned basis.
+  HWY_INLINE void multiply_tridiagonal(const float* HWY_RESTRICT in, float base, float penalty,
+                                       float* HWY_RESTRICT out) const {
+    const Tag d;
+    const float* const diagonal = turned_->diagonal();
+    const float* const beside = turned_->off_diagonal();
+    for (std::size_t j = 0; j < width(); j += kLanes) {
+      const Vec own = hn::Load(d, in + j);
+      Vec total = hn::Mul(hn::Load(d, diagonal + j), own);
+      total = hn::MulAdd(hn::Load(d, beside + j), hn::LoadU(d, in + j - 1), total);
+      total = hn::MulAdd(hn::LoadU(d, beside + j + 1), hn::LoadU(d, in + j + 1), total);
+      hn::Store(hn::MulAdd(hn::Set(d, base), total, hn::Mul(hn::Set(d, penalty), own)), d, out + j);
+    }
+  }
+
+  /// out_u = sign (base Y^T Y + penalty) in_u, or for a curvature a vector with the same product with in_u. The pass
+  /// adds the entries to it.
+  HWY_NOINLINE void prepare_pass(const float* in, float sign, float* out) {
+    const Tag d;
+    const bool is_dense = step_.gram != nullptr && turned_ == nullptr;
+    if (is_dense) multiply(in, step_.gram, form_ == ProductForm::kCurvature, out);
+    const float base = sign * static_cast<float>(step_.objective.base_weight());
+    for (std::size_t u = 0; u < size_; ++u, in += apart(), out += apart()) {
+      const Row& row = rows_[u];
+      const float penalty = sign * row.penalty;
+      if (is_dense) {
+        scale_add(penalty, in, base, out, width());
+      } else if (turned_ != nullptr) {
+        multiply_tridiagonal(in, base, penalty, out);
+      } else {
+        for (std::size_t j = 0; j < width(); j += kLanes)
+          hn::Store(hn::Mul(hn::Set(d, penalty), hn::Load(d, in + j)), d, out + j);
+      }
+      const EntryIndex end = step_.ratings.offsets[row.row + 1];
+      pieces_[u] = {row.is_active ? step_.ratings.offsets[row.row] : end, end, in, out, sum(u)};
+    }
+  }
+
+  /// r = p = right side - A x.
+  HWY_INLINE void take_residuals() {
+    const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
+    for (std::size_t u = 0; u < size_; ++u) {
+      Row& row = rows_[u];
+      if (step_.prior != nullptr) scale_add(row.penalty, step_.prior->row(row.row).data(), 1.0F, r(u), width());
+      if (has_biases()) {
+        row.bias.residuals += pieces_[u].number;
+        scale_add(-bias(u), sum(u), 1.0F, r(u), width());
+      }
+      copy_row(r(u), width(), p(u));
+      row.squared_residual = dot(r(u), r(u), width());
+      row.small_enough = tolerance * row.squared_residual;
+      row.is_active = row.squared_residual > row.small_enough;
+    }
+  }
+
+  /// Each loop has one chain of dependent operations for each row, so that the processor overlaps the rows.
+  HWY_INLINE void take_step() {
+    float factors[kMostRows];
+    for (std::size_t u = 0; u < size_; ++u) {
+      Row& row = rows_[u];
+      if (!row.is_active) continue;
+      if (has_biases()) {
+        scale_add(static_cast<float>(-dot(sum(u), p(u), width()) / row.bias.weight), sum(u), 1.0F, product(u), width());
+      }
+      const double curvature = pieces_[u].number + dot(p(u), product(u), width());
+      row.is_active = curvature > 0.0;
+      factors[u] = row.is_active ? static_cast<float>(row.squared_residual / curvature) : 0.0F;
+    }
+    for (std::size_t u = 0; u < size_; ++u) {
+      Row& row = rows_[u];
+      if (!row.is_active) continue;
+      scale_add(factors[u], p(u), 1.0F, x(u), width());
+      if (form_ == ProductForm::kCurvature) continue;
+      scale_add(-factors[u], product(u), 1.0F, r(u), width());
+      const double squared = dot(r(u), r(u), width());
+      factors[u] = static_cast<float>(squared / row.squared_residual);
+      row.squared_residual = squared;
+      row.is_active = squared > row.small_enough;
+    }
+    for (std::size_t u = 0; u < size_ && form_ != ProductForm::kCurvature; ++u) {
+      if (rows_[u].is_active) scale_add(1.0F, r(u), factors[u], p(u), width());
+    }
+  }
+
+  HWY_INLINE void store() {
+    if (turned_ != nullptr) multiply(x(0), turned_->back(), false, r(0));
+    for (std::size_t u = 0; u < size_; ++u) {
+      store_row(step_, rows_[u].row, turned_ != nullptr ? r(u) : x(u), has_biases() ? bias(u) : 0.0F);
+    }
+    size_ = 0;
+  }
+
+  const RowStep& step_;
+  const TurnedTable* turned_;
+  AlignedVector<float> memory_;
+  std::array<Row, kMostRows> rows_;
+  std::array<EntryPiece, kMostRows> pieces_;
+  std::size_t size_ = 0;
+  ProductForm form_ = ProductForm::kResidual;
+  std::uint32_t steps_left_ = 0;
+};
+
+std::unique_ptr<CgGroup> make_group(const RowStep& step, const TurnedTable* turned) {
+  if constexpr (kLanes >= 8) {
+    if (step.width == 64) return std::make_unique<CgGroupOf<64>>(step, turned);
+  }
+  return std::make_unique<CgGroupOf<0>>(step, turned);
+}
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#if HWY_ONCE
+
+namespace concerto::cpu {
+
+HWY_EXPORT(make_group);
+
+std::unique_ptr<CgGroup> CgGroup::make(const RowStep& step, const TurnedTable* turned) {
+  return HWY_DYNAMIC_DISPATCH(make_group)(step, turned);
+}
+
+}  // namespace concerto::cpu
+
+#endif  // HWY_ONCE

@@ -1,0 +1,306 @@
+// See cg_short_rows.hpp. Here a "vector" of the solver is an array of `width` SIMD vectors, one for each column.
+#include "als/cg_short_rows.hpp"
+
+#include <algorithm>
+#include <vector>
+
+#undef HWY_TARGET_INCLUDE
+#define HWY_TARGET_INCLUDE "als/cg_short_rows.cpp"  // NOLINT: Highway compiles this file once for each instruction set
+#include <hwy/foreach_target.h>
+#include <hwy/highway.h>
+
+#include "als/lanes-inl.h"
+#include "als/rows-inl.h"
+#include "core/rows_ahead.hpp"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+class LaneSolver {
+ public:
+  LaneSolver(const RowStep& step, const TurnedTable* turned, AlignedVector<float>& memory)
+      : step_(step), turned_(turned), width_(step.width), apart_(lane_floats(step.width)), zero_row_(step.width) {
+    const std::size_t most = most_lane_entries(width_);
+    memory.resize((kVectors + most) * apart_ + 2 * most * kLanes);
+    vectors_ = memory.data();
+    weights_ = panel(most);
+    rights_ = weights_ + most * kLanes;
+    const Objective::EntryWeights uniform = step.objective.entry_weights(1.0F, 0.0F);
+    fill(weights_, most * kLanes, uniform.gram);
+    fill(rights_, most * kLanes, uniform.right);
+    of_row_.resize(2 * most);
+  }
+
+  /// Solves at most kLanes rows, and meanwhile prefetches for `next`.
+  void solve(std::span<const RowIndex> rows, std::span<const RowIndex> next) {
+    ahead_.fetch(ahead_.rows.size());
+    load_entries(rows);
+    look_ahead(next);
+    load_rows(rows);
+    find_residuals();
+    const Tag d;
+    Vec squared = lane_dot(r(), r(), width_);
+    const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
+    const Vec small_enough = hn::Mul(hn::Set(d, static_cast<float>(tolerance)), squared);
+    auto is_active = hn::Gt(squared, small_enough);
+    copy_row(r(), width_ * kLanes, p());
+    for (std::uint32_t left = step_.cg_steps; left != 0 && !hn::AllFalse(d, is_active); --left) {
+      const Vec curvature = multiply_directions(left == 1);
+      is_active = hn::And(is_active, hn::Gt(curvature, hn::Zero(d)));
+      const Vec length = hn::IfThenElseZero(is_active, hn::Div(squared, curvature));
+      add_lanes(length, p(), x(), width_);
+      if (left == 1) break;
+      add_lanes(hn::Neg(length), product(), r(), width_);
+      const Vec smaller = lane_dot(r(), r(), width_);
+      is_active = hn::And(is_active, hn::Gt(smaller, small_enough));
+      const Vec keep = hn::IfThenElseZero(is_active, hn::Div(smaller, squared));
+      float* const direction = p();
+      const float* const residual = r();
+      for (std::size_t j = 0, end = width_ * kLanes; j < end; j += kLanes)
+        hn::Store(hn::MulAdd(keep, hn::Load(d, direction + j), hn::Load(d, residual + j)), d, direction + j);
+      squared = smaller;
+    }
+    store(rows);
+  }
+
+ private:
+  static constexpr std::size_t kVectors = 5;
+  static constexpr std::size_t kTileEntries = 6;
+
+  float* x() { return vectors_; }
+  float* r() { return vectors_ + apart_; }
+  float* p() { return vectors_ + 2 * apart_; }
+  float* product() { return vectors_ + 3 * apart_; }
+  float* sum() { return vectors_ + 4 * apart_; }                              ///< of a row's y, for an eliminated bias
+  float* panel(std::size_t k) { return vectors_ + (kVectors + k) * apart_; }  ///< the y of each row's entry k, or zero
+  [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
+
+  HWY_INLINE void load_table(const float* table, std::span<const RowIndex> rows, float* to) {
+    const float* from[kLanes];
+    for (std::size_t u = 0; u < kLanes; ++u) from[u] = u < rows.size() ? table + rows[u] * width_ : zero_row_.data();
+    rows_to_lanes(from, width_, to);
+  }
+
+  HWY_NOINLINE void load_entries(std::span<const RowIndex> rows) {
+    std::span<const RowIndex> columns[kLanes];
+    entries_ = 0;
+    for (std::size_t u = 0; u < kLanes; ++u) {
+      const double counted = u < rows.size() ? step_.counted(rows[u]) : 0.0;
+      is_empty_[u] = counted == 0.0;
+      penalties_[u] = static_cast<float>(step_.objective.penalty(counted, step_.fixed_rows));
+      bias_weights_[u] = 1.0F;
+      if (is_empty_[u]) continue;
+      columns[u] = step_.ratings.row_columns(rows[u]);
+      entries_ = std::max(entries_, columns[u].size());
+      if (!step_.ratings.values.empty() || has_biases()) weigh(u, rows[u], counted);
+    }
+    const float* const table = step_.gathered();
+    const std::size_t stride = step_.gathered_stride();
+    for (std::size_t k = 0; k < entries_; ++k) {
+      const float* from[kLanes];
+      for (std::size_t u = 0; u < kLanes; ++u)
+        from[u] = k < columns[u].size() ? table + columns[u][k] * stride : zero_row_.data();
+      step_.rounded != nullptr ? rounded_rows_to_lanes(from, width_, panel(k)) : rows_to_lanes(from, width_, panel(k));
+    }
+  }
+
+  /// The prior waits in p.
+  HWY_NOINLINE void load_rows(std::span<const RowIndex> rows) {
+    if (step_.prior != nullptr) load_table(step_.prior->data(), rows, p());
+    if (turned_ == nullptr) return load_table(step_.target, rows, x());
+    const float* from[kLanes];
+    for (std::size_t u = 0; u < kLanes; ++u) {
+      copy_row(u < rows.size() ? step_.target + rows[u] * width_ : zero_row_.data(), width_, product() + u * width_);
+      from[u] = r() + u * width_;
+    }
+    turn(product(), turned_->forth(), r());
+    rows_to_lanes(from, width_, x());
+  }
+
+  /// Multiplies kLanes consecutive rows by a matrix. This is faster before they are transposed.
+  HWY_NOINLINE void turn(const float* rows, const float* matrix, float* out) {
+    constexpr std::size_t kRows = std::min(kTileRows, kLanes);
+    for (std::size_t j = 0; j < width_;) {
+      const std::size_t left = (width_ - j) / kLanes;
+      const std::size_t vectors = left == 4 ? 2 : std::min(left, kTileVectors);
+      for (std::size_t u = 0; u < kLanes; u += kRows) {
+        ahead_.fetch(ahead_.per_tile);
+        product_tile_row<kRows>(step_.rank, rows + u * width_, width_, matrix + j, width_, vectors,
+                                out + u * width_ + j, width_);
+      }
+      j += vectors * kLanes;
+    }
+  }
+
+  /// The weights beyond a row's entries are those of an earlier row. They only multiply zeros.
+  void weigh(std::size_t u, RowIndex row, double counted) {
+    const std::size_t count = step_.ratings.count(row);
+    weigh_entries(step_, step_.ratings.offsets[row], count, of_row_.data(), &of_row_[count]);
+    double residuals = 0.0;
+    for (std::size_t k = 0; k < count; ++k) {
+      weights_[k * kLanes + u] = of_row_[k];
+      residuals += rights_[k * kLanes + u] = of_row_[count + k];
+    }
+    if (!has_biases()) return;
+    const double bias_penalty = step_.objective.bias_penalty(counted);
+    if (step_.prior != nullptr) residuals += bias_penalty * step_.prior->bias(row);
+    bias_weights_[u] = static_cast<float>(counted + bias_penalty);
+    bias_residuals_[u] = static_cast<float>(residuals);
+  }
+
+  void look_ahead(std::span<const RowIndex> rows) {
+    ahead_rows_.clear();
+    for (const RowIndex row : rows) {
+      for (std::size_t j = 0; j < width_; j += step_.gathered_stride())
+        ahead_rows_.push_back(step_.target + row * width_ + j);
+      for (const RowIndex column : step_.ratings.row_columns(row))
+        ahead_rows_.push_back(step_.gathered() + column * step_.gathered_stride());
+    }
+    // The rows are spread evenly over the tiles of the dense products and of the passes.
+    const std::size_t tiles = (turned_ != nullptr ? 3 * width_ / 16 : 0) +
+                              (step_.cg_steps + 1) * ((entries_ + kTileEntries - 1) / kTileEntries);
+    ahead_ = {ahead_rows_, step_.gathered_stride(), std::max<std::size_t>(1, ahead_rows_.size() / (tiles + 1) + 1)};
+  }
+
+  /// out = sign (base Y^T Y + penalty) in
+  HWY_NOINLINE void multiply_base(const float* HWY_RESTRICT in, float sign, float* HWY_RESTRICT out) {
+    const Tag d;
+    const std::size_t width = width_;
+    const Vec penalty = hn::Mul(hn::Set(d, sign), hn::Load(d, penalties_));
+    const Vec base = hn::Set(d, sign * static_cast<float>(step_.objective.base_weight()));
+    if (turned_ == nullptr) {
+      for (std::size_t j = 0; j < width * kLanes; j += kLanes)
+        hn::Store(hn::Mul(penalty, hn::Load(d, in + j)), d, out + j);
+      return;
+    }
+    const float* const diagonal = turned_->diagonal();
+    const float* const beside = turned_->off_diagonal();
+    Vec from_before = hn::Zero(d);
+    Vec own = hn::Load(d, in);
+#pragma GCC unroll 2
+    for (std::size_t j = 0; j < width; ++j) {
+      const Vec after = hn::Load(d, in + (j + 1) * kLanes);  // Zeros follow the last column.
+      const Vec coupling = hn::Set(d, beside[j + 1]);
+      const Vec total = hn::MulAdd(coupling, after, hn::MulAdd(hn::Set(d, diagonal[j]), own, from_before));
+      hn::Store(hn::MulAdd(base, total, hn::Mul(penalty, own)), d, out + j * kLanes);
+      from_before = hn::Mul(coupling, own);
+      own = after;
+    }
+  }
+
+  /// Computes `form` for kCount entries from `first`. Returns `squares` plus their share of the curvature.
+  template <std::size_t kCount>
+  HWY_NOINLINE Vec pass_over_tile(ProductForm form, std::size_t first, const float* in, float* out, Vec squares) {
+    const Tag d;
+    Vec scores[kCount];
+    lane_dots(panel(first), apart_, in, width_, scores);
+    Vec factors[kCount];
+#pragma GCC unroll 8
+    for (std::size_t k = 0; k < kCount; ++k) {
+      const Vec weight = hn::Load(d, weights_ + (first + k) * kLanes);
+      factors[k] = hn::Mul(weight, scores[k]);
+      squares = hn::MulAdd(factors[k], scores[k], squares);
+      if (form == ProductForm::kResidual)
+        factors[k] = hn::NegMulAdd(weight, scores[k], hn::Load(d, rights_ + (first + k) * kLanes));
+    }
+    if (form != ProductForm::kCurvature) add_lane_rows(panel(first), apart_, factors, width_, out);
+    return squares;
+  }
+
+  template <std::size_t kCount = kTileEntries>
+  HWY_INLINE Vec pass_over_entries(ProductForm form, std::size_t first, const float* in, float* out, Vec squares) {
+    for (; first + kCount <= entries_; first += kCount) {
+      ahead_.fetch(ahead_.per_tile);
+      squares = pass_over_tile<kCount>(form, first, in, out, squares);
+    }
+    if constexpr (kCount > 1) return pass_over_entries<kCount - 1>(form, first, in, out, squares);
+    return squares;
+  }
+
+  /// The best ones for the present x.
+  HWY_INLINE Vec biases() {
+    const Tag d;
+    return hn::Div(hn::Sub(hn::Load(d, bias_residuals_), lane_dot(sum(), x(), width_)), hn::Load(d, bias_weights_));
+  }
+
+  /// r = right side - A x.
+  HWY_NOINLINE void find_residuals() {
+    const Tag d;
+    multiply_base(x(), -1.0F, r());
+    (void)pass_over_entries(ProductForm::kResidual, 0, x(), r(), hn::Zero(d));
+    if (step_.prior != nullptr) add_lanes(hn::Load(d, penalties_), p(), r(), width_);
+    if (!has_biases()) return;
+    fill(sum(), width_ * kLanes, 0.0F);
+    for (std::size_t k = 0; k < entries_; ++k) add_lanes(hn::Set(d, 1.0F), panel(k), sum(), width_);
+    add_lanes(hn::Neg(biases()), sum(), r(), width_);
+  }
+
+  /// Returns p . A p, and unless this is the last step also computes A p.
+  HWY_NOINLINE Vec multiply_directions(bool is_last) {
+    const Tag d;
+    multiply_base(p(), 1.0F, product());
+    const ProductForm form = is_last ? ProductForm::kCurvature : ProductForm::kProduct;
+    const Vec squares = pass_over_entries(form, 0, p(), product(), hn::Zero(d));
+    if (has_biases()) {
+      add_lanes(hn::Neg(hn::Div(lane_dot(sum(), p(), width_), hn::Load(d, bias_weights_))), sum(), product(), width_);
+    }
+    const Vec curvature = lane_dot(p(), product(), width_);
+    return is_last ? hn::Add(curvature, squares) : curvature;
+  }
+
+  HWY_NOINLINE void store(std::span<const RowIndex> rows) {
+    HWY_ALIGN float found[kLanes] = {};
+    if (has_biases()) hn::Store(biases(), Tag(), found);
+    float* const solved = product();
+    lanes_to_rows(x(), width_, turned_ != nullptr ? r() : solved);
+    if (turned_ != nullptr) turn(r(), turned_->back(), solved);
+    for (std::size_t u = 0; u < rows.size(); ++u) {
+      is_empty_[u] ? clear_row(step_, rows[u]) : store_row(step_, rows[u], solved + u * width_, found[u]);
+    }
+  }
+
+  HWY_ALIGN float penalties_[kLanes] = {};
+  HWY_ALIGN float bias_weights_[kLanes] = {};  ///< as in BiasSums
+  HWY_ALIGN float bias_residuals_[kLanes] = {};
+  bool is_empty_[kLanes] = {};
+  const RowStep& step_;
+  const TurnedTable* turned_;
+  std::size_t width_;
+  std::size_t apart_;
+  std::size_t entries_ = 0;  ///< of the longest row
+  float* vectors_;
+  float* weights_;  ///< by entry and lane, like the right sides
+  float* rights_;
+  AlignedVector<float> zero_row_;
+  AlignedVector<float> of_row_;
+  std::vector<const float*> ahead_rows_;
+  RowsAhead ahead_;
+};
+
+void solve_in_lanes(const RowStep& step, const TurnedTable* turned, std::span<const RowIndex> rows,
+                    AlignedVector<float>& memory) {
+  LaneSolver solver(step, turned, memory);
+  while (!rows.empty()) {
+    const std::span<const RowIndex> batch = rows.first(std::min(kLanes, rows.size()));
+    rows = rows.subspan(batch.size());
+    solver.solve(batch, rows.first(std::min(kLanes, rows.size())));
+  }
+}
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#if HWY_ONCE
+
+namespace concerto::cpu {
+
+HWY_EXPORT(solve_in_lanes);
+
+void solve_short_rows_by_cg(const RowStep& step, const TurnedTable* turned, std::span<const RowIndex> rows,
+                            AlignedVector<float>& memory) {
+  if (!rows.empty()) HWY_DYNAMIC_DISPATCH(solve_in_lanes)(step, turned, rows, memory);
+}
+
+}  // namespace concerto::cpu
+
+#endif  // HWY_ONCE

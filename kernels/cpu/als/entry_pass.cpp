@@ -1,0 +1,123 @@
+// Passes over entries, one block at a time (see entry_pass.hpp).
+#include "als/entry_pass.hpp"
+
+#include <algorithm>
+#include <numeric>
+
+#undef HWY_TARGET_INCLUDE
+#define HWY_TARGET_INCLUDE "als/entry_pass.cpp"  // NOLINT: Highway compiles this file once for each instruction set
+#include <hwy/foreach_target.h>
+#include <hwy/highway.h>
+
+#include "als/entry_block-inl.h"
+#include "als/rows-inl.h"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+/// The columns of a whole block. Near the end of the matrix they are a copy, padded with the first row.
+HWY_INLINE const RowIndex* block_columns(std::span<const RowIndex> columns, EntryIndex first,
+                                         RowIndex (&copy)[kMostBlockEntries]) {
+  if (HWY_LIKELY(first + kMostBlockEntries <= columns.size())) return &columns[first];
+  std::fill(std::ranges::copy(columns.subspan(first), copy).out, std::end(copy), 0);
+  return copy;
+}
+
+template <class Block>
+HWY_INLINE void pass_over_block(const Block& block, ProductForm form, const float* weights, const float* rights,
+                                EntryPiece& piece) {
+  const Tag8 d;
+  HWY_ALIGN float dots[kMostBlockEntries];
+  for (std::size_t k = 0; k < block.count; k += kGroup) {
+    form == ProductForm::kCurvature ? group_products<1>(block, k, piece.vector, dots + k)
+                                    : group_products<2>(block, k, piece.vector, dots + k);
+  }
+  if (form == ProductForm::kCurvature) {
+    Vec8 squares = hn::Zero(d);
+    for (std::size_t k = 0; k < block.count; k += hn::Lanes(d)) {
+      const Vec8 score = hn::Load(d, dots + k);
+      const Vec8 square = hn::Mul(hn::Mul(hn::Load(d, weights + k), score), score);
+      squares = hn::Add(squares, hn::IfThenElseZero(hn::FirstN(d, block.count - k), square));
+    }
+    piece.number += hn::GetLane(hn::SumOfLanes(d, squares));
+    return;
+  }
+  for (std::size_t k = 0; k < block.count; k += hn::Lanes(d)) {
+    const Vec8 weight = hn::Load(d, weights + k);
+    const Vec8 score = hn::Load(d, dots + k);
+    const bool is_residual = form == ProductForm::kResidual;
+    hn::Store(is_residual ? hn::NegMulAdd(weight, score, hn::Load(d, rights + k)) : hn::Mul(weight, score), d,
+              dots + k);
+  }
+  add_block<2>(block, dots, piece.sum);
+}
+
+template <std::size_t kWidth, bool kIsRounded>
+HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+  const std::span<const RowIndex> columns = step.ratings.columns;
+  const std::size_t most = block_entries(kWidth != 0 ? kWidth : step.width);
+  const bool has_biases = form == ProductForm::kResidual && step.objective.biases;
+  const bool weighs =
+      form == ProductForm::kResidual ? !step.ratings.values.empty() || has_biases : !step.uniform_weights();
+  HWY_ALIGN float weights[kMostBlockEntries];
+  HWY_ALIGN float rights[kMostBlockEntries];
+  const Objective::EntryWeights uniform = step.objective.entry_weights(1.0F, 0.0F);
+  std::ranges::fill(weights, uniform.gram);
+  std::ranges::fill(rights, uniform.right);
+  RowIndex copies[2][kMostBlockEntries];
+  for (std::size_t k = 0; k < pieces.size(); ++k) {
+    EntryPiece& piece = pieces[k];
+    const EntryIndex following = k + 1 < pieces.size() ? pieces[k + 1].begin : piece.end;
+    if (k + 2 < pieces.size()) {  // Pieces may lie anywhere in the matrix.
+      const EntryPiece& later = pieces[k + 2];
+      for (EntryIndex e = later.begin; e < std::min(later.end, later.begin + 256); e += kLineFloats)
+        hwy::Prefetch(&columns[e]);
+      if (later.begin < later.end) prefetch_row(later.vector, kWidth != 0 ? kWidth : step.width);
+      if (later.begin < later.end) prefetch_row(later.sum, kWidth != 0 ? kWidth : step.width);
+    }
+    for (EntryIndex first = piece.begin; first < piece.end; first += most) {
+      EntryBlock<kWidth, kIsRounded> block{step.gathered(), step.width, block_columns(columns, first, copies[0]),
+                                           std::min<EntryIndex>(most, piece.end - first)};
+      block.next = block_columns(columns, first + most < piece.end ? first + most : following, copies[1]);
+      // The loops of a partial block prefetch only as many rows as it has.
+      for (std::size_t e = block.count; e < most && k + 1 < pieces.size(); ++e)
+        prefetch_row(block.row(block.next[e]), block.stride());
+      if (weighs) weigh_entries(step, first, block.count, weights, rights);
+      pass_over_block(block, form, weights, rights, piece);
+      if (!has_biases) continue;
+      add_block<0>(block, weights, piece.plain_sum);  // Explicit weights are all 1.
+      piece.number += std::accumulate(rights, rights + block.count, 0.0);
+    }
+  }
+}
+
+template <bool kIsRounded>
+void pass_of_kind(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+  if constexpr (kLanes >= 8) {
+    if (step.width == 32) return pass_of_width<32, kIsRounded>(step, form, pieces);
+    if (step.width == 64) return pass_of_width<64, kIsRounded>(step, form, pieces);
+    if (step.width == 128) return pass_of_width<128, kIsRounded>(step, form, pieces);
+  }
+  pass_of_width<0, kIsRounded>(step, form, pieces);
+}
+
+void pass_over_pieces(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+  step.rounded != nullptr ? pass_of_kind<true>(step, form, pieces) : pass_of_kind<false>(step, form, pieces);
+}
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#if HWY_ONCE
+
+namespace concerto::cpu {
+
+HWY_EXPORT(pass_over_pieces);
+
+void pass_over_entries(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
+  HWY_DYNAMIC_DISPATCH(pass_over_pieces)(step, form, pieces);
+}
+
+}  // namespace concerto::cpu
+
+#endif  // HWY_ONCE

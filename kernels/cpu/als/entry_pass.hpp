@@ -1,0 +1,32 @@
+// The part of a conjugate gradient step that reads entries. Private to kernels/cpu.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <span>
+
+#include "core/row_system.hpp"
+
+namespace concerto::cpu {
+
+inline constexpr std::size_t kMostBlockEntries = 32;
+
+/// A pass sums a piece in blocks of so many entries: a multiple of eight, and 8 KB of rows in fp32.
+[[nodiscard]] constexpr std::size_t block_entries(std::size_t width) noexcept {
+  return std::clamp<std::size_t>(2048 / width / 8 * 8, 8, kMostBlockEntries);
+}
+
+/// Consecutive entries of one row, with the operands of a ProductForm. Vectors have the width of the step.
+struct EntryPiece {
+  EntryIndex begin = 0;
+  EntryIndex end = 0;
+  const float* vector = nullptr;
+  float* sum = nullptr;        ///< The weighted sum is added to it.
+  float* plain_sum = nullptr;  ///< For a residual with biases, the sum of the fixed rows is added to it.
+  double number = 0.0;         ///< The form's single number is added to it.
+};
+
+/// Computes `form` for each piece, and prefetches each block while it computes the one before.
+void pass_over_entries(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces);
+
+}  // namespace concerto::cpu

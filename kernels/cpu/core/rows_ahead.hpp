@@ -1,0 +1,25 @@
+// Spreads prefetches over arithmetic. Private to kernels/cpu.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <span>
+
+namespace concerto::cpu {
+
+/// Rows that later work needs. Dense products leave the memory system idle, so they fetch a few before each tile.
+struct RowsAhead {
+  std::span<const float* const> rows;
+  std::size_t width = 0;
+  std::size_t per_tile = 0;
+
+  [[gnu::always_inline]] void fetch(std::size_t count) {
+    count = std::min(count, rows.size());
+    for (const float* row : rows.first(count)) {
+      for (std::size_t c = 0; c < width; c += 16) __builtin_prefetch(row + c, 0, 2);
+    }
+    rows = rows.subspan(count);
+  }
+};
+
+}  // namespace concerto::cpu

@@ -1,0 +1,35 @@
+// Memory for the copies of a fixed matrix that each sweep makes. Private to kernels/cpu.
+//
+// The system takes longer to clear fresh pages than a sweep takes to fill them, so a backend reuses its blocks.
+#pragma once
+
+#include <cstddef>
+#include <memory>
+#include <vector>
+
+#include "concerto/base/aligned.hpp"
+#include "concerto/base/large_array.hpp"
+
+namespace concerto::cpu {
+
+class SpareMemory {
+ public:
+  using Floats = std::vector<float, UninitializedAllocator<float>>;
+
+  /// At least `count` floats with indeterminate values. They are reused once the caller has dropped the pointer.
+  [[nodiscard]] std::shared_ptr<Floats> take(std::size_t count) {
+    const auto is_free = [](const std::shared_ptr<Floats>& block) { return block.use_count() == 1; };
+    for (const std::shared_ptr<Floats>& block : blocks_) {
+      if (is_free(block) && block->size() >= count) return block;
+    }
+    std::erase_if(blocks_, is_free);
+    const std::shared_ptr<Floats>& block = blocks_.emplace_back(std::make_shared<Floats>(count));
+    prefer_large_pages(block->data(), count * sizeof(float));
+    return block;
+  }
+
+ private:
+  std::vector<std::shared_ptr<Floats>> blocks_;
+};
+
+}  // namespace concerto::cpu

@@ -1,0 +1,59 @@
+// The bf16 copy of a sweep's fixed matrix, and whether the processor multiplies bf16 pairs.
+#undef HWY_TARGET_INCLUDE
+#define HWY_TARGET_INCLUDE "rounding.cpp"  // NOLINT: Highway compiles this file once for each instruction set
+#include <hwy/foreach_target.h>
+#include <hwy/highway.h>
+
+#include "core/bf16-inl.h"
+#include "core/row_system.hpp"
+
+HWY_BEFORE_NAMESPACE();
+namespace concerto::cpu::HWY_NAMESPACE {
+
+void round_rows(const FactorTable& table, std::size_t begin, std::size_t end, float* rounded) {
+  const std::size_t width = table.stride();
+  for (std::size_t row = begin; row < end; ++row)
+    round_row(table.data() + row * width, width, rounded + row * rounded_stride(width));
+}
+
+/// See PairProducts.
+bool can_multiply_pairs([[maybe_unused]] bool may_imitate) {
+#if HWY_ARCH_X86 && HWY_TARGET <= HWY_AVX3
+  return __builtin_cpu_supports("avx512bf16");
+#else
+  return may_imitate;
+#endif
+}
+
+}  // namespace concerto::cpu::HWY_NAMESPACE
+HWY_AFTER_NAMESPACE();
+
+#if HWY_ONCE
+
+#include "core/cpu_backend.hpp"
+
+namespace concerto::cpu {
+
+HWY_EXPORT(round_rows);
+HWY_EXPORT(can_multiply_pairs);
+
+bool CpuBackend::multiplies_pairs() const {
+  return gather_ == Gather::kBf16 && HWY_DYNAMIC_DISPATCH(can_multiply_pairs)(imitates_pairs_);
+}
+
+std::unique_ptr<Buffer> CpuBackend::prepare_fixed(const Buffer& table, const Objective& objective) {
+  if (gather_ != Gather::kBf16) return Backend::prepare_fixed(table, objective);
+  const FactorTable& factors = buffer_as<TableBuffer>(&table).factors;
+  auto prepared = std::make_unique<GramBuffer>(objective.needs_gram() ? factors.rank() : 0);
+  prepared->rounded = {factors.data(), spare_.take(factors.rows() * rounded_stride(factors.stride())),
+                       multiplies_pairs()};
+  pool_.parallel_for(factors.rows(), 1024, [&](std::size_t begin, std::size_t end, unsigned) {
+    HWY_DYNAMIC_DISPATCH(round_rows)(factors, begin, end, prepared->rounded.rows->data());
+  });
+  if (objective.needs_gram()) sum_gram(factors, *prepared);
+  return prepared;
+}
+
+}  // namespace concerto::cpu
+
+#endif  // HWY_ONCE

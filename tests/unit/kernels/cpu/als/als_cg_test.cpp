@@ -1,0 +1,70 @@
+// The methods of conjugate gradient that only shapes larger than those of the conformance suite reach.
+#include "als/als_cg.hpp"
+
+#include "als/row_work.hpp"
+#include "conformance/sweep_case.hpp"
+#include "support/same_bytes.hpp"
+
+namespace concerto::test::of_cg_methods {
+namespace {
+
+void expect_the_reference_in_any_company(const SweepCase& sweep, RowIndex calls) {
+  const FactorTable expected = sweep.solve(*make_reference_backend());
+  on_each_instruction_set([&] {
+    const FactorTable together = sweep.solve_on_cpu(1);
+    EXPECT_LT(largest_row_error(together, expected), 2e-4);
+    EXPECT_TRUE(same_bytes(together, sweep.solve_on_cpu(3, calls)));
+    EXPECT_TRUE(same_bytes(together, sweep.solve_on_cpu(20)));
+  });
+}
+
+TEST(AlsCg, ManyShortRowsInATurnedBasisEqualTheReference) {
+  constexpr RowIndex kRows = 18'000, kColumns = 4'500;
+  ASSERT_TRUE(cpu::is_worth_turning_for_cg(kRows, kColumns, 32, 3));
+  for (const NamedObjective& named : main_objectives()) {
+    SCOPED_TRACE(named.name);
+    const auto length = [](RowIndex row) { return row == 77 ? kColumns : row % 100 == 0 ? row % 130 : row % 13; };
+    expect_the_reference_in_any_company({rows_of_lengths(kRows, kColumns, named.values, length), named.objective, 20},
+                                        7);
+  }
+}
+
+TEST(AlsCg, LongRowsEqualTheReferenceAloneAndTogether) {
+  constexpr RowIndex kRows = 20, kColumns = 36'000;
+  for (const NamedObjective& named : main_objectives()) {
+    SCOPED_TRACE(named.name);
+    const auto length = [](RowIndex row) { return row == 3 ? kColumns : row % 5 == 0 ? 10 * row : 2'049 + 600 * row; };
+    SweepCase sweep(rows_of_lengths(kRows, kColumns, named.values, length), named.objective, 64);
+    expect_the_reference_in_any_company(sweep, kRows);
+    sweep.cg_steps = 8;  // The rows now stop after different numbers of steps.
+    sweep.cg_tolerance = 0.01;
+    EXPECT_TRUE(same_bytes(sweep.solve_on_cpu(1, kRows), sweep.solve_on_cpu(3)));
+  }
+}
+
+TEST(AlsCg, AGiantRowHasMoreSegments) {
+  const NamedObjective named = main_objectives()[1];
+  const auto length = [](RowIndex row) { return row == 1 ? 300'000 : 9'000; };
+  expect_the_reference_in_any_company({rows_of_lengths(3, 300'000, named.values, length), named.objective, 4}, 3);
+}
+
+TEST(RowWork, RunsCoverEveryRowThatIsNotLeftOutOnce) {
+  for (std::uint64_t seed = 0; seed < 50; ++seed) {
+    Random random(seed);
+    const auto rows = RowIndex(1 + random.below(3000));
+    const CompressedMatrix matrix = rows_of_lengths(
+        rows, 500, Values::kNone, [&](RowIndex) { return RowIndex(random.below(random.below(20) == 0 ? 500 : 4)); });
+    const RowRange range{RowIndex(random.below(rows)), rows};
+    const EntryIndex most = seed % 2 == 0 ? 500 : 100;
+    std::vector<int> visits(rows);
+    for (const RowRange run : cpu::schedule_rows(matrix.view(), range, {1.0, 2.0}, unsigned(1 + seed), most)) {
+      for (RowIndex row = run.begin; row < run.end; ++row) ++visits[row];
+    }
+    for (RowIndex row = 0; row < rows; ++row) {
+      ASSERT_EQ(visits[row], row >= range.begin && matrix.view().count(row) <= most ? 1 : 0) << seed << " " << row;
+    }
+  }
+}
+
+}  // namespace
+}  // namespace concerto::test::of_cg_methods
