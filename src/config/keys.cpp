@@ -27,7 +27,7 @@ constexpr std::array<Words, 2> kConfidences{"one_plus", "product"};
 constexpr std::array<Words, 3> kSolvers{"als", "subspace", "sgd"};
 constexpr std::array<Words, 2> kInners{"cg", "cholesky"};
 constexpr std::array<Words, 4> kBackends{"auto", "reference", "cpu", "cuda"};
-constexpr std::array<Words, 2> kGathers{"bf16", "fp32"};
+constexpr std::array<Words, 3> kGathers{"auto", "bf16", "fp32"};
 constexpr std::array<Words, 2> kPrecisions{"int16", "fp32"};
 constexpr std::array<Words, 2> kClips{"none", "range"};
 constexpr std::array<Words, 3> kLevels{"strong", "bounded", "eventual"};
@@ -303,8 +303,9 @@ const std::vector<KeyRule>& rules() {
        "Whether repeated runs must give bit-identical results, which can slow down training. SGD results still depend "
        "on the number of workers. Training in a single process on a CPU is always deterministic."},
       {"compute.gather", WordKey{at<&Config::compute, &ComputeConfig::gather>, kGathers},
-       "The precision in which the CUDA backend reads factors. \"bf16\" halves the memory traffic, and \"fp32\" avoids "
-       "rounding."},
+       "The precision in which training reads the factor matrix that it holds fixed. \"bf16\" halves the memory "
+       "traffic, and \"fp32\" avoids rounding. \"auto\" means bf16 on a GPU and fp32 on a CPU. The model is always "
+       "stored in fp32."},
       {"compute.memory_limit_bytes",
        LongCountKey{at<&Config::compute, &ComputeConfig::memory_limit_bytes>, kMostInteger},
        "The host memory limit of each process. A run that is predicted to exceed the limit is rejected before it "

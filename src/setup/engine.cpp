@@ -14,10 +14,15 @@
 namespace concerto {
 namespace {
 
+/// For a GPU.
 Gather parse_gather(const std::string& name) {
-  if (name == "bf16") return Gather::kBf16;
+  if (name == "auto" || name == "bf16") return Gather::kBf16;
   if (name == "fp32") return Gather::kFp32;
-  throw Error(ErrorCode::kBadInput, "must be bf16 or fp32", fmt::format(R"(compute.gather = "{}")", name));
+  throw Error(ErrorCode::kBadInput, "must be auto, bf16 or fp32", fmt::format(R"(compute.gather = "{}")", name));
+}
+
+std::unique_ptr<Backend> make_cpu(const ComputeConfig& compute, ThreadPool& pool) {
+  return make_cpu_backend(pool, gathers_bf16_on_cpu(compute) ? Gather::kBf16 : Gather::kFp32);
 }
 
 /// compute.memory_limit_bytes is of host memory; the GPU's is bounded by what it has.
@@ -40,18 +45,18 @@ std::unique_ptr<Backend> try_cuda(const CudaOptions& options, std::string& obsta
   return nullptr;
 }
 
-ChosenBackend choose_automatically(const CudaOptions& options, ThreadPool& pool) {
+ChosenBackend choose_automatically(const ComputeConfig& compute, const CudaOptions& options, ThreadPool& pool) {
   std::string obstacle;
   if (auto cuda = try_cuda(options, obstacle)) return {std::move(cuda), "auto: found a GPU"};
-  return {make_cpu_backend(pool), "no GPU: " + obstacle};
+  return {make_cpu(compute, pool), "no GPU: " + obstacle};
 }
 
 }  // namespace
 
 ChosenBackend choose_backend(const ComputeConfig& compute, ThreadPool& pool) {
   const CudaOptions options = cuda_options(compute);  // a wrong word is an error whatever runs
-  if (compute.backend == "auto") return choose_automatically(options, pool);
-  if (compute.backend == "cpu") return {make_cpu_backend(pool), ""};
+  if (compute.backend == "auto") return choose_automatically(compute, options, pool);
+  if (compute.backend == "cpu") return {make_cpu(compute, pool), ""};
   if (compute.backend == "reference") return {make_reference_backend(), ""};
   if (compute.backend == "cuda") return {make_cuda_backend(options), ""};
   throw Error(ErrorCode::kBadInput, "must be one of auto, reference, cpu, cuda",
@@ -107,6 +112,10 @@ void Engine::settle_for(const MemoryShape& shape, const std::string& what, std::
 }
 
 Backend& Engine::fold_in_backend(const TableShape& items, const Objective& objective) {
+  if (backend_->name() == "cpu" && gathers_bf16_on_cpu(compute_)) {
+    if (!fold_in_backend_) fold_in_backend_ = make_cpu_backend(pool_);
+    return *fold_in_backend_;
+  }
   if (backend_->name() != "cuda") return *backend_;
   if (fold_in_backend_ && fold_in_backend_->name() != "cuda") return *fold_in_backend_;
   CudaOptions options = cuda_options(compute_);
@@ -150,7 +159,7 @@ std::string Engine::objection_to_gpu(const std::function<std::string()>& check) 
 }
 
 void Engine::leave_gpu(std::string why) {
-  backend_ = make_cpu_backend(pool_);
+  backend_ = make_cpu(compute_, pool_);
   why_not_gpu_ = "not on the GPU: " + std::move(why);
   log_.info(fmt::format("running on {} ({})", backend_->description(), why_not_gpu_));
 }

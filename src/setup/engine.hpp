@@ -15,6 +15,11 @@
 
 namespace concerto {
 
+/// A CPU rounds only on request.
+[[nodiscard]] inline bool gathers_bf16_on_cpu(const ComputeConfig& compute) {
+  return compute.gather == "bf16";
+}
+
 class Engine {
  public:
   /// Starts the threads and says in one log line what runs, and, with "auto", why the GPU does or does not. A backend
@@ -28,8 +33,8 @@ class Engine {
   [[nodiscard]] Backend& backend() noexcept { return *backend_; }
   /// Why "auto" uses the CPU; empty if it does not, or if the backend was named.
   [[nodiscard]] const std::string& why_not_gpu() const noexcept { return why_not_gpu_; }
-  /// Returns the backend for fold-in with this model. A GPU reads the item factors in fp32, so that the lists of new
-  /// users are those of the CPU, and its solver is self-checked first. `backend()` stays as it is.
+  /// Returns the backend for fold-in with this model. It reads the item factors in fp32, so that the lists of new
+  /// users are the same everywhere. The solver of a GPU is self-checked first. `backend()` stays as it is.
   [[nodiscard]] Backend& fold_in_backend(const TableShape& items, const Objective& objective);
 
   /// False if a GPU runs and this training does not fit in its free memory with `more_bytes` beside it.

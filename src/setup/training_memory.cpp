@@ -22,7 +22,8 @@ bool measures_previous(const std::string& text) {
   return condition.reference == Condition::Reference::kPrevious && !condition.is_of_size();
 }
 
-std::uint64_t bytes_without_comparison(const Config& config, const MemoryShape& shape, std::string_view backend) {
+std::uint64_t bytes_without_comparison(const Config& config, MemoryShape shape, std::string_view backend) {
+  shape.gathers_bf16 = gathers_bf16_on_cpu(config.compute);
   const unsigned kept = config.solver.stop_after > 0 ? 2 : 1;  // which a snapshot copies while it is written
   const unsigned copies = kept * (config.output.snapshots.empty() ? 1 : 2) + (config.solver.refit ? 1 : 0);
   const std::uint64_t warm =

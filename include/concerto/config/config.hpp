@@ -104,7 +104,7 @@ struct ComputeConfig {
   std::string backend = "auto";  ///< "auto", "reference", "cpu", "cuda"
   std::uint32_t threads = 0;     ///< 0: every processor this process may use
   bool deterministic = false;
-  std::string gather = "bf16";           ///< cuda only: "bf16", "fp32"
+  std::string gather = "auto";           ///< "bf16", "fp32", or "auto": bf16 on a GPU and fp32 on a CPU
   std::uint64_t memory_limit_bytes = 0;  ///< of host memory; 0: what the machine has available
 };
 

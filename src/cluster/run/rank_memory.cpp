@@ -229,7 +229,9 @@ WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const Sh
       options(std::move(its_options)),
       data(&its_data),
       shape(memory_shape(options, its_data.train, threads)),
-      comparison_bytes(predict_comparison_bytes(config, shape)) {}
+      comparison_bytes(predict_comparison_bytes(config, shape)) {
+  shape.gathers_bf16 = gathers_bf16_on_cpu(config.compute);
+}
 
 std::uint64_t WorkerMemory::bytes(const ShardedOptions& layout, Rank workers) const {
   return WorkerSizes(*this, layout, workers).total();

@@ -95,7 +95,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "cg_tolerance": 0.0, "slice": 128, "negatives": 512, )"
       R"("momentum": 0.0, "accelerate": false, "epochs": 15, )"
       R"("learning_rate": 0.05, "decay": 0.0, "value_scale": 1.0, "stop_after": 0, "stop_metric": null, "refit": false}, )"
-      R"("compute": {"backend": "auto", "threads": 0, "deterministic": false, "gather": "bf16", )"
+      R"("compute": {"backend": "auto", "threads": 0, "deterministic": false, "gather": "auto", )"
       R"("memory_limit_bytes": 0}, )"
       R"("replication": {"level": "strong", "max_lag": 2, "layout": "auto", "collective": "auto", "rounds": 0, "digest_every": 5, )"
       R"("replicas": 2, "window_kib": 1024, "precision": "int16", "sample_seconds": 1.0, )"

@@ -15,7 +15,7 @@ namespace {
 
 using testing::HasSubstr;
 
-ComputeConfig compute(const std::string& backend, const std::string& gather = "bf16") {
+ComputeConfig compute(const std::string& backend, const std::string& gather = "auto") {
   ComputeConfig config;
   config.backend = backend;
   config.gather = gather;
@@ -61,6 +61,15 @@ TEST(Engine, ABackendAskedForByNameGivesNoReasons) {
   }
 }
 
+TEST(Engine, ACpuRoundsOnlyOnRequestAndNeverForFoldIn) {
+  const Log silent;
+  for (const std::string gather : {"auto", "fp32", "bf16"}) {
+    Engine engine(compute("cpu", gather), silent);
+    EXPECT_EQ(engine.backend().description().find("bf16") != std::string::npos, gather == "bf16");
+    EXPECT_EQ(engine.fold_in_backend({5, 4, false}, {}).description().find("bf16"), std::string::npos);
+  }
+}
+
 TEST(Engine, AGpuAskedForIsNeverReplaced) {
   if (cuda_obstacle().empty()) {
     ThreadPool pool(1);
@@ -77,7 +86,7 @@ TEST(Engine, AGpuAskedForIsNeverReplaced) {
 TEST(Engine, UnknownWordsAreNamed) {
   EXPECT_STREQ(refusal(compute("gpu")).what(), R"(compute.backend = "gpu": must be one of auto, reference, cpu, cuda)");
   for (const std::string backend : {"auto", "cpu", "reference", "cuda"}) {
-    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(), R"(compute.gather = "fp16": must be bf16 or fp32)");
+    EXPECT_STREQ(refusal(compute(backend, "fp16")).what(), R"(compute.gather = "fp16": must be auto, bf16 or fp32)");
   }
 }
 
@@ -113,7 +122,7 @@ TEST_F(BackendOptions, OfCommandsThatMeasureAndRank) {
     EXPECT_EQ(with({"--backend", "auto"}).status, 0);
     const test::Finished wrong = with({"--gather", "fp16"});
     EXPECT_EQ(wrong.status, 2);
-    EXPECT_THAT(wrong.err, HasSubstr(R"(compute.gather = "fp16": must be bf16 or fp32)"));
+    EXPECT_THAT(wrong.err, HasSubstr(R"(compute.gather = "fp16": must be auto, bf16 or fp32)"));
     if (!cuda_obstacle().empty()) {
       const test::Finished refused = with({"--backend", "cuda", "--gather", "fp32"});
       EXPECT_EQ(refused.status, 2);
