@@ -103,10 +103,13 @@ std::uint64_t cpu_working_bytes(const MemoryShape& shape) {
   std::uint64_t bytes = shape.threads * scratch_bytes(shape, width);
   if (shape.solver == MemoryShape::Solver::kSoftmax) bytes += draw_bytes(shape, width);
   if (shape.is_implicit) bytes += gram_bytes(width, shape.threads);
-  if (shape.is_implicit && shape.solver == MemoryShape::Solver::kCholesky) bytes += turned_bytes(shape, width);
+  const bool is_cg = shape.solver == MemoryShape::Solver::kCg;
+  if (is_cg || shape.solver == MemoryShape::Solver::kCholesky) bytes += copied_bytes(shape, width);
+  if (is_cg) bytes += long_row_bytes(shape, width);
   if (shape.solver == MemoryShape::Solver::kSgd) {
     // The grid's entries and waves, and the blocks that are being ordered; during an epoch, states of rows.
-    const std::uint64_t side = sgd_blocks_per_side(shape.entries, shape.users, shape.items);
+    const std::uint64_t side =
+        sgd_blocks_by_bytes(shape.entries, shape.users, shape.items, shape.items * width * sizeof(float));
     bytes += (sizeof(cpu::SgdEntry) + 1) * shape.entries;
     bytes += 24 * shape.entries / (side * side) * std::min<std::uint64_t>(shape.threads, side);
     bytes += sizeof(cpu::SgdRowState) * (std::uint64_t{shape.users} + shape.items);

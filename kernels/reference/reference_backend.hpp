@@ -117,7 +117,11 @@ class ReferenceBackend final : public Backend {
   [[nodiscard]] std::unique_ptr<Buffer> load_ratings(const CompressedRows& ratings) override;
   using Backend::load_grid;
   [[nodiscard]] std::unique_ptr<Buffer> load_grid(const CompressedRows& by_user, const CompressedRows& by_item,
-                                                  const RowCounts& counts) override;
+                                                  const RowCounts& counts) override {
+    return load_grid_of_rank(by_user, by_item, counts, 0);
+  }
+  [[nodiscard]] std::unique_ptr<Buffer> load_grid_of_rank(const CompressedRows& by_user, const CompressedRows& by_item,
+                                                          const RowCounts& counts, std::uint32_t rank) override;
   // gram.cpp
   [[nodiscard]] std::unique_ptr<Buffer> gram(const Buffer& table) override;
   [[nodiscard]] double inner_product(const Buffer& gram_a, const Buffer& gram_b) override;

@@ -85,15 +85,17 @@ std::unique_ptr<Buffer> ReferenceBackend::load_ratings(const CompressedRows& rat
   return std::make_unique<Ratings>(ratings);
 }
 
-std::unique_ptr<Buffer> ReferenceBackend::load_grid(const CompressedRows& by_user, const CompressedRows& by_item,
-                                                    const RowCounts& counts) {
+std::unique_ptr<Buffer> ReferenceBackend::load_grid_of_rank(const CompressedRows& by_user,
+                                                            const CompressedRows& by_item, const RowCounts& counts,
+                                                            std::uint32_t rank) {
   CONCERTO_CHECK(by_user.rows == by_item.column_count && by_item.rows == by_user.column_count &&
                      by_user.entries() == by_item.entries(),
                  "the two orientations are not of one matrix");
   auto grid = std::make_unique<Grid>(by_user, by_item);
   grid->user_counts = row_counts(by_user, counts.users);
   grid->item_counts = row_counts(by_item, counts.items);
-  grid->side = sgd_blocks_per_side(by_user.entries(), by_user.rows, by_item.rows, sgd_limits_);
+  const std::uint64_t item_bytes = FactorTable::bytes({RowLengths(by_item).rows_with_entries(), rank, false});
+  grid->side = sgd_blocks_by_bytes(by_user.entries(), by_user.rows, by_item.rows, item_bytes, sgd_limits_);
   grid->blocks.resize(std::size_t{grid->side} * grid->side);
   const auto user_block = range_of_row(by_user.rows, sgd_cut(by_user, grid->side));
   const auto item_block = range_of_row(by_item.rows, sgd_cut(by_item, grid->side));

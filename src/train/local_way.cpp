@@ -84,7 +84,7 @@ class LocalSweeps final : public LocalWay {
 class LocalPasses final : public LocalWay {
  public:
   explicit LocalPasses(TrainingRun& run) : LocalWay(run) {
-    run.grid = run.backend.load_grid(run.users.entries, run.items.entries);
+    run.grid = run.backend.load_grid_of_rank(run.users.entries, run.items.entries, {}, run.options.rank);
   }
 
   [[nodiscard]] std::uint32_t steps(Side side) const override { return side == Side::kItems ? 1 : 0; }

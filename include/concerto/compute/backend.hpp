@@ -246,6 +246,12 @@ class Backend {
   [[nodiscard]] std::unique_ptr<Buffer> load_grid(const CompressedRows& by_user, const CompressedRows& by_item) {
     return load_grid(by_user, by_item, {});
   }
+  /// As load_grid, for tables of this rank. A backend may then cut the blocks by bytes (sgd_order.hpp).
+  [[nodiscard]] virtual std::unique_ptr<Buffer> load_grid_of_rank(const CompressedRows& by_user,
+                                                                  const CompressedRows& by_item,
+                                                                  const RowCounts& counts, std::uint32_t /*rank*/) {
+    return load_grid(by_user, by_item, counts);
+  }
 
   /// Returns true if the caller may now free the two orientations of a grid. It then serves only sgd_epoch.
   [[nodiscard]] virtual bool detach_grid(Buffer& /*grid*/) { return false; }

@@ -44,7 +44,11 @@ struct CudaOptions {
 /// that leaves a block 256 entries (from 4.5 million entries on), two of them from a billion entries on. More blocks
 /// cost: at 99 million ratings of 480,189 users, 132 blocks a side leave runs of about two entries of one user.
 [[nodiscard]] constexpr SgdLimits cuda_sgd_limits() noexcept {
-  return {.entries_per_block = 16384, .few_blocks_per_side = 132, .min_block_entries = 256, .max_blocks_per_side = 264};
+  return {.entries_per_block = 16384,
+          .few_blocks_per_side = 132,
+          .min_block_entries = 256,
+          .max_blocks_per_side = 264,
+          .item_block_bytes = 0};
 }
 /// GPU memory that a run takes: ratings, tables, scratch; and what the GPU has left now. Bytes. Without a GPU 0.
 [[nodiscard]] std::uint64_t cuda_device_bytes(const MemoryShape& shape, Gather gather);

@@ -1,7 +1,7 @@
 // The order in which an SGD epoch visits the entries: a pure function of the sizes, the seed and the epoch, shared by
 // all backends, so that they agree update by update and do not depend on the number of threads.
 //
-// The matrix is cut into B x B blocks, B = sgd_blocks_per_side() within the limits of the backend. A stratum of shift s
+// The matrix is cut into B x B blocks, B = sgd_blocks_by_bytes() within the limits of the backend. A stratum of shift s
 // is the B blocks (user block p, item block (p + s) mod B): they share no row. An epoch executes the strata in the
 // order of sgd_strata(); serially, a stratum's blocks run p = 0, 1, ..., B - 1 and a block's entries by user, then by
 // item, in the order of the user orientation (duplicates in the order in which they stand there). Blocks of one stratum
@@ -32,6 +32,8 @@ struct SgdLimits {
   std::uint32_t few_blocks_per_side = 8;
   EntryIndex min_block_entries = 256;
   std::uint32_t max_blocks_per_side = 64;
+  /// The most that the item factors of a block should take, so that they stay in an L2 cache; 0 for no such limit.
+  std::uint64_t item_block_bytes = 409'600;
   friend constexpr bool operator==(const SgdLimits&, const SgdLimits&) = default;
 };
 
@@ -46,6 +48,18 @@ struct SgdLimits {
     ++count;
   }
   return count;
+}
+
+/// B for items whose factors take `item_bytes` in all. Each further block on a side reads all users from memory once
+/// more, so a large matrix gets the fewest blocks whose items fit the cache, unless that would more than double B.
+[[nodiscard]] constexpr std::uint32_t sgd_blocks_by_bytes(EntryIndex entries, RowIndex users, RowIndex items,
+                                                          std::uint64_t item_bytes,
+                                                          const SgdLimits& limits = {}) noexcept {
+  const std::uint32_t by_entries = sgd_blocks_per_side(entries, users, items, limits);
+  if (by_entries <= limits.few_blocks_per_side || item_bytes == 0 || limits.item_block_bytes == 0) return by_entries;
+  const std::uint64_t fitting = (item_bytes + limits.item_block_bytes - 1) / limits.item_block_bytes;
+  if (fitting > std::min({2 * by_entries, limits.max_blocks_per_side, users, items})) return by_entries;
+  return std::max(limits.few_blocks_per_side, static_cast<std::uint32_t>(fitting));
 }
 
 /// Exactly `count` ranges of rows that cover one orientation in order, cut at equal numbers of entries: range b begins

@@ -114,7 +114,11 @@ class CpuBackend final : public Backend {
   // sgd.cpp
   using Backend::load_grid;
   [[nodiscard]] std::unique_ptr<Buffer> load_grid(const CompressedRows& by_user, const CompressedRows& by_item,
-                                                  const RowCounts& counts) override;
+                                                  const RowCounts& counts) override {
+    return load_grid_of_rank(by_user, by_item, counts, 0);
+  }
+  [[nodiscard]] std::unique_ptr<Buffer> load_grid_of_rank(const CompressedRows& by_user, const CompressedRows& by_item,
+                                                          const RowCounts& counts, std::uint32_t rank) override;
   [[nodiscard]] bool detach_grid(Buffer& grid) override;
   void sgd_epoch(const SgdStep& step) override;
 

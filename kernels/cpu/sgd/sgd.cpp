@@ -1,12 +1,7 @@
-// SGD over a grid of blocks: how the grid is made, and which thread runs which block when.
-//
-// Blocks are started in the serial order of compute/sgd_order.hpp, each as soon as the blocks before it that share its
-// users or its items are done; there is no barrier between strata. Every row sees its updates in the serial order, so
-// the result does not depend on the number of threads.
+// SGD over a grid of blocks: how the grid is made, and the states of rows during a pass.
 //
 // Sources: Gemulla et al. 2011 (strata of independent blocks); Chin et al. 2015 (one adaptive rate a row).
 #include <algorithm>
-#include <atomic>
 #include <cmath>
 
 #include "concerto/compute/sgd_order.hpp"
@@ -15,10 +10,13 @@
 #include "core/row_kernel.hpp"
 #include "sgd/sgd_grid.hpp"
 #include "sgd/sgd_kernel.hpp"
+#include "sgd/sgd_queue.hpp"
 #include "sgd/sgd_waves.hpp"
 
 namespace concerto::cpu {
 namespace {
+
+constexpr std::uint32_t kMostTilesOfSide = 256;
 
 /// Makes the blocks of one range of users. `block_of`: each item's column of blocks.
 void fill_blocks(const CompressedRows& by_user, RowRange users, std::span<const RowRange> item_blocks,
@@ -59,63 +57,34 @@ void store_states(ThreadPool& pool, const RowStates& states, const GridBuffer& g
   });
 }
 
-/// How far each row and each column of the grid has come, in strata, and whose turn it is.
-class BlockQueue {
- public:
-  BlockQueue(std::uint32_t side, std::vector<std::uint32_t> shifts)
-      : side_(side), shifts_(std::move(shifts)), user_strata_(side), item_strata_(side) {}
-
-  /// Runs body(number of the block) for blocks until none is left; called by every worker.
-  template <class Body>
-  void work(Body body) {
-    const std::size_t tasks = std::size_t{side_} * side_;
-    for (std::size_t task = next_.fetch_add(1); task < tasks; task = next_.fetch_add(1)) {
-      const auto stratum = static_cast<std::uint32_t>(task / side_);
-      const auto p = static_cast<std::uint32_t>(task % side_);
-      const std::uint32_t q = sgd_item_block(p, shifts_[stratum], side_);
-      wait_for(user_strata_[p], stratum);
-      wait_for(item_strata_[q], stratum);
-      body(std::size_t{p} * side_ + q);
-      finish(user_strata_[p], stratum + 1);
-      finish(item_strata_[q], stratum + 1);
-    }
+/// The tiles on a side of a block: enough to occupy all threads, as long as a tile has a few thousand entries.
+std::uint32_t tiles_of_block(EntryIndex entries, std::uint32_t blocks, unsigned threads) {
+  constexpr EntryIndex kFewestEntries = 4096;
+  std::uint32_t tiles = 1;
+  for (EntryIndex side = 2 * EntryIndex{blocks}; blocks * tiles < threads; side += blocks, ++tiles) {
+    if (side > kMostTilesOfSide || side * side * kFewestEntries > entries) break;
   }
-
- private:
-  /// Tasks are handed out in the serial order, so what is waited for is always under way: no deadlock.
-  static void wait_for(const std::atomic<std::uint32_t>& strata, std::uint32_t needed) {
-    for (std::uint32_t done = strata.load(std::memory_order_acquire); done < needed;
-         done = strata.load(std::memory_order_acquire)) {
-      strata.wait(done, std::memory_order_acquire);
-    }
-  }
-  static void finish(std::atomic<std::uint32_t>& strata, std::uint32_t done) {
-    strata.store(done, std::memory_order_release);
-    strata.notify_all();
-  }
-
-  std::uint32_t side_;
-  std::vector<std::uint32_t> shifts_;
-  std::vector<std::atomic<std::uint32_t>> user_strata_;
-  std::vector<std::atomic<std::uint32_t>> item_strata_;
-  std::atomic<std::size_t> next_{0};
-};
+  return tiles;
+}
 
 }  // namespace
 
-std::unique_ptr<Buffer> CpuBackend::load_grid(const CompressedRows& by_user, const CompressedRows& by_item,
-                                              const RowCounts& counts) {
+std::unique_ptr<Buffer> CpuBackend::load_grid_of_rank(const CompressedRows& by_user, const CompressedRows& by_item,
+                                                      const RowCounts& counts, std::uint32_t rank) {
   CONCERTO_CHECK(by_user.entries() == by_item.entries(), "the orientations differ in entries");
   CONCERTO_CHECK((counts.users.empty() || counts.users.size() == by_user.rows) &&
                      (counts.items.empty() || counts.items.size() == by_item.rows),
                  "counts of other rows than the grid's");
   auto grid = std::make_unique<GridBuffer>(by_user, by_item);
   grid->counts = counts;
-  grid->side = sgd_blocks_per_side(by_user.entries(), by_user.rows, by_item.rows);
+  const std::uint64_t item_bytes = FactorTable::bytes({RowLengths(by_item).rows_with_entries(), rank, false});
+  const std::uint32_t blocks = sgd_blocks_by_bytes(by_user.entries(), by_user.rows, by_item.rows, item_bytes);
+  grid->tiles = tiles_of_block(by_user.entries(), blocks, pool_.size());
+  grid->side = blocks * grid->tiles;
   const std::vector<RowRange> user_blocks = sgd_cut(by_user, grid->side);
   const std::vector<RowRange> item_blocks = sgd_cut(by_item, grid->side);
   const std::size_t side = grid->side;
-  static_assert(SgdLimits().max_blocks_per_side <= 256);
+  static_assert(SgdLimits().max_blocks_per_side <= kMostTilesOfSide);
   std::vector<std::uint8_t> block_of;
   for (std::size_t q = 0; q < side; ++q) block_of.resize(item_blocks[q].end, static_cast<std::uint8_t>(q));
   grid->blocks.resize(side * side);
@@ -166,10 +135,8 @@ void CpuBackend::sgd_epoch(const SgdStep& step) {
   pass.mean = static_cast<float>(step.objective.mean);
   pass.biases = users.factors.shape().biases;
   pass.nonnegative = step.nonnegative;
-  BlockQueue queue(grid.side, sgd_strata(grid.side, step.seed, step.epoch));
-  pool_.run_on_all([&](unsigned) {
-    queue.work([&](std::size_t block) { sgd_block(pass, grid.blocks[block].waves, grid.blocks[block].entries); });
-  });
+  run_tiles(pool_, grid.tiles, sgd_strata(grid.side / grid.tiles, step.seed, step.epoch),
+            [&](std::size_t tile) { sgd_block(pass, grid.blocks[tile].waves, grid.blocks[tile].entries); });
   store_states(pool_, user_states, grid, Side::kUsers, users);
   store_states(pool_, item_states, grid, Side::kItems, items);
 }

@@ -50,7 +50,8 @@ struct GridBuffer final : Buffer {
 
   bool is_detached = false;                            ///< Then only the shapes of the orientations are valid.
   std::array<std::vector<RowIndex>, 2> detached_rows;  ///< by Side: the rows that have entries
-  std::uint32_t side = 1;
+  std::uint32_t side = 1;                              ///< `tiles` times the B of compute/sgd_order.hpp
+  std::uint32_t tiles = 1;  ///< on a side of one of those blocks (sgd_queue.hpp); `blocks` holds the tiles
   std::vector<SgdBlock> blocks;
   RatingsBuffer by_user;
   RatingsBuffer by_item;

@@ -16,8 +16,9 @@ namespace concerto::cpu::HWY_NAMESPACE {
 /// One lane for each of four updates.
 using Tag4 = hn::CappedTag<float, 4>;
 using Vec4 = hn::Vec<Tag4>;
-/// Entries ahead of the present one whose rows are fetched into the cache.
-constexpr std::size_t kPrefetchDistance = 12;
+/// Entries ahead of the present one whose rows are prefetched. Users come from memory, and items from the L2 cache.
+constexpr std::size_t kUsersAhead = 32;
+constexpr std::size_t kItemsAhead = 8;
 static_assert(kSgdWave == kGroup && sizeof(SgdRowState) == 4 * sizeof(float));
 
 /// One side of a wave's updates. Each is: new = keep * own + pull * other.
@@ -127,9 +128,10 @@ HWY_NOINLINE void run_waves(const SgdPass pass, std::span<const std::uint8_t> wa
       advance(pass, item, error, score, user.norm, items, k);
     }
     for (std::size_t k = 0; k < count; ++k, ++entry) {
-      if (static_cast<std::size_t>(end - entry) > kPrefetchDistance) {
-        prefetch_row(pass.users + entry[kPrefetchDistance].user * stride, stride);
-        prefetch_row(pass.items + entry[kPrefetchDistance].item * stride, stride);
+      if (static_cast<std::size_t>(end - entry) > kUsersAhead) {
+        prefetch_row(pass.users + entry[kUsersAhead].user * stride, stride);
+        hwy::Prefetch(pass.user_states + entry[kUsersAhead].user);
+        prefetch_row(pass.items + entry[kItemsAhead].item * stride, stride);
       }
       float* user = pass.users + entry->user * stride;
       float* item = pass.items + entry->item * stride;

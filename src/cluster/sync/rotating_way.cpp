@@ -47,7 +47,8 @@ class RotatingWay final : public ShardedWay {
       Grid& grid = grids_.emplace_back();
       grid.by_user = keep_columns(run.users.entries, items);
       grid.by_item = transpose(grid.by_user.view(), one);
-      grid.blocks = run.backend.load_grid(grid.by_user.view(), grid.by_item.view(), {user_counts_, item_counts_});
+      grid.blocks = run.backend.load_grid_of_rank(grid.by_user.view(), grid.by_item.view(),
+                                                  {user_counts_, item_counts_}, run.options.rank);
       grid.entries = grid.by_user.columns.size();
       if (!run.backend.detach_grid(*grid.blocks)) continue;
       grid.by_user = {};

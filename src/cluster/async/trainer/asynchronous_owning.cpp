@@ -70,8 +70,9 @@ AsynchronousTrainer::Impl::Grid& AsynchronousTrainer::Impl::grid_of(const BlockS
   ThreadPool one(1);
   grid.by_user = select_columns(sides_[index(Side::kUsers)].entries.view(), plan_.rows_of(step.blocks, Side::kItems));
   grid.by_item = transpose(grid.by_user.view(), one);
-  grid.buffer = backend_.load_grid(grid.by_user.view(), grid.by_item.view(),
-                                   {sides_[index(Side::kUsers)].counts, sides_[index(Side::kItems)].counts});
+  grid.buffer = backend_.load_grid_of_rank(grid.by_user.view(), grid.by_item.view(),
+                                           {sides_[index(Side::kUsers)].counts, sides_[index(Side::kItems)].counts},
+                                           options_.rank);
   if (backend_.detach_grid(*grid.buffer)) {
     grid.by_user = {};
     grid.by_item = {};

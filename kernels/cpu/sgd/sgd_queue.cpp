@@ -1,0 +1,69 @@
+// See sgd_queue.hpp.
+#include "sgd/sgd_queue.hpp"
+
+#include <algorithm>
+#include <atomic>
+#include <vector>
+
+#include "concerto/compute/sgd_order.hpp"
+
+namespace concerto::cpu {
+namespace {
+
+/// A tile, and how many tiles of its row and of its column come before it.
+struct Turn {
+  std::uint32_t row = 0;
+  std::uint32_t column = 0;
+  std::uint32_t earlier_in_row = 0;
+  std::uint32_t earlier_in_column = 0;
+};
+
+/// One anti-diagonal of the blocks after another. A stratum begins when the one before is half done.
+std::vector<Turn> order_turns(std::uint32_t tiles, std::span<const std::uint32_t> shifts) {
+  const auto blocks = static_cast<std::uint32_t>(shifts.size());
+  std::vector<Turn> turns;
+  for (std::uint32_t diagonal = 0; diagonal + 1 < (blocks + 1) * tiles; ++diagonal) {
+    for (std::uint32_t i = 0; i < std::min(tiles, diagonal + 1); ++i) {
+      const std::uint32_t stratum = (diagonal - i) / tiles;
+      const std::uint32_t j = (diagonal - i) % tiles;
+      for (std::uint32_t p = 0; p < blocks && stratum < blocks; ++p) {
+        const std::uint32_t q = sgd_item_block(p, shifts[stratum], blocks);
+        turns.push_back({p * tiles + i, q * tiles + j, stratum * tiles + j, stratum * tiles + i});
+      }
+    }
+  }
+  return turns;
+}
+
+void wait_for(const std::atomic<std::uint32_t>& finished, std::uint32_t needed) {
+  for (std::uint32_t done = finished.load(std::memory_order_acquire); done < needed;
+       done = finished.load(std::memory_order_acquire)) {
+    finished.wait(done, std::memory_order_acquire);
+  }
+}
+
+void count_finished(std::atomic<std::uint32_t>& finished) {
+  finished.fetch_add(1, std::memory_order_release);
+  finished.notify_all();
+}
+
+}  // namespace
+
+void run_tiles(ThreadPool& pool, std::uint32_t tiles, std::span<const std::uint32_t> shifts,
+               const std::function<void(std::size_t)>& run) {
+  const std::size_t side = shifts.size() * tiles;
+  const std::vector<Turn> turns = order_turns(tiles, shifts);
+  std::vector<std::atomic<std::uint32_t>> finished_in_row(side);
+  std::vector<std::atomic<std::uint32_t>> finished_in_column(side);
+  // The pool hands out the turns in order, so whatever a thread waits for is already running.
+  pool.parallel_for(turns.size(), 1, [&](std::size_t k, std::size_t, unsigned) {
+    const Turn& turn = turns[k];
+    wait_for(finished_in_row[turn.row], turn.earlier_in_row);
+    wait_for(finished_in_column[turn.column], turn.earlier_in_column);
+    run(turn.row * side + turn.column);
+    count_finished(finished_in_row[turn.row]);
+    count_finished(finished_in_column[turn.column]);
+  });
+}
+
+}  // namespace concerto::cpu
