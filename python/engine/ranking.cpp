@@ -1,33 +1,24 @@
 // Rankings by the cpu backend.
 #include "ranking.hpp"
 
-#include <numeric>
-#include <vector>
+#include <algorithm>
 
-#include "concerto/base/thread_pool.hpp"
-#include "concerto/compute/backends.hpp"
+#include "concerto/compute/ranking_index.hpp"
 
 namespace concerto::python {
 
 Ranked rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
-            const std::optional<SparseRows>& exclude, bool cosine, unsigned threads) {
-  ThreadPool pool(queries.shape(0) == 1 ? 1 : threads);
-  const auto backend = make_cpu_backend(pool);
-  const auto query_table = upload(queries, *backend);
-  const auto candidate_table = upload(candidates, *backend);
-  const auto count = static_cast<RowIndex>(queries.shape(0));
-  std::vector<RowIndex> rows(count);
-  std::iota(rows.begin(), rows.end(), 0U);
-  TopKQuery query;
-  query.queries = query_table.get();
-  query.rows = rows;
-  query.candidates = candidate_table.get();
-  query.k = k;
-  query.cosine = cosine;
-  CompressedRows excluded;
-  if (exclude) excluded = exclude->view();
-  if (exclude) query.exclude = &excluded;
-  const TopKResult best = backend->top_k(query);
+            const std::optional<SparseRows>& exclude, const std::optional<Input<std::uint8_t, 1>>& is_listed,
+            bool cosine, unsigned threads) {
+  const CompressedRows excluded = exclude ? exclude->view() : CompressedRows();
+  ArrayRanking array{{candidates.data(), candidates.size()}, {}, exclude ? &excluded : nullptr, k, cosine};
+  if (is_listed) array.is_listed = {is_listed->data(), is_listed->size()};
+  TopKResult best = rank_array(table_of(queries), array, threads);
+  const std::size_t count = queries.shape(0);
+  for (std::size_t begin = 0, end = 1; begin < best.scores.size(); begin = end++) {
+    while (end % k != 0 && best.scores[end] == best.scores[begin]) ++end;
+    std::reverse(best.candidates.data() + begin, best.candidates.data() + end);
+  }
   Ranked ranked{Output<std::int32_t, 2>(count, k), Output<float, 2>(count, k)};
   for (std::size_t place = 0; place < best.candidates.size(); ++place) {
     ranked.candidates.data()[place] =

@@ -11,6 +11,18 @@
 
 namespace concerto {
 
+/// A ranking of candidates that stay in the caller's array. The lists are those of a RankingIndex.
+struct ArrayRanking {
+  std::span<const float> candidates;        ///< rows of the queries' rank, without padding or alignment
+  std::span<const std::uint8_t> is_listed;  ///< as in RankingIndex::Candidates
+  const CompressedRows* exclude = nullptr;  ///< as in TopKQuery, like the rest
+  std::uint32_t k = 10;
+  bool cosine = false;
+};
+
+/// Ranks for all rows of `queries`, on as many of `threads` as the work is worth. 0 allows one for each processor.
+[[nodiscard]] TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, unsigned threads);
+
 class RankingIndex {
  public:
   /// What is referred to outlives the index.

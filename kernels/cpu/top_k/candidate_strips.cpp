@@ -10,30 +10,19 @@ namespace {
 
 constexpr std::size_t kRowsAtATime = 1024;
 
-/// A row times its scale, in `scaled` unless it is the row itself.
-const float* scaled_row(const FactorTable& candidates, RowIndex row, const CandidateTerms& terms,
-                        AlignedVector<float>& scaled) {
-  const float* const values = candidates.data() + std::size_t{row} * candidates.stride();
-  if (terms.scales.empty()) return values;
-  scaled.resize(candidates.stride());
-  std::transform(values, values + candidates.stride(), scaled.begin(),
-                 [scale = terms.scales[row]](float value) { return value * scale; });
-  return scaled.data();
-}
-
 struct Measured {
   ByteRange range;
   RowIndex row;
 };
 
-std::vector<Measured> longest_first(const FactorTable& candidates, const CandidateTerms& terms, ThreadPool& pool) {
+std::vector<Measured> longest_first(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool) {
   std::vector<Measured> measured(candidates.rows());
   pool.parallel_for(measured.size(), kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
     AlignedVector<float> scaled;
     for (std::size_t place = begin; place < end; ++place) {
       const auto row = static_cast<RowIndex>(place);
-      const float* const values = scaled_row(candidates, row, terms, scaled);
-      measured[place] = {measure_row(values, candidates.stride(), kCandidateForm), row};
+      const float* const values = candidates.scaled_row(row, terms, scaled);
+      measured[place] = {measure_row(values, candidates.width(), kCandidateForm), row};
     }
   });
   std::ranges::sort(measured, [](const Measured& a, const Measured& b) {
@@ -44,19 +33,19 @@ std::vector<Measured> longest_first(const FactorTable& candidates, const Candida
 
 }  // namespace
 
-CandidateStrips::CandidateStrips(const FactorTable& candidates, const CandidateTerms& terms, ThreadPool& pool)
+CandidateStrips::CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool)
     : rows_(candidates.rows()) {
   const std::vector<Measured> measured = longest_first(candidates, terms, pool);
   std::ranges::transform(measured, rows_.begin(), &Measured::row);
   const std::size_t width = screen_width();
   const std::size_t count = (rows_.size() + width - 1) / width;
-  bytes_.resize(count * strip_bytes(candidates.stride()));
+  bytes_.resize(count * strip_bytes(candidates.width()));
   shifts_.resize(count * width);
   strips_.resize(count);
   highest_shifts_.resize(count);
   pool.parallel_for(count, kRowsAtATime / width, [&](std::size_t begin, std::size_t end, unsigned) {
     AlignedVector<float> scaled;
-    std::vector<std::int8_t> bytes(width * candidates.stride());
+    std::vector<std::int8_t> bytes(width * candidates.width());
     for (std::size_t strip = begin; strip < end; ++strip) {
       ByteRange range{0.0F, measured[strip * width].range.length, 0.0F};
       const std::span<const RowIndex> rows = this->rows(strip);
@@ -64,12 +53,12 @@ CandidateStrips::CandidateStrips(const FactorTable& candidates, const CandidateT
         range.scale = std::max(range.scale, measured[strip * width + c].range.scale);
       }
       for (std::size_t c = 0; c < rows.size(); ++c) {
-        const float* const values = scaled_row(candidates, rows[c], terms, scaled);
-        range.loss = std::max(range.loss, write_bytes(values, candidates.stride(), kCandidateForm, range,
-                                                      bytes.data() + c * candidates.stride()));
+        const float* const values = candidates.scaled_row(rows[c], terms, scaled);
+        range.loss = std::max(range.loss, write_bytes(values, candidates.width(), kCandidateForm, range,
+                                                      bytes.data() + c * candidates.width()));
       }
-      std::int8_t* const packed = bytes_.data() + strip * strip_bytes(candidates.stride());
-      pack_strip(bytes.data(), candidates.stride(), packed);
+      std::int8_t* const packed = bytes_.data() + strip * strip_bytes(candidates.width());
+      pack_strip(bytes.data(), candidates.width(), packed);
       strips_[strip] = {packed, shifts_.data() + strip * width, 0.0F, range};
     }
   });

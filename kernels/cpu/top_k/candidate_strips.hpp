@@ -10,21 +10,15 @@
 #include "concerto/base/aligned.hpp"
 #include "concerto/base/ids.hpp"
 #include "concerto/base/thread_pool.hpp"
-#include "concerto/model/factors.hpp"
 
 #include "top_k/byte_screen.hpp"
+#include "top_k/candidate_rows.hpp"
 
 namespace concerto::cpu {
 
-/// What products with candidates are multiplied by and raised by; empty: 1 and 0.
-struct CandidateTerms {
-  std::vector<float> scales;
-  std::span<const float> shifts;
-};
-
 class CandidateStrips {
  public:
-  CandidateStrips(const FactorTable& candidates, const CandidateTerms& terms, ThreadPool& pool);
+  CandidateStrips(const CandidateRows& candidates, const CandidateTerms& terms, ThreadPool& pool);
 
   [[nodiscard]] std::size_t size() const noexcept { return strips_.size(); }
   /// Up to screen_width() of them.

@@ -5,12 +5,14 @@
 // that of the screen, a quarter of the candidates', and of one batch a thread, whatever the number of queries.
 #include <algorithm>
 #include <array>
+#include <bit>
 #include <cmath>
 #include <limits>
 #include <memory>
 #include <numeric>
 #include <optional>
 
+#include "concerto/base/processors.hpp"
 #include "concerto/compute/ranking_index.hpp"
 
 #include "core/cpu_backend.hpp"
@@ -25,8 +27,10 @@ constexpr std::size_t kFewestScreened = 128;
 /// A strip is read once for a batch.
 constexpr std::size_t kMostQueries = 512;
 constexpr std::size_t kFewestQueries = 64;
-/// Candidates that are scored at a time.
-constexpr std::size_t kScoredTogether = 32;
+/// Candidates that a thread takes at a time when all are scored.
+constexpr std::size_t kRowsOfTask = 2048;
+/// Fewer multiplications are done sooner than another thread starts.
+constexpr std::size_t kLeastSharedProducts = 2'000'000;
 /// Strips after which it is seen whether queries are done.
 constexpr std::size_t kStripsBetween = 8;
 /// Places in the lists of a batch, 8 bytes each.
@@ -121,15 +125,21 @@ float inverse_norm(const FactorTable& table, RowIndex row) {
   return square > 0.0F ? 1.0F / std::sqrt(square) : 0.0F;
 }
 
-CandidateTerms candidate_terms(const FactorTable& candidates, bool cosine) {
-  CandidateTerms terms;
-  if (cosine) {
-    terms.scales.resize(candidates.rows());
-    for (RowIndex c = 0; c < candidates.rows(); ++c) terms.scales[c] = inverse_norm(candidates, c);
-  } else if (candidates.shape().biases) {
-    terms.shifts = candidates.biases();
-  }
-  return terms;
+/// For cosines, find_scales() has yet to fill the scales.
+CandidateTerms candidate_terms(const CandidateRows& candidates, bool cosine) {
+  if (cosine) return {std::vector<float>(candidates.rows()), {}};
+  return {{}, candidates.biases()};
+}
+
+template <class Visit>
+void for_each_group(std::size_t begin, std::size_t end, const Visit& visit) {
+  for (; begin < end; begin += kScoredTogether)
+    visit(RowRange{static_cast<RowIndex>(begin), static_cast<RowIndex>(std::min(end, begin + kScoredTogether))});
+}
+
+void find_scales(const CandidateRows& candidates, std::size_t begin, std::size_t end, CandidateTerms& terms) {
+  if (terms.scales.empty()) return;
+  for_each_group(begin, end, [&](RowRange rows) { candidates.find_inverse_norms(rows, &terms.scales[rows.begin]); });
 }
 
 /// So many that threads have work to share, and lists fit.
@@ -143,7 +153,7 @@ std::size_t queries_of_batch(const TopKQuery& query, unsigned threads) {
 class BatchRanker {
  public:
   /// strips: nullptr to score all candidates.
-  BatchRanker(const TopKQuery& query, const FactorTable& queries, const FactorTable& candidates,
+  BatchRanker(const TopKQuery& query, const FactorTable& queries, const CandidateRows& candidates,
               const CandidateTerms& terms, const CandidateStrips* strips, std::size_t most,
               std::span<const std::uint8_t> is_listed = {})
       : query_(query),
@@ -167,15 +177,39 @@ class BatchRanker {
 
   /// Ranks all candidates for query.rows[begin, end) and writes their lists.
   void rank(std::size_t begin, std::size_t end, TopKResult& result) {
-    for (std::size_t q = begin; q < end; ++q) load(q - begin, query_.rows[q]);
+    begin_batch(begin, end);
     if (strips_ != nullptr) {
       rank_screened(end - begin);
     } else {
-      rank_all(end - begin);
+      for_each_group(0, candidates_.rows(), [this](RowRange rows) { score_group(rows); });
     }
-    for (std::size_t q = begin; q < end; ++q) {
-      std::size_t place = q * query_.k;
-      for (const Scored& scored : lists_[q - begin].finish()) {
+    finish_batch(result);
+  }
+
+  // The steps of rank(), for threads that share the candidates of one batch:
+
+  void begin_batch(std::size_t begin, std::size_t end) {
+    first_query_ = begin;
+    batch_size_ = end - begin;
+    for (std::size_t q = begin; q < end; ++q) load(q - begin, query_.rows[q]);
+  }
+
+  void score_group(RowRange rows) {
+    for (std::size_t place = 0; place < batch_size_; ++place) score_rows(place, rows);
+  }
+
+  void take_lists(BatchRanker& other) {
+    for (std::size_t place = 0; place < batch_size_; ++place) {
+      for (const Scored& scored : other.lists_[place].finish()) {
+        if (scored.score > lists_[place].threshold()) lists_[place].offer(scored.score, scored.row);
+      }
+    }
+  }
+
+  void finish_batch(TopKResult& result) {
+    for (std::size_t q = 0; q < batch_size_; ++q) {
+      std::size_t place = (first_query_ + q) * query_.k;
+      for (const Scored& scored : lists_[q].finish()) {
         result.candidates[place] = scored.row;
         result.scores[place++] = scored.score;
       }
@@ -191,30 +225,30 @@ class BatchRanker {
     lists_[place].clear();
   }
 
-  void rank_all(std::size_t count) {
-    for (RowIndex first = 0; first < candidates_.rows(); first += kScoredTogether) {
-      for (std::size_t place = 0; place < count; ++place) score_from(place, first);
-    }
+  void offer(std::size_t place, float score, RowIndex row) {
+    if (!(score > lists_[place].threshold()) || is_among(excluded_[place], row)) return;
+    if (is_listed_.empty() || is_listed_[row] != 0) lists_[place].offer(score, row);
   }
 
-  void score_from(std::size_t place, RowIndex first) {
-    std::array<RowIndex, kScoredTogether> rows;
-    std::iota(rows.begin(), rows.end(), first);
-    score(place, std::span(rows).first(std::min<std::size_t>(kScoredTogether, candidates_.rows() - first)));
+  void score_rows(std::size_t place, RowRange rows) {
+    alignas(kCacheLine) std::array<float, kScoredTogether> scores;
+    const float* const query = &values_[place * queries_.stride()];
+    for (std::uint32_t above = candidates_.score(query, rows, terms_, lists_[place].threshold(), scores.data());
+         above != 0; above &= above - 1) {
+      const auto k = static_cast<RowIndex>(std::countr_zero(above));
+      offer(place, scores[k], rows.begin + k);
+    }
   }
 
   /// Scores some candidates, and offers those that are not excluded.
   void score(std::size_t place, std::span<const RowIndex> rows) {
-    std::array<float, kScoredTogether> products;
-    gathered_products(values_.data() + place * queries_.stride(), candidates_.data(), queries_.stride(), rows,
-                      products.data());
-    BestList& list = lists_[place];
+    alignas(kCacheLine) std::array<float, kScoredTogether> products;
+    candidates_.multiply(&values_[place * queries_.stride()], rows, products.data());
     for (std::size_t i = 0; i < rows.size(); ++i) {
       float score = products[i];
       if (!terms_.scales.empty()) score *= terms_.scales[rows[i]];
       if (!terms_.shifts.empty()) score += terms_.shifts[rows[i]];
-      if (!(score > list.threshold()) || is_among(excluded_[place], rows[i])) continue;
-      if (is_listed_.empty() || is_listed_[rows[i]] != 0) list.offer(score, rows[i]);
+      offer(place, score, rows[i]);
     }
   }
 
@@ -258,7 +292,7 @@ class BatchRanker {
   void rank_equal(std::size_t place) {
     for (RowIndex first = 0; first < candidates_.rows() && lists_[place].threshold() == kLowest;
          first += kScoredTogether) {
-      score_from(place, first);
+      score_rows(place, {first, first + std::min<RowIndex>(kScoredTogether, candidates_.rows() - first)});
     }
   }
 
@@ -299,10 +333,12 @@ class BatchRanker {
 
   const TopKQuery& query_;
   const FactorTable& queries_;
-  const FactorTable& candidates_;
+  const CandidateRows& candidates_;
   const CandidateTerms& terms_;
   const CandidateStrips* strips_;
   std::span<const std::uint8_t> is_listed_;
+  std::size_t first_query_ = 0;
+  std::size_t batch_size_ = 0;
   // By place:
   AlignedVector<float> values_;
   std::vector<std::span<const RowIndex>> excluded_;
@@ -320,61 +356,122 @@ class BatchRanker {
   std::vector<ScreenHit> hits_;
 };
 
+/// What all threads of a ranking share.
+struct Ranking {
+  const TopKQuery& query;
+  const FactorTable& queries;
+  const CandidateRows& candidates;
+  std::span<const std::uint8_t> is_listed;
+  CandidateTerms terms = candidate_terms(candidates, query.cosine);
+};
+
+/// For few queries, the threads share the candidates. Each candidate is read once, also for its norm.
+void rank_few(ThreadPool& pool, Ranking& ranking, TopKResult& result) {
+  const std::size_t count = ranking.query.rows.size();
+  const std::size_t size = std::min(count, queries_of_batch(ranking.query, 1));
+  for (std::size_t first = 0; first < count; first += size) {
+    std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
+    const auto rank_rows = [&](std::size_t begin, std::size_t end, unsigned worker) {
+      if (!rankers[worker]) {
+        rankers[worker] = std::make_unique<BatchRanker>(ranking.query, ranking.queries, ranking.candidates,
+                                                        ranking.terms, nullptr, size, ranking.is_listed);
+        rankers[worker]->begin_batch(first, std::min(count, first + size));
+      }
+      for_each_group(begin, end, [&](RowRange rows) {
+        if (first == 0) find_scales(ranking.candidates, rows.begin, rows.end, ranking.terms);
+        rankers[worker]->score_group(rows);
+      });
+    };
+    if (count * ranking.candidates.rows() * ranking.candidates.width() < kLeastSharedProducts) {
+      rank_rows(0, ranking.candidates.rows(), 0);
+    } else {
+      pool.parallel_for(ranking.candidates.rows(),
+                        std::max(kScoredTogether, kRowsOfTask / count / kScoredTogether * kScoredTogether), rank_rows);
+    }
+    std::erase(rankers, nullptr);
+    for (std::size_t k = 1; k < rankers.size(); ++k) rankers.front()->take_lists(*rankers[k]);
+    rankers.front()->finish_batch(result);
+  }
+}
+
+/// For many queries, the threads share the queries.
+void rank_many(ThreadPool& pool, Ranking& ranking, TopKResult& result) {
+  const auto& [query, queries, candidates, is_listed, terms] = ranking;
+  pool.parallel_for(terms.scales.size(), kRowsOfTask, [&ranking](std::size_t begin, std::size_t end, unsigned) {
+    find_scales(ranking.candidates, begin, end, ranking.terms);
+  });
+  const CandidateStrips strips(candidates, terms, pool);
+  std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
+  const std::size_t size = queries_of_batch(query, pool.size());
+  pool.parallel_for(query.rows.size(), size, [&](std::size_t begin, std::size_t end, unsigned worker) {
+    if (!rankers[worker]) {
+      rankers[worker] = std::make_unique<BatchRanker>(query, queries, candidates, terms, &strips, size, is_listed);
+    }
+    rankers[worker]->rank(begin, end, result);
+  });
+}
+
+TopKResult rank(ThreadPool& pool, Ranking ranking) {
+  CONCERTO_CHECK(ranking.queries.rank() == ranking.candidates.rank(), "queries and candidates differ in rank");
+  const std::size_t places = ranking.query.rows.size() * ranking.query.k;
+  TopKResult result{std::vector<RowIndex>(places, kNoRow), std::vector<float>(places, kLowest)};
+  if (places == 0 || ranking.candidates.rows() == 0) return result;
+  ranking.query.rows.size() < kFewestScreened ? rank_few(pool, ranking, result) : rank_many(pool, ranking, result);
+  return result;
+}
+
+std::vector<RowIndex> all_rows(const FactorTable& table) {
+  std::vector<RowIndex> rows(table.rows());
+  std::iota(rows.begin(), rows.end(), RowIndex{0});
+  return rows;
+}
+
 }  // namespace
 
 TopKResult CpuBackend::top_k(const TopKQuery& query) {
-  const FactorTable& queries = buffer_as<TableBuffer>(query.queries).factors;
-  const FactorTable& candidates = buffer_as<TableBuffer>(query.candidates).factors;
-  CONCERTO_CHECK(queries.rank() == candidates.rank(), "queries and candidates differ in rank");
-  const std::size_t places = query.rows.size() * query.k;
-  TopKResult result{std::vector<RowIndex>(places, kNoRow), std::vector<float>(places, kLowest)};
-  if (places == 0) return result;
-  const CandidateTerms terms = candidate_terms(candidates, query.cosine);
-  std::optional<CandidateStrips> strips;
-  if (query.rows.size() >= kFewestScreened) strips.emplace(candidates, terms, pool_);
-  std::vector<std::unique_ptr<BatchRanker>> rankers(pool_.size());
-  const std::size_t size = queries_of_batch(query, pool_.size());
-  pool_.parallel_for(
-      (query.rows.size() + size - 1) / size, 1, [&](std::size_t first, std::size_t last, unsigned worker) {
-        if (!rankers[worker]) {
-          rankers[worker] =
-              std::make_unique<BatchRanker>(query, queries, candidates, terms, strips ? &*strips : nullptr, size);
-        }
-        for (std::size_t batch = first; batch < last; ++batch) {
-          rankers[worker]->rank(batch * size, std::min((batch + 1) * size, query.rows.size()), result);
-        }
-      });
-  return result;
+  const CandidateRows candidates(buffer_as<TableBuffer>(query.candidates).factors);
+  return rank(pool_, {query, buffer_as<TableBuffer>(query.queries).factors, candidates, {}});
 }
 
 }  // namespace concerto::cpu
 
 namespace concerto {
 
+TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, unsigned threads) {
+  const cpu::CandidateRows candidates(array.candidates, queries.rank());
+  const std::vector<RowIndex> rows = cpu::all_rows(queries);
+  const TopKQuery query{.rows = rows, .exclude = array.exclude, .k = array.k, .cosine = array.cosine};
+  const std::size_t worth = 1 + rows.size() * array.candidates.size() / cpu::kLeastSharedProducts;
+  ThreadPool pool(
+      worth == 1 ? 1 : static_cast<unsigned>(std::min<std::size_t>(worth, threads > 0 ? threads : default_threads())));
+  return cpu::rank(pool, {query, queries, candidates, array.is_listed});
+}
+
 struct RankingIndex::State {
   Candidates candidates;
-  cpu::CandidateTerms terms;
+  cpu::CandidateRows rows{*candidates.table};
+  cpu::CandidateTerms terms = cpu::candidate_terms(rows, candidates.cosine);
   std::optional<cpu::CandidateStrips> strips{};
 };
 
 RankingIndex::RankingIndex(const Candidates& candidates, ThreadPool* pool)
-    : state_(std::make_unique<State>(State{candidates, cpu::candidate_terms(*candidates.table, candidates.cosine)})) {
-  if (pool != nullptr) state_->strips.emplace(*candidates.table, state_->terms, *pool);
+    : state_(std::make_unique<State>(State{candidates})) {
+  cpu::find_scales(state_->rows, 0, state_->rows.rows(), state_->terms);
+  if (pool != nullptr) state_->strips.emplace(state_->rows, state_->terms, *pool);
 }
 
 RankingIndex::~RankingIndex() = default;
 
 TopKResult RankingIndex::top_k(const FactorTable& queries, const CompressedRows* exclude, std::uint32_t k) const {
-  const auto& [candidates, terms, strips] = *state_;
+  const auto& [candidates, candidate_rows, terms, strips] = *state_;
   CONCERTO_CHECK(queries.rank() == candidates.table->rank(), "queries and candidates differ in rank");
-  std::vector<RowIndex> rows(queries.rows());
-  std::iota(rows.begin(), rows.end(), RowIndex{0});
+  const std::vector<RowIndex> rows = cpu::all_rows(queries);
   const TopKQuery query{
       .rows = rows, .exclude = exclude, .k = k, .cosine = candidates.cosine, .tie_order = candidates.tie_order};
   TopKResult result{std::vector<RowIndex>(rows.size() * k, kNoRow), std::vector<float>(rows.size() * k, cpu::kLowest)};
   if (result.scores.empty()) return result;
   const std::size_t size = std::min(rows.size(), cpu::queries_of_batch(query, 1));
-  cpu::BatchRanker ranker(query, queries, *candidates.table, terms, strips ? &*strips : nullptr, size,
+  cpu::BatchRanker ranker(query, queries, candidate_rows, terms, strips ? &*strips : nullptr, size,
                           candidates.is_listed);
   for (std::size_t begin = 0; begin < rows.size(); begin += size)
     ranker.rank(begin, std::min(begin + size, rows.size()), result);

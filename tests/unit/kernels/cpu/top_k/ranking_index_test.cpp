@@ -68,5 +68,34 @@ TEST(RankingIndex, EqualsTheBackendToTheBit) {
   }
 }
 
+TEST(RankArray, EqualsAnIndexOfThePaddedRowsToTheBit) {
+  for (std::uint32_t seed = 0; seed < 48; ++seed) {
+    SCOPED_TRACE(seed);
+    Random random(seed);
+    const auto one_of = [&](std::array<std::uint32_t, 4> values) { return values[random.below(4)]; };
+    const std::uint32_t rank = one_of({1, 5, 17, 64}), k = one_of({1, 10, 10, 100}), levels = seed & 2 ? 3 : 100'000;
+    const FactorTable items = drawn_table({one_of({3, 70, 3001, 9000}), rank, false}, levels, random);
+    const FactorTable users = drawn_table({one_of({1, 7, 100, 130}), rank, false}, levels, random);
+    std::vector<float> packed(1);  // The rows are not aligned.
+    for (RowIndex row = 0; row < items.rows(); ++row)
+      packed.insert(packed.end(), items.row(row).begin(), items.row(row).end());
+    packed.shrink_to_fit();
+    std::vector<std::uint8_t> is_listed(seed & 4 ? items.rows() : 0);
+    for (std::uint8_t& one : is_listed) one = random.below(3) == 0;
+    const bool cosine = seed & 1;
+    const TopKResult expected = RankingIndex({&items, {}, is_listed, cosine}, nullptr).top_k(users, nullptr, k);
+    const TopKResult actual = rank_array(users, {std::span(packed).subspan(1), is_listed, nullptr, k, cosine}, 3);
+    EXPECT_EQ(actual.candidates, expected.candidates);
+    EXPECT_EQ(actual.scores, expected.scores);
+  }
+}
+
+TEST(RankArray, ARowThatIsNotFiniteDoesNotAffectItsNeighbor) {
+  FactorTable query({1, 3, false});
+  query.row(0)[0] = 1.0F;
+  const std::vector<float> rows{2, 0, 0, NAN, INFINITY, 0, 1, 0, 0};
+  EXPECT_EQ(rank_array(query, {rows, {}, nullptr, 3}, 1).candidates, (std::vector<RowIndex>{0, 2, kNoRow}));
+}
+
 }  // namespace
 }  // namespace concerto::test::of_ranking_indexes
