@@ -46,7 +46,8 @@ void score_row(const CompressedRows& matrix, RowIndex user, const FactorTable& u
   const double offset = mean + users.bias(user);
   for (std::size_t begin = 0; begin < columns.size(); begin += kSegment) {
     const auto segment = columns.subspan(begin, std::min(kSegment, columns.size() - begin));
-    gathered_products(users.row(user).data(), items.data(), items.stride(), segment, products);
+    gathered_products(users.row(user).data(), items.data(), items.stride(), matrix.columns.subspan(row_begin + begin),
+                      segment.size(), products);
     for (std::size_t k = 0; k < segment.size(); ++k) {
       visit(matrix.value(row_begin + begin + k), products[k] + offset + items.bias(segment[k]));
     }

@@ -14,6 +14,12 @@
 #include "concerto/model/first_values.hpp"
 
 namespace concerto {
+namespace {
+
+/// The pages of a table of this size are managed directly, and not left to the allocator.
+constexpr std::uint64_t kLeastReturnedBytes = std::uint64_t{4} << 20U;
+
+}  // namespace
 
 FactorTable::FactorTable(const TableShape& shape, bool is_partial)
     : shape_(shape), stride_(padded(shape.rank)), is_partial_(is_partial) {
@@ -30,7 +36,13 @@ FactorTable::FactorTable(const TableShape& shape, bool is_partial)
 }
 
 FactorTable::FactorTable(const TableShape& shape) : FactorTable(shape, false) {
-  std::fill_n(values_, shape.rows * stride_, 0.0F);
+  if (bytes(shape) < kLeastReturnedBytes) {
+    std::fill_n(values_, shape.rows * stride_, 0.0F);
+    return;
+  }
+  // The system clears a page when it is first written, on the thread that writes it and in the memory nearest to it.
+  clear_pages(values_, bytes(shape));
+  prefer_large_pages(values_, bytes(shape));
 }
 
 FactorTable FactorTable::for_overwrite(const TableShape& shape) {
@@ -60,7 +72,6 @@ FactorTable::~FactorTable() {
   } else {
     // The allocator keeps freed blocks of this size, and often cannot reuse them for an aligned request. Without this,
     // code that reads one batch after another would keep several batches resident.
-    constexpr std::uint64_t kLeastReturnedBytes = std::uint64_t{4} << 20U;
     if (values_ != nullptr && bytes(shape_) >= kLeastReturnedBytes) clear_pages(values_, bytes(shape_));
     CacheAlignedAllocator<float>().deallocate(values_, 0);
   }
@@ -136,16 +147,19 @@ void initialize(FactorTable& table, Side side, std::uint64_t seed, double stddev
 }
 
 void initialize(FactorTable& table, Side side, std::uint64_t seed, double stddev, ThreadPool& pool) {
-  constexpr std::size_t kRowsOfATask = 256;
+  // A task of a large table takes a whole large page, because two threads would wait for each other to clear it.
+  const std::size_t most_rows = std::max<std::size_t>(1, (std::size_t{1} << 19U) / table.stride());
   const double scale = stddev / std::sqrt(static_cast<double>(std::max(1U, table.rank())));
   const auto table_key = static_cast<std::uint32_t>(side);
   for (const RowRange rows : table.held()) {
-    pool.parallel_for(rows.size(), kRowsOfATask, [&](std::size_t begin, std::size_t end, unsigned) {
-      for (auto r = static_cast<RowIndex>(rows.begin + begin); r < rows.begin + end; ++r) {
-        normal_row(seed, table_key, r, table.row(r));
-        for (float& value : table.row(r)) value = static_cast<float>(scale * static_cast<double>(value));
-      }
-    });
+    pool.parallel_for(rows.size(), std::min(most_rows, rows.size() / (std::size_t{8} * pool.size()) + 1),
+                      [&](std::size_t begin, std::size_t end, unsigned) {
+                        for (auto r = static_cast<RowIndex>(rows.begin + begin); r < rows.begin + end; ++r) {
+                          normal_row(seed, table_key, r, table.row(r));
+                          for (float& value : table.row(r))
+                            value = static_cast<float>(scale * static_cast<double>(value));
+                        }
+                      });
     if (table.shape().biases) std::ranges::fill(table.biases().subspan(rows.begin, rows.size()), 0.0F);
   }
 }

@@ -2,11 +2,15 @@
 #include "train/row_store.hpp"
 
 #include <algorithm>
+#include <atomic>
 #include <utility>
 
 #include "concerto/base/check.hpp"
 #include "concerto/base/checksum.hpp"
+#include "concerto/base/thread_pool.hpp"
 #include "concerto/data/partition.hpp"
+
+#include "train/start.hpp"
 
 namespace concerto {
 
@@ -106,6 +110,42 @@ void RowStore::note_changed(RowRange rows) {
   }
 }
 
+void RowStore::for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const {
+  constexpr std::size_t kPartFloats = 65'536;  // A part stays in the L2 cache between two passes.
+  constexpr std::size_t kPartsOfLargePage = 8;
+  const auto part_rows =
+      static_cast<RowIndex>(std::max<std::size_t>(1, kPartFloats / FactorTable::padded(shape_.rank)));
+  ThreadPool* const pool = backend_->host_threads();
+  if (pool == nullptr || rows.size() <= 2 * part_rows) return visit(rows);
+  const std::size_t parts =
+      std::clamp<std::size_t>(rows.size() / part_rows / (8 * std::size_t{pool->size()}), 1, kPartsOfLargePage);
+  pool->parallel_for(rows.size(), parts * part_rows, [&](std::size_t begin, std::size_t end, unsigned) {
+    for (; begin < end; begin += part_rows) {
+      visit({static_cast<RowIndex>(rows.begin + begin),
+             static_cast<RowIndex>(rows.begin + std::min(end, begin + part_rows))});
+    }
+  });
+}
+
+bool RowStore::take_changed(RowRange rows) {
+  std::atomic<bool> is_finite = true;
+  for_each_part(rows, [&](RowRange part) {
+    note_changed(part);
+    if (!all_finite(factors(), part)) is_finite = false;
+  });
+  return is_finite;
+}
+
+void RowStore::copy_to(FactorTable& copy) const {
+  const FactorTable& table = factors();
+  if (table.is_partial() || copy.is_partial() || table.rows() == 0) {
+    copy = table;
+    return;
+  }
+  if (copy.shape() != table.shape()) copy = FactorTable::for_overwrite(table.shape());
+  for_each_part({0, table.rows()}, [&](RowRange part) { copy.copy_rows(table, part, part.begin); });
+}
+
 void RowStore::fetch_stale() const {
   for (const RowRange rows : stale_) begin_download(rows);
   backend_->finish_reads();
@@ -158,9 +198,11 @@ void RowStore::unpack(const float* from, std::span<const RowRun> runs) {
 void RowStore::upload(RowRange rows) {
   if (is_shared()) return;
   fetch();
-  for (const RowRange part : rows_within(numbers_.ranges(), rows)) {
-    backend_->write_rows(*buffer_, numbers_.local(part), window_at(part.begin));
-    if (!rates_.empty()) backend_->write_state(*buffer_, numbers_.local(part), rates_of(part));
+  for (const RowRange range : rows_within(numbers_.ranges(), rows)) {
+    for_each_part(range, [this](RowRange part) {
+      backend_->write_rows(*buffer_, numbers_.local(part), window_at(part.begin));
+      if (!rates_.empty()) backend_->write_state(*buffer_, numbers_.local(part), rates_of(part));
+    });
   }
 }
 

@@ -3,6 +3,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <span>
 #include <vector>
@@ -96,6 +97,11 @@ class RowStore {
   /// The host has the rows after Backend::finish_reads().
   void begin_download(RowRange rows) const;
 
+  /// As note_changed(), and returns whether the rows are finite.
+  [[nodiscard]] bool take_changed(RowRange rows);
+  /// Makes `copy` equal to factors().
+  void copy_to(FactorTable& copy) const;
+
   /// A checksum of these rows on the host, with their rates.
   [[nodiscard]] std::uint64_t digest(RowRange rows) const;
 
@@ -107,6 +113,8 @@ class RowStore {
     if (!stale_.empty()) fetch_stale();
   }
   void fetch_stale() const;
+  /// Visits parts that cover `rows`, on the threads of the backend if it has some and there is enough to do.
+  void for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const;
   [[nodiscard]] bool is_in_buffer() const noexcept { return is_shared() && local_rows_ == shape_.rows; }
   void create_buffer();
   /// The window of the host's table in which the global `row` has its local number.

@@ -79,12 +79,11 @@ void require_warm_shape(const FactorTable& warm, const TableShape& shape) {
               "model.warm_start");
 }
 
-void draw_values(const TrainOptions& options, Side side, FactorTable& table) {
+ThreadPool threads_to_draw(const TrainOptions& options, const TableShape& shape) {
   constexpr std::uint64_t kBytesOfAThread = std::uint64_t{1} << 20U;  // drawn in far more time than it takes to start
   const unsigned most = options.threads > 0 ? options.threads : default_threads();
-  ThreadPool pool(
-      static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(table.shape()) / kBytesOfAThread + 1, most)));
-  initialize(table, side, options.seed, options.init_stddev, pool);
+  return ThreadPool(
+      static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, most)));
 }
 
 void constrain_row(const TrainOptions& options, Side side, bool is_empty, bool is_warm, FactorTable& table,
@@ -121,17 +120,21 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
   const bool is_read = side == Side::kUsers && warm.read_users;
   FactorTable table = only ? FactorTable::partial(shape) : FactorTable(shape);
   for (const RowRange rows : only.value_or(std::vector<RowRange>{})) table.hold(rows);
+  ThreadPool pool = threads_to_draw(options, shape);
   if (given != nullptr) {
     require_warm_shape(*given, shape);
-    for (const RowRange rows : table.held()) table.copy_rows(*given, rows, rows.begin);
   } else {
-    draw_values(options, side, table);
+    initialize(table, side, options.seed, options.init_stddev, pool);
     if (is_read) warm.read_users(table);
   }
   for (const RowRange rows : table.held()) {
-    for (RowIndex r = rows.begin; r < rows.end; ++r) {
-      constrain_row(options, side, lengths.count(r) == 0, given != nullptr || is_read, table, r);
-    }
+    pool.parallel_for(rows.size(), 8192, [&](std::size_t begin, std::size_t end, unsigned) {
+      const RowRange part{static_cast<RowIndex>(rows.begin + begin), static_cast<RowIndex>(rows.begin + end)};
+      if (given != nullptr) table.copy_rows(*given, part, part.begin);
+      for (RowIndex r = part.begin; r < part.end; ++r) {
+        constrain_row(options, side, lengths.count(r) == 0, given != nullptr || is_read, table, r);
+      }
+    });
   }
   return table;
 }

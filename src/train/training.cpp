@@ -286,7 +286,7 @@ void Training::keep(std::uint32_t epoch, double score, std::optional<MetricValue
 void Training::set_kept_aside() {
   kept_.is_aside = true;
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (can_be_aside(side)) kept_.of(side) = run_.table(side).store.factors();
+    if (can_be_aside(side)) run_.table(side).store.copy_to(kept_.of(side));
   }
 }
 

@@ -49,8 +49,7 @@ struct TrainedTable {
   [[nodiscard]] RowRange all_rows() const noexcept { return {0, shards->rows}; }
   /// Downloads own rows that were solved.
   void read_solved(RowRange rows) {
-    store.note_changed(rows);
-    is_finite = is_finite && all_finite(store.factors(), rows);
+    if (!store.take_changed(rows)) is_finite = false;
   }
   /// Ranges of global rows under the backend's numbers.
   [[nodiscard]] std::vector<RowRange> local(std::span<const RowRange> ranges) const;

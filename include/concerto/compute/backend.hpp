@@ -29,6 +29,8 @@
 
 namespace concerto {
 
+class ThreadPool;
+
 /// Something a backend keeps: a factor table, an orientation of the ratings, a Gram matrix, an SGD grid.
 class Buffer {
  public:
@@ -215,6 +217,10 @@ class Backend {
   /// How many multiply-adds of solving it does in about a second, guarded. Where somebody watches whether a rank makes
   /// progress, its calls have no more to do, so that each is over in a second or so and slow is not taken for stalled.
   [[nodiscard]] virtual double work_per_second() const noexcept { return 1e9; }
+
+  /// The threads of a backend that computes in host memory, or null. Between its calls, the caller may run loops on
+  /// them, in which it may copy disjoint rows to and from the backend.
+  [[nodiscard]] virtual ThreadPool* host_threads() noexcept { return nullptr; }
 
   // -- storage --
   /// A table of zeros. Optimizer state for SGD is part of it and starts at 1.

@@ -78,6 +78,7 @@ class CpuBackend final : public Backend {
   [[nodiscard]] std::string_view name() const noexcept override { return "cpu"; }
   [[nodiscard]] std::string description() const override;
   [[nodiscard]] double work_per_second() const noexcept override { return 5e9 * pool_.size(); }
+  [[nodiscard]] ThreadPool* host_threads() noexcept override { return &pool_; }
   [[nodiscard]] std::unique_ptr<Buffer> create_table(const TableShape& shape) override;
   void write_rows(Buffer& table, RowRange rows, const FactorTable& host) override;
   void read_rows(const Buffer& table, RowRange rows, FactorTable& host) const override;

@@ -17,7 +17,7 @@ namespace hn = hwy::HWY_NAMESPACE;
 using Tag = hn::ScalableTag<float>;
 constexpr std::size_t kLanes = hn::MaxLanes(Tag());
 /// Rows ahead of the present one that are fetched into the cache.
-constexpr std::size_t kPrefetchDistance = 8;
+constexpr std::size_t kPrefetchDistance = 24;
 
 HWY_INLINE float dot(const float* a, const float* b, std::size_t stride) {
   constexpr Tag d;
@@ -36,8 +36,9 @@ float norm(const float* row, std::size_t stride) {
   return dot(row, row, stride);
 }
 
-void gather(const float* x, const float* table, std::size_t stride, std::span<const RowIndex> rows, float* products) {
-  for (std::size_t k = 0; k < rows.size(); ++k) {
+void gather(const float* x, const float* table, std::size_t stride, std::span<const RowIndex> rows, std::size_t count,
+            float* products) {
+  for (std::size_t k = 0; k < count; ++k) {
     if (k + kPrefetchDistance < rows.size()) {
       const float* const next = table + rows[k + kPrefetchDistance] * stride;
       for (std::size_t c = 0; c < stride; c += kCacheLine / sizeof(float)) hwy::Prefetch(next + c);
@@ -60,8 +61,8 @@ float squared_norm(const float* row, std::size_t stride) {
 }
 
 void gathered_products(const float* x, const float* table, std::size_t stride, std::span<const RowIndex> rows,
-                       float* products) {
-  HWY_DYNAMIC_DISPATCH(gather)(x, table, stride, rows, products);
+                       std::size_t count, float* products) {
+  HWY_DYNAMIC_DISPATCH(gather)(x, table, stride, rows, count, products);
 }
 
 }  // namespace concerto::cpu

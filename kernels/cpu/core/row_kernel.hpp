@@ -13,8 +13,9 @@ namespace concerto::cpu {
 /// |row|^2.
 [[nodiscard]] float squared_norm(const float* row, std::size_t stride);
 
-/// products[k] = x . table[rows[k]], the rows gathered from memory; sums in fp32.
+/// products[k] = x . table[rows[k]], the rows gathered from memory; sums in fp32. Only the first `count` are
+/// computed, and the following ones are prefetched for the next call.
 void gathered_products(const float* x, const float* table, std::size_t stride, std::span<const RowIndex> rows,
-                       float* products);
+                       std::size_t count, float* products);
 
 }  // namespace concerto::cpu
