@@ -11,6 +11,11 @@ target_compile_definitions(bench_kernels PRIVATE
 target_link_libraries(bench_kernels PRIVATE concerto_flags concerto_kernels_cpu concerto_model concerto_data concerto_base
   PkgConfig::HWY benchmark::benchmark fmt::fmt)
 
+# Training on a simulated pool of many threads.
+add_executable(bench_imbalance many_cores/imbalance.cpp many_cores/simulated_pool.cpp)
+target_link_libraries(bench_imbalance PRIVATE concerto_flags concerto_train concerto_kernels_cpu concerto_model
+  concerto_data concerto_base fmt::fmt)
+
 # Communicators on loopback, beside plain sockets. The store is the tests'.
 add_executable(bench_comm comm/all_gather_bench.cpp comm/socket_ring.cpp)
 target_include_directories(bench_comm PRIVATE comm ${PROJECT_SOURCE_DIR}/tests)

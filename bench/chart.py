@@ -16,7 +16,7 @@ from typing import Any
 ROW = re.compile(r"(ALS epoch, cg|ALS epoch, cholesky|SGD updates), [fk]=(\d+), (.+), against (\w+)")
 SOLVERS = {"ALS epoch, cg": "ALS, conjugate gradient", "ALS epoch, cholesky": "ALS, exact", "SGD updates": "SGD"}
 DATA = {"ml-1m-rank": "MovieLens 1M clicks", "ml-1m": "MovieLens 1M", "synthetic 9M": "9M interactions",
-        "synthetic 90M": "90M interactions"}
+        "synthetic 90M": "90M interactions", "synthetic sparse": "4M users, 36M clicks"}
 WIDTH, LEFT, LONGEST, BAR = 760, 250, 400, 15
 
 Cases = dict[str, dict[str, dict[str, float]]]  # by solver, data and program

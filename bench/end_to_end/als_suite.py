@@ -1,10 +1,11 @@
 """The suites `als` and `speed`: seconds of an ALS epoch on clicks beside libraries from PyPI, and both losses."""
 import dataclasses
 import pathlib
+import statistics
 from collections.abc import Iterator
 from typing import Any
 
-from measure import Row, comparison, in_turn, steady_median
+from measure import Row, comparison, steady_median
 from programs import PythonJobs, epoch_seconds
 from skip import Skip
 from workbench import Bench
@@ -48,6 +49,11 @@ def data_sets(bench: Bench) -> list[Clicks]:
             Clicks("synthetic 9M", bench.synthetic(implicit=True), True)]
 
 
+def large_data_sets(bench: Bench) -> list[Clicks]:
+    return [Clicks("synthetic 90M", bench.netflix_shaped(implicit=True), True),
+            Clicks("synthetic sparse", bench.sparse(), True)]
+
+
 def settings_of(clicks: Clicks, solver: str, rank: int) -> dict[str, Any]:
     """Concerto's settings for the objective that implicit has."""
     inner = ({"solver.kind": "subspace", "solver.slice": SLICE} if solver == "subspace"
@@ -79,19 +85,41 @@ def als(bench: Bench) -> Iterator[Row]:
 
 
 def speed(bench: Bench) -> Iterator[Row]:
-    """Of the same, each solver's nearest peers; and 90 million entries."""
+    """Of the same, each solver's nearest peers; and large data. Concerto also runs with bf16 gathers."""
     implicit, irspack = PEERS[:2]
     movies, large = data_sets(bench)
-    for peer, solver in ((implicit, "cg"), (irspack, "cg"), (irspack, "cholesky")):
-        for rank in (64, 128):
-            yield from als_pair(bench, bench.peer_jobs(peer.name, "als_jobs.py"), peer, movies, solver, rank)
-    for clicks in (large, Clicks("synthetic 90M", bench.netflix_shaped(implicit=True), True)):
-        yield from als_pair(bench, bench.peer_jobs(implicit.name, "als_jobs.py"), implicit, clicks, "cg", 64)
+    netflix, sparse = large_data_sets(bench)
+    cases = [(peer, movies, solver, rank) for peer, solver in ((implicit, "cg"), (irspack, "cg"), (irspack, "cholesky"))
+             for rank in (64, 128)]
+    cases += [(implicit, large, "cg", 64), (irspack, sparse, "cg", 64), (implicit, netflix, "cg", 64),
+              (irspack, netflix, "cholesky", 64)]
+    yield from recall_with_bf16(bench, movies)
+    for peer, clicks, solver, rank in cases:
+        yield from als_pair(bench, bench.peer_jobs(peer.name, "als_jobs.py"), peer, clicks, solver, rank,
+                            ("fp32", "bf16"))
 
 
-def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver: str, rank: int) -> list[Row]:
-    """Both programs on one data set, one solver and one rank: a row of seconds and a row of losses."""
-    ours_folder, theirs_folder = bench.work / "als-ours", bench.work / "als-theirs"
+def recall_with_bf16(bench: Bench, movies: Clicks) -> Iterator[Row]:
+    """Recall@20 of the default squared loss with both precisions, as the mean of three seeds."""
+    test = bench.plain("ml-1m-rank/test.txt.gz")
+    for solver in ("cg", "cholesky"):
+        settings = {"data.train": str(movies.path), "data.test": str(test), "model.objective": "implicit",
+                    "model.loss": "squared", "solver.kind": "als", "solver.inner": solver, "evaluate.every": 0,
+                    "evaluate.metrics": ["recall@20"]}
+        recalls = []
+        for gather in ("bf16", "fp32"):
+            reports = [bench.concerto.train(bench.work / "als-ours", {**settings, "compute.backend": "cpu",
+                                                                      "compute.gather": gather, "model.seed": seed})[1]
+                       for seed in (1, 2, 3)]
+            recalls.append([statistics.mean(report["final"]["metrics"]["recall@20"] for report in reports)])
+        yield comparison(f"Recall@20 with bf16, {solver}, {movies.name}, against fp32", "recall", recalls[0], recalls[1],
+                         False)
+
+
+def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver: str, rank: int,
+             gathers: tuple[str, ...] = ("fp32",)) -> list[Row]:
+    """Both programs on one data set, one solver and one rank: a row of seconds and one of losses for each precision."""
+    theirs_folder = bench.work / "als-theirs"
     settings = settings_of(clicks, solver, rank)
     epochs = clicks.epochs(solver)
     data: dict[str, Any] = {"data": str(clicks.path), "cache": str(bench.work), **IMPLICIT_OBJECTIVE}
@@ -100,8 +128,8 @@ def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver:
     def loss(factors: pathlib.Path) -> float:
         return float(jobs.run("alpha_loss", factors=str(factors), **data)["loss"])
 
-    def ours() -> float:
-        _, report = bench.concerto.train(ours_folder, settings)
+    def ours(gather: str) -> float:
+        _, report = bench.concerto.train(bench.work / f"als-{gather}", {**settings, "compute.gather": gather})
         return steady_median(epoch_seconds(report))
 
     def theirs() -> float:
@@ -109,11 +137,16 @@ def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver:
                        out=str(theirs_folder), **options, **data)
         return steady_median(run["seconds"])
 
-    a, b = in_turn(clicks.rounds(bench), ours, theirs)
-    name = f"ALS epoch, {solver}, f={rank}, {clicks.name}, against {peer.name}"
+    rounds = [([ours(gather) for gather in gathers], theirs()) for _ in range(clicks.rounds(bench))]
     notes: dict[str, Any] = {"settings": {key: value for key, value in settings.items() if not key.startswith("data.")}}
     if peer.made_equal:
         notes["made_equal"] = peer.made_equal
-    return [comparison(name, "seconds", a, b, True, **notes),
-            comparison(f"loss after {epochs} epochs of: {name}", "objective",  # seeds make it that of each round
-                       [loss(bench.concerto.export_npy(ours_folder))], [loss(theirs_folder)], True)]
+    their_loss = loss(theirs_folder)  # Seeds make it that of each round.
+    rows = []
+    for place, gather in enumerate(gathers):
+        method = solver if gather == "fp32" else f"{solver} with {gather}"
+        name = f"ALS epoch, {method}, f={rank}, {clicks.name}, against {peer.name}"
+        our_loss = loss(bench.concerto.export_npy(bench.work / f"als-{gather}"))
+        rows += [comparison(name, "seconds", [a[place] for a, _ in rounds], [b for _, b in rounds], True, **notes),
+                 comparison(f"loss after {epochs} epochs of: {name}", "objective", [our_loss], [their_loss], True)]
+    return rows

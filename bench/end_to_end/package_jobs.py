@@ -1,8 +1,10 @@
 #!/usr/bin/env python3
 """Jobs that need the package concerto_mf: training by it, and recommending beside implicit in one process."""
+import functools
 import importlib
 import pathlib
 import time
+from collections.abc import Callable
 from typing import Any
 
 import numpy as np
@@ -96,5 +98,49 @@ def recommend(users: int, items: int, rank: int, top: int, liked: int, threads: 
     return {**seconds, "same_items": shared / (len(few) * top)}
 
 
+def seconds_of_call(call: Callable[[], Any]) -> float:
+    """The mean over at least 20 ms, after a pause in which the other library's idle threads stop spinning."""
+    time.sleep(0.02)
+    begin, count = time.perf_counter(), 0
+    while time.perf_counter() - begin < 0.02:
+        call()
+        count += 1
+    return (time.perf_counter() - begin) / count
+
+
+def calls(items: int, rank: int, threads: int, rounds: int) -> dict[str, Any]:
+    """Seconds of calls with 1 to 1,000 queries, by concerto_mf and by implicit in turn. Each user has seen 30 items."""
+    import scipy.sparse
+
+    generator = np.random.default_rng(1)
+    factors = random_factors(generator, 1000, rank, False), random_factors(generator, items, rank, True)
+    seen = scipy.sparse.csr_matrix((np.ones(30_000, dtype=np.float32), generator.integers(0, items, 30_000),
+                                    np.arange(1001) * 30), shape=(1000, items))
+    seen.sum_duplicates()
+    tenth = generator.permutation(items)[:items // 10]
+    models = {"ours": als_of("concerto_mf.als")(factors=rank, num_threads=threads),
+              "theirs": als_of("implicit.cpu.als")(factors=rank, num_threads=threads)}
+    for model in models.values():
+        model.user_factors, model.item_factors = factors
+    variants: dict[str, dict[str, Any]] = {"": {}, ", N=100": {"N": 100}, ", filter_items": {"filter_items": tenth},
+                                           ", items": {"items": tenth}}
+    found: dict[str, dict[str, list[float]]] = {}
+    for count in (1, 8, 100, 1000):
+        ids = np.arange(count) % items if count > 1 else 0
+        for method, arguments in (("recommend", (ids, seen[:count])), ("similar_items", (ids,))):
+            for variant, options in variants.items():
+                if variant and count not in (1, 8):
+                    continue
+                sides = {side: functools.partial(getattr(model, method), *arguments, **options)
+                         for side, model in models.items()}
+                seconds = found[f"{method} for {count:,}{variant}"] = {side: [] for side in sides}
+                for _ in range(rounds + 1):
+                    for side, call in sides.items():
+                        seconds[side].append(seconds_of_call(call))
+                for samples in seconds.values():
+                    del samples[0]  # In its first call, implicit computes the norms that it then keeps.
+    return {"calls": found}
+
+
 if __name__ == "__main__":
-    run_job(fit, keep_matrix, fit_memory, recommend)
+    run_job(fit, keep_matrix, fit_memory, recommend, calls)

@@ -15,12 +15,28 @@ from workbench import Bench
 IMPORTS = 20  # starts of a process; one alone says little about 0.1 seconds
 
 
-def python(bench: Bench) -> Iterator[Row]:
-    """Rows about training, recommending, importing and memory, from a wheel in an environment with implicit."""
+def interpreter_with_package(bench: Bench) -> pathlib.Path:
+    """A Python that has the wheel and implicit."""
     if bench.wheel is None:
         raise Skip("the package is not built: run scripts/test-python, or give --wheel FILE")
-    interpreter = environment(bench.work / "peers" / "concerto_mf", [str(bench.wheel), requirement("implicit")],
-                              ["concerto_mf.als", "implicit"])
+    return environment(bench.work / "peers" / "concerto_mf", [str(bench.wheel), requirement("implicit")],
+                       ["concerto_mf.als", "implicit"])
+
+
+def queries(bench: Bench) -> Iterator[Row]:
+    """Single calls of `recommend` and `similar_items` against implicit's, for small and large catalogs."""
+    jobs = PythonJobs(interpreter_with_package(bench), bench.threads, "package_jobs.py")
+    for items, rank in ((300_000, 64), (300_000, 100), (20_000, 64), (2_000, 64)):
+        count = max(100, int(items * bench.scale))
+        run = jobs.run("calls", items=count, rank=rank, threads=bench.threads, rounds=bench.rounds)
+        for name, seconds in run["calls"].items():
+            yield comparison(f"{name}, {count:,} items, f={rank}, against implicit", "seconds", seconds["ours"],
+                             seconds["theirs"], True)
+
+
+def python(bench: Bench) -> Iterator[Row]:
+    """Rows about training, recommending, importing and memory, from a wheel in an environment with implicit."""
+    interpreter = interpreter_with_package(bench)
     jobs = PythonJobs(interpreter, bench.threads, "package_jobs.py")
     yield from imports(interpreter)
     yield from recommending(bench, jobs)

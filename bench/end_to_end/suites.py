@@ -8,8 +8,9 @@ import json
 from als_suite import als, speed
 from cluster_suites import channel, network, ranks
 from convergence_suites import acceleration, ndcg
+from many_cores_suite import many_cores
 from measure import comparison, in_turn, single, steady_median
-from package_suite import python
+from package_suite import python, queries
 from programs import epoch_seconds, run_process
 from skip import Skip
 from start_suites import spill, start
@@ -146,5 +147,5 @@ def pandas(bench):
 
 
 SUITES = {suite.__name__: suite
-          for suite in (speed, als, ndcg, acceleration, python, sgd, target, start, spill, memory, large_memory,
-                        reader, pandas, ranks, network, channel)}
+          for suite in (speed, als, ndcg, acceleration, python, queries, sgd, target, start, many_cores, spill, memory,
+                        large_memory, reader, pandas, ranks, network, channel)}

@@ -69,6 +69,10 @@ class Bench:
         """The same with 90 million, and as many users and items as the Netflix Prize had."""
         return self.generated("netflix", 480_189, 17_770, 100_000_000, implicit)
 
+    def sparse(self) -> pathlib.Path:
+        """36 million clicks of 4 million users on 500,000 items: short rows, and neither matrix fits in a cache."""
+        return self.generated("sparse", 4_000_000, 500_000, 40_000_000, True)
+
     def generated(self, name: str, users: int, items: int, entries: int, implicit: bool) -> pathlib.Path:
         kind = "implicit" if implicit else "explicit"
         folder = self.work / f"{name}-{kind}-{self.scale:g}"
