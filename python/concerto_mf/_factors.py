@@ -28,8 +28,10 @@ def norms(factors: npt.NDArray[np.floating[Any]]) -> Any:
 
 def check_ids(ids: Any, known: int, name: str) -> None:
     """Raises an IndexError that names the argument unless all ids are integers in [0, known)."""
+    if isinstance(ids, (int, np.integer)) and not isinstance(ids, bool) and 0 <= ids < known:
+        return  # The general check would take longer than ranking a small catalog.
     wanted = np.asarray(ids)
-    if wanted.size and not np.issubdtype(wanted.dtype, np.integer):
+    if wanted.size and wanted.dtype.kind not in "iu":
         raise IndexError(f"{name}: ids must be integers, not {wanted.dtype}")
     if wanted.size and (wanted.min() < 0 or wanted.max() >= known):
         raise IndexError(f"{name}: ids must be between 0 and {known - 1}")
@@ -38,7 +40,7 @@ def check_ids(ids: Any, known: int, name: str) -> None:
 def take_rows(factors: npt.NDArray[np.floating[Any]], ids: Any, name: str) -> Any:
     """Returns the rows of `ids`, after `check_ids`."""
     check_ids(ids, factors.shape[0], name)
-    return factors[np.asarray(ids)]
+    return factors.take(ids, axis=0)
 
 
 def initial_factors(model: Any, shape: tuple[int, int]) -> tuple[npt.NDArray[np.float32], npt.NDArray[np.float32]]:

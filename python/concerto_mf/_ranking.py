@@ -27,7 +27,7 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
         hidden: candidates that stand last for all.
         among: rank only these candidates; IndexError for those that are not there. Called `name`.
     """
-    queries = np.atleast_2d(floats(factors))
+    queries = floats(factors if factors.ndim > 1 else factors[None])
     if queries.shape[1] != candidates.shape[1]:
         raise ValueError(f"user and item factors have different lengths: {queries.shape[1]} and {candidates.shape[1]}")
     if among is not None:
@@ -35,7 +35,7 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
     seen = _over_candidates(seen, among, candidates.shape[0])
     hidden = _hidden_ids(hidden, candidates.shape[0])
     if among is not None:
-        candidates = candidates[among]
+        candidates = candidates.take(among, axis=0)
         count = min(count, len(among))
     if count < 1:
         ids, scores = np.empty((len(queries), 0), dtype=np.int32), np.empty((len(queries), 0), dtype=np.float32)
@@ -50,7 +50,7 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
             _fill(ids, scores, seen, hidden)
     if among is not None:
         ids = among[ids]
-    return (ids, scores) if np.ndim(factors) == 2 else (ids[0], scores[0])
+    return (ids, scores) if factors.ndim == 2 else (ids[0], scores[0])
 
 
 def _chosen(among: Any, hidden: Any, known: int, name: str) -> Any:

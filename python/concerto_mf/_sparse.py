@@ -56,7 +56,7 @@ def _check_places(matrix: Any, name: str) -> None:
     """SciPy lets matrices be made that point outside of themselves."""
     offsets, columns = matrix.indptr, matrix.indices
     is_right = (len(offsets) == matrix.shape[0] + 1 and offsets[0] == 0 and offsets[-1] <= len(columns)
-                and bool((np.diff(offsets) >= 0).all()))
+                and (len(offsets) == 2 or bool((offsets[1:] >= offsets[:-1]).all())) and offsets[-1] >= 0)
     if is_right and len(columns):
         is_right = bool(columns.min() >= 0 and columns.max() < matrix.shape[1])
     if not is_right:

@@ -2,10 +2,33 @@
 #include "ranking.hpp"
 
 #include <algorithm>
+#include <bit>
+#include <map>
+#include <mutex>
 
+#include "concerto/base/processors.hpp"
 #include "concerto/compute/ranking_index.hpp"
 
 namespace concerto::python {
+namespace {
+
+/// Starting threads would take longer than a small ranking, so they are kept between calls, in pools of a few sizes.
+TopKResult rank_on_kept_threads(const FactorTable& queries, const ArrayRanking& array, unsigned threads) {
+  struct Pools {
+    const unsigned processors = default_threads();
+    std::mutex mutex;
+    std::map<unsigned, ThreadPool> by_size;
+  };
+  static Pools& pools = *new Pools;  // A daemon thread may still rank when the interpreter exits.
+  const std::size_t worth = std::bit_floor(queries.rows() * array.candidates.size() / kProductsOfThread | 1U);
+  const auto size = static_cast<unsigned>(std::min<std::size_t>(worth, threads > 0 ? threads : pools.processors));
+  const std::unique_lock lock(pools.mutex, std::try_to_lock);
+  if (lock.owns_lock()) return rank_array(queries, array, pools.by_size.try_emplace(size, size).first->second);
+  ThreadPool own(size);
+  return rank_array(queries, array, own);
+}
+
+}  // namespace
 
 Ranked rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
             const std::optional<SparseRows>& exclude, const std::optional<Input<std::uint8_t, 1>>& is_listed,
@@ -13,7 +36,7 @@ Ranked rank(const FactorArray& queries, const FactorArray& candidates, std::uint
   const CompressedRows excluded = exclude ? exclude->view() : CompressedRows();
   ArrayRanking array{{candidates.data(), candidates.size()}, {}, exclude ? &excluded : nullptr, k, cosine};
   if (is_listed) array.is_listed = {is_listed->data(), is_listed->size()};
-  TopKResult best = rank_array(table_of(queries), array, threads);
+  TopKResult best = rank_on_kept_threads(table_of(queries), array, threads);
   const std::size_t count = queries.shape(0);
   for (std::size_t begin = 0, end = 1; begin < best.scores.size(); begin = end++) {
     while (end % k != 0 && best.scores[end] == best.scores[begin]) ++end;

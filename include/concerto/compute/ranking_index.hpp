@@ -2,6 +2,7 @@
 // of its Backend::top_k, to the bit.
 #pragma once
 
+#include <cstddef>
 #include <cstdint>
 #include <memory>
 #include <span>
@@ -20,8 +21,11 @@ struct ArrayRanking {
   bool cosine = false;
 };
 
-/// Ranks for all rows of `queries`, on as many of `threads` as the work is worth. 0 allows one for each processor.
-[[nodiscard]] TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, unsigned threads);
+/// Fewer multiplications are done sooner than another thread wakes up.
+inline constexpr std::size_t kProductsOfThread = 400'000;
+
+/// Ranks for all rows of `queries`.
+[[nodiscard]] TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, ThreadPool& pool);
 
 class RankingIndex {
  public:

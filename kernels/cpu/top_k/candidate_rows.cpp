@@ -15,72 +15,139 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// The products of `count` rows with `query`, or with themselves if kSquares, rounded up to whole groups.
-template <bool kSquares, class RowAt>
-HWY_INLINE void multiply_groups(const CandidateRows& candidates, const float* HWY_RESTRICT query, std::size_t count,
-                                const RowAt& row_at, float* HWY_RESTRICT products) {
+/// Calls add(j, load) for each vector of a row, where load(row) returns that vector without what lies beyond the rank.
+template <class Add>
+HWY_INLINE void for_each_vector(std::size_t rank, const Add& add) {
   const Tag d;
-  const std::size_t rank = candidates.rank();
   const std::size_t whole = rank / kLanes * kLanes;
-  for (std::size_t first = 0; first < count; first += kGroup) {
-    const float* rows[kGroup];
-    Vec sums[kGroup];
-#pragma GCC unroll 8
-    for (std::size_t k = 0; k < kGroup; ++k) {
-      rows[k] = row_at(std::min(first + k, count - 1));
-      sums[k] = hn::Zero(d);
-    }
-    const auto add = [&](std::size_t j, const auto& keep) __attribute__((always_inline)) HWY_ATTR {
-      const Vec part = kSquares ? hn::Zero(d) : hn::Load(d, query + j);
-#pragma GCC unroll 8
-      for (std::size_t k = 0; k < kGroup; ++k) {
-        const Vec own = keep(hn::LoadU(d, rows[k] + j));
-        sums[k] = hn::MulAdd(own, kSquares ? own : part, sums[k]);
-      }
-    };
-    for (std::size_t j = 0; j < whole; j += kLanes) add(j, [](Vec all) HWY_ATTR { return all; });
-    if (whole < rank)
-      add(whole, [&](Vec all) HWY_ATTR { return hn::IfThenElseZero(hn::FirstN(d, rank - whole), all); });
-    sum_each(sums, products + first);
+  for (std::size_t j = 0; j < whole; j += kLanes) {
+    add(
+        j, [&](const float* row) __attribute__((always_inline)) HWY_ATTR { return hn::LoadU(d, row + j); });
   }
+  if (whole == rank) return;
+  add(
+      whole, [&](const float* row) __attribute__((always_inline))
+             HWY_ATTR { return hn::IfThenElseZero(hn::FirstN(d, rank - whole), hn::LoadU(d, row + whole)); });
 }
 
-HWY_INLINE auto rows_from(const CandidateRows& candidates, RowIndex first) {
-  return [&candidates, first](std::size_t k) { return candidates.row(first + static_cast<RowIndex>(k)); };
+/// The products of a group of rows with `query`.
+HWY_INLINE void multiply_group(const float* const* rows, std::size_t rank, const float* query, float* products) {
+  const Tag d;
+  Vec sums[kGroup];
+#pragma GCC unroll 8
+  for (Vec& sum : sums) sum = hn::Zero(d);
+  for_each_vector(
+      rank, [&](std::size_t j, const auto& load) __attribute__((always_inline)) HWY_ATTR {
+        const Vec part = hn::Load(d, query + j);
+#pragma GCC unroll 8
+        for (std::size_t k = 0; k < kGroup; ++k) sums[k] = hn::MulAdd(load(rows[k]), part, sums[k]);
+      });
+  sum_each(sums, products);
 }
 
-void inverse_norms_of(const CandidateRows& candidates, RowRange rows, float* inverse_norms) {
-  const Tag8 d;
-  HWY_ALIGN float squares[kScoredTogether];
-  multiply_groups<true>(candidates, nullptr, rows.size(), rows_from(candidates, rows.begin), squares);
-  for (std::size_t k = 0; k < rows.size(); k += hn::Lanes(d)) {
-    const Vec8 square = hn::Load(d, squares + k);
-    hn::Store(hn::IfThenElseZero(hn::Gt(square, hn::Zero(d)), hn::Div(hn::Set(d, 1.0F), hn::Sqrt(square))), d,
-              squares + k);
-  }
-  std::copy_n(squares, rows.size(), inverse_norms);
+/// The products of four rows with `first` and then with `second`, or with themselves if kSquares. A row is loaded once.
+template <bool kSquares>
+HWY_INLINE void multiply_twice(const float* const* rows, std::size_t rank, const float* first, const float* second,
+                               float* first_products, float* second_products) {
+  constexpr std::size_t kHalf = kGroup / 2;
+  const Tag d;
+  Vec sums[kGroup];
+#pragma GCC unroll 8
+  for (Vec& sum : sums) sum = hn::Zero(d);
+  for_each_vector(
+      rank, [&](std::size_t j, const auto& load) __attribute__((always_inline)) HWY_ATTR {
+        const Vec one = hn::Load(d, first + j);
+        const Vec other = kSquares ? one : hn::Load(d, second + j);
+#pragma GCC unroll 4
+        for (std::size_t k = 0; k < kHalf; ++k) {
+          const Vec own = in_register(load(rows[k]));
+          sums[k] = hn::MulAdd(own, one, sums[k]);
+          sums[kHalf + k] = hn::MulAdd(own, kSquares ? own : other, sums[kHalf + k]);
+        }
+      });
+  HWY_ALIGN float totals[kGroup];
+  sum_each(sums, totals);
+  hwy::CopyBytes<kHalf * sizeof(float)>(totals, first_products);
+  hwy::CopyBytes<kHalf * sizeof(float)>(totals + kHalf, second_products);
 }
 
 void products_of(const CandidateRows& candidates, const float* query, std::span<const RowIndex> rows, float* products) {
-  for (const RowIndex row : rows) prefetch_row(candidates.row(row), candidates.rank());
-  const auto row_at = [&](std::size_t k) { return candidates.row(rows[k]); };
-  multiply_groups<false>(candidates, query, rows.size(), row_at, products);
+  const float* from[kScoredTogether];
+  for (std::size_t k = 0; k < kScoredTogether && !rows.empty(); ++k) {
+    from[k] = candidates.row(rows[std::min(k, rows.size() - 1)]);
+    prefetch_row(from[k], candidates.rank());
+  }
+  for (std::size_t k = 0; k < rows.size(); k += kGroup)
+    multiply_group(from + k, candidates.rank(), query, products + k);
 }
 
-std::uint32_t scores_of(const CandidateRows& candidates, const float* query, RowRange rows, const CandidateTerms& terms,
-                        float threshold, float* HWY_RESTRICT scores) {
-  const std::size_t count = rows.size();
-  multiply_groups<false>(candidates, query, count, rows_from(candidates, rows.begin), scores);
-  for (std::size_t k = 0; k < count && !terms.scales.empty(); ++k) scores[k] *= terms.scales[rows.begin + k];
-  for (std::size_t k = 0; k < count && !terms.shifts.empty(); ++k) scores[k] += terms.shifts[rows.begin + k];
-  const Tag8 d;
-  std::uint64_t above = 0;
-  for (std::size_t k = 0; k < count; k += hn::Lanes(d)) {
-    std::uint8_t bits[8] = {};
-    hn::StoreMaskBits(d, hn::Gt(hn::Load(d, scores + k), hn::Set(d, threshold)), bits);
-    above |= std::uint64_t{bits[0]} << k;
+/// Turns squared norms into inverse norms, with 0 for 0.
+HWY_INLINE void invert_roots(float* squares) {
+  const Tag d;
+  for (std::size_t k = 0; k < kScoredTogether; k += kLanes) {
+    const Vec square = hn::Load(d, squares + k);
+    const Vec inverse = hn::Div(hn::Set(d, 1.0F), hn::Sqrt(square));
+    hn::Store(hn::IfThenElseZero(hn::Gt(square, hn::Zero(d)), inverse), d, squares + k);
   }
-  return static_cast<std::uint32_t>(above & ((std::uint64_t{1} << count) - 1));
+}
+
+void scan_rows(const CandidateRows& candidates, RowRange rows, const CandidateScan& scan) {
+  constexpr std::size_t kHalf = kGroup / 2;
+  constexpr std::uintptr_t kAheadBytes = 4096;
+  const Tag d;
+  const std::size_t rank = candidates.rank();
+  const std::size_t width = candidates.width();
+  const std::size_t count = scan.thresholds.size();
+  const float* from[kScoredTogether];
+  for (RowIndex k = 0; k < kScoredTogether; ++k) from[k] = candidates.row(rows.begin + std::min(k, rows.size() - 1));
+  const auto prefetch = [&](std::size_t first, std::size_t some) __attribute__((always_inline)) {
+    const std::uintptr_t ahead = reinterpret_cast<std::uintptr_t>(from[first]) + kAheadBytes;
+    for (std::size_t byte = 0; byte < some * rank * sizeof(float); byte += kCacheLine)
+      __builtin_prefetch(reinterpret_cast<const void*>(
+          ahead + byte));  // NOLINT(performance-no-int-to-ptr): it may be beyond the array
+  };
+  const auto scores = [&](std::size_t query) { return scan.scores + query * kScoredTogether; };
+
+  HWY_ALIGN float terms[kScoredTogether] = {};
+  std::size_t query = 0;
+  if (scan.cosine) {
+    for (std::size_t k = 0; k < kScoredTogether; k += kHalf) {
+      prefetch(k, kHalf);
+      multiply_twice<true>(from + k, rank, scan.queries, nullptr, scores(0) + k, terms + k);
+    }
+    invert_roots(terms);
+    if (scan.inverse_norms != nullptr) std::copy_n(terms, rows.size(), scan.inverse_norms);
+    query = 1;
+  } else if (!candidates.biases().empty()) {
+    std::copy_n(&candidates.biases()[rows.begin], rows.size(), terms);
+  }
+  for (; query + 2 <= count; query += 2) {
+    const float* const first = scan.queries + query * width;
+    for (std::size_t k = 0; k < kScoredTogether; k += kHalf) {
+      if (query == 0) prefetch(k, kHalf);
+      multiply_twice<false>(from + k, rank, first, first + width, scores(query) + k, scores(query + 1) + k);
+    }
+  }
+  for (std::size_t k = 0; query < count && k < kScoredTogether; k += kGroup) {
+    if (query == 0) prefetch(k, kGroup);
+    multiply_group(from + k, rank, scan.queries + query * width, scores(query) + k);
+  }
+
+  const bool has_biases = !candidates.biases().empty();
+  for (query = 0; query < count; ++query) {
+    std::uint64_t above = 0;
+    for (std::size_t k = 0; k < kScoredTogether; k += kLanes) {
+      Vec score = hn::Load(d, scores(query) + k);
+      score = scan.cosine  ? hn::Mul(score, hn::Load(d, terms + k))
+              : has_biases ? hn::Add(score, hn::Load(d, terms + k))
+                           : score;
+      hn::Store(score, d, scores(query) + k);
+      std::uint8_t bits[8] = {};
+      hn::StoreMaskBits(d, hn::Gt(score, hn::Set(d, scan.thresholds[query])), bits);
+      above |= (std::uint64_t{bits[0]} | std::uint64_t{bits[1]} << 8U) << k;
+    }
+    scan.above[query] = static_cast<std::uint32_t>(above & ((std::uint64_t{1} << rows.size()) - 1));
+  }
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE
@@ -90,9 +157,8 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(inverse_norms_of);
 HWY_EXPORT(products_of);
-HWY_EXPORT(scores_of);
+HWY_EXPORT(scan_rows);
 
 CandidateRows::CandidateRows(const FactorTable& table)
     : values_(table.data()),
@@ -122,17 +188,21 @@ const float* CandidateRows::scaled_row(RowIndex r, const CandidateTerms& terms, 
   return room.data();
 }
 
-void CandidateRows::find_inverse_norms(RowRange rows, float* inverse_norms) const {
-  HWY_DYNAMIC_DISPATCH(inverse_norms_of)(*this, rows, inverse_norms);
+void CandidateRows::find_inverse_norms(std::size_t begin, std::size_t end, std::span<float> inverse_norms) const {
+  const AlignedVector<float> zeros(width());
+  alignas(kCacheLine) float scores[kScoredTogether];
+  std::uint32_t above = 0;
+  for_each_group(begin, end, [&](RowRange rows) {
+    scan(rows, {zeros.data(), {zeros.data(), 1}, true, scores, &above, &inverse_norms[rows.begin]});
+  });
 }
 
 void CandidateRows::multiply(const float* query, std::span<const RowIndex> rows, float* products) const {
   HWY_DYNAMIC_DISPATCH(products_of)(*this, query, rows, products);
 }
 
-std::uint32_t CandidateRows::score(const float* query, RowRange rows, const CandidateTerms& terms, float threshold,
-                                   float* scores) const {
-  return HWY_DYNAMIC_DISPATCH(scores_of)(*this, query, rows, terms, threshold, scores);
+void CandidateRows::scan(RowRange rows, const CandidateScan& scan) const {
+  HWY_DYNAMIC_DISPATCH(scan_rows)(*this, rows, scan);
 }
 
 }  // namespace concerto::cpu

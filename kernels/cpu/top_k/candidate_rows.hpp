@@ -3,6 +3,7 @@
 // A score is summed in one order, whatever the layout of the rows and whichever function computes it.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -20,9 +21,25 @@ struct CandidateTerms {
   std::span<const float> shifts;
 };
 
-/// The functions below take at most so many candidates at a time, and `products` and `scores` need aligned room for as
-/// many.
+/// The most candidates that are scored at a time.
 inline constexpr std::size_t kScoredTogether = 32;
+
+/// Visits the rows [begin, end) in such groups.
+template <class Visit>
+void for_each_group(std::size_t begin, std::size_t end, const Visit& visit) {
+  for (; begin < end; begin += kScoredTogether)
+    visit(RowRange{static_cast<RowIndex>(begin), static_cast<RowIndex>(std::min(end, begin + kScoredTogether))});
+}
+
+/// At least one query, and room for the results of a group of candidates.
+struct CandidateScan {
+  const float* queries;               ///< consecutive rows as in a FactorTable
+  std::span<const float> thresholds;  ///< one for each query
+  bool cosine;                        ///< whether a product is divided by the candidate's norm, or else gets its bias
+  float* scores;                      ///< aligned, kScoredTogether for each query
+  std::uint32_t* above;               ///< for each query, a bit for each score that exceeds its threshold
+  float* inverse_norms = nullptr;     ///< optional, for cosines
+};
 
 class CandidateRows {
  public:
@@ -42,13 +59,12 @@ class CandidateRows {
   /// A row times its scale, aligned and padded as in a FactorTable. It is in `room` unless it is the row itself.
   [[nodiscard]] const float* scaled_row(RowIndex r, const CandidateTerms& terms, AlignedVector<float>& room) const;
 
-  /// Writes 1 / |row| for these rows, or 0 for a zero row.
-  void find_inverse_norms(RowRange rows, float* inverse_norms) const;
-  /// `query` is aligned and padded.
+  /// Writes 1 / |row|, or 0 for a zero row, to the same places of `inverse_norms`.
+  void find_inverse_norms(std::size_t begin, std::size_t end, std::span<float> inverse_norms) const;
+  /// For a group of any candidates. `products` is aligned and has room for a whole group.
   void multiply(const float* query, std::span<const RowIndex> rows, float* products) const;
-  /// Writes the scores of these rows, and returns a mask with a bit for each one that exceeds the threshold.
-  [[nodiscard]] std::uint32_t score(const float* query, RowRange rows, const CandidateTerms& terms, float threshold,
-                                    float* scores) const;
+  /// Scores a group of consecutive candidates, and prefetches the following ones.
+  void scan(RowRange rows, const CandidateScan& scan) const;
 
  private:
   const float* values_;

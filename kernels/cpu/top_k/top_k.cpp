@@ -12,7 +12,6 @@
 #include <numeric>
 #include <optional>
 
-#include "concerto/base/processors.hpp"
 #include "concerto/compute/ranking_index.hpp"
 
 #include "core/cpu_backend.hpp"
@@ -27,10 +26,7 @@ constexpr std::size_t kFewestScreened = 128;
 /// A strip is read once for a batch.
 constexpr std::size_t kMostQueries = 512;
 constexpr std::size_t kFewestQueries = 64;
-/// Candidates that a thread takes at a time when all are scored.
 constexpr std::size_t kRowsOfTask = 2048;
-/// Fewer multiplications are done sooner than another thread starts.
-constexpr std::size_t kLeastSharedProducts = 2'000'000;
 /// Strips after which it is seen whether queries are done.
 constexpr std::size_t kStripsBetween = 8;
 /// Places in the lists of a batch, 8 bytes each.
@@ -125,21 +121,14 @@ float inverse_norm(const FactorTable& table, RowIndex row) {
   return square > 0.0F ? 1.0F / std::sqrt(square) : 0.0F;
 }
 
-/// For cosines, find_scales() has yet to fill the scales.
-CandidateTerms candidate_terms(const CandidateRows& candidates, bool cosine) {
-  if (cosine) return {std::vector<float>(candidates.rows()), {}};
-  return {{}, candidates.biases()};
-}
-
-template <class Visit>
-void for_each_group(std::size_t begin, std::size_t end, const Visit& visit) {
-  for (; begin < end; begin += kScoredTogether)
-    visit(RowRange{static_cast<RowIndex>(begin), static_cast<RowIndex>(std::min(end, begin + kScoredTogether))});
-}
-
-void find_scales(const CandidateRows& candidates, std::size_t begin, std::size_t end, CandidateTerms& terms) {
-  if (terms.scales.empty()) return;
-  for_each_group(begin, end, [&](RowRange rows) { candidates.find_inverse_norms(rows, &terms.scales[rows.begin]); });
+/// The terms that a screen and its rescoring need. A scan finds its own.
+CandidateTerms candidate_terms(const CandidateRows& candidates, bool cosine, ThreadPool& pool) {
+  if (!cosine) return {{}, candidates.biases()};
+  CandidateTerms terms{std::vector<float>(candidates.rows()), {}};
+  pool.parallel_for(candidates.rows(), kRowsOfTask, [&](std::size_t begin, std::size_t end, unsigned) {
+    candidates.find_inverse_norms(begin, end, terms.scales);
+  });
+  return terms;
 }
 
 /// So many that threads have work to share, and lists fit.
@@ -194,9 +183,7 @@ class BatchRanker {
     for (std::size_t q = begin; q < end; ++q) load(q - begin, query_.rows[q]);
   }
 
-  void score_group(RowRange rows) {
-    for (std::size_t place = 0; place < batch_size_; ++place) score_rows(place, rows);
-  }
+  void score_group(RowRange rows) { scan(0, batch_size_, rows); }
 
   void take_lists(BatchRanker& other) {
     for (std::size_t place = 0; place < batch_size_; ++place) {
@@ -230,13 +217,23 @@ class BatchRanker {
     if (is_listed_.empty() || is_listed_[row] != 0) lists_[place].offer(score, row);
   }
 
-  void score_rows(std::size_t place, RowRange rows) {
-    alignas(kCacheLine) std::array<float, kScoredTogether> scores;
-    const float* const query = &values_[place * queries_.stride()];
-    for (std::uint32_t above = candidates_.score(query, rows, terms_, lists_[place].threshold(), scores.data());
-         above != 0; above &= above - 1) {
-      const auto k = static_cast<RowIndex>(std::countr_zero(above));
-      offer(place, scores[k], rows.begin + k);
+  /// Scores a group of candidates for the queries in the places [begin, end).
+  void scan(std::size_t begin, std::size_t end, RowRange rows) {
+    constexpr std::size_t kQueries = 16;
+    alignas(kCacheLine) std::array<float, kQueries * kScoredTogether> scores;
+    std::array<float, kQueries> thresholds;
+    std::array<std::uint32_t, kQueries> above;
+    for (; begin < end; begin += kQueries) {
+      const std::size_t count = std::min(kQueries, end - begin);
+      for (std::size_t q = 0; q < count; ++q) thresholds[q] = lists_[begin + q].threshold();
+      candidates_.scan(rows, {&values_[begin * queries_.stride()], std::span(thresholds).first(count), query_.cosine,
+                              scores.data(), above.data()});
+      for (std::size_t q = 0; q < count; ++q) {
+        for (; above[q] != 0; above[q] &= above[q] - 1) {
+          const auto k = static_cast<RowIndex>(std::countr_zero(above[q]));
+          offer(begin + q, scores[q * kScoredTogether + k], rows.begin + k);
+        }
+      }
     }
   }
 
@@ -292,7 +289,7 @@ class BatchRanker {
   void rank_equal(std::size_t place) {
     for (RowIndex first = 0; first < candidates_.rows() && lists_[place].threshold() == kLowest;
          first += kScoredTogether) {
-      score_rows(place, {first, first + std::min<RowIndex>(kScoredTogether, candidates_.rows() - first)});
+      scan(place, place + 1, {first, first + std::min<RowIndex>(kScoredTogether, candidates_.rows() - first)});
     }
   }
 
@@ -362,31 +359,29 @@ struct Ranking {
   const FactorTable& queries;
   const CandidateRows& candidates;
   std::span<const std::uint8_t> is_listed;
-  CandidateTerms terms = candidate_terms(candidates, query.cosine);
 };
 
 /// For few queries, the threads share the candidates. Each candidate is read once, also for its norm.
-void rank_few(ThreadPool& pool, Ranking& ranking, TopKResult& result) {
+void rank_few(ThreadPool& pool, const Ranking& ranking, TopKResult& result) {
+  const CandidateTerms none;
   const std::size_t count = ranking.query.rows.size();
+  const std::size_t rows = ranking.candidates.rows();
   const std::size_t size = std::min(count, queries_of_batch(ranking.query, 1));
   for (std::size_t first = 0; first < count; first += size) {
     std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
     const auto rank_rows = [&](std::size_t begin, std::size_t end, unsigned worker) {
       if (!rankers[worker]) {
-        rankers[worker] = std::make_unique<BatchRanker>(ranking.query, ranking.queries, ranking.candidates,
-                                                        ranking.terms, nullptr, size, ranking.is_listed);
+        rankers[worker] = std::make_unique<BatchRanker>(ranking.query, ranking.queries, ranking.candidates, none,
+                                                        nullptr, size, ranking.is_listed);
         rankers[worker]->begin_batch(first, std::min(count, first + size));
       }
-      for_each_group(begin, end, [&](RowRange rows) {
-        if (first == 0) find_scales(ranking.candidates, rows.begin, rows.end, ranking.terms);
-        rankers[worker]->score_group(rows);
-      });
+      for_each_group(begin, end, [&](RowRange group) { rankers[worker]->score_group(group); });
     };
-    if (count * ranking.candidates.rows() * ranking.candidates.width() < kLeastSharedProducts) {
-      rank_rows(0, ranking.candidates.rows(), 0);
+    if (pool.size() == 1 || count * rows * ranking.candidates.width() < 2 * kProductsOfThread) {
+      rank_rows(0, rows, 0);
     } else {
-      pool.parallel_for(ranking.candidates.rows(),
-                        std::max(kScoredTogether, kRowsOfTask / count / kScoredTogether * kScoredTogether), rank_rows);
+      pool.parallel_for(rows, (rows / (std::size_t{16} * pool.size()) / kScoredTogether + 1) * kScoredTogether,
+                        rank_rows);
     }
     std::erase(rankers, nullptr);
     for (std::size_t k = 1; k < rankers.size(); ++k) rankers.front()->take_lists(*rankers[k]);
@@ -395,11 +390,9 @@ void rank_few(ThreadPool& pool, Ranking& ranking, TopKResult& result) {
 }
 
 /// For many queries, the threads share the queries.
-void rank_many(ThreadPool& pool, Ranking& ranking, TopKResult& result) {
-  const auto& [query, queries, candidates, is_listed, terms] = ranking;
-  pool.parallel_for(terms.scales.size(), kRowsOfTask, [&ranking](std::size_t begin, std::size_t end, unsigned) {
-    find_scales(ranking.candidates, begin, end, ranking.terms);
-  });
+void rank_many(ThreadPool& pool, const Ranking& ranking, TopKResult& result) {
+  const auto& [query, queries, candidates, is_listed] = ranking;
+  const CandidateTerms terms = candidate_terms(candidates, query.cosine, pool);
   const CandidateStrips strips(candidates, terms, pool);
   std::vector<std::unique_ptr<BatchRanker>> rankers(pool.size());
   const std::size_t size = queries_of_batch(query, pool.size());
@@ -411,7 +404,7 @@ void rank_many(ThreadPool& pool, Ranking& ranking, TopKResult& result) {
   });
 }
 
-TopKResult rank(ThreadPool& pool, Ranking ranking) {
+TopKResult rank(ThreadPool& pool, const Ranking& ranking) {
   CONCERTO_CHECK(ranking.queries.rank() == ranking.candidates.rank(), "queries and candidates differ in rank");
   const std::size_t places = ranking.query.rows.size() * ranking.query.k;
   TopKResult result{std::vector<RowIndex>(places, kNoRow), std::vector<float>(places, kLowest)};
@@ -437,27 +430,25 @@ TopKResult CpuBackend::top_k(const TopKQuery& query) {
 
 namespace concerto {
 
-TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, unsigned threads) {
+TopKResult rank_array(const FactorTable& queries, const ArrayRanking& array, ThreadPool& pool) {
   const cpu::CandidateRows candidates(array.candidates, queries.rank());
   const std::vector<RowIndex> rows = cpu::all_rows(queries);
   const TopKQuery query{.rows = rows, .exclude = array.exclude, .k = array.k, .cosine = array.cosine};
-  const std::size_t worth = 1 + rows.size() * array.candidates.size() / cpu::kLeastSharedProducts;
-  ThreadPool pool(
-      worth == 1 ? 1 : static_cast<unsigned>(std::min<std::size_t>(worth, threads > 0 ? threads : default_threads())));
   return cpu::rank(pool, {query, queries, candidates, array.is_listed});
 }
 
 struct RankingIndex::State {
   Candidates candidates;
   cpu::CandidateRows rows{*candidates.table};
-  cpu::CandidateTerms terms = cpu::candidate_terms(rows, candidates.cosine);
+  cpu::CandidateTerms terms{};
   std::optional<cpu::CandidateStrips> strips{};
 };
 
 RankingIndex::RankingIndex(const Candidates& candidates, ThreadPool* pool)
     : state_(std::make_unique<State>(State{candidates})) {
-  cpu::find_scales(state_->rows, 0, state_->rows.rows(), state_->terms);
-  if (pool != nullptr) state_->strips.emplace(state_->rows, state_->terms, *pool);
+  if (pool == nullptr) return;
+  state_->terms = cpu::candidate_terms(state_->rows, candidates.cosine, *pool);
+  state_->strips.emplace(state_->rows, state_->terms, *pool);
 }
 
 RankingIndex::~RankingIndex() = default;

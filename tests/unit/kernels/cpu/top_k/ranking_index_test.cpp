@@ -69,6 +69,7 @@ TEST(RankingIndex, EqualsTheBackendToTheBit) {
 }
 
 TEST(RankArray, EqualsAnIndexOfThePaddedRowsToTheBit) {
+  ThreadPool pool(3);
   for (std::uint32_t seed = 0; seed < 48; ++seed) {
     SCOPED_TRACE(seed);
     Random random(seed);
@@ -84,17 +85,18 @@ TEST(RankArray, EqualsAnIndexOfThePaddedRowsToTheBit) {
     for (std::uint8_t& one : is_listed) one = random.below(3) == 0;
     const bool cosine = seed & 1;
     const TopKResult expected = RankingIndex({&items, {}, is_listed, cosine}, nullptr).top_k(users, nullptr, k);
-    const TopKResult actual = rank_array(users, {std::span(packed).subspan(1), is_listed, nullptr, k, cosine}, 3);
+    const TopKResult actual = rank_array(users, {std::span(packed).subspan(1), is_listed, nullptr, k, cosine}, pool);
     EXPECT_EQ(actual.candidates, expected.candidates);
     EXPECT_EQ(actual.scores, expected.scores);
   }
 }
 
 TEST(RankArray, ARowThatIsNotFiniteDoesNotAffectItsNeighbor) {
+  ThreadPool pool(1);
   FactorTable query({1, 3, false});
   query.row(0)[0] = 1.0F;
   const std::vector<float> rows{2, 0, 0, NAN, INFINITY, 0, 1, 0, 0};
-  EXPECT_EQ(rank_array(query, {rows, {}, nullptr, 3}, 1).candidates, (std::vector<RowIndex>{0, 2, kNoRow}));
+  EXPECT_EQ(rank_array(query, {rows, {}, nullptr, 3}, pool).candidates, (std::vector<RowIndex>{0, 2, kNoRow}));
 }
 
 }  // namespace
