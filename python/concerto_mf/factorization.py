@@ -28,7 +28,7 @@ _warned_of_defaults = threading.Event()
 
 
 class Factorization(Answers, FittedModel):
-    """Matrix factorization of ratings or implicit feedback, trained by ALS, iALS++ or SGD.
+    """Matrix factorization of ratings or implicit feedback, trained by ALS, iALS++, SGD or the softmax loss.
 
     Ids can be strings or integers; results use the same type. The `concerto` command uses the same model format.
     After `fit`, the properties that end in an underscore, such as `user_factors_`, contain the learned model.

@@ -109,7 +109,7 @@ auto& at_split(Config& config) {
 const std::vector<KeyRule>& rules() {
   static const std::vector<KeyRule> kRules{
       {"data.train", TextKey{at<&Config::data, &DataConfig::train>},
-       "The training data: a file, a directory of part files, or a prepared directory. Required."},
+       "The training data: a file, a directory of part files, a glob pattern or a prepared directory, which may be on S3. Required."},
       {"data.test", TextKey{at<&Config::data, &DataConfig::test>},
        "The test set: a file, or a prepared directory that contains a test set. Cannot be combined with data.split."},
       {"data.split.test", RealKey{at_split<&SplitConfig::test>, kShare},

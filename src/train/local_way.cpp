@@ -17,7 +17,7 @@ namespace {
 /// Threads wait for each other after each step, so none is cut shorter than anybody would wait for a stop.
 std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) {
   // At the backend's guarded rate, which ALS exceeds about fivefold. Its long rows share more memory in longer steps.
-  const double shortest_seconds = run.options.solver == SolverKind::kAls ? 2.0 : 0.25;
+  const double shortest_seconds = run.options.solver == SolverKind::kAls ? 1.25 : 0.25;
   if (run.options.steps_per_half_sweep > 0) return run.options.steps_per_half_sweep;
   const WorkModel model = work_of(run.options);
   const double work = model.per_entry * static_cast<double>(entries.entries()) + model.per_row * entries.rows;

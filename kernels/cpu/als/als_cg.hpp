@@ -12,10 +12,12 @@
 namespace concerto::cpu {
 
 /// Whether a turned table pays for conjugate gradient. It costs one dense product for each fixed row and two for each
-/// solved row, and saves `steps` and a half for each solved row. Only shapes decide, so that all workers agree.
+/// solved row, and saves `steps` and a half for each solved row. Only shapes decide, so that all workers agree. A
+/// copy of more than 256 MiB must be small beside the target, because memory is likely to be short then.
 [[nodiscard]] constexpr bool is_worth_turning_for_cg(std::size_t rows, std::size_t fixed_rows, std::size_t width,
                                                      std::uint32_t steps) noexcept {
-  return width >= 32 && steps >= 3 && rows >= 2 * fixed_rows + 256 * width;
+  const bool is_affordable = fixed_rows * width <= std::size_t{1} << 26U || rows >= 16 * fixed_rows;
+  return is_affordable && width >= 32 && steps >= 3 && rows >= 2 * fixed_rows + 256 * width;
 }
 
 /// Moves `rows` of the target by up to step.cg_steps steps. (4 steps + 2) width flops an entry, and for implicit
