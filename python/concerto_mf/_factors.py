@@ -40,7 +40,7 @@ def check_ids(ids: Any, known: int, name: str) -> None:
 def take_rows(factors: npt.NDArray[np.floating[Any]], ids: Any, name: str) -> Any:
     """Returns the rows of `ids`, after `check_ids`."""
     check_ids(ids, factors.shape[0], name)
-    return factors.take(ids, axis=0)
+    return factors[ids if isinstance(ids, int) else np.asarray(ids)]
 
 
 def initial_factors(model: Any, shape: tuple[int, int]) -> tuple[npt.NDArray[np.float32], npt.NDArray[np.float32]]:

@@ -35,7 +35,8 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
     seen = _over_candidates(seen, among, candidates.shape[0])
     hidden = _hidden_ids(hidden, candidates.shape[0])
     if among is not None:
-        candidates = candidates.take(among, axis=0)
+        # `take` is faster, but it would first copy a whole array that is not contiguous.
+        candidates = candidates.take(among, axis=0) if candidates.flags.c_contiguous else candidates[among]
         count = min(count, len(among))
     if count < 1:
         ids, scores = np.empty((len(queries), 0), dtype=np.int32), np.empty((len(queries), 0), dtype=np.float32)

@@ -156,6 +156,43 @@ def test_one_user_and_many_get_the_same():
     assert np.array_equal(model.recommend(7, row)[0], model.recommend(7, matrix[7])[0])
 
 
+def large_catalog(layout=np.ascontiguousarray):
+    """Large enough that one query uses several threads."""
+    generator = np.random.default_rng(2)
+    model = AlternatingLeastSquares(factors=21, num_threads=2)
+    model.user_factors = layout(generator.standard_normal((9, 21), dtype=np.float32))
+    model.item_factors = layout(generator.standard_normal((50_000, 21), dtype=np.float32))
+    return model
+
+
+@pytest.mark.parametrize("layout", [np.ascontiguousarray, np.asfortranarray])
+def test_a_large_catalog_is_ranked_exactly_and_as_it_is_now(layout):
+    model = large_catalog(layout)
+    users = np.array([3, 1, 4], dtype=np.uint64)
+    for _ in range(2):
+        order = np.argsort(-(model.user_factors[[3, 1, 4]] @ model.item_factors.T), axis=1)
+        hidden = order[:, 0]
+        ids, _ = model.recommend(users, None, 5, filter_already_liked_items=False, filter_items=hidden)
+        assert ids.tolist() == [[item for item in row[:8] if item not in hidden][:5] for row in order]
+        assert model.similar_items(49_999, 3)[0][0] == 49_999
+        model.item_factors *= -1
+
+
+def similar_in_child(queue):
+    queue.put(int(large_catalog().similar_items(7)[0][0]))
+
+
+@pytest.mark.filterwarnings("ignore::DeprecationWarning")
+def test_the_threads_of_rankings_work_after_a_fork():
+    assert large_catalog().similar_items(7)[0][0] == 7
+    context = multiprocessing.get_context("fork")
+    queue = context.Queue()
+    child = context.Process(target=similar_in_child, args=(queue,))
+    child.start()
+    assert queue.get(timeout=30) == 7
+    child.join()
+
+
 def test_a_callback_finds_the_model():
     matrix = clicks()
     model = AlternatingLeastSquares(factors=4, iterations=3, random_state=np.random.default_rng(1))

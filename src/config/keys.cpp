@@ -109,7 +109,8 @@ auto& at_split(Config& config) {
 const std::vector<KeyRule>& rules() {
   static const std::vector<KeyRule> kRules{
       {"data.train", TextKey{at<&Config::data, &DataConfig::train>},
-       "The training data: a file, a directory of part files, a glob pattern or a prepared directory, which may be on S3. Required."},
+       "The training data: a file, a directory of part files, a glob pattern or a prepared directory, which may be on "
+       "S3. Required."},
       {"data.test", TextKey{at<&Config::data, &DataConfig::test>},
        "The test set: a file, or a prepared directory that contains a test set. Cannot be combined with data.split."},
       {"data.split.test", RealKey{at_split<&SplitConfig::test>, kShare},
@@ -324,7 +325,8 @@ const std::vector<KeyRule>& rules() {
        "layout does not fit in memory."},
       {"replication.collective", WordKey{at<&Config::replication, &ReplicationConfig::collective>, kMoves},
        "What synchronous ALS workers exchange: the updated factors (\"factors\"), or partial Gram matrices of the "
-       "items (\"grams\"). With \"grams\", user factors need not be sent. \"auto\" chooses the option that causes less "
+       "items (\"grams\"). The softmax loss sends gradients in their place. With \"grams\", user factors need not be "
+       "sent. \"auto\" chooses the option that causes less "
        "traffic."},
       {"replication.rounds", CountKey{at<&Config::replication, &ReplicationConfig::rounds>, 0, 4096},
        "For ALS and iALS++: the number of steps into which a worker divides a sweep. The results of one step are sent "

@@ -24,8 +24,9 @@ namespace concerto {
 /// In which precision a backend reads the fixed side of a step: bf16 halves the bytes; fp32 is the whole value.
 enum class Gather : std::uint8_t { kBf16, kFp32 };
 
-/// With bf16, ALS steps read the rounded copy that Backend::prepare_fixed makes. If the processor has bf16 dot
-/// products, Gram matrices of that copy and softmax steps use them. Sums and all other operations stay in fp32.
+/// With bf16, ALS steps read the rounded copy that Backend::prepare_fixed makes, except for the exact solves of rows
+/// with fewer entries than factors. If the processor has bf16 dot products, Gram matrices of that copy and softmax
+/// steps use them. Sums and all other operations stay in fp32.
 [[nodiscard]] std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool, Gather gather);
 
 struct CudaOptions {

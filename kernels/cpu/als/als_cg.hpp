@@ -12,8 +12,9 @@
 namespace concerto::cpu {
 
 /// Whether a turned table pays for conjugate gradient. It costs one dense product for each fixed row and two for each
-/// solved row, and saves `steps` and a half for each solved row. Only shapes decide, so that all workers agree. A
-/// copy of more than 256 MiB must be small beside the target, because memory is likely to be short then.
+/// solved row, and saves `steps` and a half for each solved row. Only shapes decide, so that workers with the same
+/// tables agree. A copy of more than 256 MiB must be small beside the target, because memory is likely to be short
+/// then.
 [[nodiscard]] constexpr bool is_worth_turning_for_cg(std::size_t rows, std::size_t fixed_rows, std::size_t width,
                                                      std::uint32_t steps) noexcept {
   const bool is_affordable = fixed_rows * width <= std::size_t{1} << 26U || rows >= 16 * fixed_rows;

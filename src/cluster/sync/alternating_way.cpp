@@ -24,6 +24,7 @@ class AlternatingWay final : public ShardedWay {
 
   void begin_sweep(Side side) override {
     deal(side);
+    gram_.reset();  // The next one may reuse its memory.
     gram_ = prepare_sweep(run_, side);
     run_.advance(1);
   }

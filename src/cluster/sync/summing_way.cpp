@@ -64,6 +64,7 @@ class SummingWay final : public ShardedWay {
   void begin_sweep(Side side) override {
     if (side == Side::kUsers) {
       deal(side);
+      items_gram_.reset();  // The next one may reuse its memory.
       items_gram_ = prepare_sweep(run_, side);
     } else if (run_.objective.is_softmax()) {
       const FixedSide own{&run_.users.store.buffer(), Side::kUsers,        run_.users.entries,

@@ -61,6 +61,19 @@ class ScriptsTest(unittest.TestCase):
         self.assertEqual(compared.returncode, 0, compared.stderr)
         self.assertEqual(compared.stdout.count("  1.000   "), rows, compared.stdout)
 
+    def test_many_cores_are_measured_and_predicted(self):
+        if not pathlib.Path(CONCERTO).with_name("bench_imbalance").exists():
+            self.skipTest("SKIPPED: the benchmark programs are not built")
+        out = self.folder / "result.json"
+        done = self.bench(out, "many_cores")
+        self.assertEqual(done.returncode, 0, done.stderr)
+        rows = json.loads(out.read_text())["rows"]
+        self.assertEqual(len(rows), 12, done.stderr)
+        predicted = [row for row in rows if row["name"].startswith("predicted imbalance")]
+        self.assertEqual(len(predicted), 4)
+        for row in predicted:
+            self.assertTrue(0 <= min(row["steps"]) <= row["ours"] <= max(row["steps"]), row)
+
     def test_a_missing_peer_is_said(self):
         out = self.folder / "result.json"
         done = self.bench(out, "als", "sgd", "target")

@@ -68,6 +68,7 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
 const Buffer* AsynchronousTrainer::Impl::prepared(Side fixed, std::uint32_t epoch) {
   const std::uint64_t changes = options_.objective.is_softmax() ? epoch : states(fixed).changes();
   if (gram_.buffer == nullptr || gram_.side != fixed || gram_.changes != changes) {
+    gram_.buffer.reset();  // The next one may reuse its memory.
     gram_ = {fixed, changes,
              prepare_sweep(backend_, options_, whole_side(data_, fixed, states(fixed).store().buffer()), epoch)};
   }
