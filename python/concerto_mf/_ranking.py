@@ -30,10 +30,14 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
     queries = floats(factors if factors.ndim > 1 else factors[None])
     if queries.shape[1] != candidates.shape[1]:
         raise ValueError(f"user and item factors have different lengths: {queries.shape[1]} and {candidates.shape[1]}")
+    if hidden is not None:
+        hidden = _ids_of(hidden, candidates.shape[0], f"filter_{name}")
+        hidden = hidden if hidden.size else None
     if among is not None:
-        among = _chosen(among, hidden, candidates.shape[0], name)
+        if hidden is not None:
+            raise ValueError(f"{name} and filter_{name} cannot be used together")
+        among = np.sort(_ids_of(among, candidates.shape[0], name))
     seen = _over_candidates(seen, among, candidates.shape[0])
-    hidden = _hidden_ids(hidden, candidates.shape[0])
     if among is not None:
         # `take` is faster, but it would first copy a whole array that is not contiguous.
         candidates = candidates.take(among, axis=0) if candidates.flags.c_contiguous else candidates[among]
@@ -54,15 +58,15 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
     return (ids, scores) if factors.ndim == 2 else (ids[0], scores[0])
 
 
-def _chosen(among: Any, hidden: Any, known: int, name: str) -> Any:
-    """Ids in ascending order, from ids or a mask."""
-    if hidden is not None and len(hidden):
-        raise ValueError(f"{name} and filter_{name} cannot be used together")
-    chosen = np.asarray(among)
-    chosen = np.flatnonzero(chosen) if chosen.dtype == bool else np.sort(chosen.astype(np.int64))
-    if chosen.size and (chosen[0] < 0 or chosen[-1] >= known):
+def _ids_of(given: Any, known: int, name: str) -> Any:
+    """An array of ids, from one id, any collection of them, or a boolean mask."""
+    ids = np.asarray(list(given) if isinstance(given, (set, frozenset)) else given).ravel()
+    if ids.dtype.kind == "f" and not np.array_equal(ids, np.floor(ids)):
+        raise IndexError(f"{name}: ids must be integers")
+    ids = np.flatnonzero(ids) if ids.dtype.kind == "b" else ids.astype(np.intp, copy=False)
+    if ids.size and ids.view(np.uintp).max() >= known:  # A negative id looks huge.
         raise IndexError(f"{name}: ids must be between 0 and {known - 1}")
-    return chosen
+    return ids
 
 
 def _over_candidates(seen: Any, among: Any, width: int) -> Any:
@@ -74,16 +78,6 @@ def _over_candidates(seen: Any, among: Any, width: int) -> Any:
     if seen.shape[1] < width:
         seen = scipy.sparse.csr_matrix((seen.data, seen.indices, seen.indptr), shape=(seen.shape[0], width))
     return seen if among is None else seen[:, among]
-
-
-def _hidden_ids(hidden: Any, width: int) -> Any:
-    """The ids as an array, or None if there are none."""
-    if hidden is None or not len(hidden):
-        return None
-    ids = np.asarray(hidden).astype(np.intp, copy=False).ravel()
-    if ids.min() < 0 or ids.max() >= width:
-        raise IndexError(f"filter_items: ids must be between 0 and {width - 1}")
-    return ids
 
 
 def _fill(ids: npt.NDArray[np.int32], scores: npt.NDArray[np.float32], seen: Any, hidden: Any) -> None:

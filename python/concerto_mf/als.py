@@ -248,8 +248,8 @@ class AlternatingLeastSquares:
             The number of items for each user. If `items` is given, `N` is capped at the number of candidates.
         filter_already_liked_items : bool, default=True
             Whether to filter out the items in the user's row of `user_items`.
-        filter_items : array-like of int or None, default=None
-            Items to filter out for all users.
+        filter_items : array-like or None, default=None
+            Items to filter out for all users, as ids or a boolean mask.
         recalculate_user : bool, default=False
             Whether to compute the user factors from `user_items` instead of using the stored ones.
         items : array-like or None, default=None

@@ -178,6 +178,19 @@ def test_a_large_catalog_is_ranked_exactly_and_as_it_is_now(layout):
         model.item_factors *= -1
 
 
+def test_filters_are_ids_or_masks():
+    model = large_catalog()
+    best, second = model.similar_items(7, 2)[0]
+    for hidden in (best, [best], {int(best)}, [float(best)], np.arange(50_000) == best):
+        assert model.similar_items(7, 1, filter_items=hidden)[0].tolist() == [second]
+        assert model.similar_items(7, 2, items=hidden)[0].tolist() == [best]
+    for wrong in ([1.5], [-1], [50_000]):
+        with pytest.raises(IndexError, match="^filter_items: ids must be"):
+            model.similar_items(7, filter_items=wrong)
+    with pytest.raises(IndexError, match="^filter_users: ids must be between 0 and 8"):
+        model.similar_users(1, filter_users=[9])
+
+
 def similar_in_child(queue):
     queue.put(int(large_catalog().similar_items(7)[0][0]))
 

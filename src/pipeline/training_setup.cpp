@@ -26,6 +26,9 @@ std::string why_unused_by_solver(const std::string& key, const Config& config) {
       (key == "solver.slice" && solver.kind != "subspace")) {
     return fmt::format(R"(with solver.kind = "{}")", solver.kind);
   }
+  if (key == "compute.gather" && config.compute.gather == "bf16" && solver.kind == "sgd") {
+    return R"(on training with solver.kind = "sgd"; it applies to solver.kind = "als")";
+  }
   if (key == "solver.cg_steps" && solver.inner == "cholesky") return R"(with solver.inner = "cholesky")";
   const bool is_of_cg =
       key == "solver.cg_steps" || key == "solver.cg_tolerance" || (key == "solver.inner" && solver.inner == "cg");

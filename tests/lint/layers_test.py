@@ -30,6 +30,7 @@ VENDORS = [
     ("nlohmann", r"nlohmann/"),
     ("toml++", r"toml\+\+/|toml\.hpp"),
     ("highway", r"hwy/"),
+    ("intrinsics", r"immintrin\.h"),
     ("curl", r"curl/"),
     ("CLI11", r"CLI/"),
     ("spdlog", r"spdlog/"),
@@ -58,7 +59,7 @@ KERNELS = ["base", "data", "model", "compute"]
 EVERYTHING = "everything"
 FOLDERS = {
     "include": (ORDER, [], []),
-    "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator"], []),
+    "src/base": (["base"], ["fmt", "xxhash", "posix", "loader", "allocator", "intrinsics"], []),
     "src/base/storage": (["base"], ["fmt", "posix", "loader"], []),
     "src/arrow_module": (["base"], ["arrow"], []),
     "src/data": (["base", "data"], ["fmt", "zlib", "xxhash", "posix"], ["src/data/bytes", "src/data/text"]),
