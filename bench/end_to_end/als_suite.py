@@ -118,7 +118,7 @@ def recall_with_bf16(bench: Bench, movies: Clicks) -> Iterator[Row]:
 
 def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver: str, rank: int,
              gathers: tuple[str, ...] = ("fp32",)) -> list[Row]:
-    """Both programs on one data set, one solver and one rank: a row of seconds and one of losses for each precision."""
+    """One data set, solver and rank: a row of seconds and a row of losses for each precision."""
     theirs_folder = bench.work / "als-theirs"
     settings = settings_of(clicks, solver, rank)
     epochs = clicks.epochs(solver)

@@ -32,7 +32,7 @@ class Usage:
 def usage_of(samples: Sequence[tuple[float, float]]) -> Usage:
     """From (wall clock, processor clock) of a process with two threads.
 
-    A window with a load between 1 and 2 is split into serial and parallel time, and one below 1 into idle and serial time.
+    A window with a load above 1 is split into serial and parallel time, and one below 1 into idle and serial time.
     """
     usage = Usage()
     for (begin, used_before), (end, used_after) in itertools.pairwise(samples):
@@ -65,7 +65,7 @@ class Watched(Concerto):
 
 
 def watch(program: Concerto, folder: pathlib.Path, clicks: Clicks, epochs: int) -> tuple[float, float]:
-    """Returns the serial share of a run's processor time, and its seconds outside the epochs and apart from the disk."""
+    """Returns the serial share of a run, and its seconds outside the epochs and apart from the disk."""
     watched = Watched(program.program, 2)
     finished, report = watched.train(folder, {**settings_of(clicks, "cg", 64), "solver.epochs": epochs})
     usage = watched.usage
@@ -75,7 +75,8 @@ def watch(program: Concerto, folder: pathlib.Path, clicks: Clicks, epochs: int) 
 def rows_of_run(bench: Bench, clicks: Clicks, origin: str) -> Iterator[Row]:
     folder = bench.work / "many-cores"
     share = watch(bench.concerto, folder, clicks, 15)[0]
-    yield single(f"serial share of the processor time of 15 epochs, {clicks.name} from {origin}", "%", 100 * share, True)
+    yield single(f"serial share of the processor time of 15 epochs, {clicks.name} from {origin}", "%", 100 * share,
+                 True)
     name = f"time outside 3 epochs, without waiting for the disk, {clicks.name} from {origin}"
     baseline = bench.baseline
 

@@ -13,8 +13,14 @@
 namespace concerto {
 namespace {
 
-std::mutex times_mutex;
-bench::LoopTimes loop_times;
+/// Adds to the sums of all pools and returns them. `takes` resets them.
+bench::LoopTimes add_loop_times(bench::LoopTimes more, bool takes) {
+  static std::mutex mutex;
+  static bench::LoopTimes sums;
+  const std::lock_guard lock(mutex);
+  sums = {sums.work + more.work, sums.makespans + more.makespans};
+  return takes ? std::exchange(sums, {}) : sums;
+}
 
 double thread_seconds() {
   timespec now{};
@@ -25,8 +31,7 @@ double thread_seconds() {
 }  // namespace
 
 bench::LoopTimes bench::take_loop_times() {
-  const std::lock_guard lock(times_mutex);
-  return std::exchange(loop_times, {});
+  return add_loop_times({}, true);
 }
 
 struct ThreadPool::State {
@@ -41,6 +46,7 @@ unsigned ThreadPool::size() const noexcept {
   return state_->threads;
 }
 
+// NOLINTNEXTLINE(readability-make-member-function-const): the declaration is that of the real pool
 void ThreadPool::parallel_for(std::size_t count, std::size_t grain,
                               const std::function<void(std::size_t, std::size_t, unsigned)>& body) {
   grain = std::max<std::size_t>(grain, 1);
@@ -51,9 +57,7 @@ void ThreadPool::parallel_for(std::size_t count, std::size_t grain,
     body(begin, std::min(count, begin + grain), static_cast<unsigned>(free - busy.begin()));
     *free += thread_seconds() - before;
   }
-  const std::lock_guard lock(times_mutex);
-  loop_times.work += std::accumulate(busy.begin(), busy.end(), 0.0);
-  loop_times.makespans += std::ranges::max(busy);
+  (void)add_loop_times({std::accumulate(busy.begin(), busy.end(), 0.0), std::ranges::max(busy)}, false);
 }
 
 void ThreadPool::run_on_all(const std::function<void(unsigned)>& body) {

@@ -18,17 +18,17 @@
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
 
-/// Copies columns [first, first + count) of `rows` rows from `begin` to a contiguous panel, and returns its depth.
+/// Copies columns [first, first + width) of `rows` rows from `begin` to a contiguous panel, and returns its depth.
 HWY_INLINE std::size_t pack(const GramSource& source, std::size_t begin, std::size_t rows, std::size_t first,
-                            std::size_t count, float* panel) {
+                            std::size_t width, float* panel) {
   for (std::size_t k = 0; k < rows; ++k) {
     if (source.rounded != nullptr) {
-      widen_row(source.rounded + (begin + k) * rounded_stride(source.width) + first / 2, count, panel + k * count);
+      widen_row(source.rounded + (begin + k) * rounded_stride(source.width) + first / 2, width, panel + k * width);
     } else {
-      copy_row(source.rows + (begin + k) * source.width + first, count, panel + k * count);
+      copy_row(source.rows + (begin + k) * source.width + first, width, panel + k * width);
     }
   }
-  return source.multiplies_pairs ? pair_rows(panel, rows, count, panel) : rows;
+  return source.multiplies_pairs ? pair_rows(panel, rows, width, panel) : rows;
 }
 
 template <class Multiply>

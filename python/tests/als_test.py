@@ -185,9 +185,9 @@ def test_filters_are_ids_or_masks():
         assert model.similar_items(7, 1, filter_items=hidden)[0].tolist() == [second]
         assert model.similar_items(7, 2, items=hidden)[0].tolist() == [best]
     for wrong in ([1.5], [-1], [50_000]):
-        with pytest.raises(IndexError, match="^filter_items: ids must be"):
+        with pytest.raises(IndexError, match=r"^filter_items: ids must be"):
             model.similar_items(7, filter_items=wrong)
-    with pytest.raises(IndexError, match="^filter_users: ids must be between 0 and 8"):
+    with pytest.raises(IndexError, match=r"^filter_users: ids must be between 0 and 8"):
         model.similar_users(1, filter_users=[9])
 
 

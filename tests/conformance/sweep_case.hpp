@@ -55,7 +55,7 @@ struct SweepCase {
     return solved;
   }
 
-  FactorTable solve_on_cpu(unsigned threads, RowIndex calls = 1, Gather gather = Gather::kFp32) const {
+  [[nodiscard]] FactorTable solve_on_cpu(unsigned threads, RowIndex calls = 1, Gather gather = Gather::kFp32) const {
     ThreadPool pool(threads);
     return solve(*make_cpu_backend(pool, gather), calls);
   }

@@ -174,7 +174,7 @@ class CgGroupOf final : public CgGroup {
 
   /// Each loop has one chain of dependent operations for each row, so that the processor overlaps the rows.
   HWY_INLINE void take_step() {
-    float factors[kMostRows];
+    float factors[kMostRows] = {};
     for (std::size_t u = 0; u < size_; ++u) {
       Row& row = rows_[u];
       if (!row.is_active) continue;

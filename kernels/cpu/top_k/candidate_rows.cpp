@@ -102,9 +102,10 @@ void scan_rows(const CandidateRows& candidates, RowRange rows, const CandidateSc
   for (RowIndex k = 0; k < kScoredTogether; ++k) from[k] = candidates.row(rows.begin + std::min(k, rows.size() - 1));
   const auto prefetch = [&](std::size_t first, std::size_t some) __attribute__((always_inline)) {
     const std::uintptr_t ahead = reinterpret_cast<std::uintptr_t>(from[first]) + kAheadBytes;
-    for (std::size_t byte = 0; byte < some * rank * sizeof(float); byte += kCacheLine)
-      __builtin_prefetch(reinterpret_cast<const void*>(
-          ahead + byte));  // NOLINT(performance-no-int-to-ptr): it may be beyond the array
+    for (std::size_t byte = 0; byte < some * rank * sizeof(float); byte += kCacheLine) {
+      // NOLINTNEXTLINE(performance-no-int-to-ptr): the address may be beyond the array
+      __builtin_prefetch(reinterpret_cast<const void*>(ahead + byte));
+    }
   };
   const auto scores = [&](std::size_t query) { return scan.scores + query * kScoredTogether; };
 

@@ -34,8 +34,8 @@ TEST(RankingIndex, EqualsTheBackendToTheBit) {
   };
   for (std::uint32_t seed = 0; seed < 192; ++seed) {  // each choice of the six, three times
     SCOPED_TRACE(seed);
-    const bool cosine = seed & 1, biases = seed & 2, ties = seed & 4, ordered = seed & 8, excludes = seed & 16,
-               lists = seed & 32;
+    const bool cosine = (seed & 1) != 0, biases = (seed & 2) != 0, ties = (seed & 4) != 0, ordered = (seed & 8) != 0,
+               excludes = (seed & 16) != 0, lists = (seed & 32) != 0;
     Random random(seed);
     const auto one_of = [&](std::array<std::uint32_t, 4> values) { return values[random.below(4)]; };
     const std::uint32_t rank = one_of({1, 5, 17, 64}), k = one_of({1, 10, 10, 100});
@@ -45,7 +45,7 @@ TEST(RankingIndex, EqualsTheBackendToTheBit) {
     std::iota(rows.begin(), rows.end(), 0);
     std::iota(order.rbegin(), order.rend(), 0);
     std::vector<std::uint8_t> is_listed(lists ? items.rows() : 0);
-    for (std::uint8_t& one : is_listed) one = random.below(3) == 0;
+    for (std::uint8_t& one : is_listed) one = random.below(3) == 0 ? 1 : 0;
     // The backend is told of what is not listed by exclusions.
     CompressedMatrix own{users.rows(), items.rows(), {0}, {}, {}}, all = own;
     for (RowIndex user = 0; user < users.rows(); ++user) {
@@ -74,16 +74,17 @@ TEST(RankArray, EqualsAnIndexOfThePaddedRowsToTheBit) {
     SCOPED_TRACE(seed);
     Random random(seed);
     const auto one_of = [&](std::array<std::uint32_t, 4> values) { return values[random.below(4)]; };
-    const std::uint32_t rank = one_of({1, 5, 17, 64}), k = one_of({1, 10, 10, 100}), levels = seed & 2 ? 3 : 100'000;
+    const std::uint32_t rank = one_of({1, 5, 17, 64}), k = one_of({1, 10, 10, 100}),
+                        levels = (seed & 2) != 0 ? 3 : 100'000;
     const FactorTable items = drawn_table({one_of({3, 70, 3001, 9000}), rank, false}, levels, random);
     const FactorTable users = drawn_table({one_of({1, 7, 100, 130}), rank, false}, levels, random);
     std::vector<float> packed(1);  // The rows are not aligned.
     for (RowIndex row = 0; row < items.rows(); ++row)
       packed.insert(packed.end(), items.row(row).begin(), items.row(row).end());
     packed.shrink_to_fit();
-    std::vector<std::uint8_t> is_listed(seed & 4 ? items.rows() : 0);
-    for (std::uint8_t& one : is_listed) one = random.below(3) == 0;
-    const bool cosine = seed & 1;
+    std::vector<std::uint8_t> is_listed((seed & 4) != 0 ? items.rows() : 0);
+    for (std::uint8_t& one : is_listed) one = random.below(3) == 0 ? 1 : 0;
+    const bool cosine = (seed & 1) != 0;
     const TopKResult expected = RankingIndex({&items, {}, is_listed, cosine}, nullptr).top_k(users, nullptr, k);
     const TopKResult actual = rank_array(users, {std::span(packed).subspan(1), is_listed, nullptr, k, cosine}, pool);
     EXPECT_EQ(actual.candidates, expected.candidates);
