@@ -112,8 +112,8 @@ def recall_with_bf16(bench: Bench, movies: Clicks) -> Iterator[Row]:
                                                                       "compute.gather": gather, "model.seed": seed})[1]
                        for seed in (1, 2, 3)]
             recalls.append([statistics.mean(report["final"]["metrics"]["recall@20"] for report in reports)])
-        yield comparison(f"Recall@20 with bf16, {solver}, {movies.name}, against fp32", "recall", recalls[0], recalls[1],
-                         False)
+        yield comparison(f"Recall@20 with bf16, {solver}, {movies.name}, against fp32", "recall", recalls[0],
+                         recalls[1], False)
 
 
 def als_pair(bench: Bench, jobs: PythonJobs, peer: Peer, clicks: Clicks, solver: str, rank: int,
