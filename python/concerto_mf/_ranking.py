@@ -50,7 +50,7 @@ def rank(factors: Any, candidates: Any, count: int, seen: Any, hidden: Any, amon
         if hidden is not None:
             is_listed = np.ones(candidates.shape[0], dtype=np.uint8)
             is_listed[hidden] = 0
-        ids, scores = _engine.rank(queries, floats(candidates), count, rows, is_listed, cosine, threads)
+        ids, scores = _engine.rank(queries, floats(candidates), count, rows, is_listed, cosine, True, threads)
         if seen is not None or hidden is not None or count > candidates.shape[0]:
             _fill(ids, scores, seen, hidden)
     if among is not None:

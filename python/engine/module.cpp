@@ -64,11 +64,13 @@ NB_MODULE(_engine, module) {
       "rank",
       [](const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
          const std::optional<SparseRows>& exclude, const std::optional<Input<std::uint8_t, 1>>& is_listed, bool cosine,
-         unsigned threads) {
-        Ranked ranked = unlocked([&] { return rank(queries, candidates, k, exclude, is_listed, cosine, threads); });
+         bool reverses_ties, unsigned threads) {
+        Ranked ranked =
+            unlocked([&] { return rank(queries, candidates, k, exclude, is_listed, cosine, reverses_ties, threads); });
         return nb::make_tuple(ranked.candidates.release(), ranked.scores.release());
       },
-      "queries"_a, "candidates"_a, "k"_a, "exclude"_a.none(), "is_listed"_a.none(), "cosine"_a, "threads"_a);
+      "queries"_a, "candidates"_a, "k"_a, "exclude"_a.none(), "is_listed"_a.none(), "cosine"_a, "reverses_ties"_a,
+      "threads"_a);
   bind_entries(module);
   bind_factorization(module);
   bind_training(module);

@@ -32,13 +32,13 @@ TopKResult rank_on_kept_threads(const FactorTable& queries, const ArrayRanking& 
 
 Ranked rank(const FactorArray& queries, const FactorArray& candidates, std::uint32_t k,
             const std::optional<SparseRows>& exclude, const std::optional<Input<std::uint8_t, 1>>& is_listed,
-            bool cosine, unsigned threads) {
+            bool cosine, bool reverses_ties, unsigned threads) {
   const CompressedRows excluded = exclude ? exclude->view() : CompressedRows();
   ArrayRanking array{{candidates.data(), candidates.size()}, {}, exclude ? &excluded : nullptr, k, cosine};
   if (is_listed) array.is_listed = {is_listed->data(), is_listed->size()};
   TopKResult best = rank_on_kept_threads(table_of(queries), array, threads);
   const std::size_t count = queries.shape(0);
-  for (std::size_t begin = 0, end = 1; begin < best.scores.size(); begin = end++) {
+  for (std::size_t begin = 0, end = 1; reverses_ties && begin < best.scores.size(); begin = end++) {
     while (end % k != 0 && best.scores[end] == best.scores[begin]) ++end;
     std::reverse(best.candidates.data() + begin, best.candidates.data() + end);
   }

@@ -113,7 +113,8 @@ def _rank(ids: pa.Array, factors: npt.NDArray[np.float32], count: int, query_col
     step = max(1, _BATCH_RESULTS // count)
     for batch in (whole.slice(begin, step) for whole in batches for begin in range(0, len(whole), step)):
         seen = _seen_rows(batch["seen"], ids) if "seen" in batch.schema.names else None
-        best, scores = _engine.rank(_matrix(batch["features"]), factors, count, seen, False, task_threads(0))
+        best, scores = _engine.rank(_matrix(batch["features"]), factors, count, seen, None, cosine=False,
+                                    reverses_ties=False, threads=task_threads(0))
         is_found = best >= 0
         offsets = np.concatenate([[0], np.cumsum(is_found.sum(axis=1))]).astype(np.int32)
         entries = pa.StructArray.from_arrays([ids.take(best[is_found]), pa.array(scores[is_found])],
