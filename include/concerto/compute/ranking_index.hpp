@@ -1,5 +1,5 @@
-// A table that is ranked again and again, for a few queries at a time; by the cpu backend. Lists and scores are those
-// of its Backend::top_k, to the bit.
+// Rankings by the cpu backend without a Buffer: of an array where it lies, and of a table that is ranked again and
+// again. Lists and scores are those of its Backend::top_k, to the bit.
 #pragma once
 
 #include <cstddef>

@@ -11,10 +11,9 @@
 
 namespace concerto::cpu {
 
-/// Whether a turned table pays for conjugate gradient. It costs one dense product for each fixed row and two for each
-/// solved row, and saves `steps` and a half for each solved row. Only shapes decide, so that workers with the same
-/// tables agree. A copy of more than 256 MiB must be small beside the target, because memory is likely to be short
-/// then.
+/// Whether a turned table pays for conjugate gradient. It takes one dense product for each fixed row, and reduces those
+/// of a solved row from steps + 1/2 to 2. Only shapes decide, so workers with the same tables agree. To save memory, a
+/// table of more than 256 MiB is turned only if it is small compared with the target.
 [[nodiscard]] constexpr bool is_worth_turning_for_cg(std::size_t rows, std::size_t fixed_rows, std::size_t width,
                                                      std::uint32_t steps) noexcept {
   const bool is_affordable = fixed_rows * width <= std::size_t{1} << 26U || rows >= 16 * fixed_rows;

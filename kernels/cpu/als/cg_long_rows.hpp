@@ -16,7 +16,7 @@
 
 namespace concerto::cpu {
 
-/// Rows with more entries are long.
+/// A CgGroup passes over rows of up to this length whole. Longer rows go to a LongRowSolver.
 [[nodiscard]] constexpr EntryIndex most_grouped_entries(std::size_t width) noexcept {
   return std::max<EntryIndex>(512, 131'072 / width);
 }

@@ -105,7 +105,7 @@ TEST(AlsRows, AnyThreadCountGivesTheSameBytes) {
   }
 }
 
-TEST(AlsRows, ARowHasTheSameBytesInAnyBatchOrTeam) {
+TEST(AlsRows, ARowHasTheSameBytesInAnyBatchOrGroup) {
   for (Problem problem : {Problem{ragged_matrix(260, 150), {}, 64, InnerSolver::kCholesky},
                           Problem{ragged_matrix(30, 2000), {}, 64, InnerSolver::kCg},
                           Problem{ragged_matrix(16, 17000), {}, 64, InnerSolver::kCg}}) {
