@@ -1,7 +1,7 @@
 # The build of Concerto: a static library for each layer, the program, and, by option, tests, benchmarks and fuzzers.
 cmake_minimum_required(VERSION 3.25)
 # The programs, the Debian package and the wheel (see pyproject.toml) all take their version from here.
-project(concerto VERSION 0.3.0 LANGUAGES CXX DESCRIPTION "Matrix factorization for recommender systems")
+project(concerto VERSION 0.4.0 LANGUAGES CXX DESCRIPTION "Matrix factorization for recommender systems")
 
 option(CONCERTO_PROGRAMS "Build the programs concerto and concerto-launch" ${PROJECT_IS_TOP_LEVEL})
 option(CONCERTO_LIBRARY "Build the library for C++ programs" ON)
