@@ -21,6 +21,15 @@ enum class ErrorCode {
   kCancelled,    ///< The user asked to stop and nothing could be kept: exit status 130.
 };
 
+/// Identifies the errors that a caller may want to handle, where the code alone does not tell them apart.
+enum class ErrorReason {
+  kOther,
+  kDiverged,        ///< The loss grew without bound, or the model collapsed.
+  kReplicasDiffer,  ///< The workers' copies of the factors do not match.
+  kOutputKept,      ///< The output could not be put in its place, and the message says where it was kept instead.
+  kSuperseded,      ///< Another writer replaced the model from which this one was derived, so nothing was written.
+};
+
 class Error : public std::runtime_error {
  public:
   /// `where` names the place ("ratings.txt:17: field 2", "solver.epochs"); it may be empty.
@@ -30,12 +39,20 @@ class Error : public std::runtime_error {
   [[nodiscard]] const std::string& message() const noexcept { return message_; }
   [[nodiscard]] const std::string& where() const noexcept { return where_; }
   [[nodiscard]] const std::string& cause() const noexcept { return cause_; }
+  [[nodiscard]] ErrorReason reason() const noexcept { return reason_; }
+  /// Returns a copy of this error with the given reason.
+  [[nodiscard]] Error because(ErrorReason reason) const {
+    Error copy = *this;
+    copy.reason_ = reason;
+    return copy;
+  }
 
  private:
   ErrorCode code_;
   std::string message_;
   std::string where_;
   std::string cause_;
+  ErrorReason reason_ = ErrorReason::kOther;
 };
 
 /// The exit status of a process that ends with this error: 2, 1 or 130 as listed at ErrorCode.
