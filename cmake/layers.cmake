@@ -130,14 +130,16 @@ function(concerto_small_batches size)
   endif()
 endfunction()
 
-# Compiles the files of a web page into a library, by the script embed.cmake in FOLDER.
-#   concerto_embed_page(NAME FOLDER OUTPUT [-DVARIABLE=VALUE...])
-function(concerto_embed_page name folder output)
-  set(source ${PROJECT_BINARY_DIR}/generated/${output})
-  file(GLOB files CONFIGURE_DEPENDS ${PROJECT_SOURCE_DIR}/${folder}/*)
-  add_custom_command(OUTPUT ${source} DEPENDS ${files} VERBATIM
-    COMMAND ${CMAKE_COMMAND} -DFOLDER=${PROJECT_SOURCE_DIR}/${folder} ${ARGN} -DOUT=${source}
-      -P ${PROJECT_SOURCE_DIR}/${folder}/embed.cmake)
+# Compiles files of src/NAME/page into a library. Each FUNCTION is declared in src/NAME/HEADER. It returns the text of
+# its file as a std::string_view, or a struct with one such member for each file, in the same order.
+#   concerto_embed_page(NAME HEADER FUNCTION=FILE[,FILE...]...)
+function(concerto_embed_page name header)
+  set(source ${PROJECT_BINARY_DIR}/generated/${name}_page.cpp)
+  set(folder ${PROJECT_SOURCE_DIR}/src/${name}/page)
+  set(script ${PROJECT_SOURCE_DIR}/cmake/embed.cmake)
+  file(GLOB files CONFIGURE_DEPENDS ${folder}/*)
+  add_custom_command(OUTPUT ${source} DEPENDS ${files} ${script} VERBATIM
+    COMMAND ${CMAKE_COMMAND} -DOUT=${source} -DHEADER=${name}/${header} -DFOLDER=${folder} "-DFUNCTIONS=${ARGN}" -P ${script})
   # In the library itself, the command would wait for all that the library links, and hold up those that link it.
   add_library(concerto_${name}_page OBJECT ${source})
   target_compile_options(concerto_${name}_page PRIVATE -Wno-overlength-strings)

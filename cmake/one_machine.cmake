@@ -45,7 +45,7 @@ concerto_layer(setup src/setup USES concerto_settings concerto_train concerto_ke
 concerto_layer(recommend src/recommend USES concerto_setup)
 concerto_layer(pipeline src/pipeline USES concerto_setup)
 concerto_layer(tune src/tune USES concerto_settings nlohmann_json::nlohmann_json)
-concerto_embed_page(tune src/tune/page tune_page.cpp -DPAGE=${PROJECT_SOURCE_DIR}/src/tune/page/index.html)
+concerto_embed_page(tune page_skeleton.hpp tune::page_skeleton=index.html)
 concerto_layer(library src/library USES concerto_pipeline concerto_recommend concerto_tune concerto_setup)
 concerto_small_batches(6 model)
 concerto_optimize(library model setup QUICK -O1)

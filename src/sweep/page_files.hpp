@@ -1,4 +1,4 @@
-// The files that a page is made of, as the program carries them. page_files.cpp is written by page/embed.cmake.
+// The files of the page. cmake/embed.cmake defines page_files(), from a list in the order of these members.
 #pragma once
 
 #include <string_view>

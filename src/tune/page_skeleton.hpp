@@ -1,4 +1,4 @@
-// page/index.html, as the program carries it; page_skeleton.cpp is written by page/embed.cmake.
+// The text of page/index.html. cmake/embed.cmake generates the definition.
 #pragma once
 
 #include <string_view>
