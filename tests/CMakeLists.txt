@@ -225,7 +225,9 @@ if(CMAKE_CXX_FLAGS_DEBUG MATCHES "fsanitize=thread")
   target_sources(concerto PRIVATE ${CMAKE_CURRENT_SOURCE_DIR}/support/thread_sanitizer_settings.cpp)
 endif()
 foreach(program comm_nccl_test conformance_communicator_test)
-  target_compile_definitions(${program} PRIVATE CONCERTO_FAKE_NCCL="$<TARGET_FILE:fake_nccl>")
+  target_compile_definitions(${program} PRIVATE CONCERTO_FAKE_NCCL="$<TARGET_FILE_NAME:fake_nccl>")
+  # With this folder in the definition, other checkouts could not use the cached objects.
+  set_target_properties(${program} PROPERTIES BUILD_RPATH ${CMAKE_CURRENT_BINARY_DIR})
   add_dependencies(${program} fake_nccl)
 endforeach()
 

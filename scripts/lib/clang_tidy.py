@@ -82,7 +82,8 @@ class Tidy:
         self.joined = joined
         self.selection = {root / selected.path: selected for selected in selection}
         self.commands = read_commands(root, build)
-        self.cache = Path(os.environ.get("CONCERTO_LINT_CACHE") or root / "build/lint-cache")
+        user_cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache")
+        self.cache = Path(os.environ.get("CONCERTO_LINT_CACHE") or user_cache / "concerto/clang-tidy")
         self.version = subprocess.run([PROGRAM, "--version"], capture_output=True, text=True, check=True).stdout
 
     def nearest_flags(self, path: Path) -> Flags:

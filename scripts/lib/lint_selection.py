@@ -161,6 +161,14 @@ def has_commit(root: Path, commit: str) -> bool:
     return subprocess.run(command, capture_output=True).returncode == 0
 
 
+def available_history(root: Path, commits: Sequence[str]) -> list[str]:
+    """Returns those of the commits that the clone has. If it lacks the first, its oldest commit takes that place."""
+    first = commits[0]
+    if not has_commit(root, first):
+        first = git(root, "rev-list", "--max-parents=0", "HEAD").decode().split()[-1]
+    return [first, *(commit for commit in commits[1:] if has_commit(root, commit))]
+
+
 def tree_of(files: Iterable[tuple[str, bytes]]) -> Tree:
     return {path: Version(language, content) for path, content in files if (language := language_of(path, content))}
 

@@ -6,16 +6,15 @@ import shutil
 import subprocess
 import sys
 import sysconfig
-import tomllib
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
 from clang_tidy import PROGRAM, Tidy
-from lint_selection import Language, Selected, has_commit, is_test, select, working_tree
+from lint_selection import Language, Selected, available_history, has_commit, is_test, select, working_tree
 
-EXEMPT_COMMIT = "4abaca2"  # Release 0.1.0. In its files only new and changed lines are checked.
-BASE_COMMIT = "4b5ab4a"  # Release 0.2.0.
+# The commits of 0.1.0, 0.2.0 and 0.3.0. In the files of the first, only new and changed lines are checked.
+RELEASES = ("4abaca2", "4b5ab4a", "fccbc90d")
 RECORDED_RELEASES = "tests/compatibility/releases/"
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -41,21 +40,6 @@ def output_of(command: Sequence[str | Path], statuses: Sequence[int] = (0,), **e
     return result.stdout
 
 
-def install_tools() -> None:
-    """Installs the packages of lint-tools.txt, and nanobind in the version that builds the Python package."""
-    build_packages = tomllib.loads((ROOT / "pyproject.toml").read_text())["build-system"]["requires"]
-    wanted = (ROOT / "scripts/lib/lint-tools.txt").read_text()
-    wanted += "".join(f"{package}\n" for package in build_packages if package.startswith("nanobind"))
-    installed, pending = TOOLS / "installed.txt", TOOLS / "pending.txt"
-    if installed.exists() and installed.read_text() == wanted:
-        return
-    if not (TOOLS / "bin/pip").exists():
-        output_of([sys.executable, "-m", "venv", TOOLS])
-    pending.write_text(wanted)
-    output_of([TOOLS / "bin/pip", "install", "--quiet", "--disable-pip-version-check", "-r", pending])
-    pending.replace(installed)
-
-
 def is_clean(files: Sequence[Selected], reports: Iterable[Report]) -> bool:
     """Prints the reports on selected lines, and returns True if there are none."""
     selection = {file.path: file for file in files}
@@ -68,7 +52,6 @@ def is_clean(files: Sequence[Selected], reports: Iterable[Report]) -> bool:
 
 def run_ruff(files: Sequence[Selected]) -> bool:
     say(f"ruff: {len(files)} files")
-    install_tools()
     command = [str(TOOLS / "bin/ruff"), "check", "--no-cache", "--output-format=json", *(file.path for file in files)]
     return is_clean(files, ((os.path.relpath(found["filename"], ROOT),
                              None if found["code"] in (None, "invalid-syntax") else found["location"]["row"],
@@ -84,7 +67,6 @@ def import_folder(path: str) -> Path:
 def run_mypy(files: Sequence[Selected]) -> bool:
     """Runs mypy once for each folder, because modules in different folders may have the same name."""
     say(f"mypy: {len(files)} files")
-    install_tools()
     # Scripts import modules of other folders through sys.path, which mypy does not evaluate.
     modules = [path for path in working_tree(ROOT) if path.endswith(".py") and not path.endswith("_test.py")]
     folders = sorted({import_folder(path) for path in modules}, key=lambda folder: ("tests" in folder.parts, folder))
@@ -121,7 +103,6 @@ def run_clang_tidy(files: Sequence[Selected]) -> bool:
     options = ["-DCONCERTO_PYTHON=OFF"]
     if engine := [file for file in files if file.path.startswith("python/")]:
         if Path(sysconfig.get_path("include"), "Python.h").exists():
-            install_tools()
             python = TOOLS / "bin/python"
             nanobind = output_of([python, "-m", "nanobind", "--cmake_dir"]).strip()
             options = ["-DCONCERTO_PYTHON=ON", f"-DPython_EXECUTABLE={python}", f"-Dnanobind_DIR={nanobind}"]
@@ -153,15 +134,22 @@ def lint(selection: Sequence[Selected]) -> bool:
 
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--since", default=BASE_COMMIT)
+    parser.add_argument("--since")
+    parser.add_argument("--only", choices=("scripts", "cpp"))
     parser.add_argument("--long", action="store_true")
     parser.add_argument("--list", action="store_true")
     arguments = parser.parse_args()
-    for commit in (EXEMPT_COMMIT, BASE_COMMIT, arguments.since):
-        if not has_commit(ROOT, commit):
-            sys.exit(f"this clone has no commit {commit}, which is needed to tell what is new; "
-                     "check the name, or run git fetch --unshallow")
-    selection = select(ROOT, arguments.since, [EXEMPT_COMMIT, BASE_COMMIT], arguments.long)
+    if arguments.since and not has_commit(ROOT, arguments.since):
+        sys.exit(f"this clone has no commit {arguments.since}; check the name, or run git fetch --unshallow")
+    wanted = RELEASES[:2] if arguments.long else RELEASES
+    history = available_history(ROOT, wanted)
+    since = arguments.since or history[-1]
+    if missing := [commit for commit in wanted if commit not in history]:
+        print(f"lint: warning: this clone lacks {', '.join(missing)}; linting the changes since {since}. If it is "
+              "shallow, run git fetch --unshallow", file=sys.stderr)
+    selection = select(ROOT, since, history, arguments.long)
+    if arguments.only:
+        selection = [file for file in selection if (file.language is Language.CPP) == (arguments.only == "cpp")]
     recorded = [file for file in selection if file.path.startswith(RECORDED_RELEASES)]
     selection = [file for file in selection if file not in recorded]
     if arguments.list:

@@ -8,7 +8,7 @@ import tempfile
 import unittest
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[2] / "scripts/lib"))
-from lint_selection import Language, has_commit, select
+from lint_selection import Language, available_history, has_commit, select
 
 # Neither the user's settings nor the variables of a git hook may reach the temporary repositories.
 for name in [name for name in os.environ if name.startswith("GIT_")]:
@@ -132,6 +132,12 @@ class LintSelectionTest(unittest.TestCase):
                     "tests/a.cpp": source("a"), "python/tests/b.py": "b = 1\n", "bench/c_test.py": "c = 1\n"})
         self.write({"tests/new.cpp": source("new")})
         self.assertEqual(self.selected(long=True), ["src/added.cpp", "tests/new.cpp"])
+
+    def test_earlier_commits_replace_missing_releases(self):
+        oldest, first, second = (self.commit({}) for _ in range(3))
+        self.assertEqual(available_history(self.root, [first, second, "0123abc"]), [first, second])
+        self.assertEqual(available_history(self.root, ["0123abc", second]), [oldest, second])
+        self.assertEqual(available_history(self.root, ["0123abc", "4567abc"]), [oldest])
 
     def test_a_missing_commit_is_noticed(self):
         self.assertTrue(has_commit(self.root, self.commit({})))
