@@ -147,6 +147,7 @@ def queries() -> list[Step]:
                  "data.split.test=0.2 --set data.split.by=last --set output.model=continued",
                  ["final.metrics", "data.train_entries", "data.test_entries"]),
         run("concerto doctor --json", read="json", only=["command", "findings"], variable=["findings"]),
+        run("concerto train --list-keys"),
         run("concerto-launch --new-join-token"),
     ]
 

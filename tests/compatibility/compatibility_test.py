@@ -51,7 +51,7 @@ class CompatibilityTest(unittest.TestCase):
             self.assertIn("As fast as it goes", (folder / "page.html").read_text(encoding="utf-8"))
 
     def test_every_flag_and_key_is_taken(self) -> None:
-        made = []  # A release repeats the calls of the one before.
+        made = []  # Release 0.2.0 repeats the calls of 0.1.0.
         for release, folder in self.releases():
             for call in json.loads((release / "accepted.json").read_text(encoding="ascii")):
                 if call in made:

@@ -16,7 +16,7 @@ PICKLE_PROTOCOL = 4
 def models() -> dict[str, Json]:
     """Returns the models to store, by name. Every setting that shapes a result is named."""
     exact = {"solver.inner": "cholesky", "model.init_stddev": 0.1, "model.regularization_exponent": 1.0}
-    common = {"solver": "als", "rank": 4, "epochs": 6, "seed": 1, "threads": 1}
+    common = {"solver": "als", "rank": 4, "epochs": 6, "seed": 1, "threads": 1, "defaults": "fixed"}
     explicit = {**common, "regularization": 0.1,
                 "settings": exact | {"model.biases": True, "model.bias_regularization": 0.05}}
     implicit = Factorization("implicit", **common, regularization=0.005, unobserved_weight=0.2,
@@ -29,12 +29,14 @@ def models() -> dict[str, Json]:
             "unfitted": Factorization("explicit", **explicit), "als": als}
 
 
-def names() -> dict[str, Json]:
-    found = python_answers.public_names()
-    # These differ from implicit's order, which is a fault. Only calls that name them are promised to work.
-    for parameter in found["concerto_mf.als:AlternatingLeastSquares.recommend_all"]["parameters"][2:]:
-        parameter[1] = "KEYWORD_ONLY"
-    return found
+def other_kinds_of_models() -> dict[str, Json]:
+    """Returns the models that are only queried, so their settings need not all be named."""
+    rows = python_answers.interactions(False)
+    common = {"rank": 4, "epochs": 6, "threads": 1, "settings": {"output.keep_seen": True, "model.values": "ignore"}}
+    updated = Factorization("implicit", **common).fit(rows).partial_fit([(3, 1, 1.0), (96, 5, 1.0)])
+    return {"softmax": Factorization("implicit", loss="softmax", temperature=0.5, **common).fit(rows),
+            "features": Factorization("implicit", **common).fit(rows, item_features=python_answers.genres(range(44))),
+            "updated": updated, "imported": Factorization.from_factors(updated.user_factors_, updated.item_factors_)}
 
 
 def write_object(path: pathlib.Path, members: dict[str, Json]) -> None:
@@ -48,13 +50,13 @@ def main() -> None:
     parser.add_argument("release", type=pathlib.Path, help="the folder to write, named as the version")
     folder = parser.parse_args().release / "python"
     folder.mkdir(parents=True, exist_ok=True)
-    stored = models()
+    stored = models() | other_kinds_of_models()
     for name, model in stored.items():
         (folder / f"{name}.pickle").write_bytes(pickle.dumps(model, PICKLE_PROTOCOL))
     stored["als"].save(folder / "als.npz")
     files = sorted(path for path in folder.iterdir() if path.suffix != ".json")
     write_object(folder / "answers.json", {path.name: python_answers.answers_of_file(path) for path in files})
-    write_object(folder / "names.json", names())
+    write_object(folder / "names.json", python_answers.public_names())
 
 
 if __name__ == "__main__":

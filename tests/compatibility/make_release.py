@@ -9,6 +9,7 @@ import shutil
 import answers
 import command_plans
 import matching
+import model_plans
 import scenarios
 import server_plans
 import stored
@@ -36,6 +37,8 @@ PREPARED = {
 # What continued runs have otherwise: few steps of SGD, so that their order hardly matters.
 CONTINUED = {"sgd": ["data.validation=", "solver.stop_after=", "solver.stop_metric=", "solver.learning_rate=0.02",
                      "solver.epochs=2"]}
+# These scenarios use no stored files, so their recordings of release 0.2.0 are enough.
+ALREADY_RECORDED = ("signals", "a running job", "etcd users")
 # Reports of which every field is kept.
 TWO_RANKS = ["concerto-launch", "--nproc-per-node", "2", "--", "concerto", "train", "runs/explicit.toml",
              *settings("output.model=reported", "output.report=report.json")]
@@ -49,6 +52,11 @@ REPORTS = {
     "adaptive": [*TWO_RANKS, *settings("compute.deterministic=false", "compute.threads=1", "replication.control=auto",
                                         "replication.placement=leased", "replication.items.hot.rows=0.25",
                                         "emulation.pace=20")],
+    "partitioned": [*TWO_RANKS, *settings("replication.layout=partitioned", "compute.deterministic=false")],
+    "softmax": ["concerto", "train", "runs/softmax.toml", "--out", "reported", "--report", "report.json"],
+    "features": ["concerto", "train", "data/clicks-train.txt", "--objective", "implicit", "--factors", "4", "--split",
+                 "0.2", "--split-by", "new_items", "--item-features", "data/items.csv", "--out", "reported", "--report",
+                 "report.json", *BACKEND],
     "nightly": ["concerto", "train", "runs/sgd.toml", "--refit", "--report", "report.json",
                 *settings("output.model=nightly", "output.tag=monday", 'output.publish_if=["rmse < 100"]',
                           "evaluate.metrics=rmse,recall@5", "evaluate.item_to_item=true", "solver.epochs=6",
@@ -159,7 +167,7 @@ def store_files(programs: answers.Programs, release: pathlib.Path) -> None:
             answers.answer(programs, ["train", f"runs/{model}.toml", "--report", "report.json"], folder)
         for prepared, (arguments, _) in PREPARED.items():
             answers.run_well(programs, ["concerto", "prepare", *arguments, "--out", f"prepared/{prepared}"], folder)
-        record(programs, command_plans.storing(), folder)
+        record(programs, command_plans.storing() + model_plans.storing(), folder)
         stored.copy_files(folder, release)
 
 
@@ -168,6 +176,9 @@ def record_answers(programs: answers.Programs, release: pathlib.Path) -> None:
     calls += [call for prepared, (_, run) in PREPARED.items() for call in calls_of_prepared(prepared, run)]
     calls.append(["evaluate", "models/sgd", "--data", "prepared/held-out", "--exclude", "prepared/held-out",
                   "--metrics", "rmse,recall@10", "--clip", "range", "--report", "report.json", *BACKEND])
+    calls += [["export", f"models/{model}", "--format", "npy", "--out", "exported"]
+              for model in ("softmax", "features", "updated", "imported")]
+    calls.append(["export", "models/explicit", "--for-index", "--format", "npy", "--out", "exported"])
     with stored.workspace(release) as folder:
         write_json(release / "answers.json", [[call, answers.answer(programs, call, folder)] for call in calls])
 
@@ -186,8 +197,10 @@ def record_reports(programs: answers.Programs, release: pathlib.Path) -> None:
 def record_scenarios(programs: answers.Programs, release: pathlib.Path) -> list[list[str]]:
     """Returns the calls that the scenarios make."""
     (release / "scenarios").mkdir()
-    plans = command_plans.scenarios() | server_plans.scenarios()
+    plans = command_plans.scenarios() | server_plans.scenarios() | model_plans.scenarios()
     for name, steps in plans.items():
+        if name in ALREADY_RECORDED:
+            continue
         with stored.workspace(release) as folder:
             write_json(release / "scenarios" / f"{name.replace(' ', '-')}.json", record(programs, steps, folder))
     return [step["run"] for steps in plans.values() for step in steps if "run" in step]
@@ -203,7 +216,7 @@ def make(programs: answers.Programs, source: pathlib.Path, release: pathlib.Path
     record_answers(programs, release)
     record_reports(programs, release)
     calls = record_scenarios(programs, release)
-    accepted = json.loads((release / "accepted.json").read_text(encoding="ascii"))
+    accepted = [call for path in release.parent.glob("*/accepted.json") for call in json.loads(path.read_bytes())]
     with stored.workspace(release) as folder:
         check_accepted(accepted + calls, help_flags(programs, folder), source)
         problems = [problem for call in accepted if (problem := answers.refusal(programs, call, folder))]

@@ -3,6 +3,7 @@ import importlib
 import inspect
 import pathlib
 import pickle
+from collections.abc import Iterable
 from typing import Any
 
 import numpy as np
@@ -21,10 +22,10 @@ def parameters(function: Any) -> list[list[Json]]:
             for one in inspect.signature(function).parameters.values() if one.name != "self"]
 
 
-def public_names() -> dict[str, Json]:
+def public_names(modules: Iterable[str] = MODULES) -> dict[str, Json]:
     """Maps "module:name" to the parameters of a function, the bases of an exception, or nothing for other things."""
     found: dict[str, Json] = {}
-    for module in map(importlib.import_module, MODULES):
+    for module in map(importlib.import_module, modules):
         for name in module.__all__:
             thing, path = getattr(module, name), f"{module.__name__}:{name}"
             if inspect.isclass(thing) and issubclass(thing, BaseException):
@@ -110,6 +111,22 @@ def factorization_answers(model: Any) -> Json:
     return found
 
 
+def stored_answers(model: Any) -> Json:
+    """Returns only what follows from the stored factors, seen items and feature map, without solving for a row."""
+    found = {"user_ids": model.user_ids_.tolist(), "item_ids": model.item_ids_.tolist(),
+             "recommend": ranking_of_arrays(model.recommend(3, 5, include_seen=True)),
+             "similar": ranking(model.similar(5, 3)), "predict": model.predict([(0, 1), (3, 39)]).tolist()}
+    if model.settings_["output.keep_seen"]:
+        found["recommend unseen"] = ranking_of_arrays(model.recommend(3, 5))
+    if len(model.item_ids_) > ratings.ITEMS:
+        found["added"] = model.add(item_features=genres(range(50, 52))).predict([(3, 50), (3, 51)]).tolist()
+    return found
+
+
+def genres(items: range) -> dict[int, Json]:
+    return {item: {"genre": f"g{item * 11 % 13 // 4}"} for item in items}
+
+
 def als_answers(model: Any) -> Json:
     clicks = matrix()
     score, contributions, _ = model.explain(3, clicks, 5, N=3)
@@ -138,6 +155,8 @@ def answers_of_file(path: pathlib.Path) -> Json:
     if not isinstance(model, Factorization):
         return als_answers(model)
     found = {"parameters": model.get_params()}
+    if path.stem in ("softmax", "features", "updated", "imported"):
+        return found | stored_answers(model)
     if not hasattr(model, "user_factors_"):
         return found | {"after fit": factorization_answers(model.fit(interactions(False)))["evaluate"]}
     return found | factorization_answers(model)

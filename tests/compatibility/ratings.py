@@ -50,10 +50,23 @@ def lines(form: str, part: str) -> str:
     return "".join(f"{user} {item} {value}\n" for user, item, value in chosen)
 
 
+def item_features(items: range) -> str:
+    """A table with a category, a number and a list."""
+    return "item,genre,price,tags\n" + "".join(
+        f"{item},g{item * 11 % 13 // 4},{item * 3 % 11}.5,t{item % 3}|t{3 + item % 4}\n" for item in items)
+
+
+def user_features(users: range) -> str:
+    return "user,country,age\n" + "".join(f"{user},c{user * 37 % 19 // 5},{20 + user * 5 % 47}\n" for user in users)
+
+
 def write(folder: pathlib.Path) -> None:
-    """Writes FORM-PART.txt of every form and part, and a list of numbers that are ids of both users and items."""
+    """Writes FORM-PART.txt of every form and part, the features, and numbers that are ids of both users and items."""
     folder.mkdir()
     (folder / "some-ids.txt").write_text("".join(f"{number}\n" for number in range(1, ITEMS, 4)), encoding="ascii")
+    for name, text in (("items", item_features(range(ITEMS + 4))), ("new-items", item_features(range(50, 53))),
+                       ("users", user_features(range(USERS + 6))), ("new-users", user_features(range(200, 203)))):
+        (folder / f"{name}.csv").write_text(text, encoding="ascii")
     for form in ("named", "numbers", "clicks", "repeated", "plain"):
         for part in ("train", "test", "few"):
             (folder / f"{form}-{part}.txt").write_text(lines(form, part), encoding="utf-8")

@@ -7,6 +7,7 @@ A step is an object with one of these fields:
   server, which must report its address and become healthy.
 - "request": the target of an HTTP request to the server that was started last. "body", "method", "headers" and "token"
   (the file that holds it) are optional. A request with a body is a POST.
+- "scrape": the names of metrics. The step waits until the training run that was started last serves all of them.
 - "stop": the name of a signal for the program that was started last. The answer has its exit status.
 """
 import csv
@@ -40,6 +41,14 @@ def read_routes(text: str) -> Json:
     return {route: dict.fromkeys(methods, True) for route, methods in json.loads(text)["paths"].items()}
 
 
+def read_series(text: str) -> Json:
+    """Reads Prometheus metrics as name -> its type and the names of its labels."""
+    return {name: {"type": kind, "labels": {
+                label: True for labels in re.findall(rf"^{name}(?:_bucket)?\{{(.*)\}}", text, re.MULTILINE)
+                for label in re.findall(r'(\w+)="', labels)}}
+            for name, kind in re.findall(r"^# TYPE (\S+) (\S+)$", text, re.MULTILINE)}
+
+
 READERS: dict[str, Callable[[str], Json]] = {
     "json": json.loads,
     "json lines": lambda text: [json.loads(line) for line in text.splitlines()],
@@ -49,6 +58,7 @@ READERS: dict[str, Callable[[str], Json]] = {
     "words": lambda text: dict.fromkeys(re.findall(r"[\w.:-]+", text), True),
     "events": lambda text: {record["event"]: record for record in map(json.loads, text.splitlines())},
     "metrics": lambda text: dict(re.findall(r"^# TYPE (\S+) (\S+)$", text, re.MULTILINE)),
+    "series": read_series,
     "routes": read_routes,
 }
 
@@ -76,18 +86,19 @@ class Player:
 
     def play(self, step: Step) -> Json:
         self.errors = ""
-        actions = {"run": self.run, "start": self.start, "request": self.request, "stop": self.stop}
+        actions = {"run": self.run, "start": self.start, "request": self.request, "scrape": self.scrape,
+                   "stop": self.stop}
         return next(action for name, action in actions.items() if name in step)(step)
 
     def run(self, step: Step) -> Json:
-        """The output is that of the program, or the content of "file" if the step names one."""
+        """The output is that of the program, or the content of "file". With "log", standard error is added to it."""
         finished = answers.run(self.programs, step["run"], self.folder, self.variables | step.get("variables", {}))
         self.errors = finished.stderr
         answer: Json = {"status": finished.returncode}
         if "read" in step:
             try:
                 text = (self.folder / step["file"]).read_text(encoding="utf-8") if "file" in step else finished.stdout
-                answer["output"] = READERS[step["read"]](text)
+                answer["output"] = READERS[step["read"]](text + (finished.stderr if step.get("log") else ""))
             except (OSError, ValueError) as error:
                 answer["unreadable"] = str(error)
         return answer
@@ -131,6 +142,17 @@ class Player:
         if "read" in step or answer["type"] == "application/json":
             answer["output"] = READERS[step.get("read", "json")](text)
         return answer
+
+    def scrape(self, step: Step) -> Json:
+        log = self.folder / f"started-{len(self.started) - 1}.log"
+        deadline = time.monotonic() + answers.SECONDS
+        found: Json = {}
+        while not found.keys() >= set(step["scrape"]) and time.monotonic() < deadline:
+            if address := re.search(rb"http://127.0.0.1:(\d+)/", log.read_bytes()):
+                self.port = int(address[1])
+                found |= self.request(step | {"request": "/metrics", "read": "series"})["output"]
+            time.sleep(0.05)
+        return {"output": found}
 
     def stop(self, step: Step) -> Json:
         process = self.started[-1]

@@ -105,6 +105,34 @@ def running_job() -> list[Step]:
     ]
 
 
+def monitoring() -> list[Step]:
+    """The names, types and labels of metrics, and the fields of the JSON log."""
+    of_job = ("info", "epoch", "planned_epochs", "epoch_duration_seconds", "interactions_per_second",
+              "remaining_seconds", "epoch_age_seconds", "loss", "evaluation", "checkpoint_age_seconds", "level_info",
+              "consistency_index", "workers", "changes_total", "slowest_worker")
+    of_worker = ("slowdown", "compute_seconds_total", "waiting_seconds_total", "staleness", "sent_bytes_total",
+                 "resident_memory_bytes", "restarts_total")
+    names = [f"concerto_job_{name}" for name in of_job] + [f"concerto_worker_{name}" for name in of_worker]
+    monitor = {"token": "access/monitor.token"}
+    train = "concerto train runs/explicit.toml --out watched"
+    job = (f"concerto-launch --nproc-per-node 2 --job night --metrics-listen :0 --metrics-tokens access/tokens -- "
+           f"{train} {ENDLESS} --set emulation.pace=100")
+    return [
+        {"start": shlex.split(job), "until": FIRST_SNAPSHOT},
+        {"scrape": names, "only": names, **monitor},
+        run("concerto job status night --json", read="json", variable=["progress"],
+            only=[f"progress.{name}" for name in ("epoch", "epochs", "interactions_per_second", "seconds_left")]),
+        STOP,
+        serve("models/seen --tokens access/tokens --cache 1MiB"),
+        ask("/recommend?user=3", status=403, **monitor),
+        ask("/recommend?user=3&top=1", token="access/reader.token"),
+        ask("/metrics", read="series", **monitor),
+        STOP,
+        run(f"{train} --log-format json", read="events", log=True, only=["epoch", "summary"],
+            variable=["time", "message", "seconds", "interactions_per_second", "seconds_left"]),
+    ]
+
+
 def etcd_users() -> list[Step]:
     """No etcd is asked: `--apply` stops at the login that exists, after it has printed the commands."""
     printed = {"read": "words", "only": ["etcdctl", "night-launcher", "night-rank", "night-operator", "night-reader"]}
@@ -116,4 +144,5 @@ def etcd_users() -> list[Step]:
 
 def scenarios() -> dict[str, list[Step]]:
     return {"serving": routes(), "serving with tokens": tokens_and_versions(),
-            "serving encrypted": encrypted_model(), "a running job": running_job(), "etcd users": etcd_users()}
+            "serving encrypted": encrypted_model(), "a running job": running_job(), "etcd users": etcd_users(),
+            "monitoring": monitoring()}

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 import ratings
 
 HERE = pathlib.Path(__file__).resolve().parent
-KINDS = ("models", "prepared", "snapshots", "access")  # The folders of a release that its programs wrote.
+KINDS = ("models", "prepared", "snapshots", "access", "exports")  # The folders of a release that its programs wrote.
 
 
 def copy_files(source: pathlib.Path, target: pathlib.Path) -> None:

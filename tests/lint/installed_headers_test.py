@@ -4,11 +4,10 @@ import unittest
 
 from repository import PlantedTree, repository
 
-RELEASED = "tests/compatibility/releases/0.2.0/headers.txt"
+RELEASED = "tests/compatibility/releases/0.3.0/headers.txt"
 # Headers since that release, each with what programs outside Concerto call in it. Any other header belongs beside its
 # sources, because an installed one can never be removed.
-ADDED = {"concerto/data/local_rows.hpp": "LocalRows is a member of structs in train/sharded.hpp and train/metrics.hpp",
-         "concerto/compute/softmax.hpp": "its structs are the arguments of operations in compute/backend.hpp"}
+ADDED = {}
 
 
 def changed_headers(tree, added):

@@ -74,7 +74,8 @@ class LibraryTest(unittest.TestCase):
         for name in ("libconcerto", "libconcerto_cluster"):
             archive = next((self.folder / "installed").rglob(f"{name}.a"))
             defined = set(run("nm", "--defined-only", "--extern-only", "--just-symbols", archive).split())
-            released = set((SOURCE / f"tests/compatibility/releases/0.2.0/{name}.symbols").read_text().split())
+            released = {symbol for path in SOURCE.glob(f"tests/compatibility/releases/*/{name}.symbols")
+                        for symbol in path.read_text().split()}
             self.assertGreater(len(released), 50)
             # No program could call these.
             private = ("11Recommender7measureE", "11Recommender10entries_ofE", "5IdMap9set_orderE",
