@@ -8,8 +8,8 @@
 // - A wait that runs into its own time limit ends every connection and wakes waits for other reasons too. Waits here
 //   have none: the communicator's deadlines interrupt them.
 // - Destroying a buffer waits until its memory is not touched any more; closing connections does not.
-// - Nothing safely ends its wait for a caller: closing a pair resets the connection, and one that is reset before it is
-//   accepted ends the other process. So the end that listens enters that wait only once the caller says it is through.
+// - Its wait for an incoming connection cannot be interrupted, so the listening end enters that wait only after the
+//   caller has reported that it is connected.
 // - A message that is larger than its place ends the process. Headers are compared before places are made.
 // - A message goes when its receiver has told of a place for it, and that notice waits in line behind what the receiver
 //   itself sends on the same connection: two ranks that give each other much would take turns. Each pair of ranks
@@ -45,6 +45,14 @@
 #include "concerto/comm/ports.hpp"
 
 #include "comm/threads.hpp"
+
+// Replaces the function in Gloo's shared library, which throws on Gloo's own thread, and so aborts the process, if the
+// peer has already reset the connection. Gloo needs the address only for messages, and its next read reports the loss.
+[[gnu::weak]] gloo::transport::tcp::Address gloo::transport::tcp::Address::fromPeerName(int fd) {
+  concerto::SocketAddress peer;
+  (void)::getpeername(fd, reinterpret_cast<sockaddr*>(&peer.storage), &peer.size);
+  return Address(peer.storage);
+}
 
 namespace concerto {
 namespace {
