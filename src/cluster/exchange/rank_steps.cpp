@@ -23,11 +23,17 @@ enum class StepStatus : std::uint8_t { kWorking, kDone, kFailed };
 /// How far a rank's work is, as it is exchanged.
 struct State {
   StepStatus progress = StepStatus::kWorking;
-  std::array<char, 1023> message{};
+  bool is_bad_input = false;
+  std::array<char, 1022> message{};
 };
 static_assert(sizeof(State) == 1024 && std::is_trivially_copyable_v<State>);
 
 }  // namespace
+
+bool is_bad_input(const std::exception& failure) {
+  const auto* const error = dynamic_cast<const Error*>(&failure);
+  return error != nullptr && exit_status(error->code()) == exit_status(ErrorCode::kBadInput);
+}
 
 OperationTag RankSteps::next_tag() {
   return {membership_, purpose_, operations_++, 0};
@@ -97,6 +103,7 @@ void RankSteps::work_together(const std::function<void()>& work) {
       } catch (const std::exception& failure) {
         error = std::current_exception();
         mine.progress = StepStatus::kFailed;
+        mine.is_bad_input = is_bad_input(failure);
         std::strncpy(mine.message.data(), failure.what(), mine.message.size() - 1);
       }
     }
@@ -113,7 +120,8 @@ void RankSteps::work_together(const std::function<void()>& work) {
   for (Rank r = 0; r < ranks(); ++r) {
     if (states[r].progress != StepStatus::kFailed) continue;
     states[r].message.back() = '\0';
-    fail_together(Error(ErrorCode::kIo, fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data()),
+    fail_together(Error(states[r].is_bad_input ? ErrorCode::kBadInput : ErrorCode::kIo,
+                        fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data()),
                         std::string(to_string(purpose_))));
   }
 }

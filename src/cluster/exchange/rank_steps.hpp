@@ -14,6 +14,9 @@
 
 namespace concerto {
 
+/// Whether a failure has exit status 2. Workers pass this on, so that a job's status is the same whichever ends first.
+[[nodiscard]] bool is_bad_input(const std::exception& failure);
+
 /// Of the ranks that a run begins with.
 inline constexpr std::uint32_t kFirstMembership = 1;
 

@@ -313,8 +313,10 @@ Roster last_start(const Group& group, const Roster& roster) {
 }
 
 Error error_of(const FailRun& failure, Rank rank) {
+  const bool is_refusal = failure.failure.kind == FailureKind::kRefused && failure.blamed != kNoRank;
+  const ErrorCode code = is_refusal ? ErrorCode::kBadInput : ErrorCode::kIo;
   // Of others, and of itself among them, the judge speaks by name.
-  return {failure.is_stopped ? ErrorCode::kCancelled : ErrorCode::kIo, failure.failure.message,
+  return {failure.is_stopped ? ErrorCode::kCancelled : code, failure.failure.message,
           failure.blamed == rank ? fmt::format("rank {}", rank) : ""};
 }
 

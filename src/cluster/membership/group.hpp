@@ -30,7 +30,7 @@
 
 namespace concerto {
 
-/// The error with which `rank` ends for that reason.
+/// The error with which `rank` ends for that reason. If the blamed worker refused its input, the exit status is 2.
 [[nodiscard]] Error error_of(const FailRun& failure, Rank rank);
 
 /// What is given outlives the group.

@@ -70,6 +70,7 @@ std::string config_difference(const std::string& a, const std::string& b, const 
   return "the configurations have different keys";
 }
 
+/// Its value is the digit of the exit status, followed by the message.
 std::string failure_key(Rank rank) {
   return fmt::format("ranks/{}/failure", rank);
 }
@@ -107,7 +108,8 @@ std::map<Rank, RankFacts> await_ranks(Store& store, Rank world_size, Clock::time
     if (writer == writers.end()) return false;
     const Rank rank = writer->second;
     if (entry.key == failure_key(rank)) {
-      throw Error(ErrorCode::kIo, fmt::format("rank {} failed: {}", rank, entry.value), "rendezvous");
+      throw Error(entry.value.starts_with('2') ? ErrorCode::kBadInput : ErrorCode::kIo,
+                  fmt::format("rank {} failed: {}", rank, std::string(entry.value).erase(0, 1)), "rendezvous");
     }
     come[rank] = parse_facts(entry.value);
     return come.size() == world_size;
@@ -263,10 +265,11 @@ std::string compare_backends(const std::multimap<Rank, RankFacts>& workers, bool
   return named + R"(; this slows down the whole job; set compute.backend = "cuda" to make it an error)";
 }
 
-void decline_meeting(Store& store, Rank rank, const std::string& why) {
+void decline_meeting(Store& store, Rank rank, const std::string& why, bool is_bad_input) {
   constexpr std::size_t kMostText = 4000;
-  (void)repeat_until(Clock::now() + std::chrono::seconds(1),
-                     [&] { return store.put(failure_key(rank), why.substr(0, kMostText)); });
+  (void)repeat_until(Clock::now() + std::chrono::seconds(1), [&] {
+    return store.put(failure_key(rank), (is_bad_input ? "2" : "1") + why.substr(0, kMostText));
+  });
 }
 
 std::vector<RankFacts> meet_founders(Store& store, Rank count, Rank rank, const RankFacts& mine,

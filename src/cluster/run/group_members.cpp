@@ -56,7 +56,7 @@ const Membership* GroupMembers::follow() {
 void GroupMembers::poll(const std::stop_token& stop) {
   if (!wait_ || wait_failure_) return;
   wait_failure_ = wait_->failure(stop);
-  if (wait_failure_) give_up({{FailureKind::kAborted, wait_failure_->what()}, setup_.group.setup().job.rank});
+  if (wait_failure_) give_up({{FailureKind::kRefused, wait_failure_->what()}, setup_.group.setup().job.rank});
 }
 
 void GroupMembers::throw_if_wait_failed() const {

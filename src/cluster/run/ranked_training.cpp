@@ -187,7 +187,7 @@ void RankedTraining::load_as_founder(Store& store) {
   try {
     strong_->load_as_founder();
   } catch (const std::exception& error) {
-    decline_meeting(store, job_.rank, error.what());
+    decline_meeting(store, job_.rank, error.what(), is_bad_input(error));
     throw;
   }
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
@@ -301,7 +301,8 @@ void RankedTraining::attempt(const std::function<void()>& stage) {
 void RankedTraining::give_up(const std::exception& failure) {
   const auto* const error = dynamic_cast<const Error*>(&failure);
   const bool is_stopped = error != nullptr && error->code() == ErrorCode::kCancelled;
-  group_->give_up({{FailureKind::kAborted, failure.what()}, is_stopped ? kNoRank : job_.rank, is_stopped});
+  const FailureKind kind = is_bad_input(failure) ? FailureKind::kRefused : FailureKind::kAborted;
+  group_->give_up({{kind, failure.what()}, is_stopped ? kNoRank : job_.rank, is_stopped});
   if (assembly_) assembly_->dissolve();
   // What fails on a rank that was fenced off has no other cause than that.
   const std::optional<GroupEnd> end = group_->end();

@@ -96,7 +96,7 @@ class JobFeaturesTest(ElasticJobsTest):
         text = (self.scratch / "items.csv").read_text()
         (self.scratch / "items0.csv").write_text(text)
         (self.scratch / "items1.csv").write_text(text.replace(",g1,", ",g2,"))
-        self.assertIn("data.item_features", self.await_end(self.start_ranks(2, script=script), 1, 2))
+        self.assertIn("data.item_features", self.train(2, script=script, status=2))
 
 
 if __name__ == "__main__":

@@ -107,7 +107,7 @@ class TooFewWorkersTest(PartitionedSgdTest):
         self.signal_rank(1)
         job.await_line(WAITING)
         self.signal_rank(0, signal.SIGTERM)
-        self.assertIn("no other worker has joined", job.await_end(1, 2))
+        self.assertIn("no other worker has joined", job.await_end(2))
         self.assertTrue(self.read_json("out/model/manifest.json")["trained"]["failed_run"])
 
     def test_a_worker_may_leave_only_after_another_has_joined(self):

@@ -94,11 +94,13 @@ class StatusesTest(ElasticJobsTest):
             self.call(PROGRAM, "recommend", kept, "--users", 1)
 
     def test_a_path_that_is_taken_during_the_run(self):
-        job = self.start_job(2)
+        # The shell records the status of each worker, and ignores the signals that the launcher sends to both.
+        job = self.start_job(2, script='trap : INT TERM; "$@"; s=$?; echo $s > status.$CONCERTO_RANK; exit $s')
         job.await_epoch()
         (self.scratch / "out/model/notes.txt").write_text("mine")
         job.process.send_signal(2)
-        self.assertIn("the new model is kept in out/model.unpublished", job.await_end(1, 2))
+        self.assertIn("the new model is kept in out/model.unpublished", job.await_end(2))
+        self.assertEqual(self.await_files("status.0", "status.1"), [2, 2])
         self.call(PROGRAM, "recommend", "out/model.unpublished", "--users", 1)
 
     def test_a_kill_after_each_rename_on_nfs_leaves_a_model_for_readers_and_the_next_run(self):
