@@ -20,9 +20,6 @@ set_tests_properties(cluster_test configs_test conformance_communicator conforma
 set_tests_properties(${emulation} conformance cluster_sync data kernels_cuda model PROPERTIES COST 500)
 set_tests_properties(comm_tls conformance_channel bench_sweep_test gpu_check_test interrupt_test levels_test
   namespaces_test PROPERTIES RUN_SERIAL ON)
-# These look for a free port and give it to a server.
-set_tests_properties(access_test conformance_store cluster_test drain_test etcd_test job_test lost_launchers_test manual_test
-  monitoring_test operations_test serve_job_test slurm_test PROPERTIES RESOURCE_LOCK free_ports)
 
 # These start Slurm, sshd or podman, so scripts/test runs them only with --cluster.
 set_property(TEST container_test kubernetes_test slurm_test ssh_test APPEND PROPERTY LABELS services)

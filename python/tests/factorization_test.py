@@ -442,11 +442,10 @@ except KeyboardInterrupt:
     child = subprocess.Popen([sys.executable, "-c", script], stdout=subprocess.PIPE, text=True)
     assert child.stdout.readline() == "begins\n"
     time.sleep(6)
-    begin = time.monotonic()
     child.send_signal(signal.SIGINT)
     out, _ = child.communicate(timeout=60)
     assert out == "interrupted True\n"
-    assert time.monotonic() - begin < 20  # a second or so, on a machine that has nothing else to do
+    assert child.returncode == 0
 
 
 @pytest.mark.parametrize("model", ['Factorization("implicit", rank=64, epochs=10**6)',

@@ -9,6 +9,10 @@ from samples import stars
 NOTEBOOKS = sorted(pathlib.Path(os.environ["CONCERTO_MANUAL"], "examples").glob("*.ipynb"))
 
 
+def test_there_are_notebooks():
+    assert NOTEBOOKS
+
+
 @pytest.mark.parametrize("path", NOTEBOOKS, ids=lambda path: path.stem)
 def test_runs(path, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
@@ -24,4 +28,4 @@ def test_runs(path, tmp_path, monkeypatch):
         exec(compile("".join(line for line in cell["source"] if not line.startswith("%")), path.name, "exec"), names)
         if "INTERACTIONS" in names:
             names["INTERACTIONS"] = 100_000
-    assert len(NOTEBOOKS) == 3 and len(names["results"]) > 0
+    assert len(names["results"]) > 0

@@ -3,25 +3,18 @@ import base64
 import json
 import pathlib
 import shutil
-import socket
 import subprocess
 import tempfile
 import time
 import urllib.error
 import urllib.request
 
+from ports import reserved_port
+
 
 def why_not():
     """Nothing where etcd is installed."""
     return "" if shutil.which("etcd") else "SKIPPED: etcd is not installed (Debian package etcd-server)"
-
-
-def free_ports(count):
-    held = [socket.create_server(("127.0.0.1", 0)) for _ in range(count)]
-    ports = [one.getsockname()[1] for one in held]
-    for one in held:
-        one.close()
-    return ports
 
 
 def base64_of(text):
@@ -38,14 +31,11 @@ class Etcd:
         if has_tls:
             self.make_certificates()
         self.token = None
-        for _ in range(5):  # a port may be taken by somebody else before etcd takes it
-            self.port, self.tls_port, peer = free_ports(3)
-            self.start(peer)
-            if self.answers():
-                return
+        self.port, self.tls_port = reserved_port(), reserved_port()
+        self.start(reserved_port())
+        if not self.answers():
             self.stop()
-            shutil.rmtree(self.folder / "data", ignore_errors=True)
-        raise RuntimeError("etcd does not start: " + (self.folder / "log").read_text()[-2000:])
+            raise RuntimeError("etcd does not start: " + (self.folder / "log").read_text()[-2000:])
 
     def start(self, peer, *more):
         url, peer_url = f"http://127.0.0.1:{self.port}", f"http://127.0.0.1:{peer}"
@@ -148,7 +138,7 @@ class EtcdMember(Etcd):
 def start_cluster(size):
     """Its members, each to be removed."""
     for _ in range(5):  # a port may be taken by somebody else before etcd takes it
-        ports = free_ports(2 * size)
+        ports = [reserved_port() for _ in range(2 * size)]
         members = [EtcdMember(index, ports[index], ports[size:]) for index in range(size)]
         if all(member.answers() for member in members):
             return members

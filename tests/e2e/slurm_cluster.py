@@ -8,6 +8,8 @@ import socket
 import subprocess
 import time
 
+from ports import reserved_port
+
 PROGRAMS = ("munged", "slurmctld", "slurmd", "srun", "sbatch", "scancel", "sinfo", "scontrol")
 NODES = ("n1", "n2")
 SECONDS = 60
@@ -32,18 +34,6 @@ def found(name):
     return shutil.which(name, path=os.environ.get("PATH", "") + ":/usr/sbin:/sbin")
 
 
-def free_ports(count):
-    """Ports that were free a moment ago, all different."""
-    sockets = [socket.socket() for _ in range(count)]
-    try:
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [one.getsockname()[1] for one in sockets]
-    finally:
-        for one in sockets:
-            one.close()
-
-
 class SlurmCluster:
     def __init__(self, folder):
         self.folder = pathlib.Path(folder)
@@ -57,7 +47,7 @@ class SlurmCluster:
         munge = self.folder / "munge"
         (munge / "key").write_bytes(os.urandom(128))
         (munge / "key").chmod(0o400)
-        self.write_configuration(*free_ports(3))
+        self.write_configuration(reserved_port(), reserved_port(), reserved_port())
         self.run_daemon("munged", "--foreground", "--force", f"--key-file={munge}/key", f"--socket={munge}/socket",
                         f"--pid-file={munge}/pid", f"--log-file={munge}/log", f"--seed-file={munge}/seed")
         self.await_that(lambda: (munge / "socket").exists(), "munge")

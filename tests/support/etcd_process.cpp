@@ -63,18 +63,18 @@ sockaddr_in local(int port) {
   return address;
 }
 
-/// Ports that nobody listens at; all are held until all are known, so that they differ.
-std::vector<int> free_ports(std::size_t count) {
-  std::vector<int> ports;
-  std::vector<Socket> sockets(count);
-  for (const Socket& socket : sockets) {
-    sockaddr_in address = local(0);
-    socklen_t size = sizeof address;
-    must(::bind(socket.get(), reinterpret_cast<sockaddr*>(&address), size) == 0, "no free port");
-    must(::getsockname(socket.get(), reinterpret_cast<sockaddr*>(&address), &size) == 0, "no name of a port");
-    ports.push_back(ntohs(address.sin_port));
-  }
-  return ports;
+/// Returns a port that the system gives to nobody else while this process lives, even if etcd is restarted. The socket
+/// that holds it does not listen, so etcd can bind the port with SO_REUSEADDR.
+int reserved_port() {
+  const int holder = ::socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const int on = 1;
+  sockaddr_in address = local(0);
+  socklen_t size = sizeof address;
+  must(holder >= 0 && ::setsockopt(holder, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on) == 0 &&
+           ::bind(holder, reinterpret_cast<sockaddr*>(&address), size) == 0 &&
+           ::getsockname(holder, reinterpret_cast<sockaddr*>(&address), &size) == 0,
+       "cannot reserve a port");
+  return ntohs(address.sin_port);
 }
 
 void wait_a_moment() {
@@ -92,22 +92,15 @@ std::string EtcdProcess::why_not(const Options& options) {
   return {};
 }
 
-EtcdProcess::EtcdProcess(const Options& options) : options_(options) {
+EtcdProcess::EtcdProcess(const Options& options)
+    : options_(options), plain_port_(reserved_port()), tls_port_(reserved_port()), peer_port_(reserved_port()) {
   std::string name = (std::filesystem::temp_directory_path() / "concerto-etcd-XXXXXX").string();
   must(::mkdtemp(name.data()) != nullptr, "no temporary directory");
   folder_ = name;
   if (options_.has_tls) make_certificates();
-  // A port may be taken by somebody else before etcd takes it: then with others.
-  for (int attempt = 0; attempt < 5; ++attempt) {
-    const std::vector<int> ports = free_ports(3);
-    plain_port_ = ports[0];
-    tls_port_ = ports[1];
-    peer_port_ = ports[2];
-    run();
-    if (answers()) return;
-    kill();
-    std::filesystem::remove_all(folder_ / "data");
-  }
+  run();
+  if (answers()) return;
+  kill();
   const std::string log = read_file(folder_ / "log");
   std::filesystem::remove_all(folder_);
   throw std::runtime_error("etcd does not start: " + log.substr(log.size() > 2000 ? log.size() - 2000 : 0));

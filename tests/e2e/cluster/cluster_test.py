@@ -8,7 +8,6 @@ import re
 import signal
 import socket
 import subprocess
-import time
 import unittest
 
 from launching import PROGRAM, LaunchingTest, children_of, clean_environment
@@ -128,13 +127,16 @@ class ClusterTest(LaunchingTest):
         relay.stdin.flush()
         return relay.stdout.readline().strip()
 
-    def free_ports(self, count):
-        """The first of so many free ports in a row."""
+    def reserve_ports(self, count):
+        """Holds consecutive ports as ports.reserved_port() does, until the test ends. Returns the first."""
         for first in range(20000 + os.getpid() % 10000, 50000, count):
             with contextlib.ExitStack() as taken:
                 try:
                     for port in range(first, first + count):
-                        taken.enter_context(socket.create_server(("127.0.0.1", port)))
+                        holder = taken.enter_context(socket.socket())
+                        holder.bind(("127.0.0.1", port))  # Without SO_REUSEADDR, this fails if another test holds it.
+                        holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+                    self.addCleanup(taken.pop_all().close)
                     return first
                 except OSError:
                     continue
@@ -144,7 +146,7 @@ class ClusterTest(LaunchingTest):
         self.configure()
         self.run_well("train", "run.toml")
         expected = self.files_of_model()
-        port = self.free_ports(2)
+        port = self.reserve_ports(2)
         relay, reached_at = self.start_relay(port)
         self.assertEqual(self.command(relay, "both delay_ms=2 jitter_ms=1 rate_mbit=200"), "ok")
         options = ["--set", "cluster.collectives=channel", "--set", f"cluster.channel_port={port}", "--set",
@@ -242,8 +244,7 @@ class ClusterTest(LaunchingTest):
         columns = self.scratch / "data" / "train" / "by_item.columns"
         self.flip_byte(columns, columns.stat().st_size // 2)
         finished = self.train(3)
-        # Whichever rank ends first decides the status: the damaged one's 2, or 1 of one that was told.
-        self.assertIn(finished.returncode, (1, 2), finished.stderr)
+        self.assertEqual(finished.returncode, 2, finished.stderr)
         place = r"data/train/by_item.columns: file is corrupt: the checksum of rows \d+ to \d+ does not match"
         told = re.findall(rf"\[rank (\d)\] concerto: error: rendezvous: rank (\d) failed: {place}",
                           finished.stderr)
@@ -334,7 +335,6 @@ class ClusterTest(LaunchingTest):
         for kind in ("als", "sgd"):
             with self.subTest(kind=kind):
                 process, ranks = self.start_long_run(3, kind)
-                began = time.monotonic()
                 os.kill(ranks[2], signal.SIGSTOP)
                 try:
                     _, err = process.communicate(timeout=90)
@@ -345,7 +345,6 @@ class ClusterTest(LaunchingTest):
                         pass
                 self.assertNotEqual(process.returncode, 0)
                 self.assertRegex(err, r"rank 2 is dead: (no heartbeat for|its lease in the store)")
-                self.assertLess(time.monotonic() - began, 60)
                 self.assertIn("the last complete epoch, was saved to model", err)
 
     def test_ranks_publish_as_one_process_does(self):

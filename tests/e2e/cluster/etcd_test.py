@@ -13,6 +13,7 @@ import unittest
 
 import etcd_process
 from launching import PROGRAM, LaunchingTest, children_of, clean_environment, without_reminders
+from ports import reserved_port
 
 HOST = os.uname().nodename
 
@@ -172,7 +173,7 @@ class LaunchersTest(EtcdTest):
         self.assertIn("error: --job: required with etcd and several launchers", finished.stderr)
 
     def test_nobody_at_the_address(self):
-        port, = etcd_process.free_ports(1)
+        port = reserved_port()
         finished = self.launch("--rendezvous", f"etcd://127.0.0.1:{port}", "--", "true")
         self.assertEqual(finished.returncode, 1)
         self.assertRegex(finished.stderr, rf"\Aconcerto-launch: error: --rendezvous: etcd at http://127.0.0.1:{port} cannot be "
@@ -245,7 +246,7 @@ class TrainingTest(EtcdTest):
                                           rf"\S+; start the job with concerto-launch --rendezvous {self.etcd.address}\n")
 
     def test_a_rank_without_a_launcher_takes_the_configured_store(self):
-        port, = etcd_process.free_ports(1)
+        port = reserved_port()
         environment = clean_environment(CONCERTO_JOB="j", CONCERTO_RANK="0", CONCERTO_WORLD_SIZE="1",
                                         CONCERTO_LOCAL_RANK="0", CONCERTO_LOCAL_SIZE="1", CONCERTO_NODE_RANK="0",
                                         CONCERTO_INCARNATION="1")

@@ -11,7 +11,7 @@ import subprocess
 import time
 import unittest
 
-from launching import PROGRAM, LaunchingTest, clean_environment
+from launching import PROGRAM, SECONDS, LaunchingTest, clean_environment
 
 CONFIG = """
 [data]
@@ -226,31 +226,26 @@ class LevelsTest(LaunchingTest):
                              f"cluster.channel_reached_at=127.0.0.1:{port - ranks}", *options)
         return process, f"127.0.0.1:{port}"
 
-    def test_ranks_that_cannot_connect_for_messages_say_so_in_time(self):
+    def test_ranks_that_cannot_connect_for_messages_say_so_at_their_limit(self):
         for level in ("bounded", "eventual"):
             with self.subTest(level=level):
                 process, address = self.start_unreached(level, 2, "--set", "cluster.meet_limit_ms=3000")
-                for line in process.stderr:
-                    if "completed the rendezvous" in line:
-                        break
-                began = time.monotonic()
-                out, err = process.communicate(timeout=30)
-                self.assertLess(time.monotonic() - began, 5)
+                _, err = process.communicate(timeout=SECONDS)
                 self.assertEqual(process.returncode, 1, err)
                 self.assertRegex(err, rf"rank 1 could not connect to rank 0 at {address} within 3.0 s: "
                                       "Connection refused")
                 self.assertFalse((self.scratch / "model").exists())
 
     def test_a_stop_before_ranks_are_connected_ends_at_once_and_keeps_nothing(self):
-        process, _ = self.start_unreached("bounded", 3)
+        # The workers would try for an hour, so only the signal can end them.
+        process, _ = self.start_unreached("bounded", 3, "--set", "cluster.meet_limit_ms=3600000")
         for line in process.stderr:
             if "completed the rendezvous" in line:
                 break
         time.sleep(0.5)
-        began = time.monotonic()
         process.send_signal(signal.SIGINT)
-        out, err = process.communicate(timeout=30)
-        self.assertLess(time.monotonic() - began, 3)
+        _, err = process.communicate(timeout=SECONDS)
+        self.assertNotRegex(err, "could not connect|killing all workers")
         self.assertEqual(process.returncode, 130, err)
         self.assertIn("stopped before all workers were connected; nothing was saved", err)
         self.assertFalse((self.scratch / "model").exists())

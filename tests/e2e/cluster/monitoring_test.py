@@ -8,8 +8,9 @@ import subprocess
 import unittest
 
 from elastic_jobs import ElasticJobsTest, Launcher
-from etcd_process import Etcd, free_ports, why_not
+from etcd_process import Etcd, why_not
 from launching import PROGRAM, SECONDS, SOURCE, clean_environment
+from ports import reserved_port
 from training_jobs import train_command
 
 SLOW = ("emulation.pace=100", "emulation.slow_ranks=1", "emulation.slow_factor=3", "cluster.dead_after_ms=60000")
@@ -97,7 +98,7 @@ class MonitoringTest(ElasticJobsTest):
             self.skipTest(reason)
         etcd = Etcd()
         self.addCleanup(etcd.remove)
-        (port,) = free_ports(1)
+        port = reserved_port()
         first, second = (self.start_launcher(
             ["--nnodes", 2, "--node-rank", node, "--rendezvous", etcd.address, "--job", "job", "--leave-on-sigterm",
              "--metrics-listen", port], "emulation.pace=20") for node in (0, 1))

@@ -2,6 +2,8 @@
 import json
 import random
 import re
+import signal
+import subprocess
 import unittest
 
 from elastic_jobs import ElasticJobsTest
@@ -77,9 +79,19 @@ class SoftmaxTest(ElasticJobsTest):
         self.assertIsNone(self.read_json("report.json")["config"]["model"]["balance"])
 
     def test_workers_wait_for_a_comparison_that_outlasts_the_rendezvous_limit(self):
-        err = self.train(2, "model.loss=auto", "solver.epochs=200", "cluster.meet_limit_ms=1000", SNAPSHOTS[0],
-                         "--resume")
-        self.assertIn("comparing the two losses", err)
+        # Rank 1 starts only when rank 0 is frozen in the comparison.
+        script = 'until [ $CONCERTO_RANK = 0 ] || [ -e go ]; do sleep 0.05; done; exec "$@"'
+        limit_seconds = 3
+        job = self.start_job(2, "model.loss=auto", "solver.epochs=100", f"cluster.meet_limit_ms={limit_seconds * 1000}",
+                             SNAPSHOTS[0], "--resume", options=("--max-restarts", 0), script=script)
+        job.await_line("comparing the two losses")
+        self.signal_rank(0, signal.SIGSTOP)
+        (self.scratch / "go").touch()
+        with self.assertRaises(subprocess.TimeoutExpired):
+            job.process.wait(2.5 * limit_seconds)
+        self.assertNotIn("loss is used", "".join(job.lines))
+        self.signal_rank(0, signal.SIGCONT)
+        self.assertIn("loss is used", job.await_end(0))
 
     def test_five_epochs_learn_the_groups(self):
         self.train(0, "solver.epochs=5")
@@ -118,10 +130,8 @@ class SoftmaxTest(ElasticJobsTest):
         self.assertIn("do not add up", explained.stderr)
 
     def test_a_collapsed_model_is_not_saved(self):
-        for ranks in (0, 2):
-            err = (self.await_end(self.start_ranks(ranks, "model.balance=10"), 1, 2) if ranks
-                   else self.train(0, "model.balance=10", status=2))
-            self.assertIn("into a collapse", err)
+        for ranks, status in ((0, 2), (2, 1)):  # In a job, every failed step of training has status 1.
+            self.assertIn("into a collapse", self.train(ranks, "model.balance=10", status=status))
             self.assertEqual(self.outputs(), [])
         self.assertIn("has begun to collapse", self.train(0, "model.balance=2.8"))
         self.assertNotIn("collapse", self.train(0))

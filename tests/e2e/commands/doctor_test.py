@@ -8,6 +8,7 @@ import unittest
 
 import etcd_process
 from launching import PROGRAM, LaunchingTest, clean_environment
+from ports import reserved_port
 
 CONFIG = """
 [data]
@@ -149,7 +150,7 @@ class DoctorTest(LaunchingTest):
                              f"at_rest_key is .*the key {ids[0]}.* on rank 0 and .*the key {ids[1]}.* on rank 1")
 
     def test_an_etcd_that_nobody_reaches(self):
-        port, = etcd_process.free_ports(1)
+        port = reserved_port()
         address = f"etcd://127.0.0.1:{port}"
         self.assert_problem(self.doctor("--set", f"cluster.store={address}", status=1), "store",
                             f"etcd at http://127.0.0.1:{port} cannot be reached", "cluster.store")

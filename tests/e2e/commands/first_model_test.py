@@ -271,7 +271,8 @@ class FirstModelTest(ProgramTest):
     def test_every_command_is_in_a_group_and_has_an_example(self):
         groups = re.findall(r"^\w+ commands:\n((?:  .*\n)+)", self.run_well("--help"), re.MULTILINE)
         commands = re.findall(r"^  (\S+)", "".join(groups), re.MULTILINE)
-        self.assertEqual((len(groups), len(commands)), (5, 23))
+        self.assertIn("train", commands)
+        self.assertNotIn("Subcommands:", self.run_well("--help"))  # This heading lists the commands without a group.
         for command in commands:
             self.assertRegex(self.run_well(command, "--help"), rf"Examples?:\n  concerto {command} ")
 

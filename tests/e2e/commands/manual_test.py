@@ -12,11 +12,11 @@ import pathlib
 import random
 import re
 import signal
-import socket
 import subprocess
 import sys
 import unittest
 
+from ports import reserved_port
 from program import PROGRAM, SECONDS, SOURCE, ProgramTest
 
 MOVIELENS = pathlib.Path(os.environ.get("CONCERTO_TEST_DATA", "")) / "ml-1m/ratings.dat.gz"
@@ -62,8 +62,7 @@ def generated_ratings(separator):
 class ManualTest(ProgramTest):
     def follow(self, page, matches=None):
         """Runs the page in one shell, with a free port in place of 8080. Returns the output of each step."""
-        with socket.create_server(("127.0.0.1", 0)) as listener:
-            address = f"127.0.0.1:{listener.getsockname()[1]}"
+        address = f"127.0.0.1:{reserved_port()}"
         steps = list(steps_of(page))
         self.assertTrue(steps)
         script = "".join(f"{{\n{command}\n}} > step-{number}\n" for number, (command, _) in enumerate(steps))

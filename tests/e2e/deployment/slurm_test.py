@@ -11,7 +11,8 @@ import unittest
 
 import etcd_process
 from launching import LAUNCHER, PROGRAM, SOURCE, LaunchingTest
-from slurm_cluster import CAN_BIND, SlurmCluster, free_ports, reason_against
+from ports import reserved_port
+from slurm_cluster import CAN_BIND, SlurmCluster, reason_against
 
 REASON = reason_against()
 
@@ -64,7 +65,7 @@ class SlurmTest(LaunchingTest):
 
     def several(self):
         """Options of launchers on several nodes, whose names nobody here resolves."""
-        return ["--join-file", "join", "--rendezvous", f"127.0.0.1:{free_ports(1)[0]}"]
+        return ["--join-file", "join", "--rendezvous", f"127.0.0.1:{reserved_port()}"]
 
     def test_two_nodes_of_two_ranks(self):
         finished = self.srun("-N2", "--ntasks-per-node=1", LAUNCHER, *self.several(), "--nproc-per-node", 2, "--", "sh",
@@ -107,7 +108,7 @@ class SlurmTest(LaunchingTest):
         return self.cluster.call("sbatch", *options, "--parsable", f"--nodes={nodes}",
                                  SOURCE / "launcher/slurm/train.sbatch", *command, cwd=self.scratch,
                                  environment={"RANKS_PER_NODE": "2", "PATH": path,
-                                              "CONCERTO_RENDEZVOUS": f"127.0.0.1:{free_ports(1)[0]}", **variables})
+                                              "CONCERTO_RENDEZVOUS": f"127.0.0.1:{reserved_port()}", **variables})
 
     def test_the_example(self):
         finished = self.submit_example("sh", "-c", "echo rank $CONCERTO_RANK trains")

@@ -13,8 +13,8 @@ import time
 import unittest
 
 from elastic_jobs import ElasticJobsTest
-from etcd_process import free_ports
 from launching import PROGRAM, SECONDS
+from ports import reserved_port
 from serving import Server
 
 LIST = "/recommend?user=1&top=3"
@@ -57,7 +57,7 @@ class OperationsTest(ElasticJobsTest):
     def test_probes_answer_while_the_model_loads(self):
         self.call(PROGRAM, "key", "new", "key")
         self.train(0, "solver.epochs=1", "--at-rest-key", "key")
-        (port,) = free_ports(1)
+        port = reserved_port()
         wait = "command:until test -e go; do sleep 0.05; done; cat key"
         self.spawn("env", f"CONCERTO_AT_REST_KEY={wait}", PROGRAM, "serve", "out/model",
                    "--listen", f"127.0.0.1:{port}")
@@ -159,7 +159,7 @@ class OperationsTest(ElasticJobsTest):
     def test_behind_nginx(self):
         self.require("nginx")
         server = Server(self, "out/model", "--allow-host", "Shop.example", "--allow-host", "concerto")
-        (port,) = free_ports(1)
+        port = reserved_port()
         folders = " ".join(f"{kind}_temp_path .;" for kind in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
         (self.scratch / "nginx.conf").write_text(f"""daemon off; master_process off; pid nginx.pid; events {{}}
             http {{ access_log off; {folders} upstream concerto {{ server 127.0.0.1:{server.port}; }}
