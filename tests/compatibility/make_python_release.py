@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Records the Python package of a release. Run it with a Python that has the release's wheel. See README.md."""
 import argparse
+import contextlib
 import json
 import pathlib
 import pickle
@@ -9,6 +10,7 @@ import python_answers
 from answers import Json
 from concerto_mf import Factorization
 from concerto_mf.als import AlternatingLeastSquares
+from stored import workspace
 
 PICKLE_PROTOCOL = 4
 
@@ -34,9 +36,11 @@ def other_kinds_of_models() -> dict[str, Json]:
     rows = python_answers.interactions(False)
     common = {"rank": 4, "epochs": 6, "threads": 1, "settings": {"output.keep_seen": True, "model.values": "ignore"}}
     updated = Factorization("implicit", **common).fit(rows).partial_fit([(3, 1, 1.0), (96, 5, 1.0)])
+    with workspace() as folder, contextlib.chdir(folder):  # The model stores the path, which must not be absolute.
+        features = Factorization("implicit", **common).fit(rows, item_features="data/items.csv")
     return {"softmax": Factorization("implicit", loss="softmax", temperature=0.5, **common).fit(rows),
-            "features": Factorization("implicit", **common).fit(rows, item_features=python_answers.genres(range(44))),
-            "updated": updated, "imported": Factorization.from_factors(updated.user_factors_, updated.item_factors_)}
+            "features": features, "updated": updated,
+            "imported": Factorization.from_factors(updated.user_factors_, updated.item_factors_)}
 
 
 def write_object(path: pathlib.Path, members: dict[str, Json]) -> None:

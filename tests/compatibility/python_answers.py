@@ -33,7 +33,9 @@ def public_names(modules: Iterable[str] = MODULES) -> dict[str, Json]:
                 continue
             members = [member for member in dir(thing) if member[0] != "_"] if inspect.isclass(thing) else []
             for key, one in {path: thing, **{f"{path}.{member}": getattr(thing, member) for member in members}}.items():
-                found[key] = {"parameters": parameters(one)} if callable(one) else {}
+                # Metrics inherits from dict, whose functions have no signatures that hold for every version of Python.
+                function = one.__init__ if inspect.isclass(one) else one
+                found[key] = {"parameters": parameters(one)} if hasattr(function, "__code__") else {}
     return found
 
 
@@ -111,20 +113,17 @@ def factorization_answers(model: Any) -> Json:
     return found
 
 
-def stored_answers(model: Any) -> Json:
+def stored_answers(model: Any, has_seen_items: bool) -> Json:
     """Returns only what follows from the stored factors, seen items and feature map, without solving for a row."""
     found = {"user_ids": model.user_ids_.tolist(), "item_ids": model.item_ids_.tolist(),
              "recommend": ranking_of_arrays(model.recommend(3, 5, include_seen=True)),
              "similar": ranking(model.similar(5, 3)), "predict": model.predict([(0, 1), (3, 39)]).tolist()}
-    if model.settings_["output.keep_seen"]:
+    if has_seen_items:
         found["recommend unseen"] = ranking_of_arrays(model.recommend(3, 5))
     if len(model.item_ids_) > ratings.ITEMS:
-        found["added"] = model.add(item_features=genres(range(50, 52))).predict([(3, 50), (3, 51)]).tolist()
+        new = {50: {"genre": "g1", "price": 2.5, "tags": "t0|t4"}, 51: {"genre": "g2", "price": 7.5, "tags": "t1|t3"}}
+        found["added"] = model.add(item_features=new).predict([(3, 50), (3, 51)]).tolist()
     return found
-
-
-def genres(items: range) -> dict[int, Json]:
-    return {item: {"genre": f"g{item * 11 % 13 // 4}"} for item in items}
 
 
 def als_answers(model: Any) -> Json:
@@ -156,7 +155,7 @@ def answers_of_file(path: pathlib.Path) -> Json:
         return als_answers(model)
     found = {"parameters": model.get_params()}
     if path.stem in ("softmax", "features", "updated", "imported"):
-        return found | stored_answers(model)
+        return found | stored_answers(model, path.stem != "imported")
     if not hasattr(model, "user_factors_"):
         return found | {"after fit": factorization_answers(model.fit(interactions(False)))["evaluate"]}
     return found | factorization_answers(model)

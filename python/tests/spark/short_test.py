@@ -1,4 +1,4 @@
-"""The one case that every run of the tests includes."""
+"""The one case of training that every run of the tests includes."""
 from concerto_mf.spark import recommend
 from pyspark.ml.recommendation import ALSModel
 from spark_samples import best_of, factors_of, frame_of, lists_of, pairs_of, ratings, small_als
