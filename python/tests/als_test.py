@@ -256,7 +256,7 @@ def test_in_threads_and_after_a_fork():
 ENDLESS = """
 import numpy as np, scipy.sparse as sp
 from concerto_mf.als import AlternatingLeastSquares
-matrix = sp.random(20000, 5000, density=0.01, format="csr", dtype=np.float32, random_state=1)
+matrix = sp.random(20000, 5000, density=0.01, format="csr", dtype=np.float32, random_state=np.random.default_rng(1))
 model = AlternatingLeastSquares(factors=64, iterations=1000000)
 try:
     model.fit(matrix, show_progress=False, callback=lambda *of: print("epoch", flush=True) if of[0] == 0 else None)

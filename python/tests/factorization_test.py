@@ -454,7 +454,7 @@ def test_python_may_end_while_a_thread_trains(model):
     script = f"""
 import threading, time, numpy as np, scipy.sparse as sp
 from concerto_mf import Factorization, als
-clicks = sp.random(20000, 5000, 0.01, format="csr", dtype=np.float32)
+clicks = sp.random(20000, 5000, 0.01, format="csr", dtype=np.float32, random_state=np.random.default_rng(1))
 threading.Thread(target={model}.fit, args=(clicks,), daemon=True).start()
 time.sleep(3)
 """

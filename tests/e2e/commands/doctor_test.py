@@ -157,8 +157,8 @@ class DoctorTest(LaunchingTest):
         environment = clean_environment(CONCERTO_JOB="j", CONCERTO_RANK="0", CONCERTO_WORLD_SIZE="2",
                                         CONCERTO_LOCAL_RANK="0", CONCERTO_LOCAL_SIZE="2", CONCERTO_NODE_RANK="0",
                                         CONCERTO_INCARNATION="1", CONCERTO_STORE=address)
-        finished = subprocess.run([PROGRAM, "doctor", "run.toml"], cwd=self.scratch, text=True, capture_output=True,
-                                  timeout=100, env=environment)
+        finished = subprocess.run([PROGRAM, "doctor", "run.toml", "--set", "cluster.store_silence_ms=5000"],
+                                  cwd=self.scratch, text=True, capture_output=True, timeout=100, env=environment)
         self.assertEqual(finished.returncode, 1, finished.stderr)
         self.assert_problem(finished.stdout, "store", "cannot be reached", "rendezvous")
 
