@@ -37,7 +37,7 @@ struct TileProblem {
   const Buffer* ratings = nullptr;  ///< the entries of own users, by item
   const Buffer* counts = nullptr;   ///< Device::load_counts() of the items, over all users
   const Buffer* users = nullptr;
-  const Buffer* items = nullptr;
+  Buffer* items = nullptr;
   std::span<const float> gram;  ///< of all users, as its upper triangle; empty for explicit ratings
   Objective objective;
   InnerSolver inner = InnerSolver::kCg;
@@ -48,7 +48,7 @@ struct TileProblem {
   SoftmaxTerms terms = {};
 };
 
-/// The kernels behind a TileSolver (cluster/sync/tile_solver.hpp), which describes the three steps and their layouts.
+/// The kernels behind a TileSolver (train/solvers/tile_solver.hpp), which describes the three steps and their layouts.
 class DeviceTile {
  public:
   virtual ~DeviceTile() = default;

@@ -49,7 +49,7 @@ class Checker {
     } else {
       if (config_.model.biases) fail("model.biases", "model.biases needs model.objective = \"explicit\"");
       if (!config_.model.center) fail("model.center", "model.center = false needs model.objective = \"explicit\"");
-      if (config_.solver.kind == "sgd") {
+      if (!supports(solver_of(config_).kind, "model.objective", "implicit")) {
         fail("solver.kind",
              "solver.kind = \"sgd\" needs model.objective = \"explicit\"; for implicit feedback use \"als\" or "
              "\"subspace\"");
@@ -73,29 +73,37 @@ class Checker {
   }
 
   void loss() const {
-    const std::string& loss = config_.model.loss;
-    if (loss == "squared" || config_.model.objective == "implicit") {
-      for (const std::string_view key : keys_foreign_to(loss)) {
-        const KeyRule& rule = *find_rule(key);
-        if (!given(key) || toml_text(rule, config_) == toml_text(rule, Config{})) continue;
-        fail(key,
-             loss == "squared"
-                 ? fmt::format(R"({} needs model.loss = "softmax")", key)
-                 : fmt::format(R"({} belongs to the squared loss; remove it, or set model.loss = "squared")", key));
-      }
-    } else {
-      fail("model.loss", fmt::format(R"(model.loss = "{}" needs model.objective = "implicit")", loss));
+    const std::string& name = config_.model.loss;
+    if (config_.model.objective == "explicit" &&
+        (name == "auto" || !supports(solver_of(config_).kind, "model.objective", "explicit"))) {
+      fail("model.loss", fmt::format(R"(model.loss = "{}" needs model.objective = "implicit")", name));
     }
-    if (loss == "softmax" && config_.model.rank < 3) {
-      fail("model.rank", "the softmax loss needs a model.rank of at least 3");
+    if (const std::uint32_t least = loss_named(name).min_factors; config_.model.rank < least) {
+      fail("model.rank", fmt::format("the {} loss needs a model.rank of at least {}", name, least));
+    }
+  }
+
+  /// Single values, such as a layout, are rejected where they take effect.
+  void support() const {
+    const SolverInfo& solver = solver_of(config_);
+    for (const SettingSupport& row : kSupportTable) {
+      if (row.of(solver.kind) != Support::kNo || !row.value.empty() || !given(row.key) || !is_in_use(row, config_))
+        continue;
+      const std::string_view loss = std::ranges::find(kSolverTable, Support::kYes, [&row](const SolverInfo& one) {
+                                      return row.of(one.kind);
+                                    })->loss;
+      if (loss != solver.loss && config_.model.loss == "auto") continue;
+      if (loss != solver.loss && loss == kLossTable.front().name) {
+        fail(row.key,
+             fmt::format(R"({0} belongs to the {1} loss; remove it, or set model.loss = "{1}")", row.key, loss));
+      }
+      fail(row.key, fmt::format("{} needs {}", row.key, solvers_that_support(row)));
     }
   }
 
   void nonnegative_als() const {
     const SolverConfig& solver = config_.solver;
     const char* const key = "model.nonnegative";
-    if (config_.model.loss != "squared") fail(key, R"(model.nonnegative needs model.loss = "squared")");
-    if (solver.kind != "als") fail(key, R"(model.nonnegative needs solver.kind = "als", or "sgd" for ratings)");
     if (solver.momentum > 0.0 || solver.accelerate) {
       fail(key,
            fmt::format("model.nonnegative cannot be combined with {0}, which can make factors negative; remove {0}",
@@ -110,14 +118,8 @@ class Checker {
   void solver() const {
     const SolverConfig& solver = config_.solver;
     if (config_.model.nonnegative && solver.kind != "sgd") nonnegative_als();
-    if (solver.momentum > 0.0 && solver.kind != "als") {
-      fail("solver.momentum", "solver.momentum needs solver.kind = \"als\"");
-    }
-    if (solver.cg_tolerance > 0.0 && (solver.kind != "als" || solver.inner != "cg")) {
+    if (solver.cg_tolerance > 0.0 && solver.inner != "cg") {
       fail("solver.cg_tolerance", R"(solver.cg_tolerance needs solver.kind = "als" and solver.inner = "cg")");
-    }
-    if (solver.accelerate && solver.kind != "als") {
-      fail("solver.accelerate", "solver.accelerate needs solver.kind = \"als\"");
     }
     if (solver.accelerate && solver.momentum > 0.0) {
       fail("solver.accelerate", "solver.accelerate chooses the momentum itself; remove solver.momentum");
@@ -166,11 +168,6 @@ class Checker {
     }
     table_level("replication.items", config_.replication.items);
     table_level("replication.users", config_.replication.users);
-    if (config_.replication.users.hot.rows > 0.0 && config_.solver.kind == "sgd") {
-      fail("replication.users.hot.rows",
-           "SGD workers do not read each other's user factors, so hot users have no effect; use "
-           "[replication.items.hot]");
-    }
     if (!config_.replication.is_asynchronous()) {
       const ReplicationConfig usual;
       need_messages("replication.window_kib", config_.replication.window_kib == usual.window_kib);
@@ -314,6 +311,7 @@ void check_consistent(const Config& config, const Places& places) {
   checker.data();
   checker.loss();
   checker.objective();
+  checker.support();
   checker.solver();
   checker.replication();
   checker.cluster();

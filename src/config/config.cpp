@@ -17,21 +17,6 @@ namespace {
 
 using config::KeyRule;
 
-/// What does well on a validation part of MovieLens data of two sizes: 0.07 and 0.01 a counted entry, and with another
-/// exponent what makes the same penalty of rows of 100 entries, or of 1,000 where unobserved pairs count too.
-double usual_regularization(bool is_implicit, double exponent) {
-  return is_implicit ? 0.01 * std::pow(1000.0, 1.0 - exponent) : 0.07 * std::pow(100.0, 1.0 - exponent);
-}
-
-void resolve_squared_loss(ModelConfig& model) {
-  const bool is_implicit = model.objective == "implicit";
-  if (!model.regularization_exponent) model.regularization_exponent = model.alpha ? 0.0 : 1.0;
-  if (!model.regularization) model.regularization = usual_regularization(is_implicit, *model.regularization_exponent);
-  if (model.biases && !model.bias_regularization) model.bias_regularization = model.regularization;
-  if (is_implicit && !model.alpha && !model.unobserved_weight) model.unobserved_weight = 0.1;
-  if (is_implicit && model.alpha) model.values = "weight";
-}
-
 bool follows_from_data(std::string_view key) {
   const auto fitted = config::fitted_keys();
   return std::ranges::find(fitted, key) != fitted.end();
@@ -60,26 +45,6 @@ SettingValue setting_of(const config::Value& value) {
 }
 
 }  // namespace
-
-Config resolve_defaults(Config config) {
-  ModelConfig& model = config.model;
-  const bool is_implicit = model.objective == "implicit";
-  if (config.data.duplicates.empty()) config.data.duplicates = is_implicit ? "sum" : "last";
-  if (model.loss == "softmax") {
-    if (!model.temperature) model.temperature = 0.125;
-    if (!model.balance) model.balance = 1.2;
-  } else {
-    resolve_squared_loss(model);
-  }
-  if (config.evaluate.metrics.empty()) {
-    config.evaluate.metrics =
-        is_implicit ? std::vector<std::string>{"recall@20", "ndcg@20"} : std::vector<std::string>{"rmse", "mae"};
-  }
-  if (config.solver.stop_after > 0 && config.solver.stop_metric.empty()) {
-    config.solver.stop_metric = config.evaluate.metrics.front();
-  }
-  return config;
-}
 
 Config make_config(const Settings& settings, ConfigUse use) {
   config::Given given;

@@ -56,7 +56,7 @@ void note_unnamed(Config& config, const Places& places) {
   if (!is_named("model.rank")) config.unnamed.emplace_back("model.rank");
   const bool is_fixed = is_named("model.regularization") && config.model.defaults == "fixed";
   for (const std::string_view key : kFitted) {
-    const bool is_open = !is_fixed || std::ranges::count(kSoftmaxKeys, key) > 0;
+    const bool is_open = !is_fixed || std::ranges::count(keys_foreign_to("squared"), key) > 0;
     const bool is_foreign = std::ranges::count(keys_foreign_to(config.model.loss), key) > 0;
     if (!is_named(key) && is_open && !is_foreign) config.unnamed.emplace_back(key);
   }
@@ -177,6 +177,21 @@ class Fit {
   double per_item_;
 };
 
+/// What does well on a validation part of MovieLens data of two sizes: 0.07 and 0.01 a counted entry, and with another
+/// exponent what makes the same penalty of rows of 100 entries, or of 1,000 where unobserved pairs count too.
+double usual_regularization(bool is_implicit, double exponent) {
+  return is_implicit ? 0.01 * std::pow(1000.0, 1.0 - exponent) : 0.07 * std::pow(100.0, 1.0 - exponent);
+}
+
+void resolve_squared_loss(ModelConfig& model) {
+  const bool is_implicit = model.objective == "implicit";
+  if (!model.regularization_exponent) model.regularization_exponent = model.alpha ? 0.0 : 1.0;
+  if (!model.regularization) model.regularization = usual_regularization(is_implicit, *model.regularization_exponent);
+  if (model.biases && !model.bias_regularization) model.bias_regularization = model.regularization;
+  if (is_implicit && !model.alpha && !model.unobserved_weight) model.unobserved_weight = 0.1;
+  if (is_implicit && model.alpha) model.values = "weight";
+}
+
 bool takes_part(std::string_view key, const Config& config) {
   const bool is_implicit = config.model.objective == "implicit";
   if (key == "model.rank" || std::ranges::count(config::keys_foreign_to(config.model.loss), key) > 0) return false;
@@ -184,11 +199,30 @@ bool takes_part(std::string_view key, const Config& config) {
   if (key == "model.biases" || key == "model.init_stddev") return !is_implicit;
   if (key == "model.bias_regularization") return config.model.biases;
   if (key == "model.unobserved_weight") return is_implicit && !config.model.alpha;
-  const bool is_of_sgd = key == "solver.learning_rate" || key == "solver.decay" || key == "solver.value_scale";
-  return !is_of_sgd || config.solver.kind == "sgd";
+  return supports(config::solver_of(config).kind, key);
 }
 
 }  // namespace
+
+Config resolve_defaults(Config config) {
+  ModelConfig& model = config.model;
+  const bool is_implicit = model.objective == "implicit";
+  if (config.data.duplicates.empty()) config.data.duplicates = is_implicit ? "sum" : "last";
+  if (model.loss == "softmax") {
+    if (!model.temperature) model.temperature = 0.125;
+    if (!model.balance) model.balance = 1.2;
+  } else {
+    resolve_squared_loss(model);
+  }
+  if (config.evaluate.metrics.empty()) {
+    config.evaluate.metrics =
+        is_implicit ? std::vector<std::string>{"recall@20", "ndcg@20"} : std::vector<std::string>{"rmse", "mae"};
+  }
+  if (config.solver.stop_after > 0 && config.solver.stop_metric.empty()) {
+    config.solver.stop_metric = config.evaluate.metrics.front();
+  }
+  return config;
+}
 
 Config fit_to_data(Config config, const DataShape& shape) {
   if (config.unnamed.empty() || shape.entries == 0) return config;

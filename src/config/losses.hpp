@@ -1,35 +1,27 @@
-// The keys that belong to one of the two losses of implicit feedback.
+// Looks up the settings of a configuration in the table of what each solver supports.
 #pragma once
 
-#include <array>
-#include <span>
+#include <string>
 #include <string_view>
+#include <vector>
+
+#include "concerto/config/config.hpp"
+
+#include "train/solvers/support.hpp"
 
 namespace concerto::config {
 
-inline constexpr std::array<std::string_view, 4> kSoftmaxKeys{"model.temperature", "model.balance", "model.popularity",
-                                                              "solver.negatives"};
-inline constexpr std::array<std::string_view, 16> kSquaredKeys{"model.regularization",
-                                                               "model.regularization_exponent",
-                                                               "model.unobserved_weight",
-                                                               "model.alpha",
-                                                               "model.confidence",
-                                                               "model.init_stddev",
-                                                               "solver.kind",
-                                                               "solver.inner",
-                                                               "solver.cg_steps",
-                                                               "solver.cg_tolerance",
-                                                               "solver.slice",
-                                                               "solver.momentum",
-                                                               "solver.accelerate",
-                                                               "solver.learning_rate",
-                                                               "solver.decay",
-                                                               "solver.value_scale"};
-
-/// The keys that have no meaning under this value of model.loss.
-[[nodiscard]] constexpr std::span<const std::string_view> keys_foreign_to(std::string_view loss) noexcept {
-  if (loss == "auto") return {};
-  return loss == "softmax" ? std::span<const std::string_view>(kSquaredKeys) : kSoftmaxKeys;
+[[nodiscard]] inline const SolverInfo& solver_of(const Config& config) {
+  return solver_named(config.model.loss, config.solver.kind);
 }
+
+/// Returns the keys that no solver of a loss accepts. There are none for "auto".
+[[nodiscard]] std::vector<std::string_view> keys_foreign_to(std::string_view loss);
+
+/// Whether the configuration has the row's value, or for a row without one, any value but the default.
+[[nodiscard]] bool is_in_use(const SettingSupport& row, const Config& config);
+
+/// Returns the settings that select a solver which supports the row, such as `solver.kind = "als" or "sgd"`.
+[[nodiscard]] std::string solvers_that_support(const SettingSupport& row);
 
 }  // namespace concerto::config

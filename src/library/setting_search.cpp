@@ -13,6 +13,7 @@
 #include "concerto/data/partition.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "model/losses.hpp"
 #include "pipeline/cold_evaluation.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/loss_choice.hpp"
@@ -94,7 +95,7 @@ class SettingSearch::TrialTrainer {
       const double seconds = std::chrono::duration<double>(Clock::now() - begin).count();
       epochs_ += options.epochs;
       seconds_per_epoch_ = seconds / options.epochs;
-      keep(point, epochs, options.solver, result);
+      keep(point, epochs, options, result);
       return tune::Trial{point, epochs, score, seconds};
     } catch (const Error& error) {
       if (error.code() == ErrorCode::kCancelled) return std::nullopt;
@@ -154,10 +155,10 @@ class SettingSearch::TrialTrainer {
     return found == kept_.end() ? nullptr : &*found;
   }
 
-  void keep(const tune::Point& point, std::uint32_t epochs, SolverKind solver, TrainResult& result) {
+  void keep(const tune::Point& point, std::uint32_t epochs, const TrainOptions& options, TrainResult& result) {
     constexpr std::size_t kMostKept = 8;
     const std::uint64_t bytes = FactorTable::bytes(result.users.shape()) + FactorTable::bytes(result.items.shape());
-    if (solver == SolverKind::kSgd || solver == SolverKind::kSoftmax ||
+    if (!options.traits().solves_rows || loss_of(options.objective).is_annealed ||
         bytes * kMostKept > available_memory_bytes() / 2)
       return;
     std::erase_if(kept_, [&](const Kept& one) { return one.point == point; });
@@ -202,8 +203,8 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   space_.with_cold_scale = whole_space_.with_cold_scale =
       config.model.objective != "explicit" && is_measured_in_training(&data.validation, data.train, config.data) &&
       has_cold_items(data.validation, data.train.items(), features_);
-  // Softmax trials are whole runs, whose scores differ by less than the noise of a small sample.
-  if (features_.empty()) keep_some_users(data.validation, config.model.loss == "softmax" ? 40'000 : 10'000);
+  // Trials of an annealed loss are whole runs, whose scores differ by less than the noise of a small sample.
+  if (features_.empty()) keep_some_users(data.validation, loss_named(config.model.loss).is_annealed ? 40'000 : 10'000);
   trainer_ =
       std::make_unique<TrialTrainer>(engine, data.train, data.validation, features_, metric, budget, std::move(stop));
 }

@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "model/losses.hpp"
 #include "model/model_files.hpp"
 
 namespace concerto {
@@ -68,11 +69,11 @@ void apply_map(const FeatureMap& map, const CompressedRows& features, RowIndex r
 
 void calibrate(const FeatureMap& map, const Objective& objective, std::span<float> factors) {
   if (objective.nonnegative) std::ranges::for_each(factors, [](float& value) { value = std::max(value, 0.0F); });
-  const std::span<float> direction = factors.first(factors.size() - (objective.is_softmax() ? 1 : 0));
+  const std::span<float> direction = factors.first(factors.size() - loss_of(objective).reserved_factors);
   const double length = std::sqrt(std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0));
   const auto factor = static_cast<float>(map.scale * std::pow(map.length / std::max(length, 1e-20), map.pull));
   std::ranges::for_each(direction, [factor](float& value) { value *= factor; });
-  if (objective.is_softmax()) factors.back() = map.last_factor;
+  std::ranges::fill(factors.subspan(direction.size()), map.last_factor);
 }
 
 void model::write_feature_image(const SideFeatures& features,

@@ -15,6 +15,8 @@
 #include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 
+#include "model/losses.hpp"
+
 namespace concerto::model {
 namespace {
 
@@ -29,11 +31,6 @@ constexpr std::string_view kTextEnd = "\"\n}\n";
 constexpr std::size_t kChecksumDigits = 16;  // of each checksum, the manifest's own and those of pieces
 constexpr int kDeepest = 64;                 // of nesting; printing is recursive
 
-constexpr std::array<std::pair<ObjectiveKind, std::string_view>, 4> kKinds{
-    {{ObjectiveKind::kExplicit, "explicit"},
-     {ObjectiveKind::kImplicitUnobserved, "implicit_unobserved"},
-     {ObjectiveKind::kImplicitAlpha, "implicit_alpha"},
-     {ObjectiveKind::kImplicitSoftmax, "implicit_softmax"}}};
 constexpr std::array<std::pair<Confidence, std::string_view>, 2> kConfidences{
     {{Confidence::kOnePlus, "one_plus"}, {Confidence::kProduct, "product"}}};
 
@@ -169,7 +166,7 @@ class Member {
 
 Json objective_json(const Objective& objective) {
   Json json;
-  json["kind"] = name_of(kKinds, objective.kind);
+  json["kind"] = name_of(kObjectiveNames, objective.kind);
   json["regularization"] = objective.regularization;
   json["regularization_exponent"] = objective.regularization_exponent;
   json["biases"] = objective.biases;
@@ -179,15 +176,12 @@ Json objective_json(const Objective& objective) {
   json["alpha"] = objective.alpha;
   json["confidence"] = name_of(kConfidences, objective.confidence);
   if (objective.nonnegative) json["nonnegative"] = true;
-  if (!objective.is_softmax()) return json;
-  json["temperature"] = objective.temperature;
-  json["balance"] = objective.balance;
-  json["popularity"] = objective.popularity;
+  for (const auto& [name, member] : loss_of(objective).parameters) json[name] = objective.*member;
   return json;
 }
 
 Objective objective_from(const Member& json) {
-  Objective objective{.kind = json.at("kind").word(kKinds),
+  Objective objective{.kind = json.at("kind").word(kObjectiveNames),
                       .regularization = json.at("regularization").not_negative(),
                       .regularization_exponent = json.at("regularization_exponent").real(),
                       .biases = json.at("biases").flag(),
@@ -197,10 +191,7 @@ Objective objective_from(const Member& json) {
                       .alpha = json.at("alpha").not_negative(),
                       .confidence = json.at("confidence").word(kConfidences)};
   objective.nonnegative = json.has("nonnegative") && json.at("nonnegative").flag();
-  if (!objective.is_softmax()) return objective;
-  objective.temperature = json.at("temperature").not_negative();
-  objective.balance = json.at("balance").not_negative();
-  objective.popularity = json.at("popularity").not_negative();
+  for (const auto& [name, member] : loss_of(objective).parameters) objective.*member = json.at(name).not_negative();
   return objective;
 }
 
@@ -296,11 +287,10 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
                     .metrics_json = top.at("metrics").object_text(),
                     .trained_json = top.has("trained") ? top.at("trained").object_text() : "{}",
                     .files = {}};
-  if (manifest.objective.is_softmax() && (manifest.rank < 3 || manifest.objective.temperature == 0.0)) {
-    throw Error(ErrorCode::kCorrupt, "a softmax model must have at least 3 factors and a temperature",
-                std::string(where));
-  }
-  if (manifest.rank == 0) throw Error(ErrorCode::kCorrupt, "rank must be at least 1", std::string(where));
+  if (const std::uint32_t least = loss_of(manifest.objective).min_factors; manifest.rank < least)
+    throw Error(ErrorCode::kCorrupt, fmt::format("rank must be at least {}", least), std::string(where));
+  if (manifest.objective.temperature == 0.0)
+    throw Error(ErrorCode::kCorrupt, "temperature must be positive", std::string(where));
   const auto read_files = [&top](const char* list, std::vector<FileRecord>& files) {
     top.at(list).for_each([&](const std::string& name, const Member& file) { files.push_back(file_from(name, file)); });
   };

@@ -13,6 +13,8 @@
 
 #include "concerto/base/checksum.hpp"
 
+#include "model/losses.hpp"
+
 namespace concerto {
 namespace {
 
@@ -42,7 +44,7 @@ double resolution_of(const CompressedRows& features, const FeatureEncoding& enco
 
 void calibrate_items(const Model& model, const CompressedRows& features, const RowLengths& counts,
                      const ModelConfig& config, FeatureMap& map) {
-  const bool is_softmax = model.objective.is_softmax();
+  const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
   double items = 0.0;
   double lengths = 0.0;
   double popularities = 0.0;
@@ -50,10 +52,10 @@ void calibrate_items(const Model& model, const CompressedRows& features, const R
     if (counts.count(item) == 0) continue;
     const std::span<const float> row = model.items.row(item);
     items += 1.0;
-    lengths += std::sqrt(std::inner_product(row.begin(), row.end() - (is_softmax ? 1 : 0), row.begin(), 0.0));
+    lengths += std::sqrt(std::inner_product(row.begin(), row.end() - reserved, row.begin(), 0.0));
     popularities += row.back();
   }
-  if (is_softmax) map.last_factor = static_cast<float>(popularities / items);
+  if (reserved > 0) map.last_factor = static_cast<float>(popularities / items);
   map.scale = static_cast<float>(config.cold_scale);
   if (!config.calibrate) return;
   map.length = static_cast<float>(kColdLengthFactor * lengths / items);

@@ -17,7 +17,8 @@
 #include "pipeline/evaluation.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/more_rows.hpp"
-#include "train/row_priors.hpp"
+#include "train/features/row_priors.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -37,7 +38,7 @@ SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loade
     ridge.fit(table, kFinalRidgeSteps);
   }
   FeatureMap map{loaded.encoding, std::move(ridge).take_map()};
-  map.strength = options.solver == SolverKind::kAls ? static_cast<float>(options.feature_strength) : 1.0F;
+  map.strength = takes_priors(options.solver) ? static_cast<float>(options.feature_strength) : 1.0F;
   if (side == Side::kItems && model.objective.is_implicit())
     calibrate_items(model, loaded.trained->by_row.view(), train.lengths(side), config, map);
   return {std::make_shared<const FeatureMap>(std::move(map)), {}, table.rows()};

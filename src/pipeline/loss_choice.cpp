@@ -19,6 +19,7 @@
 #include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
 #include "setup/training_memory.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -95,33 +96,51 @@ double score_of(Config config, const Contest& contest, const Metric& metric, Eng
 
 std::string choose_loss(const Config& config, const Dataset& data, Engine& engine, const Log& log,
                         const std::stop_token& stop) {
+  const auto can_train = [&config](std::string_view loss) {
+    return !config.model.nonnegative || supports(solver_named(loss, config.solver.kind).kind, "model.nonnegative");
+  };
   if (const std::string& start = config.model.warm_start; !start.empty()) {
-    const bool is_softmax = json_text(read_manifest(start), "/objective/kind") == "implicit_softmax";
-    log.info(fmt::format("the {} loss of the warm-start model is used", is_softmax ? "softmax" : "squared"));
-    return is_softmax ? "softmax" : "squared";
+    const std::string_view loss = loss_named(json_text(read_manifest(start), "/config/model/loss").value_or("")).name;
+    if (!can_train(loss))
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("the {} loss of the warm-start model does not support this setting; remove it", loss),
+                  "model.nonnegative");
+    log.info(fmt::format("the {} loss of the warm-start model is used", loss));
+    return std::string(loss);
   }
   const Contest contest = split_sample(data, config.model.seed, engine.pool());
-  if (contest.validation.entries() == 0 || config.model.rank < 3) {
-    log.info("there are too few interactions or factors to compare the losses, so the squared loss is used");
-    return "squared";
+  const bool has_dislikes =
+      std::ranges::any_of(contest.train.by_user().values, [](float value) { return value < 0.0F; });
+  std::vector<std::string> losses;
+  for (const LossInfo& loss : kLossTable) {
+    if (has_dislikes && !loss.takes_dislikes) {
+      log.info(fmt::format("the {} loss does not support negative values", loss.name));
+    } else if (!can_train(loss.name) || config.model.rank < loss.min_factors) {
+      log.info(fmt::format("the {} loss does not support {}", loss.name,
+                           can_train(loss.name) ? "so few factors" : "non-negative factors"));
+    } else {
+      losses.emplace_back(loss.name);
+    }
+  }
+  std::string best = losses.front();
+  if (losses.size() == 1 || contest.validation.entries() == 0) {
+    log.info(fmt::format("there are too few {} to compare, so the {} loss is used",
+                         losses.size() == 1 ? "losses" : "interactions", best));
+    return best;
   }
   const std::vector<Metric> metrics = train_options(config).metrics;
   const auto ranking = std::ranges::find_if(metrics, &Metric::is_ranking);
   const Metric metric = ranking != metrics.end() ? *ranking : parse_metric("recall@20");
   log.info(fmt::format("comparing the two losses on {} interactions held out from the training data",
                        contest.validation.entries()));
-  const double squared = score_of(with_loss(config, "squared"), contest, metric, engine, log, stop);
-  log.info(fmt::format("the squared loss has {} {:.4f}", metric.name, squared));
-  const bool has_dislikes =
-      std::ranges::any_of(contest.train.by_user().values, [](float value) { return value < 0.0F; });
-  if (has_dislikes) {
-    log.info("the softmax loss does not support negative values, so the squared loss is used");
-    return "squared";
+  double best_score = 0.0;
+  for (const std::string& loss : losses) {
+    const double score = score_of(with_loss(config, loss), contest, metric, engine, log, stop);
+    if (score > best_score) std::tie(best, best_score) = std::pair(loss, score);
+    log.info(fmt::format("the {} loss has {} {:.4f}{}", loss, metric.name, score,
+                         loss == losses.back() ? fmt::format(", so the {} loss is used", best) : ""));
   }
-  const double softmax = score_of(with_loss(config, "softmax"), contest, metric, engine, log, stop);
-  std::string better = softmax > squared ? "softmax" : "squared";
-  log.info(fmt::format("the softmax loss has {} {:.4f}, so the {} loss is used", metric.name, softmax, better));
-  return better;
+  return best;
 }
 
 }  // namespace concerto

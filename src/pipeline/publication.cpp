@@ -13,8 +13,10 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
+#include "model/losses.hpp"
 #include "setup/json_text.hpp"
-#include "train/softmax/collapse.hpp"
+#include "setup/model/fitted_settings.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 namespace {
@@ -26,17 +28,6 @@ std::string setting_for_loss(const TrainOptions& options) {
     return fmt::format("lower solver.learning_rate ({:g})", options.learning_rate);
   if (options.momentum > 0.0) return fmt::format("lower solver.momentum ({:g})", options.momentum);
   return fmt::format("raise model.regularization ({:g})", options.objective.regularization);
-}
-
-std::string setting_for_quality(const TrainOptions& options) {
-  constexpr std::uint32_t kShortRun = 10;
-  const Objective& objective = options.objective;
-  if (options.nonnegative && options.center && !objective.is_implicit() && !objective.biases)
-    return "set model.center = false, because non-negative factors cannot predict ratings below the mean";
-  if (!objective.is_softmax()) return fmt::format("change model.regularization ({:g})", objective.regularization);
-  if (options.epochs < kShortRun && !options.is_warm) return fmt::format("raise solver.epochs ({})", options.epochs);
-  return fmt::format("change model.temperature ({:g}) or model.balance ({:g})", objective.temperature,
-                     objective.balance);
 }
 
 /// The model that stands where the new one is to be.
@@ -125,8 +116,7 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   std::vector<std::string> doubts;
   const auto first = std::ranges::find_if(facts.epochs, [](const EpochRecord& one) { return one.loss.has_value(); });
   const std::optional<double> kept = facts.loss;
-  // The softmax loss of different epochs has different temperatures.
-  if (kept && first != facts.epochs.end() && !options.objective.is_softmax() &&
+  if (kept && first != facts.epochs.end() && !loss_of(options.objective).is_annealed &&
       *kept > *first->loss + kMoreThanNoise * std::fabs(*first->loss)) {
     doubts.push_back(fmt::format("the loss rose from {:.6g} in epoch {} to {:.6g} in epoch {}; {}", *first->loss,
                                  first->epoch, *kept, facts.kept_epoch, setting_for_loss(options)));
@@ -138,7 +128,7 @@ std::vector<std::string> doubts_about(const TrainedFacts& facts, const TrainOpti
   if (is_worse) {
     doubts.push_back(fmt::format(
         "the popularity baseline has a better {} than the model ({:.4f} vs. {:.4f}); {}, or run `concerto tune`", name,
-        *simple, value, setting_for_quality(options)));
+        *simple, value, make_row_solver(options)->advice_on_quality()));
   }
   return doubts;
 }
@@ -185,11 +175,8 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
 void review_model(const Model& model, const std::optional<MetricValues>& test, const Log& log) {
   constexpr float kVanishing = 1e-6F;
   if (test) warn_of_unranked_users(*test, log);
-  if (model.objective.is_softmax()) {
-    const Collapse collapse = collapse_of(model.items, model.objective);
-    if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
-    return;
-  }
+  const Collapse collapse = make_row_solver(options_of(model))->collapse_of(model.items);
+  if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
   if (!model.objective.is_implicit() || model.user_ids.used() < kMoreThanAnExample) return;
   for (RowIndex item = 0; item < model.items.rows(); ++item) {

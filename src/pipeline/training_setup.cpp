@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/config/condition.hpp"
 
+#include "config/losses.hpp"
 #include "pipeline/loss_choice.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
@@ -18,16 +19,15 @@
 namespace concerto {
 namespace {
 
-std::string why_unused_by_solver(const std::string& key, const Config& config) {
+std::string why_unused_by_solver(const std::string& key, const Config& config, bool is_on_gpu) {
   const SolverConfig& solver = config.solver;
-  const bool is_of_sgd = key == "solver.learning_rate" || key == "solver.decay" || key == "solver.value_scale";
-  const bool is_of_als = key == "solver.inner" || key == "solver.cg_steps";
-  if ((is_of_sgd && solver.kind != "sgd") || (is_of_als && solver.kind != "als") ||
-      (key == "solver.slice" && solver.kind != "subspace")) {
-    return fmt::format(R"(with solver.kind = "{}")", solver.kind);
-  }
-  if (key == "compute.gather" && config.compute.gather == "bf16" && solver.kind == "sgd") {
-    return R"(on training with solver.kind = "sgd"; it applies to solver.kind = "als")";
+  const SolverInfo& chosen = config::solver_of(config);
+  for (const SettingSupport& row : kSupportTable) {
+    const Support support = row.of(chosen.kind);
+    const bool needs_gpu = support == Support::kOnGpu && !is_on_gpu;
+    if (row.key != key || !(support == Support::kIgnored || needs_gpu) || !config::is_in_use(row, config)) continue;
+    return fmt::format(R"(with {} = "{}"{}; it applies to {})", chosen.key, chosen.name, needs_gpu ? " on a CPU" : "",
+                       config::solvers_that_support(row));
   }
   if (key == "solver.cg_steps" && solver.inner == "cholesky") return R"(with solver.inner = "cholesky")";
   const bool is_of_cg =
@@ -55,6 +55,7 @@ void TrainingSetup::continue_from(const std::string& json) {
 }
 
 void TrainingSetup::settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop) {
+  is_on_gpu = engine.backend().name() == "cuda";
   if (config.model.loss == "auto") config = with_loss(config, choose_loss(config, train, engine, log, stop));
 }
 
@@ -74,7 +75,7 @@ void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const
                          effect_of_defaults));
   }
   warn_of_unused_settings(
-      config, [this](const std::string& key) { return why_unused_by_solver(key, config); }, log);
+      config, [this](const std::string& key) { return why_unused_by_solver(key, config, is_on_gpu); }, log);
 }
 
 void require_test_set_for_conditions(const OutputConfig& output, bool is_there) {

@@ -44,6 +44,7 @@ struct TrainingSetup {
   /// What the other value of model.defaults would have changed, as describe_differences lists it.
   std::string effect_of_defaults;
   std::optional<bool> began_warm;  ///< as continue_from has found it
+  bool is_on_gpu = false;
 };
 
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.

@@ -8,13 +8,10 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/fold_in.hpp"
 
 #include "data/dataset/extended_ids.hpp"
-#include "recommend/factor_source.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/more_rows.hpp"
-#include "train/softmax/fold_in.hpp"
 
 namespace concerto {
 namespace {
@@ -163,24 +160,9 @@ bool is_warm(const Model& model, Side side, RowIndex row) {
   return row < ids.size() && ids.is_used(row) && !std::ranges::binary_search(model.features_of(side).cold_rows, row);
 }
 
-RowIndex trained_item_rows(const Model& model, RowIndex all_rows) {
+FixedItems fixed_items(const Model& model) {
   const SideFeatures& features = model.features_of(Side::kItems);
-  return features.map ? features.trained_rows : all_rows;
-}
-
-FactorTable fold_in_users(Backend& backend, const Model& model, const CompressedRows& histories) {
-  const SideFeatures& features = model.features_of(Side::kItems);
-  const FactorTable& items = model.items;
-  if (!features.map || !model.objective.is_implicit() || histories.rows == 0)
-    return fold_in_users(backend, items, histories, model.objective);
-  if (model.objective.is_softmax()) {
-    const auto read = [&items](std::span<const RowIndex> rows) { return gather_factors(items, rows); };
-    return SoftmaxFoldIn(backend, features.trained_rows, read, model.objective, features.cold_rows)
-        .users(backend, histories);
-  }
-  FactorTable warm = items;
-  for (const RowIndex row : features.cold_rows) std::ranges::fill(warm.row(row), 0.0F);
-  return fold_in_users(backend, items, histories, model.objective, gram_of_items(backend, warm), features.trained_rows);
+  return {&model.items, features.map ? features.trained_rows : model.item_ids.size(), features.cold_rows};
 }
 
 }  // namespace concerto

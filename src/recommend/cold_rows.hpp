@@ -13,6 +13,7 @@
 #include "concerto/model/model.hpp"
 
 #include "model/feature_map.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 
@@ -35,10 +36,7 @@ void add_feature_files(Model& model, const std::filesystem::path& items, const s
 /// Whether the factors of a row were computed from interactions.
 [[nodiscard]] bool is_warm(const Model& model, Side side, RowIndex row);
 
-/// The number of items that penalties and samples count.
-[[nodiscard]] RowIndex trained_item_rows(const Model& model, RowIndex all_rows);
-
-/// fold_in_users for the items of a model, among which some may be cold.
-[[nodiscard]] FactorTable fold_in_users(Backend& backend, const Model& model, const CompressedRows& histories);
+/// Describes the items of a model for its solver. The result refers to the model.
+[[nodiscard]] FixedItems fixed_items(const Model& model);
 
 }  // namespace concerto

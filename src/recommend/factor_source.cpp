@@ -8,12 +8,6 @@
 namespace concerto {
 namespace {
 
-std::unique_ptr<Buffer> upload_table(const FactorTable& table, Backend& backend) {
-  auto buffer = backend.create_table(table.shape());
-  backend.write_rows(*buffer, {0, table.rows()}, table);
-  return buffer;
-}
-
 class BackendCandidates final : public Candidates {
  public:
   BackendCandidates(std::vector<RowIndex> items, const Catalog& catalog, Backend& backend)
@@ -44,17 +38,6 @@ class BackendCandidates final : public Candidates {
 };
 
 }  // namespace
-
-void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowIndex place) {
-  std::ranges::copy(from.row(row), to.row(place).begin());
-  if (to.shape().biases) to.biases()[place] = from.bias(row);
-}
-
-FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows) {
-  FactorTable table({static_cast<RowIndex>(rows.size()), from.rank(), from.shape().biases});
-  for (RowIndex place = 0; place < table.rows(); ++place) copy_factors(from, rows[place], table, place);
-  return table;
-}
 
 Candidates::Candidates(std::vector<RowIndex> rows, const Catalog& catalog) : rows_(std::move(rows)) {
   const std::span<const RowIndex> order = catalog.ids(Side::kItems).rank_order();

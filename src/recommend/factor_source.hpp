@@ -11,13 +11,9 @@
 #include "concerto/compute/backend.hpp"
 
 #include "recommend/catalog.hpp"
+#include "train/solvers/row_copies.hpp"
 
 namespace concerto {
-
-/// Copies a row's factors, and its bias if `to` has biases.
-void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowIndex place);
-/// Copies rows into a table of their own.
-[[nodiscard]] FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows);
 
 /// Some of a model's items, ready to be ranked.
 class Candidates {

@@ -15,6 +15,7 @@
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
 
 namespace concerto {
 namespace {
@@ -64,7 +65,10 @@ double half_life_of(const Model& model) {
 }
 
 FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend) {
-  users.factors = fold_in_users(backend, model, users.seen.view());
+  users.factors = FactorTable({0, model.items.rank(), model.objective.biases});
+  if (users.seen.rows == 0) return users;
+  const FoldIn solve = make_row_solver(options_of(model))->fold_in(backend, fixed_items(model));
+  users.factors = solve(backend, users.seen.view(), nullptr);
   return users;
 }
 

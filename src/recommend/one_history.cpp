@@ -8,29 +8,22 @@
 #include <utility>
 
 #include "concerto/base/error.hpp"
-#include "concerto/train/fold_in.hpp"
 
 #include "recommend/cold_rows.hpp"
 #include "setup/data/value_checks.hpp"
+#include "setup/model/fitted_settings.hpp"
 
 namespace concerto {
-namespace {
 
-/// The softmax loss has no penalty, so the features count like one more interaction.
-void blend_directions(std::span<const float> prior, std::size_t interactions, std::span<float> user) {
-  const std::span<float> direction = user.first(user.size() - 1);
-  for (std::size_t c = 0; c < direction.size(); ++c) direction[c] += prior[c] / static_cast<float>(interactions);
-  const float length = std::sqrt(std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0F));
-  for (float& value : direction) value /= std::max(length, 1e-20F);
-}
-
-}  // namespace
-
-SoftmaxFoldIn softmax_fold_in(const FactorSource& source, Backend& backend) {
-  const Model& model = source.catalog().model();
-  return {backend, trained_item_rows(model, model.item_ids.size()),
-          [&source](std::span<const RowIndex> items) { return source.factors(Side::kItems, items); }, model.objective,
-          model.features_of(Side::kItems).cold_rows};
+FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
+                       const std::function<std::vector<double>(std::span<const RowIndex>)>& gram) {
+  TrainOptions options = options_of(source.catalog().model());
+  options.rank = source.catalog().shape(0).rank;
+  FixedItems items = fixed_items(source.catalog().model());
+  items.table = nullptr;
+  items.read = [&source](std::span<const RowIndex> rows) { return source.factors(Side::kItems, rows); };
+  items.gram = std::bind_front(gram, items.cold_rows);
+  return make_row_solver(options)->fold_in(backend, items);
 }
 
 FactorTable prior_of_user(const Catalog& catalog, FeatureTable table) {
@@ -45,9 +38,8 @@ FactorTable prior_of_user(const Catalog& catalog, FeatureTable table) {
   return prior;
 }
 
-FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry> history, const FoldInBasis& basis,
+FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> history, const FoldIn& solve,
                        Backend& backend, const FactorTable* prior) {
-  const Catalog& catalog = source.catalog();
   const DatasetOptions& rules = catalog.entry_rules();
   FoldedUser user{FactorTable(catalog.shape(1)), {}, 0};
   std::vector<std::pair<RowIndex, float>> entries;
@@ -59,11 +51,10 @@ FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry>
   }
   std::ranges::sort(user.items);
   std::ranges::stable_sort(entries, {}, &std::pair<RowIndex, float>::first);
-  std::vector<RowIndex> items;
-  CompressedMatrix row;  // Its columns are places in `items`.
+  CompressedMatrix row;
+  std::vector<RowIndex>& items = row.columns;
   for (const auto& [item, value] : entries) {
     if (items.empty() || items.back() != item || rules.duplicates == Duplicates::kKeep) {
-      row.columns.push_back(static_cast<RowIndex>(items.size()));
       row.values.push_back(value);
       items.push_back(item);
     } else if (rules.duplicates == Duplicates::kError) {
@@ -81,25 +72,16 @@ FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry>
   if (items.empty()) return user;
   if (!rules.use_values) row.values.clear();
   row.rows = 1;
-  row.column_count = static_cast<RowIndex>(items.size());
+  row.column_count = catalog.ids(Side::kItems).size();
   row.offsets = {0, items.size()};
   require_weights(row.view(), objective, "history");
-  if (basis.softmax) {
-    row.columns = std::move(items);
-    row.column_count = catalog.ids(Side::kItems).size();
-    user.factors = basis.softmax->users(backend, row.view());
-    if (prior != nullptr) blend_directions(prior->row(0), row.columns.size(), user.factors.row(0));
-    return user;
-  }
   FactorTable target = prior != nullptr ? *prior : FactorTable();
   if (prior != nullptr) {  // as in training
     const float strength = catalog.model().features_of(Side::kUsers).map->strength;
     for (float& value : target.row(0)) value *= strength;
     for (float& bias : target.biases()) bias *= strength;
   }
-  user.factors = fold_in_users(backend, source.factors(Side::kItems, items), row.view(), objective, basis.gram,
-                               trained_item_rows(catalog.model(), catalog.ids(Side::kItems).size()),
-                               prior != nullptr ? &target : nullptr);
+  user.factors = solve(backend, row.view(), prior != nullptr ? &target : nullptr);
   return user;
 }
 

@@ -9,7 +9,7 @@
 
 #include "data/features/feature_table.hpp"
 #include "recommend/factor_source.hpp"
-#include "train/softmax/fold_in.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 
@@ -24,15 +24,10 @@ struct FoldedUser {
   std::size_t unknown_items = 0;
 };
 
-/// What folding in needs to know about all items: their Gram matrix for the squared loss of implicit feedback, or the
-/// negatives of the softmax loss.
-struct FoldInBasis {
-  std::vector<double> gram;
-  std::optional<SoftmaxFoldIn> softmax;
-};
-
-/// The source outlives the result.
-[[nodiscard]] SoftmaxFoldIn softmax_fold_in(const FactorSource& source, Backend& backend);
+/// Prepares fold-in against items that are read on demand. `source` must outlive the result. `gram` is called if the
+/// loss needs the Gram matrix of all items but the cold ones that it is given.
+[[nodiscard]] FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
+                                     const std::function<std::vector<double>(std::span<const RowIndex>)>& gram);
 
 /// What the map of a model with user features gives for the only row of `table`, before calibration. Throws
 /// Error{kBadInput} if the model has no user features, or if the table does not match them.
@@ -40,7 +35,7 @@ struct FoldInBasis {
 
 /// The history counts as the same lines of a file would. `prior` is null or comes from prior_of_user. Throws
 /// Error{kBadInput} for a history that the model's settings do not allow.
-[[nodiscard]] FoldedUser fold_in_one(const FactorSource& source, std::span<const HistoryEntry> history,
-                                     const FoldInBasis& basis, Backend& backend, const FactorTable* prior = nullptr);
+[[nodiscard]] FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> history, const FoldIn& solve,
+                                     Backend& backend, const FactorTable* prior = nullptr);
 
 }  // namespace concerto

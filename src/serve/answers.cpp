@@ -125,10 +125,10 @@ class Answerer {
       throw Refusal(422, "invalid",
                     R"(this model requires ratings; POST a history whose elements are {"item": ID, "value": NUMBER})");
     }
-    const FoldInBasis& basis = view_.fold_in_basis(backend);
+    const FoldIn& solve = view_.fold_in(backend);
     try {
       const FactorTable prior = ask.features ? prior_of_user(catalog_, *ask.features) : FactorTable();
-      folded_[place] = fold_in_one(view_, history, basis, backend, ask.features ? &prior : nullptr);
+      folded_[place] = fold_in_one(catalog_, history, solve, backend, ask.features ? &prior : nullptr);
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kBadInput) throw;
       throw Refusal(422, "invalid", error.what());

@@ -8,6 +8,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
 
+#include "model/losses.hpp"
 #include "setup/memory.hpp"
 #include "setup/self_check.hpp"
 
@@ -123,7 +124,7 @@ Backend& Engine::fold_in_backend(const TableShape& items, const Objective& objec
   MemoryShape shape{.items = items.rows, .rank = items.rank, .biases = items.biases};
   shape.is_implicit = objective.is_implicit();
   shape.solver = items.rank <= kMaxCholeskyRank ? MemoryShape::Solver::kCholesky : MemoryShape::Solver::kCg;
-  if (objective.is_softmax()) {  // A GPU would draw slightly different negatives, and so give other lists.
+  if (loss_of(objective).is_sampled) {  // A GPU would draw slightly different negatives, and so give other lists.
     return *(fold_in_backend_ = make_cpu_backend(pool_));
   }
   const std::string objection = objection_to_gpu([&] {

@@ -60,6 +60,11 @@ std::optional<double> json_number(const std::string& text, const std::string& po
   return value.is_number() ? std::optional(value.get<double>()) : std::nullopt;
 }
 
+std::optional<bool> json_flag(const std::string& text, const std::string& pointer) {
+  const Json json = json_at(text, pointer);
+  return json.is_boolean() ? std::optional(json.get<bool>()) : std::nullopt;
+}
+
 std::optional<std::string> json_text(const std::string& text, const std::string& pointer) {
   const Json value = json_at(text, pointer);
   return value.is_string() ? std::optional(value.get<std::string>()) : std::nullopt;

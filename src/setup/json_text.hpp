@@ -18,6 +18,8 @@ namespace concerto {
 [[nodiscard]] std::optional<double> json_number(const std::string& text, const std::string& pointer);
 /// The text at a JSON pointer, likewise.
 [[nodiscard]] std::optional<std::string> json_text(const std::string& text, const std::string& pointer);
+[[nodiscard]] std::optional<bool> json_flag(const std::string& text, const std::string& pointer);
+
 /// The leaves of a JSON object as ("table.key", "value"); Error{kCorrupt} naming `where` if it is none.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> json_leaves(const std::string& text,
                                                                            const std::string& where);

@@ -6,6 +6,9 @@
 
 #include "concerto/config/condition.hpp"
 
+#include "train/solvers/row_solver.hpp"
+#include "train/solvers/support.hpp"
+
 namespace concerto {
 namespace {
 
@@ -33,11 +36,6 @@ Objective make_objective(const ModelConfig& model) {
   return objective;
 }
 
-SolverKind solver_kind(const std::string& name) {
-  if (name == "subspace") return SolverKind::kSubspace;
-  return name == "sgd" ? SolverKind::kSgd : SolverKind::kAls;
-}
-
 }  // namespace
 
 std::vector<Metric> parse_metrics(const std::vector<std::string>& names, bool is_implicit) {
@@ -57,7 +55,7 @@ TrainOptions train_options(const Config& given) {
   options.seed = config.model.seed;
   options.init_stddev = config.model.init_stddev;
   options.nonnegative = config.model.nonnegative;
-  options.solver = options.objective.is_softmax() ? SolverKind::kSoftmax : solver_kind(config.solver.kind);
+  options.solver = solver_named(config.model.loss, config.solver.kind).kind;
   options.negatives = config.solver.negatives;
   options.is_warm = !config.model.warm_start.empty();
   options.inner = config.solver.inner == "cholesky" ? InnerSolver::kCholesky : InnerSolver::kCg;
@@ -101,20 +99,7 @@ MemoryShape memory_shape(const TrainOptions& options) {
   shape.negatives = options.negatives;
   shape.slice = options.slice;
   shape.sums_systems = options.objective.nonnegative;  // A GPU solves such rows from their summed systems.
-  switch (options.solver) {
-    case SolverKind::kSubspace:
-      shape.solver = MemoryShape::Solver::kSubspace;
-      break;
-    case SolverKind::kSgd:
-      shape.solver = MemoryShape::Solver::kSgd;
-      break;
-    case SolverKind::kSoftmax:
-      shape.solver = MemoryShape::Solver::kSoftmax;
-      break;
-    case SolverKind::kAls:
-      shape.solver =
-          options.inner == InnerSolver::kCholesky ? MemoryShape::Solver::kCholesky : MemoryShape::Solver::kCg;
-  }
+  shape.solver = make_row_solver(options)->kernel();
   return shape;
 }
 

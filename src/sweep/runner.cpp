@@ -23,6 +23,7 @@
 #include "sweep/judge.hpp"
 #include "sweep/page.hpp"
 #include "sweep/slow_network.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto::bench {
 namespace {
@@ -263,7 +264,7 @@ class Runner::Impl {
     record.data = data_name(baseline);
     record.metric = metric.name;
     record.smaller_is_better = !metric.higher_is_better();
-    record.solver = baseline.model.loss == "softmax" ? baseline.model.loss : baseline.solver.kind;
+    record.solver = solver_named(baseline.model.loss, baseline.solver.kind).name;
     record.epochs = baseline.solver.epochs;
     record.pace = baseline.emulation.pace;
     record.straggler_phases = baseline.emulation.phases;

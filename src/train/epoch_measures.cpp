@@ -11,8 +11,8 @@
 #include "concerto/train/salvage.hpp"
 
 #include "data/streaming/read_ahead.hpp"
+#include "train/features/row_priors.hpp"
 #include "train/metrics/item_penalty.hpp"
-#include "train/row_priors.hpp"
 #include "train/stopwatch.hpp"
 
 namespace concerto {
@@ -206,12 +206,15 @@ void EpochMeasures::measure_loss() {
 
 void EpochMeasures::add_priors_to_loss() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    RowPriors* const priors = RowPriors::of(run_, side);
+    RowPriors* const priors = run_.priors(side);
     if (priors == nullptr) continue;
     const std::size_t penalties = side == Side::kUsers ? layout_.user_penalties() : layout_.item_penalties();
-    for (const RowRange rows : summed_rows(run_.table(side))) {
+    const TrainedTable& mine = run_.table(side);
+    for (const RowRange rows : summed_rows(mine)) {
+      const double change = priors->penalty_change(mine.store.factors(), rows, priors->of(mine.own, mine.numbers),
+                                                   mine.numbers.local(rows).begin);
       const std::size_t at = penalties + rows.begin / rows_of_sum(run_.plan.of(side)) * sizeof(double);
-      put_double(sums_, at, doubles_at(sums_, at, 1).front() + priors->penalty_change(rows));
+      put_double(sums_, at, doubles_at(sums_, at, 1).front() + change);
     }
   }
 }

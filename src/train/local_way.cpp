@@ -10,6 +10,7 @@
 #include "concerto/data/partition.hpp"
 
 #include "data/streaming/read_ahead.hpp"
+#include "train/solvers/sgd_step.hpp"
 
 namespace concerto {
 namespace {
@@ -19,7 +20,7 @@ std::uint32_t steps_over(const TrainingRun& run, const CompressedRows& entries) 
   // At the backend's guarded rate, which ALS exceeds about fivefold. Its long rows share more memory in longer steps.
   const double shortest_seconds = run.options.solver == SolverKind::kAls ? 1.25 : 0.25;
   if (run.options.steps_per_half_sweep > 0) return run.options.steps_per_half_sweep;
-  const WorkModel model = work_of(run.options);
+  const WorkModel model = run.solver()->work();
   const double work = model.per_entry * static_cast<double>(entries.entries()) + model.per_row * entries.rows;
   const double most = std::max(1.0, work / (shortest_seconds * run.backend.work_per_second()));
   return static_cast<std::uint32_t>(std::min<double>(most, run.backend.steps_per_half_sweep()));
@@ -34,7 +35,7 @@ class LocalSweeps final : public LocalWay {
       mine.ratings = run.backend.load_ratings(mine.entries);
       const std::size_t batches = run.data.is_streamed() ? streamed_batches(mine.entries) : 1;
       steps_[index(side)] =
-          cut_blocks(mine.entries, std::max<std::size_t>(batches, steps_over(run, mine.entries)), work_of(run.options));
+          cut_blocks(mine.entries, std::max<std::size_t>(batches, steps_over(run, mine.entries)), run.solver()->work());
     }
   }
 
@@ -43,25 +44,25 @@ class LocalSweeps final : public LocalWay {
   }
 
   void begin_sweep(Side side) override {
-    gram_.reset();
-    gram_ = prepare_sweep(run_, side);
+    sweep_.reset();
+    sweep_ = run_.begin_sweep(side);
   }
 
   void run_step(const StepId& step) override {
     if (run_.data.is_streamed()) read_ahead(step);
-    solve_rows(run_, step.side, {&steps_[index(step.side)][step.round], 1}, gram_.get(), run_.momentum);
+    run_.solve(*sweep_, step.side, {&steps_[index(step.side)][step.round], 1}, run_.momentum);
   }
 
   void end_epoch() override {
-    gram_.reset();
+    sweep_.reset();
     LocalWay::end_epoch();
   }
 
   void settle() override {
     begin_sweep(Side::kUsers);
-    solve_rows(run_, Side::kUsers, std::vector{run_.users.all_rows()}, gram_.get(), 0.0);
+    run_.solve(*sweep_, Side::kUsers, std::vector{run_.users.all_rows()}, 0.0);
     if (run_.device != nullptr) run_.wait_for_device();
-    gram_.reset();
+    sweep_.reset();
     run_.users.read_solved(run_.users.all_rows());
   }
 
@@ -77,7 +78,7 @@ class LocalSweeps final : public LocalWay {
 
   ReadAhead disk_;
   std::array<std::vector<RowRange>, 2> steps_;  ///< by Side
-  std::unique_ptr<Buffer> gram_;                ///< from prepare_sweep(), during a sweep
+  std::unique_ptr<Sweep> sweep_;
 };
 
 /// sgd: an epoch is one step, a pass over all entries in the order that the backend's grid gives.

@@ -7,7 +7,9 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "train/features/row_priors.hpp"
 #include "train/row_store.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 
@@ -15,8 +17,9 @@ namespace concerto {
 class LostRows {
  public:
   /// Solves rows of `side` against `fixed`, whose rows are the same in both places. The objective in `options` has the
-  /// mean. All that is referred to outlives this.
-  LostRows(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed);
+  /// mean. `priors` may be null. All that is referred to outlives this.
+  LostRows(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed,
+           RowPriors* priors);
 
   /// Writes ascending `rows` into a table that holds them, and whose row 0 is row `first` of the matrix. Returns how
   /// many of them have entries. Error{kCorrupt} if those are damaged.
@@ -28,14 +31,15 @@ class LostRows {
 
  private:
   RowIndex solve_batch(RowRange batch, std::span<const RowRange> rows, FactorTable& into, RowIndex first) const;
-  void descend_to_nonnegative(const CompressedRows& entries, RowIndex user, FactorTable& users) const;
 
   Backend* backend_;
   const Dataset* data_;
-  TrainOptions options_;
+  std::unique_ptr<RowSolver> solver_;
+  bool is_nonnegative_;
   Side side_;
   const RowStore* fixed_;
-  std::unique_ptr<Buffer> gram_;
+  RowPriors* priors_;
+  std::unique_ptr<Sweep> sweep_;
 };
 
 /// Reads the users of a model of which `held` has some, and solves the others against `items` when they are asked for.

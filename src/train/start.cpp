@@ -15,7 +15,8 @@
 #include "concerto/model/first_values.hpp"
 #include "concerto/train/salvage.hpp"
 
-#include "train/softmax/sweep.hpp"
+#include "train/solvers/row_solver.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 
@@ -25,7 +26,7 @@ void check_options(const TrainOptions& options) {
   };
   if (options.rank == 0) throw Error(ErrorCode::kBadInput, "must be at least 1", "model.rank");
   if (options.epochs == 0) throw Error(ErrorCode::kBadInput, "must be at least 1", "solver.epochs");
-  if (options.solver == SolverKind::kSgd && options.objective.is_implicit()) {
+  if (options.objective.is_implicit() && !supports(options.solver, "model.objective", "implicit")) {
     refuse("sgd supports only explicit ratings; use als or subspace for implicit feedback", "solver.kind");
   }
   if (options.solver == SolverKind::kAls && options.inner == InnerSolver::kCholesky &&
@@ -35,11 +36,12 @@ void check_options(const TrainOptions& options) {
                        kMaxCholeskyRank, options.rank),
            "solver.inner");
   }
-  if ((options.solver == SolverKind::kSoftmax) != options.objective.is_softmax()) {
-    refuse("the softmax loss and its solver must be selected together", "model.loss");
+  const LossInfo& loss = loss_of(options.objective);
+  if (kSolverTable.at(static_cast<std::size_t>(options.solver)).loss != loss.name) {
+    refuse("a loss and its solver must be selected together", "model.loss");
   }
-  if (options.objective.is_softmax() && options.rank < 3)
-    refuse("the softmax loss needs at least 3 factors", "model.rank");
+  if (options.rank < loss.min_factors)
+    refuse(fmt::format("the {} loss needs at least {} factors", loss.name, loss.min_factors), "model.rank");
   if (options.stop_after > 0 && !options.stop_metric && options.metrics.empty()) {
     throw Error(ErrorCode::kBadInput, "early stopping needs a metric", "solver.stop_metric");
   }
@@ -86,21 +88,6 @@ ThreadPool threads_to_draw(const TrainOptions& options, const TableShape& shape)
       static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, most)));
 }
 
-void constrain_row(const TrainOptions& options, Side side, bool is_empty, bool is_warm, FactorTable& table,
-                   RowIndex r) {
-  const auto row = table.row(r);
-  if (is_empty && !options.keeps_empty_rows) {
-    std::fill(row.begin(), row.end(), 0.0F);
-    if (table.shape().biases) table.biases()[r] = 0.0F;
-  } else if (options.objective.is_softmax()) {
-    constrain_softmax_row(side, is_warm, row);
-  } else if (options.nonnegative) {
-    // A drawn value keeps its size; a learned one is projected, as SGD does it.
-    std::ranges::transform(row, row.begin(),
-                           [&](float value) { return is_warm ? std::max(value, 0.0F) : std::fabs(value); });
-  }
-}
-
 /// An exponent of ones and one more is a carry into the sign: two operations a value, that compilers make vectors of.
 bool all_finite(std::span<const float> values) {
   constexpr std::uint32_t kExponent = 0x7f800000U;
@@ -127,12 +114,18 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
     initialize(table, side, options.seed, options.init_stddev, pool);
     if (is_read) warm.read_users(table);
   }
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
   for (const RowRange rows : table.held()) {
     pool.parallel_for(rows.size(), 8192, [&](std::size_t begin, std::size_t end, unsigned) {
       const RowRange part{static_cast<RowIndex>(rows.begin + begin), static_cast<RowIndex>(rows.begin + end)};
       if (given != nullptr) table.copy_rows(*given, part, part.begin);
       for (RowIndex r = part.begin; r < part.end; ++r) {
-        constrain_row(options, side, lengths.count(r) == 0, given != nullptr || is_read, table, r);
+        if (lengths.count(r) > 0 || options.keeps_empty_rows) {
+          solver->constrain(side, given != nullptr || is_read, table.row(r));
+        } else {
+          std::ranges::fill(table.row(r), 0.0F);
+          if (shape.biases) table.biases()[r] = 0.0F;
+        }
       }
     });
   }
@@ -151,13 +144,14 @@ void require_meaning(const Objective& objective, const ValueRange& values) {
       ErrorCode::kBadInput,
       fmt::format("an interaction has the negative weight {:g}, so training cannot converge; set "
                   "data.min_value = 0 to drop such interactions, or set model.alpha{} to treat them as dislikes",
-                  values.low, objective.is_softmax() ? " with the squared loss" : ""),
+                  values.low, loss_of(objective).takes_dislikes ? "" : " with the squared loss"),
       "model.values");
 }
 
 double highest_loss(const Objective& objective, const ValueRange& values, EntryIndex entries) {
   constexpr double kTimesThatOfZeros = 100.0;
-  if (objective.is_softmax()) return std::numeric_limits<double>::infinity();  // Its scores are bounded.
+  const bool are_scores_bounded = loss_of(objective).reserved_factors > 0;
+  if (are_scores_bounded) return std::numeric_limits<double>::infinity();
   const double worst = std::max(
       {1.0, objective.entry_loss(values.low, objective.mean), objective.entry_loss(values.high, objective.mean)});
   return kTimesThatOfZeros * worst * static_cast<double>(entries);
@@ -165,9 +159,8 @@ double highest_loss(const Objective& objective, const ValueRange& values, EntryI
 
 Error diverged_error(const TrainOptions& options, const ValueRange& values, std::uint32_t epoch) {
   constexpr float kLargeValue = 1e6F;  // ratings and counts are below; ids and times are not
-  std::string remedy = "raise model.regularization";
+  std::string remedy = fmt::format("raise {}", loss_of(options.objective).stabilizing_key);
   if (options.solver == SolverKind::kSgd) remedy = "lower solver.learning_rate or raise model.regularization";
-  if (options.solver == SolverKind::kSoftmax) remedy = "raise model.temperature";
   if (options.momentum > 0.0) remedy = "lower solver.momentum or raise model.regularization";
   if (const float largest = std::max(values.high, -values.low); largest > kLargeValue) {
     remedy = fmt::format(

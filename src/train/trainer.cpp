@@ -15,8 +15,8 @@ namespace {
 
 ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options) {
   ShardPlan plan;
-  plan.users = cut_table(data.lengths(Side::kUsers), work_of(options));
-  plan.items = cut_table(data.lengths(Side::kItems), work_of(options));
+  plan.users = cut_table(data.lengths(Side::kUsers), make_row_solver(options)->work());
+  plan.items = cut_table(data.lengths(Side::kItems), make_row_solver(options)->work());
   deal_rounds(plan.users, plan.ranks, plan.rounds);
   deal_rounds(plan.items, plan.ranks, plan.rounds);
   return plan;

@@ -13,11 +13,21 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "train/softmax/collapse.hpp"
-#include "train/softmax/schedule.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
+
+/// The momentum that `accelerate` gives an epoch, from 1; none in the first and the last. It needs no guard: the loss
+/// is a parabola on the line from a row to its solution, exact or by cg, so a step past it by less than the way there
+/// still lowers it.
+double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch) {
+  // The first epoch leaves drawn values behind: its step has no direction worth following.
+  if (!options.accelerate || !supports(options.solver, "solver.accelerate") || epoch == 1) return 0.0;
+  // The error that is left after more epochs falls more slowly, and takes more. Toward the end, overshoots must die
+  // out.
+  return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options.epochs - epoch)});
+}
 
 using Clock = std::chrono::steady_clock;
 
@@ -139,7 +149,7 @@ void Training::measure(std::uint32_t epoch, bool stop, bool adjourn) {
   end_steps();
   have_steps_ended_ = false;
   measure_begin_ = Clock::now();
-  run_.objective = objective_of_epoch(run_.options, run_.objective, epoch);
+  run_.objective = run_.solver()->objective_of_epoch(epoch);
   record_ = {};
   record_.epoch = epoch;
   record_.seconds = seconds_between(epoch_begin_, measure_begin_);
@@ -352,8 +362,7 @@ void Training::measure_result() {
 }
 
 void Training::require_no_collapse() const {
-  if (!run_.objective.is_softmax()) return;
-  const Collapse collapse = collapse_of(run_.items.store.factors(), run_.objective);
+  const Collapse collapse = run_.solver()->collapse_of(run_.items.store.factors());
   if (collapse.degree != Collapse::Degree::kComplete) return;
   throw Error(ErrorCode::kBadInput, fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice),
               fmt::format("epoch {}", kept_.epoch));

@@ -5,6 +5,9 @@
 #include <future>
 #include <utility>
 
+#include "train/features/row_priors.hpp"
+#include "train/solvers/support.hpp"
+
 namespace concerto {
 
 TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
@@ -19,7 +22,7 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
       test{test_part.facts(), nullptr, {}},
       validation{validation_part.facts(), nullptr, {}} {
   check_options(options);
-  if (options.solver != SolverKind::kAls) options.momentum = 0.0;
+  if (!supports(options.solver, "solver.momentum")) options.momentum = 0.0;
   if (test_part.is_there()) require_measurable(test.whole, options.metrics, "data.test");
   if (validation_part.is_there()) {
     require_measurable(validation.whole, options.metrics, "data.validation");
@@ -67,6 +70,34 @@ TrainOptions TrainingRun::settled_options() const {
   TrainOptions settled = options;
   settled.objective.mean = objective.mean;
   return settled;
+}
+
+RowPriors* TrainingRun::priors(Side side) {
+  std::shared_ptr<RowPriors>& made = table(side).priors;
+  if (made) return made.get();
+  made = RowPriors::make(data, side, options, {}, [this] { advance(1); });
+  if (made && sharding.only_concludes) made->fit(table(side).store.factors());  // Another trainer ran the epochs.
+  return made.get();
+}
+
+void TrainingRun::fit_priors(Side side) {
+  RowPriors* const mine = priors(side);
+  const bool are_rows_random = epoch <= 1 && !starts_warm && !options.is_warm;
+  if (mine == nullptr || are_rows_random) return;
+  if (side == Side::kItems || !are_users_apart) return mine->fit(table(side).store.factors(), epoch);
+  mine->fit_shared(users.store.factors(), users.own, sharding.ranks, epoch);
+}
+
+std::unique_ptr<Sweep> TrainingRun::begin_sweep(Side side) {
+  fit_priors(side);
+  const Side fixed = side == Side::kUsers ? Side::kItems : Side::kUsers;
+  return solver()->begin(backend, whole_side(data, fixed, table(fixed).store.buffer()), epoch);
+}
+
+void TrainingRun::solve(Sweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
+  const TrainedTable& mine = table(side);
+  const FactorTable* const prior = mine.priors ? &mine.priors->of(mine.own, mine.numbers) : nullptr;
+  sweep.solve({&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true}, mine.local(ranges));
 }
 
 void TrainingRun::pace(double work) {

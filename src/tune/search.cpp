@@ -7,6 +7,8 @@
 
 #include <fmt/format.h>
 
+#include "train/solvers/support.hpp"
+
 namespace concerto::tune {
 namespace {
 
@@ -19,7 +21,7 @@ bool is_softmax(const Config& config) {
 }
 
 bool has_priors(const Space& space, const Config& config) {
-  return space.with_features && config.solver.kind == "als" && !is_softmax(config);
+  return space.with_features && takes_priors(solver_named(config.model.loss, config.solver.kind).kind);
 }
 
 /// Steps of a round, as logarithms of factors, and of the exponent.
@@ -138,7 +140,7 @@ class Search {
   [[nodiscard]] std::uint32_t epochs_of(const Point& point, std::uint32_t share) const {
     const SolverConfig& solver = space_.bases[point.solver].solver;
     const bool is_judged_whole = solver.kind == "sgd" || point.solver > 0;  // a solver beside SGD likewise
-    if (is_softmax(space_.bases[point.solver])) return solver.epochs << point.epoch_doublings;
+    if (loss_named(space_.bases[point.solver].model.loss).is_annealed) return solver.epochs << point.epoch_doublings;
     return is_judged_whole ? solver.epochs : std::max(1U, solver.epochs / share);
   }
 
@@ -230,7 +232,7 @@ Space space_of(const Config& config, const DataShape& shape) {
     return std::ranges::find(config.unnamed, key) != config.unnamed.end();
   };
   space.with_rank = is_open("model.rank");
-  space.with_epochs = is_softmax(config) && is_open("solver.epochs");
+  space.with_epochs = loss_named(config.model.loss).is_annealed && is_open("solver.epochs");
   space.with_features = !config.data.item_features.empty() || !config.data.user_features.empty();
   space.bases.push_back(fit_to_data(config, shape));
   const bool may_be_als = is_open("solver.kind") && is_explicit(config) && !config.model.nonnegative;

@@ -217,6 +217,7 @@ struct BuildCounts {
   /// A sentence for the capped values and one for the capped times. Each names the most extreme one, with its user and
   /// item.
   std::vector<std::string> outliers{};
+  std::optional<double> reference_time{};  ///< With a half-life, the time in seconds from which ages were measured.
 };
 
 struct BuiltDataset {
@@ -240,8 +241,8 @@ struct BuiltDataset {
 /// Does a pair of user and item occur more than once?
 [[nodiscard]] bool has_repeats(const RawRatings& raw, ThreadPool& pool);
 
-/// The training part of a prepared directory that has times, as a file would say it: users one after another, each with
-/// its entries as they were read, so that `build_dataset` can split it by time. The errors of `Dataset::map`.
+/// The training part of a prepared directory as a file would have it: users one after another, and if there are times,
+/// each with its entries in the order in which they were read. The errors of `Dataset::map`.
 [[nodiscard]] RawRatings read_prepared(const std::filesystem::path& directory, ThreadPool& pool);
 
 /// Maps another file's entries (a test or validation file) into the rows of the training data, merging duplicates and

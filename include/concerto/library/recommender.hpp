@@ -130,7 +130,7 @@ class Recommender {
   ///
   /// @throws Error{kBadInput} if `added` is empty or invalid, or if neither the model nor `options` has the earlier
   ///         interactions
-  /// @throws Error{kUnsupported} for a non-negative model that SGD trained
+  /// @throws Error{kUnsupported} for a non-negative model with more than 1,024 factors
   [[nodiscard]] Recommender updated(const Ratings& added, const UpdateOptions& options = {}) const;
 
   /// Returns a copy with more users or items, whose factors are computed from their features. No other score changes.

@@ -37,6 +37,8 @@ struct UserItems {
   /// A row for each row of the model's users, followed by one for each of `other_users`. No rows if there are no items.
   CompressedMatrix items;
   IdMap other_users;
+  IdMap other_items{};             ///< Items that had no row in the model, but may get one later.
+  CompressedMatrix other_pairs{};  ///< Has the same rows as `items`, and the columns of `other_items`.
 };
 
 /// The interactions that a model was given. Columns are the rows of the model's items.
@@ -52,12 +54,16 @@ enum class SeenPart : std::uint8_t { kNone, kPairs, kPairsAndValues };
 enum class IdType : std::uint8_t { kUnknown, kInteger, kString };
 
 struct FeatureMap;
+class Lineage;
 
 /// How the features of users or items become factors, and which rows were made in this way.
 struct SideFeatures {
   std::shared_ptr<const FeatureMap> map{};  ///< null: this side has no features
   std::vector<RowIndex> cold_rows{};        ///< ascending; their factors come from the map
   RowIndex trained_rows = 0;                ///< how many rows training had. Cold rows that were appended do not count.
+  /// The encoded features of every row, from which an update computes the priors. They are loaded only with
+  /// SeenPart::kPairsAndValues, and models before version 0.4 lack them.
+  SharedRows rows{};
 };
 
 struct Model {
@@ -83,6 +89,11 @@ struct Model {
   /// If this is set, `users` has only its shape, and the user factors come from here. See user_rows.
   RowReader read_users{};
   std::array<SideFeatures, 2> features{};  ///< by side
+  /// With model.half_life, the time in seconds at which an interaction has its full weight.
+  std::optional<double> reference_time{};
+  /// The stored models that this one was read from or written to. A model that is derived from one of them replaces it
+  /// only if it is still current; otherwise saving throws an Error with ErrorReason::kSuperseded.
+  std::shared_ptr<Lineage> lineage{};
 
   [[nodiscard]] const SideFeatures& features_of(Side side) const noexcept {
     return features[static_cast<std::size_t>(side)];

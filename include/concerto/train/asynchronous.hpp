@@ -94,6 +94,8 @@ struct InspectedTables {
   /// Entries of at least the blocks that were asked for; other rows may be empty. With sgd there are none by item.
   std::array<CompressedRows, 2> entries{};
   std::array<const Buffer*, 2> ratings{};  ///< the same in the backend
+  /// Returns what side features add to the penalty of these rows.
+  std::function<double(Side, RowRange)> penalty_of_priors{};
 };
 
 /// Which states of the table that the last step read are inspected.

@@ -14,6 +14,7 @@
 #include "app/output/list_output.hpp"
 #include "app/output/lists.hpp"
 #include "base/storage/storage.hpp"
+#include "model/losses.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/entry_files.hpp"
@@ -86,7 +87,7 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
 }
 
 const char* name_of_parts(const Model& model) {
-  return model.objective.is_softmax() ? "cosine" : "adds";
+  return loss_of(model.objective).explanations_add_up ? "adds" : "cosine";
 }
 
 void write_entries(ListOutput& out, const ExplainArguments& arguments, const Model& model,
@@ -128,11 +129,11 @@ void run_explain(const ExplainArguments& arguments, Console& console) {
   const std::size_t count = explained.entries.size();
   const auto shown = std::span(explained.entries).first(std::min<std::size_t>(count, arguments.top));
   write_entries(out, arguments, model, explained, shown);
-  if (model.objective.is_softmax()) {
+  if (const LossInfo& loss = loss_of(model.objective); !loss.explanations_add_up) {
     return console.log.info(
         fmt::format("score {:.6g}; these are the {} of the user's {} items that are most similar to the item; with the "
-                    "softmax loss, their cosines do not add up to the score",
-                    explained.score, shown.size(), count));
+                    "{} loss, their cosines do not add up to the score",
+                    explained.score, shown.size(), count, loss.name));
   }
   double of_shown = 0.0;
   for (const ExplainedScore::Entry& entry : shown) of_shown += entry.adds;

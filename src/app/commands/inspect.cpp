@@ -15,6 +15,7 @@
 #include "app/output/summary.hpp"
 #include "base/storage/storage.hpp"
 #include "model/feature_map.hpp"
+#include "model/losses.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
@@ -29,9 +30,10 @@ namespace concerto {
 namespace {
 
 std::string objective_text(const Objective& objective) {
-  if (objective.is_softmax()) {
-    return fmt::format("implicit feedback, softmax loss, temperature {}, balance {}, popularity {}",
-                       objective.temperature, objective.balance, objective.popularity);
+  if (const LossInfo& loss = loss_of(objective); !loss.parameters.empty()) {
+    std::string text = fmt::format("implicit feedback, {} loss", loss.name);
+    for (const auto& [name, member] : loss.parameters) text += fmt::format(", {} {}", name, objective.*member);
+    return text;
   }
   std::string text = "explicit ratings";
   if (objective.kind == ObjectiveKind::kImplicitUnobserved) {

@@ -8,6 +8,7 @@
 #include "app/output/progress.hpp"
 #include "app/output/summary.hpp"
 #include "base/shell_word.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -90,9 +91,10 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
   }
   out << fmt::format(
       "trained {} with {} factors: {} epoch{} in {} ({} per epoch, {} updates/s)\n",
-      config.model.loss == "softmax" ? "the softmax loss" : config.solver.kind, config.model.rank, report.epochs.size(),
-      report.epochs.size() == 1 ? "" : "s", duration_text(train_seconds(report.epochs)),
-      duration_text(seconds_per_epoch(report.epochs)),
+      solver_named(config.model.loss, {}).key == "model.loss" ? "the " + config.model.loss + " loss"
+                                                              : config.solver.kind,
+      config.model.rank, report.epochs.size(), report.epochs.size() == 1 ? "" : "s",
+      duration_text(train_seconds(report.epochs)), duration_text(seconds_per_epoch(report.epochs)),
       count_text(static_cast<double>(report.data.train_entries) / std::max(seconds_per_epoch(report.epochs), 1e-9)));
   if (report.ended == "stopped") out << fmt::format("stopped on request; epoch {} is kept\n", report.kept_epoch);
   if (report.ended == "early") out << fmt::format("stopped early; the best epoch, {}, is kept\n", report.kept_epoch);

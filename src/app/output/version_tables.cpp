@@ -11,6 +11,7 @@
 
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -56,8 +57,8 @@ VersionRow row_of_version(const VersionFacts& version, bool is_current) {
           text(version.trained_json, "/at"),
           text(version.trained_json, "/data"),
           count(version.trained_json, "/entries"),
-          text(version.config_json,
-               json_text(version.config_json, "/model/loss") == "softmax" ? "/model/loss" : "/solver/kind"),
+          std::string(
+              solver_named(text(version.config_json, "/model/loss"), text(version.config_json, "/solver/kind")).name),
           count(version.config_json, "/model/rank"),
           bytes_text(version.bytes),
           metrics.empty() ? "-" : metrics.front().first + " " + shown_metric(metrics.front().second)};

@@ -8,6 +8,8 @@
 #include "concerto/base/error.hpp"
 #include "concerto/base/little_endian.hpp"
 
+#include "model/losses.hpp"
+
 namespace concerto {
 namespace {
 
@@ -125,7 +127,7 @@ std::vector<std::byte> encode_description(const JobDescription& description) {
   for (const std::string* text : {&model.config_json, &description.snapshots, &description.data}) {
     append_counted(out, *text);
   }
-  if (objective.is_softmax()) append_numbers(out, objective.temperature, objective.balance, objective.popularity);
+  for (const LossParameter& parameter : loss_of(objective).parameters) append_numbers(out, objective.*parameter.member);
   append_counted(out, model.user_ids.serialize());
   append_counted(out, model.item_ids.serialize());
   append_counted(out, model.item_counts);
@@ -148,7 +150,7 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
   for (std::string* text : {&model.config_json, &description.snapshots, &description.data}) {
     *text = in.text(in.number<std::uint64_t>());
   }
-  if (objective.is_softmax()) in.read(objective.temperature, objective.balance, objective.popularity);
+  for (const LossParameter& parameter : loss_of(objective).parameters) in.read(objective.*parameter.member);
   model.user_ids = IdMap::deserialize(in.bytes(in.number<std::uint64_t>()), kDescriptionPlace);
   model.item_ids = IdMap::deserialize(in.bytes(in.number<std::uint64_t>()), kDescriptionPlace);
   model.item_counts = in.array<std::uint32_t>(in.number<std::uint64_t>());
@@ -156,7 +158,7 @@ JobDescription parse_description(std::span<const std::byte> bytes) {
   const bool has_flag = in.ok() && !in.rest().empty();  // Only non-negative ALS sends it.
   objective.nonnegative = has_flag && read_truth(in);
   const bool is_sound = in.ok() && in.rest().empty() && has_flag == objective.nonnegative && description.rank > 0 &&
-                        description.rank <= kHighestReadRank && objective.kind <= ObjectiveKind::kImplicitSoftmax &&
+                        description.rank <= kHighestReadRank && objective.kind <= kObjectiveNames.back().first &&
                         objective.temperature > 0.0 && objective.confidence <= Confidence::kProduct &&
                         std::isfinite(objective.mean) && model.item_counts.size() == model.item_ids.size() &&
                         covers_table(description.blocks, Side::kUsers, model.user_ids.size()) &&

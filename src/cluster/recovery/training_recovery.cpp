@@ -146,7 +146,8 @@ void Training::recompute(std::span<const EpochBlock> users) {
       holdings.load({Side::kItems, b, held}, items.factors(), items.rates());
     }
     items.upload();
-    const LostRows solver(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items);
+    const LostRows solver(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items,
+                          run_.users.priors.get());
     for (; next != ordered.end() && next->epoch == epoch; ++next) {
       const auto rows = std::span(run_.plan.users.blocks).subspan(next->block, 1);
       scratch.factors().hold(rows.front());
@@ -267,7 +268,8 @@ Salvage Training::salvage() {
   if (is_suspended_) load_kept(Side::kUsers);
   if (is_partitioned) collect_kept_users();
   run_.items.store.upload();
-  const LostRows lost(run_.backend, run_.data, run_.settled_options(), Side::kUsers, run_.items.store);
+  const LostRows lost(run_.backend, run_.data, run_.settled_options(), Side::kUsers, run_.items.store,
+                      run_.users.priors.get());
   // Under other levels blocks may have gone to other owners than the plan's.
   std::vector<RowRange> lacking;
   for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {

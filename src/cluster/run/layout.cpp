@@ -12,6 +12,8 @@
 #include "concerto/train/sharded.hpp"
 
 #include "setup/memory.hpp"
+#include "train/solvers/row_solver.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -40,7 +42,7 @@ std::string obstacle_to_partitioning(const Config& config, const TrainOptions& o
   const auto need = [&](bool is_lacking, const char* setting) {
     if (is_lacking) changes.emplace_back(setting);
   };
-  need(!options.traits().sums_over_users, R"(solver.kind = "als")");
+  need(!supports(options.solver, "replication.layout", "partitioned"), R"(solver.kind = "als")");
   need(founders > 1 && replication.level != "strong", R"(replication.level = "strong")");
   need(founders > 1 && replication.control != "fixed", R"(replication.control = "fixed")");
   need(founders > 1 && replication.placement != "ring", R"(replication.placement = "ring")");
@@ -66,7 +68,7 @@ ShardedOptions job_layout(const Config& config, const TrainOptions& options, con
   layout.only_concludes = replication.is_asynchronous() && founders > 1;
   layout.collective = choose_collective(users.rows, items.rows, options, founders, wish_of(config));
   const CollectiveBytes bytes = collective_bytes(users.rows, items.rows, options, founders);
-  const bool has_products = options.solver != SolverKind::kSoftmax && options.inner == InnerSolver::kCg;
+  const bool has_products = make_row_solver(options)->kernel() == MemoryShape::Solver::kCg;
   const bool sends_less = !options.traits().solves_rows || layout.collective == Collective::kGrams ||
                           (has_products && bytes.products_epoch < bytes.factors_epoch);
   layout.is_partitioned = replication.layout == "partitioned" ||

@@ -24,13 +24,13 @@ class AlternatingWay final : public ShardedWay {
 
   void begin_sweep(Side side) override {
     deal(side);
-    gram_.reset();  // The next one may reuse its memory.
-    gram_ = prepare_sweep(run_, side);
+    sweep_.reset();  // The next one may reuse its memory.
+    sweep_ = run_.begin_sweep(side);
     run_.advance(1);
   }
 
   void run_step(const StepId& step) override {
-    solve_round(step, gram_.get());
+    solve_round(step, *sweep_);
     if (run_.sharding.ranks == 1) return;
     const RowStore& store = run_.table(step.side).store;
     std::vector<std::vector<RowRange>> rows;
@@ -84,7 +84,7 @@ class AlternatingWay final : public ShardedWay {
 
   void settle() override {
     begin_sweep(Side::kUsers);
-    settle_users(gram_.get());
+    settle_users(*sweep_);
   }
 
   [[nodiscard]] MoveFacts facts() const override {
@@ -110,7 +110,7 @@ class AlternatingWay final : public ShardedWay {
 
   std::vector<Slot> slots_;  ///< by round
   std::vector<std::unique_ptr<ExchangeBuffer>> spare_;
-  std::unique_ptr<Buffer> gram_;
+  std::unique_ptr<Sweep> sweep_;
 };
 
 }  // namespace

@@ -7,12 +7,16 @@
 
 #include "concerto/base/error.hpp"
 
+#include "train/solvers/row_solver.hpp"
+#include "train/solvers/support.hpp"
+
 namespace concerto {
 namespace {
 
 /// Why partials cannot be had; empty where they can.
 std::string obstacle(const TrainOptions& options, const CollectiveWish& wish) {
-  if (!options.traits().sums_over_users) return "exchanging partial Gram matrices requires solver.kind = \"als\"";
+  if (!supports(options.solver, "replication.collective", "grams"))
+    return "exchanging partial Gram matrices requires solver.kind = \"als\"";
   if (options.rank > kMaxCholeskyRank)
     return fmt::format("exchanging partial Gram matrices requires a model.rank of at most {}", kMaxCholeskyRank);
   if (wish.same_for_any_number_of_ranks) {
@@ -25,8 +29,7 @@ std::string obstacle(const TrainOptions& options, const CollectiveWish& wish) {
 }  // namespace
 
 std::size_t summed_floats(const TrainOptions& options) {
-  if (options.solver == SolverKind::kSoftmax) return softmax_sum_floats(options.rank);
-  return SystemLayout{options.rank, options.objective.biases}.floats();
+  return make_row_solver(options)->summed_floats();
 }
 
 CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOptions& options, Rank ranks) {
@@ -37,7 +40,7 @@ CollectiveBytes collective_bytes(RowIndex users, RowIndex items, const TrainOpti
   bytes.factors_epoch = of_others((std::uint64_t{users} + items) * row);
   bytes.grams_epoch = of_others(items * (summed_floats(options) * sizeof(float) + row));
   if (options.objective.needs_gram()) bytes.grams_epoch += (ranks - 1) * layout.gram_floats() * sizeof(float);
-  // As gradient_solver.cpp describes: a vector each way in all passes but the last, and a few numbers.
+  // As gradient_tiles.cpp describes: a vector each way in all passes but the last, and a few numbers.
   const std::uint64_t extra = options.objective.biases ? options.rank + 2 : 0;
   bytes.products_epoch =
       of_others(items * ((2 * std::uint64_t{options.rank} + 1) * options.cg_steps + 3 + extra) * sizeof(float));
@@ -70,7 +73,7 @@ Collective choose_collective(RowIndex users, RowIndex items, const TrainOptions&
   }
   if (wish.kind != Kind::kAuto) return wish.kind == Kind::kGrams ? Collective::kGrams : Collective::kFactors;
   if (!why_not.empty()) return Collective::kFactors;
-  const bool has_products = options.solver == SolverKind::kAls && options.inner == InnerSolver::kCg;
+  const bool has_products = make_row_solver(options)->kernel() == MemoryShape::Solver::kCg;
   if (has_products && options.rank > 4 * (options.cg_steps + 1)) return Collective::kFactors;
   const CollectiveBytes bytes = collective_bytes(users, items, options, ranks);
   const bool is_less = options.epochs * bytes.grams_epoch + bytes.grams_end < options.epochs * bytes.factors_epoch;

@@ -11,6 +11,7 @@
 #include "concerto/data/dataset.hpp"
 
 #include "cluster/sync/sharded_way.hpp"
+#include "train/solvers/sgd_step.hpp"
 
 namespace concerto {
 namespace {

@@ -10,7 +10,7 @@
 
 #include "cluster/sync/sharded_way.hpp"
 #include "train/metrics/item_penalty.hpp"
-#include "train/solver_steps.hpp"
+#include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
 #include "train/stopwatch.hpp"
 #include "train/training.hpp"
@@ -46,7 +46,7 @@ ShardPlan shard_plan(const Dataset& data, const TrainOptions& options, const Sha
   }
   // The users of sgd are placed as the asynchronous node places them, whose result this plan may have to conclude.
   const auto plan = sharding.is_partitioned && options.traits().solves_rows ? plan_ranges_after : plan_shards_after;
-  return plan(users, items, work_of(options), lineups, sharding.rounds);
+  return plan(users, items, make_row_solver(options)->work(), lineups, sharding.rounds);
 }
 
 std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, const RowLengths& items, Rank ranks) {
@@ -54,7 +54,7 @@ std::uint32_t best_rounds(const TrainOptions& options, const RowLengths& users, 
   constexpr double kLeastBytes = 2e6;   // of a step's rows: some milliseconds of a link of 1 to 10 Gbit/s
   constexpr double kFewest = 4;
   constexpr double kMost = 16;
-  const WorkModel work = work_of(options);
+  const WorkModel work = make_row_solver(options)->work();
   const double rows = (static_cast<double>(users.rows) + items.rows) / 2;
   const double sweep = work.per_entry * static_cast<double>(users.entries()) + work.per_row * rows;
   const double bytes = rows * options.rank * sizeof(float);

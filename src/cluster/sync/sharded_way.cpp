@@ -53,10 +53,10 @@ const TableShards& ShardedWay::shards(Side side) const {
   return run_.is_in_place() ? in_place_[static_cast<std::size_t>(side)] : run_.plan.of(side);
 }
 
-void ShardedWay::solve_round(const StepId& step, const Buffer* gram) {
+void ShardedWay::solve_round(const StepId& step, Sweep& sweep) {
   TrainedTable& mine = run_.table(step.side);
   const double most_work = run_.backend.work_per_second();
-  const WorkModel model = work_of(run_.options);
+  const WorkModel model = run_.solver()->work();
   const std::vector<RowRange> all = calls_of_round(shards(step.side), run_.sharding.rank, step.round, most_work);
   for (std::span<const RowRange> rest = all; !rest.empty();) {
     std::size_t count = 0;
@@ -66,7 +66,7 @@ void ShardedWay::solve_round(const StepId& step, const Buffer* gram) {
       work += model.per_entry * static_cast<double>(mine.entries.offsets[rows.end] - mine.entries.offsets[rows.begin]) +
               model.per_row * rows.size();
     } while (run_.device != nullptr && count < rest.size() && work < most_work);
-    solve_rows(run_, step.side, rest.first(count), gram, run_.momentum);
+    run_.solve(sweep, step.side, rest.first(count), run_.momentum);
     for (const RowRange rows : rest.first(count)) {
       run_.note_solved(step.side, rows);
       mine.stamp(rows, step.epoch);
@@ -77,9 +77,9 @@ void ShardedWay::solve_round(const StepId& step, const Buffer* gram) {
   }
 }
 
-void ShardedWay::settle_users(const Buffer* gram) {
+void ShardedWay::settle_users(Sweep& sweep) {
   for (const RowRange rows : run_.users.own) {
-    solve_rows(run_, Side::kUsers, {&rows, 1}, gram, 0.0);
+    run_.solve(sweep, Side::kUsers, {&rows, 1}, 0.0);
     if (run_.device != nullptr) run_.device->finish();
     run_.users.read_solved(rows);
     run_.advance(rows.size());

@@ -49,10 +49,10 @@ class ShardedWay : public TrainingWay {
   /// At the beginning of such a sweep: gives the blocks their rounds, which shards() then has.
   void deal(Side side);
   [[nodiscard]] const TableShards& shards(Side side) const;
-  /// Solves the own rows of a round against the other side. `gram`: of the other side.
-  void solve_round(const StepId& step, const Buffer* gram);
+  /// Solves the own rows of a round against the other side.
+  void solve_round(const StepId& step, Sweep& sweep);
   /// Solves own users without momentum, and downloads them.
-  void settle_users(const Buffer* gram);
+  void settle_users(Sweep& sweep);
   [[nodiscard]] std::vector<TableRows> own_rows_of_round(const StepId& step) const;
 
   TrainingRun& run_;

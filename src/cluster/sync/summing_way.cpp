@@ -15,8 +15,10 @@
 #include "concerto/data/dataset.hpp"
 
 #include "cluster/sync/sharded_way.hpp"
-#include "cluster/sync/tile_solver.hpp"
+#include "train/features/row_priors.hpp"
 #include "train/metrics/item_penalty.hpp"
+#include "train/solvers/support.hpp"
+#include "train/solvers/tile_solver.hpp"
 
 namespace concerto {
 namespace {
@@ -41,7 +43,12 @@ RowRange even_part(RowRange rows, std::uint32_t part, std::uint32_t parts) {
 class SummingWay final : public ShardedWay {
  public:
   explicit SummingWay(TrainingRun& run)
-      : ShardedWay(run), passes_(passes_of(run.options, run.sharding)), gram_(run), terms_(run) {
+      : ShardedWay(run),
+        passes_(passes_of(run.options, run.sharding)),
+        inputs_{&run.backend, run.sharding.ranks, run.sharding.rank, run.plan.users.rows,
+                [&run]() -> const FactorTable& { return run.items.store.factors(); }},
+        gram_(run),
+        terms_(run) {
     ThreadPool one(1);
     own_users_by_item_ = transpose(run.users.entries, one);
     ratings_ = run.backend.load_ratings(own_users_by_item_.view());
@@ -64,20 +71,18 @@ class SummingWay final : public ShardedWay {
   void begin_sweep(Side side) override {
     if (side == Side::kUsers) {
       deal(side);
-      items_gram_.reset();  // The next one may reuse its memory.
-      items_gram_ = prepare_sweep(run_, side);
-    } else if (run_.objective.is_softmax()) {
-      const FixedSide own{&run_.users.store.buffer(), Side::kUsers,        run_.users.entries,
-                          run_.plan.items.rows,       run_.sharding.ranks, run_.sharding.rank};
-      inputs_.softmax = std::make_unique<SoftmaxSweep>(run_.backend, run_.options, own, run_.epoch);
-    } else if (RowPriors* const priors = RowPriors::of(run_, side)) {
-      priors->begin_sweep();
+      sweep_.reset();  // The next one may reuse its memory.
+      sweep_ = run_.begin_sweep(side);
+    } else {
+      run_.fit_priors(side);
+      run_.solver()->begin_tiles({&run_.users.store.buffer(), Side::kUsers, run_.users.entries, run_.plan.items.rows},
+                                 run_.epoch, inputs_);
     }
     run_.advance(1);
   }
 
   void run_step(const StepId& step) override {
-    if (step.side == Side::kUsers) return solve_round(step, items_gram_.get());
+    if (step.side == Side::kUsers) return solve_round(step, *sweep_);
     Slot& slot = slot_of(step);
     slot.is_awaited = true;
     run_.advance(1);
@@ -108,7 +113,7 @@ class SummingWay final : public ShardedWay {
     if (step.round == 0) {
       gram_.reserve(totals.size());
       totals = gram_.floats({0, totals.size()});
-      inputs_.gram = totals.first(gram_floats());
+      inputs_.problem.gram = totals.first(gram_floats());
     }
     add_in_worker_order(parts, totals);
     if (step.round == 0) take_user_sums(totals.subspan(gram_floats()));
@@ -155,7 +160,7 @@ class SummingWay final : public ShardedWay {
 
   void settle() override {
     begin_sweep(Side::kUsers);
-    settle_users(items_gram_.get());
+    settle_users(*sweep_);
   }
 
   [[nodiscard]] MoveFacts facts() const override {
@@ -163,7 +168,7 @@ class SummingWay final : public ShardedWay {
         collective_bytes(run_.plan.users.rows, run_.plan.items.rows, run_.options, run_.sharding.ranks);
     const std::uint64_t sent = passes_ > 1 ? bytes.products_epoch : bytes.grams_epoch;
     const char* const what = passes_ > 1 ? "products to the owners of items, and an all-gather of their directions"
-                             : run_.objective.is_softmax()
+                             : !supports(run_.options.solver, "solver.inner")
                                  ? "gradients to the owners of items, and an all-gather of items"
                                  : "Gram partials to the owners of items, and an all-gather of items";
     const std::string end =
@@ -202,23 +207,24 @@ class SummingWay final : public ShardedWay {
     std::vector<RowRange> slices;
     for (std::uint32_t t = 0; t < tiles_; ++t)
       add_rows(slices, slice_of(even_part(all_items, t, tiles_), run_.sharding.rank));
-    inputs_ = {&run_, ratings_.get(), counted_entries(run_.data, run_.objective, slices),
-               {},    nullptr,        std::move(inputs_.softmax)};
-    Device* const device = run_.device;
-    if (device != nullptr) inputs_.counts_on_device = device->load_counts(inputs_.counts, run_.plan.users.rows);
+    inputs_.counts = counted_entries(run_.data, run_.objective, slices);
+    if (run_.device != nullptr) counts_on_device_ = run_.device->load_counts(inputs_.counts, run_.plan.users.rows);
     slots_.clear();
-    while (slots_.size() < kRoundsInFlight) {
-      std::unique_ptr<TileSolver>& solver = slots_.emplace_back(run_).solver;
-      solver = run_.objective.is_softmax() ? make_softmax_solver(inputs_)
-               : passes_ > 1               ? make_gradient_solver(inputs_)
-                                           : make_system_solver(inputs_);
-      if (device != nullptr) solver = make_device_solver(inputs_, std::move(solver), make_tile(*device));
-    }
+    while (slots_.size() < kRoundsInFlight)
+      slots_.emplace_back(run_).solver = run_.solver()->tiles(inputs_, passes_ > 1);
   }
 
-  [[nodiscard]] std::unique_ptr<DeviceTile> make_tile(Device& device) const {
-    if (run_.objective.is_softmax()) return device.make_softmax_tile();
-    return passes_ > 1 ? device.make_gradient_tile() : device.make_system_tile();
+  void pose_problem() {
+    TileProblem& problem = inputs_.problem;
+    problem.ratings = ratings_.get();
+    problem.counts = counts_on_device_.get();
+    problem.users = &run_.users.store.buffer();
+    problem.items = &run_.items.store.buffer();
+    problem.objective = run_.objective;
+    problem.inner = run_.options.inner;
+    problem.cg_steps = run_.options.cg_steps;
+    problem.cg_tolerance = run_.options.cg_tolerance;
+    problem.momentum = run_.momentum;
   }
 
   [[nodiscard]] Slot& slot_of(const StepId& step) { return slots_[step.round % kRoundsInFlight]; }
@@ -256,13 +262,15 @@ class SummingWay final : public ShardedWay {
   }
 
   void sum_gram(const StepId& step, Slot& slot) {
+    pose_problem();
     unsolved_.clear();
     for (std::size_t b = 0; b < run_.items.clocks.size(); ++b) {
       if (run_.items.clocks[b] != step.epoch) add_rows(unsolved_, run_.plan.items.blocks[b]);
     }
     slot.tile = {};
-    RowPriors* const priors = RowPriors::of(run_, Side::kUsers);
-    const std::vector<float> for_map = priors != nullptr ? priors->own_sums() : std::vector<float>();
+    RowPriors* const priors = run_.priors(Side::kUsers);
+    const std::vector<float> for_map =
+        priors != nullptr ? priors->sums_over(run_.users.store.factors(), run_.users.own) : std::vector<float>();
     lay_out(step, slot, gram_floats() + for_map.size());
     if (priors != nullptr) copy_to_backend(for_map, slot.buffer.floats({gram_floats(), for_map.size()}));
     if (!run_.own_users_gram) return;
@@ -284,7 +292,7 @@ class SummingWay final : public ShardedWay {
   }
 
   void take_user_sums(std::span<const float> totals) {
-    RowPriors* const priors = RowPriors::of(run_, Side::kUsers);
+    RowPriors* const priors = run_.priors(Side::kUsers);
     if (priors == nullptr) return;
     if (run_.device == nullptr) return priors->take_sums({totals.begin(), totals.end()});
     std::vector<float> sums(totals.size());
@@ -295,7 +303,7 @@ class SummingWay final : public ShardedWay {
 
   /// A prior is one more term of an item's right side, and so of its first residual.
   void add_item_priors(RowRange slice, std::span<float> totals) {
-    RowPriors* const priors = RowPriors::of(run_, Side::kItems);
+    RowPriors* const priors = run_.priors(Side::kItems);
     if (priors == nullptr) return;
     const std::size_t floats = totals.size() / slice.size();
     const std::size_t right = passes_ > 1 ? 0 : SystemLayout{run_.options.rank}.right();
@@ -317,7 +325,7 @@ class SummingWay final : public ShardedWay {
     if (slot.tile.size() == 0) return;
     slot.solver->sum(slot.pass, slot.tile, slot.buffer.floats(slot.sums));
     const auto& offsets = own_users_by_item_.offsets;
-    run_.pace(work_of(run_.options).per_entry / passes_ *
+    run_.pace(run_.solver()->work().per_entry / passes_ *
               static_cast<double>(offsets[slot.tile.end] - offsets[slot.tile.begin]));
   }
 
@@ -354,10 +362,11 @@ class SummingWay final : public ShardedWay {
   std::unique_ptr<Buffer> ratings_;
   TileInputs inputs_;
   std::vector<Slot> slots_;
-  ExchangeBuffer gram_;                 ///< of all users; it is never sent
-  ExchangeBuffer terms_;                ///< the priors of a slice, on a GPU
-  std::vector<RowRange> unsolved_;      ///< the items of this sweep
-  std::unique_ptr<Buffer> items_gram_;  ///< from prepare_sweep()
+  ExchangeBuffer gram_;             ///< of all users; it is never sent
+  ExchangeBuffer terms_;            ///< the priors of a slice, on a GPU
+  std::vector<RowRange> unsolved_;  ///< the items of this sweep
+  std::unique_ptr<Sweep> sweep_;    ///< of the users
+  std::unique_ptr<Buffer> counts_on_device_;
 };
 
 }  // namespace

@@ -13,28 +13,19 @@
 #include "concerto/data/dataset.hpp"
 
 #include "recommend/cold_rows.hpp"
-#include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/model/more_rows.hpp"
-#include "train/softmax/schedule.hpp"
-#include "train/softmax/sweep.hpp"
+#include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
-#include "train/sums/packed_gram.hpp"
-#include "train/sums/summed_solve.hpp"
 
 namespace concerto {
 namespace {
-
-constexpr std::uint32_t kUpdateCgSteps = 3;
-// The constants of the softmax loss were chosen on a validation set of Gowalla.
-constexpr std::uint32_t kUpdateNegatives = 512;
-constexpr float kUpdateRate = 0.3F;
-constexpr std::array kRatesOfNewRows{2.0F, 0.7F};
 
 struct TouchedRows {
   std::vector<RowIndex> rows;
   RowIndex new_rows = 0;
   CompressedMatrix entries;                ///< by place in `rows`
-  std::optional<CompressedMatrix> before;  ///< the same without the new interactions, for a model of SGD
+  std::optional<CompressedMatrix> before;  ///< the same without the new interactions, if the rows are shifted
 };
 
 /// The interactions of some users or items, which may lie beyond the matrix.
@@ -66,7 +57,7 @@ CompressedMatrix entries_of(const CompressedRows& by_user, Side side, std::span<
   return some;
 }
 
-TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side) {
+TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side, SolverKind solver) {
   const bool of_users = side == Side::kUsers;
   const CompressedRows& added = data.added;
   std::vector<bool> is_touched(of_users ? added.rows : added.column_count);
@@ -82,23 +73,22 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
       static_cast<RowIndex>(std::ranges::stable_partition(touched.rows, is_new).begin() - touched.rows.begin());
   const RowIndex columns = of_users ? added.column_count : added.rows;
   touched.entries = entries_of(data.all, side, touched.rows, columns);
-  if (json_text(old.config_json, "/solver/kind") == "sgd")
-    touched.before = entries_of(data.before, side, touched.rows, columns);
+  if (!traits_of(solver).solves_rows) touched.before = entries_of(data.before, side, touched.rows, columns);
   return touched;
 }
 
 /// One matrix of the model, on the host and in the backend, and its touched rows.
 class UpdatedSide {
  public:
-  UpdatedSide(Backend& backend, const Objective& objective, Side side, const RowLengths& lengths, TouchedRows touched,
+  UpdatedSide(Backend& backend, const RowSolver& solver, Side side, const RowLengths& lengths, TouchedRows touched,
               FactorTable& factors, RowIndex cold_rows)
       : backend_(backend),
-        objective_(objective),
+        solver_(solver),
         side_(side),
         lengths_(lengths),
         touched_(std::move(touched)),
         factors_(factors),
-        counted_rows_(factors.rows() - cold_rows),
+        cold_rows_(cold_rows),
         gathered_({touched_.entries.rows, factors.rank(), factors.shape().biases}),
         whole_(backend.create_table(factors.shape())),
         target_(backend.create_table(gathered_.shape())),
@@ -110,8 +100,7 @@ class UpdatedSide {
       if (k >= touched_.new_rows) {
         gathered_.copy_rows(factors_, {row, row + 1}, k);
       } else {
-        if (objective.nonnegative)
-          std::ranges::for_each(gathered_.row(k), [](float& value) { value = std::fabs(value); });
+        solver.constrain(side, false, gathered_.row(k));
         factors_.copy_rows(gathered_, {k, k + 1}, row);
       }
     }
@@ -125,96 +114,50 @@ class UpdatedSide {
   void start(const UpdatedSide& fixed) {
     const RowRange rows{0, touched_.new_rows};
     if (rows.size() == 0) return;
-    if (objective_.is_softmax()) {
-      step_from_zero(backend_, softmax_step(fixed, *draw(fixed), rows, 0.0F));
-    } else {
-      solve(fixed, gram_of(fixed).get(), rows, true);
-    }
+    solve(*begin(fixed, 1), rows, Effort::kFromScratch);
     publish(rows);
   }
 
-  /// Moves the new rows of the softmax loss further, because they began farthest from their places.
-  void refine(const UpdatedSide& fixed) {
-    const RowRange rows{0, touched_.new_rows};
-    if (rows.size() == 0 || !objective_.is_softmax()) return;
-    for (const float rate : kRatesOfNewRows) {
-      const std::unique_ptr<Buffer> negatives = draw(fixed, 2 * kUpdateNegatives);
-      for (int step = 0; step < 3; ++step) backend_.softmax_step(softmax_step(fixed, *negatives, rows, rate));
-    }
-    publish(rows);
-  }
-
-  /// Moves all touched rows.
-  void sweep(const UpdatedSide& fixed) {
-    const RowRange rows{0, touched()};
-    if (objective_.is_softmax()) {
-      backend_.softmax_step(softmax_step(fixed, *draw(fixed), rows, kUpdateRate));
-    } else {
-      const std::unique_ptr<Buffer> gram = gram_of(fixed);
-      solve(fixed, gram.get(), {0, touched_.new_rows}, true);
-      const RowRange known{touched_.new_rows, rows.end};
-      touched_.before ? shift(fixed, known) : solve(fixed, gram.get(), known, false);
-    }
-    publish(rows);
+  /// Moves all touched rows. The new ones began farthest from their places, so the last epoch solves them again.
+  void sweep(const UpdatedSide& fixed, std::uint32_t epoch) {
+    const std::unique_ptr<Sweep> sweep = begin(fixed, epoch);
+    solve(*sweep, {0, touched_.new_rows}, epoch == solver_.refining_epochs() ? Effort::kFromScratch : Effort::kRefine);
+    const RowRange known{touched_.new_rows, touched()};
+    touched_.before ? shift(*sweep, known, touched_.before->view()) : solve(*sweep, known, Effort::kRefine);
+    publish({0, touched()});
   }
 
  private:
-  [[nodiscard]] std::unique_ptr<Buffer> gram_of(const UpdatedSide& fixed) const {
-    return objective_.needs_gram() ? backend_.gram(*fixed.whole_) : nullptr;
+  [[nodiscard]] std::unique_ptr<Sweep> begin(const UpdatedSide& fixed, std::uint32_t epoch) const {
+    return solver_.begin(backend_, {fixed.whole_.get(), fixed.side_, fixed.lengths_, factors_.rows(), fixed.cold_rows_},
+                         epoch);
   }
 
-  /// SGD stops short of the least-squares solution, which would overfit. A row therefore moves only as far as the new
-  /// interactions move that solution.
-  void shift(const UpdatedSide& fixed, RowRange rows) {
-    const CompressedMatrix& earlier = touched_.before.value();
-    const std::unique_ptr<Buffer> before = backend_.load_ratings(earlier.view());
+  void solve(Sweep& sweep, RowRange rows, Effort effort, const Buffer& ratings, const CompressedRows& entries) {
+    MovedSide moved{target_.get(), &ratings, entries};
+    moved.effort = effort;
+    if (rows.size() > 0) sweep.solve(moved, {&rows, 1});
+  }
+  void solve(Sweep& sweep, RowRange rows, Effort effort) {
+    solve(sweep, rows, effort, *ratings_, touched_.entries.view());
+  }
+
+  /// Moves each row only as far as the new interactions move its exact solution. This keeps what that solution lacks:
+  /// the early stop by which SGD avoids overfitting, or a prior that the model has not stored.
+  void shift(Sweep& sweep, RowRange rows, const CompressedRows& before) {
     FactorTable solved(gathered_.shape());
-    for (const float sign : {-1.0F, 1.0F}) {
-      solve(fixed, nullptr, rows, true, sign < 0.0F ? before.get() : nullptr);
+    const auto add_solution = [&](float sign, const CompressedRows& entries) {
+      solve(sweep, rows, Effort::kFromScratch, *backend_.load_ratings(entries), entries);
       backend_.read_rows(*target_, rows, solved);
       for (RowIndex k = rows.begin; k < rows.end; ++k) {
         for (std::uint32_t c = 0; c < solved.rank(); ++c) gathered_.row(k)[c] += sign * solved.row(k)[c];
-        if (objective_.biases) gathered_.biases()[k] += sign * solved.bias(k);
+        if (solved.shape().biases) gathered_.biases()[k] += sign * solved.bias(k);
       }
-    }
+    };
+    add_solution(-1.0F, before);
+    add_solution(1.0F, touched_.entries.view());
+    for (RowIndex k = rows.begin; k < rows.end; ++k) solver_.constrain(side_, true, gathered_.row(k));
     backend_.write_rows(*target_, rows, gathered_);
-  }
-
-  void solve(const UpdatedSide& fixed, const Buffer* gram, RowRange rows, bool is_exact,
-             const Buffer* other_ratings = nullptr) {
-    if (rows.size() == 0) return;
-    const bool is_direct = is_exact && factors_.rank() <= kMaxCholeskyRank;
-    const SolveStep step{.ratings = other_ratings != nullptr ? other_ratings : ratings_.get(),
-                         .fixed = fixed.whole_.get(),
-                         .gram = gram,
-                         .target = target_.get(),
-                         .rows = rows,
-                         .objective = objective_,
-                         .inner = is_direct ? InnerSolver::kCholesky : InnerSolver::kCg,
-                         .cg_steps = is_exact ? 64 : kUpdateCgSteps,
-                         .is_of_half_sweep = false};
-    const RowRange all{0, fixed.factors_.rows()};
-    if (gram == nullptr || fixed.counted_rows_ == all.end) return backend_.solve_rows(step);
-    solve_from_sums(backend_, step, touched_.entries.view(), factors_.rank(),
-                    PackedGram(backend_, fixed.factors_.shape(), {&all, 1}).of(*fixed.whole_), fixed.counted_rows_);
-  }
-
-  [[nodiscard]] std::unique_ptr<Buffer> draw(const UpdatedSide& fixed, std::uint32_t negatives = kUpdateNegatives) {
-    const DrawPlan plan = plan_draw(fixed.lengths_, fixed.side_, factors_.rows(), negatives, 1,
-                                    2 * draws_++ + static_cast<std::uint64_t>(side_));
-    return backend_.draw_negatives(
-        plan.draw(*fixed.whole_, fixed.side_, negatives, static_cast<float>(objective_.temperature)));
-  }
-
-  [[nodiscard]] SoftmaxStep softmax_step(const UpdatedSide& fixed, const Buffer& negatives, RowRange rows,
-                                         float rate) const {
-    return {ratings_.get(),
-            fixed.whole_.get(),
-            &negatives,
-            target_.get(),
-            rows,
-            {side_, static_cast<float>(objective_.temperature), static_cast<float>(objective_.balance),
-             static_cast<float>(objective_.popularity), rate}};
   }
 
   void publish(RowRange rows) {
@@ -230,17 +173,16 @@ class UpdatedSide {
   }
 
   Backend& backend_;
-  const Objective& objective_;
+  const RowSolver& solver_;
   Side side_;
   RowLengths lengths_;
   TouchedRows touched_;
   FactorTable& factors_;
-  RowIndex counted_rows_;  ///< those that the penalty of the other side counts
+  RowIndex cold_rows_;
   FactorTable gathered_;
   std::unique_ptr<Buffer> whole_;
   std::unique_ptr<Buffer> target_;
   std::unique_ptr<Buffer> ratings_;
-  std::uint64_t draws_ = 0;
 };
 
 RowIndex appended_cold_rows(const Model& old, Side side) {
@@ -263,15 +205,22 @@ std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatri
   model.items = warm_rows_of(old, Side::kItems, model.item_ids.size());
   if (data.added.entries() == 0) return {};
   const std::unique_ptr<Backend> backend = make_cpu_backend(pool);
-  UpdatedSide users(*backend, model.objective, Side::kUsers, data.all, touched_rows(old, data, Side::kUsers),
+  TrainOptions options = options_of(old);
+  options.is_warm = true;
+  options.seed = data.all.entries();  // Successive updates draw different samples.
+  options.epochs = make_row_solver(options)->refining_epochs();
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
+  UpdatedSide users(*backend, *solver, Side::kUsers, data.all, touched_rows(old, data, Side::kUsers, options.solver),
                     model.users, appended_cold_rows(old, Side::kUsers));
-  UpdatedSide items(*backend, model.objective, Side::kItems, data.item_lengths, touched_rows(old, data, Side::kItems),
-                    model.items, appended_cold_rows(old, Side::kItems));
+  UpdatedSide items(*backend, *solver, Side::kItems, data.item_lengths,
+                    touched_rows(old, data, Side::kItems, options.solver), model.items,
+                    appended_cold_rows(old, Side::kItems));
   users.start(items);
   items.start(users);
-  items.sweep(users);
-  users.sweep(items);
-  users.refine(items);
+  for (std::uint32_t epoch = 1; epoch <= options.epochs; ++epoch) {
+    items.sweep(users, epoch);
+    users.sweep(items, epoch);
+  }
   return {users.touched(), items.touched()};
 }
 

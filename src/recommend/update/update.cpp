@@ -18,6 +18,7 @@
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/provenance.hpp"
 
@@ -25,12 +26,9 @@ namespace concerto {
 namespace {
 
 void require_updatable(const Model& model, const UpdateData& data) {
-  if (!model.objective.nonnegative &&
-      std::ranges::count(json_leaves(json_object(model.config_json, "/model"), "the model's configuration"),
-                         std::pair<std::string, std::string>("nonnegative", "true")) > 0) {
+  if (options_of(model).nonnegative && model.items.rank() > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
-                "an update cannot keep the factors of SGD non-negative; train again with a warm start, or use "
-                "solver.kind = \"als\"",
+                "an update cannot keep more than 1,024 factors non-negative; train again with a warm start",
                 "model.nonnegative");
   }
   if (data.added.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", data.name);

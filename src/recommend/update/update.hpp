@@ -22,7 +22,7 @@ struct UpdateData {
 /// Returns the updated model, which stores the earlier and the new interactions as seen. Runs on the CPU.
 ///
 /// Throws Error{kBadInput} if the earlier interactions are missing or the new ones are invalid, and Error{kUnsupported}
-/// for a non-negative model that SGD trained.
+/// for a non-negative model with more than 1,024 factors.
 [[nodiscard]] Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

@@ -34,25 +34,22 @@ class View : public FactorSource {
   [[nodiscard]] std::size_t batch_size() const noexcept final { return 256; }
 
   /// Made by the first call.
-  [[nodiscard]] const FoldInBasis& fold_in_basis(Backend& backend) const {
+  [[nodiscard]] const FoldIn& fold_in(Backend& backend) const {
     const std::scoped_lock lock(summing_);
-    if (basis_) return *basis_;
-    FoldInBasis basis;
-    const Objective& objective = catalog().model().objective;
-    if (objective.is_softmax()) basis.softmax = softmax_fold_in(*this, backend);
-    if (objective.needs_gram()) {
-      basis.gram.resize(SystemLayout{catalog().shape(0).rank}.gram_floats());
-      for_each_segment([&](const Segment& segment) {
-        const std::vector<double>& part = segment.gram(backend, catalog().model().features_of(Side::kItems).cold_rows);
-        for (std::size_t k = 0; k < part.size(); ++k) basis.gram[k] += part[k];
-      });
-    }
-    return basis_.emplace(std::move(basis));
+    if (fold_in_) return fold_in_;
+    return fold_in_ = prepare_fold_in(*this, backend, [&](std::span<const RowIndex> cold_items) {
+             std::vector<double> gram(SystemLayout{catalog().shape(0).rank}.gram_floats());
+             for_each_segment([&](const Segment& segment) {
+               const std::vector<double>& part = segment.gram(backend, cold_items);
+               for (std::size_t k = 0; k < part.size(); ++k) gram[k] += part[k];
+             });
+             return gram;
+           });
   }
 
  private:
   mutable std::mutex summing_;
-  mutable std::optional<FoldInBasis> basis_;
+  mutable FoldIn fold_in_;
 };
 
 /// A view, and how current it is.

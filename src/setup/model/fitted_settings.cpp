@@ -12,6 +12,7 @@
 #include "data/outliers/extremes.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -79,18 +80,27 @@ Config with_warm_shape(Config config) {
 Config with_settings_of(Config config, const std::string& json) {
   if (json_text(json, "/model/objective") != config.model.objective) return config;
   const std::string loss = json_text(json, "/model/loss").value_or("squared");
-  if (config.model.loss == "auto") config = with_loss(std::move(config), loss == "softmax" ? loss : "squared");
+  if (config.model.loss == "auto") config = with_loss(std::move(config), std::string(loss_named(loss).name));
   if (config.model.loss != loss) return config;
   if (std::ranges::count(config.named, "model.center") == 0) {
-    for (const auto& [key, value] : json_leaves(json_object(json, "/model"), "the model's configuration")) {
-      if (key == "center") config.model.center = value != "false";
-    }
+    config.model.center = json_flag(json, "/model/center").value_or(config.model.center);
   }
   return with_earlier_values(std::move(config), [&json](std::string_view key) {
     std::string pointer = "/" + std::string(key);
     std::ranges::replace(pointer, '.', '/');
     return json_number(json, pointer);
   });
+}
+
+TrainOptions options_of(const Model& model) {
+  TrainOptions options;
+  options.objective = model.objective;
+  options.rank = model.items.rank();
+  options.solver =
+      solver_named(loss_of(model.objective).name, json_text(model.config_json, "/solver/kind").value_or("")).kind;
+  options.nonnegative =
+      model.objective.nonnegative || json_flag(model.config_json, "/model/nonnegative").value_or(false);
+  return options;
 }
 
 std::string settings_of_checkpoint(const std::string& folder) {

@@ -7,6 +7,8 @@
 #include "concerto/config/config.hpp"
 #include "concerto/config/fit.hpp"
 #include "concerto/data/dataset.hpp"
+#include "concerto/model/model.hpp"
+#include "concerto/train/trainer.hpp"
 
 namespace concerto {
 
@@ -28,5 +30,8 @@ namespace concerto {
 
 /// The configuration of the newest readable checkpoint in `folder` as JSON, or an empty string.
 [[nodiscard]] std::string settings_of_checkpoint(const std::string& folder);
+
+/// Returns the options with which further rows of a model are computed.
+[[nodiscard]] TrainOptions options_of(const Model& model);
 
 }  // namespace concerto

@@ -79,9 +79,7 @@ TableShape shape_of_model(const std::filesystem::path& path) {
   const std::string manifest = read_manifest(path);
   TableShape shape;
   shape.rank = static_cast<std::uint32_t>(json_number(manifest, "/rank").value_or(0.0));
-  for (const auto& [name, value] : json_leaves(manifest, path.string())) {
-    if (name == "objective.biases") shape.biases = value == "true";
-  }
+  shape.biases = json_flag(manifest, "/objective/biases").value_or(false);
   return shape;
 }
 

@@ -8,7 +8,7 @@
 
 #include "small_data.hpp"
 #include "train/lost_rows.hpp"
-#include "train/softmax/schedule.hpp"
+#include "train/solvers/softmax/schedule.hpp"
 
 namespace concerto::test {
 namespace {

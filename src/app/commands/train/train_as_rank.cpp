@@ -115,11 +115,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   }
   if (is_first) share_settings(meeting_place.store(), config, run.options.is_warm);
   if (follows) settle_as_founder_did(run, data.train, meeting_place.store(), job.joins);
-  if (!config.replication.is_asynchronous()) {
-    data.features.give_to(run.options);
-  } else if (is_first && !data.features.empty()) {
-    log.info("training is asynchronous, so the features do not take part in it; their map is fitted at the end");
-  }
+  data.features.give_to(run.options);
   job = with_policy(job, meeting_place.store(), config.cluster);
   const MemoryVerdict memory = require_rank_memory(config, run.options, data, run.engine, job, sharing);
   if (is_first)

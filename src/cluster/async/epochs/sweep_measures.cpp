@@ -12,7 +12,7 @@
 
 #include "train/epoch_measures.hpp"
 #include "train/metrics/item_penalty.hpp"
-#include "train/softmax/schedule.hpp"
+#include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
 #include "train/sums/packed_gram.hpp"
 #include "train/training.hpp"
@@ -139,12 +139,14 @@ double SweepMeasures::penalty_of_items(const FactorTable& items) const {
 double SweepMeasures::loss_of_users(const InspectedTables& tables, std::uint32_t epoch) const {
   const Buffer& users = *tables.tables[kOfUsers];
   const Buffer& items = *tables.tables[kOfItems];
-  const Objective objective = objective_of_epoch(setup_.options, setup_.options.objective, epoch);
+  const Objective objective = make_row_solver(setup_.options)->objective_of_epoch(epoch);
   double sum = 0.0;
   for (const RowRange rows : entries_->users) {
     sum += tables.backend.entry_loss(*tables.ratings[kOfUsers], rows, users, items, objective);
     sum += tables.backend.penalty(*tables.ratings[kOfUsers], rows, users, objective);
+    sum += tables.penalty_of_priors(Side::kUsers, rows);
   }
+  for (const RowRange rows : entries_->items) sum += tables.penalty_of_priors(Side::kItems, rows);
   if (!objective.needs_gram()) return sum;
   return sum + objective.base_weight() *
                    inner_product(entries_->users_gram->of(users), entries_->items_gram->of(items), setup_.options.rank);

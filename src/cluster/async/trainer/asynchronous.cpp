@@ -63,13 +63,15 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
       options_(options),
       plan_(plan),
       quantized_(options.rank, options.objective.biases),
-      blocks_(plan.rows.size()) {
+      blocks_(plan.rows.size()),
+      starts_warm_(warm_start || options.is_warm) {
   check_options(options);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TableSide& mine = sides_[index(side)];
     const RowLengths lengths = data.lengths(side);
     mine.states = std::make_unique<BlockStates>(backend, plan, side, lengths.rows, options);
     mine.entries = data.rows(side, {});
+    mine.priors = RowPriors::make(data, side, options);
     if (descends()) mine.counts = counts_of(lengths);
     begin_with(
         side,
@@ -159,6 +161,10 @@ void AsynchronousTrainer::Impl::merge(const ReplicaEffect& effect, Floats delta)
   }
   Floats after = std::move(delta);
   add(before, after);
+  // Each worker has kept its own copy non-negative, but the sum of their changes can still go below zero.
+  for (std::size_t row = 0; options_.nonnegative && row < after.size(); row += floats) {
+    for (float& value : std::span(after).subspan(row, options_.rank)) value = std::max(value, 0.0F);
+  }
   blocks_[effect.block].move = move_between(before, after, values, floats);
   table.write(effect.block, std::move(after));
 }

@@ -20,7 +20,8 @@
 
 #include "cluster/async/trainer/block_states.hpp"
 #include "cluster/async/trainer/quantized_rows.hpp"
-#include "train/solver_steps.hpp"
+#include "train/features/row_priors.hpp"
+#include "train/solvers/row_solver.hpp"
 
 namespace concerto {
 
@@ -60,6 +61,8 @@ class AsynchronousTrainer::Impl {
     std::unique_ptr<Buffer> ratings;  ///< of them, once they are asked for
     std::vector<EntryIndex> counts;   ///< of whole rows, for sgd
     FactorTable shown;                ///< by table()
+    std::shared_ptr<RowPriors> priors;
+    std::uint32_t epoch_of_priors = 0;
   };
   /// What a block has beside its state.
   struct Block {
@@ -79,11 +82,11 @@ class AsynchronousTrainer::Impl {
     CompressedMatrix by_item;
     std::unique_ptr<Buffer> buffer;
   };
-  /// Of a table after so many changes, or with the softmax loss in this epoch.
-  struct Gram {
-    Side side = Side::kUsers;
+  /// A sweep that began when its fixed table had changed so many times.
+  struct BegunSweep {
+    Side fixed = Side::kUsers;
     std::uint64_t changes = 0;
-    std::unique_ptr<Buffer> buffer;
+    std::unique_ptr<Sweep> sweep;
   };
   /// The last state that was sent: it goes to many peers in a row.
   struct Payload {
@@ -119,10 +122,11 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] std::uint32_t epoch_of(const BlockStep& step) const noexcept {
     return epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
   }
-  /// prepare_sweep() for the table as it is. Negatives serve a whole sweep, although their rows change.
-  [[nodiscard]] const Buffer* prepared(Side fixed, std::uint32_t epoch);
+  [[nodiscard]] Sweep& sweep_of(const BlockStep& step);
+  [[nodiscard]] bool are_priors_stale(const BlockStep& step) const;
+  void fit_priors(const BlockStep& step);
   void solve(const BlockStep& step);
-  void solve_and_round(const BlockStep& step, const HalfSweep& sweep);
+  void solve_and_round(const BlockStep& step, Sweep& sweep, const MovedSide& moved);
   void descend(const BlockStep& step);
   void download(Side side, std::span<const BlockId> blocks);
 
@@ -145,7 +149,8 @@ class AsynchronousTrainer::Impl {
   Payload payload_;
   std::vector<std::byte> rounded_;
   bool is_strong_ = false;  ///< the last step
-  Gram gram_;
+  BegunSweep begun_;
+  bool starts_warm_;
   std::vector<BlockId> loaded_;          ///< whose entries are here, ascending
   std::vector<BlockId> wanted_;          ///< whose entries the next step is to have
   std::vector<SweepClock> held_clocks_;  ///< of the blocks that are being recovered

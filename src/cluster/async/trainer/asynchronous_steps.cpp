@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "cluster/async/trainer/asynchronous_impl.hpp"
-#include "train/solver_steps.hpp"
+#include "train/solvers/sgd_step.hpp"
 
 namespace concerto {
 namespace {
@@ -39,6 +39,7 @@ void AsynchronousTrainer::Impl::prepare_solving(const BlockStep& step) {
   BlockStates& fixed = states(across(step.table));
   fixed.set_frozen(true);  // until the next step, for Freshness::kAsLastRead
   fixed.upload(fixed.blocks());
+  if (are_priors_stale(step)) states(step.table).decode(states(step.table).blocks());
   for (const BlockId b : step.blocks) {
     blocks_[b].rounded = {};
     states(step.table).lend(b);
@@ -65,37 +66,54 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
   }
 }
 
-const Buffer* AsynchronousTrainer::Impl::prepared(Side fixed, std::uint32_t epoch) {
-  const std::uint64_t changes = options_.objective.is_softmax() ? epoch : states(fixed).changes();
-  if (gram_.buffer == nullptr || gram_.side != fixed || gram_.changes != changes) {
-    gram_.buffer.reset();  // The next one may reuse its memory.
-    gram_ = {fixed, changes,
-             prepare_sweep(backend_, options_, whole_side(data_, fixed, states(fixed).store().buffer()), epoch)};
+Sweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
+  const Side fixed = across(step.table);
+  const std::uint64_t changes = states(fixed).changes();
+  if (!begun_.sweep || begun_.fixed != fixed || !begun_.sweep->is_current(epoch_of(step), begun_.changes != changes)) {
+    begun_.sweep.reset();  // The next one may reuse its memory.
+    const FixedSide whole = whole_side(data_, fixed, states(fixed).store().buffer());
+    begun_ = {fixed, changes, make_row_solver(options_)->begin(backend_, whole, epoch_of(step))};
   }
-  return gram_.buffer.get();
+  return *begun_.sweep;
+}
+
+bool AsynchronousTrainer::Impl::are_priors_stale(const BlockStep& step) const {
+  const TableSide& mine = sides_[index(step.table)];
+  return mine.priors && mine.epoch_of_priors != epoch_of(step) && (epoch_of(step) > 1 || starts_warm_);
+}
+
+/// Each worker fits the map to its own replica once in an epoch, so the map is never sent.
+void AsynchronousTrainer::Impl::fit_priors(const BlockStep& step) {
+  TableSide& mine = sides_[index(step.table)];
+  mine.epoch_of_priors = epoch_of(step);
+  const bool was_frozen = mine.states->set_frozen(true);
+  mine.priors->fit(mine.states->store().factors(), mine.epoch_of_priors);
+  mine.states->set_frozen(was_frozen);
 }
 
 void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   BlockStates& target = states(step.table);
-  const Side fixed = across(step.table);
-  const HalfSweep sweep{ratings_of(step.table), &states(fixed).store().buffer(), prepared(fixed, epoch_of(step)),
-                        &target.store().buffer(), is_strong_};
+  const TableSide& mine = sides_[index(step.table)];
+  if (are_priors_stale(step)) fit_priors(step);
+  const FactorTable* const prior = mine.priors ? &mine.priors->of(plan_.rows_of(step.blocks, step.table), {}) : nullptr;
+  const MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view(), prior, 0.0, is_strong_};
+  Sweep& sweep = sweep_of(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))
-    return solve_and_round(step, sweep);
+    return solve_and_round(step, sweep, moved);
   const std::size_t count = step.blocks.size();
   const std::size_t most = backend_.reads_beside_work() ? (count + kCallsOfStep - 1) / kCallsOfStep : count;
   for (std::size_t i = 0; i < count; i += most) {
     const auto some = std::span(step.blocks).subspan(i, std::min(most, count - i));
     const std::vector<RowRange> ranges = plan_.rows_of(some, step.table);
-    queue_rows(backend_, options_, options_.objective, sweep, ranges, 0.0);
+    sweep.solve(moved, ranges);
     for (const RowRange rows : ranges) target.store().begin_download(rows);
   }
   backend_.finish_reads();
 }
 
 /// The GPU rounds the rows and measures how far they have moved, so the host gets only what it will send.
-void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, const HalfSweep& sweep) {
+void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, Sweep& sweep, const MovedSide& moved) {
   Device& device = *device_of(backend_);
   const RowStore& store = states(step.table).store();
   std::vector<RowRange> ranges;
@@ -107,7 +125,7 @@ void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, const Hal
   const std::size_t rows = floats / store.row_floats();
   const auto before = device.allocate(floats, "rows before a step");
   store.pack(runs, before->floats().data());
-  queue_rows(backend_, options_, options_.objective, sweep, plan_.rows_of(step.blocks, step.table), 0.0);
+  sweep.solve(moved, plan_.rows_of(step.blocks, step.table));
   rounded_.resize(std::max(rounded_.size(), rows * quantized_.row_bytes()));
   std::vector<float> moves(2 * rows);
   device.round_rows(store.buffer(), ranges, before->floats().data(),
@@ -167,6 +185,10 @@ void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshne
     seen.entries[i] = sides_[i].entries.view();
     seen.ratings[i] = ratings_of(side);
   }
+  seen.penalty_of_priors = [&](Side side, RowRange rows) {
+    RowPriors* const priors = sides_[index(side)].priors.get();
+    return priors != nullptr ? priors->penalty_change(*seen.host[index(side)], rows, priors->of(rows), 0) : 0.0;
+  };
   look(seen);
   for (std::size_t i = 0; i < sides_.size(); ++i) sides_[i].states->set_frozen(was_read[i]);
 }

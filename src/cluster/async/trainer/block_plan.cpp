@@ -10,7 +10,7 @@
 
 #include "cluster/async/trainer/block_states.hpp"
 #include "cluster/async/trainer/quantized_rows.hpp"
-#include "train/solver_steps.hpp"
+#include "train/solvers/row_solver.hpp"
 #include "train/table_cut.hpp"
 
 namespace concerto {
@@ -113,7 +113,7 @@ BlockPlan plan_blocks(const RowLengths& by_user, const RowLengths& by_item, cons
                       Precision precision, std::uint32_t steps, const std::array<HotRows, 2>& hot) {
   const bool is_adding = !options.traits().solves_rows;
   CONCERTO_CHECK(precision == Precision::kFp32 || !is_adding, "what is added up is not rounded");
-  const WorkModel work = work_of(options);
+  const WorkModel work = make_row_solver(options)->work();
   const std::size_t exact_bytes = state_row_floats(options) * sizeof(float);
   const std::size_t rounded_bytes = QuantizedRows(options.rank, options.objective.biases).row_bytes();
   BlockPlan plan;

@@ -16,8 +16,7 @@ namespace concerto {
 /// temperature starts high, so that coarse structure forms first. Epochs count from 1.
 [[nodiscard]] SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t epoch);
 
-/// The objective with the temperature of this epoch. Other objectives are returned as they are.
-[[nodiscard]] Objective objective_of_epoch(const TrainOptions& options, Objective objective, std::uint32_t epoch);
+[[nodiscard]] double temperature_of(const TrainOptions& options, std::uint32_t epoch);
 
 /// The size of the samples, which grows to options.negatives as the rate falls.
 [[nodiscard]] std::uint32_t negatives_of_epoch(const TrainOptions& options, std::uint32_t epoch);

@@ -1,13 +1,11 @@
 // One system for one user, in double: what the kernels solve for many.
-#include "concerto/train/explain.hpp"
 
 #include <algorithm>
 #include <cmath>
 #include <cstddef>
 #include <numeric>
 
-#include "concerto/base/check.hpp"
-#include "concerto/base/error.hpp"
+#include "train/solvers/squared/solver.hpp"
 
 namespace concerto {
 namespace {
@@ -77,58 +75,38 @@ double dot(std::span<const double> a, std::span<const double> b) {
   return std::inner_product(a.begin(), a.end(), b.begin(), 0.0);
 }
 
-Explanation cosines_with(const FactorTable& items, std::span<const RowIndex> history, RowIndex item) {
-  const std::vector<double> wanted = vector_of(items, item);
-  Explanation explanation;
-  for (const RowIndex other : history) {
-    const std::vector<double> known = vector_of(items, other);
-    const double lengths = std::sqrt(dot(wanted, wanted) * dot(known, known));
-    explanation.parts.push_back(lengths > 0.0 ? dot(wanted, known) / lengths : 0.0);
-  }
-  return explanation;
-}
-
 }  // namespace
 
-double Explanation::score() const noexcept {
-  return std::accumulate(parts.begin(), parts.end(), base);
-}
-
-Explanation explain(const FactorTable& items, const Objective& objective, std::span<const RowIndex> history,
-                    std::span<const float> values, RowIndex item, ThreadPool& pool) {
-  return explain(items, objective, history, values, item, pool, {}, items.rows());
-}
-
-Explanation explain(const FactorTable& items, const Objective& objective, std::span<const RowIndex> history,
-                    std::span<const float> values, RowIndex item, ThreadPool& pool, std::span<const RowIndex> cold_rows,
-                    RowIndex trained_rows) {
-  CONCERTO_CHECK(values.empty() || values.size() == history.size(), "a value for each entry");
-  if (objective.is_softmax()) return cosines_with(items, history, item);
-  if (objective.nonnegative) {
-    throw Error(ErrorCode::kUnsupported, "the scores of non-negative ALS need a backend; use Recommender::explain",
-                "model.nonnegative");
-  }
-  const auto value_of = [&](std::size_t k) { return values.empty() ? 1.0F : values[k]; };
-  const std::vector<double> wanted = vector_of(items, item);
+Explanation SquaredSolver::explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
+                                   RowIndex item, ThreadPool& pool) const {
+  const Objective objective = constrained_objective();
+  const FactorTable& table = *items.table;
+  const std::vector<double> wanted = vector_of(table, item);
   SymmetricMatrix system(wanted.size());
-  if (objective.base_weight() > 0.0) add_gram(items, cold_rows, objective.base_weight(), system, pool);
+  if (objective.base_weight() > 0.0) add_gram(table, items.cold_rows, objective.base_weight(), system, pool);
   double count = 0.0;
-  for (std::size_t k = 0; k < history.size(); ++k) {
-    count += objective.counts(value_of(k)) ? 1.0 : 0.0;
-    system.add_outer(objective.entry_weights(value_of(k), 0.0F).gram, vector_of(items, history[k]));
+  for (std::size_t k = 0; k < history.entries(); ++k) {
+    count += objective.counts(history.value(k)) ? 1.0 : 0.0;
+    system.add_outer(objective.entry_weights(history.value(k), 0.0F).gram, vector_of(table, history.columns[k]));
   }
-  const double penalty = objective.penalty(count, trained_rows);
-  for (std::size_t c = 0; c < items.rank(); ++c) system.at(c, c) += penalty;
-  if (items.shape().biases) system.at(items.rank(), items.rank()) += objective.bias_penalty(count);
+  const double penalty = objective.penalty(count, items.trained_rows);
+  for (std::size_t c = 0; c < table.rank(); ++c) system.at(c, c) += penalty;
+  if (table.shape().biases) system.at(table.rank(), table.rank()) += objective.bias_penalty(count);
   std::vector<double> solved = wanted;
+  // The positive factors of a non-negative user solve the unconstrained system that has only those factors.
+  for (std::size_t c = 0; objective.nonnegative && c < user.size(); ++c) {
+    if (user[c] > 0.0F) continue;
+    for (std::size_t other = 0; other < system.size(); ++other) system.at(c, other) = system.at(other, c) = 0.0;
+    solved[c] = 0.0;
+  }
   system.solve(solved);
 
   Explanation explanation;
-  if (!objective.is_implicit()) explanation.base = objective.mean + items.bias(item);
-  explanation.parts.reserve(history.size());
-  for (std::size_t k = 0; k < history.size(); ++k) {
-    const double right = objective.entry_weights(value_of(k), items.bias(history[k])).right;
-    explanation.parts.push_back(right * dot(solved, vector_of(items, history[k])));
+  if (!objective.is_implicit()) explanation.base = objective.mean + table.bias(item);
+  explanation.parts.reserve(history.entries());
+  for (std::size_t k = 0; k < history.entries(); ++k) {
+    const double right = objective.entry_weights(history.value(k), table.bias(history.columns[k])).right;
+    explanation.parts.push_back(right * dot(solved, vector_of(table, history.columns[k])));
   }
   return explanation;
 }

@@ -12,7 +12,8 @@
 #include <numeric>
 #include <vector>
 
-#include "cluster/sync/tile_solver.hpp"
+#include "train/solvers/squared/solver.hpp"
+#include "train/solvers/tile_solver.hpp"
 
 namespace concerto {
 namespace {
@@ -32,12 +33,12 @@ void add_scaled(std::span<float> to, double scale, std::span<const float> values
 
 class GradientSolver final : public TileSolver {
  public:
-  explicit GradientSolver(const TileInputs& inputs)
+  GradientSolver(const TileInputs& inputs, const TrainOptions& options)
       : inputs_(&inputs),
-        run_(inputs.run),
-        rank_(run_->options.rank),
-        has_biases_(run_->objective.biases),
-        last_pass_(run_->options.cg_steps) {}
+        problem_(&inputs.problem),
+        rank_(options.rank),
+        has_biases_(options.objective.biases),
+        last_pass_(options.cg_steps) {}
 
   [[nodiscard]] std::size_t sum_floats(std::uint32_t pass) const override {
     return product_floats(form_of(pass), rank_, has_biases_);
@@ -48,9 +49,9 @@ class GradientSolver final : public TileSolver {
 
   void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) override {
     if (pass == 0) begin_tile(tile);
-    run_->backend.sum_products({inputs_->ratings, &run_->users.store.buffer(), tile, run_->objective, form_of(pass),
-                                pass == 0 ? solutions_ : directions_},
-                               sums);
+    inputs_->backend->sum_products({problem_->ratings, problem_->users, tile, problem_->objective, form_of(pass),
+                                    pass == 0 ? solutions_ : directions_},
+                                   sums);
   }
 
   void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) override {
@@ -104,28 +105,28 @@ class GradientSolver final : public TileSolver {
     solutions_.resize(std::size_t{tile.size()} * rank_);
     directions_.resize(solutions_.size());
     for (RowIndex k = 0; k < tile.size(); ++k) {
-      std::ranges::copy(run_->items.store.factors().row(tile.begin + k), row(solutions_, k).begin());
+      std::ranges::copy(inputs_->host_items().row(tile.begin + k), row(solutions_, k).begin());
     }
   }
 
   void begin_slice(RowRange slice, std::span<const float> totals) {
-    const Objective& objective = run_->objective;
+    const Objective& objective = problem_->objective;
     items_.assign(slice.size(), {});
     residuals_.resize(items_.size() * rank_);
     user_sums_.resize(has_biases_ ? residuals_.size() : 0);
     for (std::size_t k = 0; k < items_.size(); ++k) {
       const auto count = static_cast<double>(inputs_->counts[slice.begin + k]);
-      items_[k].penalty = objective.penalty(count, run_->plan.users.rows);
+      items_[k].penalty = objective.penalty(count, inputs_->users);
       items_[k].divisor = count > 0.0 ? count + objective.bias_penalty(count) : 0.0;
       if (!has_biases_) continue;
       const auto total = totals.subspan(k * sum_floats(0), sum_floats(0));
       std::ranges::copy(total.subspan(rank_, rank_), row(user_sums_, k).begin());
       items_[k].ratings = total.back();
     }
-    base_.resize(inputs_->gram.empty() ? 0 : std::size_t{rank_} * rank_);
-    for (std::size_t i = 0, k = 0; k < inputs_->gram.size(); ++i) {
+    base_.resize(problem_->gram.empty() ? 0 : std::size_t{rank_} * rank_);
+    for (std::size_t i = 0, k = 0; k < problem_->gram.size(); ++i) {
       for (std::size_t j = i; j < rank_; ++j, ++k) {
-        base_[i * rank_ + j] = base_[j * rank_ + i] = static_cast<float>(objective.base_weight() * inputs_->gram[k]);
+        base_[i * rank_ + j] = base_[j * rank_ + i] = static_cast<float>(objective.base_weight() * problem_->gram[k]);
       }
     }
   }
@@ -133,7 +134,7 @@ class GradientSolver final : public TileSolver {
   /// Leaves R v in `images_` for each vector of the slice.
   void apply_rest(std::span<float> vectors) {
     images_.assign(vectors.size(), 0.0F);
-    if (!base_.empty()) run_->backend.multiply_vectors(base_, rank_, vectors, images_);
+    if (!base_.empty()) inputs_->backend->multiply_vectors(base_, rank_, vectors, images_);
     for (std::size_t k = 0; k < items_.size(); ++k) {
       add_scaled(row(images_, k), items_[k].penalty, row(vectors, k));
       if (!has_biases_ || items_[k].divisor == 0.0) continue;
@@ -149,7 +150,7 @@ class GradientSolver final : public TileSolver {
     std::ranges::transform(total.first(rank_), row(images_, k), residual.begin(), std::minus{});
     if (has_biases_) add_scaled(residual, -item.ratings / item.divisor, row(user_sums_, k));
     const double norm = dot_of(residual, residual);
-    item.small_enough = std::max(kCgNegligible, run_->options.cg_tolerance * run_->options.cg_tolerance) * norm;
+    item.small_enough = std::max(kCgNegligible, problem_->cg_tolerance * problem_->cg_tolerance) * norm;
     if (!(norm > item.small_enough)) return;
     item.norm = norm;
     std::ranges::copy(residual, result.begin() + 1);
@@ -188,10 +189,10 @@ class GradientSolver final : public TileSolver {
   }
 
   std::span<const float> finish_tile(std::span<const float> results) {
-    const FactorTable& before = run_->items.store.factors();
-    const auto momentum = static_cast<float>(run_->momentum);
+    const FactorTable& before = inputs_->host_items();
+    const auto momentum = static_cast<float>(problem_->momentum);
     const auto moved_on = [momentum](float value, float old) { return add_product(value, momentum, value - old); };
-    const std::size_t floats = packed_floats(before.shape(), false);
+    const std::size_t floats = rank_ + (has_biases_ ? 1 : 0);
     finished_.assign(tile_.size() * floats, 0.0F);
     for (RowIndex k = 0; k < tile_.size(); ++k) {
       const auto result = results.subspan(k * result_floats(last_pass_));
@@ -203,7 +204,7 @@ class GradientSolver final : public TileSolver {
   }
 
   const TileInputs* inputs_;
-  TrainingRun* run_;
+  const TileProblem* problem_;
   std::uint32_t rank_;
   bool has_biases_;
   std::uint32_t last_pass_;
@@ -223,8 +224,8 @@ class GradientSolver final : public TileSolver {
 
 }  // namespace
 
-std::unique_ptr<TileSolver> make_gradient_solver(const TileInputs& inputs) {
-  return std::make_unique<GradientSolver>(inputs);
+std::unique_ptr<TileSolver> make_gradient_tiles(const TileInputs& inputs, const TrainOptions& options) {
+  return std::make_unique<GradientSolver>(inputs, options);
 }
 
 }  // namespace concerto

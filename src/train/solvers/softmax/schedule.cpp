@@ -1,5 +1,5 @@
 // See schedule.hpp. The constants were chosen on validation sets of Gowalla, CiteULike and Amazon Beauty.
-#include "train/softmax/schedule.hpp"
+#include "train/solvers/softmax/schedule.hpp"
 
 #include <algorithm>
 #include <array>
@@ -21,12 +21,6 @@ constexpr std::size_t kClusteredPerAnchor = 32;
 double share_left(const TrainOptions& options, std::uint32_t epoch) {
   if (epoch >= options.epochs) return 0.0;
   return static_cast<double>(options.epochs - std::max(epoch, 1U)) / (options.epochs - 1);
-}
-
-double temperature_of(const TrainOptions& options, std::uint32_t epoch) {
-  // A short run has no time to cool down from far above.
-  const double first = options.is_warm ? 0.0 : std::min(kFirstExtraTemperature, 0.06 * options.epochs);
-  return options.objective.temperature * (1.0 + first * std::pow(share_left(options, epoch), 3.0));
 }
 
 /// Falls quickly from 1 while the rows are still close to random. They then take long steps, and items are hardly
@@ -75,9 +69,10 @@ SoftmaxTerms softmax_terms(const TrainOptions& options, Side side, std::uint32_t
           lacks_normalizers ? 0.0F : static_cast<float>(rate_of(options, epoch))};
 }
 
-Objective objective_of_epoch(const TrainOptions& options, Objective objective, std::uint32_t epoch) {
-  if (objective.is_softmax()) objective.temperature = temperature_of(options, epoch);
-  return objective;
+double temperature_of(const TrainOptions& options, std::uint32_t epoch) {
+  // A short run has no time to cool down from far above.
+  const double first = options.is_warm ? 0.0 : std::min(kFirstExtraTemperature, 0.06 * options.epochs);
+  return options.objective.temperature * (1.0 + first * std::pow(share_left(options, epoch), 3.0));
 }
 
 std::uint32_t negatives_of_epoch(const TrainOptions& options, std::uint32_t epoch) {

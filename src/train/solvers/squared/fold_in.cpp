@@ -5,8 +5,10 @@
 #include <cmath>
 
 #include "concerto/base/check.hpp"
+#include "concerto/data/local_rows.hpp"
 
-#include "train/softmax/fold_in.hpp"
+#include "train/solvers/row_copies.hpp"
+#include "train/solvers/squared/solver.hpp"
 #include "train/sums/packed_gram.hpp"
 #include "train/sums/summed_solve.hpp"
 
@@ -34,26 +36,12 @@ double largest_change(const FactorTable& before, const FactorTable& after) {
   return largest;
 }
 
-}  // namespace
-
-FactorTable fold_in_users(Backend& backend, const FactorTable& items, const CompressedRows& histories,
-                          const Objective& objective) {
-  CONCERTO_CHECK(histories.column_count == items.rows(), "histories and items disagree about the number of items");
+/// Runs the kernels of training, which are the fastest way to fold in many users.
+FactorTable solve_against_all(Backend& backend, const FactorTable& items, const CompressedRows& histories,
+                              const Objective& objective) {
   const TableShape shape{histories.rows, items.rank(), items.shape().biases};
   FactorTable users(shape);
-  if (histories.rows == 0) return users;
-  if (objective.is_softmax()) {
-    const auto read = [&items](std::span<const RowIndex> rows) {
-      FactorTable some = FactorTable::for_overwrite({static_cast<RowIndex>(rows.size()), items.rank(), false});
-      for (RowIndex k = 0; k < some.rows(); ++k)
-        std::copy_n(items.row(rows[k]).data(), items.stride(), some.row(k).data());
-      return some;
-    };
-    return SoftmaxFoldIn(backend, items.rows(), read, objective).users(backend, histories);
-  }
-
-  const auto fixed = backend.create_table(items.shape());
-  backend.write_rows(*fixed, {0, items.rows()}, items);
+  const auto fixed = upload_table(items, backend);
   const auto target = backend.create_table(shape);
   const auto ratings = backend.load_ratings(histories);
   const auto gram = objective.is_implicit() ? backend.gram(*fixed) : nullptr;
@@ -81,6 +69,34 @@ FactorTable fold_in_users(Backend& backend, const FactorTable& items, const Comp
   return users;
 }
 
+std::vector<double> gram_of_warm_items(Backend& backend, const FixedItems& items) {
+  if (items.table == nullptr) return items.gram();
+  FactorTable warm = *items.table;
+  for (const RowIndex row : items.cold_rows) std::ranges::fill(warm.row(row), 0.0F);
+  return gram_of_items(backend, warm);
+}
+
+}  // namespace
+
+FoldIn SquaredSolver::fold_in(Backend& backend, const FixedItems& items) const {
+  const Objective objective = constrained_objective();
+  const bool is_plain =
+      items.table != nullptr &&
+      (!objective.needs_gram() || (items.cold_rows.empty() && items.trained_rows == items.table->rows()));
+  std::vector<double> gram;
+  if (objective.needs_gram() && !is_plain) gram = gram_of_warm_items(backend, items);
+  return [items, objective, is_plain, gram](Backend& own, const CompressedRows& histories, const FactorTable* prior) {
+    if (is_plain && prior == nullptr) return solve_against_all(own, *items.table, histories, objective);
+    if (items.table != nullptr) {
+      return fold_in_users(own, *items.table, histories, objective, is_plain ? gram_of_items(own, *items.table) : gram,
+                           items.trained_rows, prior);
+    }
+    CompressedMatrix compact = local_rows(histories, std::array{RowRange{0, histories.rows}});
+    const FactorTable met = items.read(compact_columns({&compact}));
+    return fold_in_users(own, met, compact.view(), objective, gram, items.trained_rows, prior);
+  };
+}
+
 std::vector<double> gram_of_items(Backend& backend, const FactorTable& items) {
   constexpr std::size_t kFloatsAtATime = std::size_t{1} << 20U;
   const auto step =
@@ -103,8 +119,7 @@ FactorTable fold_in_users(Backend& backend, const FactorTable& met, const Compre
                           const FactorTable* prior) {
   CONCERTO_CHECK(!objective.is_softmax(), "the softmax loss needs all items to fold in");
   FactorTable users({histories.rows, met.rank(), met.shape().biases});
-  const auto fixed = backend.create_table(met.shape());
-  backend.write_rows(*fixed, {0, met.rows()}, met);
+  const auto fixed = upload_table(met, backend);
   const auto target = backend.create_table(users.shape());
   const auto ratings = backend.load_ratings(histories);
   const SolveStep step{.ratings = ratings.get(),

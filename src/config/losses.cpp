@@ -1,0 +1,42 @@
+// See losses.hpp.
+#include "config/losses.hpp"
+
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "config/keys.hpp"
+#include "config/values.hpp"
+
+namespace concerto::config {
+
+std::vector<std::string_view> keys_foreign_to(std::string_view loss) {
+  std::vector<std::string_view> keys;
+  for (const SettingSupport& row : kSupportTable) {
+    const auto accepts = [&](const SolverInfo& solver) {
+      return solver.loss == loss && row.of(solver.kind) != Support::kNo;
+    };
+    if (loss != "auto" && row.value.empty() && std::ranges::none_of(kSolverTable, accepts)) keys.push_back(row.key);
+  }
+  return keys;
+}
+
+bool is_in_use(const SettingSupport& row, const Config& config) {
+  const KeyRule& rule = *find_rule(row.key);
+  const std::string value = toml_text(rule, config);
+  return row.value.empty() ? value != toml_text(rule, Config{}) : value == fmt::format(R"("{}")", row.value);
+}
+
+std::string solvers_that_support(const SettingSupport& row) {
+  std::string text;
+  std::string_view last_key;
+  for (const SolverInfo& solver : kSolverTable) {
+    if (row.of(solver.kind) != Support::kYes) continue;
+    if (!text.empty()) text += " or ";
+    if (std::exchange(last_key, solver.key) != solver.key) text += fmt::format("{} = ", solver.key);
+    text += fmt::format(R"("{}")", solver.name);
+  }
+  return text;
+}
+
+}  // namespace concerto::config

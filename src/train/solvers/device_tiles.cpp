@@ -1,0 +1,42 @@
+// A tile solver whose arithmetic is done by the kernels of a GPU (see tile_solver.hpp).
+#include <utility>
+
+#include "train/solvers/tile_solver.hpp"
+
+namespace concerto {
+namespace {
+
+class DeviceSolver final : public TileSolver {
+ public:
+  DeviceSolver(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host, std::unique_ptr<DeviceTile> tile)
+      : inputs_(&inputs), on_host_(std::move(on_host)), tile_(std::move(tile)) {}
+
+  [[nodiscard]] std::size_t sum_floats(std::uint32_t pass) const override { return on_host_->sum_floats(pass); }
+  [[nodiscard]] std::size_t result_floats(std::uint32_t pass) const override { return on_host_->result_floats(pass); }
+
+  void sum(std::uint32_t pass, RowRange tile, std::span<float> sums) override {
+    tile_->sum(inputs_->problem, pass, tile, sums);
+  }
+  void solve(std::uint32_t pass, RowRange slice, std::span<const float> totals, std::span<float> results) override {
+    tile_->solve(inputs_->problem, pass, slice, totals, results);
+  }
+  std::span<const float> apply(std::uint32_t pass, std::span<const float> results) override {
+    return tile_->apply(inputs_->problem, pass, results);
+  }
+
+ private:
+  const TileInputs* inputs_;
+  std::unique_ptr<TileSolver> on_host_;
+  std::unique_ptr<DeviceTile> tile_;
+};
+
+}  // namespace
+
+std::unique_ptr<TileSolver> on_backend(const TileInputs& inputs, std::unique_ptr<TileSolver> on_host,
+                                       std::unique_ptr<DeviceTile> (Device::*make)()) {
+  Device* const device = device_of(*inputs.backend);
+  if (device == nullptr) return on_host;
+  return std::make_unique<DeviceSolver>(inputs, std::move(on_host), (device->*make)());
+}
+
+}  // namespace concerto

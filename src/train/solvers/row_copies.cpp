@@ -1,0 +1,54 @@
+// See row_copies.hpp.
+#include "train/solvers/row_copies.hpp"
+
+#include <algorithm>
+
+namespace concerto {
+
+void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowIndex place) {
+  std::ranges::copy(from.row(row), to.row(place).begin());
+  if (to.shape().biases) to.biases()[place] = from.bias(row);
+}
+
+FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows) {
+  FactorTable table({static_cast<RowIndex>(rows.size()), from.rank(), from.shape().biases});
+  for (RowIndex place = 0; place < table.rows(); ++place) copy_factors(from, rows[place], table, place);
+  return table;
+}
+
+std::unique_ptr<Buffer> upload_table(const FactorTable& table, Backend& backend) {
+  auto buffer = backend.create_table(table.shape());
+  backend.write_rows(*buffer, {0, table.rows()}, table);
+  return buffer;
+}
+
+void append_row(const CompressedRows& from, RowIndex row, CompressedMatrix& to) {
+  if (row < from.rows) {
+    to.columns.insert(to.columns.end(), from.row_columns(row).begin(), from.row_columns(row).end());
+    to.values.insert(to.values.end(), from.row_values(row).begin(), from.row_values(row).end());
+  }
+  to.offsets.push_back(to.columns.size());
+  ++to.rows;
+}
+
+CompressedMatrix gather_rows(const CompressedRows& from, std::span<const RowIndex> rows) {
+  CompressedMatrix copy{0, from.column_count, {0}, {}, {}};
+  for (const RowIndex row : rows) append_row(from, row, copy);
+  return copy;
+}
+
+std::vector<RowIndex> compact_columns(std::initializer_list<CompressedMatrix*> matrices) {
+  std::vector<RowIndex> used;
+  for (const CompressedMatrix* matrix : matrices)
+    used.insert(used.end(), matrix->columns.begin(), matrix->columns.end());
+  std::ranges::sort(used);
+  used.erase(std::ranges::unique(used).begin(), used.end());
+  for (CompressedMatrix* matrix : matrices) {
+    for (RowIndex& column : matrix->columns)
+      column = static_cast<RowIndex>(std::ranges::lower_bound(used, column) - used.begin());
+    matrix->column_count = static_cast<RowIndex>(used.size());
+  }
+  return used;
+}
+
+}  // namespace concerto

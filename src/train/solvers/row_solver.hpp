@@ -1,0 +1,121 @@
+// The interface through which every row is computed from the other matrix: in local, synchronous and asynchronous
+// training, for lost rows, and for updates, fold-in and explanations. Each loss implements it in one subfolder.
+//
+// SGD has epochs of its own (sgd_step.hpp), and uses the solver of the squared loss for everything else.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "concerto/data/partition.hpp"
+#include "concerto/train/explain.hpp"
+#include "concerto/train/trainer.hpp"
+
+namespace concerto {
+
+struct TileInputs;
+class TileSolver;
+
+enum class Effort : std::uint8_t {
+  kEpoch,        ///< Takes the step of a training epoch. A GPU only queues it, and reports errors in Device::finish().
+  kFromScratch,  ///< Computes new rows as well as the other matrix allows.
+  kRefine,       ///< Moves trained rows after their interactions have changed.
+};
+
+/// The matrix that a sweep reads.
+struct FixedSide {
+  const Buffer* table = nullptr;
+  Side side = Side::kItems;
+  RowLengths lengths;       ///< Uses the backend's row numbers.
+  RowIndex moved_rows = 0;  ///< The number of rows in the other matrix.
+  RowIndex cold_rows = 0;   ///< So many rows are zero, and do not count in the penalties.
+};
+
+/// Describes a whole matrix of the data, under its global row numbers.
+[[nodiscard]] FixedSide whole_side(const Dataset& data, Side side, const Buffer& table);
+
+/// The matrix that a sweep writes. All members use the same row numbers.
+struct MovedSide {
+  Buffer* table = nullptr;
+  const Buffer* ratings = nullptr;
+  CompressedRows entries;              ///< The content of `ratings`.
+  const FactorTable* prior = nullptr;  ///< If it is set, rows are regularized towards it instead of zero.
+  double momentum = 0.0;
+  bool is_whole_sweep = false;  ///< See SolveStep::is_of_half_sweep.
+  Effort effort = Effort::kEpoch;
+};
+
+/// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.
+class Sweep {
+ public:
+  virtual ~Sweep() = default;
+  virtual void solve(const MovedSide& moved, std::span<const RowRange> ranges) = 0;
+  /// Whether this object can still serve a step of `epoch`.
+  [[nodiscard]] virtual bool is_current(std::uint32_t epoch, bool has_fixed_changed) const = 0;
+};
+
+/// The items against which users are folded in. They are either in `table`, or behind the two functions.
+struct FixedItems {
+  const FactorTable* table = nullptr;
+  RowIndex trained_rows = 0;              ///< The number of items that penalties and samples count.
+  std::span<const RowIndex> cold_rows{};  ///< These ascending items stay out of sums and samples over all items.
+  std::function<FactorTable(std::span<const RowIndex>)> read{};
+  std::function<std::vector<double>()> gram{};  ///< Called only by RowSolver::fold_in(). See gram_of_items.
+
+  [[nodiscard]] FactorTable rows(std::span<const RowIndex> items) const;
+};
+
+/// Computes a user for each row of `histories`, independently of the other rows. `prior` may be null. It is
+/// thread-safe if FixedItems::read is, with a backend for each thread.
+using FoldIn = std::function<FactorTable(Backend& backend, const CompressedRows& histories, const FactorTable* prior)>;
+
+struct Collapse {
+  enum class Degree : std::uint8_t { kNone, kPartial, kComplete };
+  Degree degree = Degree::kNone;
+  std::string advice;
+};
+
+/// A solver is cheap to make, and nothing that it returns refers to it.
+class RowSolver {
+ public:
+  virtual ~RowSolver() = default;
+
+  /// Gives a random row, or with `is_warm` a learned one, the form that the loss and its constraints require.
+  virtual void constrain(Side side, bool is_warm, std::span<float> row) const = 0;
+  /// `epoch` counts from 1 to TrainOptions::epochs.
+  [[nodiscard]] virtual std::unique_ptr<Sweep> begin(Backend& backend, const FixedSide& fixed,
+                                                     std::uint32_t epoch) const = 0;
+  /// Returns the number of epochs that an update runs with Effort::kRefine.
+  [[nodiscard]] virtual std::uint32_t refining_epochs() const = 0;
+
+  /// Everything that `items` refers to must outlive the result.
+  [[nodiscard]] virtual FoldIn fold_in(Backend& backend, const FixedItems& items) const = 0;
+  /// Explains the score of `item` for a user with one row of `history`. The items must be in a table. Constrained
+  /// solvers need the factors that fold-in gave the `user`.
+  [[nodiscard]] virtual Explanation explain(const FixedItems& items, const CompressedRows& history,
+                                            std::span<const float> user, RowIndex item, ThreadPool& pool) const = 0;
+
+  /// Prepares a sweep over the items, if each of several workers has only its own users (tile_solver.hpp).
+  virtual void begin_tiles(const FixedSide& /*own_users*/, std::uint32_t /*epoch*/, TileInputs& /*inputs*/) const {}
+  [[nodiscard]] virtual std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const = 0;
+  /// Returns the number of floats that the workers sum for an item that is solved in one pass.
+  [[nodiscard]] virtual std::size_t summed_floats() const = 0;
+
+  /// Returns the cost of a row in training, by which rows are divided into equal shares.
+  [[nodiscard]] virtual WorkModel work() const = 0;
+  [[nodiscard]] virtual MemoryShape::Solver kernel() const = 0;
+  [[nodiscard]] virtual Objective objective_of_epoch(std::uint32_t epoch) const = 0;
+  /// Detects a failure of training that the loss does not show.
+  [[nodiscard]] virtual Collapse collapse_of(const FactorTable& /*items*/) const { return {}; }
+  /// Names the settings to change if the model is worse than a baseline.
+  [[nodiscard]] virtual std::string advice_on_quality() const = 0;
+};
+
+[[nodiscard]] std::unique_ptr<RowSolver> make_row_solver(const TrainOptions& options);
+[[nodiscard]] std::unique_ptr<RowSolver> make_squared_solver(const TrainOptions& options);
+[[nodiscard]] std::unique_ptr<RowSolver> make_softmax_solver(const TrainOptions& options);
+
+}  // namespace concerto

@@ -1,0 +1,141 @@
+// The sweeps of the softmax loss, and the checks of its rows.
+#include "train/solvers/softmax/solver.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include <fmt/format.h>
+
+#include "compute/device.hpp"
+#include "train/solvers/softmax/schedule.hpp"
+
+namespace concerto {
+namespace {
+
+double knob(const char* n, double d) {
+  const char* v = getenv(n);
+  return v ? atof(v) : d;
+}
+
+class SoftmaxSweep final : public Sweep {
+ public:
+  SoftmaxSweep(Backend& backend, const TrainOptions& options, const FixedSide& fixed, std::uint32_t epoch)
+      : backend_(backend),
+        fixed_(fixed.table),
+        share_left_(static_cast<float>(options.epochs + 1 - epoch) / static_cast<float>(options.epochs)),
+        epoch_(epoch),
+        terms_(softmax_terms(options, fixed.side == Side::kUsers ? Side::kItems : Side::kUsers, epoch)),
+        negatives_(draw_negatives(backend, options, fixed, epoch)) {}
+
+  /// Negatives serve a whole epoch, although their rows change.
+  [[nodiscard]] bool is_current(std::uint32_t epoch, bool /*has_fixed_changed*/) const override {
+    return epoch == epoch_;
+  }
+
+  void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
+    SoftmaxStep step{moved.ratings, fixed_, negatives_.get(), moved.table, {}, terms_};
+    if (Device* const device = device_of(backend_); device != nullptr && moved.effort == Effort::kEpoch)
+      return device->solve_ranges(step, ranges);
+    if (moved.effort == Effort::kRefine)
+      step.terms.rate = share_left_ * static_cast<float>(knob(terms_.side == Side::kItems ? "RI" : "RU", 0.3));
+    for (const RowRange rows : ranges) {
+      step.rows = rows;
+      moved.effort == Effort::kFromScratch ? step_from_zero(backend_, step) : backend_.softmax_step(step);
+    }
+  }
+
+ private:
+  Backend& backend_;
+  const Buffer* fixed_;
+  float share_left_;
+  std::uint32_t epoch_;
+  SoftmaxTerms terms_;
+  std::unique_ptr<Buffer> negatives_;
+};
+
+/// The length of the mean direction of the rows that are not zero, or 0 for so few rows that it would mean nothing.
+double concentration_of(const FactorTable& table) {
+  constexpr RowIndex kFewestRows = 200;
+  constexpr RowIndex kEnoughRows = 20'000;  // Rows are in random order.
+  std::vector<double> sum(table.rank() - 1);
+  RowIndex count = 0;
+  for (RowIndex r = 0; r < table.rows() && count < kEnoughRows; ++r) {
+    const std::span<const float> row = table.row(r);
+    if (std::ranges::all_of(row, [](float value) { return value == 0.0F; })) continue;
+    for (std::size_t c = 0; c < sum.size(); ++c) sum[c] += row[c];
+    ++count;
+  }
+  return count < kFewestRows ? 0.0 : std::sqrt(std::inner_product(sum.begin(), sum.end(), sum.begin(), 0.0)) / count;
+}
+
+}  // namespace
+
+std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options, const FixedSide& fixed,
+                                       std::uint32_t epoch, std::uint32_t part, std::uint32_t parts) {
+  constexpr std::uint32_t kFewestOfPart = 64;
+  const std::uint32_t all = negatives_of_epoch(options, epoch);
+  const std::uint32_t negatives = std::max(all / parts, std::min(all, kFewestOfPart));
+  const std::uint64_t stream = (std::uint64_t{epoch} << 16U | part) << 1U | static_cast<std::uint64_t>(fixed.side);
+  const DrawPlan plan = plan_draw(fixed.lengths, fixed.side, fixed.moved_rows, negatives, options.seed, stream);
+  return backend.draw_negatives(
+      plan.draw(*fixed.table, fixed.side, negatives, static_cast<float>(temperature_of(options, epoch))));
+}
+
+void step_from_zero(Backend& backend, SoftmaxStep step) {
+  for (const float rate : rates_from_zero()) {
+    step.terms.rate = rate;
+    backend.softmax_step(step);
+  }
+}
+
+void SoftmaxSolver::constrain(Side side, bool is_warm, std::span<float> row) const {
+  const std::span<float> direction = row.first(row.size() - 1);
+  const double length = std::sqrt(std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0));
+  const bool is_of_softmax = is_warm && std::fabs(length - 1.0) < 1e-3;
+  for (float& value : direction) value = length > 0.0 ? static_cast<float>(value / length) : 0.0F;
+  if (!is_of_softmax) row.back() = side == Side::kUsers ? 1.0F : 0.0F;
+}
+
+std::unique_ptr<Sweep> SoftmaxSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t epoch) const {
+  return std::make_unique<SoftmaxSweep>(backend, options_, fixed, epoch);
+}
+
+std::uint32_t SoftmaxSolver::refining_epochs() const {
+  return static_cast<std::uint32_t>(knob("EP", 1));
+}
+
+WorkModel SoftmaxSolver::work() const {
+  return {4.0 * options_.rank, 0.5 * options_.rank * options_.negatives};  // Dense products are several times faster.
+}
+
+Objective SoftmaxSolver::objective_of_epoch(std::uint32_t epoch) const {
+  Objective objective = options_.objective;
+  objective.temperature = temperature_of(options_, epoch);
+  return objective;
+}
+
+/// With a balance above 1, the loss also falls if all items move away from all users. If that force wins, the items
+/// crowd around one direction and the ranking is lost.
+Collapse SoftmaxSolver::collapse_of(const FactorTable& items) const {
+  const double concentration = concentration_of(items);
+  const double drift = (options_.objective.balance - 1.0) * concentration;
+  if (drift < 0.17) return {};
+  return {
+      drift < 0.5 || concentration < 0.5 ? Collapse::Degree::kPartial : Collapse::Degree::kComplete,
+      fmt::format("the items point in similar directions (their mean has length {:.2f}); lower model.balance ({:g})",
+                  concentration, options_.objective.balance)};
+}
+
+std::string SoftmaxSolver::advice_on_quality() const {
+  constexpr std::uint32_t kShortRun = 10;
+  if (options_.epochs < kShortRun && !options_.is_warm) return fmt::format("raise solver.epochs ({})", options_.epochs);
+  return fmt::format("change model.temperature ({:g}) or model.balance ({:g})", options_.objective.temperature,
+                     options_.objective.balance);
+}
+
+std::unique_ptr<RowSolver> make_softmax_solver(const TrainOptions& options) {
+  return std::make_unique<SoftmaxSolver>(options);
+}
+
+}  // namespace concerto

@@ -1,0 +1,40 @@
+// The solver of the softmax loss, which moves rows by gradient steps against sampled negatives (compute/softmax.hpp).
+#pragma once
+
+#include "train/solvers/row_solver.hpp"
+
+namespace concerto {
+
+class SoftmaxSolver final : public RowSolver {
+ public:
+  explicit SoftmaxSolver(TrainOptions options) : options_(std::move(options)) {}
+
+  void constrain(Side side, bool is_warm, std::span<float> row) const override;
+  [[nodiscard]] std::unique_ptr<Sweep> begin(Backend& backend, const FixedSide& fixed,
+                                             std::uint32_t epoch) const override;
+  [[nodiscard]] FoldIn fold_in(Backend& backend, const FixedItems& items) const override;
+  [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
+                                    RowIndex item, ThreadPool& pool) const override;
+  [[nodiscard]] std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const override;
+  [[nodiscard]] WorkModel work() const override;
+  [[nodiscard]] std::string advice_on_quality() const override;
+  void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
+  [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
+  [[nodiscard]] Collapse collapse_of(const FactorTable& items) const override;
+  [[nodiscard]] std::uint32_t refining_epochs() const override;
+  [[nodiscard]] MemoryShape::Solver kernel() const override { return MemoryShape::Solver::kSoftmax; }
+  [[nodiscard]] std::size_t summed_floats() const override { return softmax_sum_floats(options_.rank); }
+
+ private:
+  TrainOptions options_;
+};
+
+/// Draws the negatives of an epoch, or one worker's share of them if `fixed` is one of several parts of a matrix.
+[[nodiscard]] std::unique_ptr<Buffer> draw_negatives(Backend& backend, const TrainOptions& options,
+                                                     const FixedSide& fixed, std::uint32_t epoch,
+                                                     std::uint32_t part = 0, std::uint32_t parts = 1);
+
+/// Takes the steps that compute rows which are zero. The rate of `step` is ignored.
+void step_from_zero(Backend& backend, SoftmaxStep step);
+
+}  // namespace concerto

@@ -1,0 +1,51 @@
+// Moves items by the sum of the workers' softmax gradients (see tile_solver.hpp).
+#include <algorithm>
+
+#include "train/solvers/softmax/schedule.hpp"
+#include "train/solvers/softmax/solver.hpp"
+#include "train/solvers/tile_solver.hpp"
+
+namespace concerto {
+namespace {
+
+class SoftmaxTiles final : public TileSolver {
+ public:
+  SoftmaxTiles(const TileInputs& inputs, std::uint32_t rank) : inputs_(&inputs), rank_(rank) {}
+
+  [[nodiscard]] std::size_t sum_floats(std::uint32_t /*pass*/) const override { return softmax_sum_floats(rank_); }
+  [[nodiscard]] std::size_t result_floats(std::uint32_t /*pass*/) const override { return rank_; }
+
+  void sum(std::uint32_t /*pass*/, RowRange tile, std::span<float> sums) override {
+    const TileProblem& problem = inputs_->problem;
+    inputs_->backend->softmax_step(
+        {problem.ratings, problem.users, problem.negatives, problem.items, tile, problem.terms, sums});
+  }
+
+  void solve(std::uint32_t /*pass*/, RowRange slice, std::span<const float> totals, std::span<float> results) override {
+    const FactorTable& items = inputs_->host_items();
+    const std::size_t floats = softmax_sum_floats(rank_);
+    for (RowIndex k = 0; k < slice.size(); ++k) {
+      const std::span<float> row = results.subspan(std::size_t{k} * rank_, rank_);
+      std::ranges::copy(items.row(slice.begin + k), row.begin());
+      move_row(inputs_->problem.terms, totals.subspan(k * floats, floats), row);
+    }
+  }
+
+ private:
+  const TileInputs* inputs_;
+  std::uint32_t rank_;
+};
+
+}  // namespace
+
+void SoftmaxSolver::begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const {
+  inputs.prepared = draw_negatives(*inputs.backend, options_, own_users, epoch, inputs.worker, inputs.workers);
+  inputs.problem.negatives = inputs.prepared.get();
+  inputs.problem.terms = softmax_terms(options_, Side::kItems, epoch);
+}
+
+std::unique_ptr<TileSolver> SoftmaxSolver::tiles(const TileInputs& inputs, bool /*sums_products*/) const {
+  return on_backend(inputs, std::make_unique<SoftmaxTiles>(inputs, options_.rank), &Device::make_softmax_tile);
+}
+
+}  // namespace concerto

@@ -1,0 +1,147 @@
+// The sweeps of ALS and iALS++, and their costs.
+#include "train/solvers/squared/solver.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include <fmt/format.h>
+
+#include "train/solvers/tile_solver.hpp"
+#include "train/sums/packed_gram.hpp"
+#include "train/sums/summed_solve.hpp"
+
+namespace concerto {
+namespace {
+
+class SquaredSweep final : public Sweep {
+ public:
+  SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed)
+      : backend_(backend), options_(std::move(options)), fixed_(fixed) {
+    if (options_.solver == SolverKind::kAls) {
+      gram_ = backend.prepare_fixed(*fixed.table, options_.objective);
+    } else if (options_.objective.needs_gram()) {
+      gram_ = backend.gram(*fixed.table);
+    }
+  }
+
+  [[nodiscard]] bool is_current(std::uint32_t /*epoch*/, bool has_fixed_changed) const override {
+    return !has_fixed_changed;
+  }
+
+  void solve(const MovedSide& moved, std::span<const RowRange> ranges) override {
+    const bool is_training = moved.effort == Effort::kEpoch;
+    if (is_training && options_.solver == SolverKind::kSubspace) return solve_slices(moved, ranges);
+    SolveStep step{.ratings = moved.ratings,
+                   .fixed = fixed_.table,
+                   .gram = gram_.get(),
+                   .target = moved.table,
+                   .rows = {},
+                   .objective = options_.objective,
+                   .inner = options_.inner,
+                   .cg_steps = options_.cg_steps,
+                   .momentum = moved.momentum,
+                   .cg_tolerance = options_.cg_tolerance,
+                   .is_of_half_sweep = moved.is_whole_sweep,
+                   .prior = moved.prior};
+    if (!is_training) choose_inner_solver(moved.effort == Effort::kFromScratch, step);
+    const bool needs_sums =
+        (step.prior != nullptr && !backend_.takes_prior(step)) || (fixed_.cold_rows > 0 && step.objective.needs_gram());
+    if (is_training && device_ != nullptr && !needs_sums) return device_->solve_ranges(step, ranges);
+    for (const RowRange rows : ranges) {
+      step.rows = rows;
+      needs_sums ? solve_summed(step, moved.entries) : backend_.solve_rows(step);
+    }
+  }
+
+ private:
+  void choose_inner_solver(bool is_exact, SolveStep& step) const {
+    // Without a penalty, the system of a short row is singular.
+    const bool can_factor = options_.rank <= kMaxCholeskyRank && step.objective.regularization > 0.0;
+    step.inner = is_exact && can_factor ? InnerSolver::kCholesky : InnerSolver::kCg;
+    step.cg_steps = is_exact ? 64 : 3;
+    step.cg_tolerance = is_exact ? 1e-3 : 0.0;
+  }
+
+  void solve_slices(const MovedSide& moved, std::span<const RowRange> ranges) {
+    SubspaceStep step{moved.ratings, fixed_.table, gram_.get(), moved.table, {}, options_.objective, options_.slice};
+    if (device_ != nullptr) return device_->solve_ranges(step, ranges);
+    for (const RowRange rows : ranges) {
+      step.rows = rows;
+      backend_.solve_slices(step);
+    }
+  }
+
+  void solve_summed(const SolveStep& step, const CompressedRows& entries) {
+    const RowRange all{0, fixed_.lengths.rows};
+    if (packed_gram_.empty() && step.objective.needs_gram())
+      packed_gram_ = PackedGram(backend_, {all.end, options_.rank}, {&all, 1}).of(*fixed_.table);
+    solve_from_sums(backend_, step, entries, options_.rank, packed_gram_, all.end - fixed_.cold_rows);
+  }
+
+  Backend& backend_;
+  Device* device_ = device_of(backend_);
+  TrainOptions options_;
+  FixedSide fixed_;
+  std::unique_ptr<Buffer> gram_;
+  std::vector<float> packed_gram_;
+};
+
+}  // namespace
+
+Objective SquaredSolver::constrained_objective() const {
+  constexpr double kSlightPenalty = 1e-3;  // The constrained kernel needs a system that is not singular.
+  Objective objective = options_.objective;
+  if (objective.nonnegative || !options_.nonnegative || options_.rank > kMaxCholeskyRank) return objective;
+  objective.nonnegative = true;
+  if (objective.regularization == 0.0) objective.regularization = kSlightPenalty;
+  return objective;
+}
+
+void SquaredSolver::constrain(Side /*side*/, bool is_warm, std::span<float> row) const {
+  if (!options_.nonnegative) return;
+  // A random value keeps its size, and a learned one is projected.
+  for (float& value : row) value = is_warm ? std::max(value, 0.0F) : std::fabs(value);
+}
+
+std::unique_ptr<Sweep> SquaredSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t /*epoch*/) const {
+  TrainOptions options = options_;
+  options.objective = constrained_objective();
+  return std::make_unique<SquaredSweep>(backend, std::move(options), fixed);
+}
+
+std::unique_ptr<TileSolver> SquaredSolver::tiles(const TileInputs& inputs, bool sums_products) const {
+  return sums_products ? on_backend(inputs, make_gradient_tiles(inputs, options_), &Device::make_gradient_tile)
+                       : on_backend(inputs, make_system_tiles(inputs, options_), &Device::make_system_tile);
+}
+
+WorkModel SquaredSolver::work() const {
+  if (options_.solver == SolverKind::kSgd) return {1.0, 1.0};  // Loading and storing a row costs about one update.
+  const double rank = options_.rank;
+  const bool is_implicit = options_.objective.is_implicit();
+  if (options_.solver == SolverKind::kSubspace) {
+    const double slice = std::min(options_.slice, options_.rank);
+    return {rank * slice, rank * slice * slice / 3.0 + (is_implicit ? rank * rank : 0.0)};
+  }
+  if (options_.inner == InnerSolver::kCholesky) return {rank * rank, rank * rank * rank / 3.0};
+  const double passes = options_.cg_steps + 1.0;
+  return {4.0 * rank * passes, is_implicit ? 2.0 * rank * rank * passes : rank * passes};
+}
+
+MemoryShape::Solver SquaredSolver::kernel() const {
+  if (options_.solver == SolverKind::kSgd) return MemoryShape::Solver::kSgd;
+  if (options_.solver == SolverKind::kSubspace) return MemoryShape::Solver::kSubspace;
+  return options_.inner == InnerSolver::kCholesky ? MemoryShape::Solver::kCholesky : MemoryShape::Solver::kCg;
+}
+
+std::string SquaredSolver::advice_on_quality() const {
+  const Objective& objective = options_.objective;
+  if (options_.nonnegative && options_.center && !objective.is_implicit() && !objective.biases)
+    return "set model.center = false, because non-negative factors cannot predict ratings below the mean";
+  return fmt::format("change model.regularization ({:g})", objective.regularization);
+}
+
+std::unique_ptr<RowSolver> make_squared_solver(const TrainOptions& options) {
+  return std::make_unique<SquaredSolver>(options);
+}
+
+}  // namespace concerto

@@ -1,0 +1,40 @@
+// The solver of the squared losses, for which each row is the solution of a linear system (model/objective.hpp).
+#pragma once
+
+#include "train/solvers/row_solver.hpp"
+
+namespace concerto {
+
+class SquaredSolver final : public RowSolver {
+ public:
+  explicit SquaredSolver(TrainOptions options) : options_(std::move(options)) {}
+
+  void constrain(Side side, bool is_warm, std::span<float> row) const override;
+  [[nodiscard]] std::unique_ptr<Sweep> begin(Backend& backend, const FixedSide& fixed,
+                                             std::uint32_t epoch) const override;
+  [[nodiscard]] FoldIn fold_in(Backend& backend, const FixedItems& items) const override;
+  [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
+                                    RowIndex item, ThreadPool& pool) const override;
+  [[nodiscard]] std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const override;
+  [[nodiscard]] WorkModel work() const override;
+  [[nodiscard]] std::string advice_on_quality() const override;
+  [[nodiscard]] MemoryShape::Solver kernel() const override;
+  [[nodiscard]] std::uint32_t refining_epochs() const override { return 1; }
+  [[nodiscard]] Objective objective_of_epoch(std::uint32_t /*epoch*/) const override { return options_.objective; }
+  [[nodiscard]] std::size_t summed_floats() const override {
+    return SystemLayout{options_.rank, options_.objective.biases}.floats();
+  }
+
+ private:
+  /// Returns the objective with the constraint that SGD keeps in its options.
+  [[nodiscard]] Objective constrained_objective() const;
+
+  TrainOptions options_;
+};
+
+/// Solves a tile in one pass, whose sums are the items' linear systems.
+[[nodiscard]] std::unique_ptr<TileSolver> make_system_tiles(const TileInputs& inputs, const TrainOptions& options);
+/// Runs conjugate gradient in cg_steps + 1 passes, whose sums are matrix-vector products.
+[[nodiscard]] std::unique_ptr<TileSolver> make_gradient_tiles(const TileInputs& inputs, const TrainOptions& options);
+
+}  // namespace concerto

@@ -1,0 +1,98 @@
+// The table of the settings that each solver supports. Rejections, warnings about settings without effect, the table in
+// the manual and the test of combinations all come from it.
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <string_view>
+
+#include "concerto/train/trainer.hpp"
+
+#include "model/losses.hpp"
+
+namespace concerto {
+
+struct SolverInfo {
+  SolverKind kind;
+  std::string_view loss;
+  std::string_view key;  ///< The solver is selected by setting this key to `name`.
+  std::string_view name;
+};
+
+/// The columns of the table, in the order of SolverKind.
+inline constexpr std::array kSolverTable{SolverInfo{SolverKind::kAls, "squared", "solver.kind", "als"},
+                                         SolverInfo{SolverKind::kSubspace, "squared", "solver.kind", "subspace"},
+                                         SolverInfo{SolverKind::kSgd, "squared", "solver.kind", "sgd"},
+                                         SolverInfo{SolverKind::kSoftmax, "softmax", "model.loss", "softmax"}};
+
+enum class Support : std::uint8_t {
+  kYes,
+  kOnGpu,    ///< On a CPU, the setting is ignored with a warning.
+  kIgnored,  ///< The setting is ignored with a warning.
+  kNo,       ///< The setting is rejected.
+};
+
+struct SettingSupport {
+  std::string_view key;
+  std::array<Support, kSolverTable.size()> by_solver;
+  std::string_view value{};  ///< If this is not empty, the row is about this value alone.
+
+  [[nodiscard]] constexpr Support of(SolverKind solver) const { return by_solver.at(static_cast<std::size_t>(solver)); }
+};
+
+/// Every solver supports the settings that are not listed.
+inline constexpr auto kSupportTable = [] {
+  using enum Support;
+  return std::to_array<SettingSupport>({
+      {"model.objective", {kYes, kYes, kYes, kNo}, "explicit"},
+      {"model.objective", {kYes, kYes, kNo, kYes}, "implicit"},
+      {"model.regularization", {kYes, kYes, kYes, kNo}},
+      {"model.regularization_exponent", {kYes, kYes, kYes, kNo}},
+      {"model.unobserved_weight", {kYes, kYes, kNo, kNo}},
+      {"model.alpha", {kYes, kYes, kNo, kNo}},
+      {"model.confidence", {kYes, kYes, kNo, kNo}},
+      {"model.init_stddev", {kYes, kYes, kYes, kNo}},
+      {"model.nonnegative", {kYes, kNo, kYes, kNo}},
+      {"model.feature_strength", {kYes, kIgnored, kIgnored, kIgnored}},
+      {"model.temperature", {kNo, kNo, kNo, kYes}},
+      {"model.balance", {kNo, kNo, kNo, kYes}},
+      {"model.popularity", {kNo, kNo, kNo, kYes}},
+      {"solver.kind", {kYes, kYes, kYes, kNo}},
+      {"solver.inner", {kYes, kIgnored, kIgnored, kNo}},
+      {"solver.cg_steps", {kYes, kIgnored, kIgnored, kNo}},
+      {"solver.cg_tolerance", {kYes, kNo, kNo, kNo}},
+      {"solver.momentum", {kYes, kNo, kNo, kNo}},
+      {"solver.accelerate", {kYes, kNo, kNo, kNo}},
+      {"solver.slice", {kIgnored, kYes, kIgnored, kNo}},
+      {"solver.learning_rate", {kIgnored, kIgnored, kYes, kNo}},
+      {"solver.decay", {kIgnored, kIgnored, kYes, kNo}},
+      {"solver.value_scale", {kIgnored, kIgnored, kYes, kNo}},
+      {"solver.negatives", {kNo, kNo, kNo, kYes}},
+      {"compute.gather", {kYes, kOnGpu, kIgnored, kOnGpu}, "bf16"},
+      {"replication.layout", {kYes, kNo, kYes, kYes}, "partitioned"},
+      {"replication.collective", {kYes, kNo, kNo, kYes}, "grams"},
+      {"replication.users.hot.rows", {kYes, kYes, kNo, kYes}},
+  });
+}();
+
+[[nodiscard]] constexpr bool supports(SolverKind solver, std::string_view key, std::string_view value = {}) {
+  return std::ranges::all_of(kSupportTable, [&](const SettingSupport& row) {
+    return row.key != key || row.value != value || row.of(solver) == Support::kYes;
+  });
+}
+
+/// Whether the solver regularizes rows towards a linear map of their side features.
+[[nodiscard]] constexpr bool takes_priors(SolverKind solver) {
+  return supports(solver, "model.feature_strength");
+}
+
+/// Returns the solver that these values of model.loss and solver.kind select.
+[[nodiscard]] constexpr const SolverInfo& solver_named(std::string_view loss, std::string_view kind) {
+  const std::string_view known = loss_named(loss).name;
+  for (const SolverInfo& solver : kSolverTable) {
+    if (solver.loss == known && solver.name == kind) return solver;
+  }
+  return *std::ranges::find(kSolverTable, known, &SolverInfo::loss);
+}
+
+}  // namespace concerto
