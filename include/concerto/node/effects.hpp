@@ -9,6 +9,7 @@
 #include <variant>
 #include <vector>
 
+#include "concerto/base/error.hpp"
 #include "concerto/base/ids.hpp"
 #include "concerto/base/result.hpp"
 #include "concerto/node/failure_detector.hpp"
@@ -110,6 +111,7 @@ struct FailRun {
   Failure failure;
   Rank blamed = kNoRank;
   bool is_stopped = false;  ///< a rank was asked to stop while there was nothing to keep: nobody is to blame
+  ErrorReason reason = ErrorReason::kOther;
 };
 using Effect = std::variant<ExchangeFacts, BeginSweep, RunStep, ExchangePartials, SolveSystems, ExchangeRows,
                             InstallRows, SendBlock, ReceiveBlock, InstallBlock, MeasureEpoch, ExchangeSums, DecideEpoch,

@@ -58,6 +58,8 @@ class FailureJudge {
   void store_lost(const std::string& message);
   /// What this rank met: its own work failed, or another sent what is wrong.
   void failed(const std::string& message, Rank blamed);
+  /// Ends the run with this verdict, unless there is an earlier one.
+  void decide(FailRun verdict);
   /// `suspects` as the communicator names them; `place`: as of watch(). Gives up all exchanges.
   void collective_failed(const Failure& failure, const std::vector<Rank>& suspects, const std::string& place, Tick now,
                          std::vector<Effect>& out);
@@ -99,7 +101,6 @@ class FailureJudge {
   [[nodiscard]] FailRun blame_for_collective() const;
   [[nodiscard]] std::optional<FailRun> miss_connections(Tick now) const;
   [[nodiscard]] std::string name(Rank rank) const;
-  void decide(FailRun verdict);
   void abort(const std::string& reason, std::vector<Effect>& out);
 
   Rank self_;

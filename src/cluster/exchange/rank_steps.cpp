@@ -22,8 +22,9 @@ enum class StepStatus : std::uint8_t { kWorking, kDone, kFailed };
 
 /// How far a rank's work is, as it is exchanged.
 struct State {
+  ErrorReason reason = ErrorReason::kOther;
   StepStatus progress = StepStatus::kWorking;
-  std::array<char, 1023> message{};
+  std::array<char, 1019> message{};
 };
 static_assert(sizeof(State) == 1024 && std::is_trivially_copyable_v<State>);
 
@@ -75,7 +76,7 @@ void RankSteps::meet_for_the_last_time() {
 
 void RankSteps::fail_together(const Error& error) {
   meet_for_the_last_time();
-  throw SharedError(error.code(), error.message(), error.where(), error.cause());
+  throw SharedError(error);
 }
 
 void RankSteps::work_together(const std::function<void()>& work) {
@@ -97,6 +98,7 @@ void RankSteps::work_together(const std::function<void()>& work) {
       } catch (const std::exception& failure) {
         error = std::current_exception();
         mine.progress = StepStatus::kFailed;
+        mine.reason = reason_of(failure);
         std::strncpy(mine.message.data(), failure.what(), mine.message.size() - 1);
       }
     }
@@ -113,8 +115,8 @@ void RankSteps::work_together(const std::function<void()>& work) {
   for (Rank r = 0; r < ranks(); ++r) {
     if (states[r].progress != StepStatus::kFailed) continue;
     states[r].message.back() = '\0';
-    fail_together(Error(ErrorCode::kIo, fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data()),
-                        std::string(to_string(purpose_))));
+    const std::string message = fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data());
+    fail_together(Error(ErrorCode::kIo, message, std::string(to_string(purpose_))).because(states[r].reason));
   }
 }
 

@@ -20,8 +20,13 @@ inline constexpr std::uint32_t kFirstMembership = 1;
 /// An error of some rank's work, of which all ranks know.
 class SharedError : public Error {
  public:
-  using Error::Error;
+  explicit SharedError(const Error& error) : Error(error) {}
 };
+
+[[nodiscard]] inline ErrorReason reason_of(const std::exception& failure) noexcept {
+  const auto* const error = dynamic_cast<const Error*>(&failure);
+  return error != nullptr ? error->reason() : ErrorReason::kOther;
+}
 
 /// The operations of one purpose, outside of training. From one thread. Every rank calls the same members in the same
 /// order, of one object for each purpose.

@@ -314,8 +314,9 @@ Roster last_start(const Group& group, const Roster& roster) {
 
 Error error_of(const FailRun& failure, Rank rank) {
   // Of others, and of itself among them, the judge speaks by name.
-  return {failure.is_stopped ? ErrorCode::kCancelled : ErrorCode::kIo, failure.failure.message,
-          failure.blamed == rank ? fmt::format("rank {}", rank) : ""};
+  const ErrorCode code = failure.is_stopped ? ErrorCode::kCancelled : ErrorCode::kIo;
+  const std::string where = failure.blamed == rank ? fmt::format("rank {}", rank) : "";
+  return Error(code, failure.failure.message, where).because(failure.reason);
 }
 
 Group::Group(GroupSetup setup) {

@@ -35,7 +35,8 @@ OperatorRequest read_request(const StoreEntry& entry) {
 
 std::string encode_failure(const FailRun& why) {
   constexpr std::size_t kMostText = 4000;
-  return fmt::format("{} {:d} {}", why.blamed, why.is_stopped, why.failure.message.substr(0, kMostText));
+  return fmt::format("{} {:d} {} {}", why.blamed, why.is_stopped, fmt::underlying(why.reason),
+                     why.failure.message.substr(0, kMostText));
 }
 
 RunRecords::RunRecords(std::optional<Roster> first) {
@@ -100,6 +101,7 @@ void RunRecords::take_failure(const StoreEntry& entry) {
   FailRun why;
   why.blamed = fields.number<Rank>();
   why.is_stopped = fields.flag();
+  why.reason = static_cast<ErrorReason>(fields.number<int>());
   why.failure.message = fields.rest();
   if (!fields.ok()) why = {{FailureKind::kCorrupt, "no reason was recorded"}, author->rank};
   failure_ = {author->rank, std::move(why)};

@@ -12,6 +12,7 @@
 #include <vector>
 
 #include "cluster/checkpoint/run_snapshots.hpp"
+#include "cluster/exchange/rank_steps.hpp"
 #include "cluster/exchange/work_queue.hpp"
 #include "cluster/reads/epoch_shelf.hpp"
 #include "cluster/sync/sharded_way.hpp"
@@ -195,7 +196,7 @@ class Driver {
   bool awaits_peers_ = false;            ///< the steps of the epoch have ended here
   bool awaits_replicas_ = false;         ///< the epoch is measured
   std::atomic<bool> has_failed_{false};  ///< the compute lane begins nothing more
-  std::optional<Failure> failed_work_;   ///< written by the compute lane before it sets that
+  std::optional<FailRun> failed_work_;   ///< written by the compute lane before it sets that
   bool is_own_failure_ = false;          ///< this thread knows of that
   Tick next_report_{0};
   std::uint64_t bytes_before_ = 0;
@@ -217,11 +218,11 @@ void Driver::compute(std::function<void()> work, std::function<void()> finished)
         has_failed_ = true;
         return events_.push([this, lost] { fail(lost->failure); });
       }
-      failed_work_ = {FailureKind::kAborted, error.what()};
+      failed_work_ = {.failure = {FailureKind::kAborted, error.what()}, .reason = reason_of(error)};
       has_failed_ = true;
       events_.push([this] {
         is_own_failure_ = true;
-        fail(*failed_work_);
+        fail(failed_work_->failure);
       });
     }
   });
@@ -446,7 +447,7 @@ RankOutcome Driver::run() {
     lane_->await_idle(kLookEvery, [this] { report(Debt::kOfStep); });  // a step that hangs must be found
     lane_.reset();
     report(Debt::kNone);
-    if (failed_work_) run_.group.give_up(*failed_work_);
+    if (failed_work_) run_.group.give_up(failed_work_->failure, failed_work_->reason);
     communicator_.abort(outcome_.failure->message);
   } else {
     lane_->await_idle(kLookEvery, [] {});  // a gathered snapshot may still wait for its turn

@@ -44,7 +44,7 @@ struct GroupLink {
   std::function<bool()> is_void = [] { return false; };        ///< it ends at once
   std::function<void(const Heartbeat&, std::string place)> report = [](const Heartbeat&, const std::string&) {};
   /// This rank's own work has failed. Called before the others can notice.
-  std::function<void(const Failure&)> give_up = [](const Failure&) {};
+  std::function<void(const Failure&, ErrorReason)> give_up = [](const Failure&, ErrorReason) {};
 };
 
 class RunSnapshots;

@@ -155,7 +155,7 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   link.is_superseded = [&] { return news.is_superseded(); };
   link.is_void = [&] { return news.is_void(); };
   link.report = [&](const Heartbeat& heartbeat, std::string place) { group.report(heartbeat, std::move(place)); };
-  link.give_up = [&](const Failure& failure) { group.give_up({failure, rank}); };
+  link.give_up = [&](const Failure& failure, ErrorReason reason) { group.give_up({failure, rank, false, reason}); };
   Communicator& communicator = assembly.of(roster);
   const RankLinks links = group.links(roster);
   const Ending ending = train({history, communicator, links.hosts, link}, hooks);

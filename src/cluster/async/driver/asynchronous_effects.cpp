@@ -77,7 +77,7 @@ void AsynchronousLoop::perform(const ReplicaEffect& effect, const ParsedReplicaM
     case ReplicaEffectKind::kDamaged:
       fail(fmt::format("{}: block {} on rank {} does not match the version that rank {} published", kCopiesDiffer,
                        effect.block, effect.peer, self_),
-           effect.peer);
+           effect.peer, ErrorReason::kReplicasDiffer);
       break;
     default:
       if (!trainer_.perform(effect, received != nullptr ? received->body : std::span<const std::byte>{})) {

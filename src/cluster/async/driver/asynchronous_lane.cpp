@@ -7,6 +7,7 @@
 #include <fmt/format.h>
 
 #include "cluster/async/driver/asynchronous_loop.hpp"
+#include "cluster/exchange/rank_steps.hpp"
 
 namespace concerto {
 
@@ -66,7 +67,7 @@ void AsynchronousLoop::on_lane(std::function<void()> work) {
     try {
       work();
     } catch (const std::exception& error) {
-      events_.push([this, message = std::string(error.what())] { fail(message, self_); });
+      events_.push([this, text = std::string(error.what()), reason = reason_of(error)] { fail(text, self_, reason); });
     }
   });
 }

@@ -73,7 +73,9 @@ class AsynchronousLoop final : public ServiceHost {
   void perform(const ReplicaEffect& effect, const ParsedReplicaMessage* received);
   /// The block's state, which this rank has made.
   void log(BlockId block);
-  void fail(const std::string& message, Rank blamed) { node_.judge().failed(message, blamed); }
+  void fail(const std::string& message, Rank blamed, ErrorReason reason = ErrorReason::kOther) {
+    node_.judge().decide({{FailureKind::kAborted, message}, blamed, false, reason});
+  }
 
   // asynchronous_links.cpp
   [[nodiscard]] MeshEvents mesh_events();

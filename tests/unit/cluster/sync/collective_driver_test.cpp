@@ -68,7 +68,7 @@ std::vector<Ended> run_ranks(const Dataset& data, const TrainOptions& options, R
         ShardedTrainer trainer(*backend, data, nullptr, nullptr, own, std::nullopt, sharding);
         RankRun run;
         run.node = node_options(own, sharding);
-        run.group.give_up = [&](const Failure& failure) { ended[r].gave_up = failure.message; };
+        run.group.give_up = [&](const Failure& failure, ErrorReason) { ended[r].gave_up = failure.message; };
         if (r == 1) run.stop = stop;
         Pace pace({.pace = 1.1, .slow_ranks = 1, .slow_factor = 1.5}, r, ranks);
         std::optional<VersionLog> log;

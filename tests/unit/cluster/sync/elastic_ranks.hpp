@@ -214,7 +214,7 @@ class ElasticRanks {
                                                      case_.options, no_warm_start_, sharding_of(rank), case_.replicas});
     life.hooks.on_epoch = [&life](const EpochRecord& record) { life.told.push_back(record.epoch); };
     life.hooks.on_resumed = [&life](Communicator&, const RecoveryFacts& facts) { life.recovery = facts; };
-    life.group.give_up = [&life](const Failure& failure) { life.error = failure.message; };
+    life.group.give_up = [&life](const Failure& failure, ErrorReason) { life.error = failure.message; };
     return life;
   }
 
