@@ -116,7 +116,7 @@ class Loop {
     try {
       open_log(rank);
     } catch (const Error& error) {
-      say(fmt::format("warning: {}; rank {} has no log file", error.what(), rank));
+      say(fmt::format("{}; rank {} has no log file", error.what(), rank), events::Level::kWarning);
     }
   }
 
@@ -206,7 +206,7 @@ class Loop {
     if (!errors_.holds(effect, now())) show(effect);
     if (const auto log = logs_.find(effect.rank); log != logs_.end()) log->second.file.write_line(formatted(effect));
   }
-  void perform(const Notice& effect) { say(effect.text); }
+  void perform(const Notice& effect) { say(effect.text, effect.level); }
   void perform(const PublishFailure& effect) { services_.publish_failure(effect.failure); }
   void perform(const PublishStopping& effect) { services_.publish_stopping(effect.signal); }
   void perform(const PublishEnded& /*effect*/) { services_.publish_ended(); }
@@ -235,7 +235,7 @@ class Loop {
     }
   }
 
-  void say(std::string_view text) { notices().write_line("", events::notice(text)); }
+  void say(const auto&... arguments) { notices().write_line("", events::notice(arguments...)); }
   void show(const PrintLine& line) {
     sink_of(line.stream).write_line(events::is_json() ? "" : fmt::format("[rank {}] ", line.rank), formatted(line));
   }
@@ -330,8 +330,8 @@ class Loop {
   void take(const PeerLost& event) { recovery_.node_lost(event.node, event.evidence, now()); }
   void take(const JobFailed& event) { supervisor_.job_failed(event.failure, now()); }
   void take(const StoreGone& event) {
-    // The words of the store (store_service.cpp). Ranks that were asked to stop would stop the others too.
-    if (event.evidence.find(" is revoked: ") != std::string::npos) {
+    // Ranks that were asked to stop would stop the others too.
+    if (event.evidence.find(run_keys::kIsRevoked) != std::string::npos) {
       const std::string words =
           "this launcher lost access to the job, which continues without the workers on this node: " + event.evidence;
       return supervisor_.withdraw(launcher_failure(services_.seat().node, 1, words), now());
@@ -440,16 +440,17 @@ class Loop {
       log.file.pump();
       if (log.file.error() != 0 && !log.is_reported) {
         log.is_reported = true;
-        say(fmt::format("warning: {}: cannot write: {}; the log is incomplete", log.file.path(),
-                        std::strerror(log.file.error())));
+        say(fmt::format("{}: cannot write: {}; the log is incomplete", log.file.path(),
+                        std::strerror(log.file.error())),
+            events::Level::kWarning);
       }
     }
   }
 
   void say_how_it_ended() {
     if (out_.is_broken()) {
-      say(fmt::format("{}: standard output: cannot write: {}; the output is incomplete",
-                      is_training_done() ? "warning" : "error", std::strerror(out_.error())));
+      say(fmt::format("standard output: cannot write: {}; the output is incomplete", std::strerror(out_.error())),
+          is_training_done() ? events::Level::kWarning : events::Level::kError);
     }
     if (finish_->failure && !finish_->job_goes_on && recovery_.view().has_begun() && !recovery_.view().is_done()) {
       advise(*finish_->failure);
@@ -473,8 +474,9 @@ class Loop {
   void say_failure(const JobFailure& failure) {
     const std::string where = supervisor_.peers() > 0 ? supervisor_.name_of(failure.node) + ": " : "";
     const std::vector<std::string> lines = errors_.to_quote(failure, failure.node == options_.supervisor.node);
-    say(fmt::format("error: {}{}{}", where, failure.message, lines.empty() ? "" : "; its last lines:"));
-    for (const std::string& line : lines) say("  | " + line);
+    say(fmt::format("{}{}{}", where, failure.message, lines.empty() ? "" : "; its last lines:"), events::Level::kError,
+        events::Fields{{"reason", failure.is_join_timeout ? "join_timeout" : "other"}});
+    for (const std::string& line : lines) say("  | " + line, events::Level::kInfo, events::Fields{{"quoted", line}});
   }
 
   /// Returns whether everything could be written.

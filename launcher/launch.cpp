@@ -32,11 +32,6 @@
 namespace concerto {
 namespace {
 
-/// In one write, because launchers may share a log.
-void print_notice(const std::string& text) {
-  std::cerr << events::notice(text) + '\n';
-}
-
 EnvironmentVariables own_environment() {
   EnvironmentVariables variables;
   for (char** entry = environ; entry != nullptr && *entry != nullptr; ++entry) {
@@ -67,28 +62,19 @@ void open_standard_descriptors() {
   }
 }
 
-/// An error is one line.
-std::string one_line(std::string text) {
-  std::replace(text.begin(), text.end(), '\n', ' ');
-  return text;
-}
-
-int failed(const std::string& what, int status) {
-  print_notice("error: " + one_line(what));
-  return status;
-}
-
 template <class Body>
 int with_errors_reported(const Body& body) {
   try {
     return body();
   } catch (const Error& error) {
-    return failed(error.what(), exit_status(error.code()));
+    events::print(std::cerr, error);
+    return exit_status(error.code());
   } catch (const std::bad_alloc&) {
-    return failed("memory: out of memory", 1);
+    events::print(std::cerr, Error(ErrorCode::kOutOfMemory, "out of memory", "memory"));
   } catch (const std::exception& error) {
-    return failed(error.what(), 1);
+    events::print(std::cerr, Error(ErrorCode::kIo, error.what()));
   }
+  return 1;
 }
 
 std::string found_program(const LauncherOptions& options, const Machine& machine) {
@@ -123,7 +109,7 @@ bool fails_on_sigterm(const LaunchPlan& plan) {
 std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& machine, const Descriptor& guard) {
   constexpr const char* kStopped = "stopped while waiting for the other launchers";
   StopWatcher watcher(guard, {.status = exit_status(ErrorCode::kCancelled),
-                              .line = events::notice(fmt::format("error: signal: {}", kStopped)) + '\n',
+                              .line = events::notice(Error(ErrorCode::kCancelled, kStopped, "signal")) + '\n',
                               .fails_on_sigterm = fails_on_sigterm(plan)});
   ServiceOptions serving;
   serving.assignment = plan.assignment;
@@ -143,7 +129,7 @@ std::unique_ptr<JobServices> find_job(const LaunchPlan& plan, const Machine& mac
   auto remind_at = std::chrono::steady_clock::now() + kFirstReminder;
   serving.pause = [&](const std::string& awaited) {
     if (const auto time = std::chrono::steady_clock::now(); time >= remind_at) {
-      print_notice("waiting for " + one_line(awaited));
+      events::print(std::cerr, "waiting for " + awaited);
       remind_at = time + kNextReminder;
     }
     // All launchers together try at most about a thousand times a second.
@@ -189,18 +175,20 @@ int run_job(LaunchPlan plan, const Machine& machine, const Descriptor& guard) {
     services = find_job(plan, machine, guard);
   } catch (const Error& error) {
     if (error.code() != ErrorCode::kCancelled || !fails_on_sigterm(plan) || !is_sigterm_pending()) throw;
-    print_notice("SIGTERM arrived while waiting for the other launchers");
+    events::print(std::cerr, "SIGTERM arrived while waiting for the other launchers");
     return 128 + SIGTERM;
   }
   metrics.begin(*services);
   const JobSeat seat = services->seat();
   const bool has_own_limits = plan.options.max_restarts || plan.options.min_ranks || plan.options.max_ranks;
   if (has_own_limits && !plan.options.joins && seat.policy != plan.policy) {
-    print_notice("--max-restarts, --min-ranks or --max-ranks differs from launcher 0; using the values of launcher 0");
+    events::print(std::cerr,
+                  "--max-restarts, --min-ranks or --max-ranks differs from launcher 0; using the values of launcher 0");
   }
   if (plan.assignment.takes_any_port() && !services->rendezvous().empty()) {
     plan.assignment.rendezvous = services->rendezvous();
-    print_notice("listening at " + plan.assignment.rendezvous);
+    events::print(std::cerr, "listening at " + plan.assignment.rendezvous, events::Level::kInfo,
+                  events::Fields{{"rendezvous", plan.assignment.rendezvous}});
   }
   take_seat(plan, seat);
   DriveOptions options;
@@ -240,7 +228,7 @@ int launch(const std::vector<std::string>& arguments) {
   const Machine machine{own_environment(), allowed_processors(), machine_processors(), installed_devices(),
                         processor_quota()};
   const LaunchPlan plan = make_plan(*options, machine, random_job_name(), found_program(*options, machine));
-  for (const std::string& notice : plan.notices) print_notice(notice);
+  for (const std::string& notice : plan.notices) events::print(std::cerr, notice);
   if (options->is_dry_run) {
     LaunchPlan seated = plan;
     take_seat(seated, {plan.policy, plan.assignment.node_rank});
@@ -253,7 +241,7 @@ int launch(const std::vector<std::string>& arguments) {
     return with_errors_reported([&] { return run_job(plan, machine, guard); });
   };
   const int status = run_guarded(
-      body, [](const char* line) { print_notice(std::string("error: ") + line); },
+      body, [](const char* line) { events::print(std::cerr, line, events::Level::kError); },
       options->dies_with_parent ? parent : 0);
   // A launcher that was killed has left its own. One that joins has only read its file, which may be a copy.
   if (!options->joins) remove_stale_control_files(options->control_file);

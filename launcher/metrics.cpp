@@ -11,7 +11,7 @@ namespace concerto {
 namespace {
 
 void log_of_metrics(LogLevel level, const std::string& line) {
-  std::cerr << events::notice(level == LogLevel::kWarning ? "warning: " + line : line) + '\n';
+  events::print(std::cerr, line, level == LogLevel::kWarning ? events::Level::kWarning : events::Level::kInfo);
 }
 
 }  // namespace

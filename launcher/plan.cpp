@@ -157,6 +157,7 @@ ProcessSpec process_of(const LaunchPlan& plan, const RankPlan& rank, const Machi
     spec.environment[kCertificateLifeVariable] = std::to_string(*life);
   spec.environment.erase(events::kFormatVariable);
   if (events::is_json()) spec.environment[events::kFormatVariable] = "json";
+  spec.environment[events::kLauncherVariable] = "1";
   spec.processors = rank.processors;
   spec.credentials = grant.credentials.get();
   return spec;

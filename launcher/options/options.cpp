@@ -98,11 +98,6 @@ std::string checked_rendezvous(std::string text) {
   return text;
 }
 
-std::string one_line(std::string text) {
-  std::replace(text.begin(), text.end(), '\n', ' ');
-  return text;
-}
-
 void add_store_files(CLI::App& program, LauncherOptions& options) {
   const auto add = [&program](const char* name, const char* variable, std::string& file, const char* help) {
     program
@@ -253,7 +248,7 @@ std::optional<LauncherOptions> parse_options(const std::vector<std::string>& wor
       program.exit(error, out, out);
       return std::nullopt;
     }
-    throw Error(ErrorCode::kBadInput, one_line(error.what()) + " (see --help; put the program to run after --)",
+    throw Error(ErrorCode::kBadInput, std::string(error.what()) + " (see --help; put the program to run after --)",
                 "command line");
   }
   if (program.count("--new-join-token") > 0) {

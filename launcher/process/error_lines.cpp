@@ -1,8 +1,10 @@
-// An error is known by how the program `concerto` begins it; lines of other programs are never held.
+// An error of the program `concerto` is known by its level; lines of other programs are never held.
 #include "process/error_lines.hpp"
 
 #include <algorithm>
 #include <utility>
+
+#include "monitor/log/events.hpp"
 
 namespace concerto {
 namespace {
@@ -13,14 +15,11 @@ constexpr std::size_t kScreenLines = 24;
 /// Fewer than a failure keeps of a line.
 constexpr std::size_t kComparedBytes = 900;
 
-bool is_error_line(const std::string& text) {
-  return text.starts_with("concerto: error: ");
-}
-
 }  // namespace
 
 bool ErrorLines::holds(const PrintLine& line, Tick now) {
-  if (line.stream != OutputStream::kErr || !is_error_line(line.text) || held_.size() == kMostHeld) {
+  if (events::is_json() || line.stream != OutputStream::kErr || !events::is_error_line(line.text) ||
+      held_.size() == kMostHeld) {
     note_shown(line.text);
     return false;
   }
@@ -50,7 +49,7 @@ void ErrorLines::note_shown(const std::string& text) {
 
 std::vector<std::string> ErrorLines::to_quote(const JobFailure& failure, bool is_here) const {
   const std::vector<std::string>& lines = failure.last_lines;
-  const auto error = std::find_if(lines.rbegin(), lines.rend(), is_error_line);
+  const auto error = std::find_if(lines.rbegin(), lines.rend(), events::is_error_line);
   if (lines.empty() || (error == lines.rend() && !is_here)) return lines;
   const std::string& reason = error == lines.rend() ? lines.back() : *error;
   if (std::ranges::find(screen_, reason.substr(0, kComparedBytes)) != screen_.end()) return {};

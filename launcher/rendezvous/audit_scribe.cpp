@@ -21,7 +21,8 @@ constexpr std::size_t kMostWaitingEvents = 10'000;
 constexpr std::string_view kFollowedKey = "audit/followed";
 
 void warn_of_audit(LogLevel level, const std::string& line) {
-  std::cerr << events::notice(events::is_json() && level == LogLevel::kWarning ? "warning: " + line : line) + '\n';
+  const bool is_marked = events::is_json() && level == LogLevel::kWarning;
+  events::print(std::cerr, line, is_marked ? events::Level::kWarning : events::Level::kInfo);
 }
 
 std::string event_of_change(RosterChange change) {

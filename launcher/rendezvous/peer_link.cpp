@@ -51,6 +51,7 @@ std::string to_json(const JobFailure& failure) {
                         {"rank", failure.rank},
                         {"status", failure.status},
                         {"message", failure.message},
+                        {"is_join_timeout", failure.is_join_timeout},
                         {"last_lines", failure.last_lines}}
       // Lines are bytes that ranks wrote: what is not UTF-8 is replaced.
       .dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
@@ -59,8 +60,9 @@ std::string to_json(const JobFailure& failure) {
 JobFailure parse_job_failure(const std::string& text) {
   try {
     const auto json = nlohmann::json::parse(text);
-    return {json.at("node").get<std::uint32_t>(), json.at("rank").get<Rank>(), json.at("status").get<int>(),
-            json.at("message").get<std::string>(), json.at("last_lines").get<std::vector<std::string>>()};
+    JobFailure failure{json.at("node"), json.at("rank"), json.at("status"), json.at("message"), json.at("last_lines")};
+    failure.is_join_timeout = json.value("is_join_timeout", false);
+    return failure;
   } catch (const nlohmann::json::exception& error) {
     throw Error(ErrorCode::kCorrupt, "the failure record is corrupt", kFailureKey, error.what());
   }

@@ -308,7 +308,7 @@ void JobRecovery::judge_exit(const Case& one, Tick now) {
   } else if (!local.is_killed) {
     local.may_be_cut_off = is_shut_out(one.status);
     if (view_.is_done() && view_.is_member(local.life)) {
-      supervisor_->notice(fmt::format("warning: {} after the run had finished", local.loss->message));
+      supervisor_->notice(fmt::format("{} after the run had finished", local.loss->message), events::Level::kWarning);
     }
   }
   supervisor_->exited(one.rank, {}, now);

@@ -63,7 +63,7 @@ std::string signal_name(int number) {
 std::string to_string(const ExitStatus& status) {
   if (!status.is_signal) return fmt::format("status {}", status.value);
   const std::string name = signal_name(status.value);
-  return name.starts_with("signal") ? name : fmt::format("signal {} ({})", status.value, name);
+  return name.starts_with("SIG") ? fmt::format("signal {} ({})", status.value, name) : name;
 }
 
 std::string numbered(const std::string& noun, const std::vector<std::uint32_t>& numbers) {
@@ -179,8 +179,10 @@ void Supervisor::start_failed(Rank rank, int status, const std::string& message,
 
 void Supervisor::output(Rank rank, OutputStream stream, std::string line) {
   Member& member = members_.at(rank);
-  // The words of `concerto train` (train_keeping.cpp).
-  if (line.find("this rank begins to write epoch") != std::string::npos) member.is_keeping = true;
+  if (line.ends_with(events::kSavingEvent)) {  // A wrapper script may add a prefix.
+    member.is_keeping = true;
+    return;
+  }
   if (options_.last_lines > 0) {
     if (member.last_lines.size() == options_.last_lines) member.last_lines.pop_front();
     member.last_lines.push_back(shortened(line, options_.line_bytes));
@@ -355,16 +357,16 @@ void Supervisor::note_loss(const JobFailure& loss) {
 void Supervisor::node_lost(std::uint32_t node, const std::string& evidence, Tick now) {
   if (is_over_ || node == options_.node) return;
   if (!ended_nodes_.contains(node) && has_ended_unheard_) {
-    effects_.push_back(Notice{fmt::format(
-        "warning: {} disappeared while the store was unreachable; the exit status of its workers is unknown",
-        name_of(node))});
+    notice(fmt::format("{} disappeared while the store was unreachable; the exit status of its workers is unknown",
+                       name_of(node)),
+           events::Level::kWarning);
   } else if (!ended_nodes_.contains(node)) {
-    JobFailure loss{node, kNoRank, kRefused, {}, {}};
-    loss.message = absent_nodes_.contains(node) ? fmt::format(
-                                                      "{}; check that its launcher was started with --node-rank {}, "
-                                                      "reports no error and can reach {}, or raise --join-limit",
-                                                      evidence, node, options_.rendezvous)
-                                                : fmt::format("lost the launcher and {}: {}", ranks_of(node), evidence);
+    JobFailure loss{node, kNoRank, kRefused, {}, {}, absent_nodes_.contains(node)};
+    constexpr const char* kAbsent =
+        "{}; check that its launcher was started with --node-rank {}, reports no error and can reach {}, or raise "
+        "--join-limit";
+    loss.message = loss.is_join_timeout ? fmt::format(kAbsent, evidence, node, options_.rendezvous)
+                                        : fmt::format("lost the launcher and {}: {}", ranks_of(node), evidence);
     note_loss(loss);
     fail(loss, now);
   }
@@ -468,12 +470,13 @@ void Supervisor::finish_if_done(Tick now) {
     if (is_decided && !leave_peers_at_) leave_peers_at_ = now + options_.peers_limit;
   }
   if (!may_leave_peers(now)) return;
-  is_over_ = true;
   if (!failure_ && ended_nodes_.size() < peers()) {
-    effects_.push_back(
-        Notice{"warning: the workers on this node succeeded, but the store is unreachable, so the status of the other "
-               "workers is unknown"});
+    notice(
+        "the workers on this node succeeded, but the store is unreachable, so the status of the other workers is "
+        "unknown",
+        events::Level::kWarning);
   }
+  is_over_ = true;
   int status = failure_ ? failure_->status : 0;
   // Stopped before every rank was there: the job has not been done, whatever those that ran say.
   if (!failure_ && next_to_spawn_ < options_.ranks.size()) status = kSignalBase + stop_signal_;

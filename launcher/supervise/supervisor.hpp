@@ -30,6 +30,8 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/node/failure_detector.hpp"  // Tick
 
+#include "monitor/log/events.hpp"
+
 namespace concerto {
 
 /// When a launcher that waits says for whom, and how soon again.
@@ -74,6 +76,7 @@ struct JobFailure {
   int status = 1;       ///< of the whole job
   std::string message;  ///< one line: "rank 3 ended with status 7"
   std::vector<std::string> last_lines;
+  bool is_join_timeout = false;  ///< A launcher did not join within --join-limit.
   friend bool operator==(const JobFailure&, const JobFailure&) = default;
 };
 
@@ -104,6 +107,7 @@ struct PrintLine {
 /// Something that the launcher itself has to say while the job runs.
 struct Notice {
   std::string text;
+  events::Level level = events::Level::kInfo;
 };
 /// Tell the other launchers: this failed, as far as this one knows first. Only with several launchers.
 struct PublishFailure {
@@ -177,7 +181,7 @@ class Supervisor {
   void started_anew(Rank rank, std::int64_t process);
   /// Kills one rank that runs, and does not wait for it beyond the kill limit.
   void kill(Rank rank, Tick now);
-  void notice(std::string text);
+  void notice(std::string text, events::Level level = events::Level::kInfo);
   /// Unless it has failed before. A guest only withdraws.
   void fail_job(JobFailure failure, Tick now);
   /// Kills the ranks here and ends with `failure`, without a word to the others, to whom this launcher is then lost.

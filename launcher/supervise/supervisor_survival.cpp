@@ -41,8 +41,8 @@ void Supervisor::give_up_on_killed(Tick now) {
   }
 }
 
-void Supervisor::notice(std::string text) {
-  if (!is_over_) effects_.emplace_back(Notice{std::move(text)});
+void Supervisor::notice(std::string text, events::Level level) {
+  if (!is_over_) effects_.emplace_back(Notice{std::move(text), level});
 }
 
 void Supervisor::fail_job(JobFailure failure, Tick now) {

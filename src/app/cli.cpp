@@ -1,7 +1,6 @@
 // The command line by CLI11, which only the files cli*.cpp see. Each command has a function that declares its options.
 #include "app/cli.hpp"
 
-#include <algorithm>
 #include <memory>
 #include <new>
 #include <system_error>
@@ -121,12 +120,6 @@ int run_chosen(const CLI::App& program, AllArguments& arguments, Console& consol
   return name == "doctor" ? run_doctor(arguments.doctor, console) : 0;
 }
 
-/// The first line alone: an error is one line.
-std::string one_line(std::string text) {
-  std::replace(text.begin(), text.end(), '\n', ' ');
-  return text;
-}
-
 /// Wraps the descriptions of options, so that help fits 100 columns.
 class WrappingFormatter : public CLI::Formatter {
  public:
@@ -206,7 +199,7 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   } catch (const CLI::ParseError& error) {
     if (error.get_exit_code() == 0) return program.exit(error, out, err);
     const std::string unknown = unknown_word(program, words);
-    throw Error(ErrorCode::kBadInput, (unknown.empty() ? one_line(error.what()) : unknown) + " (see --help)",
+    throw Error(ErrorCode::kBadInput, (unknown.empty() ? std::string(error.what()) : unknown) + " (see --help)",
                 "command line");
   }
   const Log log = log_to(err, is_quiet);
@@ -221,11 +214,6 @@ int parse_and_run(const std::vector<std::string>& words, std::ostream& out, std:
   return status;
 }
 
-/// In one piece: a rank may be ended at any moment.
-void print_error(const std::string& what, std::ostream& err) {
-  err << events::notice("error: " + one_line(what)) + '\n' << std::flush;
-}
-
 }  // namespace
 
 int run_program(const std::vector<std::string>& arguments, std::ostream& out, std::ostream& err) {
@@ -237,19 +225,19 @@ int run_program(const std::vector<std::string>& arguments, std::ostream& out, st
       throw Error(ErrorCode::kIo, "writing failed, so the output is incomplete", "standard output");
     return status;
   } catch (const Error& error) {
-    print_error(error.what(), err);
+    events::print(err, error);
     return exit_status(error.code());
   } catch (const std::bad_alloc&) {
-    print_error("memory: out of memory; use less data, fewer factors or fewer threads", err);
-    return 1;
+    events::print(
+        err, Error(ErrorCode::kOutOfMemory, "out of memory; use less data, fewer factors or fewer threads", "memory"));
   } catch (const std::system_error& error) {
     const bool lacks_thread = error.code() == std::errc::resource_unavailable_try_again;
-    print_error(std::string(lacks_thread ? "memory: cannot start another thread; " : "") + error.what(), err);
-    return 1;
+    const std::string hint = lacks_thread ? "memory: cannot start another thread; " : "";
+    events::print(err, Error(ErrorCode::kIo, hint + error.what()));
   } catch (const std::exception& error) {
-    print_error(error.what(), err);
-    return 1;
+    events::print(err, Error(ErrorCode::kIo, error.what()));
   }
+  return 1;
 }
 
 }  // namespace concerto

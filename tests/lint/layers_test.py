@@ -90,7 +90,8 @@ FOLDERS = {
     "src/library": (ONE_MACHINE, ["fmt"],
                     ["src/data", "src/data/text", "src/model", "src/pipeline", "src/recommend", "src/recommend/update",
                      "src/setup", "src/tune"]),
-    "python/engine": (ONE_MACHINE, ["fmt", "nanobind"], ["src/data/arrow", "src/data/text", "src/setup"]),
+    "python/engine": (ONE_MACHINE, ["fmt", "nanobind"],
+                      ["src/data/arrow", "src/data/text", "src/monitor/log", "src/setup"]),
     "src/comm": (["base", "comm"], ["fmt", "posix"], ["src/base", "src/comm/collectives"]),
     "src/comm/collectives": (["base", "comm"], ["fmt"], ["src/base", "src/comm"]),
     "src/comm/mesh": (["base", "comm"], ["fmt"], ["src/comm"]),
@@ -105,7 +106,7 @@ FOLDERS = {
                      "src/train"]),
     "src/legacy": (ORDER, ["fmt"], ["src/cluster", "src/comm/collectives"]),
     "src/monitor": (["base", "comm", "node"], ["fmt", "nlohmann"], ["src/http/access", "src/http"]),
-    "src/monitor/log": ([], ["fmt", "nlohmann"], []),
+    "src/monitor/log": (["base"], ["fmt", "nlohmann"], []),
     "src/serve": (ORDER, ["fmt", "nlohmann"], ["src/recommend", "src/http/access", "src/http",
                                                "src/serve/sources", "src/serve/views", "src/setup"]),
     "src/http/access": (["base", "comm"], ["fmt", "openssl"], ["src/http"]),
@@ -123,7 +124,7 @@ FOLDERS = {
                          ["src/app", "src/app/output", "src/base", "src/cluster", "src/config", "src/config/toml",
                           "src/doctor", "src/library", "src/model", "src/monitor", "src/monitor/log", "src/pipeline",
                           "src/recommend", "src/serve", "src/http/access", "src/http", "src/serve/sources",
-                          "src/data/npz", "src/setup", "src/sweep", "src/tune"]),
+                          "src/comm/etcd", "src/data/npz", "src/setup", "src/sweep", "src/tune"]),
     "launcher": (ORDER, EVERYTHING, ["src/monitor", "src/monitor/log", "src/http"]),
 }
 

@@ -75,6 +75,8 @@ inline constexpr std::string_view kRequests = "run/requests/";
 
 /// Then a name_in_keys (roles.hpp); also by the first launcher. Holds the reason.
 inline constexpr std::string_view kRevoked = "run/revoked/";
+/// Marks the built-in store's refusal of a revoked client. It is part of the protocol, and must not be reworded.
+inline constexpr std::string_view kIsRevoked = " is revoked: ";
 
 // -- for readers --
 /// Then a name_in_keys: ranks are to listen. With etcd it holds the fingerprint of the reader's own authority.

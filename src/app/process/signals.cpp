@@ -73,7 +73,7 @@ void StopSignals::watch() {
     const int ready =
         poll(waits.data(), waits.size(), source_.stop_requested() ? static_cast<int>(kPatience.count()) : -1);
     if (const char* const error = cut_short_; ready == 0 && error != nullptr) {
-      err_ << events::notice(std::string("error: ") + error) + '\n' << std::flush;
+      events::print(err_, Error(ErrorCode::kCancelled, error));
       _exit(kInterrupted);
     }
     if (ready <= 0) continue;

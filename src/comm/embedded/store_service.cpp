@@ -87,7 +87,7 @@ std::string StoreService::objection(const Identity& who, const StoreAccess& acce
   const bool learns_of_it = who.role == Role::kRank && access.is_read() && access.key.starts_with(run_keys::kAll);
   if (learns_of_it || !can_be_revoked(who)) return {};
   const std::optional<StoreEntry> revoked = machine_.get(revocation_key(who));
-  return revoked ? fmt::format("{} is revoked: {}", to_string(who), revoked->value) : "";
+  return revoked ? fmt::format("{}{}{}", to_string(who), run_keys::kIsRevoked, revoked->value) : "";
 }
 
 void StoreService::note(Client& client, AuditEvent event) {

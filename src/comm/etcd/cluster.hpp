@@ -11,6 +11,7 @@
 #include <string_view>
 #include <vector>
 
+#include "concerto/base/error.hpp"
 #include "concerto/comm/store_deadline.hpp"
 #include "concerto/comm/stores.hpp"
 
@@ -28,6 +29,11 @@ enum class Repeat : std::uint8_t { kNever, kSafe };
 
 /// In the message of a kMismatch: etcd is there, but in the clear.
 inline constexpr std::string_view kHasNoTls = "has no TLS";
+
+/// open_etcd_store throws this if etcd accepts the user, but does not let that user read the job's keys.
+struct PermissionDenied : Error {
+  using Error::Error;
+};
 
 class Cluster {
  public:

@@ -51,10 +51,6 @@ Error explained(const Failure& failure, const EtcdConfig& config, const StorePla
     return error(ErrorCode::kBadInput, "etcd requires a user name and password, but no credentials file was specified",
                  places.credentials);
   }
-  if (says(failure, "permission denied")) {
-    return error(ErrorCode::kBadInput, fmt::format("the etcd user may not use /concerto/{}/", config.job),
-                 places.credentials);
-  }
   if (failure.kind == FailureKind::kRefused && says(failure, "authentication")) {
     return error(ErrorCode::kBadInput,
                  fmt::format("etcd rejected the user name or password in {}", config.credentials.string()),
@@ -88,8 +84,11 @@ EtcdConfig etcd_config(const std::string& address, const std::string& job, const
 std::unique_ptr<Store> open_etcd_store(const EtcdConfig& config, const StorePlaces& places) {
   std::unique_ptr<Store> store = make_etcd_store(config);
   const auto answer = store->get("job/open");
-  if (!answer) throw explained(answer.failure(), config, places);
-  return store;
+  if (answer) return store;
+  const Failure& failure = answer.failure();
+  if (!says(failure, "permission denied")) throw explained(failure, config, places);
+  const std::string message = fmt::format("the etcd user may not use /concerto/{}/: {}", config.job, failure.message);
+  throw etcd::PermissionDenied(ErrorCode::kBadInput, message, places.credentials);
 }
 
 }  // namespace concerto

@@ -1,6 +1,7 @@
 // Events as JSON. Bytes that are not UTF-8, as in some file names, are replaced.
 #include "monitor/log/events.hpp"
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <chrono>
@@ -14,6 +15,10 @@ namespace concerto::events {
 namespace {
 
 using Event = nlohmann::ordered_json;
+
+constexpr std::array kLevels = {"info", "warning", "error"};
+constexpr std::array kCodes = {"bad_input", "unsupported", "out_of_memory", "corrupt", "io", "cancelled"};
+constexpr std::array kReasons = {"other", "diverged", "replicas_differ", "output_kept", "superseded"};
 
 struct Format {
   std::atomic<const char*> program = "concerto";
@@ -64,7 +69,6 @@ bool is_json() noexcept {
 }
 
 std::string json_line(Level level, std::string_view event, std::string_view message, const Fields& fields) {
-  constexpr std::array kLevels = {"info", "warning", "error"};
   Event line{{"time", time_now()},
              {"level", kLevels.at(static_cast<std::size_t>(level))},
              {"program", format_of_process().program.load()},
@@ -75,17 +79,36 @@ std::string json_line(Level level, std::string_view event, std::string_view mess
   return line_of(line);
 }
 
-std::string notice(std::string_view text) {
-  if (!is_json()) return fmt::format("{}: {}", format_of_process().program.load(), text);
-  if (text.starts_with("error: ")) return json_line(Level::kError, "log", text.substr(text.find(' ') + 1));
-  if (text.starts_with("warning: ")) return json_line(Level::kWarning, "log", text.substr(text.find(' ') + 1));
-  return json_line(Level::kInfo, "log", text);
+std::string notice(std::string text, Level level, const Fields& fields) {
+  std::ranges::replace(text, '\n', ' ');
+  if (is_json()) return json_line(level, "log", text, fields);
+  if (level != Level::kInfo) text = fmt::format("{}: {}", kLevels.at(static_cast<std::size_t>(level)), text);
+  return fmt::format("{}: {}", format_of_process().program.load(), text);
+}
+
+std::string notice(const Error& error) {
+  const char* const code = kCodes.at(static_cast<std::size_t>(error.code()));
+  return notice(error.what(), Level::kError, {{"code", code}, {"reason", name_of(error.reason())}});
+}
+
+bool is_error_line(std::string_view line) {
+  if (is_json()) return line.find(R"("level":"error","program":"concerto")") != std::string_view::npos;
+  return line.starts_with("concerto: error: ");
 }
 
 std::string json_line_of_worker(std::uint32_t rank, std::string_view line) {
   const bool is_event = line.starts_with(R"({"time":")") && line.ends_with('}') && Event::accept(line);
   if (is_event) return fmt::format(R"({},"rank":{}}})", line.substr(0, line.size() - 1), rank);
   return json_line(Level::kInfo, "output", line, {{"rank", std::uint64_t{rank}}});
+}
+
+const char* name_of(ErrorReason reason) {
+  return kReasons.at(static_cast<std::size_t>(reason) < kReasons.size() ? static_cast<std::size_t>(reason) : 0);
+}
+
+void announce_saving(std::ostream& err) {
+  // NOLINTNEXTLINE(concurrency-mt-unsafe): no thread sets it
+  if (std::getenv(kLauncherVariable) != nullptr) err << std::string(kSavingEvent) + '\n' << std::flush;
 }
 
 }  // namespace concerto::events

@@ -241,7 +241,8 @@ class PlaceTest(LaunchingTest):
                          {"CONCERTO_JOB": "night", "CONCERTO_RANK": "1", "CONCERTO_WORLD_SIZE": "2",
                           "CONCERTO_LOCAL_RANK": "1", "CONCERTO_LOCAL_SIZE": "2", "CONCERTO_NODE_RANK": "0",
                           "CONCERTO_INCARNATION": "1", "CONCERTO_THREADS": second["CONCERTO_THREADS"],
-                          "CONCERTO_STORE": second["CONCERTO_STORE"], "CONCERTO_CREDENTIALS": "fd:3"})
+                          "CONCERTO_STORE": second["CONCERTO_STORE"], "CONCERTO_CREDENTIALS": "fd:3",
+                          "CONCERTO_LAUNCHER_EVENTS": "1"})
         self.assertRegex(second["CONCERTO_STORE"], r"\Aembedded://127\.0\.0\.1:\d+\Z")
         self.assertEqual(first["CONCERTO_RANK"], "0")
         self.assertEqual(first["OMP_NUM_THREADS"], first["CONCERTO_THREADS"])

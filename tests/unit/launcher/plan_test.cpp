@@ -214,6 +214,7 @@ TEST(Plan, EachRankGetsItsPlaceDeviceAndProcessors) {
   EXPECT_THAT(spec.processors, ElementsAre(2, 3));
   const EnvironmentVariables expected = {{"PATH", "/bin"},
                                          {"CONCERTO_JOB", "j"},
+                                         {"CONCERTO_LAUNCHER_EVENTS", "1"},
                                          {"CONCERTO_RANK", "1"},
                                          {"CONCERTO_WORLD_SIZE", "2"},
                                          {"CONCERTO_LOCAL_RANK", "1"},

@@ -109,8 +109,9 @@ TEST(Supervisor, GraceIsExtendedOnceAndOnlyWhileARankKeepsItsEpoch) {
   options.keeping_grace = 9 * kGrace;
   Supervisor supervisor = running(options);
   supervisor.exited(1, {false, 7}, Tick{0});
-  supervisor.output(0, OutputStream::kErr, "the run cannot go on; this rank begins to write epoch 3");
   (void)supervisor.take_effects();
+  supervisor.output(0, OutputStream::kErr, std::string(events::kSavingEvent));
+  EXPECT_TRUE(supervisor.take_effects().empty()) << "the event is not shown";
   supervisor.tick(kGrace);
   EXPECT_THAT(log_of(supervisor), ElementsAre("notice"));
   Supervisor done = supervisor;
