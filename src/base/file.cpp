@@ -519,7 +519,8 @@ void StagedDirectory::commit() {
   } catch (const Error& error) {
     fs::path kept = is_remote ? storage::keep_staged(staging_, target_) : storage::unpublished_place(target_);
     if (!is_remote && ::rename(staging_.c_str(), kept.c_str()) != 0) kept = staging_;
-    throw Error(error.code(), error.message() + "; the output is kept in " + kept.string(), error.where());
+    throw Error(error.code(), error.message() + "; the output is kept in " + kept.string(), error.where())
+        .because(ErrorReason::kOutputKept);
   }
   if (replaces) {
     std::error_code ignored;  // what stood there before now bears the temporary name

@@ -123,7 +123,8 @@ void check_shapes(const Model& model) {
 }
 
 Error saying_where_kept(const Error& error, const fs::path& kept) {
-  return {error.code(), error.message() + "; the output is kept in " + kept.string(), error.where()};
+  return Error(error.code(), error.message() + "; the output is kept in " + kept.string(), error.where())
+      .because(ErrorReason::kOutputKept);
 }
 
 fs::path place_to_stage(const ModelTarget& target) {

@@ -220,12 +220,13 @@ void model::place_version(const fs::path& staged, const ModelTarget& target) {
     throw Error(ErrorCode::kBadInput,
                 fmt::format("version {} was created by another run in the meantime{} and is not the current version",
                             target.tag, kept),
-                directory.string());
+                directory.string())
+        .because(ErrorReason::kOutputKept);
   }
   try {
     if (target.becomes_current) point_at_version(directory, name);
   } catch (const Error& failed) {
-    throw Error(failed.code(), failed.message() + kept, failed.where());
+    throw Error(failed.code(), failed.message() + kept, failed.where()).because(ErrorReason::kOutputKept);
   }
 }
 

@@ -12,7 +12,6 @@
 #include "concerto/config/fit.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/model/model.hpp"
-#include "concerto/train/salvage.hpp"
 #include "concerto/train/trainer.hpp"
 
 #include "setup/json_text.hpp"
@@ -86,7 +85,7 @@ double score_of(Config config, const Contest& contest, const Metric& metric, Eng
   }
   return result.final_validation->values.front().second;
 } catch (const Error& error) {
-  if (error.message().find(kTrainingDiverged) == std::string::npos) throw;
+  if (error.reason() != ErrorReason::kDiverged) throw;
   log.warn(error.what());
   return 0.0;
 }

@@ -54,12 +54,12 @@ void publish_or_keep(const Model& model, const ModelTarget& target, const ModelW
     const bool is_remote = storage::is_remote(target.directory);  // A pointer that was not switched says so itself.
     if (!writing.ask_first([&] { return !is_remote && is_in_place(model, target) ? "yes" : ""; }).empty())
       return log.warn(fmt::format("the new model is in place, but may not survive a power failure: {}", error.what()));
-    if (!writing.ask_first([&] { return error.message().find(" is kept ") != std::string::npos ? "yes" : ""; }).empty())
-      throw;
+    if (!writing.ask_first([&] { return error.reason() == ErrorReason::kOutputKept ? "yes" : ""; }).empty()) throw;
     const std::string place = keep_elsewhere(target, writing);
     if (place.empty()) throw;
-    writing.fail(
-        Error(error.code(), fmt::format("{}; the new model is kept in {}", error.message(), place), error.where()));
+    const Error kept(error.code(), fmt::format("{}; the new model is kept in {}", error.message(), place),
+                     error.where());
+    writing.fail(kept.because(error.reason() == ErrorReason::kOther ? ErrorReason::kOutputKept : error.reason()));
   }
 }
 

@@ -12,8 +12,8 @@
 
 #include "data/streaming/read_ahead.hpp"
 #include "train/metrics/item_penalty.hpp"
+#include "train/metrics/stopwatch.hpp"
 #include "train/row_priors.hpp"
-#include "train/stopwatch.hpp"
 
 namespace concerto {
 namespace {
@@ -284,12 +284,11 @@ void EpochMeasures::compare_digests(std::uint32_t epoch) const {
         differing += fmt::format("{}{}", differing.empty() ? "" : ", ", run_.sharding.rank_at(r));
       }
       if (differing.empty()) continue;
-      throw Error(
-          ErrorCode::kCorrupt,
+      const std::string message =
           fmt::format("{}: block {} of {} (rows {} to {}) is owned by rank {} but has different contents on rank {}",
                       kCopiesDiffer, b, shards == &run_.plan.users ? "users" : "items", shards->blocks[b].begin,
-                      shards->blocks[b].end, run_.sharding.rank_at(owner), differing),
-          fmt::format("epoch {}", epoch));
+                      shards->blocks[b].end, run_.sharding.rank_at(owner), differing);
+      throw Error(ErrorCode::kCorrupt, message, fmt::format("epoch {}", epoch)).because(ErrorReason::kReplicasDiffer);
     }
   }
 }

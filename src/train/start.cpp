@@ -175,8 +175,8 @@ Error diverged_error(const TrainOptions& options, const ValueRange& values, std:
         "column with data.columns",
         largest);
   }
-  return {ErrorCode::kBadInput, fmt::format("{} (the loss grows without bound); {}", kTrainingDiverged, remedy),
-          fmt::format("epoch {}", epoch)};
+  const std::string message = fmt::format("{} (the loss grows without bound); {}", kTrainingDiverged, remedy);
+  return Error(ErrorCode::kBadInput, message, fmt::format("epoch {}", epoch)).because(ErrorReason::kDiverged);
 }
 
 }  // namespace concerto

@@ -355,8 +355,8 @@ void Training::require_no_collapse() const {
   if (!run_.objective.is_softmax()) return;
   const Collapse collapse = collapse_of(run_.items.store.factors(), run_.objective);
   if (collapse.degree != Collapse::Degree::kComplete) return;
-  throw Error(ErrorCode::kBadInput, fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice),
-              fmt::format("epoch {}", kept_.epoch));
+  const std::string message = fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice);
+  throw Error(ErrorCode::kBadInput, message, fmt::format("epoch {}", kept_.epoch)).because(ErrorReason::kDiverged);
 }
 
 void Training::take_result() {

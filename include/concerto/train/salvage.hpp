@@ -14,7 +14,7 @@ struct Salvage {
   // Where users are partitioned, `result.users` is partial, and the remade users are still to be solved.
 };
 
-/// Words of the failures after which no epoch can be trusted. Ranks know each other's failures by their words.
+/// These words begin the messages of two errors. Only older programs search for them; new code tests Error::reason().
 inline constexpr std::string_view kTrainingDiverged = "training diverged";
 inline constexpr std::string_view kCopiesDiffer = "copies differ";
 

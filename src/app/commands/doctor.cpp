@@ -10,6 +10,7 @@
 
 #include "app/commands/commands.hpp"
 #include "cluster/rendezvous/job_store.hpp"
+#include "comm/etcd/cluster.hpp"
 #include "doctor/gather.hpp"
 #include "doctor/judge.hpp"
 #include "doctor/page.hpp"
@@ -45,7 +46,7 @@ void ask_configured_store(const Config& config, Facts& facts) {
     const JobStore store(nobodys, config);
     doctor::probe_store(store.store(), facts);
   } catch (const Error& error) {
-    if (error.message().find("may not use /concerto/doctor/") == std::string::npos) facts.store_problem = error.what();
+    if (dynamic_cast<const etcd::PermissionDenied*>(&error) == nullptr) facts.store_problem = error.what();
   }
 }
 

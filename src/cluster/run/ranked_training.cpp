@@ -301,7 +301,8 @@ void RankedTraining::attempt(const std::function<void()>& stage) {
 void RankedTraining::give_up(const std::exception& failure) {
   const auto* const error = dynamic_cast<const Error*>(&failure);
   const bool is_stopped = error != nullptr && error->code() == ErrorCode::kCancelled;
-  group_->give_up({{FailureKind::kAborted, failure.what()}, is_stopped ? kNoRank : job_.rank, is_stopped});
+  group_->give_up(
+      {{FailureKind::kAborted, failure.what()}, is_stopped ? kNoRank : job_.rank, is_stopped, reason_of(failure)});
   if (assembly_) assembly_->dissolve();
   // What fails on a rank that was fenced off has no other cause than that.
   const std::optional<GroupEnd> end = group_->end();

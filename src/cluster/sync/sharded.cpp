@@ -10,9 +10,9 @@
 
 #include "cluster/sync/sharded_way.hpp"
 #include "train/metrics/item_penalty.hpp"
+#include "train/metrics/stopwatch.hpp"
 #include "train/solver_steps.hpp"
 #include "train/start.hpp"
-#include "train/stopwatch.hpp"
 #include "train/training.hpp"
 
 namespace concerto {

@@ -326,6 +326,15 @@ class PasswordsTest(TrainingTest):
         self.assertEqual(finished.returncode, 2)
         self.assertIn("error: --store-credentials: the etcd user may not use /concerto/another/: ", finished.stderr)
 
+    def test_the_doctor_needs_the_password_but_no_rights(self):
+        for password in ("right", "wrong"):
+            login = self.private(password, f"trainer:{password}\n")
+            page = subprocess.run([PROGRAM, "doctor", "--set", f"cluster.store={self.etcd.address}", "--set",
+                                   f"security.credentials={login}"], cwd=self.scratch, env=clean_environment(),
+                                  capture_output=True, text=True, check=False).stdout
+            self.assertEqual("etcd rejected the user name" in page, password == "wrong", page)
+            self.assertNotIn("may not use", page)
+
     def test_a_wrong_password(self):
         wrong = self.private("wrong", "trainer:left\n")
         finished = self.train_as(wrong)

@@ -147,8 +147,18 @@ class MonitoringTest(ElasticJobsTest):
         self.assertEqual({json.loads(line)["rank"] for line in lines}, {1})
         (error,) = events(self.call(PROGRAM, "--log-format", "json", "inspect", 'a"\n\udcff', status=2))
         self.assertEqual((error["level"], error["program"]), ("error", "concerto"))
+        self.assertEqual((error["code"], error["reason"]), ("bad_input", "other"))
         failed = events(self.launch_shell(1, "echo '{\"time\":\"}'; exit 7", "--log-format", "json"))
         self.assertEqual({(one["event"], one["level"]) for one in failed}, {("output", "info"), ("log", "error")})
+
+    def test_every_worker_logs_the_reason_of_a_failure(self):
+        for level in ("strong", "bounded"):
+            command = train_command("solver.kind=sgd", "solver.learning_rate=1e6", "solver.epochs=5",
+                                    f"replication.level={level}")
+            log = self.launch("--nproc-per-node", 2, "--log-format=json", "--grace", 600, "--", *command).stderr
+            errors = [one for one in map(json.loads, log.splitlines()) if one["level"] == "error"]
+            self.assertEqual({one.get("rank"): one["reason"] for one in errors},
+                             {0: "diverged", 1: "diverged", None: "other"}, log)
 
     def test_the_alert_rules(self):
         self.promtool("test", "rules", SOURCE / "launcher/prometheus/alerts_test.yaml")

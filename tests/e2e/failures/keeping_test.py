@@ -22,7 +22,8 @@ class KeepingTest(TrainingJobsTest):
         err = self.await_end(process, *statuses)
         kept = re.findall(KEPT, err)
         self.assertEqual([where for _, where in kept], [place], err[-4000:])
-        self.assertIn("this rank begins to write epoch", err)  # the words on which the launcher extends its grace
+        self.assertIn("this rank begins to write epoch", err)
+        self.assertNotIn('"event":"saving"', err)
         return int(kept[0][0]), err
 
     def lose(self, rank, *settings, after="epoch 20/"):
@@ -78,6 +79,13 @@ class KeepingTest(TrainingJobsTest):
                                    script=dies_of_writing)
         _, err = self.await_kept(process, "out/model@monday.partial", (1, 128 + signal.SIGXFSZ))
         self.assertIn("is not current", err)
+
+    def test_a_survivor_asks_its_launcher_for_time(self):
+        process = self.start_ranks(2, script='[ $CONCERTO_RANK = 0 ] || exec 2> said; exec "$@"')
+        self.await_words(process, "epoch 20/")
+        self.signal_rank(0)
+        self.await_end(process, 128 + signal.SIGKILL)
+        self.assertIn('{"program":"concerto","event":"saving"}', (self.scratch / "said").read_text().splitlines())
 
     def test_nothing_is_kept_of_divergence(self):
         err = self.train(3, "solver.kind=sgd", "solver.learning_rate=3", status=1)

@@ -15,6 +15,7 @@
 #include "concerto/train/salvage.hpp"
 
 #include "base/storage/storage.hpp"
+#include "cluster/exchange/rank_steps.hpp"
 #include "cluster/run/spread_users.hpp"
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/trained_model.hpp"
@@ -70,7 +71,9 @@ void LastEpochKeeper::keep(const std::exception& failure, RankAchievement achiev
   // A model that all together could not write, or must not, is not written by one.
   const bool is_settled =
       achieved.fate && (!is_written(*achieved.fate, run_.config.output) || !training_.has_lost_touch());
-  if (is_settled || discredits_training(failure.what()) || training_.kept_epoch() == 0) {
+  const ErrorReason reason = reason_of(failure);
+  const bool is_unsound = reason == ErrorReason::kDiverged || reason == ErrorReason::kReplicasDiffer;
+  if (is_settled || is_unsound || training_.kept_epoch() == 0) {
     run_.signals.leaves("this worker will save nothing");
     if (training_.kept_epoch() == 0) log.info("this worker has no complete epoch to save");
     return;
@@ -100,7 +103,7 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
     log.info(fmt::format("this run's model is already saved in {}", kept->string()));
     return;
   }
-  // The launcher knows these words (supervisor.cpp), so --quiet must not hide them.
+  events::announce_saving(run_.console.err);
   log.warn(fmt::format(
       "training cannot continue; this rank begins to write epoch {} and must finish within the launcher's --grace",
       training_.kept_epoch()));
