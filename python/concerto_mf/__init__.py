@@ -29,14 +29,16 @@ if TYPE_CHECKING:
 
     from ._engine import __version__
     from ._frames import split_by_time, split_by_user
+    from ._messages import ConflictError
     from ._stored import list_checkpoints, list_versions, use_version
     from .factorization import ConcertoWarning, Factorization, Metrics, NotFittedError
 
-__all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError", "__version__", "list_checkpoints",
-           "list_versions", "split_by_time", "split_by_user", "use_version"]
+__all__ = ["ConcertoWarning", "ConflictError", "Factorization", "Metrics", "NotFittedError", "__version__",
+           "list_checkpoints", "list_versions", "split_by_time", "split_by_user", "use_version"]
 
 _MODULES = {"__version__": "_engine", "split_by_time": "_frames", "split_by_user": "_frames",
-            "list_checkpoints": "_stored", "list_versions": "_stored", "use_version": "_stored"}
+            "list_checkpoints": "_stored", "list_versions": "_stored", "use_version": "_stored",
+            "ConflictError": "_messages"}
 
 
 def __getattr__(name: str) -> Any:

@@ -9,6 +9,7 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from ._messages import exception
 from ._sparse import floats
 
 
@@ -97,8 +98,9 @@ def divergence_as(error_type: type[Exception]) -> Iterator[None]:
     try:
         yield
     except ValueError as error:
-        if str(error).startswith("compute.backend"):
+        if getattr(error, "_where", b"").startswith(b"compute.backend"):
             raise ValueError(f"use_gpu=True: {str(error).partition(': ')[2].partition('; use ')[0]}") from None
-        if "training diverged" not in str(error):
+        if getattr(error, "reason", None) != "diverged":
             raise
-        raise error_type("the factors became NaN or infinite; raise regularization, or scale down user_items") from None
+        message = b"the factors became NaN or infinite; raise regularization, or scale down user_items"
+        raise exception(error_type, message, "diverged") from None

@@ -5,25 +5,21 @@ from __future__ import annotations
 import contextlib
 import json
 import os
-import re
 import subprocess
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from typing import IO, Any, cast
 
 from . import _engine
-from ._messages import tell
+from ._messages import exception, tell
 from ._paths import absolute
 from ._programs import environment, path_of
 
 OnEpoch = Callable[[dict[str, Any], int], bool]
 
 _PREFIX = "concerto-fit-"
-_LINE = re.compile(r"(?:\[[^\]]*\] *)?(?:\d{4}-\S+ )?(.*)", re.DOTALL)
-_EPOCH = re.compile(r"epoch (\d+)/(\d+)  ")
-_METRIC = re.compile(r" (loss|rmse|mae|\w+@\d+) (\S+)")
-_ERROR = re.compile(r"concerto(-launch)?: error: (.*)")
+_NOT_MEASURED: dict[str, Any] = {"loss": None, "test": {}, "validation": {}}
 
 
 class Workspace:
@@ -106,46 +102,50 @@ def train(space: Workspace, data: str, settings: Mapping[str, _engine.SettingVal
         devices = "auto" if settings["compute.backend"] in ("cuda", "auto") else "none"
         command = [path_of("concerto-launch"), "--nproc-per-node", str(workers), "--devices", devices,
                    "--control-file", space.path("control"), "--", *command]
-    errors: list[str] = []
+    errors, last = [], ""
     warned: set[str] = set()
-    last = ""
-    for line in space.run(command):
-        if not (message := _LINE.sub(r"\1", line.replace(data, "X") if is_temporary(data) else line, count=1)):
-            continue
-        last = message
-        if error := _ERROR.search(message):
-            errors.append(error[0])
-        elif not message.startswith("warning: "):
-            tell(False, message.encode())
-        elif message not in warned:
-            warned.add(message)
-            tell(True, message.removeprefix("warning: ").encode())
-        if (epoch := _EPOCH.match(message)) and not space.is_stopping and on_epoch(_epoch_of(message), int(epoch[2])):
+    for line in filter(None, space.run(command)):
+        last = line.replace(json.dumps(data, ensure_ascii=False)[1:-1], "X") if is_temporary(data) else line
+        event = event_of(last)
+        if event["level"] == "error":
+            errors.append(last)
+        elif event["level"] == "info" or event["program"] != "concerto":
+            tell(False, text_of(event).encode())
+        elif event["message"] not in warned:
+            warned.add(event["message"])
+            tell(True, event["message"].encode())
+        if event["event"] == "epoch" and not space.is_stopping and on_epoch(_NOT_MEASURED | event, event["epochs"]):
             space.stop()
     if os.path.exists(report) and (space.status == 0 or space.is_stopping):
         with open(report, encoding="utf-8") as file:
             return cast(dict[str, Any], json.load(file))
-    # The launcher, and the workers that it stops, report only the consequences of an error.
-    cause = min(errors, key=lambda line: (line.startswith("concerto-launch"), "error: stopped" in line),
-                default=f"training ended with status {space.status}: {last}")
-    raise error_of(cause, space.status)
+    raise error_of([*errors, last], space.status)
 
 
-def error_of(line: str, status: int) -> Exception:
-    """Converts the error line of a command to the exception that the engine would raise in this process."""
-    message = _ERROR.sub(r"\2", line).replace("pass --resume", "pass resume=True")
-    if re.search(r"needs about .* but |not enough memory", message):
-        return MemoryError(message)
-    return ValueError(message) if status == 2 or "training diverged" in message else RuntimeError(message)
+def event_of(line: str) -> dict[str, Any]:
+    """Parses a line of a JSON log. Any other line, such as that of a crash, becomes an event of the kind "output"."""
+    event = {"level": "info", "program": "", "event": "output", "message": line}
+    with contextlib.suppress(ValueError, TypeError):
+        return dict(event, **json.loads(line))
+    return event
 
 
-def _epoch_of(line: str) -> dict[str, Any]:
-    """Reads the figures of an epoch from its line in the log."""
-    test, _, validation = line.partition("  validation:")
-    figures = {name: float(value) for name, value in _METRIC.findall(test)}
-    duration = line.split("  ")[1].split()
-    units = {"ms": 0.001, "s": 1, "min": 60, "h": 3600}
-    seconds = sum(float(count) * units[unit] for count, unit in zip(duration[::2], duration[1::2], strict=True))
-    return {"epoch": int(line.split()[1].partition("/")[0]), "seconds": seconds,
-            "loss": figures.pop("loss", None), "test": figures,
-            "validation": {name: float(value) for name, value in _METRIC.findall(validation)}}
+def text_of(event: dict[str, Any]) -> str:
+    """Returns the line of the text log for an event, without its rank and time."""
+    is_named = event["level"] == "error" or (event["program"], event["event"]) == ("concerto-launch", "log")
+    message = "  | " + text_of(event_of(event["quoted"])) if "quoted" in event else event["message"]
+    return ": ".join([event["program"]] * is_named + [event["level"]] * (event["level"] != "info") + [message])
+
+
+def error_of(log: Iterable[str], status: int) -> Exception:
+    """Finds the cause of a failure in a log, and returns the exception that the engine would raise in this process."""
+    events = [event_of(event_of(line).get("quoted", line)) for line in log if line]
+    last = events[-1]["message"] if events else "no message"
+    # The launcher, and the workers that lose a peer or are stopped, report only the consequences of an error.
+    cause = min((event for event in events if event["level"] == "error"),
+                key=lambda one: (one["program"] != "concerto", one.get("code") == "cancelled", one.get("code") == "io"),
+                default={"message": f"the command ended with status {status}: {last}"})
+    reason = cause.get("reason", "other")
+    kind = (MemoryError if cause.get("code") == "out_of_memory"
+            else ValueError if status == 2 or reason == "diverged" else RuntimeError)
+    return exception(kind, cause["message"].replace("pass --resume", "pass resume=True").encode(), reason)

@@ -11,6 +11,17 @@ class ConcertoWarning(UserWarning):
     """Issued for data or settings that probably give a misleading result. The command prints the same warnings."""
 
 
+class ConflictError(OSError):
+    """Raised if a model is not published because another writer has replaced the model from which it was derived."""
+
+
+def exception(kind: type[Exception], message: bytes, reason: str) -> Exception:
+    """Returns the exception for an error of the engine, with the attribute `reason`."""
+    error = (ConflictError if reason == "superseded" else kind)(message.decode(errors="replace"))
+    vars(error)["reason"] = reason
+    return error
+
+
 def warn(message: str) -> None:
     """Issues a warning at the line that called the package."""
     frame, level = inspect.currentframe(), 1

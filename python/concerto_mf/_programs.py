@@ -13,8 +13,8 @@ def path_of(program: str) -> str:
 
 
 def environment() -> dict[str, str]:
-    """Returns the environment for a program whose log the package reads, which it does as text."""
-    return os.environ | {"CONCERTO_LOG_FORMAT": "text"}
+    """Returns the environment for a program whose log the package reads, which it does as JSON events."""
+    return os.environ | {"CONCERTO_LOG_FORMAT": "json"}
 
 
 def concerto() -> None:

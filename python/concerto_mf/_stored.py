@@ -63,5 +63,5 @@ def _ask(command: str, *arguments: str) -> Any:
     done = subprocess.run([path_of("concerto"), command, "--json", "--", *arguments], capture_output=True,
                           encoding="utf-8", errors="replace", check=False, env=environment())
     if done.returncode != 0:
-        raise error_of(done.stderr.strip().rpartition("\n")[2], done.returncode)
+        raise error_of(done.stderr.split("\n"), done.returncode)
     return json.loads(done.stdout)

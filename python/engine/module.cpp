@@ -9,6 +9,7 @@
 #include "entries.hpp"
 #include "factorization.hpp"
 #include "interpreter.hpp"
+#include "monitor/log/events.hpp"
 #include "ranking.hpp"
 #include "training.hpp"
 
@@ -24,10 +25,12 @@ NB_MODULE(_engine, module) {
     } catch (const Error& error) {
       const bool is_value = error.code() == ErrorCode::kBadInput || error.code() == ErrorCode::kUnsupported;
       const bool names_function = error.where().find("::") != std::string::npos;  // of C++, which tells nobody here
-      PyErr_SetString(error.code() == ErrorCode::kOutOfMemory ? PyExc_MemoryError
-                      : is_value                              ? PyExc_ValueError
-                                                              : PyExc_RuntimeError,
-                      names_function ? error.message().c_str() : error.what());
+      const nb::handle other = error.code() == ErrorCode::kOutOfMemory ? PyExc_MemoryError : PyExc_RuntimeError;
+      const nb::bytes text(names_function ? error.message().c_str() : error.what());
+      const nb::object make = nb::module_::import_("concerto_mf._messages").attr("exception");
+      const nb::object raised = make(is_value ? PyExc_ValueError : other, text, events::name_of(error.reason()));
+      raised.attr("_where") = nb::bytes(error.where().c_str());
+      PyErr_SetObject(raised.type().ptr(), raised.ptr());
     }
   });
   module.attr("__version__") = CONCERTO_VERSION;

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import json
 import uuid
 from typing import Any
 
 from pyspark.ml.recommendation import ALSModel
 from pyspark.sql import DataFrame, functions
 
-from .._messages import warn
+from .._messages import exception, warn
 from ._model import ConcertoALSModel
 from ._params import EstimatorParams
 from ._saving import read_factors, write_factors, write_spark_metadata
@@ -56,7 +57,8 @@ def _factors_of(results: DataFrame) -> tuple[DataFrame, DataFrame, bool]:
                           functions.max("user"), functions.min("item"), functions.max("item")).collect()[0]
     error, warnings, *extremes = summary
     if error is not None:
-        raise ValueError(error)
+        message, reason = json.loads(error)
+        raise exception(ValueError, message.encode(), reason)
     if None in extremes:
         raise ValueError("the data frame has no interactions to train on; check its filters")
     for warning in warnings:

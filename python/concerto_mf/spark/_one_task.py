@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import json
 import os
 import warnings
 from collections.abc import Iterable, Iterator
@@ -50,11 +51,10 @@ def _train(names: tuple[str, str, str], settings: dict[str, Any], threads: int, 
         with warnings.catch_warnings(record=True) as caught:
             warnings.simplefilter("always", ConcertoWarning)
             model = _fit(columns, settings, task_threads(threads))
-    except MemoryError as error:
-        yield rows.message("error", f"{error}; give the executors more memory outside the JVM, or raise numWorkers")
-        return
-    except ValueError as error:
-        yield rows.message("error", str(error))
+    except (MemoryError, ValueError) as error:
+        advice = "; give the executors more memory outside the JVM, or raise numWorkers"
+        message = str(error) + (advice if isinstance(error, MemoryError) else "")
+        yield rows.message("error", json.dumps([message, getattr(error, "reason", "other")]))
         return
     yield from (rows.message("warning", str(one.message)) for one in caught if one.category is ConcertoWarning)
     for side, ids, labels, factors in (("user", model.user_ids_, user_names, model.user_factors_),

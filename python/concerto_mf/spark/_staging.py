@@ -26,7 +26,6 @@ from .._job import Workspace, error_of
 from .._parquet import plain_errors, s3_file_system
 from .._programs import path_of
 from ._columns import Interactions, check_values
-from ._logs import cause_in
 from ._resources import task_threads
 from ._results import ResultRows
 
@@ -87,9 +86,9 @@ class Staging:
     def prepare(self, spark: Any, settings: dict[str, Any], threads: int) -> None:
         """Converts the text to prepared data in one task, which sorts on disk if it lacks memory."""
         failures = spark.range(0, 1, 1, 1).mapInArrow(partial(self._prepare, settings, threads),
-                                                      "status int, error string").collect()
+                                                      "status int, log string").collect()
         if failures:
-            raise error_of(failures[0].error, failures[0].status)
+            raise error_of(failures[0].log.split("\n"), failures[0].status)
 
     def results(self, data: Interactions) -> DataFrame:
         """Returns a frame of `ResultRows` that streams the factors from the trained model."""
@@ -128,14 +127,14 @@ class Staging:
         with Workspace() as space:
             log = list(space.run(command))
             if space.status != 0:
-                yield pa.record_batch({"status": pa.array([space.status], pa.int32()), "error": [cause_in(log)]})
+                yield pa.record_batch({"status": pa.array([space.status], pa.int32()), "log": ["\n".join(log)]})
 
     def _export(self, rows: ResultRows, _: Any) -> Iterator[pa.RecordBatch]:
         with Workspace() as space:
             out = space.path("factors")
             log = list(space.run([path_of("concerto"), "export", self.path("model"), "--format", "npy", "--out", out]))
             if space.status != 0:
-                raise error_of(cause_in(log), space.status)
+                raise error_of(log, space.status)
             for side in ("user", "item"):
                 is_text = pa.types.is_string(rows.schema.field(side).type)
                 with open(f"{out}/{side}_ids.txt", encoding="ascii") as lines, open(f"{out}/{side}s.npy", "rb") as file:

@@ -11,11 +11,11 @@ import collections
 import contextlib
 import json
 import os
-import re
 import subprocess
 import sys
 import threading
 from collections.abc import Iterator
+from datetime import datetime
 from functools import partial
 from typing import Any, NamedTuple
 
@@ -23,11 +23,10 @@ import pyarrow as pa
 from pyspark import TaskContext
 from pyspark.sql import DataFrame
 
-from .._job import error_of
+from .._job import error_of, event_of, text_of
 from .._messages import tell, warn
 from .._programs import environment, path_of
 from ._columns import Interactions
-from ._logs import cause_in
 from ._params import EstimatorParams
 from ._resources import task_gpu, task_threads
 from ._staging import PREPARING_OPTIONS, Staging
@@ -106,16 +105,16 @@ def _coordinate(spark: Any, job: _Job) -> None:
     with _launcher(job, 0, f"{host}:0") as (launcher, lines):
         for line in lines:
             log.append(line)
-            if listening := re.search(r"listening at (\S+)", line):
+            if address := event_of(line).get("rendezvous"):
                 break
         else:
-            raise error_of(cause_in(log), launcher.wait())
+            raise error_of(log, launcher.wait())
 
         def follow() -> None:
             with contextlib.suppress(ValueError):  # The log is closed if the fit has failed.
                 for line in lines:
                     log.append(line)
-                    tell(False, line.encode())
+                    tell(False, text_of(event_of(line)).encode())
             launcher.wait()
             while not tasks_ended.wait(_TASK_PATIENCE_SECONDS):  # Some tasks may still be waiting for a slot.
                 context.cancelJobsWithTag(job.name)
@@ -125,7 +124,7 @@ def _coordinate(spark: Any, job: _Job) -> None:
         context.addJobTag(job.name)
         try:
             reports = spark.range(0, job.workers, 1, job.workers).mapInArrow(
-                partial(_work, job, listening[1]), "error string, warning string").collect()
+                partial(_work, job, address), "error string, warning string").collect()
         except Exception:
             if launcher.poll() is None:
                 raise
@@ -139,20 +138,17 @@ def _coordinate(spark: Any, job: _Job) -> None:
         if errors := [report.error for report in reports if report.error]:
             follower.join(_TASK_PATIENCE_SECONDS)
             if launcher.poll() != 0:  # A repeated task also fails if the others have finished without it.
-                raise error_of(cause_in(errors), _BAD_INPUT)
+                raise error_of(errors, _BAD_INPUT)
         follower.join()
     if launcher.returncode != 0:
-        raise _failure(job, cause_in(log), launcher.returncode)
+        error = error_of(log, launcher.returncode)
+        if vars(error)["reason"] == "join_timeout":
+            error.args = (f"not all {job.workers} workers started within {job.join_limit:g} s; Spark must run "
+                          f"{job.workers} tasks at once, and they must be able to reach the driver; lower numWorkers, "
+                          "add executors, or raise joinLimit",)
+        raise error
     for warning in dict.fromkeys(report.warning for report in reports if report.warning):
         warn(warning)
-
-
-def _failure(job: _Job, cause: str, status: int) -> Exception:
-    if "raise --join-limit" not in cause:
-        return error_of(cause, status)
-    return RuntimeError(f"not all {job.workers} workers started within {job.join_limit:g} s; Spark must run "
-                        f"{job.workers} tasks at once, and they must be able to reach the driver; lower numWorkers, "
-                        "add executors, or raise joinLimit")
 
 
 def _work(job: _Job, address: str, _: Any) -> Iterator[pa.RecordBatch]:
@@ -162,13 +158,17 @@ def _work(job: _Job, address: str, _: Any) -> Iterator[pa.RecordBatch]:
     with _launcher(job, TaskContext.get().partitionId() + 1, address, task_gpu(),
                    task_threads(job.threads)) as (launcher, lines):
         for line in lines:
-            print(line, file=sys.stderr, flush=True)
+            event = event_of(line)
+            prefix = f"[rank {event['rank']}] " if "rank" in event else ""
+            if event["program"] == "concerto" and event["level"] != "error":
+                prefix += f"{datetime.now().astimezone():%Y-%m-%dT%H:%M:%S%z} "
+            print(prefix + text_of(event), file=sys.stderr, flush=True)
             log.append(line)
-            if warning := line.partition(" warning: ")[2]:
-                warnings.append(warning)
+            if event["level"] == "warning":
+                warnings.append(event["message"])
         status = launcher.wait()
     if status not in (0, _BAD_INPUT):
-        raise error_of(cause_in(log), status)  # Spark then repeats the task.
-    rows = [(cause_in(log), None)] if status else [(None, warning) for warning in warnings]
+        raise error_of(log, status)  # Spark then repeats the task.
+    rows = [(line, None) for line in log] if status else [(None, warning) for warning in warnings]
     yield pa.record_batch([pa.array([row[column] for row in rows], pa.string()) for column in (0, 1)],
                           ["error", "warning"])

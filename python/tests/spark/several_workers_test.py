@@ -56,6 +56,14 @@ def test_too_few_task_slots(spark, tmp_path):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.parametrize("workers", [1, 2])
+def test_the_reason_of_an_error_reaches_the_driver(spark, tmp_path, workers):
+    als = small_als(numWorkers=workers, stagingPath=str(tmp_path))
+    with pytest.raises(ValueError, match="diverged") as caught:
+        als.setSettings({"solver.kind": "sgd", "solver.learning_rate": 1e6}).fit(frame_of(spark, ratings()))
+    assert caught.value.reason == "diverged"
+
+
 def test_errors_reach_the_driver(spark, tmp_path):
     als = small_als(numWorkers=2, stagingPath=str(tmp_path))
     with pytest.raises(ValueError, match="'item' has ids that are null"):
