@@ -33,6 +33,7 @@ validation:
 not_in_nav: |
   *.*.md
   /LICENSE.md
+  /kernels/
   /launcher/
   /python/
   /src/

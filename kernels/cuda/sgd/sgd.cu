@@ -12,7 +12,7 @@
 //     slightly below 0 during the epoch. Its next update, or the pass at the end, projects it.
 // What an update needs of a row beside its vector is one 16-byte state: accumulator, bias, decays. States are gathered
 // before an epoch and put back after it. The fp32 master is what is read and updated; a bf16 copy would save no bytes
-// (ARCHITECTURE.md, Decisions).
+// (see kernels/cuda/README.md).
 //
 // Bytes, for 99,072,112 entries of 480,189 users and 17,770 items at rank f: 132 blocks a side and, for a log-normal
 // spread of entries over users, 34 million runs. An entry reads and adds to an item's row: 8 f + 64 bytes (a state is
