@@ -141,9 +141,10 @@ def error_of(log: Iterable[str], status: int) -> Exception:
     """Finds the cause of a failure in a log, and returns the exception that the engine would raise in this process."""
     events = [event_of(event_of(line).get("quoted", line)) for line in log if line]
     last = events[-1]["message"] if events else "no message"
-    # The launcher, and the workers that lose a peer or are stopped, report only the consequences of an error.
+    # The launcher reports only the consequences of an error, and so may a worker with one of these codes.
+    doubt = {"bad_input": 1, "io": 2, "cancelled": 3}
     cause = min((event for event in events if event["level"] == "error"),
-                key=lambda one: (one["program"] != "concerto", one.get("code") == "cancelled", one.get("code") == "io"),
+                key=lambda one: (one["program"] != "concerto", doubt.get(one.get("code", ""), 0)),
                 default={"message": f"the command ended with status {status}: {last}"})
     reason = cause.get("reason", "other")
     kind = (MemoryError if cause.get("code") == "out_of_memory"

@@ -31,7 +31,8 @@ def test_the_wording_does_not_choose_the_type():
 
 def test_the_cause_is_preferred_to_its_consequences():
     quoted = line(level="info", program="concerto-launch", quoted=line(code="out_of_memory", message="the cause"))
-    error = error_of([line(program="concerto-launch"), line(code="cancelled"), line(code="io"), quoted], 1)
+    others = [line(code=code) for code in ("cancelled", "io", "bad_input")]
+    error = error_of([line(program="concerto-launch"), *others, quoted], 2)
     assert (type(error), str(error)) == (MemoryError, "the cause")
     assert text_of(event_of(quoted)) == "concerto-launch:   | concerto: error: the cause"
 

@@ -24,11 +24,17 @@ enum class StepStatus : std::uint8_t { kWorking, kDone, kFailed };
 struct State {
   ErrorReason reason = ErrorReason::kOther;
   StepStatus progress = StepStatus::kWorking;
-  std::array<char, 1019> message{};
+  bool is_bad_input = false;
+  std::array<char, 1018> message{};
 };
 static_assert(sizeof(State) == 1024 && std::is_trivially_copyable_v<State>);
 
 }  // namespace
+
+bool is_bad_input(const std::exception& failure) {
+  const auto* const error = dynamic_cast<const Error*>(&failure);
+  return error != nullptr && exit_status(error->code()) == exit_status(ErrorCode::kBadInput);
+}
 
 OperationTag RankSteps::next_tag() {
   return {membership_, purpose_, operations_++, 0};
@@ -99,6 +105,7 @@ void RankSteps::work_together(const std::function<void()>& work) {
         error = std::current_exception();
         mine.progress = StepStatus::kFailed;
         mine.reason = reason_of(failure);
+        mine.is_bad_input = is_bad_input(failure);
         std::strncpy(mine.message.data(), failure.what(), mine.message.size() - 1);
       }
     }
@@ -115,8 +122,9 @@ void RankSteps::work_together(const std::function<void()>& work) {
   for (Rank r = 0; r < ranks(); ++r) {
     if (states[r].progress != StepStatus::kFailed) continue;
     states[r].message.back() = '\0';
+    const ErrorCode code = states[r].is_bad_input ? ErrorCode::kBadInput : ErrorCode::kIo;
     const std::string message = fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data());
-    fail_together(Error(ErrorCode::kIo, message, std::string(to_string(purpose_))).because(states[r].reason));
+    fail_together(Error(code, message, std::string(to_string(purpose_))).because(states[r].reason));
   }
 }
 

@@ -313,10 +313,12 @@ Roster last_start(const Group& group, const Roster& roster) {
 }
 
 Error error_of(const FailRun& failure, Rank rank) {
+  const bool is_refusal = failure.failure.kind == FailureKind::kRefused && failure.blamed != kNoRank;
+  const ErrorCode code = is_refusal ? ErrorCode::kBadInput : ErrorCode::kIo;
   // Of others, and of itself among them, the judge speaks by name.
-  const ErrorCode code = failure.is_stopped ? ErrorCode::kCancelled : ErrorCode::kIo;
   const std::string where = failure.blamed == rank ? fmt::format("rank {}", rank) : "";
-  return Error(code, failure.failure.message, where).because(failure.reason);
+  return Error(failure.is_stopped ? ErrorCode::kCancelled : code, failure.failure.message, where)
+      .because(failure.reason);
 }
 
 Group::Group(GroupSetup setup) {
