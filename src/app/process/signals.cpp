@@ -58,6 +58,8 @@ StopSignals::~StopSignals() {
   watcher_.join();
   close(signal_descriptor_);
   close(end_descriptor_);
+  // A launcher's SIGTERM must not end a worker before it prints its error. NOLINTNEXTLINE(concurrency-mt-unsafe)
+  if (std::uncaught_exceptions() > 0 && std::getenv(events::kLauncherVariable) != nullptr) return;
   struct sigaction by_default {};
   by_default.sa_handler = SIG_DFL;
   for (const int number : numbers_) sigaction(number, &by_default, nullptr);
