@@ -364,8 +364,8 @@ void Training::measure_result() {
 void Training::require_no_collapse() const {
   const Collapse collapse = run_.solver()->collapse_of(run_.items.store.factors());
   if (collapse.degree != Collapse::Degree::kComplete) return;
-  throw Error(ErrorCode::kBadInput, fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice),
-              fmt::format("epoch {}", kept_.epoch));
+  const std::string message = fmt::format("{} into a collapse: {}", kTrainingDiverged, collapse.advice);
+  throw Error(ErrorCode::kBadInput, message, fmt::format("epoch {}", kept_.epoch)).because(ErrorReason::kDiverged);
 }
 
 void Training::take_result() {

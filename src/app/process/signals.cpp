@@ -58,6 +58,8 @@ StopSignals::~StopSignals() {
   watcher_.join();
   close(signal_descriptor_);
   close(end_descriptor_);
+  // A launcher's SIGTERM must not end a worker before it prints its error. NOLINTNEXTLINE(concurrency-mt-unsafe)
+  if (std::uncaught_exceptions() > 0 && std::getenv(events::kLauncherVariable) != nullptr) return;
   struct sigaction by_default {};
   by_default.sa_handler = SIG_DFL;
   for (const int number : numbers_) sigaction(number, &by_default, nullptr);
@@ -73,7 +75,7 @@ void StopSignals::watch() {
     const int ready =
         poll(waits.data(), waits.size(), source_.stop_requested() ? static_cast<int>(kPatience.count()) : -1);
     if (const char* const error = cut_short_; ready == 0 && error != nullptr) {
-      err_ << events::notice(std::string("error: ") + error) + '\n' << std::flush;
+      events::print(err_, Error(ErrorCode::kCancelled, error));
       _exit(kInterrupted);
     }
     if (ready <= 0) continue;

@@ -22,9 +22,10 @@ enum class StepStatus : std::uint8_t { kWorking, kDone, kFailed };
 
 /// How far a rank's work is, as it is exchanged.
 struct State {
+  ErrorReason reason = ErrorReason::kOther;
   StepStatus progress = StepStatus::kWorking;
   bool is_bad_input = false;
-  std::array<char, 1022> message{};
+  std::array<char, 1018> message{};
 };
 static_assert(sizeof(State) == 1024 && std::is_trivially_copyable_v<State>);
 
@@ -81,7 +82,7 @@ void RankSteps::meet_for_the_last_time() {
 
 void RankSteps::fail_together(const Error& error) {
   meet_for_the_last_time();
-  throw SharedError(error.code(), error.message(), error.where(), error.cause());
+  throw SharedError(error);
 }
 
 void RankSteps::work_together(const std::function<void()>& work) {
@@ -103,6 +104,7 @@ void RankSteps::work_together(const std::function<void()>& work) {
       } catch (const std::exception& failure) {
         error = std::current_exception();
         mine.progress = StepStatus::kFailed;
+        mine.reason = reason_of(failure);
         mine.is_bad_input = is_bad_input(failure);
         std::strncpy(mine.message.data(), failure.what(), mine.message.size() - 1);
       }
@@ -120,9 +122,9 @@ void RankSteps::work_together(const std::function<void()>& work) {
   for (Rank r = 0; r < ranks(); ++r) {
     if (states[r].progress != StepStatus::kFailed) continue;
     states[r].message.back() = '\0';
-    fail_together(Error(states[r].is_bad_input ? ErrorCode::kBadInput : ErrorCode::kIo,
-                        fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data()),
-                        std::string(to_string(purpose_))));
+    const ErrorCode code = states[r].is_bad_input ? ErrorCode::kBadInput : ErrorCode::kIo;
+    const std::string message = fmt::format("rank {} failed: {}", rank_at(r), states[r].message.data());
+    fail_together(Error(code, message, std::string(to_string(purpose_))).because(states[r].reason));
   }
 }
 
