@@ -38,7 +38,7 @@ if(is_short_sanitizer_run)
 endif()
 add_subdirectory(kernels/cuda)
 
-concerto_layer(train src/train USES concerto_model concerto_data)
+concerto_layer(train src/train src/compute USES concerto_model concerto_data)
 concerto_layer(settings src/config EXCEPT src/config/toml USES concerto_train concerto_model)
 concerto_layer(setup src/setup USES concerto_settings concerto_train concerto_kernels_cuda concerto_kernels_cpu
   concerto_kernels_reference concerto_model concerto_data nlohmann_json::nlohmann_json)

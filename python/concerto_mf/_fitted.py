@@ -187,6 +187,9 @@ class FittedModel:
         ValueError
             If `tag` is invalid or already exists, or if the directory contains versions and `tag` is None. Also
             if a condition of the setting "output.publish_if" fails; the existing model then stays in place.
+        ConflictError
+            If this model was updated or warm-started from the one at `path`, and another process has replaced that one
+            since. Nothing is written. Open the model again, and repeat the change.
         """
         model, settings = self._fitted(), self.settings or {}
         if keep_seen is None:
@@ -238,15 +241,17 @@ class FittedModel:
         state = {name: value for name, value in self.__dict__.items() if name not in ("_model", "_known_ids")}
         if hasattr(self, "_model"):
             state["_files"] = _trained.files_of(self._model)
+            state["_lineage"] = self._model.lineage()
         return state
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        files = state.pop("_files", None)
+        files, lineage = state.pop("_files", None), state.pop("_lineage", ({}, False))
         self.__dict__.update(_LATER_PARAMETERS | state, _known_ids={})
         if files is not None:  # The machine that loads a pickle may have no GPU.
             backend = "auto" if self.device in ("cuda", "auto") else "cpu"
             self._model = _trained.open_files(
                 files, opening_settings({"compute.threads": self.threads, "compute.backend": backend}))
+            self._model.set_lineage(*lineage)
 
     def _similar(self, of_users: bool, ids: Any, n: int) -> tuple[npt.NDArray[Any], npt.NDArray[np.float32]]:
         model, ids = self._fitted(), _trained.listed(ids)

@@ -126,10 +126,9 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
                      settings: Mapping[str, Any] | None) -> dict[str, Any]:
     """Returns the parameters that store the result of a search, including an updated copy of `settings`."""
     # If the search chose between the losses, the settings of the other loss no longer apply.
-    is_softmax = ("model.loss", "softmax") in found
-    parameters: dict[str, Any] = dict.fromkeys(("regularization", "alpha", "unobserved_weight", "solver")
-                                               if is_softmax else ("loss", "temperature", "balance"))
-    others = {key: value for key, value in (settings or {}).items() if not _is_of_other_loss(key, is_softmax)}
+    foreign = _engine.keys_foreign_to(str(dict(found).get("model.loss", "squared")))
+    parameters: dict[str, Any] = dict.fromkeys(_NAMES[key] for key in ("model.loss", *foreign) if key in _NAMES)
+    others = {key: value for key, value in (settings or {}).items() if key not in foreign}
     for key, value in found:
         if key in _OF_ONE_RUN:
             continue
@@ -141,14 +140,6 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
         others.pop(KEYS[name], None)
     # The result leaves out the keys that have their fixed defaults.
     return {**parameters, "defaults": "fixed", "settings": others or None}
-
-
-def _is_of_other_loss(key: str, is_softmax: bool) -> bool:
-    if not is_softmax:
-        return key in ("model.popularity", "solver.negatives")
-    is_shared = key in ("solver.negatives", "solver.stop_after", "solver.stop_metric", "solver.refit", "solver.epochs")
-    return (key.startswith("solver.") and not is_shared) or key in (
-        "model.regularization_exponent", "model.confidence", "model.init_stddev")
 
 
 def parse_number(text: str) -> int | float | str:

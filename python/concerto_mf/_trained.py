@@ -27,6 +27,11 @@ def rows_of(model: Recommender, of_users: bool, ids: Any) -> npt.NDArray[np.uint
     return model.rows_of_texts(of_users, [str(one) for one in wanted.ravel().tolist()])
 
 
+def texts_of(ids: Any) -> list[str]:
+    """Converts one id, several ids or None to a list of strings."""
+    return [] if ids is None else [str(one) for one in np.asarray(listed(ids), dtype=object).ravel().tolist()]
+
+
 def user_rows(model: Recommender, users: Any, allows_unknown: bool) -> tuple[npt.NDArray[np.uint32], list[str]]:
     """Returns the row of each user, and the ids of the unknown users. Raises ValueError unless those are allowed."""
     rows = rows_of(model, True, users)

@@ -71,16 +71,20 @@ def train(request: Request) -> Result:
             return isinstance(answer, (bool, np.bool_)) and bool(answer)
 
         if is_command:
-            return _train_by_command(request, settings, space, on_epoch)
-        assert isinstance(request.data, _engine.Ratings)
-        model = _engine.train(request.data, list(settings.items()),
-                              on_epoch if request.progress or request.callback else None)
-        return Result(model, [_flat(record) for record in model.history()], None)
+            result = _train_by_command(request, settings, space, on_epoch)
+        else:
+            assert isinstance(request.data, _engine.Ratings)
+            model = _engine.train(request.data, list(settings.items()),
+                                  on_epoch if request.progress or request.callback else None)
+            result = Result(model, [_flat(record) for record in model.history()], None)
+        if isinstance(request.start, _engine.Recommender):
+            result.model.set_lineage(request.start.lineage()[0], True)
+        return result
 
 
 def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue], space: _job.Workspace,
                       on_epoch: _job.OnEpoch) -> Result:
-    for key in ("output.publish_if", "output.model", "output.tag", "output.report", "data.train"):
+    for key in ("output.model", "output.tag", "output.report", "data.train"):
         if settings.get(key):
             raise ValueError(f"settings: {key} cannot be used with workers or checkpoints; remove it, or run "
                              "`concerto train`")
@@ -88,12 +92,14 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
     ratings = request.data if isinstance(request.data, _engine.Ratings) else None
     if ratings is not None:
         _engine.write_for_workers(ratings, list(settings.items()), space.path("interactions"))
-    for_workers = dict(settings)
+    for_workers = {key: value for key, value in settings.items() if key != "output.publish_if"}  # save() checks it.
     if threads := settings.get("compute.threads"):
         for_workers["compute.threads"] = max(1, int(str(threads)) // request.workers)
     if request.callback is not None:  # The asynchronous levels compute metrics for each epoch only on request.
         for_workers.setdefault("evaluate.every", 1)
     data = os.fspath(request.data) if isinstance(request.data, str) else space.path("interactions")
+    start = str(settings.get("model.warm_start", ""))
+    digests = _engine.digests_at(start) if start else {}
     try:
         report = _job.train(space, data, for_workers, request.workers, request.resume, on_epoch)
     except KeyboardInterrupt:
@@ -102,6 +108,9 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
         raise
     model = _engine.Recommender.open(space.path("model"), opening_settings(settings),
                                      _engine.Ratings() if ratings is None else ratings)
+    model.set_lineage(digests, bool(start))
+    if settings.get("output.publish_if"):
+        _engine.attach_test_set(model, [*settings.items(), ("data.train", data)])
     final = report["final"]
     return Result(model, [_flat({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],
                   metrics_of_report(final) if final["metrics"] else None)

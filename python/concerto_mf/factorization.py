@@ -9,7 +9,7 @@ from typing import Any
 
 import numpy as np
 
-from . import _engine, _given, _training
+from . import _engine, _given, _trained, _training
 from ._answers import Answers
 from ._display import model_html
 from ._entries import is_text_file
@@ -390,6 +390,34 @@ class Factorization(Answers, FittedModel):
                 raise ValueError("there is nothing to add; pass item_features or user_features")
             metrics = self.metrics_
             self._model = model.with_added(files.get("data.item_features", ""), files.get("data.user_features", ""))
+        self._known_ids, self._metrics = {}, metrics
+        return self
+
+    def remove(self, *, users: Any = None, items: Any = None) -> Factorization:
+        """Remove users or items, with their features and stored interactions. No other score changes.
+
+        Parameters
+        ----------
+        users : id, sequence of ids or None, default=None
+            The users to remove. Unknown ids get a warning.
+        items : id, sequence of ids or None, default=None
+            The same for items.
+
+        Returns
+        -------
+        self : Factorization
+            The estimator. Later rows of the factors move up, unless the ids are the indices of a matrix.
+
+        Examples
+        --------
+        >>> likes = [("ann", "assam"), ("bob", "assam"), ("bob", "keemun"), ("gus", "bancha"), ("gus", "sencha")]
+        >>> sorted(Factorization("implicit", rank=2).fit(likes).remove(users="bob").user_ids_.tolist())
+        ['ann', 'gus']
+        """
+        if users is None and items is None:
+            raise ValueError("there is nothing to remove; pass users or items")
+        model, metrics = self._fitted(), self.metrics_
+        self._model = model.without(_trained.texts_of(users), _trained.texts_of(items))
         self._known_ids, self._metrics = {}, metrics
         return self
 

@@ -7,12 +7,15 @@
 #include <utility>
 #include <vector>
 
+#include <nanobind/stl/map.h>
+
 #include "concerto/library/recommender.hpp"
 #include "concerto/model/model.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "arrays.hpp"
 #include "messages.hpp"
+#include "model/lineage.hpp"
 #include "setup/model/model_files.hpp"
 #include "training.hpp"
 
@@ -191,6 +194,10 @@ void bind_answers(nb::class_<Recommender>& model) {
             return with_messages([&](const Log& log) { return self.with_added({items, users, log}); });
           },
           "item_features"_a, "user_features"_a)
+      .def("without",
+           [](const Recommender& self, const std::vector<std::string>& users, const std::vector<std::string>& items) {
+             return with_messages([&](const Log& log) { return self.without({users, items, log}); });
+           })
       .def(
           "explain",
           [](const Recommender& self, const std::string& user, const std::string& item,
@@ -290,11 +297,20 @@ void bind_contents(nb::class_<Recommender>& type) {
       .def(
           "dump",
           [](const Recommender& self, const std::string& path, bool with_seen) {
-            ModelTarget target(path);
+            ModelTarget target(path, "", false);  // A temporary copy does not enter the lineage.
             target.keeps_seen = with_seen;
             unlocked([&] { save_model(self.model(), target); });
           },
           "path"_a, "with_seen"_a)
+      .def("lineage",
+           [](const Recommender& self) {
+             const Lineage::State state = self.model().lineage->state();
+             return std::pair(state.digests, state.is_derived);
+           })
+      .def("set_lineage",
+           [](const Recommender& self, const Lineage::Digests& digests, bool is_derived) {
+             self.model().lineage->assign({digests, is_derived});
+           })
       .def(
           "index_vectors",
           [](const Recommender& self, bool of_users) {

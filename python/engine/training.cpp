@@ -5,11 +5,16 @@
 #include <string>
 #include <utility>
 
+#include <nanobind/stl/map.h>
+#include <nanobind/stl/string_view.h>
+
 #include "concerto/library/training.hpp"
 
 #include "arrays.hpp"
+#include "config/losses.hpp"
 #include "interruptible.hpp"
 #include "messages.hpp"
+#include "model/lineage.hpp"
 
 namespace concerto::python {
 namespace {
@@ -87,6 +92,15 @@ void bind_training(nb::module_& module) {
   module.def("train", &train_ratings, "ratings"_a, "settings"_a, "on_epoch"_a.none());
   module.def("tune", &tune_ratings, "ratings"_a, "settings"_a, "epochs"_a, "seconds"_a, "metric"_a,
              "on_trial"_a.none());
+  module.def("attach_test_set", [](Recommender& model, const concerto::Settings& settings) {
+    unlocked([&] { attach_test_set(model, make_config(settings)); });
+  });
+  module.def("keys_foreign_to", &config::keys_foreign_to);
+  module.def("digests_at", [](const std::string& path) {
+    Lineage lineage;
+    lineage.note_current(path);
+    return lineage.state().digests;
+  });
   module.def("write_for_workers", &hand_off, "ratings"_a, "settings"_a, "path"_a);
 }
 

@@ -152,9 +152,9 @@ void add_import(CLI::App& program, ImportArguments& arguments) {
 }
 
 void add_update(CLI::App& program, UpdateArguments& arguments) {
-  CLI::App& command = *program.add_subcommand("update", "Add new interactions, users and items to a model");
+  CLI::App& command = *program.add_subcommand("update", "Add new interactions to a model, or remove users and items");
   command.add_option("MODEL", arguments.model, kModelHelp)->required();
-  command.add_option("DATA", arguments.data, "File with the new interactions")->required();
+  command.add_option("DATA", arguments.data, "File with the new interactions");
   command.add_option("--out", arguments.out, "Model directory to write, which may be MODEL")
       ->type_name("PATH")
       ->required();
@@ -162,14 +162,30 @@ void add_update(CLI::App& program, UpdateArguments& arguments) {
   command
       .add_option("--history", arguments.history,
                   "All earlier interactions. Required unless the model was trained with output.keep_seen")
-      ->type_name("FILE");
+      ->type_name("FILE")
+      ->needs("DATA");
+  const auto add_removal = [&command](const std::string& side, UpdateArguments::Ids& ids) {
+    command
+        .add_option("--remove-" + side, ids.words,
+                    "Remove these " + side + ", separated by commas, with their stored interactions")
+        ->type_name("IDS")
+        ->allow_extra_args(false);
+    command
+        .add_option("--remove-" + side + "-file", ids.file,
+                    "Remove the " + side + " in this file, which has one id per line or a column of ids")
+        ->type_name("FILE");
+  };
+  add_removal("users", arguments.remove_users);
+  add_removal("items", arguments.remove_items);
   add_threads(command, arguments.compute);
   add_layout(command, "--input-format", arguments.files);
   command.footer(
       "Only the users and items in DATA are computed again, which is much faster than training. The\n"
-      "result stores all interactions, so it can be updated again without --history.\n\n"
-      "Example:\n"
-      "  concerto update my.model today.csv --out my.model");
+      "result stores all interactions, so it can be updated again without --history. If another process\n"
+      "replaces MODEL in the meantime, the update starts again from that model.\n\n"
+      "Examples:\n"
+      "  concerto update my.model today.csv --out my.model\n"
+      "  concerto update my.model --remove-users ann,bob --out my.model");
 }
 
 void add_cold_rows_command(CLI::App& program, AddArguments& arguments) {

@@ -81,7 +81,8 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
       ->check(CLI::IsMember({"explicit", "implicit"}))
       ->excludes(implicit);
   command.add_option("--values", arguments.values,
-                     "Whether to ignore the values or use them as weights: ignore or weight");
+                     "ignore drops the values, which halves the size; weight requires them. By default, they are kept "
+                     "if there are any");
   command.parse_complete_callback([&command, &arguments] {
     if (command.count("--values") > 0 && !arguments.is_implicit) throw CLI::RequiresError("--values", "--implicit");
   });

@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "concerto/base/error.hpp"
+#include "concerto/data/dataset.hpp"
 #include "concerto/data/spill.hpp"
 
 #include "base/storage/storage.hpp"
@@ -38,6 +39,13 @@ std::string head_of(const std::filesystem::path& path) {
 RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& options, ThreadPool& pool) {
   const std::string name = path.string();
   try {
+    if (Dataset::is_prepared(path)) {
+      RawRatings raw = read_prepared(path, pool);
+      if (options.need_values && raw.values.empty())
+        throw Error(ErrorCode::kBadInput, "values are required, but the directory was prepared without them", name);
+      if (!options.keep_times) raw.times = {};
+      return raw;
+    }
     const std::string head = head_of(path);
     if (data::is_handoff_file(head)) return data::read_handoff_file(path, options);
     const bool has_zip = is_zip(head);
@@ -59,6 +67,13 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
 }
 
 ReadAs recognize(const std::filesystem::path& path, const ReadOptions& options) {
+  if (Dataset::is_prepared(path)) {
+    ThreadPool pool(1);
+    const Dataset::Opened opened = Dataset::open(path, pool);
+    ReadAs found;
+    found.columns = {"user", "item", opened.dataset.has_values() ? "value" : "", opened.has_times ? "time" : ""};
+    return found;
+  }
   const std::string head = head_of(path);
   if (data::is_handoff_file(head)) return data::recognize_handoff_file(head);
   const bool is_text = options.format != FileFormat::kNpz && !is_zip(head);

@@ -154,7 +154,10 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   const bool streams = ranks == 0 && is_streamed(config.data.train, {.configured_bytes = limit});
   ThreadPool pool(config.compute.threads > 0 ? config.compute.threads : facts.threads);
   const std::uint64_t before = resident_bytes();
-  const SharedData data = load_shared_data(config.data, rules, {limit}, pool, {});
+  SharedData data = load_shared_data(config.data, rules, {limit}, pool, {});
+  const std::uint64_t without_features = resident_bytes();
+  data.features = load_features(config, data.train, pool, {});
+  const std::uint64_t of_features = std::max(resident_bytes(), without_features) - without_features;
   data.train.drop_pages();
   const std::uint64_t held = std::max(resident_bytes(), before) - before;
   if (!is_prepared || ranks > 0) facts.data_parts = data.parts;
@@ -162,16 +165,17 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   const WorkerMemory job(fitted, train_options(fitted), data, pool.size());
   shape = job.shape;
   const std::uint64_t room = memory_left({.configured_bytes = limit, .ranks = facts.local_size});
-  facts.memory_needed = ranks > 0
-                            ? held + job.bytes(job.layout_for(ranks, room), ranks)
-                            : (is_prepared && !streams ? loading : held) + predict_host_bytes(fitted, job.shape, "cpu");
+  facts.memory_needed =
+      ranks > 0 ? held + job.bytes(job.layout_for(ranks, room), ranks)
+                : (is_prepared && !streams ? loading + of_features : held) +
+                      predict_host_bytes(fitted, job.shape, "cpu", data.features.fitting_bytes(job.options));
   const bool fits = facts.memory_needed <= held + room;
   if (streams && !fits) facts.memory_needed = need_without_streaming(config.data.train, facts.memory_needed);
   facts.memory_of = fmt::format("training with {} factors", fitted.model.rank);
   if (facts.rank == 0) facts.model_size = predict_model_size(data.train, job.options, fitted.output.keep_seen);
   // A job prepares text once, so its workers do not hold the whole data set.
   describe_sizing(job, limit > 0 ? limit : available_memory_bytes() + resident_bytes(),
-                  is_prepared ? before + held : before, ranks == 0 && fits, facts);
+                  is_prepared ? before + held : before + of_features, ranks == 0 && fits, facts);
 }
 
 /// What `check` throws, as text.
@@ -205,11 +209,7 @@ void run_gpu_check(const Config& config, Rank ranks, std::optional<MemoryShape> 
 
 void look_at_files(const Config& config, Rank ranks, Facts& facts, std::optional<MemoryShape>& shape) {
   facts.data_problem = problem_of([&] {
-    require_data(config.data.train, "data.train");
-    if (!config.data.item_features.empty()) require_data(config.data.item_features, "data.item_features");
-    if (!config.data.user_features.empty()) require_data(config.data.user_features, "data.user_features");
-    if (!config.data.test.empty()) require_data(config.data.test, "data.test");
-    if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
+    require_inputs(config.data);
     predict_needs(config, ranks, facts, shape);
   });
   if (facts.rank != 0) return;

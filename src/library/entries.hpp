@@ -55,7 +55,4 @@ struct Ratings::Entries {
   [[nodiscard]] RawRatings take();
 };
 
-/// Throws unless the path is a file or a directory of part files.
-void require_unprepared_data(const std::filesystem::path& file);
-
 }  // namespace concerto

@@ -12,6 +12,7 @@
 #include "concerto/library/recommender.hpp"
 
 #include "library/named_keys.hpp"
+#include "model/losses.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/train_options.hpp"
@@ -39,6 +40,25 @@ class GivenSide {
     if (negative == given_.factors.end()) return;
     refuse("factors", fmt::format("row {} has the negative value {:g}, but model.nonnegative is set",
                                   (negative - given_.factors.begin()) / given_.rank, *negative));
+  }
+
+  /// Cold rows may have other lengths, so this only tells the factors of one loss from those of another.
+  void require_form_of(const LossInfo& loss) const {
+    std::size_t used = 0;
+    std::size_t units = 0;
+    for (std::size_t row = 0; loss.reserved_factors > 0 && row < rows(); ++row) {
+      const std::span<const float> direction =
+          given_.factors.subspan(row * given_.rank, given_.rank - loss.reserved_factors);
+      const double square = std::inner_product(direction.begin(), direction.end(), direction.begin(), 0.0);
+      used += square > 0.0 ? 1 : 0;
+      units += std::fabs(square - 1.0) < 2e-3 ? 1 : 0;
+    }
+    if (10 * units < used)
+      refuse(
+          "factors",
+          fmt::format(
+              "the rows lack the unit length that the {} loss gives them; import other factors with the squared loss",
+              loss.name));
   }
 
   /// Fills a table in the row order of its ids.
@@ -119,9 +139,7 @@ Config config_of_factors(const Config& given, std::uint32_t rank, bool has_biase
   Config config = as_given(given, implied_by_named_keys(given));
   const auto is_named = [&config](std::string_view key) { return std::ranges::count(config.named, key) > 0; };
   ModelConfig& model = config.model;
-  if (model.loss != "squared") {
-    throw Error(ErrorCode::kUnsupported, "a model from given factors must have the squared loss", "model.loss");
-  }
+  if (model.loss == "auto") refuse("name the loss that the factors were trained with", "model.loss");
   if (!std::isfinite(mean)) refuse("the value is NaN or infinite", "mean");
   if (model.objective == "implicit" && (has_biases || mean != 0.0)) {
     refuse("biases and a mean need the explicit objective", "model.objective");
@@ -158,6 +176,8 @@ Recommender Recommender::from_factors(const GivenFactors& users, const GivenFact
                 "item_factors");
   }
   const Config settled = config_of_factors(config, users.rank, !users.biases.empty() || !items.biases.empty(), mean);
+  given_users.require_form_of(loss_named(settled.model.loss));
+  given_items.require_form_of(loss_named(settled.model.loss));
   if (settled.model.nonnegative) {
     given_users.require_nonnegative();
     given_items.require_nonnegative();

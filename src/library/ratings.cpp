@@ -13,6 +13,7 @@
 #include "data/dataset/split.hpp"
 #include "data/text/times.hpp"
 #include "library/entries.hpp"
+#include "setup/data/prepared_source.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/paths.hpp"
@@ -91,13 +92,6 @@ Ratings::~Ratings() = default;
 Ratings::Ratings(Ratings&&) noexcept = default;
 Ratings& Ratings::operator=(Ratings&&) noexcept = default;
 
-void require_unprepared_data(const std::filesystem::path& file) {
-  require_data(file, "Ratings::read");
-  if (!Dataset::is_prepared(file)) return;
-  throw Error(ErrorCode::kUnsupported, "the library cannot read a prepared directory; read the original file instead",
-              file.string());
-}
-
 UsedColumns used_columns(const Config& config) {
   const ReadingRules rules = reading_rules(config.model);
   const DatasetOptions options = dataset_options(config.data, rules);
@@ -121,7 +115,7 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
 }
 
 Ratings Ratings::read(const std::filesystem::path& file, const DataConfig& layout, std::uint32_t threads) {
-  require_unprepared_data(file);
+  require_data(file, "Ratings::read");
   ThreadPool pool(threads);
   Ratings ratings;
   ReadOptions options = layout_options(layout);
@@ -131,8 +125,10 @@ Ratings Ratings::read(const std::filesystem::path& file, const DataConfig& layou
 }
 
 Ratings Ratings::read_for(const std::filesystem::path& file, const Config& config) {
-  require_unprepared_data(file);
+  require_data(file, "Ratings::read");
   ThreadPool pool(config.compute.threads);
+  require_same_merging(file, parse_duplicates(config.data.duplicates, config.model.objective == "implicit"),
+                       reading_rules(config.model).use_values, pool);
   ReadOptions options = read_options(config.data, reading_rules(config.model));
   options.need_values = false;  // train() says so, in the terms of the library.
   const bool needs_times = splits_by_time(config.data) || !config.model.half_life.empty();

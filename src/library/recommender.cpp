@@ -11,9 +11,12 @@
 #include "pipeline/item_to_item.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/update/removal.hpp"
 #include "recommend/update/update.hpp"
+#include "setup/data/prepared_source.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
+#include "setup/paths.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {
@@ -62,6 +65,12 @@ Recommender Recommender::updated(const Ratings& added, const UpdateOptions& opti
   return from_model(updated_model(model(), data, state_->engine.pool(), options.log), state_->compute);
 }
 
+Recommender Recommender::without(const RemoveOptions& options) const {
+  const std::scoped_lock lock(state_->lock);
+  return from_model(without_ids(model(), options.users, options.items, state_->engine.pool(), options.log),
+                    state_->compute);
+}
+
 Recommender Recommender::with_added(const AddOptions& options) const {
   Model more = model();
   add_feature_files(more, options.item_features, options.user_features, options.log);
@@ -89,13 +98,15 @@ std::string Recommender::effect_of_defaults() const {
 }
 
 Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& layout, bool only_pairs) const {
-  require_unprepared_data(file);
+  require_data(file, "Ratings::read");
   DataConfig given = layout;
   if (given.missing == DataConfig().missing) given.missing.clear();  // as in training
   FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, {});
   if (only_pairs) rules = of_pairs(std::move(rules));
   rules.reading.need_values = false;
   const std::scoped_lock lock(state_->lock);
+  if (!only_pairs)
+    require_same_merging(file, rules.building.duplicates, rules.building.use_values, state_->engine.pool());
   Ratings ratings;
   ratings.entries_->read_file(file, rules.layouts.fit(rules.reading, file), !only_pairs, state_->engine.pool());
   return ratings;

@@ -12,6 +12,7 @@
 #include "concerto/base/log.hpp"
 #include "concerto/library/recommender.hpp"
 
+#include "model/lineage.hpp"
 #include "pipeline/local_training.hpp"
 #include "recommend/lists.hpp"
 #include "setup/engine.hpp"
@@ -23,6 +24,7 @@ struct Recommender::State {
       : compute(given), log(std::move(engine_log)), engine(given, log) {}
 
   void take(Model model) {
+    if (!model.lineage) model.lineage = std::make_shared<Lineage>();
     const std::uint32_t rank = model.items.rank();
     factors.emplace(catalog.emplace(std::move(model), rank), engine.backend());
   }

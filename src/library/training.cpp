@@ -18,6 +18,7 @@
 #include "library/recommender_state.hpp"
 #include "library/setting_search.hpp"
 #include "pipeline/evaluation.hpp"
+#include "pipeline/feature_fitting.hpp"
 #include "pipeline/local_training.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/model/fitted_settings.hpp"
@@ -149,7 +150,7 @@ class Training {
     std::stop_source stops;
     const std::stop_callback also_stops(stop, [&] { stops.request_stop(); });
     TrainingHooks hooks{.begin = {}, .wants_seen = true};
-    hooks.begin = [&](const LoadedData&, const TrainOptions& options, bool) {
+    hooks.begin = [&](const SharedData&, const HeldOut*, const TrainOptions& options, bool) {
       EpochControl of_epochs;
       of_epochs.observer.on_epoch = [&, epochs = options.epochs](const EpochRecord& record) {
         if (control.on_epoch && !control.on_epoch(record, epochs)) stops.request_stop();
@@ -188,6 +189,19 @@ class Training {
     state->run = {std::move(setup), std::move(outcome), std::move(item_to_item)};
     state->log = {};  // The caller's log need not outlive this call.
     return Recommender(std::move(state));
+  }
+
+  static void attach(Recommender& model, const Config& config) {
+    Recommender::State& state = *model.state_;
+    Recommender::State::Run run{TrainingSetup(config), {}, {}};
+    TrainingSetup& setup = run.setup;
+    setup.continue_from(state.model().config_json);
+    setup.config.output.publish_if.clear();  // Recommender::publish then measures what the conditions need.
+    setup.rules.keep_left_out = false;
+    setup.rules.trains_on_validation = config.solver.refit;
+    const LoadedData data = load_data(config.data, setup.rules, setup.budget(), state.engine.pool(), Log());
+    if (data.test) run.outcome.test = with_cold_entries(*data.test, state.model());
+    state.run = std::move(run);
   }
 
   static void hand_off(Ratings& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
@@ -258,6 +272,10 @@ Recommender train(Ratings&& ratings, const Config& config, const OnEpoch& on_epo
 
 Recommender train_with(Ratings&& ratings, const Config& config, const TrainingControl& control) {
   return Training::run(ratings, &ratings, config, control);
+}
+
+void attach_test_set(Recommender& model, const Config& config) {
+  Training::attach(model, config);
 }
 
 void write_for_workers(Ratings&& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {

@@ -139,4 +139,17 @@ SideFeatures model::read_feature_image(std::span<const std::byte> image, const T
   return features;
 }
 
+CompressedMatrix model::read_row_features(std::span<const std::byte> image, RowIndex rows, RowIndex features,
+                                          const std::string& where) {
+  LittleEndianReader in(image);
+  CompressedMatrix matrix{rows, features, in.array<EntryIndex>(rows + std::uint64_t{1}), {}, {}};
+  matrix.columns = in.array<RowIndex>(in.ok() ? matrix.offsets.back() : 0);
+  matrix.values = in.array<float>(matrix.columns.size());
+  const bool is_valid = in.ok() && in.rest().empty() && matrix.offsets.front() == 0 &&
+                        std::ranges::is_sorted(matrix.offsets) && all_finite(matrix.values) &&
+                        std::ranges::all_of(matrix.columns, [features](RowIndex column) { return column < features; });
+  if (!is_valid) throw Error(ErrorCode::kCorrupt, "the features do not match the model", where);
+  return matrix;
+}
+
 }  // namespace concerto

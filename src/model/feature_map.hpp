@@ -38,6 +38,9 @@ void write_feature_image(const SideFeatures& features, const std::function<void(
 /// `shape` is that of the side's factors. Throws Error{kCorrupt} naming `where` if the content does not fit it.
 [[nodiscard]] SideFeatures read_feature_image(std::span<const std::byte> image, const TableShape& shape,
                                               const std::string& where);
+/// Reads the encoded features of `rows` rows, and throws the same error.
+[[nodiscard]] CompressedMatrix read_row_features(std::span<const std::byte> image, RowIndex rows, RowIndex features,
+                                                 const std::string& where);
 
 }  // namespace model
 }  // namespace concerto

@@ -258,6 +258,7 @@ std::string manifest_text(const Manifest& manifest) {
   json["config"] = embedded(manifest.config_json);
   json["metrics"] = embedded(manifest.metrics_json);
   json["trained"] = embedded(manifest.trained_json);
+  if (manifest.reference_time) json["reference_time"] = *manifest.reference_time;
   if (manifest.given_keys) json["given_keys"] = *manifest.given_keys;
   if (manifest.user_id_type != IdType::kUnknown) json["user_id_type"] = name_of(kIdTypes, manifest.user_id_type);
   if (manifest.item_id_type != IdType::kUnknown) json["item_id_type"] = name_of(kIdTypes, manifest.item_id_type);
@@ -297,6 +298,7 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
   read_files("files", manifest.files);
   if (top.has("seen_files")) read_files("seen_files", manifest.seen_files);
   if (top.has("feature_files")) read_files("feature_files", manifest.feature_files);
+  if (top.has("reference_time")) manifest.reference_time = top.at("reference_time").real();
   if (top.has("given_keys")) manifest.given_keys = top.at("given_keys").texts();
   if (top.has("user_id_type")) manifest.user_id_type = top.at("user_id_type").word(kIdTypes);
   if (top.has("item_id_type")) manifest.item_id_type = top.at("item_id_type").word(kIdTypes);

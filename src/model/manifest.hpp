@@ -40,6 +40,7 @@ struct Manifest {
   IdType item_id_type = IdType::kUnknown;
   std::optional<std::vector<std::string>> given_keys{};
   std::vector<FileRecord> feature_files{};
+  std::optional<double> reference_time{};
 };
 
 /// The text of a manifest, its own checksum at its end.

@@ -17,6 +17,7 @@
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/replacing.hpp"
 #include "base/storage/storage.hpp"
+#include "model/lineage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 
@@ -25,24 +26,29 @@ namespace {
 
 namespace fs = std::filesystem;
 
-Model read_model(const fs::path& folder, SeenPart seen) {
+Model read_model(const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
   const ModelReader reader(folder);
   Model result = reader.without_factors();
   result.users = reader.rows(Side::kUsers, {0, reader.shape(Side::kUsers).rows});
   result.items = reader.rows(Side::kItems, {0, reader.shape(Side::kItems).rows});
   result.seen = reader.seen(seen);
+  if (seen == SeenPart::kPairsAndValues) reader.read_row_features(result);
+  digest = reader.digest();
   return result;
 }
 
-Model open_lazily(const fs::path& folder, SeenPart seen) {
+Model open_lazily(const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
   const auto reader = std::make_shared<const ModelReader>(folder, ModelReader::Arrays::kMapped);
   const TableShape users = reader->shape(Side::kUsers);
-  if (reader->piece_rows(Side::kUsers) != std::min(chunk_rows(users.rows), users.rows)) return read_model(folder, seen);
+  if (reader->piece_rows(Side::kUsers) != std::min(chunk_rows(users.rows), users.rows))
+    return read_model(folder, seen, digest);
   Model result = reader->without_factors();
   result.users = FactorTable::partial(users);
   result.read_users = [reader](RowRange rows) { return reader->rows(Side::kUsers, rows); };
   result.items = reader->rows(Side::kItems, {0, reader->shape(Side::kItems).rows});
   result.seen = reader->seen(seen);
+  if (seen == SeenPart::kPairsAndValues) reader->read_row_features(result);
+  digest = reader->digest();
   return result;
 }
 
@@ -80,6 +86,18 @@ auto read_what_is_meant(const fs::path& path, const Read& read) {
   }
 }
 
+/// Naming a version is a way to go back to it, so its successor may replace the version that is current now.
+Model load_with_lineage(const fs::path& path, SeenPart seen, decltype(read_model) read) {
+  const auto lineage = std::make_shared<Lineage>();
+  const bool names_version = !split_reference(path).version.empty();
+  if (names_version) lineage->note_current(path);
+  std::uint64_t digest = 0;
+  Model model = read_what_is_meant(path, [&](const fs::path& folder) { return read(folder, seen, digest); });
+  if (!names_version) lineage->note(path, digest);
+  model.lineage = lineage;
+  return model;
+}
+
 }  // namespace
 
 Model load_model(const fs::path& path) {
@@ -87,11 +105,11 @@ Model load_model(const fs::path& path) {
 }
 
 Model load_model(const fs::path& path, SeenPart seen) {
-  return read_what_is_meant(path, [seen](const fs::path& folder) { return read_model(folder, seen); });
+  return load_with_lineage(path, seen, read_model);
 }
 
 Model load_model_lazily(const fs::path& path, SeenPart seen) {
-  return read_what_is_meant(path, [seen](const fs::path& folder) { return open_lazily(folder, seen); });
+  return load_with_lineage(path, seen, open_lazily);
 }
 
 void verify_model(const fs::path& path) {

@@ -18,10 +18,13 @@ struct SideNames {
   std::string_view factors;
   std::string_view biases;
   std::string_view ids;
-  std::string_view features;  ///< optional; see feature_map.hpp
+  std::string_view features;      ///< optional; see feature_map.hpp
+  std::string_view row_features;  ///< optional; the offsets, columns and values of SideFeatures::rows
 };
-inline constexpr SideNames kUserFiles{"user_factors.bin", "user_biases.bin", "user_ids.bin", "user_features.bin"};
-inline constexpr SideNames kItemFiles{"item_factors.bin", "item_biases.bin", "item_ids.bin", "item_features.bin"};
+inline constexpr SideNames kUserFiles{"user_factors.bin", "user_biases.bin", "user_ids.bin", "user_features.bin",
+                                      "user_row_features.bin"};
+inline constexpr SideNames kItemFiles{"item_factors.bin", "item_biases.bin", "item_ids.bin", "item_features.bin",
+                                      "item_row_features.bin"};
 [[nodiscard]] constexpr const SideNames& names_of(Side side) noexcept {
   return side == Side::kUsers ? kUserFiles : kItemFiles;
 }
@@ -39,14 +42,18 @@ inline constexpr MatrixNames kSeenTrained{"seen_trained_offsets.bin", "seen_trai
 inline constexpr MatrixNames kSeenUntrained{"seen_untrained_offsets.bin", "seen_untrained_items.bin"};
 inline constexpr std::string_view kSeenValues = "seen_trained_values.bin";
 inline constexpr std::string_view kSeenUsers = "seen_untrained_users.bin";
+inline constexpr MatrixNames kSeenOther{"seen_other_offsets.bin", "seen_other_items.bin"};
+inline constexpr std::string_view kSeenOtherIds = "seen_other_item_ids.bin";
 inline constexpr std::array kSeenFiles = {kSeenTrained.offsets,   kSeenTrained.items,   kSeenValues,
-                                          kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers};
+                                          kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers,
+                                          kSeenOther.offsets,     kSeenOther.items,     kSeenOtherIds};
 
 inline constexpr std::array kModelFiles = {
-    kUserFiles.factors,  kUserFiles.biases,  kUserFiles.ids,         kItemFiles.factors,   kItemFiles.biases,
-    kItemFiles.ids,      kItemCounts,        kTrainedPairs,          model::kManifestName, kSeenTrained.offsets,
-    kSeenTrained.items,  kSeenValues,        kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers,
-    kUserFiles.features, kItemFiles.features};
+    kUserFiles.factors,  kUserFiles.biases,   kUserFiles.ids,          kItemFiles.factors,      kItemFiles.biases,
+    kItemFiles.ids,      kItemCounts,         kTrainedPairs,           model::kManifestName,    kSeenTrained.offsets,
+    kSeenTrained.items,  kSeenValues,         kSeenUntrained.offsets,  kSeenUntrained.items,    kSeenUsers,
+    kUserFiles.features, kItemFiles.features, kUserFiles.row_features, kItemFiles.row_features, kSeenOther.offsets,
+    kSeenOther.items,    kSeenOtherIds};
 
 /// Error{kBadInput} where the folder has none.
 [[nodiscard]] StoredInput open_manifest(const std::filesystem::path& folder);

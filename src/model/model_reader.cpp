@@ -82,6 +82,7 @@ class ModelReader::Impl {
     result.user_id_type = manifest_.user_id_type;
     result.item_id_type = manifest_.item_id_type;
     result.given_keys = manifest_.given_keys;
+    result.reference_time = manifest_.reference_time;
     for (const Side side : {Side::kUsers, Side::kItems}) {
       const std::string_view name = model::names_of(side).features;
       if (!files_.contains(name)) continue;
@@ -95,20 +96,31 @@ class ModelReader::Impl {
     if (part == SeenPart::kNone || manifest_.seen_files.empty()) return nullptr;
     auto seen = std::make_shared<SeenItems>();
     seen->trained = seen_trained(part == SeenPart::kPairsAndValues);
-    IdMap& others = seen->untrained.other_users;
-    if (files_.contains(model::kSeenUsers)) {
-      others = IdMap::deserialize(whole<std::byte>(model::kSeenUsers), (folder_ / model::kSeenUsers).string());
-    }
-    if (others.size() > 0 || files_.contains(model::kSeenUntrained.offsets)) {
-      const std::uint64_t rows = std::uint64_t{manifest_.users} + others.size();
-      seen->untrained.items = {static_cast<RowIndex>(rows),
-                               manifest_.items,
-                               whole<EntryIndex>(model::kSeenUntrained.offsets),
-                               whole<RowIndex>(model::kSeenUntrained.items),
-                               {}};
-      check_seen(seen->untrained.items.view(), model::kSeenUntrained, rows);
-    }
+    UserItems& untrained = seen->untrained;
+    const auto read_ids = [this](std::string_view name) {
+      return files_.contains(name) ? IdMap::deserialize(whole<std::byte>(name), (folder_ / name).string()) : IdMap();
+    };
+    const auto read_pairs = [&](const model::MatrixNames& names, RowIndex columns) {
+      const std::uint64_t rows = std::uint64_t{manifest_.users} + untrained.other_users.size();
+      CompressedMatrix pairs{
+          static_cast<RowIndex>(rows), columns, whole<EntryIndex>(names.offsets), whole<RowIndex>(names.items), {}};
+      check_seen(pairs.view(), names, rows);
+      return pairs;
+    };
+    untrained.other_users = read_ids(model::kSeenUsers);
+    if (untrained.other_users.size() > 0 || files_.contains(model::kSeenUntrained.offsets))
+      untrained.items = read_pairs(model::kSeenUntrained, manifest_.items);
+    untrained.other_items = read_ids(model::kSeenOtherIds);
+    if (untrained.other_items.size() > 0)
+      untrained.other_pairs = read_pairs(model::kSeenOther, untrained.other_items.size());
     return seen;
+  }
+
+  void read_row_features(Side side, SideFeatures& features) const {
+    const std::string_view name = model::names_of(side).row_features;
+    if (!files_.contains(name) || !features.map) return;
+    features.rows = SharedRows(model::read_row_features(content(name).bytes(), shape(side).rows,
+                                                        features.map->weights.rows(), (folder_ / name).string()));
   }
 
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const {
@@ -208,7 +220,7 @@ class ModelReader::Impl {
     }
     for (RowIndex row = 0; row < matrix.rows; ++row) {
       const std::span<const RowIndex> items = matrix.row_columns(row);
-      if (items.empty() || (std::ranges::is_sorted(items) && items.back() < manifest_.items)) continue;
+      if (items.empty() || (std::ranges::is_sorted(items) && items.back() < matrix.column_count)) continue;
       corrupt(names.items, fmt::format("the items of row {} are out of order or out of range", row));
     }
   }
@@ -243,7 +255,9 @@ class ModelReader::Impl {
     }
     piece_rows_[static_cast<std::size_t>(side)] = step;
     open(names.ids, record(names.ids)->bytes, 1);
-    if (const model::FileRecord* const listed = record(names.features)) open(names.features, listed->bytes, 1);
+    for (const std::string_view name : {names.features, names.row_features}) {
+      if (const model::FileRecord* const listed = record(name)) open(name, listed->bytes, 1);
+    }
   }
 
   /// A file of `least` to `most` numbers, if the model has it.
@@ -373,6 +387,10 @@ Model ModelReader::without_factors() const {
 }
 std::shared_ptr<const SeenItems> ModelReader::seen(SeenPart part) const {
   return impl_->seen(part);
+}
+void ModelReader::read_row_features(Model& model) const {
+  for (const Side side : {Side::kUsers, Side::kItems})
+    impl_->read_row_features(side, model.features[static_cast<std::size_t>(side)]);
 }
 std::uint64_t ModelReader::seen_bytes(SeenPart part) const {
   return impl_->seen_bytes(part);

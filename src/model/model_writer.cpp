@@ -15,6 +15,7 @@
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
 #include "model/feature_map.hpp"
+#include "model/lineage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
 #include "model/version_files.hpp"
@@ -77,6 +78,11 @@ std::vector<FileRecord> write_seen(const fs::path& folder, const SeenItems& seen
   write(model::kSeenUntrained.items, untrained.columns);
   if (seen.untrained.other_users.size() > 0) {
     files.push_back(write_id_map(folder, model::kSeenUsers, seen.untrained.other_users, key));
+  }
+  if (seen.untrained.other_items.size() > 0) {
+    files.push_back(write_id_map(folder, model::kSeenOtherIds, seen.untrained.other_items, key));
+    write(model::kSeenOther.offsets, seen.untrained.other_pairs.view().offsets);
+    write(model::kSeenOther.items, seen.untrained.other_pairs.view().columns);
   }
   return files;
 }
@@ -243,7 +249,8 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
                     .files = {},
                     .user_id_type = model.user_id_type,
                     .item_id_type = model.item_id_type,
-                    .given_keys = model.given_keys};
+                    .given_keys = model.given_keys,
+                    .reference_time = model.reference_time};
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const TableShape& shape = side == Side::kUsers ? model.users.shape() : model.items.shape();
     const RowRange all{0, shape.rows};
@@ -260,6 +267,14 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
           write_in_pieces(folder(), names_of(side).features, model.key,
                           [&](const auto& write) { model::write_feature_image(features, write); }));
     }
+    if (const CompressedRows& rows = model.features_of(side).rows.rows; rows.rows > 0) {
+      manifest.feature_files.push_back(
+          write_in_pieces(folder(), names_of(side).row_features, model.key, [&](const auto& write) {
+            for (const auto part :
+                 {std::as_bytes(rows.offsets), std::as_bytes(rows.columns), std::as_bytes(rows.values)})
+              stream_pages(part, write);
+          }));
+    }
   }
   if (!model.item_counts.empty()) {
     manifest.files.push_back(
@@ -271,15 +286,22 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
   }
   if (model.seen && target_.keeps_seen) manifest.seen_files = write_seen(folder(), *model.seen, model.key);
   StoredOutput file(folder() / model::kManifestName, model.key);
-  file.write(model::manifest_text(manifest));
+  const std::string text = model::manifest_text(manifest);
+  file.write(text);
   file.finish();
+  Lineage* const lineage = target_.becomes_current ? model.lineage.get() : nullptr;
   try {
-    if (!target_.tag.empty()) return model::place_version(folder(), target_);
-    const LockFile turn = model::turn_to_replace(target_.directory);
-    model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
-    directory_.commit();
+    const bool is_plain = target_.tag.empty();
+    const LockFile turn(is_plain ? model::file_of_turn_to_replace(target_.directory)
+                                 : model::file_of_turn_to_change(target_.directory));
+    if (lineage != nullptr) lineage->require_current(target_.directory);
+    if (is_plain) model::require_no_versions(target_.directory);  // which another run may have put there meanwhile
+    is_plain ? directory_.commit() : model::place_version(folder(), target_);
+    if (lineage != nullptr) lineage->note(target_.directory, checksum(std::as_bytes(std::span(text))));
   } catch (const Error& error) {
-    if (!storage::is_remote(target_.directory) || !storage::is_folder(folder())) throw;
+    if (!storage::is_remote(target_.directory) || !storage::is_folder(folder()) ||
+        error.reason() == ErrorReason::kSuperseded)
+      throw;
     throw saying_where_kept(error, storage::keep_staged(folder(), target_.directory));
   }
 }

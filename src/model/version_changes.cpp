@@ -209,7 +209,6 @@ void model::place_version(const fs::path& staged, const ModelTarget& target) {
   const fs::path& directory = target.directory;
   const fs::path versions = directory / kVersionsFolder;
   sync_directory(staged);
-  const LockFile turn = turn_to_change(directory);
   const std::string name = free_version_name(directory, target.tag);
   forget_version(directory, name);
   move_into_place(staged, versions / name);

@@ -38,6 +38,7 @@ void require_no_versions(const std::filesystem::path& path);
 /// Makes the target's directory one of versions, if it is none. Returns the path beside which a version is staged.
 [[nodiscard]] std::filesystem::path begin_version(const ModelTarget& target);
 /// Gives the whole model in `staged` its name, and makes it current if it is to be. The errors of save_model.
+/// The caller holds the lock of file_of_turn_to_change().
 void place_version(const std::filesystem::path& staged, const ModelTarget& target);
 
 }  // namespace concerto::model

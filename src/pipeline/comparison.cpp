@@ -13,7 +13,10 @@
 #include "concerto/base/pages.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "compute/row_copies.hpp"
+#include "pipeline/updated_pairs.hpp"
 #include "setup/data/overlaps.hpp"
+#include "setup/data/user_items.hpp"
 #include "setup/training_memory.hpp"
 
 namespace concerto {
@@ -44,27 +47,6 @@ std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, RowRange rows,
     to.stream([](RowRange) {});  // drops its pages
   });
   return found;
-}
-
-/// The entries of the rows that `is_kept` accepts, in the columns that `column_of` returns unless that is kNoRow.
-template <class IsKept, class ColumnOf>
-CompressedMatrix select_entries(const CompressedRows& from, RowIndex columns, IsKept is_kept, ColumnOf column_of) {
-  CompressedMatrix to{from.rows, columns, {0}, {}, {}};
-  to.offsets.reserve(from.rows + std::size_t{1});
-  std::vector<std::pair<RowIndex, float>> own;
-  for (RowIndex row = 0; row < from.rows; ++row) {
-    own.clear();
-    for (EntryIndex e = from.offsets[row]; e < from.offsets[row + 1] && is_kept(row); ++e) {
-      if (const RowIndex column = column_of(from.columns[e]); column != kNoRow) own.emplace_back(column, from.value(e));
-    }
-    std::ranges::stable_sort(own, {}, &std::pair<RowIndex, float>::first);
-    for (const auto& [column, value] : own) {
-      to.columns.push_back(column);
-      if (!from.values.empty()) to.values.push_back(value);
-    }
-    to.offsets.push_back(to.columns.size());
-  }
-  return to;
 }
 
 void add_overlap(Overlap& sum, const Overlap& part) {
@@ -146,9 +128,9 @@ class OldMeasures {
   }
 
   [[nodiscard]] CompressedMatrix known_entries(const CompressedRows& from, std::span<const RowIndex> old_rows) const {
-    return select_entries(
-        from, facts_.items, [&](RowIndex row) { return old_rows[row] != kNoRow; },
-        [this](RowIndex item) { return item_rows_[item]; });
+    return select_entries(from, facts_.items, [&](RowIndex row, RowIndex item) {
+      return old_rows[row] == kNoRow ? kNoRow : item_rows_[item];
+    });
   }
 
   /// Renumbers the items, and counts what the old model does not know.
@@ -192,20 +174,18 @@ MetricValues measure_without_new_users(const Model& model, const MeasuredRun& ru
   for (const RowRange batch : cut_batches(model.users.rows(), kCopiesInTransit * sizes_of(model, model).user_bytes)) {
     const auto is_kept = [&](RowIndex row) { return row != kNoRow && !old.is_new(batch.begin + row); };
     HeldOut part = run.test_of(batch);
-    part.known = select_entries(part.known.view(), model.items.rows(), is_kept, std::identity{});
+    part.known = select_entries(part.known.view(), model.items.rows(),
+                                [&](RowIndex row, RowIndex item) { return is_kept(row) ? item : kNoRow; });
     std::erase_if(part.unknown, [&](const UnknownEntry& entry) { return !is_kept(entry.user); });
     if (part.entries() > 0) measures.add(user_rows(model, batch), part, run.trained(batch).rows);
   }
   return measures.values(run.test.facts());
 }
 
-}  // namespace
-
-Comparison compare_with(const std::filesystem::path& path, const Model& model, const MeasuredRun& run, const Log& log) {
-  const Model old = load_model_lazily(path, SeenPart::kNone);
+Comparison compare_models(const Model& old, const std::string& name, const Model& model, const MeasuredRun& run,
+                          const Log& log) {
   release_freed_memory();
   const OldMeasures measures(old, model, run);
-  const std::string name = "the previous model " + path.string();
   if (!measures.knows_a_user()) {
     log.warn("cannot compare with " + name + " because it knows no user in the test set");
     return {};
@@ -217,6 +197,43 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   if (!rankings.empty() && measures.share_of_new_users() >= kHardlyAny) {
     comparison.now = measure_without_new_users(model, run, rankings, measures);
   }
+  return comparison;
+}
+
+}  // namespace
+
+Comparison compare_with(const std::filesystem::path& path, const Model& model, const MeasuredRun& run, const Log& log) {
+  constexpr EntryIndex kEnoughPairs = 500;
+  const std::string name = "the previous model " + path.string();
+  Model old = load_model_lazily(path, SeenPart::kNone);
+  if (!was_updated(old)) return compare_models(old, name, model, run, log);
+
+  old = load_model_lazily(path, SeenPart::kPairs);
+  HeldOut test = run.test_of({0, model.users.rows()});
+  test.unknown_users = run.test.facts().unknown_users;
+  const EntryIndex all = test.known.columns.size();
+  const CompressedMatrix taken = old.seen ? take_trained_pairs(test, model, old) : CompressedMatrix();
+  const bool is_unfair =
+      old.seen ? test.known.columns.size() < std::min((all + 3) / 4, kEnoughPairs)
+               : overlap(old.trained_pairs, test.known.view(), model.user_ids, model.item_ids, run.pool).common > 0;
+  if (is_unfair) {
+    log.warn(fmt::format("the conditions on the metrics of {} are not checked, because it was updated with {}", name,
+                         old.seen ? "most of the test set; hold out pairs at random, or add a condition on popularity"
+                                  : "test interactions that it does not store; save updated models with keep_seen"));
+    return {std::nullopt, std::nullopt, true};
+  }
+  if (taken.columns.empty()) return compare_models(old, name, model, run, log);
+  log.info(fmt::format("{} was updated with {} of the {} test interactions, so both models are compared on the others",
+                       name, taken.columns.size(), all));
+  const auto seen = [&](RowRange users) {
+    return SharedRows(union_of_pairs(run.trained(users).rows, local_rows(taken.view(), std::span(&users, 1)).view()));
+  };
+  const SharedHeldOut rest(&test);
+  const MeasuredRun fair{seen, rest, run.metrics, run.clips, run.backend, run.pool};
+  Comparison comparison = compare_models(old, name, model, fair, log);
+  // Rankings without the new users take precedence, because the first value of a name counts.
+  std::ranges::copy(measure_run(model, fair).values,
+                    std::back_inserter((comparison.now ? *comparison.now : comparison.now.emplace()).values));
   return comparison;
 }
 

@@ -11,8 +11,9 @@ namespace concerto {
 /// A model beside the one that it may replace.
 struct Comparison {
   std::optional<MetricValues> previous;  ///< nothing where it cannot be measured
-  /// Rankings of the new model for the users that both know; nothing where hardly any are new, so that all count.
+  /// The new model on the users and pairs that are fair to both. Nothing if that is about the whole test set.
   std::optional<MetricValues> now;
+  bool is_waived = false;  ///< Updates have left no test data on which the previous model could be measured.
 };
 
 /// `previous` is what `concerto evaluate` would say of the model at `path` on the run's test part, with the run's

@@ -9,6 +9,7 @@
 #include "pipeline/cold_evaluation.hpp"
 #include "pipeline/item_to_item.hpp"
 #include "pipeline/measuring.hpp"
+#include "pipeline/updated_pairs.hpp"
 #include "setup/data/value_checks.hpp"
 
 namespace concerto {
@@ -56,6 +57,16 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
   return sums.values(test.facts());
 }
 
+Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
+  check_test_set(model, task, engine.pool(), log);
+  const CompressedMatrix nothing = task.trained ? CompressedMatrix() : nothing_seen(model);
+  MetricValues values = measure_model(model, task.test, task.trained.value_or(nothing.view()), task.metrics, task.clips,
+                                      engine.backend());
+  warn_of_unranked_users(values, log.log());
+  return {std::move(values), evaluate_baselines(model, task, {}, engine.pool(), log.log()),
+          evaluate_parts(model, task, engine.backend(), engine.pool())};
+}
+
 }  // namespace
 
 bool has_ranking(const std::vector<Metric>& metrics) {
@@ -70,16 +81,6 @@ void check_training_set(const std::string& name, const HeldOut& given, const Mod
                         const std::vector<Metric>& metrics, ThreadPool& pool, const FitLog& log) {
   log_match(name, given, "the model", log);
   warn_of_foreign_entries(name, given.known.view(), model, has_ranking(metrics), pool, log);
-}
-
-Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
-  check_test_set(model, task, engine.pool(), log);
-  const CompressedMatrix nothing = task.trained ? CompressedMatrix() : nothing_seen(model);
-  MetricValues values = measure_model(model, task.test, task.trained.value_or(nothing.view()), task.metrics, task.clips,
-                                      engine.backend());
-  warn_of_unranked_users(values, log.log());
-  return {std::move(values), evaluate_baselines(model, task, {}, engine.pool(), log.log()),
-          evaluate_parts(model, task, engine.backend(), engine.pool())};
 }
 
 Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, const MemoryBudget& budget,
@@ -98,6 +99,26 @@ Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, con
         evaluate_item_to_item(task.test, *task.trained, by_item.view(), order, metrics, budget, pool, log, stop);
   }
   return baselines;
+}
+
+Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
+  const Model& stored = task.stored != nullptr ? *task.stored : model;
+  if (!stored.seen || !was_updated(stored)) return evaluate_as_given(model, task, engine, log);
+  HeldOut rest = task.test;
+  const CompressedMatrix taken = take_trained_pairs(rest, model, stored);
+  // If nothing else is left, the caller is measuring the fit to training data, and gets a warning that says so.
+  if (taken.columns.empty() || rest.known.columns.empty()) return evaluate_as_given(model, task, engine, log);
+  log.misfit(
+      fmt::format("{}: {} of the {} interactions are not evaluated, because the model was trained or updated with them",
+                  task.test_name, taken.columns.size(), task.test.entries()),
+      false);
+  EvaluationTask fair{rest,         task.test_name, task.trained,      task.trained_name,
+                      task.metrics, task.clips,     task.item_to_item, task.item_content};
+  if (fair.trained && stored.user_ids.has_rows_of(model.user_ids) &&
+      count_common(taken.view(), *fair.trained) < taken.columns.size()) {
+    fair.trained = stored.seen->trained.rows;  // Otherwise these pairs would take up the first places of the lists.
+  }
+  return evaluate_as_given(model, fair, engine, log);
 }
 
 }  // namespace concerto

@@ -29,6 +29,7 @@ struct EvaluationTask {
   bool item_to_item = false;
   /// Returns the encoded features of all items, for the content-only baseline. It may be empty.
   std::function<CompressedMatrix()> item_content{};
+  const Model* stored = nullptr;  ///< Has the ids and seen items of the model from before users were folded in.
 };
 
 struct Baselines {

@@ -15,6 +15,7 @@
 #include "pipeline/cold_calibration.hpp"
 #include "pipeline/cold_evaluation.hpp"
 #include "pipeline/evaluation.hpp"
+#include "pipeline/trained_model.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/more_rows.hpp"
 #include "train/features/row_priors.hpp"
@@ -41,7 +42,11 @@ SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loade
   map.strength = takes_priors(options.solver) ? static_cast<float>(options.feature_strength) : 1.0F;
   if (side == Side::kItems && model.objective.is_implicit())
     calibrate_items(model, loaded.trained->by_row.view(), train.lengths(side), config, map);
-  return {std::make_shared<const FeatureMap>(std::move(map)), {}, table.rows()};
+  SideFeatures features{std::make_shared<const FeatureMap>(std::move(map)), {}, table.rows()};
+  // The features of users may be personal, so they are kept only if updates need them.
+  if (side == Side::kItems || takes_priors(options.solver))
+    features.rows = {loaded.trained->by_row.view(), loaded.trained};
+  return features;
 }
 
 }  // namespace
@@ -56,22 +61,6 @@ bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train
       return true;
   }
   return false;
-}
-
-void warn_of_unnamed_entries(const HeldOut& test, const Log& log) {
-  if (test.named_unknown.size() == test.unknown.size()) return;
-  log.warn(
-      fmt::format("{} test interactions count as unknown, because prepared data does not store the ids of cold users "
-                  "and items; pass the test set as a file",
-                  test.unknown.size()));
-}
-
-void require_warm_validation(const SharedHeldOut& validation, const Dataset& train, const Config& config) {
-  if (config.solver.stop_after == 0 || is_measured_in_training(validation, train, config.data)) return;
-  throw Error(ErrorCode::kBadInput,
-              "the validation set has only cold users or items, which are measured after training; pass a file with "
-              "warm ones as data.validation, or turn early stopping off",
-              "solver.stop_after");
 }
 
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
@@ -117,44 +106,67 @@ HeldOut with_cold_entries(const HeldOut& held_out, const Model& model) {
   return all;
 }
 
-CompressedMatrix item_content(const Model& model, const TrainingFeatures& features) {
-  const std::optional<LoadedFeatures>& loaded = features.of(Side::kItems);
-  if (!loaded) return {};
-  std::vector<RowIndex> cold_places(model.item_ids.size(), kNoRow);
-  for (RowIndex k = 0; k < loaded->cold.ids.size(); ++k)
-    cold_places[model.item_ids.find(loaded->cold.ids[k]).value()] = k;
-  CompressedMatrix all{model.item_ids.size(), loaded->encoding.features(), {0}, {}, {}};
-  for (RowIndex item = 0; item < all.rows; ++item) {
-    const bool is_cold = cold_places[item] != kNoRow;
-    const CompressedRows from = is_cold ? loaded->cold.features.view() : loaded->trained->by_row.view();
-    if (const RowIndex row = is_cold ? cold_places[item] : item; row < from.rows) {
-      all.columns.insert(all.columns.end(), from.row_columns(row).begin(), from.row_columns(row).end());
-      all.values.insert(all.values.end(), from.row_values(row).begin(), from.row_values(row).end());
-    }
-    all.offsets.push_back(all.columns.size());
+void load_run_features(const Config& config, SharedData& data, ThreadPool& pool, const Log& log) {
+  data.features = load_features(config, data.train, pool, log);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const std::optional<LoadedFeatures>& loaded = data.features.of(side);
+    if (!loaded) continue;
+    data.parts.push_back(
+        {side == Side::kUsers ? "data.user_features" : "data.item_features", data.features.digest(side),
+         fmt::format("{} values of {} features", loaded->trained->by_row.columns.size(), loaded->encoding.features())});
   }
-  return all;
+  if (!is_measured_in_training(data.test, data.train, config.data)) std::swap(data.test, data.cold_test);
+  if (is_measured_in_training(data.validation, data.train, config.data)) return;
+  std::swap(data.validation, data.cold_validation);
+  if (config.solver.stop_after == 0) return;
+  throw Error(ErrorCode::kBadInput,
+              "the validation set has only cold users or items, which are measured after training; pass a file with "
+              "warm ones as data.validation, or turn early stopping off",
+              "solver.stop_after");
 }
 
-FeatureMeasures measure_with_features(const Model& model, const TrainingFeatures& features, const HeldOut& held_out,
-                                      const SharedRows& trained, const TrainOptions& options, Backend& backend,
-                                      ThreadPool& pool) {
-  FeatureMeasures measures{with_cold_entries(held_out, model)};
-  const HeldOut& test = measures.held_out;
-  if (has_ranking(options.metrics) && !test.facts().has_known_user) return measures;
-  const SharedRows seen = with_more_rows(trained, model.user_ids.size(), model.item_ids.size());
-  measures.all = measure_model(model, test, seen.rows, options.metrics, options.clip_to_range, backend);
-  const EvaluationTask task{test,
-                            {},
-                            seen.rows,
-                            {},
-                            options.metrics,
-                            options.clip_to_range,
-                            false,
-                            [&] { return item_content(model, features); }};
-  measures.popularity = evaluate_baselines(model, task, {}, pool, Log()).popularity;
-  measures.parts = evaluate_parts(model, task, backend, pool);
-  return measures;
+void finish_features(Model& model, const TrainingSetup& setup, const SharedData& data, TrainingOutcome& outcome,
+                     Engine& engine, const Log& log) {
+  if (data.features.empty()) return;
+  const TrainOptions& options = setup.options;
+  add_features(model, data.features, data.train, options, setup.config.model, engine.pool());
+  const auto in_model = [&](const SharedHeldOut& warm, const SharedHeldOut& cold,
+                            const std::vector<NamedEntry>& named) -> std::optional<HeldOut> {
+    const SharedHeldOut& shared = warm.is_there() ? warm : cold;
+    if (!shared.is_there()) return std::nullopt;
+    HeldOut whole = shared.of_users(std::vector<RowRange>{{0, data.train.lengths(Side::kUsers).rows}}, true);
+    whole.named_unknown = named;
+    whole.unknown_users = shared.facts().unknown_users;
+    if (named.size() != whole.unknown.size()) {
+      log.warn(
+          fmt::format("{} test interactions count as unknown, because prepared data does not store the ids of cold "
+                      "users and items; pass the test set as a file",
+                      whole.unknown.size()));
+    }
+    return with_cold_entries(whole, model);
+  };
+  outcome.test = in_model(data.test, data.cold_test, data.named_test);
+  TrainResult& result = outcome.result;
+  if (result.was_stopped) return;  // Nobody is kept waiting for metrics.
+  log_share_of_cold_items(model, data.train, log);
+  const std::optional<HeldOut> validation = in_model(data.validation, data.cold_validation, data.named_validation);
+  if (!validation && !outcome.test) return;
+  const SharedRows seen = with_more_rows(data.train.all_by_user(), model.user_ids.size(), model.item_ids.size());
+  const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
+    if (has_ranking(options.metrics) && !part.facts().has_known_user) return std::nullopt;
+    return measure_model(model, part, seen.rows, options.metrics, options.clip_to_range, engine.backend());
+  };
+  if (validation) result.final_validation = measure(*validation);
+  if (!outcome.test) return;
+  result.final_test = measure(*outcome.test);
+  model.metrics_json = settled_metrics(result.final_test);
+  if (!result.final_test) return;
+  EvaluationTask task{*outcome.test, {}, seen.rows, {}, options.metrics, options.clip_to_range};
+  task.item_content = [&rows = model.features_of(Side::kItems).rows.rows] {
+    return rows.rows > 0 ? local_rows(rows, std::array{RowRange{0, rows.rows}}) : CompressedMatrix();
+  };
+  outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
+  outcome.parts = evaluate_parts(model, task, engine.backend(), engine.pool());
 }
 
 }  // namespace concerto

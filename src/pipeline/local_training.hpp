@@ -16,6 +16,7 @@
 #include "concerto/train/state.hpp"
 
 #include "pipeline/publication.hpp"
+#include "pipeline/trained_model.hpp"
 #include "pipeline/training_setup.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
@@ -30,30 +31,13 @@ struct EpochControl {
 
 struct TrainingHooks {
   /// Called before the epochs of the first training and of the refit, once it is clear that they fit in memory.
-  std::function<EpochControl(const LoadedData& data, const TrainOptions& options, bool is_refit)> begin;
+  std::function<EpochControl(const SharedData& data, const HeldOut* validation, const TrainOptions& options,
+                             bool is_refit)>
+      begin;
   /// Loads the data again for solver.refit, with the validation set in the training set.
   std::function<LoadedData()> reload{};
   /// Whether Model::seen is wanted even if the settings do not need it.
   bool wants_seen = false;
-};
-
-/// The second training of solver.refit.
-struct RefitFacts {
-  std::vector<EpochRecord> epochs;
-  std::uint64_t train_entries = 0;
-};
-
-/// How a model came to be.
-struct TrainingOutcome {
-  TrainResult result;  ///< Its factors are in the model.
-  std::optional<HeldOut> test;
-  std::optional<MetricValues> popularity;
-  std::optional<RefitFacts> refit;
-  /// If a refit did not finish, the sizes that its model would have had. Conditions on sizes apply to these.
-  std::string awaited_sizes_json;
-  std::vector<PartMetrics> parts;  ///< of the test set, if it has cold users or items
-
-  [[nodiscard]] const std::vector<EpochRecord>& last_epochs() const { return refit ? refit->epochs : result.epochs; }
 };
 
 struct Trained {

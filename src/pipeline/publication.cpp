@@ -85,7 +85,7 @@ JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, con
   const bool is_of_previous = condition.reference == Condition::Reference::kPrevious;
   const std::optional<double> reference = value_of(is_of_previous ? previous.comparison.previous : facts.popularity);
   if (is_of_previous && !reference) {
-    judged.holds = !previous.is_there;
+    judged.holds = !previous.is_there || previous.comparison.is_waived;
     return judged;
   }
   if (is_of_previous) judged.value = value_of(previous.comparison.now).value_or(judged.value);
@@ -186,16 +186,29 @@ void review_model(const Model& model, const std::optional<MetricValues>& test, c
                        model.objective.regularization));
 }
 
-Publication judge_model(const OutputConfig& output, const TrainOptions& options, const Model& model,
-                        const MeasuredRun& run, const TrainedFacts& facts, TrainResult& result, bool was_terminated,
-                        const Log& log) {
+Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
+                        const SharedHeldOut& shared_test, const std::function<SharedRows(RowRange)>& trained,
+                        bool was_terminated, Engine& engine, const Log& log) {
+  const OutputConfig& output = setup.config.output;
+  const TrainOptions& options = setup.options;
+  TrainResult& result = outcome.result;
+  const bool is_before_refit = !outcome.awaited_sizes_json.empty();
+  // The model from before a refit is complete, so conditions may make it the first one to be published.
+  if (is_before_refit && !output.publish_if.empty() && !is_model(output.model)) was_terminated = false;
+  const SharedHeldOut test = outcome.test ? SharedHeldOut(&*outcome.test) : shared_test;
+  const MeasuredRun run{trained, test, options.metrics, options.clip_to_range, engine.backend(), engine.pool()};
   const bool has_conditions = !output.publish_if.empty() && !(was_terminated && is_model(output.model));
   if (result.was_stopped && has_conditions && run.test.is_there()) result.final_test = measure_run(model, run);
   review_model(model, result.final_test, log);
   const auto compare = [&](const Log& noting) {
     return run.test.is_there() ? compare_with(output.model, model, run, noting) : Comparison{};
   };
-  return decide_publication(output, facts, options, was_terminated, compare, log);
+  const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,
+                           result.final_loss,     result.final_test,
+                           outcome.popularity,    is_before_refit ? outcome.awaited_sizes_json : model.trained_json};
+  Publication publication = decide_publication(output, facts, options, was_terminated, compare, log);
+  publication.target.keeps_seen = output.keep_seen;
+  return publication;
 }
 
 std::string refusal_text(const std::string& model, const Publication& publication) {

@@ -14,6 +14,7 @@
 #include "concerto/train/trainer.hpp"
 
 #include "pipeline/comparison.hpp"
+#include "pipeline/trained_model.hpp"
 
 namespace concerto {
 
@@ -74,11 +75,13 @@ using Compare = std::function<Comparison(const Log& log)>;
 /// Warns of what a look at the finished model and its test metrics shows, whether it is published or not.
 void review_model(const Model& model, const std::optional<MetricValues>& test, const Log& log);
 
-/// decide_publication for a finished run. If a stop left `result` with the metrics of a sample of users, and conditions
-/// depend on them, all users are evaluated first. `facts` refers to the test metrics of `result`.
-[[nodiscard]] Publication judge_model(const OutputConfig& output, const TrainOptions& options, const Model& model,
-                                      const MeasuredRun& run, const TrainedFacts& facts, TrainResult& result,
-                                      bool was_terminated, const Log& log);
+/// decide_publication for a finished run. If a stop left `outcome` with the metrics of a sample of users, and
+/// conditions depend on them, all users are evaluated first. `shared_test` is used if `outcome` has no test set, and
+/// `trained` is as in MeasuredRun.
+[[nodiscard]] Publication judge_model(const TrainingSetup& setup, const Model& model, TrainingOutcome& outcome,
+                                      const SharedHeldOut& shared_test,
+                                      const std::function<SharedRows(RowRange)>& trained, bool was_terminated,
+                                      Engine& engine, const Log& log);
 
 /// Of a refused model: "my.model was not replaced: " or "my.model@b was saved but not made current: ", and why.
 [[nodiscard]] std::string refusal_text(const std::string& model, const Publication& publication);

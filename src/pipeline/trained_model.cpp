@@ -64,8 +64,19 @@ void add_training_facts(const DataSource& source, const Dataset& train, std::uin
   }
 }
 
-void add_seen_items(const SharedData& data, Model& model) {
-  if (model.seen) return;
+void TrainingOutcome::follow(TrainResult first, EntryIndex entries) {
+  refit = {result.epochs, entries};
+  if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined later has none.
+  result.stopped_early = first.stopped_early;
+  result.final_validation = std::move(first.final_validation);
+}
+
+void add_run_facts(const TrainingSetup& setup, const SharedData& data, std::uint32_t epochs, bool keeps_seen,
+                   Model& model) {
+  add_training_facts(setup.source, data.train, epochs, model);
+  model.reference_time = data.counts.reference_time;
+  model.lineage = setup.lineage;
+  if (model.seen || !keeps_seen) return;
   UserItems untrained = data.untrained;
   const std::vector<RowRange> all = {{0, data.train.lengths(Side::kUsers).rows}};
   for (const SharedHeldOut& part : data.unread_untrained) add_pairs(untrained, part.of_users(all, false).known.view());

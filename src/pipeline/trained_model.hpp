@@ -10,6 +10,7 @@
 #include "concerto/model/model.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "pipeline/training_setup.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/provenance.hpp"
 
@@ -17,6 +18,27 @@ namespace concerto {
 
 /// A model whose training values are unknown has the range from minus this number to this number, which clips nothing.
 inline constexpr float kUnknownValueBound = 1e30F;
+
+/// The second training of solver.refit.
+struct RefitFacts {
+  std::vector<EpochRecord> epochs;
+  std::uint64_t train_entries = 0;
+};
+
+/// How a model came to be.
+struct TrainingOutcome {
+  TrainResult result;  ///< Its factors are in the model.
+  std::optional<HeldOut> test;
+  std::optional<MetricValues> popularity;
+  std::optional<RefitFacts> refit;
+  /// If a refit did not finish, the sizes that its model would have had. Conditions on sizes apply to these.
+  std::string awaited_sizes_json;
+  std::vector<PartMetrics> parts;  ///< of the test set, if it has cold users or items
+
+  [[nodiscard]] const std::vector<EpochRecord>& last_epochs() const { return refit ? refit->epochs : result.epochs; }
+  /// Marks this as the outcome of a refit on `entries` interactions, and takes the history of the `first` training.
+  void follow(TrainResult first, EntryIndex entries);
+};
 
 /// Returns those of `keys` that describe the model, as opposed to the files and machines of one run.
 [[nodiscard]] std::vector<std::string> model_keys(std::vector<std::string> keys);
@@ -32,7 +54,9 @@ inline constexpr float kUnknownValueBound = 1e30F;
 /// Adds what is known of the training data: ids, how many entries items have, when and from what it was trained.
 void add_training_facts(const DataSource& source, const Dataset& train, std::uint32_t epochs, Model& model);
 
-/// Adds the seen items of a distributed run. The model may refer to `data` afterwards.
-void add_seen_items(const SharedData& data, Model& model);
+/// Also adds the rest of what a run's model stores: its lineage, its reference time and, with `keeps_seen`, the seen
+/// items. The model may refer to `data` afterwards.
+void add_run_facts(const TrainingSetup& setup, const SharedData& data, std::uint32_t epochs, bool keeps_seen,
+                   Model& model);
 
 }  // namespace concerto

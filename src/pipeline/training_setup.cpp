@@ -11,7 +11,11 @@
 #include "concerto/config/condition.hpp"
 
 #include "config/losses.hpp"
+#include "model/lineage.hpp"
+#include "pipeline/feature_fitting.hpp"
 #include "pipeline/loss_choice.hpp"
+#include "setup/data/file_layout.hpp"
+#include "setup/data/overlaps.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
@@ -54,8 +58,39 @@ void TrainingSetup::continue_from(const std::string& json) {
   began_warm = !json_text(json, "/model/warm_start").value_or("").empty();
 }
 
-void TrainingSetup::settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop) {
+void TrainingSetup::take_data(SharedData& data, Engine& engine, const Log& log) {
   is_on_gpu = engine.backend().name() == "cuda";
+  kept.data = remembered_reading(kept.data, data.format, data.read_as);
+  require_test_set_for_conditions(config.output, data.test.is_there());
+  load_run_features(config, data, engine.pool(), log);
+  data.features.give_to(options);
+}
+
+std::optional<WarmTables> TrainingSetup::load_start(const SharedData& data, ThreadPool& pool, const Log* log) {
+  const Dataset& train = data.train;
+  std::optional<WarmTables> warm = load_warm_start(config.model.warm_start, train, options, log);
+  if (!warm) return warm;
+  if (!lineage) lineage = Lineage::derived_from(warm->lineage);
+  for (const auto& [name, part] : {std::pair("the test set", &data.test), {"the validation set", &data.validation}}) {
+    if (log == nullptr || !part->is_there()) continue;
+    const HeldOut whole = part->of_users(std::vector<RowRange>{{0, train.lengths(Side::kUsers).rows}}, false);
+    warn_of_trained_entries(name, whole.known.view(), train.users(), train.items(), warm->trained_pairs,
+                            "the warm-start model", pool, FitLog(*log));
+  }
+  return warm;
+}
+
+TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
+  TrainingSetup refit = *this;
+  refit.rules.trains_on_validation = true;
+  refit.config.solver.refit = false;
+  refit.options.epochs = epochs;
+  refit.options.stop_after = 0;
+  refit.options.stop_metric.reset();
+  return refit;
+}
+
+void TrainingSetup::settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop) {
   if (config.model.loss == "auto") config = with_loss(config, choose_loss(config, train, engine, log, stop));
 }
 
@@ -65,7 +100,7 @@ void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const
   config = fit_to_data(with_warm_shape(std::move(config)), shape);
   kept.model = config.model;
   kept.solver = config.solver;
-  options = train_options(config);
+  options.features = std::exchange(options, train_options(config)).features;
   options.is_warm = began_warm.value_or(options.is_warm);
   const std::string chosen = describe_unnamed(config);
   if (!chosen.empty()) log.info("hyperparameters chosen from the data: " + chosen);

@@ -13,8 +13,10 @@
 #include "concerto/train/trainer.hpp"
 
 #include "setup/data/reading_rules.hpp"
+#include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
 #include "setup/memory.hpp"
+#include "setup/model/model_files.hpp"
 #include "setup/provenance.hpp"
 
 namespace concerto {
@@ -29,12 +31,19 @@ struct TrainingSetup {
 
   /// Takes over the settings of an earlier part of this run, as with_settings_of does, before settle().
   void continue_from(const std::string& json);
+  /// Completes loaded data with its features, and checks that it has the held-out sets that the settings need.
+  void take_data(SharedData& data, Engine& engine, const Log& log);
   /// Resolves model.loss = "auto", before settle(). Throws the errors of choose_loss.
   void settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop);
 
   /// Chooses the settings that depend on the data, logs them, and warns of settings without effect. `values` is as in
   /// shape_of.
   void settle(const Dataset& train, const Log& log, std::span<const float> values = {});
+
+  /// Loads model.warm_start. With a `log`, it also warns if that model has seen the held-out sets.
+  [[nodiscard]] std::optional<WarmTables> load_start(const SharedData& data, ThreadPool& pool, const Log* log);
+  /// Returns the setup of the second training of solver.refit.
+  [[nodiscard]] TrainingSetup for_refit(std::uint32_t epochs) const;
 
   Config config;
   Config kept;  ///< as the model and the report record it
@@ -45,6 +54,7 @@ struct TrainingSetup {
   std::string effect_of_defaults;
   std::optional<bool> began_warm;  ///< as continue_from has found it
   bool is_on_gpu = false;
+  std::shared_ptr<Lineage> lineage;  ///< Set by load_start().
 };
 
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.

@@ -41,7 +41,7 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log) {
   };
   const IdMap& users = model_.user_ids;
   const IdMap& items = model_.item_ids;
-  if (Dataset::is_prepared(rules.exclude)) {  // It has the ids of the model.
+  if (Dataset::is_prepared(rules.exclude) && has_same_ids(Dataset::open(rules.exclude, pool).dataset, users, items)) {
     HeldOut pairs = load_into_rows(rules.exclude, users, items, reading, PreparedPart::kTraining, pool);
     check(pairs);
     excluded_ = {std::move(pairs.known), {}};
@@ -53,6 +53,9 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log) {
     check(pairs);
     excluded_ = with_other_users(std::move(pairs), raw, users, items, pool);
   }
+  if (!model_.item_counts.empty()) return;
+  model_.item_counts.resize(items.size());  // An imported model has no counts, so the excluded pairs stand in for them.
+  for (const RowIndex item : excluded_.items.columns) ++model_.item_counts[item];
 }
 
 std::optional<RowIndex> Catalog::find(Side side, std::string_view id) const {

@@ -3,15 +3,20 @@
 
 #include <algorithm>
 #include <memory>
+#include <numeric>
 #include <utility>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
 
+#include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
+#include "model/lineage.hpp"
 #include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/model/more_rows.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -32,6 +37,18 @@ std::vector<RowIndex> add_ids(IdMap& ids, const std::vector<std::string>& added)
     offsets[row + 1] += offsets[row] + (row < before.size() && before.is_used(row) ? 1 : 0);
   ids.set_used({ids.size(), offsets});
   return rows;
+}
+
+/// Replaces the stored features of the rows `places`, if the model stores any.
+void store_features(SideFeatures& features, RowIndex rows, std::span<const RowIndex> places,
+                    const CompressedRows& added) {
+  if (!features.rows.owner || places.empty()) return;
+  std::vector<RowIndex> sources(rows, kNoRow);
+  for (RowIndex k = 0; k < places.size(); ++k) sources[places[k]] = k;
+  CompressedMatrix all{0, added.column_count, {0}, {}, {}};
+  for (RowIndex row = 0; row < rows; ++row)
+    sources[row] == kNoRow ? append_row(features.rows.rows, row, all) : append_row(added, sources[row], all);
+  features.rows = SharedRows(std::move(all));
 }
 
 /// Reads the first `known` rows with `read`, and puts the rows of `cold` in their places.
@@ -66,6 +83,7 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   require_integers(of_users ? model.user_id_type : model.item_id_type, before, ids, noun_of(side), source);
 
   SideFeatures& features = model.features[static_cast<std::size_t>(side)];
+  store_features(features, ids.size(), places, rows.features.view());
   FactorTable& table = of_users ? model.users : model.items;
   FactorTable cold({rows.features.rows, table.rank(), table.shape().biases});
   for (RowIndex k = 0; k < cold.rows(); ++k) {
@@ -86,7 +104,7 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
   if (!model.seen) return;
   model.seen = std::make_shared<const SeenItems>(
       SeenItems{with_more_rows(model.seen->trained, model.user_ids.size(), model.item_ids.size()),
-                with_more_users(model.seen->untrained, users_before, model.user_ids, model.item_ids.size())});
+                with_more_ids(model.seen->untrained, users_before, model)});
 }
 
 FeatureTable read_model_features(const Model& model, Side side, const std::filesystem::path& path, const Log& log) {
@@ -121,11 +139,19 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   const RowIndex used = ids.used();
   EncodedRows cold;
   std::vector<RowIndex> rows;
+  std::vector<RowIndex> warm_rows;
+  std::vector<RowIndex> warm_places;
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
-    if (is_warm(model, side, ids.find(table.ids[row]).value_or(kNoRow))) continue;
-    rows.push_back(row);
-    cold.ids.emplace_back(table.ids[row]);
+    if (const RowIndex place = ids.find(table.ids[row]).value_or(kNoRow); is_warm(model, side, place)) {
+      warm_rows.push_back(row);
+      warm_places.push_back(place);
+    } else {
+      rows.push_back(row);
+      cold.ids.emplace_back(table.ids[row]);
+    }
   }
+  store_features(model.features[static_cast<std::size_t>(side)], ids.size(), warm_places,
+                 encode_rows(table, encoding, warm_rows).view());
   cold.features = encode_rows(table, encoding, rows);
   add_cold_rows(model, side, cold, table.source);
   const std::size_t added = ids.used() - used;
@@ -142,6 +168,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
 
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
                        const Log& log) {
+  model.lineage = Lineage::derived_from(model.lineage);
   if (!items.empty()) add_feature_file(model, Side::kItems, items, log);
   if (!users.empty()) add_feature_file(model, Side::kUsers, users, log);
 }
@@ -158,6 +185,53 @@ CompressedMatrix read_item_content(const Model& model, const std::filesystem::pa
 bool is_warm(const Model& model, Side side, RowIndex row) {
   const IdMap& ids = side == Side::kUsers ? model.user_ids : model.item_ids;
   return row < ids.size() && ids.is_used(row) && !std::ranges::binary_search(model.features_of(side).cold_rows, row);
+}
+
+bool lacks_priors(const Model& model, Side side) {
+  return model.features_of(side).map && !model.features_of(side).rows.owner && takes_priors(options_of(model).solver);
+}
+
+std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows) {
+  const SideFeatures& features = model.features_of(side);
+  if (!features.rows.owner || !takes_priors(options_of(model).solver)) return std::nullopt;
+  CompressedMatrix scaled = gather_rows(features.rows.rows, rows);
+  for (float& value : scaled.values) value *= features.map->strength;
+  FactorTable priors({scaled.rows, model.items.rank(), model.objective.biases});
+  for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
+  return priors;
+}
+
+void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model) {
+  SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
+  const FactorTable& before = side == Side::kUsers ? old.users : old.items;
+  FactorTable& after = side == Side::kUsers ? model.users : model.items;
+  if (features.rows.owner) features.rows = with_more_rows(features.rows, after.rows(), features.rows.rows.column_count);
+  // The first few interactions of an item say less than its features, and would give it very short factors.
+  const EntryIndex enough = side == Side::kItems ? 5 : 1;
+  const auto has_warmed = [&](RowIndex row) {  // A row that occurs only in the earlier interactions was not computed.
+    return lengths.count(row) >= enough &&
+           std::ranges::any_of(after.row(row), [](float value) { return value != 0.0F; });
+  };
+  const RowIndex warmed =
+      after.rows() - before.rows() + static_cast<RowIndex>(std::erase_if(features.cold_rows, has_warmed));
+  features.trained_rows = std::min(features.trained_rows + warmed, after.rows());
+  for (const RowIndex row : features.cold_rows) after.copy_rows(before, {row, row + 1}, row);
+}
+
+RowIndex hide_cold_rows(const Model& model, Side side, FactorTable& table) {
+  const SideFeatures& features = model.features_of(side);
+  for (const RowIndex row : features.cold_rows) std::ranges::fill(table.row(row), 0.0F);
+  return features.map ? (side == Side::kUsers ? model.users : model.items).rows() - features.trained_rows : 0;
+}
+
+void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places) {
+  SideFeatures& features = model.features[static_cast<std::size_t>(side)];
+  if (!features.map) return;
+  if (features.rows.owner) features.rows = SharedRows(gather_rows(features.rows.rows, sources));
+  for (RowIndex& row : features.cold_rows) row = places[row];
+  std::erase(features.cold_rows, kNoRow);
+  if (sources.size() < places.size())
+    features.trained_rows = static_cast<RowIndex>(std::max<std::size_t>(sources.size() - features.cold_rows.size(), 1));
 }
 
 FixedItems fixed_items(const Model& model) {

@@ -10,8 +10,8 @@
 
 #include "concerto/compute/backend.hpp"
 
+#include "compute/row_copies.hpp"
 #include "recommend/catalog.hpp"
-#include "train/solvers/row_copies.hpp"
 
 namespace concerto {
 

@@ -122,7 +122,7 @@ DatasetOptions history_rules(const Model& model, const RawRatings& entries) {
 
 FoldedUsers histories_of(const Model& model, const RawRatings& entries, ThreadPool& pool) {
   const DatasetOptions rules = history_rules(model, entries);
-  return users_with(users_of(entries), entries, rules, model, "histories", pool,
+  return users_with(ids_of(entries.users), entries, rules, model, "histories", pool,
                     [&](const IdMap& ids) { return build_held_out(entries, ids, model.item_ids, rules, pool); });
 }
 
@@ -131,7 +131,7 @@ FoldedUsers fold_in(const Model& model, const RawRatings& entries, Backend& back
 }
 
 FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history) {
-  if (half_life_of(model) == 0.0 || Dataset::is_prepared(history)) return rules;
+  if (half_life_of(model) == 0.0) return rules;
   if (recognize(history, rules.layouts.fit(rules.reading, history)).columns.time.empty()) return rules;
   rules.reading.keep_times = true;
   rules.reading.may_lack_times = true;
@@ -150,8 +150,9 @@ FoldedUsers fold_in_file(const Model& model, const std::filesystem::path& histor
   const auto build = [&](const IdMap& ids) {
     return build_in_rows(history, std::move(raw), ids, model.item_ids, rules, pool);
   };
-  return with_factors(users_with(users_of(raw, is_left_out), raw, rules.building, model, history.string(), pool, build),
-                      model, backend);
+  return with_factors(
+      users_with(ids_of(raw.users, is_left_out), raw, rules.building, model, history.string(), pool, build), model,
+      backend);
 }
 
 Model with_users(Model model, const FoldedUsers& added) {
@@ -181,6 +182,7 @@ Model with_users(Model model, const FoldedUsers& added) {
   model.users = std::move(users);
   model.user_ids = std::move(all);
   model.seen = nullptr;
+  model.features[static_cast<std::size_t>(Side::kUsers)].rows = {};
   return model;
 }
 

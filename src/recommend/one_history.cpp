@@ -9,11 +9,31 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/dataset/age_weights.hpp"
 #include "recommend/cold_rows.hpp"
+#include "recommend/histories.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/model/fitted_settings.hpp"
 
 namespace concerto {
+namespace {
+
+/// Returns the weight of each interaction's age, or nothing unless the model has a half-life and the history has times.
+std::vector<float> age_weights_of(const Model& model, std::span<const HistoryEntry> history) {
+  std::vector<float> weights;
+  const auto undated = std::ranges::count(history, "", &HistoryEntry::time);
+  const double half_life = undated == std::ssize(history) ? 0.0 : history_rules(model, {}).half_life_seconds;
+  if (half_life == 0.0) return weights;
+  if (undated > 0) throw Error(ErrorCode::kBadInput, "give a time for every element, or for none", "history");
+  std::vector<std::string_view> texts;
+  for (const HistoryEntry& entry : history) texts.emplace_back(entry.time);
+  RawRatings dated;
+  dated.times = read_times(std::span<const std::string_view>(texts), "history");
+  data::weigh_by_age(dated, half_life, texts.size() + 1, weights);
+  return weights;
+}
+
+}  // namespace
 
 FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
                        const std::function<std::vector<double>(std::span<const RowIndex>)>& gram) {
@@ -43,11 +63,15 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   const DatasetOptions& rules = catalog.entry_rules();
   FoldedUser user{FactorTable(catalog.shape(1)), {}, 0};
   std::vector<std::pair<RowIndex, float>> entries;
-  for (const auto& [id, value] : history) {
+  const std::vector<float> weights = age_weights_of(catalog.model(), history);
+  for (std::size_t k = 0; k < history.size(); ++k) {
+    const auto& [id, value, time] = history[k];
+    const float weight = weights.empty() ? 1.0F : weights[k];
     const std::optional<RowIndex> item = catalog.find(Side::kItems, id);
     user.unknown_items += item ? 0 : 1;
     if (item) user.items.push_back(*item);
-    if (item && (!value || rules.accepts(*value))) entries.emplace_back(*item, value.value_or(1.0F));
+    if (item && (!value || rules.accepts(*value)))
+      entries.emplace_back(*item, weight * (rules.use_values ? value.value_or(1.0F) : 1.0F));
   }
   std::ranges::sort(user.items);
   std::ranges::stable_sort(entries, {}, &std::pair<RowIndex, float>::first);
@@ -60,6 +84,8 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
     } else if (rules.duplicates == Duplicates::kError) {
       throw Error(ErrorCode::kBadInput,
                   "history contains a duplicate item, which this model's data.duplicates setting does not allow");
+    } else if (!rules.use_values) {
+      row.values.back() = std::max(row.values.back(), value);  // The newest counts.
     } else {
       row.values.back() = rules.duplicates == Duplicates::kSum ? row.values.back() + value : value;
     }
@@ -70,7 +96,7 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
     calibrate(*catalog.model().features_of(Side::kUsers).map, objective, user.factors.row(0));
   }
   if (items.empty()) return user;
-  if (!rules.use_values) row.values.clear();
+  if (!rules.use_values && weights.empty()) row.values.clear();
   row.rows = 1;
   row.column_count = catalog.ids(Side::kItems).size();
   row.offsets = {0, items.size()};

@@ -16,6 +16,7 @@ namespace concerto {
 struct HistoryEntry {
   std::string item;
   std::optional<float> value{};
+  std::string time{};  ///< As it would be written in a file, or empty.
 };
 
 struct FoldedUser {

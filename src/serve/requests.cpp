@@ -199,15 +199,19 @@ class QueryReader {
 
   static HistoryEntry entry_of(const Json& json) {
     if (!json.is_object()) return {id_of(json, "history")};
-    require_names(json, {"item", "value"});
+    require_names(json, {"item", "value", "time"});
     const Json* const item = member(json, "item");
     const Json* const value = member(json, "value");
     if (item == nullptr) throw unfit(R"(each element of history must be an id or {"item": ID, "value": NUMBER})");
-    if (value == nullptr) return {id_of(*item, "history")};
+    const Json* const time = member(json, "time");
+    if (time != nullptr && !time->is_string() && !time->is_number())
+      throw unfit("a time in history must be a number or a date");
+    const std::string when = time == nullptr ? "" : time->is_string() ? time->get<std::string>() : time->dump();
+    if (value == nullptr) return {id_of(*item, "history"), std::nullopt, when};
     if (!value->is_number() || !(std::fabs(value->get<double>()) <= std::numeric_limits<float>::max())) {
       throw unfit("a value in history must be a number in the range of a 32-bit float");
     }
-    return {id_of(*item, "history"), value->get<float>()};
+    return {id_of(*item, "history"), value->get<float>(), when};
   }
 
   /// An object becomes long rows, and a list one cell. In a URL, the JSON is a string.

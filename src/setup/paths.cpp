@@ -152,4 +152,19 @@ void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs
   }
 }
 
+std::vector<NamedPath> inputs_of(const DataConfig& data, std::vector<NamedPath> others) {
+  others.insert(others.end(), {{"data.train", data.train},
+                               {"data.test", data.test},
+                               {"data.validation", data.validation_file},
+                               {"data.item_features", data.item_features},
+                               {"data.user_features", data.user_features}});
+  return others;
+}
+
+void require_inputs(const DataConfig& data) {
+  for (const NamedPath& input : inputs_of(data)) {
+    if (!input.path.empty() || input.what == "data.train") require_data(input.path, input.what);
+  }
+}
+
 }  // namespace concerto

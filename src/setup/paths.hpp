@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "concerto/base/log.hpp"
+#include "concerto/config/config.hpp"
 
 namespace concerto {
 
@@ -45,5 +46,10 @@ struct NamedPath {
 
 /// Error{kBadInput} when writing `output` would overwrite an input, or a directory that holds one, or within one.
 void require_apart(const NamedPath& output, const std::vector<NamedPath>& inputs);
+
+/// Returns `others` and all files that a run reads according to `data`. Those that are not set are empty.
+[[nodiscard]] std::vector<NamedPath> inputs_of(const DataConfig& data, std::vector<NamedPath> others = {});
+/// Calls require_data for each of these files.
+void require_inputs(const DataConfig& data);
 
 }  // namespace concerto

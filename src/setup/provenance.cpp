@@ -14,6 +14,7 @@
 #include "concerto/base/error.hpp"
 
 #include "base/storage/storage.hpp"
+#include "setup/json_text.hpp"
 
 namespace concerto {
 namespace {
@@ -65,6 +66,31 @@ std::string provenance_json(const DataSource& source, const Dataset& train, std:
   json["entries"] = train.entries();
   json["epochs"] = epochs;
   return json.dump(-1, ' ', false, nlohmann::ordered_json::error_handler_t::replace);
+}
+
+std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all) {
+  const auto count = [&before](const char* name) {
+    return static_cast<std::uint32_t>(json_number(before, name).value_or(0.0));
+  };
+  auto json = nlohmann::ordered_json::parse(provenance_json(source, all, count("/epochs")));
+  json["trained_at"] = time_of_training(before);
+  json["updates"] = count("/updates") + 1;
+  return json.dump();
+}
+
+std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
+                                  std::optional<EntryIndex> entries) {
+  auto json = nlohmann::ordered_json::parse(json_object(before, ""));
+  json["trained_at"] = time_of_training(before);
+  json["at"] = utc(given_epoch().value_or(std::time(nullptr)));
+  json["users"] = users;
+  json["items"] = items;
+  if (entries) json["entries"] = *entries;
+  return json.dump();
+}
+
+std::string time_of_training(const std::string& provenance) {
+  return json_text(provenance, "/trained_at").value_or(json_text(provenance, "/at").value_or(""));
 }
 
 }  // namespace concerto

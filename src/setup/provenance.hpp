@@ -25,4 +25,14 @@ struct DataSource {
 /// "items": ..., "entries": ..., "epochs": ...}; `at` is now.
 [[nodiscard]] std::string provenance_json(const DataSource& source, const Dataset& train, std::uint32_t epochs);
 
+/// The same for an updated model. It also counts the updates, and keeps the time of the last training.
+[[nodiscard]] std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all);
+
+/// Returns `before` with the sizes that remain after a removal.
+[[nodiscard]] std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
+                                                std::optional<EntryIndex> entries);
+
+/// Returns the time of the last full training, which updates do not change, or an empty string.
+[[nodiscard]] std::string time_of_training(const std::string& provenance);
+
 }  // namespace concerto

@@ -71,14 +71,19 @@ std::uint64_t need_without_streaming(const std::filesystem::path& prepared, std:
   return data <= limit_that_fits(resident_bytes(), need_bytes) / 2 ? need_bytes + data : need_bytes;
 }
 
-std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend) {
-  return bytes_without_comparison(config, shape, backend) + predict_comparison_bytes(config, shape);
+std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend,
+                                 std::uint64_t feature_bytes) {
+  return bytes_without_comparison(config, shape, backend) + predict_comparison_bytes(config, shape) + feature_bytes;
 }
 
 void require_training_memory(const Config& config, const MemoryShape& shape, Engine& engine, bool streams,
                              std::uint64_t feature_bytes) {
   engine.settle_for(shape, fmt::format("training {} users and {} items with {} interactions at rank {}", shape.users,
                                        shape.items, shape.entries, shape.rank));
+  const MemoryBudget budget{.configured_bytes = config.compute.memory_limit_bytes};
+  const std::uint64_t left = memory_left(budget);
+  const std::uint64_t need = predict_host_bytes(config, shape, engine.backend().name(), feature_bytes);
+  if (need <= left) return;
   const std::uint64_t comparison = predict_comparison_bytes(config, shape);
   const auto need_of = [&](const MemoryShape& one) {
     return bytes_without_comparison(config, one, engine.backend().name()) + comparison +
@@ -89,10 +94,6 @@ void require_training_memory(const Config& config, const MemoryShape& shape, Eng
     other.rank = rank;
     return need_of(other);
   };
-  const MemoryBudget budget{.configured_bytes = config.compute.memory_limit_bytes};
-  const std::uint64_t left = memory_left(budget);
-  const std::uint64_t need = need_of(shape);
-  if (need <= left) return;
   std::uint32_t fitting = shape.rank - 1;
   while (fitting > 0 && need_at(fitting) > left - left / 50) --fitting;  // the next run may have a little less
   std::string remedy =

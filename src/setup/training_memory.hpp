@@ -30,8 +30,8 @@ struct ComparisonSizes {
 [[nodiscard]] std::uint64_t need_without_streaming(const std::filesystem::path& prepared, std::uint64_t need_bytes);
 
 /// Host memory that training by one process takes at most.
-[[nodiscard]] std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape,
-                                               std::string_view backend);
+[[nodiscard]] std::uint64_t predict_host_bytes(const Config& config, const MemoryShape& shape, std::string_view backend,
+                                               std::uint64_t feature_bytes);
 
 /// Refuses training that does not fit: by the GPU's memory first, since it may leave the work to the cpu; then by the
 /// host's. Error{kOutOfMemory}, which names the rank and the memory that would do.

@@ -78,7 +78,7 @@ class LocalSweeps final : public LocalWay {
 
   ReadAhead disk_;
   std::array<std::vector<RowRange>, 2> steps_;  ///< by Side
-  std::unique_ptr<Sweep> sweep_;
+  std::unique_ptr<RowSweep> sweep_;
 };
 
 /// sgd: an epoch is one step, a pass over all entries in the order that the backend's grid gives.

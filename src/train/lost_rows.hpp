@@ -39,7 +39,7 @@ class LostRows {
   Side side_;
   const RowStore* fixed_;
   RowPriors* priors_;
-  std::unique_ptr<Sweep> sweep_;
+  std::unique_ptr<RowSweep> sweep_;
 };
 
 /// Reads the users of a model of which `held` has some, and solves the others against `items` when they are asked for.

@@ -88,13 +88,13 @@ void TrainingRun::fit_priors(Side side) {
   mine->fit_shared(users.store.factors(), users.own, sharding.ranks, epoch);
 }
 
-std::unique_ptr<Sweep> TrainingRun::begin_sweep(Side side) {
+std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
   fit_priors(side);
   const Side fixed = side == Side::kUsers ? Side::kItems : Side::kUsers;
   return solver()->begin(backend, whole_side(data, fixed, table(fixed).store.buffer()), epoch);
 }
 
-void TrainingRun::solve(Sweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
+void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
   const TrainedTable& mine = table(side);
   const FactorTable* const prior = mine.priors ? &mine.priors->of(mine.own, mine.numbers) : nullptr;
   sweep.solve({&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true}, mine.local(ranges));

@@ -98,9 +98,9 @@ struct TrainingRun {
   /// Refits the priors of a side to its present rows.
   void fit_priors(Side side);
   /// Prepares a sweep over `side` in the present epoch. All rows of the other side must be current.
-  [[nodiscard]] std::unique_ptr<Sweep> begin_sweep(Side side);
+  [[nodiscard]] std::unique_ptr<RowSweep> begin_sweep(Side side);
   /// Solves own rows of the sweep's side. A GPU only queues the work.
-  void solve(Sweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum);
+  void solve(RowSweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum);
 
   TrainedTable& table(Side side) noexcept { return side == Side::kUsers ? users : items; }
   TrainedTable& other(Side side) noexcept { return table(side == Side::kUsers ? Side::kItems : Side::kUsers); }

@@ -72,6 +72,13 @@ struct AddOptions {
   Log log{};                              ///< Gets the messages that `concerto add` would print.
 };
 
+/// The ids that Recommender::without removes.
+struct RemoveOptions {
+  std::vector<std::string> users{};
+  std::vector<std::string> items{};
+  Log log{};  ///< Gets a warning about unknown ids.
+};
+
 /// How Recommender::publish writes a model. Unset fields take their values from the training configuration.
 struct PublishOptions {
   std::string tag{};                                     ///< The name of a new version, or empty for a plain model.
@@ -121,7 +128,6 @@ class Recommender {
   /// @param mean    a number that is added to every score. Explicit objective only.
   /// @throws Error{kBadInput} if the shapes disagree, an id is empty or repeated, a value is not finite, or the arrays
   ///         contradict `config`
-  /// @throws Error{kUnsupported} for the softmax loss
   [[nodiscard]] static Recommender from_factors(const GivenFactors& users, const GivenFactors& items,
                                                 const Config& config, double mean = 0.0);
 
@@ -132,6 +138,11 @@ class Recommender {
   ///         interactions
   /// @throws Error{kUnsupported} for a non-negative model with more than 1,024 factors
   [[nodiscard]] Recommender updated(const Ratings& added, const UpdateOptions& options = {}) const;
+
+  /// Returns a copy without some users and items, their features and their stored interactions. No other score changes.
+  ///
+  /// @throws Error{kBadInput} if no user or no item would remain
+  [[nodiscard]] Recommender without(const RemoveOptions& options) const;
 
   /// Returns a copy with more users or items, whose factors are computed from their features. No other score changes.
   /// An id that has interactions keeps its factors, and a cold one gets new factors.

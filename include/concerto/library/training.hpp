@@ -115,4 +115,8 @@ struct SearchTrial {
                                    const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                                    const std::stop_token& stop, const Log& log);
 
+/// Gives a model that workers have just trained with `config` its test set, so that Recommender::publish can check
+/// conditions. It reads `config.data` again.
+void attach_test_set(Recommender& model, const Config& config);
+
 }  // namespace concerto

@@ -5,6 +5,7 @@
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/commands.hpp"
+#include "app/commands/derived_model.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
@@ -24,12 +25,14 @@ void run_add(const AddArguments& arguments, Console& console) {
   require_apart({"--out", out},
                 {{"--item-features", arguments.item_features}, {"--user-features", arguments.user_features}});
   ModelTarget target(out, arguments.tag, true);
-  check_model_target(target);
-  Model model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
-  if (!model.key) model.key = AtRestKey::held_or_read("");
-  add_feature_files(model, arguments.item_features, arguments.user_features, console.log);
-  target.keeps_seen = model.seen != nullptr;
-  save_model(model, target);
+  repeat_while_superseded(arguments.model, console.log, [&] {
+    check_model_target(target);
+    Model model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
+    if (!model.key) model.key = AtRestKey::held_or_read("");
+    add_feature_files(model, arguments.item_features, arguments.user_features, console.log);
+    target.keeps_seen = model.seen != nullptr;
+    save_model(model, target);
+  });
   console.begin_summary();
   if (!console.is_quiet) console.out << "the model is written to " << target.reference().string() << std::endl;
 }

@@ -139,6 +139,13 @@ struct ImportArguments {
 void run_import(const ImportArguments& arguments, Console& console);
 
 struct UpdateArguments {
+  struct Ids {
+    std::vector<std::string> words;
+    std::string file;
+    [[nodiscard]] bool empty() const noexcept { return words.empty() && file.empty(); }
+  };
+  Ids remove_users;
+  Ids remove_items;
   std::string model;
   std::string data;
   std::string history;  ///< empty: the interactions that the model stores
@@ -195,7 +202,7 @@ void run_bench_page(const BenchPageArguments& arguments, Console& console);
 struct PrepareArguments {
   DataConfig data;  ///< `train` is what is prepared
   bool is_implicit = false;
-  std::string values = "ignore";
+  std::string values;  ///< empty: they are kept if they can be read
   bool keep_times = false;
   std::string out;
   ComputeConfig compute;

@@ -13,6 +13,7 @@
 #include "app/output/summary.hpp"
 #include "pipeline/evaluation.hpp"
 #include "pipeline/item_to_item.hpp"
+#include "pipeline/updated_pairs.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/entry_files.hpp"
@@ -68,6 +69,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   check_arguments(arguments);
   Model model =
       open_model(arguments.model, "MODEL", 2, arguments.exclude.empty() ? SeenPart::kPairsAndValues : SeenPart::kNone);
+  if (!model.seen && was_updated(model)) model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
   const std::vector<Metric> metrics = parse_metrics(arguments.metrics, model.objective.is_implicit());
   if (arguments.exclude.empty() && !model.seen && (arguments.item_to_item || has_ranking(metrics)))
     reject_without_training_set(arguments);
@@ -92,6 +94,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
     trained_name = "--exclude " + arguments.exclude;
   }
   EvaluateReport report;
+  std::optional<Model> stored;
   if (!arguments.history.empty()) {
     Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
     const FoldedUsers folded = fold_in_file(model, arguments.history, rules, true, backend, pool);
@@ -101,6 +104,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
     trained_name += " or --history " + arguments.history;
     if (folded.ids.size() > 0) {
       const IdMap trained_ids = model.user_ids;
+      if (was_updated(model)) stored = model;
       load_all_users(model);
       model = with_users(std::move(model), folded);
       if (trained) trained = SharedRows(with_seen(trained->rows, trained_ids, model, folded));
@@ -118,6 +122,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   if (!arguments.item_features.empty()) {
     task.item_content = [content = read_item_content(model, arguments.item_features, console.log)] { return content; };
   }
+  task.stored = stored ? &*stored : nullptr;
   const auto [values, baselines, parts] = evaluate_model(model, task, engine, fit);
   report.parts = parts;
   report.values = values;

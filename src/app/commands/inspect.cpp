@@ -97,7 +97,12 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
     const EntryIndex pairs = model.seen->trained.rows.entries() + model.seen->untrained.items.columns.size();
     print_row(out, "seen items", fmt::format("{} interactions are stored", pairs));
   }
-  if (const auto at = json_text(model.trained_json, "/at")) {
+  if (const auto trained = json_text(model.trained_json, "/trained_at")) {
+    if (!trained->empty()) print_row(out, "trained", *trained);
+    print_row(out, "updated",
+              fmt::format("{}; updates since training: {}", json_text(model.trained_json, "/at").value_or(""),
+                          json_number(model.trained_json, "/updates").value_or(0.0)));
+  } else if (const auto at = json_text(model.trained_json, "/at")) {
     print_row(
         out, "trained",
         fmt::format("{}, on {} interactions from {}", *at, json_number(model.trained_json, "/entries").value_or(0.0),

@@ -10,9 +10,26 @@
 #include "setup/paths.hpp"
 
 namespace concerto {
+namespace {
+
+/// Keeps the counts, because a run with model.alpha uses them. Other runs ignore them, so they need not be valid.
+PreparedSizes prepare_with_counts(const Preparation& task, ThreadPool& pool, const Log& log) {
+  Preparation counting = task;
+  counting.rules.use_values = true;
+  try {
+    return prepare(counting, pool, log);
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kBadInput && error.code() != ErrorCode::kOutOfMemory) throw;
+    const PreparedSizes sizes = prepare(task, pool, log);
+    log.warn(fmt::format("the values are not kept: {}; pass --values ignore if you do not need them", error.what()));
+    return sizes;
+  }
+}
+
+}  // namespace
 
 void run_prepare(const PrepareArguments& arguments, Console& console) {
-  if (arguments.values != "ignore" && arguments.values != "weight") {
+  if (!arguments.values.empty() && arguments.values != "ignore" && arguments.values != "weight") {
     throw Error(ErrorCode::kBadInput, "must be ignore or weight", "--values " + arguments.values);
   }
   if (arguments.data.split && !arguments.data.test.empty()) {
@@ -36,8 +53,10 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   rules.keep_times = arguments.keep_times;
   const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};
   const auto on_last_step = [&signals] { signals.leaves("the prepared directory will be completed first"); };
-  const PreparedSizes sizes =
-      prepare({arguments.data, rules, budget, arguments.out, signals.token(), on_last_step, key}, pool, console.log);
+  const Preparation task{arguments.data, rules, budget, arguments.out, signals.token(), on_last_step, key};
+  const PreparedSizes sizes = arguments.is_implicit && arguments.values.empty()
+                                  ? prepare_with_counts(task, pool, console.log)
+                                  : prepare(task, pool, console.log);
   console.begin_summary();
   console.out << fmt::format("prepared {} users, {} items, {} interactions{} in {}\n", sizes.users, sizes.items,
                              sizes.entries, sizes.held_out > 0 ? fmt::format(", {} held out", sizes.held_out) : "",

@@ -213,7 +213,7 @@ void run_recommend(const RecommendArguments& arguments, Console& console) {
   out.use_id_types(model, {Side::kUsers, Side::kItems});
   (void)parse_scores(arguments, model);
   const bool has_fallback = arguments.fallback == "popular";
-  if (has_fallback) require_item_counts(model, "--fallback popular");
+  if (has_fallback && arguments.exclude.empty()) require_item_counts(model, "--fallback popular");
 
   IdFiles lists(model, arguments.files, {arguments.exclude, arguments.history}, log);
   Audience audience;

@@ -108,14 +108,9 @@ Targets targets_of(const TuneArguments& arguments, const Config& config, const s
   if (targets.page.empty()) targets.page = fs::path(targets.config).replace_extension(".html").string();
   require_file_target(targets.config, "--out");
   require_file_target(targets.page, "--page");
-  std::vector<NamedPath> inputs = {{"CONFIG", config_file},
-                                   {"data.train", config.data.train},
-                                   {"data.test", config.data.test},
-                                   {"data.validation", config.data.validation_file},
-                                   {"data.item_features", config.data.item_features},
-                                   {"data.user_features", config.data.user_features},
-                                   {"model.warm_start", config.model.warm_start},
-                                   {"output.model", config.output.model}};
+  std::vector<NamedPath> inputs = inputs_of(
+      config.data,
+      {{"CONFIG", config_file}, {"model.warm_start", config.model.warm_start}, {"output.model", config.output.model}});
   require_apart({"--page", targets.page}, inputs);
   inputs.push_back({"--page", targets.page});
   require_apart({"--out", targets.config}, inputs);
@@ -130,17 +125,6 @@ DataConfig search_data(const Config& config) {
   if (!data.validation_file.empty() || data.validation_share > 0.0) return data;
   data.validation_share = usual_validation_share(config);
   return data;
-}
-
-/// A validation part is split off as data is read, which of a prepared directory has happened already.
-void require_validation(const Config& config) {
-  const bool is_named = !config.data.validation_file.empty();
-  if (is_named || splits_by_time(config.data) || !Dataset::is_prepared(config.data.train)) return;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("{} is a prepared directory, from which no validation set can be split; pass the original "
-                          "data file, or set data.validation to a file",
-                          config.data.train),
-              "data.train");
 }
 
 /// The table of trials, a line each as they end.
@@ -190,7 +174,6 @@ void run_tune(const TuneArguments& arguments, Console& console) {
     console.log.warn(fmt::format("--out {}: tune writes a configuration file, not a model", targets.config));
   }
   require_data(config.data.train, "data.train");
-  require_validation(config);
   if (!config.output.snapshots.empty())
     console.log.info("output.snapshots is ignored, because trials write no checkpoints");
   Engine engine(config.compute, console.log);

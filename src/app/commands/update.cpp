@@ -1,31 +1,64 @@
-// `concerto update MODEL DATA --out MODEL`: adds new interactions to a model.
+// `concerto update MODEL DATA --out MODEL`: adds new interactions to a model, or removes users and items.
 #include <optional>
 
 #include "concerto/library/recommender.hpp"
 #include "concerto/model/versions.hpp"
 
 #include "app/commands/commands.hpp"
+#include "app/commands/derived_model.hpp"
+#include "app/output/lists.hpp"
+#include "recommend/id_files.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
+namespace {
+
+/// Returns the ids that the options name, including those that the model has only as seen.
+std::vector<std::string> ids_to_remove(const Model& model, Side side, const UpdateArguments& arguments,
+                                       const Log& log) {
+  const auto& [words, file] = side == Side::kUsers ? arguments.remove_users : arguments.remove_items;
+  const IdMap& known = side == Side::kUsers ? model.user_ids : model.item_ids;
+  std::vector<std::string> ids;
+  for (const RowIndex row : rows_of(words, known, "", "", &ids)) ids.push_back(known.text(row));
+  if (file.empty()) return ids;
+  const IdList list = IdFiles(model, arguments.files, {arguments.data, arguments.history}, log).read(file, side);
+  for (const RowIndex row : list.rows) ids.push_back(known.text(row));
+  ids.insert(ids.end(), list.unknown.begin(), list.unknown.end());
+  return ids;
+}
+
+}  // namespace
 
 void run_update(const UpdateArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
-  require_data(arguments.data, "DATA");
-  if (!arguments.history.empty()) require_data(arguments.history, "--history");
+  const bool removes = !arguments.remove_users.empty() || !arguments.remove_items.empty();
+  if (arguments.data.empty() && !removes)
+    throw Error(ErrorCode::kBadInput, "DATA is required, unless you pass users or items to remove", "update");
+  const std::vector<NamedPath> inputs = {{"DATA", arguments.data},
+                                         {"--history", arguments.history},
+                                         {"--remove-users-file", arguments.remove_users.file},
+                                         {"--remove-items-file", arguments.remove_items.file}};
+  for (const NamedPath& input : inputs) {
+    if (!input.path.empty()) require_data(input.path, input.what);
+  }
   require_output_parent(arguments.out, "--out");
-  require_apart({"--out", arguments.out}, {{"DATA", arguments.data}, {"--history", arguments.history}});
+  require_apart({"--out", arguments.out}, inputs);
   ModelTarget target(arguments.out, arguments.tag, true);
   target.keeps_seen = true;
-  check_model_target(target);
   ComputeConfig compute = arguments.compute;
   compute.backend = "cpu";
-  const Recommender model = Recommender::open(arguments.model, compute);
-  std::optional<Ratings> history;
-  if (!arguments.history.empty()) history = model.read(arguments.history, arguments.files);
-  const Recommender updated =
-      model.updated(model.read(arguments.data, arguments.files), {history ? &*history : nullptr, console.log});
-  save_model(updated.model(), target);
+  repeat_while_superseded(arguments.model, console.log, [&] {
+    check_model_target(target);
+    Recommender model = Recommender::open(arguments.model, compute);
+    if (!arguments.data.empty()) {
+      std::optional<Ratings> history;
+      if (!arguments.history.empty()) history = model.read(arguments.history, arguments.files);
+      model = model.updated(model.read(arguments.data, arguments.files), {history ? &*history : nullptr, console.log});
+    }
+    const auto ids = [&](Side side) { return ids_to_remove(model.model(), side, arguments, console.log); };
+    if (removes) model = model.without({ids(Side::kUsers), ids(Side::kItems), console.log});
+    save_model(model.model(), target);
+  });
   console.begin_summary();
   if (!console.is_quiet) console.out << "the updated model is written to " << target.reference().string() << std::endl;
 }

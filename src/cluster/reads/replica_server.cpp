@@ -37,16 +37,18 @@ ReplicaServer::~ReplicaServer() {
   network_.reset();
 }
 
-void ReplicaServer::set_origin(const RunOrigin& origin) {
+void ReplicaServer::set_origin(const RunOrigin& origin, const Dataset& train) {
   const std::scoped_lock lock(mutex_);
   origin_ = origin;
+  train_ = &train;
 }
 
 std::shared_ptr<void> ReplicaServer::offer(std::vector<BlockRows> blocks, std::shared_ptr<ReplicaSource> source) {
-  const std::uint64_t layout = layout_of(blocks, group_.mark());
+  const std::string& mark = group_.mark();
   const std::scoped_lock lock(mutex_);
+  const std::uint64_t layout = layout_of(blocks, origin_.refit_epochs > 0 ? mark + " refit" : mark);
   offer_ = std::make_shared<Offer>(
-      Offer{std::move(blocks), layout, std::move(source), origin_.mean, origin_.snapshots.data});
+      Offer{train_, std::move(blocks), layout, std::move(source), origin_.mean, origin_.snapshots.data});
   return {offer_.get(), [this](const Offer* made) {
             const std::scoped_lock withdrawing(mutex_);
             if (offer_.get() == made) offer_.reset();
@@ -167,7 +169,7 @@ bool ReplicaServer::are_rows_of_block(const Offer& offer, const ReadQuestion& qu
 
 ReadAnswer ReplicaServer::part_of_description(Offer& offer, std::uint64_t offset) const {
   if (offer.description.empty()) {
-    const Dataset& train = inputs_.data.train;
+    const Dataset& train = *offer.train;
     const std::string& snapshots = inputs_.config.output.snapshots;
     JobDescription made{{},
                         inputs_.options.rank,

@@ -41,13 +41,14 @@ class ReplicaServer {
   ReplicaServer& operator=(const ReplicaServer&) = delete;
 
   /// Before an offer.
-  void set_origin(const RunOrigin& origin);
+  void set_origin(const RunOrigin& origin, const Dataset& train);
   /// Readers are answered by `source` until what is returned is destroyed, which is before this is.
   [[nodiscard]] std::shared_ptr<void> offer(std::vector<BlockRows> blocks, std::shared_ptr<ReplicaSource> source);
   [[nodiscard]] bool has_readers() const noexcept { return has_readers_; }
 
  private:
   struct Offer {
+    const Dataset* train = nullptr;
     std::vector<BlockRows> blocks;
     std::uint64_t layout = 0;
     std::shared_ptr<ReplicaSource> source;
@@ -68,6 +69,7 @@ class ReplicaServer {
 
   Group& group_;
   RankedInputs inputs_;
+  const Dataset* train_ = &inputs_.data.train;
   std::atomic<bool> has_readers_{false};
   std::optional<ReservedPort> port_;
   std::mutex mutex_;  // of what follows

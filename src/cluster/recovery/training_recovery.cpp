@@ -243,11 +243,13 @@ void Training::settle_users_of(Rank owner) {
       numbers.spread(run_.data.local_rows(Side::kUsers, users), users, run_.plan.users.rows);
   const auto ratings = run_.backend.load_ratings(entries.view());
   const Buffer& items = run_.items.store.buffer();
-  const auto gram =
-      prepare_sweep(run_.backend, run_.options, whole_side(run_.data, Side::kItems, items), run_.options.epochs);
+  const auto sweep =
+      run_.solver()->begin(run_.backend, whole_side(run_.data, Side::kItems, items), run_.options.epochs);
+  const FactorTable* const prior = run_.users.priors ? &run_.users.priors->of(users, numbers) : nullptr;
   for (const RowRange rows : users) {
-    solve_rows(run_.backend, run_.options, run_.objective,
-               {ratings.get(), &items, gram.get(), &run_.users.store.buffer()}, numbers.local(rows), 0.0);
+    sweep->solve({&run_.users.store.buffer(), ratings.get(), entries.view(), prior, 0.0, true},
+                 std::array{numbers.local(rows)});
+    if (run_.device != nullptr) run_.device->finish();
     run_.users.read_solved(rows);
   }
 }

@@ -18,13 +18,15 @@ struct MemoryVerdict;
 struct RankedInputs {
   const Config& config;
   const SharedData& data;
-  const TrainOptions& options;
+  TrainOptions options;
   const std::optional<WarmStart>& warm_start;
   RunSnapshots* snapshots = nullptr;      ///< nullptr: none are taken
   double load_seconds = 0.0;              ///< that `data` took
   const MemoryVerdict* memory = nullptr;  ///< nullptr: there is enough for any layout
   std::string why_not_gpu{};              ///< as Engine::why_not_gpu
   bool has_page = false;                  ///< The first worker keeps a history for `train --page`.
+  const RankedInputs* refit = nullptr;    ///< The second training of solver.refit, except for its number of epochs.
+  std::optional<std::uint64_t> replaced_digest{};  ///< See FounderOrigin.
 };
 
 }  // namespace concerto

@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -26,6 +27,7 @@ struct FounderOrigin {
   std::string model{};          ///< model_address() there
   std::uint32_t warm_rank = 0;  ///< of the model that it started from; 0: none
   bool has_biases = false;
+  std::optional<std::uint64_t> replaced_digest{};  ///< Identifies output.model if the run started from it.
   bool operator==(const FounderOrigin&) const = default;
 };
 
@@ -48,6 +50,7 @@ struct RunOrigin {
   DialOrigin dial{};
   bool lacks_memory = false;        ///< Some founder has no room for the replicated layout.
   std::uint32_t least_workers = 1;  ///< With fewer, some founder has no room for its share.
+  std::uint32_t refit_epochs = 0;   ///< Positive once the run has begun its refit.
   bool operator==(const RunOrigin&) const = default;
 };
 

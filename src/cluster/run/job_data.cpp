@@ -33,9 +33,8 @@ struct TextRecord {
   ReadAs read_as;
   std::vector<DataPart> parts;
   std::optional<HeldOut> validation;
-  CompressedMatrix untrained;
-  std::vector<std::byte> untrained_users;  ///< the image of UserItems::other_users
-  bool is_spilled = false;                 ///< Then the last two are missing.
+  UserItems untrained;
+  bool is_spilled = false;  ///< Then `untrained` is missing.
   std::vector<NamedEntry> named_test{};
 };
 
@@ -54,14 +53,21 @@ void text_record_fields(auto& fields, auto& record) {
          counts.capped);
   fields(record.is_spilled, record.format, record.read_as.has_header, columns.user, columns.item, columns.value,
          columns.time);
-  fields.each(record.untrained_users, plain);
+  fields.each(counts.reference_time, plain);
+  for (IdMap* ids : {&record.untrained.other_users, &record.untrained.other_items}) {
+    std::vector<std::byte> image = ids->size() > 0 ? ids->serialize() : std::vector<std::byte>();
+    fields.each(image, plain);
+    if (ids->size() == 0 && !image.empty()) *ids = IdMap::deserialize(image, kRecordName);
+  }
   fields.each(record.parts, [&](auto& part) { fields(part.key, part.digest, part.words); });
   fields.each(record.validation, [&](auto& part) {
     matrix(part.known);
     fields.each(part.unknown, [&](auto& entry) { fields(entry.user, entry.item, entry.value); });
     fields(part.unknown_users);
+    fields.each(part.named_unknown, [&](auto& entry) { fields(entry.user, entry.item, entry.value); });
   });
-  matrix(record.untrained);
+  matrix(record.untrained.items);
+  matrix(record.untrained.other_pairs);
   fields.each(record.named_test, [&](auto& entry) { fields(entry.user, entry.item, entry.value); });
 }
 
@@ -69,9 +75,9 @@ void text_record_fields(auto& fields, auto& record) {
 std::string key_of_text(const Config& config, const ReadingRules& rules, const SharedKey& key) {
   Config reading;
   reading.data = config.data;
-  std::string text = fmt::format("{} {} {} {} {} {} {} {}", CONCERTO_VERSION, config_to_json(reading),
+  std::string text = fmt::format("{} {} {} {} {} {} {} {} {}", CONCERTO_VERSION, config_to_json(reading),
                                  rules.is_implicit, rules.use_values, rules.need_values, rules.half_life_seconds,
-                                 rules.keep_left_out, key ? key->id() : 0);
+                                 rules.keep_left_out, rules.trains_on_validation, key ? key->id() : 0);
   for (const std::string& file : {config.data.train, config.data.test, config.data.validation_file}) {
     if (file.empty()) continue;
     text += fmt::format(" {}", Dataset::is_prepared(file) ? storage::identity_in(file, "prepared.bin").changed_ns
@@ -84,14 +90,12 @@ TextRecord prepare_in_one_piece(const Preparation& task, ThreadPool& pool, const
   LoadedData loaded = load_data(task.data, task.rules, task.budget, pool, log, task.stop);
   const HeldOut* const test = loaded.test ? &*loaded.test : nullptr;
   loaded.train.write(task.directory, test, loaded.merging, task.key);
-  const IdMap& others = loaded.untrained.other_users;
   return {loaded.counts,
           loaded.format,
           loaded.read_as,
           data_parts(loaded.train, test, loaded.validation ? &*loaded.validation : nullptr, task.data),
           std::move(loaded.validation),
-          std::move(loaded.untrained.items),
-          others.size() > 0 ? others.serialize() : std::vector<std::byte>{},
+          std::move(loaded.untrained),
           false,
           test != nullptr ? test->named_unknown : std::vector<NamedEntry>()};
 }
@@ -104,7 +108,7 @@ TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const 
   release_freed_memory();
   const Dataset::Opened opened = Dataset::open(task.directory, pool);
   const Dataset& train = opened.dataset;
-  TextRecord record{sizes.counts, sizes.format, sizes.read_as, {}, {}, {}, {}, true};
+  TextRecord record{sizes.counts, sizes.format, sizes.read_as, {}, {}, {}, true};
   if (task.rules.keep_left_out && (task.data.min_value || task.data.max_value || task.data.min_count > 1)) {
     log.info(
         "lines that were dropped are not stored as seen; to leave them out of recommendations, pass the original file "
@@ -125,10 +129,11 @@ TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const 
 
 void fill_with_text(const std::filesystem::path& directory, Preparation task, ThreadPool& pool, const Log& log) {
   task.directory = directory / kPreparedName;
-  const bool has_features = !task.data.item_features.empty() || !task.data.user_features.empty();
-  const bool needs_names = has_features && (task.data.split || !task.data.test.empty());  // Spilling drops cold ids.
-  const bool can_spill = !needs_names && task.data.validation_share == 0.0 && task.rules.half_life_seconds == 0.0;
-  const TextRecord record =
+  const bool needs_names = dataset_options(task.data, task.rules).names_unknown &&
+                           (task.data.split || !task.data.test.empty());  // Spilling drops cold ids.
+  const bool can_spill = !needs_names && task.data.validation_share == 0.0 && task.rules.half_life_seconds == 0.0 &&
+                         !task.rules.trains_on_validation;
+  TextRecord record =
       can_spill && needs_spilling(task) ? prepare_by_spilling(task, pool, log) : prepare_in_one_piece(task, pool, log);
   RecordEncoder encoder;
   text_record_fields(encoder, record);
@@ -147,16 +152,14 @@ SharedData open_text(const std::filesystem::path& directory, const Preparation& 
   SharedData data{
       std::move(opened.dataset), std::move(opened.held_out), {}, record.counts, std::move(record.parts), record.format,
       std::move(record.read_as)};
+  if (record.validation) data.named_validation = std::move(record.validation->named_unknown);
   if (record.validation) data.validation = SharedHeldOut(*std::move(record.validation));
   if (record.is_spilled && task.rules.keep_left_out) {
     if (task.data.split) data.unread_untrained.push_back(data.test);
     if (data.validation.is_there()) data.unread_untrained.push_back(data.validation);
   }
   data.named_test = std::move(record.named_test);
-  data.untrained.items = std::move(record.untrained);
-  if (!record.untrained_users.empty()) {
-    data.untrained.other_users = IdMap::deserialize(record.untrained_users, directory.string());
-  }
+  data.untrained = std::move(record.untrained);
   return data;
 }
 

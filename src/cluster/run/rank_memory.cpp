@@ -234,7 +234,7 @@ WorkerMemory::WorkerMemory(Config its_config, TrainOptions its_options, const Sh
 }
 
 std::uint64_t WorkerMemory::bytes(const ShardedOptions& layout, Rank workers) const {
-  return WorkerSizes(*this, layout, workers).total();
+  return WorkerSizes(*this, layout, workers).total() + data->features.fitting_bytes(options);
 }
 
 MemoryShape WorkerMemory::backend_shape(const ShardedOptions& layout, Rank workers) const {
@@ -283,18 +283,14 @@ MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& opti
   memory.is_cuda = engine.backend().name() == "cuda";
   memory.is_elastic = job.min_ranks > 0;
   data.train.drop_pages();
-  const std::uint64_t for_features = data.features.fitting_bytes(options);
-  const auto room_in = [for_features](const MemoryBudget& budget) {
-    return std::max(memory_left(budget), for_features) - for_features;
-  };
   // If the whole job is on this machine, the memory of a lost worker is free for the others.
   const auto budget_of = [&](Rank count) {
     return MemoryBudget{.configured_bytes = config.compute.memory_limit_bytes,
                         .ranks = local_ranks == workers ? count : local_ranks};
   };
-  const std::uint64_t room = room_in(budget_of(workers));
+  const std::uint64_t room = memory_left(budget_of(workers));
   memory.min_workers = job.fewest_ranks;
-  memory.freed_bytes = std::max(room_in(budget_of(fewest)), room) - room;
+  memory.freed_bytes = std::max(memory_left(budget_of(fewest)), room) - room;
   const ShardedOptions layout = memory.is_cuda && is_device_short ? on_device : memory.layout_for(workers, room);
   if (const std::uint64_t need = memory.bytes(layout, workers); need > room) {
     const std::uint64_t required = memory.required_bytes(layout, workers);
@@ -302,12 +298,12 @@ MemoryVerdict require_rank_memory(const Config& config, const TrainOptions& opti
                        remedies(memory, workers, room));
   }
   Rank least = workers;
-  while (least > 1 && memory.bytes(layout, least - 1) <= room_in(budget_of(least - 1)) &&
+  while (least > 1 && memory.bytes(layout, least - 1) <= memory_left(budget_of(least - 1)) &&
          fits_device(layout, least - 1)) {
     --least;
   }
   if (fewest < least) {
-    throw memory_error(memory.bytes(layout, fewest), room_in(budget_of(fewest)), budget_of(fewest), shrunk,
+    throw memory_error(memory.bytes(layout, fewest), memory_left(budget_of(fewest)), budget_of(fewest), shrunk,
                        fmt::format("raise --min-ranks to {}", least));
   }
   const bool lacks_memory = layout.is_partitioned && !layout_of(memory, workers, false).is_partitioned;

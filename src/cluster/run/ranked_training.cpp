@@ -29,6 +29,7 @@
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/too_few_workers.hpp"
 #include "setup/machine.hpp"
+#include "train/training.hpp"
 
 namespace concerto {
 namespace {
@@ -114,6 +115,10 @@ std::vector<EpochRecord> sweeps_with(EpochHistory sweeps, EpochRecord last) {
   return epochs;
 }
 
+std::uint32_t refit_epochs_of(const Roster& roster) {
+  return roster.note.empty() ? 0 : parse_origin(roster.note).refit_epochs;
+}
+
 double wall_clock_seconds() {
   return std::chrono::duration<double>(std::chrono::system_clock::now().time_since_epoch()).count();
 }
@@ -136,7 +141,7 @@ std::optional<FounderOrigin> await_founder(Store& store, const ClusterConfig& cl
 RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meeting_place, const RankedInputs& inputs,
                                Backend& backend, const Log& log, std::stop_token stop)
     : job_(job),
-      inputs_(inputs),
+      first_inputs_(inputs),
       backend_(backend),
       log_(log),
       stop_(std::move(stop)),
@@ -149,7 +154,7 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
                  [](const std::string& note) { return parse_origin(note).least_workers; }});
   if (has_ended(GroupEnd::Kind::kTooLate)) return;
   changes_ = std::make_unique<MembershipLog>(*group_);
-  readers_ = std::make_unique<ReplicaServer>(*group_, inputs_);
+  readers_ = std::make_unique<ReplicaServer>(*group_, inputs);
   assembly_ = std::make_unique<Assembly>(*group_);
   if (group_->links(roster()).collectives == "channel" && inputs.config.security.plain_channel) {
     log.warn(
@@ -165,22 +170,22 @@ RankedTraining::RankedTraining(const JobEnvironment& job, const JobStore& meetin
 
 /// All that shapes the factors follows from the number of founders, whoever trains later.
 void RankedTraining::make_strong_training() {
-  const ReplicationConfig& config = inputs_.config.replication;
-  const SharedData& data = inputs_.data;
-  layout_ = job_layout(inputs_.config, inputs_.options, data.train.lengths(Side::kUsers),
+  const ReplicationConfig& config = inputs().config.replication;
+  const SharedData& data = inputs().data;
+  layout_ = job_layout(inputs().config, inputs().options, data.train.lengths(Side::kUsers),
                        data.train.lengths(Side::kItems), founders_, origin_.lacks_memory);
   layout_.rank = job_.rank;
   strong_.reset();
   strong_ = std::make_unique<StrongTraining>(StrongSetup{backend_, data.train, data.test, data.validation,
-                                                         inputs_.options, inputs_.warm_start, layout_,
+                                                         inputs().options, inputs().warm_start, layout_,
                                                          job_.min_ranks > 0 ? std::max(1U, config.replicas) : 0});
   strong_->set_least_workers(origin_.least_workers);
 }
 
 void RankedTraining::load_as_founder(Store& store) {
-  if (inputs_.memory != nullptr) {
-    origin_.lacks_memory = inputs_.memory->lacks_memory;
-    origin_.least_workers = inputs_.memory->least_workers;
+  if (inputs().memory != nullptr) {
+    origin_.lacks_memory = inputs().memory->lacks_memory;
+    origin_.least_workers = inputs().memory->least_workers;
   }
   make_strong_training();
   const auto begin = std::chrono::steady_clock::now();
@@ -191,9 +196,12 @@ void RankedTraining::load_as_founder(Store& store) {
     throw;
   }
   const std::chrono::duration<double> took = std::chrono::steady_clock::now() - begin;
-  origin_.founder = {wall_clock_seconds() - seconds_since_process_start(), inputs_.load_seconds + took.count(),
-                     model_address(inputs_.config.output.model), inputs_.warm_start ? inputs_.options.rank : 0,
-                     inputs_.options.objective.biases};
+  origin_.founder = {wall_clock_seconds() - seconds_since_process_start(),
+                     inputs().load_seconds + took.count(),
+                     model_address(inputs().config.output.model),
+                     inputs().warm_start ? inputs().options.rank : 0,
+                     inputs().options.objective.biases,
+                     inputs().replaced_digest};
 }
 
 void RankedTraining::take_origin() {
@@ -201,30 +209,33 @@ void RankedTraining::take_origin() {
   founders_ = static_cast<Rank>(history.front().members.size());
   const auto is_training = [](const Roster& one) { return one.stage == RunStage::kTraining; };
   origin_ = parse_origin(std::find_if(history.rbegin(), history.rend(), is_training)->note);
-  if (inputs_.snapshots != nullptr) inputs_.snapshots->begin_late(origin_.snapshots);
+  if (inputs().snapshots != nullptr) inputs().snapshots->begin_late(origin_.snapshots);
+  if (origin_.refit_epochs > 0) take_refit_inputs();
   make_strong_training();
 }
 
 void RankedTraining::watch_steps() {
-  const Config& config = inputs_.config;
+  const Config& config = inputs().config;
   if (config.emulation.pace > 0.0) pace_ = std::make_unique<Pace>(config.emulation, job_.rank, founders_);
   if (job_.rank == 0 && !job_.joins) warn_of_idle_settings(config, founders_, log_);
   if (pace_ && job_.joins) pace_->set_elapsed(seconds_of_training());
   if (config.output.versions.empty()) return;
   const auto shape = [&](Side side) {
-    return TableShape{inputs_.data.train.lengths(side).rows, inputs_.options.rank, inputs_.options.objective.biases};
+    return TableShape{inputs().data.train.lengths(side).rows, inputs().options.rank, inputs().options.objective.biases};
   };
   versions_ = std::make_unique<VersionLog>(config.output.versions, job_.rank, founders_, shape(Side::kUsers),
                                            shape(Side::kItems), job_.joins ? job_.incarnation : 0);
 }
 
 std::string RankedTraining::refuse_rollback(const std::string& snapshot) const {
-  if (inputs_.snapshots == nullptr) return "this run does not write checkpoints because output.snapshots is not set";
+  if (first_inputs_.snapshots == nullptr)
+    return "this run does not write checkpoints because output.snapshots is not set";
   // The group may ask a moment before the constructor is through.
   if (has_origin_.wait_for(std::chrono::seconds(10)) != std::future_status::ready) {
     return fmt::format("rank {} is still starting; try again", job_.rank);
   }
-  return inputs_.snapshots->refuse_rollback(snapshot);
+  if (refit_epochs_of(roster()) > 0) return "the run is refitting, and a refit has no checkpoints";
+  return first_inputs_.snapshots->refuse_rollback(snapshot);
 }
 
 // -- the loop --
@@ -258,6 +269,7 @@ void RankedTraining::run(const TrainObserver& shown, const Publish& publish) {
       if (!reporting_ && now.stage != RunStage::kStarting)
         reporting_ = reporter_.start(*group_, origin_.dial.setting, !is_asynchronous());
       if (now.stage == RunStage::kStarting) {
+        if (!is_refitting() && refit_epochs_of(now) > 0) begin_refit(now, observer);
         start(now);
       } else if (now.stage == RunStage::kPublishing) {
         if (!has_result_) take_result(observer);
@@ -321,21 +333,22 @@ void RankedTraining::confirm() {
 // -- the stages --
 
 void RankedTraining::start(const Roster& roster) {
+  const bool is_first_start = roster.snapshot.empty() && !is_refitting();
   Communicator& communicator = assembly_->of(roster);
   facts_.collectives = communicator.name();
   RankSteps steps(communicator, roster.formed, Purpose::kReadiness);
-  origin_.measures_epochs |= roster.snapshot.empty() && measures_from_start(inputs_.config);
+  origin_.measures_epochs |= is_first_start && measures_from_start(inputs().config);
   const RunOrigin first = parse_origin(steps.text_of_first(encode_origin(origin_)));
   origin_.founder = first.founder;
   origin_.measures_epochs = first.measures_epochs;
-  if (roster.snapshot.empty()) agree_on_layout(steps);
-  if (roster.snapshot.empty() && roster.epoch > 1) strong_->follow(*group_, roster);  // entries may have been released
-  RunSnapshots* const snapshots = inputs_.snapshots;
+  if (is_first_start) agree_on_layout(steps);
+  if (is_first_start && roster.epoch > 1) strong_->follow(*group_, roster);  // entries may have been released
+  RunSnapshots* const snapshots = inputs().snapshots;
   std::optional<TrainingState> state;
   if (snapshots != nullptr) {  // before anything is dropped, which is kept should this fail
     const RunSnapshots::NeededUsers needed = needed_users(roster);
-    state = roster.snapshot.empty() ? snapshots->begin_together(inputs_.data, trainer().share(), steps, needed)
-                                    : snapshots->roll_back_together(roster, steps, needed);
+    state = is_first_start ? snapshots->begin_together(inputs().data, trainer().share(), steps, needed)
+                           : snapshots->roll_back_together(roster, steps, needed);
     origin_.snapshots = snapshots->origin();
   }
   asynchronous_.reset();
@@ -344,8 +357,8 @@ void RankedTraining::start(const Roster& roster) {
   origin_.mean = trainer().objective().mean;
   origin_.data_facts = trainer().encode_progress();
   origin_.epochs_before = state ? state->course.epoch : 0;
-  if (state && has_stopped_early(state->course, inputs_.options)) origin_.epochs_before = inputs_.options.epochs;
-  origin_.dial = dial_origin_of(founders_, inputs_);
+  if (state && has_stopped_early(state->course, inputs().options)) origin_.epochs_before = inputs().options.epochs;
+  origin_.dial = dial_origin_of(founders_, inputs());
   // Whoever is through this knows that all have the state.
   steps.work_together([&] {
     if (is_asynchronous()) {
@@ -355,7 +368,7 @@ void RankedTraining::start(const Roster& roster) {
       strong_->begin(std::move(state));
     }
   });
-  if (roster.snapshot.empty()) origin_.training_began = wall_clock_seconds();
+  if (is_first_start) origin_.training_began = wall_clock_seconds();
   if (group_->advance(roster, RunStage::kTraining, encode_origin(origin_)).stage != RunStage::kTraining) return;
   const ShardPlan& plan = trainer().plan();
   changes_->resumed(roster, {.blocks = plan.users.blocks.size() + plan.items.blocks.size()});
@@ -377,8 +390,8 @@ void RankedTraining::agree_on_layout(RankSteps& steps) {
       strong_->load_as_founder();
     });
   }
-  const Dataset& train = inputs_.data.train;
-  const std::string line = describe_layout(inputs_.config, inputs_.options, layout_, train.lengths(Side::kUsers).rows,
+  const Dataset& train = inputs().data.train;
+  const std::string line = describe_layout(inputs().config, inputs().options, layout_, train.lengths(Side::kUsers).rows,
                                            train.lengths(Side::kItems).rows, origin_.lacks_memory);
   if (steps.rank() == 0 && founders_ > 1 && !line.empty()) log_.info(line);
 }
@@ -390,18 +403,18 @@ std::optional<std::vector<RowRange>> RankedTraining::needed_users(const Roster& 
   if (!layout_.only_concludes) return users;
   const AsynchronousSetup setup{*group_,
                                 backend_,
-                                inputs_.data.train,
-                                inputs_.options,
-                                inputs_.warm_start,
+                                inputs().data.train,
+                                inputs().options,
+                                inputs().warm_start,
                                 dial_meter_,
-                                dial_origin_of(founders_, inputs_).setting};
+                                dial_origin_of(founders_, inputs()).setting};
   for (const RowRange rows : users_at_start(setup, roster)) add_rows(users, rows);
   return users;
 }
 
 bool RankedTraining::is_asynchronous() const {
-  return inputs_.config.replication.is_asynchronous() && founders_ > 1 &&
-         origin_.epochs_before < inputs_.options.epochs;
+  return inputs().config.replication.is_asynchronous() && founders_ > 1 &&
+         origin_.epochs_before < inputs().options.epochs;
 }
 
 bool RankedTraining::are_epochs_measured() const {
@@ -411,12 +424,12 @@ bool RankedTraining::are_epochs_measured() const {
 
 void RankedTraining::make_asynchronous_training(const Roster& roster, std::optional<TrainingState> from) {
   AsynchronousSetup setup{
-      *group_, backend_, inputs_.data.train, inputs_.options, inputs_.warm_start, dial_meter_, origin_.dial.setting};
+      *group_, backend_, inputs().data.train, inputs().options, inputs().warm_start, dial_meter_, origin_.dial.setting};
   setup.seconds = [this] { return seconds_of_training(); };
   setup.options.objective.mean = origin_.mean;
   setup.epochs_before = origin_.epochs_before;
   setup.watch = {pace_.get(), versions_.get(), nullptr, &reporter_.meter()};
-  setup.snapshots = inputs_.snapshots;
+  setup.snapshots = inputs().snapshots;
   setup.readers = readers_.get();
   setup.is_partitioned = layout_.is_partitioned;
   setup.least_workers = origin_.least_workers;
@@ -424,15 +437,15 @@ void RankedTraining::make_asynchronous_training(const Roster& roster, std::optio
   setup.on_resumed = [this](const Roster& changed, const BlockMoves& moves) {
     changes_->resumed(changed, {.blocks = moves.blocks, .moved = moves.moved});
   };
-  setup.epochs = {inputs_.data.test, inputs_.data.validation, origin_.data_facts,
-                  nullptr,           are_epochs_measured(),   roster.stage != RunStage::kStarting};
-  if (from && inputs_.options.stop_after > 0) setup.epochs.best = std::make_shared<EpochFactors>(take_best(*from));
+  setup.epochs = {inputs().data.test,    inputs().data.validation,           origin_.data_facts, nullptr,
+                  are_epochs_measured(), roster.stage != RunStage::kStarting};
+  if (from && inputs().options.stop_after > 0) setup.epochs.best = std::make_shared<EpochFactors>(take_best(*from));
   asynchronous_ = std::make_unique<AsynchronousTraining>(std::move(setup), roster, std::move(from));
 }
 
 void RankedTraining::train_asynchronously(const Roster& roster, const TrainObserver& observer) {
   if (!asynchronous_) make_asynchronous_training(roster, std::nullopt);
-  readers_->set_origin(origin_);
+  readers_->set_origin(origin_, inputs().data.train);
   Roster next;
   try {
     next = asynchronous_->train(observer, stop_);
@@ -451,7 +464,7 @@ void RankedTraining::adopt_blocks(const Roster& roster) {
   if (job_.joins) strong_->trainer().take_facts(origin_.data_facts);
   const bool concludes = roster.stage == RunStage::kConcluding;
   // Epochs are then the run's mean progress, which has come to its end.
-  if (concludes && !blocks.was_stopped && are_epochs_measured()) blocks.epoch = inputs_.options.epochs;
+  if (concludes && !blocks.was_stopped && are_epochs_measured()) blocks.epoch = inputs().options.epochs;
   EpochHistory history(asynchronous_->records());
   history.extend_to(blocks.epoch);
   strong_->adopt({std::move(blocks.users.factors), std::move(blocks.items.factors), blocks.users.rates,
@@ -459,15 +472,15 @@ void RankedTraining::adopt_blocks(const Roster& roster) {
                   blocks.are_users_apart ? std::optional(std::move(blocks.current_users)) : std::nullopt,
                   history.course_at(blocks.epoch - 1).epochs, blocks.epoch, blocks.was_stopped});
   // What is salvaged until members have agreed.
-  if (inputs_.options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().salvage());
+  if (inputs().options.stop_after > 0) strong_->trainer().adopt_measured(asynchronous_->epochs().salvage());
 }
 
 void RankedTraining::train_by_collectives(const Roster& roster, const TrainObserver& observer) {
-  readers_->set_origin(origin_);
+  readers_->set_origin(origin_, inputs().data.train);
   EpochShelf shelf(*readers_, last_start(*group_, roster).epoch, roster.formed);
   StrongHooks hooks;
   hooks.stop = stop_;
-  hooks.snapshots = inputs_.snapshots;
+  hooks.snapshots = inputs().snapshots;
   hooks.read_snapshot = std::bind_front(&RankedTraining::last_snapshot, this);
   hooks.on_resumed = [&](Communicator& communicator, const RecoveryFacts& facts) {
     follow_with_snapshots(roster, communicator);
@@ -484,20 +497,51 @@ void RankedTraining::train_by_collectives(const Roster& roster, const TrainObser
     hooks.agree_on_course = [&](Communicator& communicator, std::uint32_t epoch) {
       RankSteps steps(communicator, roster.formed, Purpose::kDataFacts);
       const OwnUsers own{strong_->own_users(*group_, roster),
-                         inputs_.options.rank + (inputs_.options.objective.biases ? 1U : 0U)};
+                         inputs().options.rank + (inputs().options.objective.biases ? 1U : 0U)};
       return asynchronous_->epochs().conclude(steps, epoch, layout_.is_partitioned ? std::optional(own) : std::nullopt);
     };
   }
+  hooks.on_finished = [&] { end_training(roster); };
   strong_->train(*group_, *assembly_, roster, hooks);
+}
+
+/// A refit starts the run again, as a rollback does. The membership view has its epochs, for workers that join later.
+void RankedTraining::end_training(const Roster& roster) {
+  if (inputs().refit == nullptr || Training::parse_progress(trainer().encode_progress()).was_stopped) {
+    group_->advance(roster, RunStage::kPublishing);
+    return;
+  }
+  RunOrigin next = origin_;
+  next.refit_epochs = strong_->kept_epoch();
+  group_->advance(roster, RunStage::kStarting, encode_origin(next));
+}
+
+void RankedTraining::begin_refit(const Roster& roster, const TrainObserver& observer) {
+  (void)assembly_->of(roster);  // This ends any failed exchange that still uses the trainer's buffers.
+  if (inputs().snapshots != nullptr) inputs().snapshots->wait();
+  take_result(observer);
+  first_result_ = std::exchange(result_, {});
+  first_result_.users = first_result_.items = {};
+  has_result_ = false;
+  asynchronous_.reset();
+  origin_.refit_epochs = refit_epochs_of(roster);
+  take_refit_inputs();
+  make_strong_training();
+  if (roster.index_of(job_.rank) != 0) return;
+  log_.info(fmt::format("refitting for {} epochs on the training and validation sets combined", origin_.refit_epochs));
+}
+
+void RankedTraining::take_refit_inputs() {
+  refit_inputs_.emplace(*first_inputs_.refit).options.epochs = origin_.refit_epochs;
 }
 
 void RankedTraining::follow_with_snapshots(const Roster& roster, Communicator& communicator) const {
   RankSteps steps(communicator, roster.formed, Purpose::kSnapshots);
-  if (inputs_.snapshots != nullptr) inputs_.snapshots->follow_together(roster, trainer().plan(), steps);
+  if (inputs().snapshots != nullptr) inputs().snapshots->follow_together(roster, trainer().plan(), steps);
 }
 
 std::optional<TrainingState> RankedTraining::last_snapshot(std::span<const RowRange> users) const {
-  return inputs_.snapshots != nullptr ? inputs_.snapshots->last_state(users) : std::nullopt;
+  return inputs().snapshots != nullptr ? inputs().snapshots->last_state(users) : std::nullopt;
 }
 
 void RankedTraining::take_result(const TrainObserver& observer) {
@@ -516,15 +560,15 @@ void RankedTraining::take_result(const TrainObserver& observer) {
 }
 
 void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
-  facts_.level = inputs_.config.replication.level;
+  facts_.level = inputs().config.replication.level;
   facts_.ranks = communicator.size();
   facts_.collectives = communicator.name();
   facts_.is_partitioned = layout_.is_partitioned;
-  if (inputs_.memory != nullptr && inputs_.memory->predictor) {
+  if (inputs().memory != nullptr && inputs().memory->predictor) {
     Rank fewest = founders_;
     for (const Roster& one : group_->rosters_after(0)) fewest = std::min(fewest, static_cast<Rank>(one.members.size()));
-    facts_.predicted_peak_bytes =
-        inputs_.memory->held_bytes + inputs_.memory->predictor->bytes(layout_, std::max(fewest, origin_.least_workers));
+    facts_.predicted_peak_bytes = inputs().memory->held_bytes +
+                                  inputs().memory->predictor->bytes(layout_, std::max(fewest, origin_.least_workers));
   }
   facts_.links_in_the_clear = group_->links(roster).in_the_clear;
   RankSteps steps(communicator, roster.formed, Purpose::kConsistencyMetrics);
@@ -532,7 +576,7 @@ void RankedTraining::gather_facts(const Roster& roster, Communicator& communicat
     strong_->follow(*group_, roster);
     if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
   });
-  const ReplicationConfig& config = inputs_.config.replication;
+  const ReplicationConfig& config = inputs().config.replication;
   facts_.dial = gather_dial_facts(steps, config, group_->rosters_after(0), dial_meter_);
   facts_.sentinel.max_drift = config.sentinel.max_drift;
   facts_.sentinel.within_ms = config.sentinel.within_ms;

@@ -47,7 +47,12 @@ class RankedTraining {
   /// Until the run is done. Else throws why it is over for this rank, which the others know by then.
   void run(const TrainObserver& shown, const Publish& publish);
 
-  [[nodiscard]] const RankedInputs& inputs() const noexcept { return inputs_; }
+  /// Those of the refit, once it has begun.
+  [[nodiscard]] const RankedInputs& inputs() const noexcept { return refit_inputs_ ? *refit_inputs_ : first_inputs_; }
+  [[nodiscard]] const RankedInputs& first_inputs() const noexcept { return first_inputs_; }
+  [[nodiscard]] bool is_refitting() const noexcept { return refit_inputs_.has_value(); }
+  /// The result from before the refit, without factors. It is empty on a worker that joined later.
+  [[nodiscard]] const TrainResult& first_result() const noexcept { return first_result_; }
   [[nodiscard]] const FounderOrigin& founder() const noexcept { return origin_.founder; }
   /// Since the founder's process began, by the clocks of its machine and of this one.
   [[nodiscard]] double seconds() const;
@@ -93,6 +98,9 @@ class RankedTraining {
   void give_up(const std::exception& failure);
 
   void start(const Roster& roster);
+  void end_training(const Roster& roster);
+  void begin_refit(const Roster& roster, const TrainObserver& observer);
+  void take_refit_inputs();
   void agree_on_layout(RankSteps& steps);
   [[nodiscard]] std::optional<std::vector<RowRange>> needed_users(const Roster& roster);
   [[nodiscard]] bool is_asynchronous() const;
@@ -108,7 +116,9 @@ class RankedTraining {
   void gather_facts(const Roster& roster, Communicator& communicator);
 
   const JobEnvironment& job_;
-  RankedInputs inputs_;
+  RankedInputs first_inputs_;
+  std::optional<RankedInputs> refit_inputs_;
+  TrainResult first_result_;
   Backend& backend_;
   const Log& log_;
   std::stop_token stop_;

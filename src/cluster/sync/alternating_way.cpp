@@ -110,7 +110,7 @@ class AlternatingWay final : public ShardedWay {
 
   std::vector<Slot> slots_;  ///< by round
   std::vector<std::unique_ptr<ExchangeBuffer>> spare_;
-  std::unique_ptr<Sweep> sweep_;
+  std::unique_ptr<RowSweep> sweep_;
 };
 
 }  // namespace

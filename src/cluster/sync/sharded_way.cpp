@@ -53,7 +53,7 @@ const TableShards& ShardedWay::shards(Side side) const {
   return run_.is_in_place() ? in_place_[static_cast<std::size_t>(side)] : run_.plan.of(side);
 }
 
-void ShardedWay::solve_round(const StepId& step, Sweep& sweep) {
+void ShardedWay::solve_round(const StepId& step, RowSweep& sweep) {
   TrainedTable& mine = run_.table(step.side);
   const double most_work = run_.backend.work_per_second();
   const WorkModel model = run_.solver()->work();
@@ -77,7 +77,7 @@ void ShardedWay::solve_round(const StepId& step, Sweep& sweep) {
   }
 }
 
-void ShardedWay::settle_users(Sweep& sweep) {
+void ShardedWay::settle_users(RowSweep& sweep) {
   for (const RowRange rows : run_.users.own) {
     run_.solve(sweep, Side::kUsers, {&rows, 1}, 0.0);
     if (run_.device != nullptr) run_.device->finish();

@@ -50,9 +50,9 @@ class ShardedWay : public TrainingWay {
   void deal(Side side);
   [[nodiscard]] const TableShards& shards(Side side) const;
   /// Solves the own rows of a round against the other side.
-  void solve_round(const StepId& step, Sweep& sweep);
+  void solve_round(const StepId& step, RowSweep& sweep);
   /// Solves own users without momentum, and downloads them.
-  void settle_users(Sweep& sweep);
+  void settle_users(RowSweep& sweep);
   [[nodiscard]] std::vector<TableRows> own_rows_of_round(const StepId& step) const;
 
   TrainingRun& run_;

@@ -160,6 +160,7 @@ void StrongTraining::train(Group& group, Assembly& assembly, const Roster& roste
   const RankLinks links = group.links(roster);
   const Ending ending = train({history, communicator, links.hosts, link}, hooks);
   if (ending == Ending::kFinished) {
+    if (hooks.on_finished) return hooks.on_finished();
     group.advance(roster, RunStage::kPublishing);
     return;
   }

@@ -51,6 +51,7 @@ struct StrongHooks {
   ReadState read_snapshot;
   /// On all members, before adopted blocks are measured as that epoch: what was found of the epochs before.
   std::function<AdoptedCourse(Communicator&, std::uint32_t epoch)> agree_on_course;
+  std::function<void()> on_finished;  ///< If it is set, it proposes the next stage instead of kPublishing.
 };
 
 /// What training under another level has left on this rank.

@@ -362,10 +362,10 @@ class SummingWay final : public ShardedWay {
   std::unique_ptr<Buffer> ratings_;
   TileInputs inputs_;
   std::vector<Slot> slots_;
-  ExchangeBuffer gram_;             ///< of all users; it is never sent
-  ExchangeBuffer terms_;            ///< the priors of a slice, on a GPU
-  std::vector<RowRange> unsolved_;  ///< the items of this sweep
-  std::unique_ptr<Sweep> sweep_;    ///< of the users
+  ExchangeBuffer gram_;              ///< of all users; it is never sent
+  ExchangeBuffer terms_;             ///< the priors of a slice, on a GPU
+  std::vector<RowRange> unsolved_;   ///< the items of this sweep
+  std::unique_ptr<RowSweep> sweep_;  ///< of the users
   std::unique_ptr<Buffer> counts_on_device_;
 };
 

@@ -13,7 +13,7 @@
 namespace concerto::data {
 
 Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::size_t least_for_outliers,
-                      std::vector<float>& values) {
+                      std::vector<float>& values, std::optional<double>* reference) {
   const std::vector<std::int64_t>& times = ratings.times;
   CONCERTO_CHECK(half_life_seconds > 0.0 && (values.empty() || times.empty() || values.size() == times.size()),
                  "a value for each time");
@@ -42,13 +42,15 @@ Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::
       outliers.extreme += " (" + number + ")";
     }
   }
+  if (reference != nullptr) *reference = newest;
   return outliers;
 }
 
-Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values) {
+Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,
+                                std::optional<double>* reference) {
   const std::vector<std::uint32_t>& users = histories.users.values;
   const bool has_several = std::ranges::adjacent_find(users, std::ranges::not_equal_to()) != users.end();
-  return weigh_by_age(histories, half_life_seconds, has_several ? 10 : 1000, values);
+  return weigh_by_age(histories, half_life_seconds, has_several ? 10 : 1000, values, reference);
 }
 
 }  // namespace concerto::data

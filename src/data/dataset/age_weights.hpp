@@ -2,6 +2,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <vector>
 
 #include "concerto/data/reader.hpp"
@@ -14,11 +15,12 @@ namespace concerto::data {
 /// unit of the times, or throws. `half_life_seconds` is above 0.
 ///
 /// Among at least `least_for_outliers` times, a few that lie far after all others count as the newest of those others.
-/// They are returned.
+/// They are returned. `reference` gets the time in seconds from which the ages were measured.
 Outliers weigh_by_age(const RawRatings& ratings, double half_life_seconds, std::size_t least_for_outliers,
-                      std::vector<float>& values);
+                      std::vector<float>& values, std::optional<double>* reference = nullptr);
 
 /// The same for the histories of users who are folded in. A single user may well return after a long time.
-Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values);
+Outliers weigh_histories_by_age(const RawRatings& histories, double half_life_seconds, std::vector<float>& values,
+                                std::optional<double>* reference = nullptr);
 
 }  // namespace concerto::data

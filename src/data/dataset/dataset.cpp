@@ -87,7 +87,8 @@ struct SplitRatings {
   if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
   if (options.half_life_seconds > 0.0) {
     constexpr std::size_t kLeastForOutliers = 50;
-    const data::Outliers late = data::weigh_by_age(raw, options.half_life_seconds, kLeastForOutliers, raw.values);
+    const data::Outliers late = data::weigh_by_age(raw, options.half_life_seconds, kLeastForOutliers, raw.values,
+                                                   &result.counts.reference_time);
     data::report_outliers(late, options.outliers, result.counts);
   }
   if (result.test) result.counts.held_out += result.test->users.size();

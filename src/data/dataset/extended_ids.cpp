@@ -31,16 +31,20 @@ std::vector<std::string> ids_missing_in(const IdMap& known, const IdColumn& colu
   return missing;
 }
 
-/// `old_id(rank)` returns an id of `known`.
+/// `old_id(rank)` returns an id of `known`. Unless `places` is empty, it has the new row of each old one, or kNoRow.
 template <class Id, class OldId>
-IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vector<Id> added) {
+IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vector<Id> added,
+                  std::span<const RowIndex> places = {}) {
   sort_distinct(added);
   std::vector<std::pair<Id, RowIndex>> all;
   all.reserve(known.size() + added.size());
-  for (RowIndex rank = 0; rank < known.size(); ++rank) all.emplace_back(old_id(rank), known.row_order()[rank]);
+  for (RowIndex rank = 0; rank < known.size(); ++rank) {
+    const RowIndex row = places.empty() ? known.row_order()[rank] : places[known.row_order()[rank]];
+    if (row != kNoRow) all.emplace_back(old_id(rank), row);
+  }
   if (!std::ranges::is_sorted(all)) std::ranges::sort(all);
   for (Id& id : added) all.emplace_back(std::move(id), static_cast<RowIndex>(all.size()));
-  std::ranges::inplace_merge(all, all.begin() + known.size());
+  std::ranges::inplace_merge(all, all.end() - std::ssize(added));
 
   std::vector<RowIndex> rows;
   std::vector<std::uint64_t> words;
@@ -64,6 +68,14 @@ IdMap map_of_both(IdKind kind, const IdMap& known, const OldId& old_id, std::vec
 }
 
 }  // namespace
+
+IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places) {
+  if (known.kind() == IdKind::kLabel)
+    return map_of_both<std::string>(
+        IdKind::kLabel, known, [&known](RowIndex rank) { return known.text_at(rank); }, {}, places);
+  const auto number = [&known](RowIndex rank) { return known.number_at(rank).value_or(0); };
+  return map_of_both<std::uint64_t>(IdKind::kInteger, known, number, {}, places);
+}
 
 IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape) {
   std::vector<std::string> missing = ids_missing_in(known, column);

@@ -1,4 +1,4 @@
-// Adding ids to an id map without moving its rows.
+// Adds ids to an id map, or removes some, without changing the order of its rows.
 #pragma once
 
 #include "concerto/data/id_map.hpp"
@@ -10,5 +10,8 @@ namespace concerto {
 /// ones are far apart, and integers become labels if a new id is no integer. All ids of the result count as used.
 /// If `column` has the indices of a matrix with `shape` rows, indices are extended to that many.
 [[nodiscard]] IdMap extended_ids(const IdMap& known, const IdColumn& column, RowIndex shape);
+
+/// Moves each row to its entry of `places`, or removes its id if that is kNoRow. All ids of the result count as used.
+[[nodiscard]] IdMap remaining_ids(const IdMap& known, std::span<const RowIndex> places);
 
 }  // namespace concerto

@@ -52,7 +52,7 @@ RowIndex declared_count(const IdMap& ids, const RowLengths& lengths) {
 RawRatings read_prepared(const std::filesystem::path& directory, ThreadPool& pool) {
   const PreparedDirectory files(directory, pool);
   const PreparedDirectory::Matrix matrix = files.by_user();
-  const EntryTimes times = files.times(matrix);
+  const EntryTimes times = files.header().has_times ? files.times(matrix) : EntryTimes();
   const std::vector<RowRange> all(matrix.lengths.rows > 0 ? 1 : 0, RowRange{0, matrix.lengths.rows});
   const CompressedMatrix entries = files.rows(matrix, all, true);
   const IdMap user_ids = files.ids(Side::kUsers);
@@ -61,6 +61,7 @@ RawRatings read_prepared(const std::filesystem::path& directory, ThreadPool& poo
   ColumnOfRows items = column_of(item_ids, directory);
 
   RawRatings raw;
+  raw.format = FileFormat::kAuto;
   raw.shape_users = declared_count(user_ids, matrix.lengths);
   raw.shape_items = declared_count(item_ids, files.by_item().lengths);
   raw.lines = entries.columns.size();
@@ -70,12 +71,12 @@ RawRatings read_prepared(const std::filesystem::path& directory, ThreadPool& poo
   for (RowIndex user = 0; user < entries.rows; ++user) {
     order.resize(matrix.lengths.count(user));
     std::iota(order.begin(), order.end(), entries.offsets[user]);
-    std::ranges::sort(order, {}, [&](EntryIndex e) { return times.places[e]; });
+    if (!times.empty()) std::ranges::sort(order, {}, [&](EntryIndex e) { return times.places[e]; });
     for (const EntryIndex e : order) {
       users.column.values.push_back(users.value_of_row[user]);
       items.column.values.push_back(items.value_of_row[entries.columns[e]]);
       if (!entries.values.empty()) raw.values.push_back(entries.values[e]);
-      raw.times.push_back(times.times[e]);
+      if (!times.empty()) raw.times.push_back(times.times[e]);
     }
   }
   raw.users = std::move(users.column);

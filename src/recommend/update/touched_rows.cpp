@@ -24,8 +24,10 @@ namespace {
 struct TouchedRows {
   std::vector<RowIndex> rows;
   RowIndex new_rows = 0;
+  std::vector<RowIndex> followers;         ///< Those of `rows` that move only during the update (see UpdatePlan).
   CompressedMatrix entries;                ///< by place in `rows`
   std::optional<CompressedMatrix> before;  ///< the same without the new interactions, if the rows are shifted
+  std::optional<FactorTable> priors;
 };
 
 /// The interactions of some users or items, which may lie beyond the matrix.
@@ -57,7 +59,8 @@ CompressedMatrix entries_of(const CompressedRows& by_user, Side side, std::span<
   return some;
 }
 
-TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side, SolverKind solver) {
+TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side, SolverKind solver,
+                         EntryIndex rare_entries) {
   const bool of_users = side == Side::kUsers;
   const CompressedRows& added = data.added;
   std::vector<bool> is_touched(of_users ? added.rows : added.column_count);
@@ -65,6 +68,13 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
     for (const RowIndex item : added.row_columns(user)) is_touched[of_users ? user : item] = true;
   }
   TouchedRows touched;
+  for (RowIndex user = 0; rare_entries > 0 && user < added.rows; ++user) {
+    if (added.count(user) == 0) continue;
+    for (const RowIndex item : data.all.row_columns(user)) {
+      if (is_touched[item] || data.item_lengths.count(item) > rare_entries || !is_warm(old, side, item)) continue;
+      is_touched[touched.followers.emplace_back(item)] = true;
+    }
+  }
   for (RowIndex row = 0; row < is_touched.size(); ++row) {
     if (is_touched[row]) touched.rows.push_back(row);
   }
@@ -73,7 +83,9 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
       static_cast<RowIndex>(std::ranges::stable_partition(touched.rows, is_new).begin() - touched.rows.begin());
   const RowIndex columns = of_users ? added.column_count : added.rows;
   touched.entries = entries_of(data.all, side, touched.rows, columns);
-  if (!traits_of(solver).solves_rows) touched.before = entries_of(data.before, side, touched.rows, columns);
+  touched.priors = stored_priors(old, side, touched.rows);
+  if (!traits_of(solver).solves_rows || lacks_priors(old, side))
+    touched.before = entries_of(data.before, side, touched.rows, columns);
   return touched;
 }
 
@@ -119,32 +131,32 @@ class UpdatedSide {
   }
 
   /// Moves all touched rows. The new ones began farthest from their places, so the last epoch solves them again.
-  void sweep(const UpdatedSide& fixed, std::uint32_t epoch) {
-    const std::unique_ptr<Sweep> sweep = begin(fixed, epoch);
-    solve(*sweep, {0, touched_.new_rows}, epoch == solver_.refining_epochs() ? Effort::kFromScratch : Effort::kRefine);
+  void sweep(const UpdatedSide& fixed, std::uint32_t epoch, bool is_last) {
+    const std::unique_ptr<RowSweep> sweep = begin(fixed, epoch);
+    solve(*sweep, {0, touched_.new_rows}, is_last ? Effort::kFromScratch : Effort::kRefine);
     const RowRange known{touched_.new_rows, touched()};
     touched_.before ? shift(*sweep, known, touched_.before->view()) : solve(*sweep, known, Effort::kRefine);
     publish({0, touched()});
   }
 
  private:
-  [[nodiscard]] std::unique_ptr<Sweep> begin(const UpdatedSide& fixed, std::uint32_t epoch) const {
+  [[nodiscard]] std::unique_ptr<RowSweep> begin(const UpdatedSide& fixed, std::uint32_t epoch) const {
     return solver_.begin(backend_, {fixed.whole_.get(), fixed.side_, fixed.lengths_, factors_.rows(), fixed.cold_rows_},
                          epoch);
   }
 
-  void solve(Sweep& sweep, RowRange rows, Effort effort, const Buffer& ratings, const CompressedRows& entries) {
-    MovedSide moved{target_.get(), &ratings, entries};
+  void solve(RowSweep& sweep, RowRange rows, Effort effort, const Buffer& ratings, const CompressedRows& entries) {
+    MovedSide moved{target_.get(), &ratings, entries, touched_.priors ? &*touched_.priors : nullptr};
     moved.effort = effort;
     if (rows.size() > 0) sweep.solve(moved, {&rows, 1});
   }
-  void solve(Sweep& sweep, RowRange rows, Effort effort) {
+  void solve(RowSweep& sweep, RowRange rows, Effort effort) {
     solve(sweep, rows, effort, *ratings_, touched_.entries.view());
   }
 
   /// Moves each row only as far as the new interactions move its exact solution. This keeps what that solution lacks:
   /// the early stop by which SGD avoids overfitting, or a prior that the model has not stored.
-  void shift(Sweep& sweep, RowRange rows, const CompressedRows& before) {
+  void shift(RowSweep& sweep, RowRange rows, const CompressedRows& before) {
     FactorTable solved(gathered_.shape());
     const auto add_solution = [&](float sign, const CompressedRows& entries) {
       solve(sweep, rows, Effort::kFromScratch, *backend_.load_ratings(entries), entries);
@@ -185,43 +197,35 @@ class UpdatedSide {
   std::unique_ptr<Buffer> ratings_;
 };
 
-RowIndex appended_cold_rows(const Model& old, Side side) {
-  const SideFeatures& features = old.features_of(side);
-  return features.map ? (side == Side::kUsers ? old.users : old.items).rows() - features.trained_rows : 0;
-}
-
-/// Cold rows are zero, so that they stay out of Gram matrices.
-FactorTable warm_rows_of(const Model& old, Side side, RowIndex rows) {
-  FactorTable table = with_more_rows(side == Side::kUsers ? old.users : old.items, rows);
-  for (const RowIndex row : old.features_of(side).cold_rows) std::ranges::fill(table.row(row), 0.0F);
-  return table;
-}
-
 }  // namespace
 
 std::array<RowIndex, 2> compute_touched_rows(const Model& old, const UpdateMatrices& data, ThreadPool& pool,
                                              Model& model) {
-  model.users = warm_rows_of(old, Side::kUsers, model.user_ids.size());
-  model.items = warm_rows_of(old, Side::kItems, model.item_ids.size());
+  model.users = with_more_rows(old.users, model.user_ids.size());
+  model.items = with_more_rows(old.items, model.item_ids.size());
+  const RowIndex cold_users = hide_cold_rows(old, Side::kUsers, model.users);
+  const RowIndex cold_items = hide_cold_rows(old, Side::kItems, model.items);
   if (data.added.entries() == 0) return {};
   const std::unique_ptr<Backend> backend = make_cpu_backend(pool);
   TrainOptions options = options_of(old);
   options.is_warm = true;
   options.seed = data.all.entries();  // Successive updates draw different samples.
-  options.epochs = make_row_solver(options)->refining_epochs();
+  const UpdatePlan plan = make_row_solver(options)->update_plan();
+  TouchedRows of_users = touched_rows(old, data, Side::kUsers, options.solver, 0);
+  TouchedRows of_items = touched_rows(old, data, Side::kItems, options.solver, plan.rare_item_entries);
+  const std::vector<RowIndex> followers = std::move(of_items.followers);
+  options.epochs = of_users.before || of_items.before ? 1 : plan.epochs;  // A shift must be applied only once.
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
-  UpdatedSide users(*backend, *solver, Side::kUsers, data.all, touched_rows(old, data, Side::kUsers, options.solver),
-                    model.users, appended_cold_rows(old, Side::kUsers));
-  UpdatedSide items(*backend, *solver, Side::kItems, data.item_lengths,
-                    touched_rows(old, data, Side::kItems, options.solver), model.items,
-                    appended_cold_rows(old, Side::kItems));
+  UpdatedSide users(*backend, *solver, Side::kUsers, data.all, std::move(of_users), model.users, cold_users);
+  UpdatedSide items(*backend, *solver, Side::kItems, data.item_lengths, std::move(of_items), model.items, cold_items);
   users.start(items);
   items.start(users);
   for (std::uint32_t epoch = 1; epoch <= options.epochs; ++epoch) {
-    items.sweep(users, epoch);
-    users.sweep(items, epoch);
+    items.sweep(users, epoch, epoch == options.epochs);
+    users.sweep(items, epoch, epoch == options.epochs);
   }
-  return {users.touched(), items.touched()};
+  for (const RowIndex item : followers) model.items.copy_rows(old.items, {item, item + 1}, item);
+  return {users.touched(), items.touched() - static_cast<RowIndex>(followers.size())};
 }
 
 }  // namespace concerto

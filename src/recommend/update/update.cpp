@@ -11,9 +11,13 @@
 
 #include "concerto/base/error.hpp"
 
+#include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
 #include "data/outliers/extremes.hpp"
+#include "model/lineage.hpp"
+#include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
+#include "recommend/update/aging.hpp"
 #include "recommend/update/touched_rows.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
@@ -55,7 +59,8 @@ CompressedMatrix in_rows(const Model& model, const RawRatings& raw, const std::s
 }
 
 /// `before` may have fewer rows and columns than `added`, whose values count as the newer ones.
-CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, const Model& model) {
+CompressedMatrix merged(const CompressedRows& before, const CompressedRows& added, const Aging& aging,
+                        const Model& model) {
   const DatasetOptions rules = entry_rules(model, std::nullopt);
   const Duplicates duplicates = rules.duplicates;
   const bool adds_up = duplicates == Duplicates::kSum && rules.use_values;
@@ -63,10 +68,10 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
   CompressedMatrix all{added.rows, added.column_count, {0}, {}, {}};
   all.columns.reserve(before.entries() + added.entries());
   all.values.reserve(has_values ? all.columns.capacity() : 0);
-  const auto copy = [&](const CompressedRows& from, EntryIndex begin, EntryIndex end) {
+  const auto copy = [&](const CompressedRows& from, EntryIndex begin, EntryIndex end, float weight) {
     const std::span<const RowIndex> columns = from.columns.subspan(begin, end - begin);
     all.columns.insert(all.columns.end(), columns.begin(), columns.end());
-    for (EntryIndex e = begin; has_values && e < end; ++e) all.values.push_back(from.value(e));
+    for (EntryIndex e = begin; has_values && e < end; ++e) all.values.push_back(weight * from.value(e));
   };
   for (RowIndex row = 0; row < all.rows; ++row) {
     EntryIndex next = before.offsets[std::min(row, before.rows)];
@@ -74,9 +79,9 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
     for (EntryIndex e = added.offsets[row]; e < added.offsets[row + 1]; ++e) {
       const EntryIndex begin = next;
       while (next < end && before.columns[next] <= added.columns[e]) ++next;
-      copy(before, begin, next);
+      copy(before, begin, next, aging.of_earlier);
       if (next == begin || all.columns.back() != added.columns[e] || duplicates == Duplicates::kKeep) {
-        copy(added, e, e + 1);
+        copy(added, e, e + 1, aging.of_added);
       } else if (duplicates == Duplicates::kError) {
         throw Error(ErrorCode::kBadInput,
                     fmt::format("the model already has the interaction of user {:.100} and item {:.100}; remove it",
@@ -84,10 +89,12 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
                     R"(data.duplicates = "error")");
       } else if (has_values) {
         const float earlier = all.values.back();
-        all.values.back() = added.value(e) + (adds_up ? earlier : 0.0F);
+        const float value = aging.of_added * added.value(e);
+        // If values are ignored, they are weights of age, and the newer interaction has the larger one.
+        all.values.back() = rules.use_values ? value + (adds_up ? earlier : 0.0F) : std::max(value, earlier);
       }
     }
-    copy(before, next, end);
+    copy(before, next, end, aging.of_earlier);
     all.offsets.push_back(all.columns.size());
   }
   return all;
@@ -138,23 +145,6 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
   ids.set_used({ids.size(), offsets});
 }
 
-/// Rows with enough interactions are no longer cold. The others get back their factors, which were set to zero. The
-/// first few interactions of an item say less than its features, and would give it very short factors.
-void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model) {
-  SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
-  const FactorTable& before = side == Side::kUsers ? old.users : old.items;
-  FactorTable& after = side == Side::kUsers ? model.users : model.items;
-  const EntryIndex enough = side == Side::kItems ? 5 : 1;
-  const auto has_warmed = [&](RowIndex row) {  // A row that occurs only in the earlier interactions was not computed.
-    return lengths.count(row) >= enough &&
-           std::ranges::any_of(after.row(row), [](float value) { return value != 0.0F; });
-  };
-  const RowIndex warmed =
-      after.rows() - before.rows() + static_cast<RowIndex>(std::erase_if(features.cold_rows, has_warmed));
-  features.trained_rows = std::min(features.trained_rows + warmed, after.rows());
-  for (const RowIndex row : features.cold_rows) after.copy_rows(before, {row, row + 1}, row);
-}
-
 /// Everything that does not depend on the interactions, with the extended ids.
 Model settings_of(const Model& old, const RawRatings& added) {
   Model model;
@@ -170,6 +160,7 @@ Model settings_of(const Model& old, const RawRatings& added) {
   model.user_id_type = old.user_id_type;
   model.item_id_type = old.item_id_type;
   model.given_keys = old.given_keys;
+  model.lineage = Lineage::derived_from(old.lineage);
   return model;
 }
 
@@ -186,7 +177,14 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   const CompressedMatrix given =
       old.seen ? CompressedMatrix{} : earlier_interactions(old, model, *data.history, pool, log);
   const CompressedRows before = old.seen ? old.seen->trained.rows : given.view();
-  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), model));
+  const Aging aging = aging_of(old, data, log);
+  model.reference_time = aging.reference_time;
+  if (lacks_priors(old, Side::kUsers) || lacks_priors(old, Side::kItems)) {
+    log.warn(
+        "the model does not store the features of its users and items, because an earlier version of Concerto trained "
+        "it, so the update only approximates their effect; train it again for exact updates");
+  }
+  const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), aging, model));
   handle_outliers(all->values, model, data.name, log);
   const CompressedRows by_user = all->view();
   const std::vector<EntryIndex> item_offsets = item_offsets_of(by_user);
@@ -211,14 +209,17 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
         sample_of_all(std::array{old.trained_pairs, sample_pairs(added.view(), model.user_ids, model.item_ids, pool)});
   }
   model.trained_json =
-      provenance_json(look_at_source(data.name), Dataset(by_user, item_lengths),
-                      static_cast<std::uint32_t>(json_number(old.trained_json, "/epochs").value_or(0)));
-  UserItems untrained = old.seen
-                            ? with_more_users(old.seen->untrained, old.user_ids, model.user_ids, model.item_ids.size())
-                            : UserItems();
-  for (const RawRatings* raw : {&data.added, old.seen ? nullptr : data.history}) {
-    if (raw != nullptr && entry_rules(old, std::nullopt).filters_values())
-      add_pairs(untrained, pairs_in_rows(*raw, model.user_ids, model.item_ids, pool).known.view());
+      provenance_of_update(old.trained_json, look_at_source(data.name), Dataset(by_user, item_lengths));
+
+  UserItems untrained = old.seen ? with_more_ids(old.seen->untrained, old.user_ids, model)
+                                 : untrained_pairs(*data.history, model.user_ids, model.item_ids, pool);
+  if (entry_rules(old, std::nullopt).filters_values())
+    add_pairs(untrained, pairs_in_rows(data.added, model.user_ids, model.item_ids, pool).known.view());
+  if (untrained.items.rows > 0) {
+    untrained.items =
+        select_entries(untrained.items.view(), by_user.column_count, [&by_user](RowIndex user, RowIndex item) {
+          return user < by_user.rows && std::ranges::binary_search(by_user.row_columns(user), item) ? kNoRow : item;
+        });
   }
   model.seen = std::make_shared<const SeenItems>(SeenItems{{by_user, all}, std::move(untrained)});
   return model;

@@ -22,6 +22,7 @@
 #include "recommend/lists.hpp"
 #include "serve/views/model_views.hpp"
 #include "setup/json_text.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto::serve {
 namespace {
@@ -54,7 +55,7 @@ struct LoadedModel {
 /// Models of the first format do not say when they were trained.
 std::optional<std::int64_t> time_of_training(const Model& model) {
   std::tm time{};
-  std::istringstream text(json_text(model.trained_json, "/at").value_or(""));
+  std::istringstream text(concerto::time_of_training(model.trained_json));
   return text >> std::get_time(&time, "%Y-%m-%dT%H:%M:%S") ? std::optional<std::int64_t>(timegm(&time)) : std::nullopt;
 }
 

@@ -7,6 +7,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "compute/row_copies.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/large_entries.hpp"
 
@@ -22,15 +23,29 @@ HeldOut part_of(const Dataset::Opened& prepared, PreparedPart part) {
   return test;
 }
 
+HeldOut in_other_rows(HeldOut part, const Dataset& prepared, const IdMap& users, const IdMap& items) {
+  const std::vector<RowIndex> user_rows = rows_of_ids(prepared.users(), users);
+  const std::vector<RowIndex> item_rows = rows_of_ids(prepared.items(), items);
+  for (UnknownEntry& entry : part.unknown) {
+    if (entry.user != kNoRow) entry.user = user_rows[entry.user];
+    if (entry.item != kNoRow) entry.item = item_rows[entry.item];
+  }
+  const CompressedRows known = part.known.view();
+  for (RowIndex user = 0; user < known.rows; ++user) {
+    part.unknown_users += user_rows[user] == kNoRow && known.count(user) > 0 ? 1 : 0;
+    for (EntryIndex e = known.offsets[user]; e < known.offsets[user + 1]; ++e) {
+      const UnknownEntry entry{user_rows[user], item_rows[known.columns[e]], known.value(e)};
+      if (entry.user == kNoRow || entry.item == kNoRow) part.unknown.push_back(entry);
+    }
+  }
+  part.known = select_columns(gather_rows(known, rows_of_ids(users, prepared.users())).view(), item_rows, items.size());
+  return part;
+}
+
 }  // namespace
 
-void require_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items,
-                      const std::filesystem::path& path) {
-  if (prepared.users().has_rows_of(users) && prepared.items().has_rows_of(items)) return;
-  throw Error(ErrorCode::kBadInput,
-              "the prepared directory has different user or item ids than the model or the training data; pass the "
-              "text file that it was prepared from",
-              path.string());
+bool has_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items) {
+  return prepared.users().has_rows_of(users) && prepared.items().has_rows_of(items);
 }
 
 void require_test_part(const Dataset::Opened& prepared, const std::filesystem::path& path) {
@@ -81,13 +96,20 @@ HeldOut load_into_rows(const std::filesystem::path& path, const IdMap& users, co
     return build_in_rows(path, read_entries(path, open, pool), users, items, open, pool);
   }
   Dataset::Opened prepared = Dataset::open(path, pool);
-  require_same_ids(prepared.dataset, users, items, path);
   if (part == PreparedPart::kTest) require_test_part(prepared, path);
   if (!rules.building.use_values) {
     prepared.dataset.ignore_values();
     prepared.held_out.ignore_values();
   }
-  return part_of(prepared, part);
+  HeldOut entries = part_of(prepared, part);
+  if (has_same_ids(prepared.dataset, users, items)) return entries;
+  if (!entries.unknown.empty()) {
+    rules.log.warn(
+        fmt::format("{}: {} test interactions count as unknown, because prepared data does not store their ids; pass "
+                    "the test set as a file",
+                    path.string(), entries.unknown.size()));
+  }
+  return in_other_rows(std::move(entries), prepared.dataset, users, items);
 }
 
 }  // namespace concerto

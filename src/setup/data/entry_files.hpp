@@ -43,9 +43,7 @@ enum class PreparedPart { kTraining, kTest };
 /// would else do nothing without a word.
 void log_unknown_ids(const std::filesystem::path& path, const IdMatch& users, const IdMatch& items, const Log& log);
 
-/// What load_into_rows refuses of a prepared directory.
-void require_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items,
-                      const std::filesystem::path& path);
+[[nodiscard]] bool has_same_ids(const Dataset& prepared, const IdMap& users, const IdMap& items);
 void require_test_part(const Dataset::Opened& prepared, const std::filesystem::path& path);
 
 }  // namespace concerto

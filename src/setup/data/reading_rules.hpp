@@ -13,11 +13,12 @@ namespace concerto {
 /// How entries are read, whatever the file.
 struct ReadingRules {
   bool is_implicit = false;
-  bool use_values = true;          ///< false: every entry counts 1, whatever the file says
-  bool need_values = true;         ///< a file without values is an error; else its entries count 1 each
-  bool keep_times = false;         ///< times stay beside training entries; a file without them is an error
-  double half_life_seconds = 0.0;  ///< as in DatasetOptions
-  bool keep_left_out = false;      ///< likewise
+  bool use_values = true;             ///< false: every entry counts 1, whatever the file says
+  bool need_values = true;            ///< a file without values is an error; else its entries count 1 each
+  bool keep_times = false;            ///< times stay beside training entries; a file without them is an error
+  double half_life_seconds = 0.0;     ///< as in DatasetOptions
+  bool keep_left_out = false;         ///< likewise
+  bool trains_on_validation = false;  ///< For solver.refit, data.validation is part of the training set.
 };
 /// With alpha, values are used where the file has them: clicks without counts are what alpha was made for.
 [[nodiscard]] ReadingRules reading_rules(const std::string& objective, const std::string& values, bool has_alpha);

@@ -16,6 +16,7 @@
 #include "setup/data/built_file.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/data/overlaps.hpp"
+#include "setup/data/prepared_source.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 
@@ -44,42 +45,6 @@ SplitBy parse_split_by(const std::string& name) {
               fmt::format("data.split.by = \"{}\"", name));
 }
 
-bool splits_off(const DataConfig& data) {
-  return data.split || data.validation_share > 0.0;
-}
-
-/// Prepared data has its entries as they count; only times say how they counted before.
-bool is_built_again(const DataConfig& data, const ReadingRules& rules) {
-  return splits_off(data) || rules.half_life_seconds > 0.0;
-}
-
-/// What was decided when the directory was made cannot be asked for again.
-void refuse_reading_options(const DataConfig& data) {
-  const auto refuse = [&](const char* key) {
-    throw Error(
-        ErrorCode::kBadInput,
-        fmt::format(
-            "{} is a prepared directory, so this setting cannot be changed; pass it to `concerto prepare` instead",
-            data.train),
-        key);
-  };
-  if (data.min_value) refuse("data.min_value");
-  if (data.max_value) refuse("data.max_value");
-  if (data.ids != "auto") refuse("data.ids");
-  if (data.min_count > 1) refuse("data.min_count");
-  if (data.users != 0) refuse("data.users");
-  if (data.items != 0) refuse("data.items");
-  const auto is_text = [](const std::string& file) { return !file.empty() && !Dataset::is_prepared(file); };
-  if (is_text(data.test) || is_text(data.validation_file)) return;  // the rest may be said of these
-  if (data.format != "auto") refuse("data.format");
-  if (!data.separator.empty()) refuse("data.separator");
-  if (data.header != "auto") refuse("data.header");
-  if (!data.encoding.empty()) refuse("data.encoding");
-  if (data.missing != "error") refuse("data.missing");
-  const ColumnsConfig& columns = data.columns;
-  if (!(columns.user + columns.item + columns.value + columns.time).empty()) refuse("data.columns");
-}
-
 /// Says which setting wants times of a file that has none.
 void require_times(const DataConfig& data, const ReadingRules& rules) {
   if (rules.half_life_seconds == 0.0 || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
@@ -87,57 +52,6 @@ void require_times(const DataConfig& data, const ReadingRules& rules) {
               fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
                           data.train),
               "model.half_life");
-}
-
-/// A part that was drawn when the directory was made is not drawn again; times may say later what was last.
-void refuse_other_splits(const Dataset::Opened& prepared, const DataConfig& data) {
-  const char* key = data.split ? "data.split" : "data.validation";
-  const auto refuse = [&](const char* why) {
-    throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory{}", data.train, why), key);
-  };
-  if (!splits_off(data)) {
-    key = "model.half_life";
-    if (!prepared.has_times) refuse(" without timestamps; prepare it again with --keep-times");
-    if (prepared.held_out.is_there())
-      refuse(" with its own test set; prepare it again without a test set, and set data.test to a file");
-    return;
-  }
-  if (!data.split)
-    refuse(", from which a validation set cannot be split without data.split; set data.validation to a file");
-  if (!prepared.has_times) {
-    refuse(
-        ", so its split cannot be changed; pass the split to `concerto prepare`, or prepare it with --keep-times to "
-        "split by time later");
-  }
-  if (prepared.held_out.is_there())
-    refuse(
-        " that already has a test set; remove data.split, and set data.validation to a file if you need a validation "
-        "set");
-  if (!splits_by_time(data)) refuse(R"(, which can only be split by time; set data.split.by = "last" or "time")");
-}
-
-/// Entries merged by another rule than this run's are other data. The rule matters only where it took entries away and
-/// their values, or their number, are looked at.
-void refuse_other_merging(const MergeFacts& merging, const DataConfig& data, const ReadingRules& rules) {
-  const Duplicates wanted = parse_duplicates(data.duplicates, rules.is_implicit);
-  const bool counts_alone = !rules.use_values && wanted != Duplicates::kKeep;
-  if (merging.merged == 0 || merging.duplicates == wanted || counts_alone) return;
-  throw Error(ErrorCode::kBadInput,
-              fmt::format("{} was prepared with duplicates = \"{}\", which merged {} interactions; prepare it again "
-                          "with --duplicates {}",
-                          data.train, duplicates_name(merging.duplicates), merging.merged, duplicates_name(wanted)),
-              "data.duplicates");
-}
-
-void refuse_other_preparation(const Dataset& dataset, const MergeFacts& merging, const DataConfig& data,
-                              const ReadingRules& rules) {
-  refuse_other_merging(merging, data, rules);
-  if (rules.need_values && !dataset.has_values()) {
-    throw Error(ErrorCode::kBadInput,
-                "the directory was prepared without values, but this run needs them; to train on implicit feedback "
-                "without values, pass --objective implicit",
-                data.train);
-  }
 }
 
 void ignore_values(HeldOut& part) {
@@ -148,34 +62,13 @@ void ignore_values(HeldOut& part) {
 LoadedData loaded_from(BuiltDataset built, const MergeFacts& merging, ThreadPool& pool) {
   LoadedData loaded{std::move(built.train), std::move(built.test), std::move(built.validation), std::move(built.counts),
                     merging};
-  if (built.left_out.size() == 0) return loaded;
-  const IdMap& users = loaded.train.users();
-  const IdMap& items = loaded.train.items();
-  loaded.untrained =
-      with_other_users(pairs_in_rows(built.left_out, users, items, pool), built.left_out, users, items, pool);
-  return loaded;
-}
-
-LoadedData build_prepared_again(const DataConfig& data, const ReadingRules& rules, ThreadPool& pool) {
-  const Dataset::Opened prepared = Dataset::open(data.train, pool);
-  refuse_other_splits(prepared, data);
-  refuse_other_preparation(prepared.dataset, prepared.merging, data, rules);
-  DatasetOptions options = dataset_options(data, rules);
-  options.duplicates = prepared.merging.duplicates;  // of which there are none any more
-  options.by_time = false;
-  const Splits splits = held_out_splits(data);
-  BuiltDataset built = build_dataset(read_prepared(data.train, pool), options, splits.test, splits.validation, pool);
-  LoadedData loaded = loaded_from(std::move(built), prepared.merging, pool);
-  loaded.was_prepared = true;
+  loaded.untrained = untrained_pairs(built.left_out, loaded.train.users(), loaded.train.items(), pool);
   return loaded;
 }
 
 LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, bool streams, ThreadPool& pool,
                         const Log& log) {
-  refuse_reading_options(data);
-  if (is_built_again(data, rules)) return build_prepared_again(data, rules, pool);
   Dataset::Prepared prepared = streams ? Dataset::map_streamed(data.train, pool) : Dataset::map(data.train, pool);
-  refuse_other_preparation(prepared.dataset, prepared.merging, data, rules);
   BuildCounts counts;
   if (!rules.use_values) {
     counts.not_positive = count_not_positive(prepared.dataset.by_user());
@@ -185,7 +78,6 @@ LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, bool 
   LoadedData loaded{
       std::move(prepared.dataset), std::move(prepared.held_out), std::nullopt, counts, prepared.merging, true};
   loaded.counts.read = loaded.train.entries();
-  if (rules.keep_left_out && loaded.test) add_pairs(loaded.untrained, loaded.test->known.view());
   if (rules.keep_left_out) {
     log.info(
         "lines that `concerto prepare` dropped are not stored as seen; to leave them out of recommendations, pass the "
@@ -215,6 +107,13 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
     end_if_stopped(stop);
   };
   BuiltFile file = build_file(data.train, how, held_out_splits(data), pool, after_reading);
+  if (rules.keep_left_out && !data.validation_file.empty() && !Dataset::is_prepared(data.validation_file)) {
+    FileRules beside = held_out_rules(data, rules, file.format, Log());
+    beside.reading.declared_users = beside.reading.declared_items = 0;
+    RawRatings validation = read_entries(data.validation_file, beside, pool);
+    if (file.data.left_out.size() > 0) append(validation, std::move(file.data.left_out));
+    file.data.left_out = std::move(validation);
+  }
   const MergeFacts merging{how.building.duplicates, file.data.counts.merged_duplicates};
   LoadedData loaded = loaded_from(std::move(file.data), merging, pool);
   loaded.format = file.format;
@@ -268,19 +167,19 @@ void log_held_out_match(const fs::path& file, const HeldOut& part, const Log& lo
 /// A file beside opened training data, whose header has the digest `train_digest`: opened too where it is prepared.
 SharedPart open_part(const fs::path& file, std::uint64_t train_digest, const Dataset& train, const DataConfig& data,
                      const ReadingRules& rules, ThreadPool& pool, const Log& log) {
-  if (!Dataset::is_prepared(file)) {
-    HeldOut part = load_into_rows(file, train.users(), train.items(),
-                                  held_out_rules(data, rules, FileFormat::kAuto, log), PreparedPart::kTest, pool);
-    log_held_out_match(file, part, log);
-    const std::uint64_t digest = digest_of(part.known.view());
-    std::vector<NamedEntry> named = std::move(part.named_unknown);
-    return {SharedHeldOut(std::move(part)), digest, std::move(named)};
+  if (Dataset::is_prepared(file)) {
+    Dataset::Opened opened = Dataset::open(file, pool);
+    require_test_part(opened, file);
+    if (!rules.use_values) opened.held_out.ignore_values();
+    if (opened.digest == train_digest || has_same_ids(opened.dataset, train.users(), train.items()))
+      return {std::move(opened.held_out), opened.digest};
   }
-  Dataset::Opened opened = Dataset::open(file, pool);
-  if (opened.digest != train_digest) require_same_ids(opened.dataset, train.users(), train.items(), file);
-  require_test_part(opened, file);
-  if (!rules.use_values) opened.held_out.ignore_values();
-  return {std::move(opened.held_out), opened.digest};
+  HeldOut part = load_into_rows(file, train.users(), train.items(), held_out_rules(data, rules, FileFormat::kAuto, log),
+                                PreparedPart::kTest, pool);
+  log_held_out_match(file, part, log);
+  const std::uint64_t digest = digest_of(part.known.view());
+  std::vector<NamedEntry> named = std::move(part.named_unknown);
+  return {SharedHeldOut(std::move(part)), digest, std::move(named)};
 }
 
 void log_loaded(const Dataset& train, const SharedHeldOut& test, const SharedHeldOut& validation,
@@ -313,8 +212,12 @@ LoadedData load(const DataConfig& data, const std::string& also, const ReadingRu
   constexpr std::uint64_t kBytesOfAge = 12;  // of an entry's time and weight
   const bool has_ages = rules.half_life_seconds > 0.0 && !Dataset::is_prepared(data.train);
   const std::uint64_t ages = has_ages ? kBytesOfAge * estimate_entries(data.train) : 0;
-  const std::uint64_t added = also.empty() ? 0 : predict_loading_bytes(also, rules.use_values, 0);
-  const bool streams = is_streamed(data.train, budget) && !is_built_again(data, rules);
+  const bool is_prepared = Dataset::is_prepared(data.train);
+  const bool has_own_test = is_prepared && open_prepared(data, rules, pool, log).held_out.is_there();
+  const bool is_mapped = is_prepared && also.empty() && !is_built_again(data, rules);
+  std::uint64_t added = also.empty() ? 0 : predict_loading_bytes(also, rules.use_values, 0);
+  if (is_prepared && !is_mapped) added += predict_loading_bytes(data.train, rules.use_values, 0) / 2;
+  const bool streams = is_mapped && is_streamed(data.train, budget);
   require_loading_memory(
       streams ? predict_part_bytes(data.train, rules.use_values)
               : predict_loading_bytes(data.train, rules.use_values, data.users + data.items) + added + ages,
@@ -322,8 +225,14 @@ LoadedData load(const DataConfig& data, const std::string& also, const ReadingRu
 
   log.info("reading " + data.train +
            (streams ? "; it is too large to stay in memory, so it is streamed from disk" : ""));
-  LoadedData loaded = Dataset::is_prepared(data.train) ? map_prepared(data, rules, streams, pool, log)
-                                                       : read_and_build(data, also, rules, pool, log, stop);
+  LoadedData loaded =
+      is_mapped ? map_prepared(data, rules, streams, pool, log) : read_and_build(data, also, rules, pool, log, stop);
+  loaded.was_prepared = is_prepared;
+  if (has_own_test && !is_mapped) {
+    loaded.test = load_into_rows(data.train, loaded.train.users(), loaded.train.items(),
+                                 held_out_rules(data, rules, loaded.format, Log()), PreparedPart::kTest, pool);
+  }
+  if (has_own_test && rules.keep_left_out) add_pairs(loaded.untrained, loaded.test.value().known.view());
   end_if_stopped(stop);
   const auto read_part = [&](const std::string& file) {
     require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
@@ -396,7 +305,12 @@ void log_reading(const ReadAs& read_as, const Log& log) {
 
 LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget, ThreadPool& pool,
                      const Log& log, const std::stop_token& stop) {
-  return load(data, "", rules, budget, pool, log, stop);
+  if (!rules.trains_on_validation) return load(data, "", rules, budget, pool, log, stop);
+  require_joinable_validation(data, rules, "data.validation");
+  DataConfig joined = data;
+  joined.validation_share = 0.0;
+  joined.validation_file.clear();
+  return load(joined, data.validation_file, rules, budget, pool, log, stop);
 }
 
 LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& data, const ReadingRules& rules,
@@ -417,12 +331,11 @@ LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataC
 
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key) {
   if (data.validation_file.empty()) return;
-  for (const std::string& file : {data.train, data.validation_file}) {
-    if (!Dataset::is_prepared(file)) continue;
+  if (Dataset::is_prepared(data.validation_file)) {
     throw Error(ErrorCode::kBadInput,
-                fmt::format("cannot add data.validation to data.train because {} is a prepared directory; set both to "
-                            "files, or set data.validation to a fraction",
-                            file),
+                fmt::format("cannot add data.validation to data.train because {} is a prepared directory, whose test "
+                            "set does not store all ids; set data.validation to a file or a fraction",
+                            data.validation_file),
                 key);
   }
   const ReadOptions reading = read_options(data, rules);
@@ -438,15 +351,6 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
   };
   require(rules.use_values, first.value, second.value, "values");
   require(rules.half_life_seconds > 0.0 || splits_by_time(data), first.time, second.time, "timestamps");
-}
-
-LoadedData load_with_validation(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
-                                ThreadPool& pool, const Log& log, const std::stop_token& stop) {
-  require_joinable_validation(data, rules, "data.validation");
-  DataConfig joined = data;
-  joined.validation_share = 0.0;
-  joined.validation_file.clear();
-  return load(joined, data.validation_file, rules, budget, pool, log, stop);
 }
 
 std::vector<DataPart> data_parts(const Dataset& train, const HeldOut* test, const HeldOut* validation,
@@ -465,24 +369,34 @@ std::vector<DataPart> data_parts(const Dataset& train, const HeldOut* test, cons
   return parts;
 }
 
+SharedData share_data(LoadedData& whole) {
+  SharedData shared{std::move(whole.train),
+                    whole.test ? &*whole.test : nullptr,
+                    whole.validation ? &*whole.validation : nullptr,
+                    whole.counts,
+                    {},
+                    whole.format,
+                    std::move(whole.read_as),
+                    std::move(whole.untrained)};
+  if (whole.test) shared.named_test = std::move(whole.test->named_unknown);
+  if (whole.validation) shared.named_validation = std::move(whole.validation->named_unknown);
+  return shared;
+}
+
 SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
                             ThreadPool& pool, const Log& log, const std::stop_token& stop) {
   if (!Dataset::is_prepared(data.train) || is_built_again(data, rules)) {
     LoadedData whole = load_data(data, rules, budget, pool, log, stop);
     std::vector<DataPart> parts = data_parts(whole.train, whole.test ? &*whole.test : nullptr,
                                              whole.validation ? &*whole.validation : nullptr, data);
-    SharedData shared{
-        std::move(whole.train),    {}, {}, whole.counts, std::move(parts), whole.format, std::move(whole.read_as),
-        std::move(whole.untrained)};
-    if (whole.test) shared.named_test = std::move(whole.test->named_unknown);
+    SharedData shared = share_data(whole);
+    shared.parts = std::move(parts);
     if (whole.test) shared.test = SharedHeldOut(std::move(*whole.test));
     if (whole.validation) shared.validation = SharedHeldOut(std::move(*whole.validation));
     return shared;
   }
   log.info("opening " + data.train);
-  refuse_reading_options(data);
-  Dataset::Opened opened = Dataset::open(data.train, pool);
-  refuse_other_preparation(opened.dataset, opened.merging, data, rules);
+  Dataset::Opened opened = open_prepared(data, rules, pool, log);
   SharedData shared{std::move(opened.dataset), std::move(opened.held_out), {}, {}, {}};
   if (!rules.use_values) {
     shared.train.ignore_values();
@@ -498,6 +412,7 @@ SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, c
     const SharedPart part = open_part(file, opened.digest, shared.train, data, rules, pool, log);
     shared.parts.push_back(held_out_part(key, part.digest, part.held_out.facts().entries()));
     if (file == data.test) shared.named_test = part.named_unknown;
+    if (file == data.validation_file) shared.named_validation = part.named_unknown;
     return part.held_out;
   };
   if (!data.test.empty()) shared.test = share_part("data.test", data.test);

@@ -35,7 +35,6 @@ struct LoadedData {
   ReadAs read_as = {};                    ///< how that file was read
   /// With ReadingRules::keep_left_out: the pairs of data.train and data.validation that are not trained on.
   UserItems untrained = {};
-  TrainingFeatures features = {};  ///< empty until load_features fills it
 };
 
 /// How a file beside the training data is read, whose format is `format`.
@@ -57,12 +56,8 @@ void log_reading(const ReadAs& read_as, const Log& log);
 [[nodiscard]] LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& data,
                                       const ReadingRules& rules, ThreadPool& pool, const Log& log);
 
-/// load_data with what `data` holds out for validation among the training entries. Error{kBadInput} where the one is a
-/// file and the other is prepared, or both are.
-[[nodiscard]] LoadedData load_with_validation(const DataConfig& data, const ReadingRules& rules,
-                                              const MemoryBudget& budget, ThreadPool& pool, const Log& log,
-                                              const std::stop_token& stop = {});
-/// That error, before anything is read.
+/// Throws Error{kBadInput} at `key` if the validation set cannot be added to the training set. It reads no
+/// interactions.
 void require_joinable_validation(const DataConfig& data, const ReadingRules& rules, const std::string& key);
 
 /// What one file of the configuration gave a rank.
@@ -90,13 +85,18 @@ struct SharedData {
   UserItems untrained = {};                          ///< likewise
   std::vector<SharedHeldOut> unread_untrained = {};  ///< more of that, which only the writer of the model reads
   std::vector<NamedEntry> named_test = {};           ///< HeldOut::named_unknown of the test set
+  std::vector<NamedEntry> named_validation = {};
   TrainingFeatures features = {};
   /// With features, a test set that has only cold users or items is here instead, because it is measured after
   /// training.
   SharedHeldOut cold_test = {};
+  SharedHeldOut cold_validation = {};
 };
 
-/// The same for a rank of several. `pool` outlives what is returned.
+/// Moves the data out of `whole`, except for the held-out sets, to which the result refers.
+[[nodiscard]] SharedData share_data(LoadedData& whole);
+
+/// load_data for one of several workers. `pool` outlives what is returned.
 [[nodiscard]] SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget,
                                           ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
 

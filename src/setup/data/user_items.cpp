@@ -14,14 +14,14 @@ HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap
   return build_held_out(ratings, users, items, options, pool);
 }
 
-IdMap users_of(const RawRatings& ratings, const std::function<bool(const std::string&)>& is_left_out) {
-  std::vector<std::string> ids = ratings.users.labels;
-  if (!ratings.users.is_label) {
-    std::vector<std::uint32_t> numbers = ratings.users.values;
+IdMap ids_of(const IdColumn& column, const std::function<bool(const std::string&)>& is_left_out) {
+  std::vector<std::string> ids = column.labels;
+  if (!column.is_label) {
+    std::vector<std::uint32_t> numbers = column.values;
     std::ranges::sort(numbers);
     numbers.erase(std::unique(numbers.begin(), numbers.end()), numbers.end());
     ids.reserve(numbers.size());
-    for (const std::uint32_t number : numbers) ids.push_back(ratings.users.text(number));
+    for (const std::uint32_t number : numbers) ids.push_back(column.text(number));
   }
   if (is_left_out) std::erase_if(ids, is_left_out);
   std::ranges::sort(ids);
@@ -33,9 +33,21 @@ UserItems with_other_users(HeldOut pairs, const RawRatings& ratings, const IdMap
   UserItems all{std::move(pairs.known), {}};
   if (pairs.unknown_users == 0) return all;
   pairs = {};
-  all.other_users = users_of(ratings, [&users](const std::string& id) { return users.find(id).has_value(); });
+  all.other_users = ids_of(ratings.users, [&users](const std::string& id) { return users.find(id).has_value(); });
   if (all.other_users.size() == 0) return all;
   append_other_rows(all, pairs_in_rows(ratings, all.other_users, items, pool).known.view());
+  return all;
+}
+
+UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
+  if (ratings.size() == 0) return {};
+  UserItems all = with_other_users(pairs_in_rows(ratings, users, items, pool), ratings, users, items, pool);
+  all.other_items = ids_of(ratings.items, [&items](const std::string& id) { return items.find(id).has_value(); });
+  if (all.other_items.size() == 0) return all;
+  UserItems others{pairs_in_rows(ratings, users, all.other_items, pool).known, {}};
+  if (all.other_users.size() > 0)
+    append_other_rows(others, pairs_in_rows(ratings, all.other_users, all.other_items, pool).known.view());
+  all.other_pairs = std::move(others.items);
   return all;
 }
 
@@ -46,8 +58,7 @@ void append_other_rows(UserItems& to, const CompressedRows& others) {
   all.rows += others.rows;
 }
 
-void add_pairs(UserItems& to, const CompressedRows& more) {
-  const CompressedRows before = to.items.view();
+CompressedMatrix union_of_pairs(const CompressedRows& before, const CompressedRows& more) {
   const auto row_of = [](const CompressedRows& rows, RowIndex row) {
     return row < rows.rows ? rows.row_columns(row) : std::span<const RowIndex>();
   };
@@ -57,7 +68,7 @@ void add_pairs(UserItems& to, const CompressedRows& more) {
     std::ranges::set_union(row_of(before, row), row_of(more, row), std::back_inserter(both.columns));
     both.offsets.push_back(both.columns.size());
   }
-  to.items = std::move(both);
+  return both;
 }
 
 std::span<const RowIndex> items_of(const UserItems& all, const IdMap& users, RowIndex row, std::string_view id) {

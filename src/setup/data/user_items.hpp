@@ -16,19 +16,26 @@ namespace concerto {
 [[nodiscard]] HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items,
                                     ThreadPool& pool);
 
-/// Makes an id map of the users of `ratings`, except those that `is_left_out`.
-[[nodiscard]] IdMap users_of(const RawRatings& ratings,
-                             const std::function<bool(const std::string&)>& is_left_out = {});
+/// Makes an id map of the ids in a column, except those that `is_left_out`.
+[[nodiscard]] IdMap ids_of(const IdColumn& column, const std::function<bool(const std::string&)>& is_left_out = {});
 
 /// Completes `pairs`, the result of pairs_in_rows, with the users of `ratings` who have no row in `users`.
 [[nodiscard]] UserItems with_other_users(HeldOut pairs, const RawRatings& ratings, const IdMap& users,
                                          const IdMap& items, ThreadPool& pool);
 
+/// Returns all pairs of `ratings`, including those whose user or item has no row.
+[[nodiscard]] UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items,
+                                        ThreadPool& pool);
+
 /// Appends the rows of `to.other_users` to those of the model's users.
 void append_other_rows(UserItems& to, const CompressedRows& others);
 
+/// Returns the pairs of both matrices, without values.
+[[nodiscard]] CompressedMatrix union_of_pairs(const CompressedRows& before, const CompressedRows& more);
 /// Adds pairs that are in the rows of the model's users.
-void add_pairs(UserItems& to, const CompressedRows& more);
+inline void add_pairs(UserItems& to, const CompressedRows& more) {
+  to.items = union_of_pairs(to.items.view(), more);
+}
 
 /// Returns the ascending items of the user with this row in `users`. If `row` is kNoRow, `id` identifies the user.
 [[nodiscard]] std::span<const RowIndex> items_of(const UserItems& all, const IdMap& users, RowIndex row,

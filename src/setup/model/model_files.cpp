@@ -99,7 +99,8 @@ std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, con
                 "model.warm_start");
   }
   WarmTables warm{[opened, &data](FactorTable& users) { read_known_users(*opened, data.users(), users); },
-                  FactorTable({data.items().size(), options.rank, options.objective.biases}), old.trained_pairs};
+                  FactorTable({data.items().size(), options.rank, options.objective.biases}), old.trained_pairs,
+                  old.lineage};
   initialize(warm.items, Side::kItems, options.seed, options.init_stddev);
   match_ids(data.items(), warm.items.held(), old.item_ids, [&](RowIndex row, RowIndex old_row) {
     warm.items.copy_rows(old.items, {old_row, old_row + 1}, row);
@@ -122,18 +123,6 @@ std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, con
 
 std::optional<WarmStart> start_from(const std::optional<WarmTables>& warm) {
   return warm ? std::optional<WarmStart>({nullptr, &warm->items, warm->read_users}) : std::nullopt;
-}
-
-void check_warm_start(const std::optional<WarmTables>& warm, const HeldOut* test, const HeldOut* validation,
-                      const Dataset& train, ThreadPool& pool, const Log& log) {
-  if (!warm) return;
-  const auto check = [&](const char* name, const HeldOut* part) {
-    if (part == nullptr) return;
-    warn_of_trained_entries(name, part->known.view(), train.users(), train.items(), warm->trained_pairs,
-                            "the warm-start model", pool, FitLog(log));
-  };
-  check("the test set", test);
-  check("the validation set", validation);
 }
 
 }  // namespace concerto

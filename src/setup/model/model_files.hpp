@@ -31,6 +31,7 @@ struct WarmTables {
   std::function<void(FactorTable&)> read_users;  ///< as in WarmStart
   FactorTable items;                             ///< with drawn values for the items that the model does not know
   PairSample trained_pairs;                      ///< what that model was trained on
+  std::shared_ptr<Lineage> lineage;
 };
 /// Opens the model of `model.warm_start`; nothing where no such model is named. Unless `log` is null, says how many
 /// rows it knows, and warns where that is none or the model is of another objective. Error{kBadInput} where its rank or
@@ -39,10 +40,5 @@ struct WarmTables {
                                                         const TrainOptions& options, const Log* log);
 /// These tables as `train` takes them; `warm` outlives what is returned.
 [[nodiscard]] std::optional<WarmStart> start_from(const std::optional<WarmTables>& warm);
-
-/// Warns of metrics that a warm start gives away, since its model was trained on what is held out now. Parts may be
-/// null.
-void check_warm_start(const std::optional<WarmTables>& warm, const HeldOut* test, const HeldOut* validation,
-                      const Dataset& train, ThreadPool& pool, const Log& log);
 
 }  // namespace concerto

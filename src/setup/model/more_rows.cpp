@@ -2,6 +2,7 @@
 #include "setup/model/more_rows.hpp"
 
 #include <memory>
+#include <numeric>
 #include <utility>
 #include <vector>
 
@@ -9,6 +10,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "compute/row_copies.hpp"
 #include "data/text/ids.hpp"
 #include "setup/data/user_items.hpp"
 
@@ -31,6 +33,7 @@ FactorTable with_more_rows(const FactorTable& table, RowIndex rows) {
 }
 
 SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex columns) {
+  if (matrix.rows.rows == rows && matrix.rows.column_count == columns) return matrix;
   const auto memory = std::make_shared<std::pair<std::shared_ptr<const void>, std::vector<EntryIndex>>>();
   auto& [owner, offsets] = *memory;
   owner = matrix.owner;
@@ -39,18 +42,22 @@ SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex colu
   return {{rows, columns, offsets, matrix.rows.columns, matrix.rows.values}, memory};
 }
 
-UserItems with_more_users(const UserItems& pairs, const IdMap& before, const IdMap& after, RowIndex items) {
+UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model& model) {
   if (pairs.items.rows == 0) return {};
-  UserItems moved{{0, items, {0}, {}, {}}, pairs.other_users};
-  const auto append = [&moved](std::span<const RowIndex> row) {
-    moved.items.columns.insert(moved.items.columns.end(), row.begin(), row.end());
-    moved.items.offsets.push_back(moved.items.columns.size());
-    ++moved.items.rows;
-  };
-  for (RowIndex row = 0; row < after.size(); ++row)
-    append(row < before.size() ? items_of(pairs, before, row, {}) : items_of(pairs, before, kNoRow, after.text(row)));
-  for (RowIndex other = 0; other < pairs.other_users.size(); ++other)
-    append(pairs.items.view().row_columns(before.size() + other));
+  std::vector<RowIndex> sources(before.size());
+  std::iota(sources.begin(), sources.end(), RowIndex{0});
+  for (RowIndex row = before.size(); row < model.user_ids.size(); ++row) {
+    const std::optional<RowIndex> other = pairs.other_users.find(model.user_ids.text(row));
+    sources.push_back(other ? before.size() + *other : kNoRow);
+  }
+  for (RowIndex other = 0; other < pairs.other_users.size(); ++other) sources.push_back(before.size() + other);
+  UserItems moved{gather_rows(pairs.items.view(), sources), pairs.other_users, pairs.other_items};
+  moved.items.column_count = model.item_ids.size();
+  if (pairs.other_items.size() == 0) return moved;
+  moved.other_pairs = gather_rows(pairs.other_pairs.view(), sources);
+  add_pairs(moved, select_columns(moved.other_pairs.view(), rows_of_ids(pairs.other_items, model.item_ids),
+                                  model.item_ids.size())
+                       .view());
   return moved;
 }
 

@@ -16,8 +16,8 @@ void require_integers(IdType type, const IdMap& before, const IdMap& after, cons
 /// The new rows are empty, and the entries are shared.
 [[nodiscard]] SharedRows with_more_rows(const SharedRows& matrix, RowIndex rows, RowIndex columns);
 
-/// Moves pairs from the rows of the users `before` to those of the users `after`.
-[[nodiscard]] UserItems with_more_users(const UserItems& pairs, const IdMap& before, const IdMap& after,
-                                        RowIndex items);
+/// Moves pairs from the rows of the users `before` to those of `model`, in which other users and items may have got
+/// rows.
+[[nodiscard]] UserItems with_more_ids(const UserItems& pairs, const IdMap& before, const Model& model);
 
 }  // namespace concerto

@@ -4,7 +4,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/train/fold_in.hpp"
 
-#include "train/solvers/row_copies.hpp"
+#include "compute/row_copies.hpp"
 
 namespace concerto {
 namespace {

@@ -49,9 +49,9 @@ struct MovedSide {
 };
 
 /// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.
-class Sweep {
+class RowSweep {
  public:
-  virtual ~Sweep() = default;
+  virtual ~RowSweep() = default;
   virtual void solve(const MovedSide& moved, std::span<const RowRange> ranges) = 0;
   /// Whether this object can still serve a step of `epoch`.
   [[nodiscard]] virtual bool is_current(std::uint32_t epoch, bool has_fixed_changed) const = 0;
@@ -72,6 +72,13 @@ struct FixedItems {
 /// thread-safe if FixedItems::read is, with a backend for each thread.
 using FoldIn = std::function<FactorTable(Backend& backend, const CompressedRows& histories, const FactorTable* prior)>;
 
+/// How an update applies Effort::kRefine. The values were chosen with `bench/updates --validate`.
+struct UpdatePlan {
+  std::uint32_t epochs = 1;
+  /// Items with at most so many interactions would hold their users in place, so they move along until the update ends.
+  EntryIndex rare_item_entries = 0;
+};
+
 struct Collapse {
   enum class Degree : std::uint8_t { kNone, kPartial, kComplete };
   Degree degree = Degree::kNone;
@@ -86,10 +93,9 @@ class RowSolver {
   /// Gives a random row, or with `is_warm` a learned one, the form that the loss and its constraints require.
   virtual void constrain(Side side, bool is_warm, std::span<float> row) const = 0;
   /// `epoch` counts from 1 to TrainOptions::epochs.
-  [[nodiscard]] virtual std::unique_ptr<Sweep> begin(Backend& backend, const FixedSide& fixed,
-                                                     std::uint32_t epoch) const = 0;
-  /// Returns the number of epochs that an update runs with Effort::kRefine.
-  [[nodiscard]] virtual std::uint32_t refining_epochs() const = 0;
+  [[nodiscard]] virtual std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
+                                                        std::uint32_t epoch) const = 0;
+  [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
 
   /// Everything that `items` refers to must outlive the result.
   [[nodiscard]] virtual FoldIn fold_in(Backend& backend, const FixedItems& items) const = 0;

@@ -68,15 +68,11 @@ void check_monitoring(const TrainArguments& arguments, const Config& config, con
                 "--metrics-listen");
   if (arguments.page.empty() || !is_first) return;
   require_file_target(arguments.page, "--page");
-  require_apart({"--page", arguments.page}, {{"CONFIG", config_file},
-                                             {"data.train", config.data.train},
-                                             {"data.test", config.data.test},
-                                             {"data.item_features", config.data.item_features},
-                                             {"data.user_features", config.data.user_features},
-                                             {"data.validation", config.data.validation_file},
-                                             {"output.model", config.output.model},
-                                             {"output.report", config.output.report},
-                                             {"security.audit_log", config.security.audit_log}});
+  require_apart({"--page", arguments.page},
+                inputs_of(config.data, {{"CONFIG", config_file},
+                                        {"output.model", config.output.model},
+                                        {"output.report", config.output.report},
+                                        {"security.audit_log", config.security.audit_log}}));
   for (const std::string& other : {config.output.model, config.output.report}) {
     if (!other.empty() && is_same_place(arguments.page, other))
       throw Error(ErrorCode::kBadInput, "the model or the report is written to this path; choose another one",

@@ -60,14 +60,15 @@ int train_alone(TrainRun& run) {
   };
 
   TrainingHooks hooks;
-  hooks.begin = [&](const LoadedData& data, const TrainOptions& options, bool is_refit) -> EpochControl {
+  hooks.begin = [&](const SharedData& data, const HeldOut* validation, const TrainOptions& options,
+                    bool is_refit) -> EpochControl {
     require_disk(predict_model_size(data.train, options, config.output.keep_seen), disk_of_model(config.output.model),
                  log);
     EpochControl control;
     control.observer =
         progress_observer(run, options.epochs, data.train.entries(), is_refit ? kLeavesFirstModel : kLeavesLastEpoch);
     if (is_refit) return control;
-    if (!data.test && !data.validation) {
+    if (report.data.test_entries == 0 && validation == nullptr) {
       log.info(
           "the model will not be evaluated without a test set; to hold one out, pass --split 0.1 or set "
           "data.split.test");
@@ -81,7 +82,7 @@ int train_alone(TrainRun& run) {
       continuity.taker =
           &snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, 0, audit);
       snapshots->replace_earlier_run(run.spared_checkpoint);
-      continuity.from = snapshots->begin_alone(data.validation ? &*data.validation : nullptr);
+      continuity.from = snapshots->begin_alone(validation);
       if (continuity.from) run.signals.leaves(kLeavesLastEpoch);
     }
     if (run.watch != nullptr) {
@@ -100,7 +101,7 @@ int train_alone(TrainRun& run) {
     const Log without_warnings([&log](LogLevel level, const std::string& line) {  // They would be the same again.
       if (level == LogLevel::kInfo) log.info(line);
     });
-    return load_with_validation(config.data, run.rules, run.budget(), run.engine.pool(), without_warnings, stop);
+    return load_data(config.data, run.for_refit(0).rules, run.budget(), run.engine.pool(), without_warnings, stop);
   };
   auto [model, outcome] = train_locally(run, std::move(loaded), hooks, run.engine, log, stop);
   enter_stage("publishing");
@@ -109,9 +110,6 @@ int train_alone(TrainRun& run) {
   report.publication = publish_locally(run, model, outcome, was_terminated, run.engine, log, true);
   tell_of_publication(config.output.model, report.publication, log);
   report.trained_json = model.trained_json;
-  report.popularity = outcome.popularity;
-  report.parts = std::move(outcome.parts);
-  report.refit = std::move(outcome.refit);
   if (config.evaluate.item_to_item) {
     const EvaluationTask task{*outcome.test, {}, model.seen->trained.rows, {}, run.options.metrics, false, true};
     report.item_to_item = evaluate_baselines(model, task, run.budget(), run.engine.pool(), log, stop).item_to_item;
@@ -121,7 +119,7 @@ int train_alone(TrainRun& run) {
     audit_log->add(event_of_publication(config.output, report.publication));
     report.audit = audit_log->sync();
   }
-  return report_run(run, outcome.result, report);
+  return report_run(run, outcome, report);
 }
 
 }  // namespace concerto

@@ -12,7 +12,6 @@
 #include "concerto/base/error.hpp"
 
 #include "app/commands/train/auto_resume.hpp"
-#include "app/commands/train/train_features.hpp"
 #include "app/commands/train/train_keeping.hpp"
 #include "app/commands/train/train_publishing.hpp"
 #include "app/commands/train/train_run.hpp"
@@ -23,6 +22,7 @@
 #include "cluster/run/job_data.hpp"
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
+#include "model/lineage.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/disk_space.hpp"
@@ -37,18 +37,24 @@ constexpr const char* kLeavesEpochOfAll = "the last epoch that all workers compl
 
 /// Returns this rank's exit status.
 int train_and_publish(TrainRun& run, const JobEnvironment& job, RankedTraining& training) {
-  const Dataset& train = training.inputs().data.train;
-  std::optional<Progress> progress(std::in_place, run.console, run.options.epochs, train.entries());
+  std::optional<Progress> progress;
+  const RankedInputs* shown = nullptr;
+  const auto restart_progress = [&] {
+    shown = &training.inputs();
+    progress.emplace(run.console, shown->options.epochs, shown->data.train.entries());
+  };
+  restart_progress();
   std::uint32_t last_epoch = 0;
   TrainObserver observer;
   observer.on_epoch = [&](const EpochRecord& record) {
     const bool is_first = training.roster().index_of(job.rank) == 0;
     const bool is_rolled_back = record.epoch <= std::exchange(last_epoch, record.epoch);
+    if (shown != &training.inputs()) restart_progress();
     if (is_first) progress->observer().on_epoch(record);
     // The time that is left is estimated from the epochs that were shown in a row.
-    if (!is_first || is_rolled_back) progress.emplace(run.console, run.options.epochs, train.entries());
+    if (!is_first || is_rolled_back) restart_progress();
   };
-  LastEpochKeeper keeper(run, train, training);
+  LastEpochKeeper keeper(run, training);
   RankPublisher publisher(run, job, training);
   try {
     training.run(observer, std::bind_front(&RankPublisher::publish, &publisher));
@@ -92,9 +98,13 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const std::uint32_t sharing = job.joins ? 1 : job.local_size;  // ranks that run have taken their memory
   JobData loaded =
       load_job_data(run.config, run.rules, run.budget(sharing), run.engine.pool(), log, run.signals.token());
-  load_job_features(run, loaded.data, is_first ? log : Log{});
+  run.take_data(loaded.data, run.engine, is_first ? log : Log{});
   const SharedData& data = loaded.data;
-  run.kept.data = remembered_reading(run.kept.data, data.format, data.read_as);
+  // The data of a refit is loaded now, because other workers would take a long pause during the run for a failure.
+  std::optional<JobData> all;
+  if (run.config.solver.refit)
+    all = load_job_data(run.config, run.for_refit(0).rules, run.budget(sharing), run.engine.pool(), Log(),
+                        run.signals.token());
   const double load_seconds = run.seconds();
   if (is_first && run.resumes_automatically) prepare_auto_resume(run, data.train, data.validation);
   // Only rank 0 may see the checkpoints, and only it compares the losses.
@@ -102,7 +112,6 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const bool follows = !is_first && (job.joins || run.resumes || is_loss_open);
   if (!follows && !is_loss_open) run.settle(data.train, is_first ? log : Log{});
   const Config& config = run.config;
-  require_test_set_for_conditions(config.output, data.test.is_there() || data.cold_test.is_there());
   const JobStore meeting_place(job, config);
   if (is_first && !config.security.audit_log.empty()) {
     begin_audit_log(meeting_place.store(), config.security.audit_log, job.job,
@@ -115,35 +124,44 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   }
   if (is_first) share_settings(meeting_place.store(), config, run.options.is_warm);
   if (follows) settle_as_founder_did(run, data.train, meeting_place.store(), job.joins);
-  data.features.give_to(run.options);
   job = with_policy(job, meeting_place.store(), config.cluster);
-  const MemoryVerdict memory = require_rank_memory(config, run.options, data, run.engine, job, sharing);
+  TrainingSetup refit = run.for_refit(run.options.epochs);
+  if (all) refit.take_data(all->data, run.engine, Log());
+  const MemoryVerdict memory =
+      require_rank_memory(config, run.options, all ? all->data : data, run.engine, job, sharing);
   if (is_first)
     require_disk(predict_model_size(data.train, run.options, config.output.keep_seen),
                  disk_of_model(config.output.model), log);
   const std::optional<WarmTables> warm =
-      job.joins ? std::nullopt
-                : load_warm_start(config.model.warm_start, data.train, run.options, is_first ? &log : nullptr);
-  if (is_first && warm) {
-    const std::vector<RowRange> all = {{0, data.train.lengths(Side::kUsers).rows}};
-    const auto part = [&](const SharedHeldOut& shared) {
-      return shared.is_there() ? std::optional(shared.of_users(all, false)) : std::nullopt;
-    };
-    const std::optional<HeldOut> test = part(data.test);
-    const std::optional<HeldOut> validation = part(data.validation);
-    check_warm_start(warm, test ? &*test : nullptr, validation ? &*validation : nullptr, data.train, run.engine.pool(),
-                     log);
-  }
+      job.joins ? std::nullopt : run.load_start(data, run.engine.pool(), is_first ? &log : nullptr);
   const std::optional<WarmStart> warm_start = start_from(warm);
+  const std::optional<WarmTables> refit_warm =
+      all ? refit.load_start(all->data, run.engine.pool(), nullptr) : std::nullopt;
+  const std::optional<WarmStart> refit_start = start_from(refit_warm);
   std::optional<RunSnapshots> snapshots;
   if (!config.output.snapshots.empty())
     snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, job.rank,
                       std::bind_front(&JobStore::audit, &meeting_place));
   if (snapshots) snapshots->replace_earlier_run(run.spared_checkpoint);
-  RankedTraining training(job, meeting_place,
-                          {config, data, run.options, warm_start, snapshots ? &*snapshots : nullptr, load_seconds,
-                           &memory, run.engine.why_not_gpu(), !run.page.empty()},
-                          run.engine.backend(), log, run.signals.token());
+  RankedInputs inputs{config,
+                      data,
+                      run.options,
+                      warm_start,
+                      snapshots ? &*snapshots : nullptr,
+                      load_seconds,
+                      &memory,
+                      run.engine.why_not_gpu(),
+                      !run.page.empty()};
+  if (run.lineage) inputs.replaced_digest = run.lineage->digest_at(config.output.model);
+  std::optional<RankedInputs> refit_inputs;
+  if (all)
+    inputs.refit = &refit_inputs.emplace(
+        RankedInputs{config, all->data, refit.options, refit_start, nullptr, load_seconds, &memory});
+  RankedTraining training(job, meeting_place, inputs, run.engine.backend(), log, run.signals.token());
+  if (const std::optional<std::uint64_t> digest = training.founder().replaced_digest; digest && job.joins) {
+    run.lineage = Lineage::derived_from(nullptr);
+    run.lineage->note(config.output.model, *digest);
+  }
   has_met = true;
   run.signals.cuts_short(nullptr);
   run.signals.leaves(kLeavesEpochOfAll);

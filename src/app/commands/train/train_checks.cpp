@@ -39,31 +39,13 @@ void check_item_to_item(const Config& config, const TrainOptions& options, bool 
   require_ranking(options.metrics, key);
 }
 
-void check_refit(const Config& config, bool is_rank) {
-  if (!config.solver.refit) return;
-  if (is_rank)
-    throw Error(ErrorCode::kUnsupported,
-                "not supported in distributed training; remove the setting or train without concerto-launch",
-                "solver.refit");
-  require_joinable_validation(config.data, reading_rules(config.model), "solver.refit");
-}
-
 }  // namespace
 
 void check_paths(const Config& config, const std::string& config_file, bool is_first) {
-  require_data(config.data.train, "data.train");
-  if (!config.data.test.empty()) require_data(config.data.test, "data.test");
-  if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
-  if (!config.data.item_features.empty()) require_data(config.data.item_features, "data.item_features");
-  if (!config.data.user_features.empty()) require_data(config.data.user_features, "data.user_features");
+  require_inputs(config.data);
   if (is_first) require_model_target(config.output.model, config.output.tag, "output.model");
   if (is_first && !config.output.report.empty()) require_file_target(config.output.report, "output.report");
-  std::vector<NamedPath> inputs = {{"CONFIG", config_file},
-                                   {"data.train", config.data.train},
-                                   {"data.test", config.data.test},
-                                   {"data.validation", config.data.validation_file},
-                                   {"data.item_features", config.data.item_features},
-                                   {"data.user_features", config.data.user_features}};
+  std::vector<NamedPath> inputs = inputs_of(config.data, {{"CONFIG", config_file}});
   require_apart({"output.model", config.output.model}, inputs);
   inputs.push_back({"model.warm_start", config.model.warm_start});  // which a model may replace
   require_apart({"output.report", config.output.report}, inputs);
@@ -80,7 +62,7 @@ void check_paths(const Config& config, const std::string& config_file, bool is_f
 void check_abilities(const Config& config, const TrainOptions& options, bool is_rank, Engine& engine) {
   check_emulation(config, is_rank, engine);
   check_item_to_item(config, options, is_rank);
-  check_refit(config, is_rank);
+  if (config.solver.refit) require_joinable_validation(config.data, reading_rules(config.model), "solver.refit");
 }
 
 void require_test_set_for_baseline(const Config& config, bool is_there) {

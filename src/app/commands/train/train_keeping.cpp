@@ -54,9 +54,8 @@ void break_survivors_turn(const Config& config) {
   std::filesystem::remove(file_of_survivors_turn(config), ignored);
 }
 
-LastEpochKeeper::LastEpochKeeper(TrainRun& run, const Dataset& data, RankedTraining& training)
+LastEpochKeeper::LastEpochKeeper(TrainRun& run, RankedTraining& training)
     : run_(run),
-      data_(data),
       training_(training),
       places_({run.config.output.model, partial_path(run.config.output.model)}),
       presence_(storage::folder_beside(run.config.output.model), training.mark()) {}
@@ -108,9 +107,9 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
       "training cannot continue; this rank begins to write epoch {} and must finish within the launcher's --grace",
       training_.kept_epoch()));
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
-  add_training_facts(run_.source, data_, training_.kept_epoch(), model);
-  if (output.keep_seen) add_seen_items(training_.inputs().data, model);
-  add_features(model, training_.inputs().data.features, data_, run_.options, run_.config.model, run_.engine.pool());
+  const SharedData& data = training_.inputs().data;
+  add_run_facts(run_, data, training_.kept_epoch(), output.keep_seen, model);
+  add_features(model, data.features, data.train, run_.options, run_.config.model, run_.engine.pool());
   mark_as_salvaged(model, mark);
   const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
   std::string beside;
@@ -128,7 +127,8 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   target.keeps_seen = output.keep_seen;
   save_model(model, target);
   log.warn(fmt::format("training failed: epoch {}, the {} epoch, was saved to {}{}", training_.kept_epoch(),
-                       run_.options.stop_after > 0 ? "best" : "last complete", target.reference().string(), beside));
+                       training_.inputs().options.stop_after > 0 ? "best" : "last complete",
+                       target.reference().string(), beside));
 }
 
 Model LastEpochKeeper::salvaged_model() {
@@ -139,8 +139,9 @@ Model LastEpochKeeper::salvaged_model() {
                     "the interactions",
                     salvage.remade_users));
   }
-  Model model = trained_model(salvage.result, run_.options, data_, run_.kept);
-  if (training_.is_partitioned()) read_users_on_demand(model, run_.engine.backend(), data_, run_.options);
+  Model model = trained_model(salvage.result, run_.options, training_.inputs().data.train, run_.kept);
+  if (training_.is_partitioned())
+    read_users_on_demand(model, run_.engine.backend(), training_.inputs().data.train, run_.options);
   return model;
 }
 

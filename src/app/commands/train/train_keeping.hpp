@@ -30,7 +30,7 @@ void break_survivors_turn(const Config& config);
 class LastEpochKeeper {
  public:
   /// Before training. What is given outlives this.
-  LastEpochKeeper(TrainRun& run, const Dataset& data, RankedTraining& training);
+  LastEpochKeeper(TrainRun& run, RankedTraining& training);
 
   /// Writes the last complete epoch, unless another survivor has, and says where it is or why there is none. What goes
   /// wrong is a warning: the run ends with `failure`. A rank that is expelled writes nothing, and one that is cut off
@@ -42,7 +42,6 @@ class LastEpochKeeper {
   [[nodiscard]] Model salvaged_model();
 
   TrainRun& run_;
-  const Dataset& data_;
   RankedTraining& training_;
   ModelPlaces places_;
   RunPresence presence_;

@@ -123,7 +123,11 @@ DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const Shar
           counts.capped};
 }
 
-void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report) {
+void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report) {
+  const TrainResult& result = outcome.result;
+  report.popularity = outcome.popularity;
+  report.parts = outcome.parts;
+  report.refit = outcome.refit;
   Config shown = run.kept;  // a report is plain, and a command may hold a secret
   if (shown.security.at_rest_key.starts_with("command:")) shown.security.at_rest_key = "command:...";
   report.config_json = config_to_json(shown);
@@ -155,9 +159,9 @@ void write_reports(TrainRun& run, const TrainResult& result, const TrainReport& 
   }
 }
 
-int report_run(TrainRun& run, TrainResult& result, TrainReport& report) {
-  complete_report(run, result, report);
-  write_reports(run, result, report, [] {});
+int report_run(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report) {
+  complete_report(run, outcome, report);
+  write_reports(run, outcome.result, report, [] {});
   run.console.begin_summary();
   print_summary(run.config, report, run.console);
   return exit_status(report.publication.fate);

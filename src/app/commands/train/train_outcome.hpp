@@ -24,10 +24,10 @@ void tell_of_publication(const std::string& model, const Publication& publicatio
 [[nodiscard]] int exit_status(Fate fate);
 
 /// Adds the result, and what this process knows of itself.
-void complete_report(TrainRun& run, const TrainResult& result, TrainReport& report);
+void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);
 
 /// The model has its place, or has none: writes the report, says what came out, and returns the exit status.
-[[nodiscard]] int report_run(TrainRun& run, TrainResult& result, TrainReport& report);
+[[nodiscard]] int report_run(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report);
 
 [[nodiscard]] AuditEvent event_of_publication(const OutputConfig& output, const Publication& publication);
 

@@ -21,6 +21,7 @@
 #include "cluster/run/model_writing.hpp"
 #include "cluster/run/share_measures.hpp"
 #include "cluster/run/spread_users.hpp"
+#include "pipeline/feature_fitting.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
 #include "setup/machine.hpp"
@@ -57,14 +58,11 @@ void make_places_for_outputs(const OutputConfig& output, const std::string& page
 }  // namespace
 
 RankPublisher::RankPublisher(TrainRun& run, const JobEnvironment& job, RankedTraining& training)
-    : run_(run),
-      job_(job),
-      training_(training),
-      data_(training.inputs().data),
-      snapshots_(training.inputs().snapshots) {
+    : run_(run), job_(job), training_(training), snapshots_(training.first_inputs().snapshots) {
+  const SharedData& first = training.first_inputs().data;
   report_.load_seconds = training.founder().load_seconds;
-  report_.data =
-      data_facts(data_.train, data_.test.is_there() ? data_.test : data_.cold_test, data_.validation, data_.counts);
+  report_.data = data_facts(first.train, first.test.is_there() ? first.test : first.cold_test,
+                            first.validation.is_there() ? first.validation : first.cold_validation, first.counts);
 }
 
 int RankPublisher::publish(const Roster& roster, Communicator& communicator) {
@@ -106,9 +104,12 @@ void RankPublisher::fence_predecessor() {
 
 void RankPublisher::measure(const Roster& roster, Communicator& communicator, RankSteps& steps) {
   if (!std::exchange(has_model_, true)) {
-    model_ = trained_model(training_.result(), run_.options, data_.train, run_.kept);
+    run_.options = training_.inputs().options;
+    model_ = trained_model(training_.result(), run_.options, data().train, run_.kept);
+    outcome_.result = training_.result();
+    if (training_.is_refitting()) outcome_.follow(training_.first_result(), data().train.entries());
     if (training_.is_partitioned())
-      held_users_ = read_users_on_demand(model_, run_.engine.backend(), data_.train, run_.options);
+      held_users_ = read_users_on_demand(model_, run_.engine.backend(), data().train, run_.options);
   }
   plan_ = training_.trainer().plan();
   if (const std::size_t lost = model_.read_users ? locate_users(steps, held_users_, plan_.users) : 0;
@@ -118,65 +119,51 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
                     "the interactions",
                     lost, plan_.users.blocks.size()));
   }
-  model_.trained_pairs = sample_pairs_together(steps, data_.train, training_.trainer().share(), run_.engine.pool());
+  model_.trained_pairs = sample_pairs_together(steps, data().train, training_.trainer().share(), run_.engine.pool());
   RankSteps counting(communicator, roster.formed, Purpose::kPopularity);
-  report_.popularity = popularity_together(counting, data_.train, training_.trainer(), run_.options);
+  outcome_.popularity = popularity_together(counting, data().train, training_.trainer(), run_.options);
   training_.release_share();
 }
 
 /// Nothing is written before all members have the verdict, so a first member that has none may judge.
 void RankPublisher::agree_on_verdict(RankSteps& steps) {
-  TrainResult& result = training_.result();
+  TrainResult& result = outcome_.result;
   const bool was_terminated = sum_over_ranks(steps, result.was_stopped && run_.signals.was_terminated() ? 1 : 0) > 0;
   std::string bytes;
   work_with_all_users(steps, plan_.users, model_, [&](const RowReader& all_users) {
-    add_training_facts(run_.source, data_.train, result.kept_epoch, model_);
-    if (run_.config.output.keep_seen) add_seen_items(data_, model_);
-    if (!data_.features.empty()) add_features_as_first(all_users);
-    bytes = encode_verdict(has_verdict_ ? verdict_ : judged(was_terminated, all_users));
+    add_run_facts(run_, data(), result.kept_epoch, run_.config.output.keep_seen, model_);
+    if (all_users || !data().features.empty()) whole_ = model_;
+    if (all_users) whole_.value().read_users = [this](RowRange rows) { return all_users_(rows); };
+    Model& model = model_to_write(all_users);
+    finish_features(model, run_, data(), outcome_, run_.engine, run_.console.log);
+    bytes = encode_verdict(has_verdict_ ? verdict_ : judged(model, was_terminated));
+    if (data().features.empty()) whole_.reset();  // All workers write their own rows.
   });
   verdict_ = parse_verdict(steps.text_of_first(bytes));
   verdict_.publication.target.keeps_seen = run_.config.output.keep_seen;
   has_verdict_ = true;
   report_.publication = verdict_.publication;
   report_.trained_json = model_.trained_json = verdict_.trained_json;
-  if (with_features_) model_to_write(model_.read_users).trained_json = verdict_.trained_json;
+  model_to_write(model_.read_users).trained_json = verdict_.trained_json;
   result.final_test = verdict_.test;
 }
 
-void RankPublisher::add_features_as_first(const RowReader& all_users) {
-  with_features_.emplace(model_, all_users, data_, run_).measure(training_.result());
-  const std::optional<FeatureMeasures>& test = with_features_->test();
-  if (!test || training_.result().was_stopped) return;
-  report_.popularity = test->popularity;
-  report_.parts = test->parts;
-}
-
 Model& RankPublisher::model_to_write(const RowReader& all_users) {
-  return with_features_ ? with_features_->reading_with(all_users) : model_;
+  all_users_ = all_users;
+  return whole_ ? *whole_ : model_;
 }
 
-ModelVerdict RankPublisher::judged(bool was_terminated, const RowReader& all_users) {
-  TrainResult& result = training_.result();
-  std::optional<Model> whole;
-  if (all_users && !with_features_) whole.emplace(model_).read_users = all_users;
-  const Model& model = whole ? *whole : model_to_write(all_users);
+ModelVerdict RankPublisher::judged(const Model& model, bool was_terminated) {
   const auto trained = [&](RowRange users) {
-    const RowIndex known = data_.train.lengths(Side::kUsers).rows;  // Cold users follow.
+    const RowIndex known = data().train.lengths(Side::kUsers).rows;  // Cold users follow.
     const RowRange warm{std::min(users.begin, known), std::min(users.end, known)};
-    const SharedRows rows(warm.size() > 0 ? data_.train.local_rows(Side::kUsers, std::span(&warm, 1))
+    const SharedRows rows(warm.size() > 0 ? data().train.local_rows(Side::kUsers, std::span(&warm, 1))
                                           : CompressedMatrix{0, 0, {0}, {}, {}});
-    return with_features_ ? with_more_rows(rows, users.size(), model.items.rows()) : rows;
+    return with_more_rows(rows, users.size(), model.items.rows());
   };
-  const bool has_cold_test = with_features_ && with_features_->test();
-  const SharedHeldOut test = has_cold_test ? SharedHeldOut(&with_features_->test().value().held_out) : data_.test;
-  const MeasuredRun measured{
-      trained, test, run_.options.metrics, run_.options.clip_to_range, run_.engine.backend(), run_.engine.pool()};
-  const TrainedFacts facts{result.epochs,     result.kept_epoch,  result.final_loss,
-                           result.final_test, report_.popularity, model_.trained_json};
   Publication publication =
-      judge_model(run_.config.output, run_.options, model, measured, facts, result, was_terminated, run_.console.log);
-  return {std::move(publication), result.final_test, model_.trained_json};
+      judge_model(run_, model, outcome_, data().test, trained, was_terminated, run_.engine, run_.console.log);
+  return {std::move(publication), outcome_.result.final_test, model_.trained_json};
 }
 
 void RankPublisher::place_model(const Roster& roster, Communicator& communicator, RankSteps& steps) {
@@ -200,7 +187,7 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
     WritingFacts written{1, true};
     const ModelWriting writing{
         [&](const ModelTarget& target) {
-          written = data_.features.empty()
+          written = data().features.empty()
                         ? write_model_together(model_, target, plan_, communicator, roster.formed, hooks)
                         : write_model_by_first(model_, std::bind_front(&RankPublisher::model_to_write, this), target,
                                                plan_, communicator, roster.formed, hooks);
@@ -261,12 +248,12 @@ void RankPublisher::write_report() {
   report_.membership = training_.membership();
   training_.meeting_place().audit(event_of_publication(run_.config.output, verdict_.publication));
   report_.audit = training_.meeting_place().audit_head();
-  complete_report(run_, training_.result(), report_);
+  complete_report(run_, outcome_, report_);
   if (job_.joins) report_.total_seconds = std::max(report_.total_seconds, training_.seconds());
   run_.watch = training_.watch();
   if (run_.watch != nullptr) run_.watch->catch_up(training_.meeting_place().store());
   // A successor that comes after this question finds the staged files, and takes them away. A failed run has none.
-  write_reports(run_, training_.result(), report_, [this] {
+  write_reports(run_, outcome_.result, report_, [this] {
     if (!training_.has_ended(GroupEnd::Kind::kFailed)) training_.confirm();
   });
   is_settled_ = has_reported_ = true;

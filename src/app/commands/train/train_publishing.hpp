@@ -7,7 +7,6 @@
 #include <string>
 #include <vector>
 
-#include "app/commands/train/train_features.hpp"
 #include "app/commands/train/train_keeping.hpp"
 #include "app/commands/train/train_run.hpp"
 #include "app/commands/train/train_verdict.hpp"
@@ -34,9 +33,9 @@ class RankPublisher {
   void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void fence_predecessor();
   void agree_on_verdict(RankSteps& steps);
-  void add_features_as_first(const RowReader& all_users);
+  [[nodiscard]] const SharedData& data() const { return training_.inputs().data; }
   [[nodiscard]] Model& model_to_write(const RowReader& all_users);
-  [[nodiscard]] ModelVerdict judged(bool was_terminated, const RowReader& all_users);
+  [[nodiscard]] ModelVerdict judged(const Model& model, bool was_terminated);
   void place_model(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void tell(const std::string& word, const std::string& writers, bool is_displaced);
   void finish_snapshots(const Roster& roster, RankSteps& steps);
@@ -45,13 +44,15 @@ class RankPublisher {
   TrainRun& run_;
   const JobEnvironment& job_;
   RankedTraining& training_;
-  const SharedData& data_;
   RunSnapshots* snapshots_;
   TrainReport report_;
   Model model_;
-  std::optional<ModelWithFeatures> with_features_;  ///< on the first member, which then writes this one alone
-  std::vector<RowRange> held_users_;                ///< if they are partitioned
-  ShardPlan plan_;                                  ///< who writes which rows
+  TrainingOutcome outcome_;
+  /// On the first member, the model with the users of all workers and with the cold rows, unless that is `model_`.
+  std::optional<Model> whole_;
+  RowReader all_users_;               ///< Reads the partitioned users for `whole_`.
+  std::vector<RowRange> held_users_;  ///< if they are partitioned
+  ShardPlan plan_;                    ///< who writes which rows
   ModelVerdict verdict_;
   std::vector<std::filesystem::path> staged_;  ///< temporary directories that the members were told of
   bool is_first_ = false;

@@ -291,7 +291,7 @@ const FactorTable& AsynchronousTrainer::Impl::table(Side side) {
 
 TableState AsynchronousTrainer::Impl::release(Side side) {
   own({});
-  gram_ = {};
+  begun_ = {};
   BlockStates& table = states(side);
   for (const BlockId b : table.lent()) table.take_back(b);
   table.settle();

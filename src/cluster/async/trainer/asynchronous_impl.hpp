@@ -86,7 +86,7 @@ class AsynchronousTrainer::Impl {
   struct BegunSweep {
     Side fixed = Side::kUsers;
     std::uint64_t changes = 0;
-    std::unique_ptr<Sweep> sweep;
+    std::unique_ptr<RowSweep> sweep;
   };
   /// The last state that was sent: it goes to many peers in a row.
   struct Payload {
@@ -122,11 +122,11 @@ class AsynchronousTrainer::Impl {
   [[nodiscard]] std::uint32_t epoch_of(const BlockStep& step) const noexcept {
     return epochs_before_ + step.clock - std::min(step.skipped, step.clock - 1);
   }
-  [[nodiscard]] Sweep& sweep_of(const BlockStep& step);
+  [[nodiscard]] RowSweep& sweep_of(const BlockStep& step);
   [[nodiscard]] bool are_priors_stale(const BlockStep& step) const;
   void fit_priors(const BlockStep& step);
   void solve(const BlockStep& step);
-  void solve_and_round(const BlockStep& step, Sweep& sweep, const MovedSide& moved);
+  void solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved);
   void descend(const BlockStep& step);
   void download(Side side, std::span<const BlockId> blocks);
 

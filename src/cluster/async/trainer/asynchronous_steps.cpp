@@ -66,7 +66,7 @@ void AsynchronousTrainer::Impl::run(const BlockStep& step) {
   }
 }
 
-Sweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
+RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
   const Side fixed = across(step.table);
   const std::uint64_t changes = states(fixed).changes();
   if (!begun_.sweep || begun_.fixed != fixed || !begun_.sweep->is_current(epoch_of(step), begun_.changes != changes)) {
@@ -97,7 +97,7 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   if (are_priors_stale(step)) fit_priors(step);
   const FactorTable* const prior = mine.priors ? &mine.priors->of(plan_.rows_of(step.blocks, step.table), {}) : nullptr;
   const MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view(), prior, 0.0, is_strong_};
-  Sweep& sweep = sweep_of(step);
+  RowSweep& sweep = sweep_of(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
   if (device_of(backend_) != nullptr && std::ranges::all_of(step.blocks, is_rounded))
     return solve_and_round(step, sweep, moved);
@@ -113,7 +113,7 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
 }
 
 /// The GPU rounds the rows and measures how far they have moved, so the host gets only what it will send.
-void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, Sweep& sweep, const MovedSide& moved) {
+void AsynchronousTrainer::Impl::solve_and_round(const BlockStep& step, RowSweep& sweep, const MovedSide& moved) {
   Device& device = *device_of(backend_);
   const RowStore& store = states(step.table).store();
   std::vector<RowRange> ranges;

@@ -9,7 +9,7 @@
 #include <utility>
 #include <vector>
 
-#include "train/solvers/row_copies.hpp"
+#include "compute/row_copies.hpp"
 #include "train/solvers/softmax/schedule.hpp"
 #include "train/solvers/softmax/solver.hpp"
 

@@ -13,17 +13,12 @@
 namespace concerto {
 namespace {
 
-double knob(const char* n, double d) {
-  const char* v = getenv(n);
-  return v ? atof(v) : d;
-}
-
-class SoftmaxSweep final : public Sweep {
+/// An update is a short run from a warm start, so Effort::kRefine takes the steps of training.
+class SoftmaxSweep final : public RowSweep {
  public:
   SoftmaxSweep(Backend& backend, const TrainOptions& options, const FixedSide& fixed, std::uint32_t epoch)
       : backend_(backend),
         fixed_(fixed.table),
-        share_left_(static_cast<float>(options.epochs + 1 - epoch) / static_cast<float>(options.epochs)),
         epoch_(epoch),
         terms_(softmax_terms(options, fixed.side == Side::kUsers ? Side::kItems : Side::kUsers, epoch)),
         negatives_(draw_negatives(backend, options, fixed, epoch)) {}
@@ -37,8 +32,6 @@ class SoftmaxSweep final : public Sweep {
     SoftmaxStep step{moved.ratings, fixed_, negatives_.get(), moved.table, {}, terms_};
     if (Device* const device = device_of(backend_); device != nullptr && moved.effort == Effort::kEpoch)
       return device->solve_ranges(step, ranges);
-    if (moved.effort == Effort::kRefine)
-      step.terms.rate = share_left_ * static_cast<float>(knob(terms_.side == Side::kItems ? "RI" : "RU", 0.3));
     for (const RowRange rows : ranges) {
       step.rows = rows;
       moved.effort == Effort::kFromScratch ? step_from_zero(backend_, step) : backend_.softmax_step(step);
@@ -48,7 +41,6 @@ class SoftmaxSweep final : public Sweep {
  private:
   Backend& backend_;
   const Buffer* fixed_;
-  float share_left_;
   std::uint32_t epoch_;
   SoftmaxTerms terms_;
   std::unique_ptr<Buffer> negatives_;
@@ -97,12 +89,8 @@ void SoftmaxSolver::constrain(Side side, bool is_warm, std::span<float> row) con
   if (!is_of_softmax) row.back() = side == Side::kUsers ? 1.0F : 0.0F;
 }
 
-std::unique_ptr<Sweep> SoftmaxSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t epoch) const {
+std::unique_ptr<RowSweep> SoftmaxSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t epoch) const {
   return std::make_unique<SoftmaxSweep>(backend, options_, fixed, epoch);
-}
-
-std::uint32_t SoftmaxSolver::refining_epochs() const {
-  return static_cast<std::uint32_t>(knob("EP", 1));
 }
 
 WorkModel SoftmaxSolver::work() const {

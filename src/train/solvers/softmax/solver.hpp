@@ -10,8 +10,8 @@ class SoftmaxSolver final : public RowSolver {
   explicit SoftmaxSolver(TrainOptions options) : options_(std::move(options)) {}
 
   void constrain(Side side, bool is_warm, std::span<float> row) const override;
-  [[nodiscard]] std::unique_ptr<Sweep> begin(Backend& backend, const FixedSide& fixed,
-                                             std::uint32_t epoch) const override;
+  [[nodiscard]] std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
+                                                std::uint32_t epoch) const override;
   [[nodiscard]] FoldIn fold_in(Backend& backend, const FixedItems& items) const override;
   [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
                                     RowIndex item, ThreadPool& pool) const override;
@@ -21,7 +21,7 @@ class SoftmaxSolver final : public RowSolver {
   void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t epoch) const override;
   [[nodiscard]] Collapse collapse_of(const FactorTable& items) const override;
-  [[nodiscard]] std::uint32_t refining_epochs() const override;
+  [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 12, .rare_item_entries = 3}; }
   [[nodiscard]] MemoryShape::Solver kernel() const override { return MemoryShape::Solver::kSoftmax; }
   [[nodiscard]] std::size_t summed_floats() const override { return softmax_sum_floats(options_.rank); }
 

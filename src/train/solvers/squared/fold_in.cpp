@@ -7,7 +7,7 @@
 #include "concerto/base/check.hpp"
 #include "concerto/data/local_rows.hpp"
 
-#include "train/solvers/row_copies.hpp"
+#include "compute/row_copies.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/sums/packed_gram.hpp"
 #include "train/sums/summed_solve.hpp"

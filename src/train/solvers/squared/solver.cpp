@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-class SquaredSweep final : public Sweep {
+class SquaredSweep final : public RowSweep {
  public:
   SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed)
       : backend_(backend), options_(std::move(options)), fixed_(fixed) {
@@ -103,7 +103,8 @@ void SquaredSolver::constrain(Side /*side*/, bool is_warm, std::span<float> row)
   for (float& value : row) value = is_warm ? std::max(value, 0.0F) : std::fabs(value);
 }
 
-std::unique_ptr<Sweep> SquaredSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t /*epoch*/) const {
+std::unique_ptr<RowSweep> SquaredSolver::begin(Backend& backend, const FixedSide& fixed,
+                                               std::uint32_t /*epoch*/) const {
   TrainOptions options = options_;
   options.objective = constrained_objective();
   return std::make_unique<SquaredSweep>(backend, std::move(options), fixed);

@@ -10,8 +10,8 @@ class SquaredSolver final : public RowSolver {
   explicit SquaredSolver(TrainOptions options) : options_(std::move(options)) {}
 
   void constrain(Side side, bool is_warm, std::span<float> row) const override;
-  [[nodiscard]] std::unique_ptr<Sweep> begin(Backend& backend, const FixedSide& fixed,
-                                             std::uint32_t epoch) const override;
+  [[nodiscard]] std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
+                                                std::uint32_t epoch) const override;
   [[nodiscard]] FoldIn fold_in(Backend& backend, const FixedItems& items) const override;
   [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
                                     RowIndex item, ThreadPool& pool) const override;
@@ -19,7 +19,7 @@ class SquaredSolver final : public RowSolver {
   [[nodiscard]] WorkModel work() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
   [[nodiscard]] MemoryShape::Solver kernel() const override;
-  [[nodiscard]] std::uint32_t refining_epochs() const override { return 1; }
+  [[nodiscard]] UpdatePlan update_plan() const override { return {.epochs = 2}; }
   [[nodiscard]] Objective objective_of_epoch(std::uint32_t /*epoch*/) const override { return options_.objective; }
   [[nodiscard]] std::size_t summed_floats() const override {
     return SystemLayout{options_.rank, options_.objective.biases}.floats();

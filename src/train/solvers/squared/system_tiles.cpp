@@ -1,5 +1,5 @@
 // Solves items from the sums of the workers' partial linear systems (see tile_solver.hpp).
-#include "train/solvers/row_copies.hpp"
+#include "compute/row_copies.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/solvers/tile_solver.hpp"
 

@@ -1,5 +1,5 @@
 // See row_copies.hpp.
-#include "train/solvers/row_copies.hpp"
+#include "compute/row_copies.hpp"
 
 #include <algorithm>
 
@@ -12,7 +12,9 @@ void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowInd
 
 FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows) {
   FactorTable table({static_cast<RowIndex>(rows.size()), from.rank(), from.shape().biases});
-  for (RowIndex place = 0; place < table.rows(); ++place) copy_factors(from, rows[place], table, place);
+  for (RowIndex place = 0; place < table.rows(); ++place) {
+    if (rows[place] != kNoRow) copy_factors(from, rows[place], table, place);
+  }
   return table;
 }
 
@@ -35,6 +37,17 @@ CompressedMatrix gather_rows(const CompressedRows& from, std::span<const RowInde
   CompressedMatrix copy{0, from.column_count, {0}, {}, {}};
   for (const RowIndex row : rows) append_row(from, row, copy);
   return copy;
+}
+
+CompressedMatrix select_columns(const CompressedRows& from, std::span<const RowIndex> places, RowIndex columns) {
+  return select_entries(from, columns, [places](RowIndex /*row*/, RowIndex column) { return places[column]; });
+}
+
+std::vector<RowIndex> rows_of_ids(const IdMap& from, const IdMap& to) {
+  std::vector<RowIndex> rows(from.size());
+  for (RowIndex rank = 0; rank < from.size(); ++rank)
+    rows[from.row_order()[rank]] = to.find_at(from, rank).value_or(kNoRow);
+  return rows;
 }
 
 std::vector<RowIndex> compact_columns(std::initializer_list<CompressedMatrix*> matrices) {

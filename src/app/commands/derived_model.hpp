@@ -1,0 +1,30 @@
+// Publishing for the commands that compute a model from a stored one.
+#pragma once
+
+#include <functional>
+#include <string>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/log.hpp"
+#include "concerto/model/versions.hpp"
+
+namespace concerto {
+
+/// Calls `derive_and_save` again whenever another writer has replaced `source` meanwhile. Each such conflict means that
+/// another writer has succeeded. A named version is not read again, because it would still lack that writer's change.
+inline void repeat_while_superseded(const std::string& source, const Log& log,
+                                    const std::function<void()>& derive_and_save) {
+  constexpr int kMostAttempts = 100;
+  const std::string version = split_reference(source).version;
+  for (int attempt = 1;; ++attempt) {
+    try {
+      return derive_and_save();
+    } catch (const Error& error) {
+      const bool follows_current = version.empty() || version == "current";
+      if (error.reason() != ErrorReason::kSuperseded || !follows_current || attempt == kMostAttempts) throw;
+    }
+    log.info(source + " was replaced in the meantime; starting again from the current model");
+  }
+}
+
+}  // namespace concerto

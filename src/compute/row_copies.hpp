@@ -1,0 +1,54 @@
+// Copies selected rows and columns of factors and interactions.
+#pragma once
+
+#include <algorithm>
+#include <memory>
+#include <span>
+#include <vector>
+
+#include "concerto/compute/backend.hpp"
+#include "concerto/data/id_map.hpp"
+
+namespace concerto {
+
+/// Copies a row's factors, and its bias if `to` has biases.
+void copy_factors(const FactorTable& from, RowIndex row, FactorTable& to, RowIndex place);
+/// Copies rows into a table of their own. kNoRow gives a row of zeros.
+[[nodiscard]] FactorTable gather_factors(const FactorTable& from, std::span<const RowIndex> rows);
+[[nodiscard]] std::unique_ptr<Buffer> upload_table(const FactorTable& table, Backend& backend);
+
+/// Appends a row of `from` to `to`. A row that lies beyond `from`, such as kNoRow, is empty.
+void append_row(const CompressedRows& from, RowIndex row, CompressedMatrix& to);
+[[nodiscard]] CompressedMatrix gather_rows(const CompressedRows& from, std::span<const RowIndex> rows);
+
+/// Moves each entry to the column `column_of(row, column)`, or drops it if that is kNoRow. The columns ascend again.
+template <class ColumnOf>
+CompressedMatrix select_entries(const CompressedRows& from, RowIndex columns, ColumnOf column_of) {
+  CompressedMatrix to{from.rows, columns, {0}, {}, {}};
+  to.offsets.reserve(from.rows + std::size_t{1});
+  std::vector<std::pair<RowIndex, float>> own;
+  for (RowIndex row = 0; row < from.rows; ++row) {
+    own.clear();
+    for (EntryIndex e = from.offsets[row]; e < from.offsets[row + 1]; ++e) {
+      if (const RowIndex column = column_of(row, from.columns[e]); column != kNoRow)
+        own.emplace_back(column, from.value(e));
+    }
+    if (!std::ranges::is_sorted(own)) std::ranges::stable_sort(own, {}, &std::pair<RowIndex, float>::first);
+    for (const auto& [column, value] : own) {
+      to.columns.push_back(column);
+      if (!from.values.empty()) to.values.push_back(value);
+    }
+    to.offsets.push_back(to.columns.size());
+  }
+  return to;
+}
+
+/// The same with the new place of each column.
+[[nodiscard]] CompressedMatrix select_columns(const CompressedRows& from, std::span<const RowIndex> places,
+                                              RowIndex columns);
+/// Returns the row in `to` of each id of `from`, or kNoRow.
+[[nodiscard]] std::vector<RowIndex> rows_of_ids(const IdMap& from, const IdMap& to);
+/// Returns the ascending columns that occur in the matrices, and replaces each column by its place among them.
+[[nodiscard]] std::vector<RowIndex> compact_columns(std::initializer_list<CompressedMatrix*> matrices);
+
+}  // namespace concerto

@@ -1,0 +1,44 @@
+// Keeps a model that was derived from a stored one from overwriting the work of another writer.
+//
+// A model remembers the checksum of the manifest at each path that it was read from or written to. Before a derived
+// model replaces one of them, the writer compares the checksums under the directory's lock. No lock is held between
+// reading and writing, so a process that is killed or suspended meanwhile keeps nobody waiting.
+#pragma once
+
+#include <cstdint>
+#include <filesystem>
+#include <map>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string>
+
+namespace concerto {
+
+/// Thread-safe.
+class Lineage {
+ public:
+  using Digests = std::map<std::string, std::uint64_t>;  ///< by absolute directory
+  struct State {
+    Digests digests;
+    bool is_derived = false;  ///< Otherwise the model is a copy or newly trained, and may replace anything.
+  };
+
+  /// Returns the lineage of a model that is computed from another. `parent` may be null.
+  [[nodiscard]] static std::shared_ptr<Lineage> derived_from(const std::shared_ptr<Lineage>& parent);
+
+  [[nodiscard]] State state() const;
+  void assign(State state);
+  [[nodiscard]] std::optional<std::uint64_t> digest_at(const std::filesystem::path& directory) const;
+  void note(const std::filesystem::path& directory, std::uint64_t digest);
+  /// Notes the model that is current in the directory of MODEL or MODEL@NAME, if it can be read.
+  void note_current(const std::filesystem::path& reference);
+  /// Throws Error{kIo} with ErrorReason::kSuperseded if the model is derived, and `directory` has changed since.
+  void require_current(const std::filesystem::path& directory) const;
+
+ private:
+  mutable std::mutex mutex_;
+  State state_;
+};
+
+}  // namespace concerto

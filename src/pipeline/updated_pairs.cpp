@@ -1,0 +1,31 @@
+// See updated_pairs.hpp.
+#include "pipeline/updated_pairs.hpp"
+
+#include "compute/row_copies.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto {
+
+bool was_updated(const Model& model) {
+  // Version 0.3 did not count updates, but cleared the metrics.
+  return json_number(model.trained_json, "/updates") ||
+         (model.metrics_json == "{}" && json_number(model.config_json, "/data/split/test"));
+}
+
+CompressedMatrix take_trained_pairs(HeldOut& test, const Model& tested, const Model& updated) {
+  const std::vector<RowIndex> users = rows_of_ids(tested.user_ids, updated.user_ids);
+  const std::vector<RowIndex> items = rows_of_ids(tested.item_ids, updated.item_ids);
+  const auto select = [&](bool wants_trained) {
+    return select_entries(test.known.view(), test.known.column_count, [&](RowIndex user, RowIndex item) {
+      const bool is_trained =
+          users[user] != kNoRow &&
+          std::ranges::binary_search(updated.seen->trained.rows.row_columns(users[user]), items[item]);
+      return is_trained == wants_trained ? item : kNoRow;
+    });
+  };
+  CompressedMatrix taken = select(true);
+  test.known = select(false);
+  return taken;
+}
+
+}  // namespace concerto

@@ -1,0 +1,56 @@
+// See aging.hpp.
+#include "recommend/update/aging.hpp"
+
+#include <cmath>
+
+#include <fmt/format.h>
+
+#include "data/dataset/age_weights.hpp"
+#include "data/text/times.hpp"
+#include "recommend/histories.hpp"
+
+namespace concerto {
+
+Aging aging_of(const Model& old, const UpdateData& data, const Log& log) {
+  constexpr double kNoticeableGap = 7.0;  // In half-lives. The weights then differ by a factor of 100.
+  constexpr double kLargestGap = 20.0;
+  const double half_life = history_rules(old, data.added).half_life_seconds;
+  if (half_life == 0.0) return {};
+  const auto newest_of = [&](const RawRatings& raw, const std::string& name) {
+    std::optional<double> newest;
+    std::vector<float> weights;
+    if (std::ranges::all_of(raw.times, data::is_missing_time)) {
+      log.warn(name +
+               ": there are no timestamps, so these interactions count as the newest ones; add a time column for "
+               "model.half_life");
+    } else if (const data::Outliers late = data::weigh_histories_by_age(raw, half_life, weights, &newest);
+               late.count > 0) {
+      log.warn(fmt::format("{}: {}; ages are measured from that time", name, late.describe()));
+    }
+    return newest;
+  };
+  const std::optional<double> added = newest_of(data.added, data.name);
+  const std::optional<double> earlier = old.seen ? old.reference_time : newest_of(*data.history, "history");
+  if (old.seen && !earlier && added) {
+    log.warn(
+        "the model does not record the time of its weights, so its interactions age only from this update on; train it "
+        "again for exact weights");
+  }
+  if (!earlier || !added) return {earlier ? earlier : added};
+  const double gap = (*added - *earlier) / half_life;
+  const std::string fact = fmt::format("the newest timestamp is {:.0f} half-lives {} that of the model", std::fabs(gap),
+                                       gap > 0.0 ? "after" : "before");
+  if (gap > kLargestGap) {
+    throw Error(
+        ErrorCode::kBadInput,
+        fact + ", which would forget all earlier interactions; correct the timestamps, or train the model again",
+        data.name);
+  }
+  if (std::fabs(gap) > kNoticeableGap)
+    log.warn(
+        fmt::format("{}: {}, so the older interactions have almost no weight; check the timestamps", data.name, fact));
+  const auto faded = static_cast<float>(std::exp2(-std::fabs(gap)));
+  return gap > 0.0 ? Aging{added, faded, 1.0F} : Aging{earlier, 1.0F, faded};
+}
+
+}  // namespace concerto

@@ -1,0 +1,108 @@
+// See removal.hpp.
+#include "recommend/update/removal.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "compute/row_copies.hpp"
+#include "data/dataset/extended_ids.hpp"
+#include "model/lineage.hpp"
+#include "recommend/cold_rows.hpp"
+#include "setup/provenance.hpp"
+
+namespace concerto {
+namespace {
+
+/// The rows of an id map that remain. If ids are indices, a removed one keeps an unused row, so that no index changes.
+struct Remaining {
+  Remaining(const IdMap& before, std::span<const std::string> removed) : places(before.size()) {
+    for (const std::string& id : removed) {
+      if (const std::optional<RowIndex> row = before.find(id)) places[*row] = kNoRow;
+    }
+    std::vector<EntryIndex> uses{0};
+    for (RowIndex row = 0; row < before.size(); ++row) {
+      const bool remains = places[row] != kNoRow;
+      if (!remains && before.kind() != IdKind::kIndex) continue;
+      if (remains) places[row] = static_cast<RowIndex>(sources.size());
+      sources.push_back(remains ? row : kNoRow);
+      uses.push_back(uses.back() + (remains && before.is_used(row) ? 1 : 0));
+    }
+    if (sources.empty()) return;
+    ids = sources.size() == before.size() ? before : remaining_ids(before, places);
+    ids.set_used({ids.size(), uses});
+  }
+
+  [[nodiscard]] CompressedMatrix columns_of(const CompressedRows& matrix, std::span<const RowIndex> rows) const {
+    return select_columns(gather_rows(matrix, rows).view(), places, ids.size());
+  }
+
+  IdMap ids;
+  std::vector<RowIndex> places;   ///< The new row of each old one, or kNoRow.
+  std::vector<RowIndex> sources;  ///< The old row of each new one, or kNoRow.
+};
+
+Remaining remove_rows(Model& model, Side side, std::span<const std::string> removed, const Log& log) {
+  const bool of_users = side == Side::kUsers;
+  const char* const noun = of_users ? "user" : "item";
+  IdMap& ids = of_users ? model.user_ids : model.item_ids;
+  const auto is_unknown = [&](const std::string& id) {
+    if (const std::optional<RowIndex> row = ids.find(id)) return !ids.is_used(*row);
+    return !model.seen || !(of_users ? model.seen->untrained.other_users : model.seen->untrained.other_items).find(id);
+  };
+  if (const auto unknown = std::ranges::count_if(removed, is_unknown); unknown > 0) {
+    log.warn(fmt::format(R"(the model does not know {} of the {} {}s to remove, such as "{:.100}")", unknown,
+                         removed.size(), noun, *std::ranges::find_if(removed, is_unknown)));
+  }
+  Remaining remaining(ids, removed);
+  if (remaining.ids.used() == 0)
+    throw Error(ErrorCode::kBadInput, fmt::format("no {} would remain; remove fewer, or delete the model", noun));
+  FactorTable& factors = of_users ? model.users : model.items;
+  factors = gather_factors(factors, remaining.sources);
+  ids = remaining.ids;
+  keep_features_of(model, side, remaining.sources, remaining.places);
+  return remaining;
+}
+
+}  // namespace
+
+Model without_ids(const Model& old, std::span<const std::string> users, std::span<const std::string> items,
+                  ThreadPool& pool, const Log& log) {
+  Model model = old;
+  model.lineage = Lineage::derived_from(old.lineage);
+  const Remaining of_users = remove_rows(model, Side::kUsers, users, log);
+  const Remaining of_items = remove_rows(model, Side::kItems, items, log);
+  log.info(fmt::format("removed {} users and {} items", old.user_ids.used() - model.user_ids.used(),
+                       old.item_ids.used() - model.item_ids.used()));
+  model.trained_pairs = {};
+  model.item_counts.assign(old.item_counts.empty() ? 0 : model.items.rows(), 0);
+  if (!old.seen) {
+    for (RowIndex item = 0; item < old.item_counts.size(); ++item) {
+      if (of_items.places[item] != kNoRow) model.item_counts[of_items.places[item]] = old.item_counts[item];
+    }
+  } else {
+    const UserItems& before = old.seen->untrained;
+    const Remaining other_users(before.other_users, users);
+    const Remaining other_items(before.other_items, items);
+    std::vector<RowIndex> rows = of_users.sources;
+    for (const RowIndex other : other_users.sources) rows.push_back(old.user_ids.size() + other);
+    SeenItems seen{SharedRows(of_items.columns_of(old.seen->trained.rows, of_users.sources)), {}};
+    if (before.items.rows > 0) {
+      seen.untrained = {of_items.columns_of(before.items.view(), rows), other_users.ids, other_items.ids,
+                        other_items.columns_of(before.other_pairs.view(), rows)};
+    }
+    model.item_counts.resize(model.items.rows());
+    for (const RowIndex item : seen.trained.rows.columns) ++model.item_counts[item];
+    model.trained_pairs = sample_pairs(seen.trained.rows, model.user_ids, model.item_ids, pool);
+    model.seen = std::make_shared<const SeenItems>(std::move(seen));
+  }
+  const auto warm = [&model](Side side, const IdMap& ids) {
+    return ids.used() - static_cast<RowIndex>(model.features_of(side).cold_rows.size());
+  };
+  model.trained_json =
+      provenance_of_removal(old.trained_json, warm(Side::kUsers, model.user_ids), warm(Side::kItems, model.item_ids),
+                            model.seen ? std::optional(model.seen->trained.rows.entries()) : std::nullopt);
+  return model;
+}
+
+}  // namespace concerto
