@@ -144,8 +144,9 @@ nb::tuple tuple_of(const Evaluation& evaluation) {
   nb::dict parts;
   for (const PartMetrics& part : evaluation.parts) {
     nb::dict baselines;
-    if (part.without_features) baselines["without_features"] = part.without_features->values;
-    if (part.content_only) baselines["content_only"] = part.content_only->values;
+    for (const auto& [name, member] : kPartBaselines) {
+      if (const auto& baseline = part.*member) baselines[name] = baseline->values;
+    }
     parts[part.name.c_str()] = nb::make_tuple(part.model.values, baselines, counts_of(part.model));
   }
   nb::dict baselines;

@@ -11,7 +11,6 @@
 #include "base/addresses.hpp"
 #include "base/storage/storage.hpp"
 #include "config/losses.hpp"
-#include "config/values.hpp"
 
 namespace concerto::config {
 namespace {

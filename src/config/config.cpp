@@ -2,7 +2,6 @@
 #include "concerto/config/config.hpp"
 
 #include <algorithm>
-#include <cmath>
 #include <optional>
 #include <utility>
 #include <variant>

@@ -294,7 +294,7 @@ const std::vector<KeyRule>& rules() {
        "The metric that early stopping monitors. The default is the first of evaluate.metrics."},
       {"solver.refit", FlagKey{at<&Config::solver, &SolverConfig::refit>},
        "Whether to train again on the training and validation sets together, for the number of epochs that scored best "
-       "on the validation set. Not available with several workers."},
+       "on the validation set."},
       {"compute.backend", WordKey{at<&Config::compute, &ComputeConfig::backend>, kBackends},
        "Where to compute. \"auto\" uses a GPU if one is usable and the CPU otherwise. The log gives the reason for the "
        "choice. \"reference\" is a slow, simple implementation that the other backends are tested against."},

@@ -155,9 +155,9 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   ThreadPool pool(config.compute.threads > 0 ? config.compute.threads : facts.threads);
   const std::uint64_t before = resident_bytes();
   SharedData data = load_shared_data(config.data, rules, {limit}, pool, {});
-  const std::uint64_t without_features = resident_bytes();
+  const std::uint64_t with_interactions = resident_bytes();
   data.features = load_features(config, data.train, pool, {});
-  const std::uint64_t of_features = std::max(resident_bytes(), without_features) - without_features;
+  const std::uint64_t side_data = std::max(resident_bytes(), with_interactions) - with_interactions;
   data.train.drop_pages();
   const std::uint64_t held = std::max(resident_bytes(), before) - before;
   if (!is_prepared || ranks > 0) facts.data_parts = data.parts;
@@ -167,7 +167,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   const std::uint64_t room = memory_left({.configured_bytes = limit, .ranks = facts.local_size});
   facts.memory_needed =
       ranks > 0 ? held + job.bytes(job.layout_for(ranks, room), ranks)
-                : (is_prepared && !streams ? loading + of_features : held) +
+                : (is_prepared && !streams ? loading + side_data : held) +
                       predict_host_bytes(fitted, job.shape, "cpu", data.features.fitting_bytes(job.options));
   const bool fits = facts.memory_needed <= held + room;
   if (streams && !fits) facts.memory_needed = need_without_streaming(config.data.train, facts.memory_needed);
@@ -175,7 +175,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   if (facts.rank == 0) facts.model_size = predict_model_size(data.train, job.options, fitted.output.keep_seen);
   // A job prepares text once, so its workers do not hold the whole data set.
   describe_sizing(job, limit > 0 ? limit : available_memory_bytes() + resident_bytes(),
-                  is_prepared ? before + held : before + of_features, ranks == 0 && fits, facts);
+                  is_prepared ? before + held : before + side_data, ranks == 0 && fits, facts);
 }
 
 /// What `check` throws, as text.

@@ -22,7 +22,6 @@
 #include "pipeline/local_training.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/model/fitted_settings.hpp"
-#include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {
@@ -135,6 +134,7 @@ class Training {
         setup.config, [&](const std::string& key) { return why_unused_by_library(key, origin); }, log);
     const std::optional<double> implied = implied_regularization(given, setup.config);
     setup.rules.keep_left_out = true;
+    setup.id_types = {origin.user_id_type, origin.item_id_type};
     setup.source = look_at_source(origin.file);
     const Config& config = setup.config;
     const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held until the model has it
@@ -169,12 +169,6 @@ class Training {
           fmt::format("model.regularization = {} instead of {:g}", *config.model.regularization, *implied);
     }
     auto& [model, outcome] = trained;
-    model.user_id_type = origin.user_id_type;
-    model.item_id_type = origin.item_id_type;
-    if (!config.data.user_features.empty())
-      require_integers(model.user_id_type, {}, model.user_ids, "user", config.data.user_features);
-    if (!config.data.item_features.empty())
-      require_integers(model.item_id_type, {}, model.item_ids, "item", config.data.item_features);
     const TrainResult& result = outcome.result;
     review_model(model, result.final_test, log);
     const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,  result.final_loss,

@@ -37,6 +37,10 @@ constexpr std::array<std::pair<Confidence, std::string_view>, 2> kConfidences{
 constexpr std::array<std::pair<IdType, std::string_view>, 2> kIdTypes{
     {{IdType::kInteger, "integer"}, {IdType::kString, "string"}}};
 
+/// All lists but the first are optional, and older readers ignore them.
+constexpr std::array kFileLists{std::pair("files", &Manifest::files), std::pair("seen_files", &Manifest::seen_files),
+                                std::pair("feature_files", &Manifest::feature_files)};
+
 template <class Names, class Value>
 std::string_view name_of(const Names& names, Value value) {
   for (const auto& [one, name] : names) {
@@ -263,11 +267,9 @@ std::string manifest_text(const Manifest& manifest) {
   if (manifest.user_id_type != IdType::kUnknown) json["user_id_type"] = name_of(kIdTypes, manifest.user_id_type);
   if (manifest.item_id_type != IdType::kUnknown) json["item_id_type"] = name_of(kIdTypes, manifest.item_id_type);
   json["files"] = Json::object();
-  for (const FileRecord& file : manifest.files) {
-    json["files"][file.name] = file_json(file);
+  for (const auto& [name, list] : kFileLists) {
+    for (const FileRecord& file : manifest.*list) json[name][file.name] = file_json(file);
   }
-  for (const FileRecord& file : manifest.seen_files) json["seen_files"][file.name] = file_json(file);
-  for (const FileRecord& file : manifest.feature_files) json["feature_files"][file.name] = file_json(file);
   std::string text = json.dump(2, ' ', false, Json::error_handler_t::replace);
   text.resize(text.size() - std::string_view("\n}").size());
   return fmt::format("{}{}{}{}", text, kChecksumMember, checksum_of(text), kTextEnd);
@@ -292,12 +294,11 @@ Manifest parse_manifest(std::string_view text, std::string_view where) {
     throw Error(ErrorCode::kCorrupt, fmt::format("rank must be at least {}", least), std::string(where));
   if (manifest.objective.temperature == 0.0)
     throw Error(ErrorCode::kCorrupt, "temperature must be positive", std::string(where));
-  const auto read_files = [&top](const char* list, std::vector<FileRecord>& files) {
+  for (const auto& [list, member] : kFileLists) {
+    std::vector<FileRecord>& files = manifest.*member;
+    if (member != &Manifest::files && !top.has(list)) continue;
     top.at(list).for_each([&](const std::string& name, const Member& file) { files.push_back(file_from(name, file)); });
-  };
-  read_files("files", manifest.files);
-  if (top.has("seen_files")) read_files("seen_files", manifest.seen_files);
-  if (top.has("feature_files")) read_files("feature_files", manifest.feature_files);
+  }
   if (top.has("reference_time")) manifest.reference_time = top.at("reference_time").real();
   if (top.has("given_keys")) manifest.given_keys = top.at("given_keys").texts();
   if (top.has("user_id_type")) manifest.user_id_type = top.at("user_id_type").word(kIdTypes);

@@ -31,8 +31,7 @@ Model read_model(const fs::path& folder, SeenPart seen, std::uint64_t& digest) {
   Model result = reader.without_factors();
   result.users = reader.rows(Side::kUsers, {0, reader.shape(Side::kUsers).rows});
   result.items = reader.rows(Side::kItems, {0, reader.shape(Side::kItems).rows});
-  result.seen = reader.seen(seen);
-  if (seen == SeenPart::kPairsAndValues) reader.read_row_features(result);
+  reader.read_training_data(seen, result);
   digest = reader.digest();
   return result;
 }
@@ -46,8 +45,7 @@ Model open_lazily(const fs::path& folder, SeenPart seen, std::uint64_t& digest) 
   result.users = FactorTable::partial(users);
   result.read_users = [reader](RowRange rows) { return reader->rows(Side::kUsers, rows); };
   result.items = reader->rows(Side::kItems, {0, reader->shape(Side::kItems).rows});
-  result.seen = reader->seen(seen);
-  if (seen == SeenPart::kPairsAndValues) reader->read_row_features(result);
+  reader->read_training_data(seen, result);
   digest = reader->digest();
   return result;
 }

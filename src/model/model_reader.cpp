@@ -388,7 +388,9 @@ Model ModelReader::without_factors() const {
 std::shared_ptr<const SeenItems> ModelReader::seen(SeenPart part) const {
   return impl_->seen(part);
 }
-void ModelReader::read_row_features(Model& model) const {
+void ModelReader::read_training_data(SeenPart part, Model& model) const {
+  model.seen = seen(part);
+  if (part != SeenPart::kPairsAndValues) return;
   for (const Side side : {Side::kUsers, Side::kItems})
     impl_->read_row_features(side, model.features[static_cast<std::size_t>(side)]);
 }

@@ -12,7 +12,6 @@
 #include "pipeline/feature_fitting.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
-#include "setup/data/file_layout.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/train_options.hpp"

@@ -14,6 +14,7 @@
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/json_text.hpp"
+#include "setup/paths.hpp"
 
 namespace concerto {
 
@@ -26,7 +27,9 @@ std::string settled_metrics(const std::optional<MetricValues>& measured) {
 
 std::vector<std::string> model_keys(std::vector<std::string> keys) {
   std::erase_if(keys, [](const std::string& key) {
-    if (key.starts_with("data.")) return key == "data.train" || key == "data.test" || key.ends_with("_features");
+    if (key.starts_with("data.")) {
+      return key != "data.validation" && std::ranges::count(inputs_of({}), key, &NamedPath::what) > 0;
+    }
     if (key.starts_with("output.")) return key != "output.keep_seen" && key != "output.publish_if";
     return !key.starts_with("model.") && !key.starts_with("solver.") && !key.starts_with("evaluate.");
   });
@@ -74,8 +77,9 @@ void TrainingOutcome::follow(TrainResult first, EntryIndex entries) {
 void add_run_facts(const TrainingSetup& setup, const SharedData& data, std::uint32_t epochs, bool keeps_seen,
                    Model& model) {
   add_training_facts(setup.source, data.train, epochs, model);
-  model.reference_time = data.counts.reference_time;
+  model.reference_time = data.reference_time;
   model.lineage = setup.lineage;
+  std::tie(model.user_id_type, model.item_id_type) = setup.id_types;
   if (model.seen || !keeps_seen) return;
   UserItems untrained = data.untrained;
   const std::vector<RowRange> all = {{0, data.train.lengths(Side::kUsers).rows}};

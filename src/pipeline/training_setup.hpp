@@ -54,7 +54,8 @@ struct TrainingSetup {
   std::string effect_of_defaults;
   std::optional<bool> began_warm;  ///< as continue_from has found it
   bool is_on_gpu = false;
-  std::shared_ptr<Lineage> lineage;  ///< Set by load_start().
+  std::pair<IdType, IdType> id_types{};  ///< of users and items
+  std::shared_ptr<Lineage> lineage;      ///< Set by load_start().
 };
 
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.

@@ -3,7 +3,6 @@
 
 #include <algorithm>
 #include <memory>
-#include <numeric>
 #include <utility>
 
 #include <fmt/format.h>
@@ -14,9 +13,8 @@
 #include "data/dataset/extended_ids.hpp"
 #include "model/lineage.hpp"
 #include "setup/json_text.hpp"
-#include "setup/model/fitted_settings.hpp"
 #include "setup/model/more_rows.hpp"
-#include "train/solvers/support.hpp"
+#include "setup/paths.hpp"
 
 namespace concerto {
 namespace {
@@ -174,6 +172,8 @@ void add_feature_files(Model& model, const std::filesystem::path& items, const s
 }
 
 CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log) {
+  if (path.empty()) return {};
+  require_data(path, "--item-features");
   const FeatureTable table = read_model_features(model, Side::kItems, path, log);
   std::vector<RowIndex> rows(model.item_ids.size(), kNoRow);
   for (RowIndex row = 0; row < table.ids.size(); ++row) {
@@ -187,51 +187,33 @@ bool is_warm(const Model& model, Side side, RowIndex row) {
   return row < ids.size() && ids.is_used(row) && !std::ranges::binary_search(model.features_of(side).cold_rows, row);
 }
 
-bool lacks_priors(const Model& model, Side side) {
-  return model.features_of(side).map && !model.features_of(side).rows.owner && takes_priors(options_of(model).solver);
-}
-
-std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows) {
-  const SideFeatures& features = model.features_of(side);
-  if (!features.rows.owner || !takes_priors(options_of(model).solver)) return std::nullopt;
-  CompressedMatrix scaled = gather_rows(features.rows.rows, rows);
-  for (float& value : scaled.values) value *= features.map->strength;
-  FactorTable priors({scaled.rows, model.items.rank(), model.objective.biases});
-  for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
-  return priors;
-}
-
-void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model) {
-  SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
-  const FactorTable& before = side == Side::kUsers ? old.users : old.items;
-  FactorTable& after = side == Side::kUsers ? model.users : model.items;
-  if (features.rows.owner) features.rows = with_more_rows(features.rows, after.rows(), features.rows.rows.column_count);
-  // The first few interactions of an item say less than its features, and would give it very short factors.
-  const EntryIndex enough = side == Side::kItems ? 5 : 1;
-  const auto has_warmed = [&](RowIndex row) {  // A row that occurs only in the earlier interactions was not computed.
-    return lengths.count(row) >= enough &&
-           std::ranges::any_of(after.row(row), [](float value) { return value != 0.0F; });
+FoldIn with_user_features(const FoldIn& solve, const Model& model, FeatureTable table) {
+  const std::shared_ptr<const FeatureMap>& map = model.features_of(Side::kUsers).map;
+  if (!map)
+    throw Error(ErrorCode::kBadInput,
+                "only a saved model that was trained with user features takes them; pass a history instead",
+                "features");
+  if (!table.columns.empty()) match_columns(table, map->encoding, Log());
+  FactorTable prior({1, map->weights.rank(), model.objective.biases});
+  apply_map(*map, encode_rows(table, map->encoding, std::array{RowIndex{0}}).view(), 0, prior, 0);
+  FactorTable cold = prior;
+  calibrate(*map, model.objective, cold.row(0));
+  for (float& value : prior.row(0)) value *= map->strength;
+  for (float& bias : prior.biases()) bias *= map->strength;
+  return [&solve, prior, cold](Backend& backend, const CompressedRows& history, const FactorTable*) {
+    return history.entries() == 0 ? cold : solve(backend, history, &prior);
   };
-  const RowIndex warmed =
-      after.rows() - before.rows() + static_cast<RowIndex>(std::erase_if(features.cold_rows, has_warmed));
-  features.trained_rows = std::min(features.trained_rows + warmed, after.rows());
-  for (const RowIndex row : features.cold_rows) after.copy_rows(before, {row, row + 1}, row);
 }
 
-RowIndex hide_cold_rows(const Model& model, Side side, FactorTable& table) {
-  const SideFeatures& features = model.features_of(side);
-  for (const RowIndex row : features.cold_rows) std::ranges::fill(table.row(row), 0.0F);
-  return features.map ? (side == Side::kUsers ? model.users : model.items).rows() - features.trained_rows : 0;
-}
-
-void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places) {
-  SideFeatures& features = model.features[static_cast<std::size_t>(side)];
-  if (!features.map) return;
-  if (features.rows.owner) features.rows = SharedRows(gather_rows(features.rows.rows, sources));
-  for (RowIndex& row : features.cold_rows) row = places[row];
-  std::erase(features.cold_rows, kNoRow);
-  if (sources.size() < places.size())
-    features.trained_rows = static_cast<RowIndex>(std::max<std::size_t>(sources.size() - features.cold_rows.size(), 1));
+std::vector<std::pair<std::string, std::string>> describe_features(const Model& model) {
+  std::vector<std::pair<std::string, std::string>> lines;
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const SideFeatures& features = model.features_of(side);
+    if (!features.map) continue;
+    lines.emplace_back(fmt::format("{} features", noun_of(side)), describe(features.map->encoding));
+    lines.emplace_back(fmt::format("cold {}s", noun_of(side)), std::to_string(features.cold_rows.size()));
+  }
+  return lines;
 }
 
 FixedItems fixed_items(const Model& model) {

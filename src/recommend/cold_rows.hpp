@@ -30,25 +30,18 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
                        const Log& log);
 
-/// The encoded features of a model's items by row, from such a file.
+/// The encoded features of a model's items by row, from such a file. There are no rows if `path` is empty.
 [[nodiscard]] CompressedMatrix read_item_content(const Model& model, const std::filesystem::path& path, const Log& log);
 
 /// Whether the factors of a row were computed from interactions.
 [[nodiscard]] bool is_warm(const Model& model, Side side, RowIndex row);
 
-/// Whether training regularized these rows towards features that the model has not stored.
-[[nodiscard]] bool lacks_priors(const Model& model, Side side);
-/// Returns the priors of rows, which are zero for rows beyond the model's. Returns nothing if the side has none.
-[[nodiscard]] std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows);
+/// Returns a fold-in for the one user whose features `table` has. `solve` must outlive it. Throws Error{kBadInput} if
+/// the model has no user features, or if the table does not match them.
+[[nodiscard]] FoldIn with_user_features(const FoldIn& solve, const Model& model, FeatureTable table);
 
-/// Sets the cold rows in a copy of a model's factors to zero, and returns FixedSide::cold_rows.
-RowIndex hide_cold_rows(const Model& model, Side side, FactorTable& table);
-/// Gives an updated model the features of `old`. Rows with enough interactions are no longer cold, and the others get
-/// back the factors that hide_cold_rows() has cleared.
-void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model);
-
-/// Renumbers the features after a removal. `sources` has the old row of each new one, and `places` the reverse.
-void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places);
+/// Returns the labels and texts that `inspect` shows.
+[[nodiscard]] std::vector<std::pair<std::string, std::string>> describe_features(const Model& model);
 
 /// Describes the items of a model for its solver. The result refers to the model.
 [[nodiscard]] FixedItems fixed_items(const Model& model);

@@ -2,9 +2,6 @@
 #include "recommend/one_history.hpp"
 
 #include <algorithm>
-#include <array>
-#include <cmath>
-#include <numeric>
 #include <utility>
 
 #include "concerto/base/error.hpp"
@@ -46,20 +43,8 @@ FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
   return make_row_solver(options)->fold_in(backend, items);
 }
 
-FactorTable prior_of_user(const Catalog& catalog, FeatureTable table) {
-  const std::shared_ptr<const FeatureMap>& map = catalog.model().features_of(Side::kUsers).map;
-  if (!map)
-    throw Error(ErrorCode::kBadInput,
-                "only a saved model that was trained with user features takes them; pass a history instead",
-                "features");
-  if (!table.columns.empty()) match_columns(table, map->encoding, Log());
-  FactorTable prior(catalog.shape(1));
-  apply_map(*map, encode_rows(table, map->encoding, std::array{RowIndex{0}}).view(), 0, prior, 0);
-  return prior;
-}
-
 FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> history, const FoldIn& solve,
-                       Backend& backend, const FactorTable* prior) {
+                       Backend& backend) {
   const DatasetOptions& rules = catalog.entry_rules();
   FoldedUser user{FactorTable(catalog.shape(1)), {}, 0};
   std::vector<std::pair<RowIndex, float>> entries;
@@ -90,24 +75,12 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
       row.values.back() = rules.duplicates == Duplicates::kSum ? row.values.back() + value : value;
     }
   }
-  const Objective& objective = catalog.model().objective;
-  if (items.empty() && prior != nullptr) {
-    user.factors = *prior;
-    calibrate(*catalog.model().features_of(Side::kUsers).map, objective, user.factors.row(0));
-  }
-  if (items.empty()) return user;
   if (!rules.use_values && weights.empty()) row.values.clear();
   row.rows = 1;
   row.column_count = catalog.ids(Side::kItems).size();
   row.offsets = {0, items.size()};
-  require_weights(row.view(), objective, "history");
-  FactorTable target = prior != nullptr ? *prior : FactorTable();
-  if (prior != nullptr) {  // as in training
-    const float strength = catalog.model().features_of(Side::kUsers).map->strength;
-    for (float& value : target.row(0)) value *= strength;
-    for (float& bias : target.biases()) bias *= strength;
-  }
-  user.factors = solve(backend, row.view(), prior != nullptr ? &target : nullptr);
+  require_weights(row.view(), catalog.model().objective, "history");
+  user.factors = solve(backend, row.view(), nullptr);
   return user;
 }
 

@@ -30,13 +30,9 @@ struct FoldedUser {
 [[nodiscard]] FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
                                      const std::function<std::vector<double>(std::span<const RowIndex>)>& gram);
 
-/// What the map of a model with user features gives for the only row of `table`, before calibration. Throws
-/// Error{kBadInput} if the model has no user features, or if the table does not match them.
-[[nodiscard]] FactorTable prior_of_user(const Catalog& catalog, FeatureTable table);
-
-/// The history counts as the same lines of a file would. `prior` is null or comes from prior_of_user. Throws
+/// The history counts as the same lines of a file would.  Throws
 /// Error{kBadInput} for a history that the model's settings do not allow.
 [[nodiscard]] FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> history, const FoldIn& solve,
-                                     Backend& backend, const FactorTable* prior = nullptr);
+                                     Backend& backend);
 
 }  // namespace concerto

@@ -127,8 +127,9 @@ class Answerer {
     }
     const FoldIn& solve = view_.fold_in(backend);
     try {
-      const FactorTable prior = ask.features ? prior_of_user(catalog_, *ask.features) : FactorTable();
-      folded_[place] = fold_in_one(catalog_, history, solve, backend, ask.features ? &prior : nullptr);
+      const FoldIn own =
+          ask.features ? with_user_features(solve, catalog_.model(), *ask.features) : FoldIn(std::cref(solve));
+      folded_[place] = fold_in_one(catalog_, history, own, backend);
     } catch (const Error& error) {
       if (error.code() != ErrorCode::kBadInput) throw;
       throw Refusal(422, "invalid", error.what());

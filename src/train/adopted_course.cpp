@@ -60,9 +60,11 @@ void Training::keep_adopted_best(AdoptedCourse& adopted) {
   if (!lacking.empty()) {
     for (const RowRange rows : lacking) kept_.users.hold(rows);
     const RowStore items(run_.backend, kept_.items);
-    remade_users_ =
-        LostRows(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items, run_.priors(Side::kUsers))
-            .solve(lacking, kept_.users);
+    RowPriors priors(
+        run_.data, Side::kUsers, run_.options, [this]() -> const FactorTable& { return kept_.users; }, lacking);
+    priors.fit();
+    remade_users_ = LostRows(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items, priors)
+                        .solve(lacking, kept_.users);
   }
   for (const Side side : {Side::kUsers, Side::kItems}) {
     run_.table(side).kept_clocks = run_.table(side).clocks_of(kept_.of(side), kept_.epoch);

@@ -206,15 +206,13 @@ void EpochMeasures::measure_loss() {
 
 void EpochMeasures::add_priors_to_loss() {
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    RowPriors* const priors = run_.priors(side);
-    if (priors == nullptr) continue;
+    RowPriors& map = run_.priors(side);
+    if (run_.sharding.only_concludes) map.fit();  // Another trainer ran the epochs.
     const std::size_t penalties = side == Side::kUsers ? layout_.user_penalties() : layout_.item_penalties();
     const TrainedTable& mine = run_.table(side);
     for (const RowRange rows : summed_rows(mine)) {
-      const double change = priors->penalty_change(mine.store.factors(), rows, priors->of(mine.own, mine.numbers),
-                                                   mine.numbers.local(rows).begin);
       const std::size_t at = penalties + rows.begin / rows_of_sum(run_.plan.of(side)) * sizeof(double);
-      put_double(sums_, at, doubles_at(sums_, at, 1).front() + change);
+      put_double(sums_, at, doubles_at(sums_, at, 1).front() + map.penalty_change(rows, mine.own, mine.numbers));
     }
   }
 }

@@ -8,20 +8,19 @@
 #include <utility>
 #include <vector>
 
-#include "concerto/base/processors.hpp"
 #include "concerto/data/partition.hpp"
 
 namespace concerto {
 
 LostRows::LostRows(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed,
-                   RowPriors* priors)
+                   RowPriors& priors)
     : backend_(&backend),
       data_(&data),
       solver_(make_row_solver(options)),
       is_nonnegative_(options.nonnegative),
       side_(side),
       fixed_(&fixed),
-      priors_(priors),
+      priors_(&priors),
       sweep_(solver_->begin(backend,
                             whole_side(data, side == Side::kUsers ? Side::kItems : Side::kUsers, fixed.buffer()),
                             options.epochs)) {}
@@ -45,8 +44,7 @@ RowIndex LostRows::solve_batch(RowRange batch, std::span<const RowRange> rows, F
   const auto ratings = backend_->load_ratings(entries);
   RowStore store(*backend_, FactorTable({batch.size(), into.rank(), into.shape().biases}));
   FactorTable& table = store.factors();
-  const FactorTable prior = priors_ != nullptr ? priors_->of(batch) : FactorTable();
-  MovedSide moved{&store.buffer(), ratings.get(), entries, priors_ != nullptr ? &prior : nullptr};
+  MovedSide moved{&store.buffer(), ratings.get(), entries, priors_->of({batch}, LocalRows(std::vector{batch}))};
   moved.effort = Effort::kFromScratch;
   RowIndex solved = 0;
   for (const RowRange range : rows) {
@@ -82,7 +80,7 @@ RowReader complete_users(Backend& backend, const Dataset& data, const TrainOptio
     FactorTable held;
     FactorTable items;  ///< until the first row is missing
     RowStore fixed{};
-    std::shared_ptr<RowPriors> priors{};
+    std::optional<RowPriors> priors{};
     std::optional<LostRows> solver{};
   };
   const auto sources = std::make_shared<Sources>(Sources{std::move(held), std::move(items)});
@@ -95,9 +93,11 @@ RowReader complete_users(Backend& backend, const Dataset& data, const TrainOptio
     if (!sources->solver) {
       sources->fixed = RowStore(backend, std::move(sources->items));
       const RowRange all{0, users.rows()};
-      sources->priors = RowPriors::make(data, Side::kUsers, options, rows_without({&all, 1}, users.held()));
-      if (sources->priors) sources->priors->fit(users);
-      sources->solver.emplace(backend, data, options, Side::kUsers, sources->fixed, sources->priors.get());
+      const auto known = [&users]() -> const FactorTable& { return users; };
+      RowPriors& priors =
+          sources->priors.emplace(data, Side::kUsers, options, known, rows_without({&all, 1}, users.held()));
+      priors.fit();
+      sources->solver.emplace(backend, data, options, Side::kUsers, sources->fixed, priors);
     }
     sources->solver->solve(missing, batch, rows.begin);
     return batch;

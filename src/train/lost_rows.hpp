@@ -17,9 +17,9 @@ namespace concerto {
 class LostRows {
  public:
   /// Solves rows of `side` against `fixed`, whose rows are the same in both places. The objective in `options` has the
-  /// mean. `priors` may be null. All that is referred to outlives this.
+  /// mean.  All that is referred to outlives this.
   LostRows(Backend& backend, const Dataset& data, const TrainOptions& options, Side side, const RowStore& fixed,
-           RowPriors* priors);
+           RowPriors& priors);
 
   /// Writes ascending `rows` into a table that holds them, and whose row 0 is row `first` of the matrix. Returns how
   /// many of them have entries. Error{kCorrupt} if those are damaged.

@@ -22,6 +22,11 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
       test{test_part.facts(), nullptr, {}},
       validation{validation_part.facts(), nullptr, {}} {
   check_options(options);
+  for (const Side side : {Side::kUsers, Side::kItems}) {
+    const auto rows = [this, side]() -> const FactorTable& { return table(side).store.factors(); };
+    table(side).priors =
+        std::make_shared<RowPriors>(data, side, options, rows, std::span<const RowRange>(), [this] { advance(1); });
+  }
   if (!supports(options.solver, "solver.momentum")) options.momentum = 0.0;
   if (test_part.is_there()) require_measurable(test.whole, options.metrics, "data.test");
   if (validation_part.is_there()) {
@@ -72,20 +77,10 @@ TrainOptions TrainingRun::settled_options() const {
   return settled;
 }
 
-RowPriors* TrainingRun::priors(Side side) {
-  std::shared_ptr<RowPriors>& made = table(side).priors;
-  if (made) return made.get();
-  made = RowPriors::make(data, side, options, {}, [this] { advance(1); });
-  if (made && sharding.only_concludes) made->fit(table(side).store.factors());  // Another trainer ran the epochs.
-  return made.get();
-}
-
 void TrainingRun::fit_priors(Side side) {
-  RowPriors* const mine = priors(side);
-  const bool are_rows_random = epoch <= 1 && !starts_warm && !options.is_warm;
-  if (mine == nullptr || are_rows_random) return;
-  if (side == Side::kItems || !are_users_apart) return mine->fit(table(side).store.factors(), epoch);
-  mine->fit_shared(users.store.factors(), users.own, sharding.ranks, epoch);
+  if (epoch <= 1 && !starts_warm && !options.is_warm) return;  // The rows are still random.
+  RowPriors& mine = priors(side);
+  side == Side::kUsers&& are_users_apart ? mine.fit_shared(users.own, sharding.ranks, epoch) : mine.fit(epoch);
 }
 
 std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
@@ -96,7 +91,7 @@ std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
 
 void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
   const TrainedTable& mine = table(side);
-  const FactorTable* const prior = mine.priors ? &mine.priors->of(mine.own, mine.numbers) : nullptr;
+  const FactorTable* const prior = priors(side).of(mine.own, mine.numbers);
   sweep.solve({&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true}, mine.local(ranges));
 }
 

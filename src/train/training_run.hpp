@@ -41,7 +41,7 @@ struct TrainedTable {
   bool is_finite = true;                   ///< all own rows that were solved so far
   std::vector<std::uint32_t> clocks;       ///< on ranks, by block: the epoch that left it as it is in the backend
   std::vector<std::uint32_t> kept_clocks;  ///< the same of the kept table; empty: there is none
-  std::shared_ptr<RowPriors> priors;       ///< see TrainingRun::priors
+  std::shared_ptr<RowPriors> priors;
 
   /// Sets the clocks of the blocks within `rows`. A block that is not held has none.
   void stamp(RowRange rows, std::uint32_t clock);
@@ -93,8 +93,7 @@ struct TrainingRun {
   /// The options with the mean of the values.
   [[nodiscard]] TrainOptions settled_options() const;
   [[nodiscard]] std::unique_ptr<RowSolver> solver() const { return make_row_solver(settled_options()); }
-  /// Returns the priors of a side, which the first call makes, or null if the run does not use any.
-  [[nodiscard]] RowPriors* priors(Side side);
+  [[nodiscard]] RowPriors& priors(Side side) { return *table(side).priors; }
   /// Refits the priors of a side to its present rows.
   void fit_priors(Side side);
   /// Prepares a sweep over `side` in the present epoch. All rows of the other side must be current.

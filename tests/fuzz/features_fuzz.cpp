@@ -61,6 +61,12 @@ extern "C" int LLVMFuzzerTestOneInput(const std::uint8_t* data, std::size_t size
     CONCERTO_CHECK(error.code() == concerto::ErrorCode::kCorrupt || error.code() == concerto::ErrorCode::kUnsupported,
                    "a damaged map is corrupt");
   }
+  try {
+    const auto rows = concerto::model::read_row_features(std::as_bytes(std::span(data, size)), 2, 4, "rows");
+    for (const concerto::RowIndex feature : rows.view().row_columns(1)) CONCERTO_CHECK(feature < 4, "out of range");
+  } catch (const concerto::Error& error) {
+    CONCERTO_CHECK(error.code() == concerto::ErrorCode::kCorrupt, "damaged features are corrupt");
+  }
   std::filesystem::remove(path);
   return 0;
 }

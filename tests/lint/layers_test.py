@@ -79,19 +79,21 @@ FOLDERS = {
     "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"],
                   ["src/data/bytes", "src/data/features", "src/data/outliers", "src/data/spill", "src/data/text",
-                   "src/train/features"]),
+                   "src/compute", "src/train/features", "src/train/solvers"]),
     "src/recommend": (ONE_MACHINE, ["fmt"],
                       ["src/data/dataset", "src/data/features", "src/data/lists", "src/model", "src/setup",
-                       "src/train/softmax"]),
+                       "src/compute", "src/train/solvers"]),
     "src/recommend/update": (ONE_MACHINE, ["fmt"],
-                             ["src/data", "src/data/text", "src/recommend", "src/setup", "src/train"]),
-    "src/pipeline": (ONE_MACHINE, ["fmt"], ["src/model", "src/recommend", "src/setup", "src/train"]),
+                             ["src/compute", "src/data", "src/data/text", "src/model", "src/recommend", "src/setup",
+                              "src/train"]),
+    "src/pipeline": (ONE_MACHINE, ["fmt"],
+                     ["src/compute", "src/config", "src/model", "src/recommend", "src/setup", "src/train"]),
     "src/tune": (["base", "config"], ["fmt", "nlohmann"], []),
     "src/library": (ONE_MACHINE, ["fmt"],
                     ["src/data", "src/data/text", "src/model", "src/pipeline", "src/recommend", "src/recommend/update",
                      "src/setup", "src/tune"]),
     "python/engine": (ONE_MACHINE, ["fmt", "nanobind"],
-                      ["src/data/arrow", "src/data/text", "src/monitor/log", "src/setup"]),
+                      ["src/config", "src/data/arrow", "src/data/text", "src/model", "src/monitor/log", "src/setup"]),
     "src/comm": (["base", "comm"], ["fmt", "posix"], ["src/base", "src/comm/collectives"]),
     "src/comm/collectives": (["base", "comm"], ["fmt"], ["src/base", "src/comm"]),
     "src/comm/mesh": (["base", "comm"], ["fmt"], ["src/comm"]),
@@ -127,6 +129,9 @@ FOLDERS = {
                           "src/comm/etcd", "src/data/npz", "src/setup", "src/sweep", "src/tune"]),
     "launcher": (ORDER, EVERYTHING, ["src/monitor", "src/monitor/log", "src/http"]),
 }
+
+# The tables of losses and solvers are constants that every layer from the model up may read.
+SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp")
 
 # Training on one machine includes none of this, not even through another header.
 CLUSTER = ("src/cluster/", "src/comm/", "src/legacy/", *(f"include/concerto/{name}/" for name in CLUSTER_CONTRACTS))
@@ -173,6 +178,8 @@ def may_use(rule, header):
     subfolders that have a row of their own."""
     layer, _, _, others = rule
     owner = (rule_of(header) or [None])[0]
+    if header in SHARED_TABLES:
+        return layer.startswith("src/") and not layer.startswith(("src/base", "src/comm", "src/data"))
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
         return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)

@@ -217,7 +217,6 @@ struct BuildCounts {
   /// A sentence for the capped values and one for the capped times. Each names the most extreme one, with its user and
   /// item.
   std::vector<std::string> outliers{};
-  std::optional<double> reference_time{};  ///< With a half-life, the time in seconds from which ages were measured.
 };
 
 struct BuiltDataset {
@@ -225,7 +224,8 @@ struct BuiltDataset {
   std::optional<HeldOut> test;  ///< from `split`
   std::optional<HeldOut> validation;
   BuildCounts counts;
-  RawRatings left_out{};  ///< the users and items of the entries that were dropped or held out
+  RawRatings left_out{};                   ///< the users and items of the entries that were dropped or held out
+  std::optional<double> reference_time{};  ///< With a half-life, the time in seconds from which ages were measured.
 };
 
 /// Builds training data from what was read: filter, split (test first, then validation out of the rest), assign rows

@@ -35,8 +35,8 @@ class ModelReader {
   [[nodiscard]] Model without_factors() const;
   /// Null if the model does not store them.
   [[nodiscard]] std::shared_ptr<const SeenItems> seen(SeenPart part) const;
-  /// Fills SideFeatures::rows of a model from without_factors(), if they are stored.
-  void read_row_features(Model& model) const;
+  /// Gives a model from without_factors() its seen items, and with SeenPart::kPairsAndValues also SideFeatures::rows.
+  void read_training_data(SeenPart part, Model& model) const;
   /// The memory that `seen` takes.
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const;
   [[nodiscard]] IdMap ids(Side side) const;

@@ -95,7 +95,7 @@ struct InspectedTables {
   std::array<CompressedRows, 2> entries{};
   std::array<const Buffer*, 2> ratings{};  ///< the same in the backend
   /// Returns what side features add to the penalty of these rows.
-  std::function<double(Side, RowRange)> penalty_of_priors{};
+  std::function<double(Side, const std::vector<RowRange>&)> penalty_of_priors{};
 };
 
 /// Which states of the table that the last step read are inspected.

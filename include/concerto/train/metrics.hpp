@@ -10,6 +10,7 @@
 // Held-out items that the model does not know count as misses.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -75,6 +76,10 @@ struct PartMetrics {
   /// Ranks cold items by the similarity of their features to those of the user's items.
   std::optional<MetricValues> content_only{};
 };
+
+/// The baselines of a part, by their names in reports.
+inline constexpr std::array kPartBaselines{std::pair("without_features", &PartMetrics::without_features),
+                                           std::pair("content_only", &PartMetrics::content_only)};
 
 /// What to score with: tables in a backend.
 struct Scorer {

@@ -41,7 +41,6 @@ void check_arguments(const EvaluateArguments& arguments) {
   }
   if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
   if (!arguments.history.empty()) require_data(arguments.history, "--history");
-  if (!arguments.item_features.empty()) require_data(arguments.item_features, "--item-features");
   if (!arguments.report.empty()) require_file_target(arguments.report, "--report");
   require_apart({"--report", arguments.report}, {{"MODEL", arguments.model},
                                                  {"--data", arguments.data},
@@ -119,9 +118,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
                       metrics,
                       arguments.clip == "range",
                       arguments.item_to_item};
-  if (!arguments.item_features.empty()) {
-    task.item_content = [content = read_item_content(model, arguments.item_features, console.log)] { return content; };
-  }
+  task.item_content = [content = read_item_content(model, arguments.item_features, console.log)] { return content; };
   task.stored = stored ? &*stored : nullptr;
   const auto [values, baselines, parts] = evaluate_model(model, task, engine, fit);
   report.parts = parts;

@@ -14,9 +14,9 @@
 #include "app/output/model_json.hpp"
 #include "app/output/summary.hpp"
 #include "base/storage/storage.hpp"
-#include "model/feature_map.hpp"
 #include "model/losses.hpp"
 #include "pipeline/trained_model.hpp"
+#include "recommend/cold_rows.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
@@ -74,13 +74,8 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
   if (model.key) print_row(out, "encrypted", "with the key " + checksum_text(model.key->id()));
   print_row(out, "users", id_text(model.user_ids));
   print_row(out, "items", id_text(model.item_ids));
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    const SideFeatures& features = model.features_of(side);
-    if (!features.map) continue;
-    const std::string noun = side == Side::kUsers ? "user" : "item";
-    print_row(out, noun + " features", describe(features.map->encoding));
-    print_row(out, "cold " + noun + "s", std::to_string(features.cold_rows.size()));
-  }
+  const auto side_data = describe_features(model);
+  for (const auto& [label, text] : side_data) print_row(out, label, text);
   print_row(out, "rank", std::to_string(model.users.rank()));
   print_row(out, "objective", objective_text(model.objective));
   if (!model.objective.is_implicit()) {

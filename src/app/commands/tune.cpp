@@ -30,7 +30,6 @@
 #include "setup/model/fitted_settings.hpp"
 #include "setup/paths.hpp"
 #include "setup/train_options.hpp"
-#include "setup/training_memory.hpp"
 #include "tune/page.hpp"
 #include "tune/search.hpp"
 

@@ -38,8 +38,9 @@ Json parts_json(const std::vector<PartMetrics>& parts) {
     one = {{"interactions", part.interactions},
            {"metrics", pairs_json(part.model.values)},
            {"evaluated", counts_json(part.model)}};
-    if (part.without_features) one["without_features"] = pairs_json(part.without_features->values);
-    if (part.content_only) one["content_only"] = pairs_json(part.content_only->values);
+    for (const auto& [name, member] : kPartBaselines) {
+      if (const auto& baseline = part.*member) one[name] = pairs_json(baseline->values);
+    }
   }
   return json;
 }

@@ -147,7 +147,7 @@ void Training::recompute(std::span<const EpochBlock> users) {
     }
     items.upload();
     const LostRows solver(run_.backend, run_.data, run_.settled_options(), Side::kUsers, items,
-                          run_.users.priors.get());
+                          run_.priors(Side::kUsers));
     for (; next != ordered.end() && next->epoch == epoch; ++next) {
       const auto rows = std::span(run_.plan.users.blocks).subspan(next->block, 1);
       scratch.factors().hold(rows.front());
@@ -245,7 +245,7 @@ void Training::settle_users_of(Rank owner) {
   const Buffer& items = run_.items.store.buffer();
   const auto sweep =
       run_.solver()->begin(run_.backend, whole_side(run_.data, Side::kItems, items), run_.options.epochs);
-  const FactorTable* const prior = run_.users.priors ? &run_.users.priors->of(users, numbers) : nullptr;
+  const FactorTable* const prior = run_.priors(Side::kUsers).of(users, numbers);
   for (const RowRange rows : users) {
     sweep->solve({&run_.users.store.buffer(), ratings.get(), entries.view(), prior, 0.0, true},
                  std::array{numbers.local(rows)});
@@ -271,7 +271,7 @@ Salvage Training::salvage() {
   if (is_partitioned) collect_kept_users();
   run_.items.store.upload();
   const LostRows lost(run_.backend, run_.data, run_.settled_options(), Side::kUsers, run_.items.store,
-                      run_.users.priors.get());
+                      run_.priors(Side::kUsers));
   // Under other levels blocks may have gone to other owners than the plan's.
   std::vector<RowRange> lacking;
   for (std::size_t b = 0; b < users.kept_clocks.size(); ++b) {

@@ -18,8 +18,6 @@
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/record_bytes.hpp"
 #include "setup/data/preparing.hpp"
-#include "setup/data/user_items.hpp"
-#include "setup/paths.hpp"
 
 namespace concerto {
 namespace {
@@ -36,6 +34,7 @@ struct TextRecord {
   UserItems untrained;
   bool is_spilled = false;  ///< Then `untrained` is missing.
   std::vector<NamedEntry> named_test{};
+  std::optional<double> reference_time{};
 };
 
 /// Only what workers and the report use.
@@ -53,7 +52,7 @@ void text_record_fields(auto& fields, auto& record) {
          counts.capped);
   fields(record.is_spilled, record.format, record.read_as.has_header, columns.user, columns.item, columns.value,
          columns.time);
-  fields.each(counts.reference_time, plain);
+  fields.each(record.reference_time, plain);
   for (IdMap* ids : {&record.untrained.other_users, &record.untrained.other_items}) {
     std::vector<std::byte> image = ids->size() > 0 ? ids->serialize() : std::vector<std::byte>();
     fields.each(image, plain);
@@ -97,7 +96,8 @@ TextRecord prepare_in_one_piece(const Preparation& task, ThreadPool& pool, const
           std::move(loaded.validation),
           std::move(loaded.untrained),
           false,
-          test != nullptr ? test->named_unknown : std::vector<NamedEntry>()};
+          test != nullptr ? test->named_unknown : std::vector<NamedEntry>(),
+          loaded.reference_time};
 }
 
 TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const Log& log) {
@@ -159,6 +159,7 @@ SharedData open_text(const std::filesystem::path& directory, const Preparation& 
     if (data.validation.is_there()) data.unread_untrained.push_back(data.validation);
   }
   data.named_test = std::move(record.named_test);
+  data.reference_time = record.reference_time;
   data.untrained = std::move(record.untrained);
   return data;
 }

@@ -268,11 +268,9 @@ class SummingWay final : public ShardedWay {
       if (run_.items.clocks[b] != step.epoch) add_rows(unsolved_, run_.plan.items.blocks[b]);
     }
     slot.tile = {};
-    RowPriors* const priors = run_.priors(Side::kUsers);
-    const std::vector<float> for_map =
-        priors != nullptr ? priors->sums_over(run_.users.store.factors(), run_.users.own) : std::vector<float>();
+    const std::vector<float> for_map = run_.priors(Side::kUsers).sums_over(run_.users.own);
     lay_out(step, slot, gram_floats() + for_map.size());
-    if (priors != nullptr) copy_to_backend(for_map, slot.buffer.floats({gram_floats(), for_map.size()}));
+    if (!for_map.empty()) copy_to_backend(for_map, slot.buffer.floats({gram_floats(), for_map.size()}));
     if (!run_.own_users_gram) return;
     const Buffer& users = run_.users.store.buffer();
     if (run_.device != nullptr)
@@ -292,24 +290,24 @@ class SummingWay final : public ShardedWay {
   }
 
   void take_user_sums(std::span<const float> totals) {
-    RowPriors* const priors = run_.priors(Side::kUsers);
-    if (priors == nullptr) return;
-    if (run_.device == nullptr) return priors->take_sums({totals.begin(), totals.end()});
+    RowPriors& priors = run_.priors(Side::kUsers);
+    if (totals.empty()) return;
+    if (run_.device == nullptr) return priors.take_sums({totals.begin(), totals.end()});
     std::vector<float> sums(totals.size());
     run_.device->begin_download(totals.data(), sums);
     run_.backend.finish_reads();
-    priors->take_sums(std::move(sums));
+    priors.take_sums(std::move(sums));
   }
 
   /// A prior is one more term of an item's right side, and so of its first residual.
   void add_item_priors(RowRange slice, std::span<float> totals) {
-    RowPriors* const priors = run_.priors(Side::kItems);
-    if (priors == nullptr) return;
+    RowPriors& priors = run_.priors(Side::kItems);
+    if (!priors.is_used()) return;
     const std::size_t floats = totals.size() / slice.size();
     const std::size_t right = passes_ > 1 ? 0 : SystemLayout{run_.options.rank}.right();
-    if (run_.device == nullptr) return priors->add_to_sums(slice, totals, floats, right);
+    if (run_.device == nullptr) return priors.add_to_sums(slice, totals, floats, right);
     std::vector<float> terms(totals.size());
-    priors->add_to_sums(slice, terms, floats, right);
+    priors.add_to_sums(slice, terms, floats, right);
     terms_.reserve(terms.size());
     copy_to_backend(terms, terms_.floats({0, terms.size()}));
     run_.device->add_in_order(terms_.floats({0, terms.size()}).data(), terms.size(), 1, totals, true);

@@ -56,6 +56,7 @@ struct SplitRatings {
   std::optional<HeldOutSource> validation;
   BuildCounts counts;
   RawRatings left_out;
+  std::optional<double> reference_time;
 };
 
 [[nodiscard]] SplitRatings filter_and_split(RawRatings& raw, const DatasetOptions& options,
@@ -87,8 +88,8 @@ struct SplitRatings {
   if (!keeps_times) std::vector<std::int64_t>().swap(raw.times);
   if (options.half_life_seconds > 0.0) {
     constexpr std::size_t kLeastForOutliers = 50;
-    const data::Outliers late = data::weigh_by_age(raw, options.half_life_seconds, kLeastForOutliers, raw.values,
-                                                   &result.counts.reference_time);
+    const data::Outliers late =
+        data::weigh_by_age(raw, options.half_life_seconds, kLeastForOutliers, raw.values, &result.reference_time);
     data::report_outliers(late, options.outliers, result.counts);
   }
   if (result.test) result.counts.held_out += result.test->users.size();
@@ -182,7 +183,11 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
   CompressedMatrix by_item = transpose(by_user.view(), std::move(grouped.spare), pool);
   return {Dataset(std::move(users.map), std::move(items.map), std::move(by_user), std::move(by_item),
                   std::move(grouped.times)),
-          std::move(test_part), std::move(validation_part), std::move(split.counts), std::move(split.left_out)};
+          std::move(test_part),
+          std::move(validation_part),
+          std::move(split.counts),
+          std::move(split.left_out),
+          split.reference_time};
 }
 
 }  // namespace concerto

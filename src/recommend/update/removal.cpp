@@ -8,7 +8,7 @@
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
 #include "model/lineage.hpp"
-#include "recommend/cold_rows.hpp"
+#include "recommend/update/stored_features.hpp"
 #include "setup/provenance.hpp"
 
 namespace concerto {

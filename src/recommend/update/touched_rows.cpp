@@ -2,7 +2,6 @@
 #include "recommend/update/touched_rows.hpp"
 
 #include <algorithm>
-#include <cmath>
 #include <memory>
 #include <numeric>
 #include <optional>
@@ -10,9 +9,9 @@
 
 #include "concerto/base/error.hpp"
 #include "concerto/compute/backends.hpp"
-#include "concerto/data/dataset.hpp"
 
 #include "recommend/cold_rows.hpp"
+#include "recommend/update/stored_features.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/model/more_rows.hpp"
 #include "train/solvers/row_solver.hpp"

@@ -15,9 +15,9 @@
 #include "data/dataset/extended_ids.hpp"
 #include "data/outliers/extremes.hpp"
 #include "model/lineage.hpp"
-#include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/aging.hpp"
+#include "recommend/update/stored_features.hpp"
 #include "recommend/update/touched_rows.hpp"
 #include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
@@ -179,11 +179,6 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   const CompressedRows before = old.seen ? old.seen->trained.rows : given.view();
   const Aging aging = aging_of(old, data, log);
   model.reference_time = aging.reference_time;
-  if (lacks_priors(old, Side::kUsers) || lacks_priors(old, Side::kItems)) {
-    log.warn(
-        "the model does not store the features of its users and items, because an earlier version of Concerto trained "
-        "it, so the update only approximates their effect; train it again for exact updates");
-  }
   const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), aging, model));
   handle_outliers(all->values, model, data.name, log);
   const CompressedRows by_user = all->view();
@@ -193,8 +188,8 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   mark_used(model.item_ids, old.item_ids, item_lengths);
   const std::array<RowIndex, 2> touched =
       compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool, model);
-  keep_cold_rows(old, by_user, Side::kUsers, model);
-  keep_cold_rows(old, item_lengths, Side::kItems, model);
+  keep_cold_rows(old, by_user, Side::kUsers, model, log);
+  keep_cold_rows(old, item_lengths, Side::kItems, model, log);
   log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
                        model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));
 

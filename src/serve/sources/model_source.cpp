@@ -21,7 +21,6 @@
 #include "base/storage/storage.hpp"
 #include "recommend/lists.hpp"
 #include "serve/views/model_views.hpp"
-#include "setup/json_text.hpp"
 #include "setup/provenance.hpp"
 
 namespace concerto::serve {

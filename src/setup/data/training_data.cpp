@@ -62,6 +62,7 @@ void ignore_values(HeldOut& part) {
 LoadedData loaded_from(BuiltDataset built, const MergeFacts& merging, ThreadPool& pool) {
   LoadedData loaded{std::move(built.train), std::move(built.test), std::move(built.validation), std::move(built.counts),
                     merging};
+  loaded.reference_time = built.reference_time;
   loaded.untrained = untrained_pairs(built.left_out, loaded.train.users(), loaded.train.items(), pool);
   return loaded;
 }
@@ -377,7 +378,8 @@ SharedData share_data(LoadedData& whole) {
                     {},
                     whole.format,
                     std::move(whole.read_as),
-                    std::move(whole.untrained)};
+                    std::move(whole.untrained),
+                    whole.reference_time};
   if (whole.test) shared.named_test = std::move(whole.test->named_unknown);
   if (whole.validation) shared.named_validation = std::move(whole.validation->named_unknown);
   return shared;

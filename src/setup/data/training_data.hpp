@@ -35,6 +35,7 @@ struct LoadedData {
   ReadAs read_as = {};                    ///< how that file was read
   /// With ReadingRules::keep_left_out: the pairs of data.train and data.validation that are not trained on.
   UserItems untrained = {};
+  std::optional<double> reference_time = {};  ///< See BuiltDataset.
 };
 
 /// How a file beside the training data is read, whose format is `format`.
@@ -82,7 +83,8 @@ struct SharedData {
   std::vector<DataPart> parts;            ///< data.train first, with what is split off it
   FileFormat format = FileFormat::kAuto;  ///< this and the next as at LoadedData
   ReadAs read_as = {};
-  UserItems untrained = {};                          ///< likewise
+  UserItems untrained = {};  ///< likewise
+  std::optional<double> reference_time = {};
   std::vector<SharedHeldOut> unread_untrained = {};  ///< more of that, which only the writer of the model reads
   std::vector<NamedEntry> named_test = {};           ///< HeldOut::named_unknown of the test set
   std::vector<NamedEntry> named_validation = {};

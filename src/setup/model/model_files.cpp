@@ -11,7 +11,6 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "setup/data/overlaps.hpp"
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"
 #include "setup/paths.hpp"

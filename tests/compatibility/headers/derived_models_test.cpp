@@ -73,7 +73,7 @@ TEST(DerivedModels, GivenFactorsAreScored) {
   const std::array factors{1.0F, 0.0F, 2.0F, 1.0F};
   const concerto::GivenFactors given{.factors = factors, .rank = 2, .ids = {}, .biases = {}};
   const auto model = concerto::Recommender::from_factors(given, given, concerto::default_config("implicit"));
-  EXPECT_FLOAT_EQ(model.recommend("0", 1).at(0).score, 2.0F);
+  EXPECT_NEAR(model.recommend("0", 1).at(0).score, 2.0, 1e-6);
 }
 
 }  // namespace release_0_3

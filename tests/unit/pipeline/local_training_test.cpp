@@ -40,7 +40,8 @@ class LocalTrainingTest : public testing::Test {
     config_.data.train = "clicks.csv";
     TrainingSetup setup(config_);
     Engine engine(config_.compute, log_);
-    const TrainingHooks hooks{.begin = [](const LoadedData&, const TrainOptions&, bool) { return EpochControl(); }};
+    const TrainingHooks hooks{
+        .begin = [](const SharedData&, const HeldOut*, const TrainOptions&, bool) { return EpochControl(); }};
     return train_locally(setup, load_ratings(clicks(), "clicks", config_.data, setup.rules, engine.pool(), log_), hooks,
                          engine, log_, {});
   }

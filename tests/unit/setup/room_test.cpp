@@ -66,10 +66,11 @@ void expect_predicted_size(const std::string& objective, const std::string& id_p
   Engine engine(config.compute, log);
   TrainingSetup setup(config);
   ModelSize size;
-  const TrainingHooks hooks{.begin = [&size](const LoadedData& data, const TrainOptions& options, bool) {
-    size = predict_model_size(data.train, options);
-    return EpochControl();
-  }};
+  const TrainingHooks hooks{
+      .begin = [&size](const SharedData& data, const HeldOut*, const TrainOptions& options, bool) {
+        size = predict_model_size(data.train, options);
+        return EpochControl();
+      }};
   LoadedData data = load_data(config.data, setup.rules, {}, engine.pool(), log);
   save_model(train_locally(setup, std::move(data), hooks, engine, log, {}).model, folder / "m");
   EXPECT_EQ(size.bytes(), predict_model_bytes(folder / "m") - std::filesystem::file_size(folder / "m/manifest.json"))

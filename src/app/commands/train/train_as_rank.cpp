@@ -10,6 +10,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/config/fit.hpp"
 
 #include "app/commands/train/auto_resume.hpp"
 #include "app/commands/train/train_keeping.hpp"
@@ -23,10 +24,8 @@
 #include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
 #include "model/lineage.hpp"
-#include "setup/data/file_layout.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/disk_space.hpp"
-#include "setup/model/fitted_settings.hpp"
 #include "setup/model/model_files.hpp"
 
 namespace concerto {

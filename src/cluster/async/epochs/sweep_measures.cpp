@@ -144,9 +144,9 @@ double SweepMeasures::loss_of_users(const InspectedTables& tables, std::uint32_t
   for (const RowRange rows : entries_->users) {
     sum += tables.backend.entry_loss(*tables.ratings[kOfUsers], rows, users, items, objective);
     sum += tables.backend.penalty(*tables.ratings[kOfUsers], rows, users, objective);
-    sum += tables.penalty_of_priors(Side::kUsers, rows);
   }
-  for (const RowRange rows : entries_->items) sum += tables.penalty_of_priors(Side::kItems, rows);
+  sum +=
+      tables.penalty_of_priors(Side::kUsers, entries_->users) + tables.penalty_of_priors(Side::kItems, entries_->items);
   if (!objective.needs_gram()) return sum;
   return sum + objective.base_weight() *
                    inner_product(entries_->users_gram->of(users), entries_->items_gram->of(items), setup_.options.rank);

@@ -71,7 +71,8 @@ AsynchronousTrainer::Impl::Impl(Backend& backend, const Dataset& data, const Tra
     const RowLengths lengths = data.lengths(side);
     mine.states = std::make_unique<BlockStates>(backend, plan, side, lengths.rows, options);
     mine.entries = data.rows(side, {});
-    mine.priors = RowPriors::make(data, side, options);
+    mine.priors = std::make_shared<RowPriors>(
+        data, side, options, [this, side]() -> const FactorTable& { return states(side).store().factors(); });
     if (descends()) mine.counts = counts_of(lengths);
     begin_with(
         side,

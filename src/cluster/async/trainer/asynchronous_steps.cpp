@@ -79,7 +79,7 @@ RowSweep& AsynchronousTrainer::Impl::sweep_of(const BlockStep& step) {
 
 bool AsynchronousTrainer::Impl::are_priors_stale(const BlockStep& step) const {
   const TableSide& mine = sides_[index(step.table)];
-  return mine.priors && mine.epoch_of_priors != epoch_of(step) && (epoch_of(step) > 1 || starts_warm_);
+  return mine.priors->is_used() && mine.epoch_of_priors != epoch_of(step) && (epoch_of(step) > 1 || starts_warm_);
 }
 
 /// Each worker fits the map to its own replica once in an epoch, so the map is never sent.
@@ -87,7 +87,7 @@ void AsynchronousTrainer::Impl::fit_priors(const BlockStep& step) {
   TableSide& mine = sides_[index(step.table)];
   mine.epoch_of_priors = epoch_of(step);
   const bool was_frozen = mine.states->set_frozen(true);
-  mine.priors->fit(mine.states->store().factors(), mine.epoch_of_priors);
+  mine.priors->fit(mine.epoch_of_priors);
   mine.states->set_frozen(was_frozen);
 }
 
@@ -95,7 +95,7 @@ void AsynchronousTrainer::Impl::solve(const BlockStep& step) {
   BlockStates& target = states(step.table);
   const TableSide& mine = sides_[index(step.table)];
   if (are_priors_stale(step)) fit_priors(step);
-  const FactorTable* const prior = mine.priors ? &mine.priors->of(plan_.rows_of(step.blocks, step.table), {}) : nullptr;
+  const FactorTable* const prior = mine.priors->of(plan_.rows_of(step.blocks, step.table));
   const MovedSide moved{&target.store().buffer(), ratings_of(step.table), mine.entries.view(), prior, 0.0, is_strong_};
   RowSweep& sweep = sweep_of(step);
   const auto is_rounded = [this](BlockId b) { return is_to_be_rounded(b, is_strong_); };
@@ -185,9 +185,10 @@ void AsynchronousTrainer::Impl::inspect(std::span<const BlockId> blocks, Freshne
     seen.entries[i] = sides_[i].entries.view();
     seen.ratings[i] = ratings_of(side);
   }
-  seen.penalty_of_priors = [&](Side side, RowRange rows) {
-    RowPriors* const priors = sides_[index(side)].priors.get();
-    return priors != nullptr ? priors->penalty_change(*seen.host[index(side)], rows, priors->of(rows), 0) : 0.0;
+  seen.penalty_of_priors = [&](Side side, const std::vector<RowRange>& ranges) {
+    double sum = 0.0;
+    for (const RowRange rows : ranges) sum += sides_[index(side)].priors->penalty_change(rows, ranges);
+    return sum;
   };
   look(seen);
   for (std::size_t i = 0; i < sides_.size(); ++i) sides_[i].states->set_frozen(was_read[i]);

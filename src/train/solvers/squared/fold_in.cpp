@@ -9,8 +9,8 @@
 
 #include "compute/row_copies.hpp"
 #include "train/solvers/squared/solver.hpp"
+#include "train/solvers/squared/summed_solve.hpp"
 #include "train/sums/packed_gram.hpp"
-#include "train/sums/summed_solve.hpp"
 
 namespace concerto {
 namespace {
@@ -85,12 +85,14 @@ FoldIn SquaredSolver::fold_in(Backend& backend, const FixedItems& items) const {
       (!objective.needs_gram() || (items.cold_rows.empty() && items.trained_rows == items.table->rows()));
   std::vector<double> gram;
   if (objective.needs_gram() && !is_plain) gram = gram_of_warm_items(backend, items);
-  return [items, objective, is_plain, gram](Backend& own, const CompressedRows& histories, const FactorTable* prior) {
+  return [items, objective, is_plain, gram, rank = options_.rank](Backend& own, const CompressedRows& histories,
+                                                                  const FactorTable* prior) {
     if (is_plain && prior == nullptr) return solve_against_all(own, *items.table, histories, objective);
     if (items.table != nullptr) {
       return fold_in_users(own, *items.table, histories, objective, is_plain ? gram_of_items(own, *items.table) : gram,
                            items.trained_rows, prior);
     }
+    if (histories.entries() == 0) return FactorTable({histories.rows, rank, objective.biases});
     CompressedMatrix compact = local_rows(histories, std::array{RowRange{0, histories.rows}});
     const FactorTable met = items.read(compact_columns({&compact}));
     return fold_in_users(own, met, compact.view(), objective, gram, items.trained_rows, prior);

@@ -6,9 +6,9 @@
 
 #include <fmt/format.h>
 
+#include "train/solvers/squared/summed_solve.hpp"
 #include "train/solvers/tile_solver.hpp"
 #include "train/sums/packed_gram.hpp"
-#include "train/sums/summed_solve.hpp"
 
 namespace concerto {
 namespace {

@@ -1,5 +1,5 @@
 // See summed_solve.hpp.
-#include "train/sums/summed_solve.hpp"
+#include "train/solvers/squared/summed_solve.hpp"
 
 #include <algorithm>
 #include <vector>

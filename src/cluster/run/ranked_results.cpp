@@ -1,0 +1,114 @@
+// Collects the result of a worker's training, and the facts for the report (see ranked_training.hpp).
+#include <algorithm>
+
+#include "cluster/control/dial/dial_service.hpp"
+#include "cluster/exchange/gathered_values.hpp"
+#include "cluster/exchange/rank_steps.hpp"
+#include "cluster/run/ranked_training.hpp"
+
+namespace concerto {
+namespace {
+
+PacingFacts pacing_of_all(RankSteps& steps, const Pace& pace) {
+  return {values_of_ranks(steps, pace.error()), values_of_ranks(steps, pace.held_seconds())};
+}
+
+void take_costs_of(Rank place, RankSteps& steps, ReplicationFacts& facts) {
+  facts.seconds = values_of_ranks(steps, facts.seconds)[place];
+  facts.compute_seconds = values_of_ranks(steps, facts.compute_seconds)[place];
+  facts.bytes_sent_at_end = values_of_ranks(steps, facts.bytes_sent_at_end)[place];
+  std::vector<std::uint64_t> sent = facts.bytes_sent;  // an exchange that fails leaves half a list
+  broadcast_list(steps, place, sent);
+  facts.bytes_sent = std::move(sent);
+}
+
+/// The records of a rank's own sweeps, the last of them with what was measured at the end.
+std::vector<EpochRecord> sweeps_with(EpochHistory sweeps, EpochRecord last) {
+  sweeps.extend_to(last.epoch);
+  std::vector<EpochRecord> epochs = sweeps.records();
+  last.epoch = epochs.back().epoch;
+  last.seconds = epochs.back().seconds;
+  epochs.back() = std::move(last);
+  return epochs;
+}
+
+}  // namespace
+
+void RankedTraining::take_result(const TrainObserver& observer) {
+  if (!asynchronous_) strong_->describe(facts_);
+  const LoadFacts load = trainer().moves().load;
+  facts_.largest_load = load.mean > 0.0 ? load.largest / load.mean : 1.0;
+  result_ = strong_->finish();
+  has_result_ = true;
+  if (!asynchronous_) return;
+  const std::vector<EpochRecord>& shown = asynchronous_->records();
+  if (!are_epochs_measured()) {
+    result_.epochs = sweeps_with(EpochHistory(shown), result_.epochs.back());
+  } else if (observer.on_epoch && result_.epochs.size() > shown.size()) {
+    observer.on_epoch(result_.epochs.back());
+  }
+}
+
+void RankedTraining::gather_facts(const Roster& roster, Communicator& communicator) {
+  facts_.level = inputs().config.replication.level;
+  facts_.ranks = communicator.size();
+  facts_.collectives = communicator.name();
+  facts_.is_partitioned = layout_.is_partitioned;
+  if (inputs().memory != nullptr && inputs().memory->predictor) {
+    Rank fewest = founders_;
+    for (const Roster& one : group_->rosters_after(0)) fewest = std::min(fewest, static_cast<Rank>(one.members.size()));
+    facts_.predicted_peak_bytes = inputs().memory->held_bytes +
+                                  inputs().memory->predictor->bytes(layout_, std::max(fewest, origin_.least_workers));
+  }
+  facts_.links_in_the_clear = group_->links(roster).in_the_clear;
+  RankSteps steps(communicator, roster.formed, Purpose::kConsistencyMetrics);
+  steps.work_together([&] {
+    strong_->follow(*group_, roster);
+    if (const std::unique_ptr<VersionLog> versions = std::move(versions_)) versions->finish();
+  });
+  const ReplicationConfig& config = inputs().config.replication;
+  facts_.dial = gather_dial_facts(steps, config, group_->rosters_after(0), dial_meter_);
+  facts_.sentinel.max_drift = config.sentinel.max_drift;
+  facts_.sentinel.within_ms = config.sentinel.within_ms;
+  if (asynchronous_) without_copy_ = asynchronous_->gather_metrics(steps, roster, facts_);
+  if (const Rank place = eldest(roster); place != 0) take_costs_of(place, steps, facts_);
+  RankSteps pacing(communicator, roster.formed, Purpose::kPacing);
+  if (pace_) facts_.pacing = pacing_of_all(pacing, *pace_);
+}
+
+Roster RankedTraining::first_of_publishing() const {
+  const std::vector<Roster> history = group_->rosters_after(0);
+  return *std::ranges::find(history, RunStage::kPublishing, &Roster::stage);
+}
+
+Rank RankedTraining::eldest(const Roster& roster) const {
+  for (const Roster& earlier : group_->rosters_after(0)) {
+    for (Rank place = 0; place < roster.members.size(); ++place) {
+      if (earlier.has(roster.members[place].rank, roster.members[place].incarnation)) return place;
+    }
+  }
+  return 0;
+}
+
+MembershipFacts RankedTraining::membership() const {
+  MembershipFacts facts = changes_->facts();
+  facts.blocks_recomputed += without_copy_.recomputed;
+  facts.blocks_restored += without_copy_.restored;
+  if (asynchronous_ || facts.changes.empty()) return facts;
+  // Under strong, ranks go on once for several changes that come together.
+  const std::vector<std::uint32_t> moved = strong_->blocks_moved(group_->rosters_after(0));
+  for (MembershipChange& change : facts.changes) {
+    if (change.resumption) change.resumption->moved = moved.at(change.epoch - 1);
+  }
+  return facts;
+}
+
+std::uint32_t RankedTraining::kept_epoch() const noexcept {
+  return has_result_ ? result_.kept_epoch : strong_->kept_epoch();
+}
+
+Salvage RankedTraining::salvage() {
+  return has_result_ ? Salvage{std::move(result_)} : strong_->salvage();
+}
+
+}  // namespace concerto

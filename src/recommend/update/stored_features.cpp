@@ -1,0 +1,67 @@
+// See stored_features.hpp.
+#include "recommend/update/stored_features.hpp"
+
+#include <fmt/format.h>
+
+#include "compute/row_copies.hpp"
+#include "model/feature_map.hpp"
+#include "setup/model/fitted_settings.hpp"
+#include "setup/model/more_rows.hpp"
+#include "train/solvers/support.hpp"
+
+namespace concerto {
+
+bool lacks_priors(const Model& model, Side side) {
+  return model.features_of(side).map && !model.features_of(side).rows.owner && takes_priors(options_of(model).solver);
+}
+
+std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows) {
+  const SideFeatures& features = model.features_of(side);
+  if (!features.rows.owner || !takes_priors(options_of(model).solver)) return std::nullopt;
+  CompressedMatrix scaled = gather_rows(features.rows.rows, rows);
+  for (float& value : scaled.values) value *= features.map->strength;
+  FactorTable priors({scaled.rows, model.items.rank(), model.objective.biases});
+  for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
+  return priors;
+}
+
+RowIndex hide_cold_rows(const Model& model, Side side, FactorTable& table) {
+  const SideFeatures& features = model.features_of(side);
+  for (const RowIndex row : features.cold_rows) std::ranges::fill(table.row(row), 0.0F);
+  return features.map ? (side == Side::kUsers ? model.users : model.items).rows() - features.trained_rows : 0;
+}
+
+void keep_cold_rows(const Model& old, const RowLengths& lengths, Side side, Model& model, const Log& log) {
+  if (lacks_priors(old, side)) {
+    log.warn(
+        fmt::format("the model does not store the features of its {}s, because an earlier version of Concerto trained "
+                    "it, so the update only approximates their effect; train it again for exact updates",
+                    side == Side::kUsers ? "user" : "item"));
+  }
+  SideFeatures& features = model.features[static_cast<std::size_t>(side)] = old.features_of(side);
+  const FactorTable& before = side == Side::kUsers ? old.users : old.items;
+  FactorTable& after = side == Side::kUsers ? model.users : model.items;
+  if (features.rows.owner) features.rows = with_more_rows(features.rows, after.rows(), features.rows.rows.column_count);
+  // The first few interactions of an item say less than its features, and would give it very short factors.
+  const EntryIndex enough = side == Side::kItems ? 5 : 1;
+  const auto has_warmed = [&](RowIndex row) {  // A row that occurs only in the earlier interactions was not computed.
+    return lengths.count(row) >= enough &&
+           std::ranges::any_of(after.row(row), [](float value) { return value != 0.0F; });
+  };
+  const RowIndex warmed =
+      after.rows() - before.rows() + static_cast<RowIndex>(std::erase_if(features.cold_rows, has_warmed));
+  features.trained_rows = std::min(features.trained_rows + warmed, after.rows());
+  for (const RowIndex row : features.cold_rows) after.copy_rows(before, {row, row + 1}, row);
+}
+
+void keep_features_of(Model& model, Side side, std::span<const RowIndex> sources, std::span<const RowIndex> places) {
+  SideFeatures& features = model.features[static_cast<std::size_t>(side)];
+  if (!features.map) return;
+  if (features.rows.owner) features.rows = SharedRows(gather_rows(features.rows.rows, sources));
+  for (RowIndex& row : features.cold_rows) row = places[row];
+  std::erase(features.cold_rows, kNoRow);
+  if (sources.size() < places.size())
+    features.trained_rows = static_cast<RowIndex>(std::max<std::size_t>(sources.size() - features.cold_rows.size(), 1));
+}
+
+}  // namespace concerto
