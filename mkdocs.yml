@@ -62,6 +62,7 @@ nav:
       - docs/gpu.md
   - Using a model:
       - docs/recommending.md
+      - docs/updating.md
       - docs/serving.md
       - docs/python.md
       - docs/python-training.md
@@ -88,6 +89,7 @@ nav:
       - docs/reference/commands.md
       - docs/commands.md
       - docs/reference/keys.md
+      - docs/reference/solvers.md
       - docs/reference/python.md
       - docs/report.md
   - Development:

@@ -9,6 +9,8 @@ import textwrap
 from collections.abc import Iterator
 from pathlib import Path
 
+import solver_support
+
 ROOT = Path(__file__).resolve().parents[2]
 PYTHON_MODULES = {"concerto_mf": ["__init__.py", "factorization.py", "_answers.py", "_metrics.py", "_messages.py",
                                   "_fitted.py", "_frames.py", "_stored.py"],
@@ -68,6 +70,21 @@ def key_page(programs: Path) -> str:
         values = re.sub(r'(?<!`)"[a-z_0-9]+"(?!`)', r"`\g<0>`", values)
         parts += [f"### `{name}`", f"Values: {values}.", with_code(" ".join(description.split()))]
     return page("Configuration keys", "src/config/keys.cpp", parts)
+
+
+def solver_page() -> str:
+    words = {"kYes": "yes", "kOnGpu": "only on a GPU", "kIgnored": "ignored", "kNo": "no"}
+    solvers = solver_support.solvers()
+    table = [["Setting", *(f'`{key} = "{name}"`' for name, key in solvers.items())], ["---"] * (len(solvers) + 1)]
+    table += [[f'`{key} = "{value}"`' if value else f"`{key}`", *(words[cell] for cell in support.values())]
+              for key, value, support in solver_support.rows()]
+    return page("What each solver supports", solver_support.HEADER, [
+        'A solver rejects a setting that is marked "no", and warns of one that it ignores. Every solver supports\n'
+        "the [other keys](keys.md), as far as they apply to its objective.",
+        "\n".join(f"| {' | '.join(row)} |" for row in table),
+        "Every solver can place cold users and items by their [features](../features.md).\n"
+        "`model.feature_strength` is about using the features during training too.",
+    ])
 
 
 def entry_list(text: str) -> str:
@@ -146,6 +163,7 @@ def main() -> None:
     pages = {
         "commands": command_page(arguments.programs),
         "keys": key_page(arguments.programs),
+        "solvers": solver_page(),
         "python": python_page(),
     }
     for name, text in pages.items():
