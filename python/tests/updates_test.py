@@ -9,7 +9,7 @@ import numpy as np
 import pandas as pd
 import pytest
 import scipy.sparse
-from concerto_mf import ConcertoWarning, Factorization
+from concerto_mf import ConcertoWarning, ConflictError, Factorization
 from samples import group_of, stars, tastes
 
 NEW = pd.DataFrame([("u1000", "i0"), ("u1000", "i5"), ("u1000", "i10"), ("u1000", "i15"), ("u1", "i1001"),
@@ -164,3 +164,45 @@ def test_a_callback_stops_training_at_its_epoch():
     model.set_params(epochs=3, settings={"data.validation": 0.2, "solver.refit": True})
     model.fit(tastes(), callback=lambda epoch: seen.append(epoch["validation_recall@20"]) or "only True stops")
     assert len(seen) == 3
+
+
+def test_removal_changes_no_other_score():
+    model = Factorization("implicit", rank=8).fit(tastes())
+    before = dict(zip(*model.recommend("u2", 200), strict=True))
+    gone = next(iter(before))
+    with pytest.warns(ConcertoWarning, match="nobody"):
+        model.remove(users=pd.Series(["u1", "nobody"]), items=gone)
+    del before[gone]
+    assert dict(zip(*model.recommend("u2", 200), strict=True)) == before
+    assert "u1" not in model.user_ids_ and len(model.user_factors_) == 399
+    assert not Factorization(rank=4).fit(stars()).remove(users=np.array([7])).knows([7])[0]
+
+
+DERIVATIONS = {
+    "partial_fit": lambda path: Factorization.open(path).partial_fit(NEW),
+    "remove": lambda path: Factorization.open(path).remove(users="u1"),
+    "pickle": lambda path: pickle.loads(pickle.dumps(Factorization.open(path).partial_fit(NEW))),
+    "init_model": lambda path: Factorization("implicit", epochs=1).fit(tastes(), init_model=Factorization.open(path)),
+    "path": lambda path: Factorization("implicit", epochs=1).fit(tastes(), init_model=path),
+    "workers": lambda path: Factorization("implicit", epochs=1, workers=2).fit(tastes(), init_model=path),
+}
+
+
+@pytest.mark.parametrize("is_versioned", [False, True])
+@pytest.mark.parametrize("derive", DERIVATIONS.values(), ids=DERIVATIONS)
+def test_a_derived_model_does_not_overwrite_the_work_of_another_writer(tmp_path, derive, is_versioned):
+    path = tmp_path / "model"
+
+    def save(model, tag):
+        model.save(path, keep_seen=True, tag=tag if is_versioned else None)
+
+    save(Factorization("implicit", rank=8).fit(tastes()), "first")
+    outdated = derive(path)
+    save(Factorization.open(path).partial_fit([("other", "i1")]), "other")
+    with pytest.raises(ConflictError):
+        save(outdated, "late")
+    assert Factorization.open(path).knows(["other"])[0]
+    outdated.save(tmp_path / "elsewhere")
+    current = derive(path)
+    save(current, "again")
+    save(current.remove(users="u3"), "last")  # A model does not conflict with its own earlier save.

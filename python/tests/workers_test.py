@@ -12,6 +12,7 @@ import numpy as np
 import pytest
 import scipy.sparse
 from concerto_mf import ConcertoWarning, Factorization
+from concerto_mf._programs import path_of
 from samples import group_of, stars, tastes
 
 EXACT = {"replication.layout": "replicated", "replication.collective": "factors", "solver.inner": "cholesky"}
@@ -113,7 +114,6 @@ def test_errors_of_workers_are_python_errors():
     for parameters, words in [({"workers": 0}, "workers"), ({"consistency": "weak"}, "^consistency"),
                               ({"settings": {"solver.learning_rate": 1e6}}, "training diverged"),
                               ({"settings": {"data.split.test": 0.1, "data.split.by": "time"}}, "timestamps"),
-                              ({"settings": {"output.publish_if": ["rmse < 1"]}}, "publish_if"),
                               ({"device": "cuda", "workers": 2}, "GPU|CUDA|driver")]:
         if "device" not in parameters or not os.path.exists("/proc/driver/nvidia"):
             with pytest.raises(ValueError, match=words):
@@ -165,3 +165,18 @@ def test_versions_are_listed_and_switched(tmp_path):
     assert Factorization.open(tmp_path / "model").rank == 2
     with pytest.raises(ValueError, match="friday"):
         concerto_mf.use_version(tmp_path / "model", "friday")
+
+
+@pytest.mark.parametrize("workers", [1, 2])
+def test_prepared_data_is_refitted_and_checked_before_it_is_published(tmp_path, workers):
+    stars().to_csv(tmp_path / "stars.csv", index=False)
+    subprocess.run([path_of("concerto"), "prepare", "stars.csv", "--out", "prepared"], cwd=tmp_path, check=True)
+
+    def fit(data, condition):
+        settings = {"data.split.test": 0.1, "data.validation": 0.2, "solver.refit": True, "output.publish_if": [condition]}
+        return Factorization(rank=4, solver="als", workers=workers, settings=settings).fit(data)
+
+    fit(tmp_path / "prepared", f"entries > {int(0.85 * len(stars()))}").save(tmp_path / "model")
+    fit(stars(), "rmse < 1.1 * previous").save(tmp_path / "model")
+    with pytest.raises(ValueError, match=r"rmse < 0\.5"):
+        fit(stars(), "rmse < 0.5 * previous").save(tmp_path / "model")

@@ -100,6 +100,7 @@ class ManualTest(ProgramTest):
         outputs = self.follow("README.md", has_numbers_of)
         self.assertIn('"items":[{"item":"assam"', outputs[-1])
         self.follow("docs/recommending.md")  # Many of its scores are tied, so their order is arbitrary.
+        self.follow("docs/updating.md")
 
     def test_side_features(self):
         self.assertIn("gyokuro", "".join(map(str, self.follow("docs/features.md"))))

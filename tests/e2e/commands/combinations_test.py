@@ -1,0 +1,161 @@
+#!/usr/bin/env python3
+"""Every cell of the table of what solvers support, and every kind of model with every caller of its solver."""
+import json
+import struct
+import subprocess
+import sys
+import unittest
+
+from catalogs import group_of, write_catalog
+from program import PROGRAM, SECONDS, SOURCE, ProgramTest
+
+sys.path.insert(0, str(SOURCE / "scripts/lib"))
+import solver_support
+
+VALUES = {"model.regularization": 0.02, "model.regularization_exponent": 0.5, "model.unobserved_weight": 0.3,
+          "model.alpha": 3, "model.confidence": "product", "model.init_stddev": 0.3, "model.nonnegative": "true",
+          "model.feature_strength": 0.9, "model.temperature": 0.3, "model.balance": 0.9, "model.popularity": 0.1,
+          "solver.kind": "subspace", "solver.inner": "cholesky", "solver.cg_steps": 1, "solver.cg_tolerance": 0.5,
+          "solver.momentum": 0.3, "solver.accelerate": "true", "solver.slice": 2, "solver.learning_rate": 0.01,
+          "solver.decay": 0.5, "solver.value_scale": 3, "solver.negatives": 32, "replication.users.hot.rows": 0.01}
+NEEDS = {"model.confidence": ["model.alpha=2"], "model.feature_strength": ["data.item_features=items.csv"],
+         "replication.users.hot.rows": ["replication.level=bounded"]}
+CLICKS = ["data.train=train.csv", "model.objective=implicit"]
+FEATURES = ["data.item_features=items.csv", "data.user_features=users.csv"]
+NONNEGATIVE_SGD = ["solver.kind=sgd", "model.nonnegative=true", "model.center=false", "model.init_stddev=1",
+                   "solver.learning_rate=0.3", "solver.epochs=40"]
+KINDS = {"ALS": CLICKS, "ALS with features": CLICKS + FEATURES,
+         "non-negative ALS with features": [*CLICKS, *FEATURES, "model.nonnegative=true"],
+         "iALS++ with features": [*CLICKS, *FEATURES, "solver.kind=subspace"],
+         "softmax with features": [*CLICKS, *FEATURES, "model.loss=softmax", "solver.epochs=12"],
+         "ratings with features": ["solver.kind=als", *FEATURES], "non-negative SGD": NONNEGATIVE_SGD}
+JOBS = {"replicated": ["replication.layout=replicated"], "partitioned": ["replication.layout=partitioned"],
+        "bounded": ["replication.level=bounded", "replication.max_lag=1"]}
+
+
+class CombinationsTest(ProgramTest):
+    def setUp(self):
+        super().setUp()
+        write_catalog(self.scratch)
+        self.write("run.toml", 'data.train = "ratings.csv"\nmodel.rank = 16\ncompute.threads = 1\n'
+                               'compute.backend = "cpu"\noutput = {model = "m", report = "report.json"}\n')
+
+    def attempt(self, *settings):
+        is_job = any(one.startswith("replication.") for one in settings)
+        launcher = [f"{PROGRAM}-launch", "--nproc-per-node", "2", "--max-restarts", "0", "--"] if is_job else []
+        words = [word for one in settings for word in ("--set", one)]
+        return subprocess.run([*launcher, PROGRAM, "train", "run.toml", "--quiet", *words], cwd=self.scratch, text=True,
+                              capture_output=True, timeout=SECONDS, check=False)
+
+    def train(self, *settings):
+        done = self.attempt(*settings)
+        self.assertEqual(done.returncode, 0, done.stderr)
+        return done.stderr
+
+    def report(self):
+        return json.loads((self.scratch / "report.json").read_text())
+
+    def factors(self):
+        return b"".join((self.scratch / f"m/{side}_factors.bin").read_bytes() for side in ("user", "item"))
+
+    def lines(self, *arguments):
+        return [line.split("\t") for line in self.run_well(*arguments).splitlines()]
+
+    def assert_sound(self, kind, *whom):
+        lists = self.lines("recommend", "m", *(whom or ("--users", "all")), "--top", 3)
+        self.assertGreater(sum(group_of(user) == group_of(item) for user, item, _ in lists), 0.7 * len(lists))
+        if "model.nonnegative=true" in kind:
+            self.assertGreaterEqual(min(struct.iter_unpack("<f", self.factors()))[0], 0)
+        return lists
+
+    def test_every_cell_of_the_table(self):
+        rows = solver_support.rows()
+        self.assertEqual({row.key for row in rows if not row.value}, set(VALUES))
+        for solver, selector in solver_support.solvers().items():
+            plain = {}
+            for key, value, support in rows:
+                usual = (*([] if solver == "sgd" else CLICKS[1:]), f"{selector}={solver}", "solver.epochs=3",
+                         *NEEDS.get(key, []))
+                setting = f"{key}={value or VALUES[key]}"
+                with self.subTest(solver=solver, setting=setting):
+                    if support[solver] == "kNo":
+                        done = self.attempt(*usual, setting)
+                        self.assertEqual(done.returncode, 2, done.stderr)
+                        self.assertIn("model.alpha" if key == "model.confidence" else key, done.stderr)
+                        continue
+                    is_used = support[solver] == "kYes"
+                    self.assertEqual(f"{key} has no effect" not in self.train(*usual, setting), is_used)
+                    if key in ("model.objective", selector) or key.startswith("replication."):
+                        continue
+                    changed = self.factors()
+                    if usual not in plain:
+                        self.train(*usual)
+                        plain[usual] = self.factors()
+                    self.assertEqual(changed != plain[usual], is_used)
+
+    def test_every_kind_trains_and_refits_in_every_job(self):
+        for name, kind in KINDS.items():
+            refit = [*kind, "data.validation=0.1", "solver.refit=true"]
+            self.train(*refit)
+            alone = self.report()
+            for job, settings in JOBS.items():
+                if job == "partitioned" and "solver.kind=subspace" in kind:
+                    continue
+                with self.subTest(kind=name, job=job):
+                    self.train(*refit, *settings)
+                    self.assert_sound(kind)
+                    manifest = json.loads((self.scratch / "m/manifest.json").read_text())
+                    self.assertEqual(manifest["trained"]["entries"],
+                                     alone["data"]["train_entries"] + alone["data"]["validation_entries"])
+                    if name in ("ALS with features", "ratings with features"):  # The loss includes the priors.
+                        self.assertAlmostEqual(self.report()["final"]["loss"] / alone["final"]["loss"], 1, delta=0.02)
+
+    def test_fold_in_explanations_updates_and_removal_agree(self):
+        rows = [f"u{5004 + group},i{item},{2 + 2 * (item % 12 == group) + item % 2}"
+                for group in range(12) for item in range(60)]
+        for name, kind in KINDS.items():
+            with self.subTest(name):
+                are_clicks = kind[0] == CLICKS[0]
+                self.write("new.csv", "\n".join(["user,item,rating",
+                                                 *(row for row in rows if row[-1] > "3" or not are_clicks)]))
+                self.train(*kind)
+                user, item, score = self.assert_sound(kind, "--history", "new.csv")[0]
+                said = self.call("explain", "m", "--user", user, "--item", item, "--history", "new.csv").stderr
+                self.assertAlmostEqual(float(said.split("score ")[1].split()[0][:-1]), float(score), delta=2e-3)
+                self.run_well("update", "m", "new.csv", "--out", "m")
+                self.assert_sound(kind, "--users", ",".join(f"u{5004 + group}" for group in range(12)))
+                before = self.lines("recommend", "m", "--users", user, "--top", 6)
+                self.run_well("update", "m", "--remove-items", before[0][1], "--remove-users", "u0", "--out", "m")
+                self.assertEqual(self.lines("recommend", "m", "--users", user, "--top", 5), before[1:])
+                self.run_well("update", "m", "new.csv", "--out", "m")
+                self.assert_sound(kind)
+
+    def test_prepared_data_gives_the_model_of_its_file(self):
+        self.run_well("prepare", "ratings.csv", "--implicit", "--out", "prepared")
+        self.write("more.csv", "user,item,rating\nu1,i9000,3\nu9000,i1,2\nu2,i479,4\n")
+        for settings in (["model.alpha=2"], ["data.split.test=0.2"], ["data.validation=0.2"],
+                         ["data.validation=more.csv", "solver.refit=true"]):
+            with self.subTest(settings):
+                self.train(CLICKS[1], *settings)
+                expected = self.digests("m")
+                self.train(CLICKS[1], *settings, "data.train=prepared")
+                self.assertEqual(self.digests("m"), expected)
+        self.train(CLICKS[1], "output.keep_seen=false")
+        for history in ("prepared", "ratings.csv"):
+            self.run_well("update", "m", "more.csv", "--history", history, "--out", f"from-{history}")
+        self.assertEqual(self.digests("from-prepared"), self.digests("from-ratings.csv"))
+        self.assertEqual(*(self.lines("recommend", "from-prepared", "--users", "u1,u2", "--include-seen", "--exclude", one)
+                           for one in ("prepared", "ratings.csv")))
+
+    def test_doctor_predicts_the_memory_of_features(self):
+        self.write("words.csv", "item,feature,value\n" + "".join(f"i{k // 500},w{k % 100000},1\n" for k in range(200000)))
+        with open(self.scratch / "run.toml", "a") as file:
+            file.write('data.item_features = "words.csv"\n')
+        words = ("run.toml", "--set", "model.rank=1024", "--set", "compute.memory_limit_bytes=600000000")
+        said = (self.call("doctor", *words).stdout, self.call("train", *words).stderr)
+        doctor, train = (float(text.split("needs about ")[1].split()[0]) for text in said)
+        self.assertAlmostEqual(doctor / train, 1, delta=0.1)
+
+
+if __name__ == "__main__":
+    unittest.main()
