@@ -17,7 +17,7 @@ namespace concerto {
 
 ExplainedScore explain_score(const Model& model, std::span<const RowIndex> history, std::span<const float> values,
                              RowIndex item, ThreadPool& pool) {
-  const TrainOptions options = options_of(model);
+  const TrainOptions options = fold_in_options_of(model);
   const std::unique_ptr<RowSolver> solver = make_row_solver(options);
   const FixedItems items = fixed_items(model);
   const std::array<EntryIndex, 2> offsets{0, history.size()};

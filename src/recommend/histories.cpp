@@ -67,7 +67,7 @@ double half_life_of(const Model& model) {
 FoldedUsers with_factors(FoldedUsers users, const Model& model, Backend& backend) {
   users.factors = FactorTable({0, model.items.rank(), model.objective.biases});
   if (users.seen.rows == 0) return users;
-  const FoldIn solve = make_row_solver(options_of(model))->fold_in(backend, fixed_items(model));
+  const FoldIn solve = make_row_solver(fold_in_options_of(model))->fold_in(backend, fixed_items(model));
   users.factors = solve(backend, users.seen.view(), nullptr);
   return users;
 }

@@ -34,7 +34,7 @@ std::vector<float> age_weights_of(const Model& model, std::span<const HistoryEnt
 
 FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
                        const std::function<std::vector<double>(std::span<const RowIndex>)>& gram) {
-  TrainOptions options = options_of(source.catalog().model());
+  TrainOptions options = fold_in_options_of(source.catalog().model());
   options.rank = source.catalog().shape(0).rank;
   FixedItems items = fixed_items(source.catalog().model());
   items.table = nullptr;

@@ -103,6 +103,15 @@ TrainOptions options_of(const Model& model) {
   return options;
 }
 
+TrainOptions fold_in_options_of(const Model& model) {
+  TrainOptions options = options_of(model);
+  if (options.nonnegative && !model.objective.nonnegative) {
+    const std::string version = json_text(model.trained_json, "/version").value_or("0.1.0");
+    options.nonnegative = version != "0.1.0" && version != "0.2.0" && version != "0.3.0";
+  }
+  return options;
+}
+
 std::string settings_of_checkpoint(const std::string& folder) {
   for (const SnapshotEntry& entry : list_snapshots(folder)) {
     try {

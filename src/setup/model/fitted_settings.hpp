@@ -33,5 +33,7 @@ namespace concerto {
 
 /// Returns the options with which further rows of a model are computed.
 [[nodiscard]] TrainOptions options_of(const Model& model);
+/// The same for fold-in and explanations. SGD models from before version 0.4 keep their unconstrained results.
+[[nodiscard]] TrainOptions fold_in_options_of(const Model& model);
 
 }  // namespace concerto

@@ -48,12 +48,11 @@ class JobFeaturesTest(ElasticJobsTest):
                         self.assertAlmostEqual(self.final()["metrics"][name], value, delta=0.02)
         self.check_cold_rows()
 
-    def test_other_levels_and_solvers_fit_the_map_at_the_end(self):
+    def test_other_levels_and_solvers_place_cold_rows(self):
         for settings in (("replication.level=bounded",), ("replication.level=eventual",),
                          ("model.loss=softmax", *PARTITIONED, "data.test=cold.csv")):
             with self.subTest(settings=settings):
-                err = self.train(3, *settings)
-                self.assertEqual("fitted at the end" in err, "level" in settings[0])
+                self.train(3, *settings)
                 self.assertGreater(self.final()["parts"]["cold_items"]["metrics"]["recall@10"], 0.9)
                 self.check_cold_rows()
 

@@ -38,7 +38,7 @@ class CombinationsTest(ProgramTest):
         super().setUp()
         write_catalog(self.scratch)
         self.write("run.toml", 'data.train = "ratings.csv"\nmodel.rank = 16\ncompute.threads = 1\n'
-                               'compute.backend = "cpu"\noutput = {model = "m", report = "report.json"}\n')
+                               'compute.backend = "cpu"\noutput = {model = "m", report = "report.json", keep_seen = true}\n')
 
     def attempt(self, *settings):
         is_job = any(one.startswith("replication.") for one in settings)

@@ -84,8 +84,8 @@ class QualityTest(ProgramTest):
         self.write("run.tuned.toml", "# by hand")
         self.assertIn("--out", self.refused("tune", "run.toml"))
         self.run_well("prepare", "clicks.csv", "--implicit", "--out", "ready")
-        self.assertIn("data.validation", self.refused("tune", "run.toml", "--out", "new.toml",
-                                                      *settings(data={"train": "ready"})))
+        self.assertIn("concerto train new.toml",
+                      self.run_well("tune", "run.toml", "--out", "new.toml", *settings(data={"train": "ready"})))
         self.assertIn("--budget", self.refused("tune", "run.toml", "--budget", "soon"))
 
     def test_a_search_that_is_interrupted_keeps_the_best_so_far(self):

@@ -173,10 +173,13 @@ class OverlapTest(ModelTest):
         with open(folder / name, "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             yield
-            deadline = time.monotonic() + SECONDS
-            while len(list(folder.glob(".*.tmp-*/manifest.json"))) < writers:
-                self.assertLess(time.monotonic(), deadline)
-                os.sched_yield()
+            self.await_staged(folder, writers)
+
+    def await_staged(self, folder, writers):
+        deadline = time.monotonic() + SECONDS
+        while len(list(folder.glob(".*.tmp-*/manifest.json"))) < writers:
+            self.assertLess(time.monotonic(), deadline)
+            time.sleep(0.005)
 
     def test_overlapping_commands_all_take_effect(self):
         self.write("more.csv", "item,title,genre,price,tags\nadded,New,g1,3,t1\n")
@@ -198,7 +201,7 @@ class OverlapTest(ModelTest):
         with open(self.scratch / ".plain.turn", "w") as lock:
             fcntl.flock(lock, fcntl.LOCK_EX)
             process = self.start(*self.update_of("a", "plain"))
-            self.assertTrue(any("updated 1 users" in line for line in process.stderr))
+            self.await_staged(self.scratch, 1)
             shutil.rmtree(self.scratch / "plain")
             (self.scratch / "retrained").rename(self.scratch / "plain")
         self.assertEqual(process.wait(SECONDS), 0)
@@ -207,7 +210,7 @@ class OverlapTest(ModelTest):
     def test_those_that_cannot_start_again_fail(self):
         warm = ("train", "train.csv", *USUAL, "--set", "model.warm_start=plain", "--out", "plain", "--set")
         for model, commands in (("versioned", [self.update_of(user, "versioned", "versioned@first") for user in "ab"]),
-                                ("plain", [(*warm, f"model.seed={seed}") for seed in (1, 2)])):
+                                ("plain", [(*warm, f"solver.epochs={epochs}") for epochs in (1, 2)])):
             with self.holding_back(model, 2):
                 processes = [self.start(*command) for command in commands]
             said = "".join(process.communicate(timeout=SECONDS)[1] for process in processes)

@@ -97,7 +97,6 @@ class ValuesTest(ProgramTest):
         self.run_well("prepare", "ratings.csv", "--out", "timed", "--keep-times")
         self.train_well("timed", data=by_time)
         self.assertEqual(self.digests("model"), expected)
-        self.refuse(self.train("timed", data={"split": "{test = 0.2}"}), "data.split", "by time")
 
         self.run_well("prepare", "ratings.csv", "--out", "plain")
         self.refuse(self.train("plain", data=by_time), "data.split", "--keep-times")

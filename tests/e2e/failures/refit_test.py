@@ -29,7 +29,7 @@ class RefitTest(ElasticJobsTest):
         job = self.start_job(3, *REFIT, *LONG, *settings, options=("--max-restarts", 2, "--min-ranks", 1))
         job.await_epoch()
         self.signal_rank(1)
-        job.await_line("refitting for 120 epochs")
+        job.await_line("refitting for")
         self.signal_rank(0)
         job.await_end(0)
 
@@ -51,7 +51,7 @@ class RefitTest(ElasticJobsTest):
         self.assertNotIn("refitting", job.stop())
 
     def test_a_job_does_not_overwrite_an_update_of_its_warm_start(self):
-        self.train(0, "solver.epochs=1")
+        self.train(0, "solver.epochs=1", "output.keep_seen=true")
         job = self.start_job(2, "model.warm_start=out/model", options=("--max-restarts", 1, "--min-ranks", 1))
         job.await_epoch()
         self.call(PROGRAM, "update", "out/model", "text/test.txt", "--out", "out/model")

@@ -451,7 +451,7 @@ TEST_F(CliTest, APreparedDirectoryRefusesWhatItHasDecided) {
   (void)train_arguments();
   expect_refused(train_arguments({prepared, "data.min_value=2"}), "data.min_value: ");
   expect_refused(train_arguments({prepared, "data.split.test=0.1"}), "data.split: ");
-  expect_refused(train_arguments({prepared, "data.validation=0.1"}), "data.validation: ");
+  EXPECT_THAT(run(train_arguments({prepared, "data.validation=0.1"})).out, HasSubstr("on the validation set"));
   EXPECT_EQ(run(train_arguments({prepared})).status, 0);
   // One directory serves both objectives: values are dropped where they are ignored.
   const Finished implicit =

@@ -125,7 +125,7 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"BiasRegularization", "[model]\nbias_regularization = 1\nbiases = false\n",
              "run.toml:6: model.bias_regularization needs model.biases = true"},
         Case{"Nonnegative", "[model]\nnonnegative = true\n[solver]\nkind = \"subspace\"\n",
-             "run.toml:6: model.nonnegative needs solver.kind = \"als\", or \"sgd\" for ratings"},
+             "run.toml:6: model.nonnegative needs solver.kind = \"als\" or \"sgd\""},
         Case{"ImplicitCenter", "[model]\ncenter = false\nobjective = \"implicit\"\n",
              "run.toml:6: model.center = false needs model.objective = \"explicit\""},
         Case{"AcceleratedSgd", "[solver]\nkind = \"sgd\"\naccelerate = true\n",
