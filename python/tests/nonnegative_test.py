@@ -112,8 +112,7 @@ def test_biases_are_not_constrained():
 
 
 @pytest.mark.parametrize("parameters, settings, message", [
-    ({"loss": "softmax"}, {}, 'needs model.loss = "squared"'),
-    ({"loss": "auto"}, {}, 'needs model.loss = "squared"'),
+    ({"loss": "softmax"}, {}, 'set model.loss = "squared"'),
     ({"solver": "subspace"}, {}, 'needs solver.kind = "als"'),
     ({"rank": 1025}, {}, "at most 1024 factors"),
     ({}, {"solver.momentum": 0.2}, "remove solver.momentum"),

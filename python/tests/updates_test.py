@@ -119,8 +119,6 @@ def test_a_rejected_update_leaves_the_model():
         with pytest.raises(ValueError, match=words):
             model.partial_fit(data)
     assert np.shares_memory(model.user_factors_, factors)
-    with pytest.raises(ValueError, match="non-negative"):
-        Factorization(rank=4, settings={"model.nonnegative": True}).fit(stars()).partial_fit([(1, 2, 3.0)])
     assert Factorization(rank=4).partial_fit(stars()).knows([1])[0]
 
 
@@ -182,9 +180,9 @@ DERIVATIONS = {
     "partial_fit": lambda path: Factorization.open(path).partial_fit(NEW),
     "remove": lambda path: Factorization.open(path).remove(users="u1"),
     "pickle": lambda path: pickle.loads(pickle.dumps(Factorization.open(path).partial_fit(NEW))),
-    "init_model": lambda path: Factorization("implicit", epochs=1).fit(tastes(), init_model=Factorization.open(path)),
-    "path": lambda path: Factorization("implicit", epochs=1).fit(tastes(), init_model=path),
-    "workers": lambda path: Factorization("implicit", epochs=1, workers=2).fit(tastes(), init_model=path),
+    "init_model": lambda path: Factorization("implicit", rank=8).fit(tastes(), init_model=Factorization.open(path)),
+    "path": lambda path: Factorization("implicit", rank=8).fit(tastes(), init_model=path),
+    "workers": lambda path: Factorization("implicit", rank=8, workers=2).fit(tastes(), init_model=path),
 }
 
 

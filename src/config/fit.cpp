@@ -101,7 +101,9 @@ class Fit {
     set("solver.epochs", config_.solver.epochs, is_sgd ? 20U : 10U);
     if (!is_sgd || (!is_unnamed("solver.learning_rate") && config_.model.defaults == "fixed")) return;
     set("solver.value_scale", config_.solver.value_scale, spread);
-    set("solver.learning_rate", config_.solver.learning_rate, 0.08);
+    // Without a mean or biases, the large first gradients lower the adaptive rates for the rest of the training.
+    const bool is_plain_nmf = config_.model.nonnegative && !config_.model.center && !config_.model.biases;
+    set("solver.learning_rate", config_.solver.learning_rate, is_plain_nmf ? 0.25 : 0.08);
     set("solver.decay", config_.solver.decay, 0.1);
   }
 

@@ -281,7 +281,8 @@ const std::vector<KeyRule>& rules() {
        "The number of passes over the data. The default is 20 for SGD, 10 for other solvers on ratings, and 15 for "
        "implicit feedback, or 30 with the softmax loss. The fixed default is 15."},
       {"solver.learning_rate", RealKey{at<&Config::solver, &SolverConfig::learning_rate>, kPositive},
-       "The learning rate of SGD in the first epoch. The default is 0.08, and the fixed default is 0.05."},
+       "The learning rate of SGD in the first epoch. The default is 0.08, or 0.25 for non-negative factors without a "
+       "mean or biases. The fixed default is 0.05."},
       {"solver.decay", RealKey{at<&Config::solver, &SolverConfig::decay>, kNotNegative},
        "The learning rate of SGD in epoch e, counted from 0, is learning_rate / (1 + decay * e). The default is 0.1, "
        "and the fixed default is 0."},

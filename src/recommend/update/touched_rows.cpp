@@ -27,6 +27,7 @@ struct TouchedRows {
   CompressedMatrix entries;                ///< by place in `rows`
   std::optional<CompressedMatrix> before;  ///< the same without the new interactions, if the rows are shifted
   std::optional<FactorTable> priors;
+  bool stopped_early = false;  ///< Training did not move the rows all the way to their solutions.
 };
 
 /// The interactions of some users or items, which may lie beyond the matrix.
@@ -83,7 +84,8 @@ TouchedRows touched_rows(const Model& old, const UpdateMatrices& data, Side side
   const RowIndex columns = of_users ? added.column_count : added.rows;
   touched.entries = entries_of(data.all, side, touched.rows, columns);
   touched.priors = stored_priors(old, side, touched.rows);
-  if (!traits_of(solver).solves_rows || lacks_priors(old, side))
+  touched.stopped_early = !traits_of(solver).solves_rows;
+  if (touched.stopped_early || lacks_priors(old, side))
     touched.before = entries_of(data.before, side, touched.rows, columns);
   return touched;
 }
@@ -166,6 +168,13 @@ class UpdatedSide {
       }
     };
     add_solution(-1.0F, before);
+    // What SGD had not yet learned must not persist as a row's interactions grow. The exponent was chosen on
+    // validation sets of MovieLens.
+    for (RowIndex k = rows.begin; touched_.stopped_early && k < rows.end; ++k) {
+      const float earlier = static_cast<float>(before.count(k)) / static_cast<float>(touched_.entries.view().count(k));
+      for (float& value : gathered_.row(k)) value *= earlier * earlier;
+      if (solved.shape().biases) gathered_.biases()[k] *= earlier * earlier;
+    }
     add_solution(1.0F, touched_.entries.view());
     for (RowIndex k = rows.begin; k < rows.end; ++k) solver_.constrain(side_, true, gathered_.row(k));
     backend_.write_rows(*target_, rows, gathered_);

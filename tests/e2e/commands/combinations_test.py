@@ -22,8 +22,7 @@ NEEDS = {"model.confidence": ["model.alpha=2"], "model.feature_strength": ["data
          "replication.users.hot.rows": ["replication.level=bounded"]}
 CLICKS = ["data.train=train.csv", "model.objective=implicit"]
 FEATURES = ["data.item_features=items.csv", "data.user_features=users.csv"]
-NONNEGATIVE_SGD = ["solver.kind=sgd", "model.nonnegative=true", "model.center=false", "model.init_stddev=1",
-                   "solver.learning_rate=0.3", "solver.epochs=40"]
+NONNEGATIVE_SGD = ["solver.kind=sgd", "model.nonnegative=true", "model.center=false"]
 KINDS = {"ALS": CLICKS, "ALS with features": CLICKS + FEATURES,
          "non-negative ALS with features": [*CLICKS, *FEATURES, "model.nonnegative=true"],
          "iALS++ with features": [*CLICKS, *FEATURES, "solver.kind=subspace"],
