@@ -173,7 +173,8 @@ def test_prepared_data_is_refitted_and_checked_before_it_is_published(tmp_path, 
     subprocess.run([path_of("concerto"), "prepare", "stars.csv", "--out", "prepared"], cwd=tmp_path, check=True)
 
     def fit(data, condition):
-        settings = {"data.split.test": 0.1, "data.validation": 0.2, "solver.refit": True, "output.publish_if": [condition]}
+        settings = {"data.split.test": 0.1, "data.validation": 0.2, "solver.refit": True,
+                    "output.publish_if": [condition]}
         return Factorization(rank=4, solver="als", workers=workers, settings=settings).fit(data)
 
     fit(tmp_path / "prepared", f"entries > {int(0.85 * len(stars()))}").save(tmp_path / "model")

@@ -4,6 +4,7 @@
 #include "cluster/control/dial/dial_service.hpp"
 #include "cluster/exchange/gathered_values.hpp"
 #include "cluster/exchange/rank_steps.hpp"
+#include "cluster/run/rank_memory.hpp"
 #include "cluster/run/ranked_training.hpp"
 
 namespace concerto {

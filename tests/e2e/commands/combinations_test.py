@@ -37,7 +37,8 @@ class CombinationsTest(ProgramTest):
         super().setUp()
         write_catalog(self.scratch)
         self.write("run.toml", 'data.train = "ratings.csv"\nmodel.rank = 16\ncompute.threads = 1\n'
-                               'compute.backend = "cpu"\noutput = {model = "m", report = "report.json", keep_seen = true}\n')
+                               'compute.backend = "cpu"\n'
+                               'output = {model = "m", report = "report.json", keep_seen = true}\n')
 
     def attempt(self, *settings):
         is_job = any(one.startswith("replication.") for one in settings)
@@ -143,11 +144,12 @@ class CombinationsTest(ProgramTest):
         for history in ("prepared", "ratings.csv"):
             self.run_well("update", "m", "more.csv", "--history", history, "--out", f"from-{history}")
         self.assertEqual(self.digests("from-prepared"), self.digests("from-ratings.csv"))
-        self.assertEqual(*(self.lines("recommend", "from-prepared", "--users", "u1,u2", "--include-seen", "--exclude", one)
-                           for one in ("prepared", "ratings.csv")))
+        self.assertEqual(*(self.lines("recommend", "from-prepared", "--users", "u1,u2", "--include-seen",
+                                      "--exclude", one) for one in ("prepared", "ratings.csv")))
 
     def test_doctor_predicts_the_memory_of_features(self):
-        self.write("words.csv", "item,feature,value\n" + "".join(f"i{k // 500},w{k % 100000},1\n" for k in range(200000)))
+        self.write("words.csv",
+                   "item,feature,value\n" + "".join(f"i{k // 500},w{k % 100000},1\n" for k in range(200000)))
         with open(self.scratch / "run.toml", "a") as file:
             file.write('data.item_features = "words.csv"\n')
         words = ("run.toml", "--set", "model.rank=1024", "--set", "compute.memory_limit_bytes=600000000")

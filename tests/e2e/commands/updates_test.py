@@ -74,7 +74,7 @@ class ObjectiveTest(ModelTest):
     def test_models_of_version_0_3_are_updated_with_a_warning(self):
         models = pathlib.Path(__file__).resolve().parents[2] / "compatibility/releases/0.3.0/models"
         for model, header, row, warning in (("features", "user,item", "0,5", "features"),
-                                            ("half-life", "user,item,rating,timestamp", "1000,503,4,500", "time of its")):
+                                            ("half-life", "user,item,rating,timestamp", "1000,503,4,500", "time of")):
             done = self.call("update", models / model, self.data("new.csv", [row], header), "--out", model)
             self.assertEqual(done.returncode, 0, done.stderr)
             self.assertRegex(done.stderr, f"warning: .*{warning}")
@@ -82,8 +82,9 @@ class ObjectiveTest(ModelTest):
     def test_the_server_takes_times_and_reports_the_age_of_the_training(self):
         header = "user,item,timestamp"
         self.data("old.csv", [f"{row},{START}" for row in self.clicks], header)
-        subprocess.run([PROGRAM, "train", "old.csv", *USUAL, "--set", "model.half_life=5 days", "--out", "m"], check=True,
-                       cwd=self.scratch, capture_output=True, env=os.environ | {"SOURCE_DATE_EPOCH": str(START)})
+        subprocess.run([PROGRAM, "train", "old.csv", *USUAL, "--set", "model.half_life=5 days", "--out", "m"],
+                       check=True, cwd=self.scratch, capture_output=True,
+                       env=os.environ | {"SOURCE_DATE_EPOCH": str(START)})
         self.run_well("update", "m", self.data("new.csv", ["x,i1,2023-11-10", "x,i2,2023-11-20"], header), "--out", "m")
         server = Server(self, "m")
         history = [{"item": "i1", "time": "2023-11-10"}, {"item": "i2", "time": "2023-11-20"}]
@@ -129,8 +130,8 @@ class RemovalTest(ModelTest):
                    data=self.data("all.csv", self.clicks + more))
         before = self.scores("u99")
         self.write("erase.txt", "gone-user\ngone-too\nu1203\n")
-        done = self.call("update", "m", "--remove-users-file", "erase.txt", "--remove-items", "gone-item,gone-rare,never",
-                         "--out", "m")
+        done = self.call("update", "m", "--remove-users-file", "erase.txt",
+                         "--remove-items", "gone-item,gone-rare,never", "--out", "m")
         self.assertIn('does not know 1 of the 3 items to remove, such as "never"', done.stderr)
         self.assertEqual([file.name for file in (self.scratch / "m").iterdir() if b"gone-" in file.read_bytes()], [])
         del before["gone-item"]
@@ -227,8 +228,8 @@ class OverlapTest(ModelTest):
                 other = self.start(*self.update_of(f"other{call}", model))
                 faulty = os.environ | {"LD_PRELOAD": str(fault_library()), "DISK_FAULT": f"kill {call} {model}",
                                        "ASAN_OPTIONS": "verify_asan_link_order=0"}
-                status = subprocess.run([PROGRAM, *self.update_of(f"victim{call}", model)], cwd=self.scratch, env=faulty,
-                                        capture_output=True, timeout=SECONDS, check=False).returncode
+                status = subprocess.run([PROGRAM, *self.update_of(f"victim{call}", model)], cwd=self.scratch,
+                                        env=faulty, capture_output=True, timeout=SECONDS, check=False).returncode
                 self.assertEqual(other.wait(SECONDS), 0)
                 if status == 0:
                     break

@@ -41,9 +41,10 @@ class RefitTest(ElasticJobsTest):
     def test_asynchronous_workers_are_lost(self):
         self.lose_workers("solver.inner=cholesky", "replication.level=bounded")
         self.train(0, *REFIT, *EXACT, LONG[0], "output.model=alone", "output.report=alone.json")
-        self.assertEqual(*(self.read_json(f"{model}/manifest.json")["trained"]["entries"] for model in ("out/model", "alone")))
-        self.assertAlmostEqual(*(self.read_json(name)["final"]["metrics"]["rmse"] for name in ("report.json", "alone.json")),
-                               delta=0.01)
+        self.assertEqual(*(self.read_json(f"{model}/manifest.json")["trained"]["entries"]
+                           for model in ("out/model", "alone")))
+        self.assertAlmostEqual(*(self.read_json(name)["final"]["metrics"]["rmse"]
+                                 for name in ("report.json", "alone.json")), delta=0.01)
 
     def test_a_stopped_job_does_not_refit(self):
         job = self.start_job(2, *REFIT)
