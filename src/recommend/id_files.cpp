@@ -18,11 +18,11 @@ IdFiles::IdFiles(const Model& model, DataConfig layout, std::vector<std::string>
   if (layout_.missing.empty()) layout_.missing = json_text(model.config_json, "/data/missing").value_or("");
 }
 
-IdList IdFiles::read(const std::string& file, Side side, bool has_sibling) {
+IdList IdFiles::read(const std::string& file, Side side, bool has_sibling, bool must_be_certain) {
   const bool is_of_users = side == Side::kUsers;
   const data::ListOptions options{layout_options(layout_), remembered_layout(model_),
                                   has_sibling || !interaction_files_.empty(),
-                                  is_of_users ? &model_.item_ids : &model_.user_ids};
+                                  is_of_users ? &model_.item_ids : &model_.user_ids, must_be_certain};
   data::ListRead result = data::read_id_list(file, is_of_users ? model_.user_ids : model_.item_ids, side, options);
   const auto column = is_of_users ? &ColumnNames::user : &ColumnNames::item;
   if (result.has_given_column) found_.*column = options.given.columns.*column;

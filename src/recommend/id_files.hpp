@@ -19,7 +19,7 @@ class IdFiles {
   IdFiles(const Model& model, DataConfig layout, std::vector<std::string> interaction_files, const Log& log);
 
   /// Reads a list and logs how it was read. `has_sibling` says that the command has another list of the same side.
-  [[nodiscard]] IdList read(const std::string& file, Side side, bool has_sibling = false);
+  [[nodiscard]] IdList read(const std::string& file, Side side, bool has_sibling = false, bool must_be_certain = false);
 
   /// The files of which one must fit the input file options, for file_rules. There are none if the lists that were read
   /// have all the given columns.

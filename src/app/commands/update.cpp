@@ -21,7 +21,8 @@ std::vector<std::string> ids_to_remove(const Model& model, Side side, const Upda
   std::vector<std::string> ids;
   for (const RowIndex row : rows_of(words, known, "", "", &ids)) ids.push_back(known.text(row));
   if (file.empty()) return ids;
-  const IdList list = IdFiles(model, arguments.files, {arguments.data, arguments.history}, log).read(file, side);
+  const IdList list = IdFiles(model, arguments.files, {arguments.data, arguments.history}, log)
+                          .read(file, side, /*has_sibling=*/false, /*must_be_certain=*/true);
   for (const RowIndex row : list.rows) ids.push_back(known.text(row));
   ids.insert(ids.end(), list.unknown.begin(), list.unknown.end());
   return ids;

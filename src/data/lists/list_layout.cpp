@@ -200,6 +200,9 @@ std::pair<std::size_t, std::size_t> ListFinder::trained_places() const {
 }
 
 std::size_t ListFinder::unnamed_column() {
+  if (options_.must_be_certain)
+    refuse(
+        fmt::format("no column is named {0}; add a header line that names it, or pass --columns {0}=NUMBER", noun()));
   std::vector<std::size_t> counts = known_by_column();
   const ColumnRole other_role = is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser;
   const bool has_names = input_.is_json() || is_header(fields_);
@@ -287,6 +290,15 @@ void ListFinder::take_lines(const Fields& cells) {
   layout_.has_numbers = are_whole_numbers(cells);
   layout_.read_as = "one per line";
   layout_.has_given_column = is_named_by({cells.front()}, {setting_in(options_.given), {}, {}, {}});
+  const bool names_other_side = names_role(cells.front(), is_of_users_ ? ColumnRole::kItem : ColumnRole::kUser) &&
+                                !names_role(cells.front(), role()) && cells.front() != setting_in(options_.trained);
+  // pandas writes the header 0 above a column without a name.
+  const bool may_be_header = cells.front() == "0" && cells.size() > 1 && used_row_of("0", known_) &&
+                             options_.given.header == HeaderLine::kAuto;
+  if (options_.must_be_certain && !layout_.has_given_column && (names_other_side || may_be_header)) {
+    refuse(fmt::format(R"(the first line {} is ambiguous in a list of {}s; begin the file with the header "{}")",
+                       quote(cells.front()), noun(), noun()));
+  }
   if (is_heading(cells)) take_header();
 }
 

@@ -16,6 +16,8 @@ struct ListOptions {
   bool is_shared = false;
   /// The model's ids of the other side, which help to recognize interactions without a header. May be null.
   const IdMap* other_ids = nullptr;
+  /// Rejects a list whose column or header would be a guess, for commands that remove what it names.
+  bool must_be_certain = false;
 };
 
 struct ListRead {
