@@ -17,6 +17,7 @@
 #include "model/lineage.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/aging.hpp"
+#include "recommend/update/given_history.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "recommend/update/touched_rows.hpp"
 #include "setup/data/user_items.hpp"
@@ -29,13 +30,17 @@
 namespace concerto {
 namespace {
 
-void require_updatable(const Model& model, const UpdateData& data) {
+void require_updatable(const Model& model, const UpdateData& data, ThreadPool& pool) {
   if (options_of(model).nonnegative && model.items.rank() > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
                 "an update cannot keep more than 1,024 factors non-negative; train again with a warm start",
                 "model.nonnegative");
   }
   if (data.added.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", data.name);
+  if (Dataset::is_prepared(data.name) && Dataset::open(data.name, pool).held_out.is_there()) {
+    throw Error(ErrorCode::kBadInput, "the test set of this directory would be lost; prepare the data without one",
+                data.name);
+  }
   if (data.history == nullptr && !model.seen) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not contain its training data, because it was saved without keep_seen; pass all "
@@ -104,9 +109,14 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
 void handle_outliers(std::span<float> values, const Model& model, const std::string& name, const Log& log) {
   const std::string action = json_text(model.config_json, "/data/outliers").value_or("keep");
   if (action == "keep" || model.values_ignored) return;
-  const data::OrdinaryRange range = data::ordinary_range(values, !model.objective.is_implicit());
+  data::OrdinaryRange range = data::ordinary_range(values, !model.objective.is_implicit());
   if (!range.has_outliers) return;
   const float worst = std::ranges::max(values, {}, [&range](float value) { return range.excess(value); });
+  if (model.reference_time) {  // The other values have faded, so compare with the largest one that the model has had.
+    constexpr float kFarAbove = 10.0F;
+    if (std::fabs(worst) <= kFarAbove * model.highest_value) return;
+    range.high = std::max(range.high, model.highest_value);
+  }
   const std::string fact =
       fmt::format("the value {} lies far outside all others, which range from {} to {}", worst, range.low, range.high);
   if (action != "cap") throw Error(ErrorCode::kBadInput, fact + "; correct it", name);
@@ -115,9 +125,18 @@ void handle_outliers(std::span<float> values, const Model& model, const std::str
 }
 
 /// Warns if the history is much smaller than the data that the model was trained on.
-CompressedMatrix earlier_interactions(const Model& old, const Model& model, const RawRatings& history, ThreadPool& pool,
-                                      const Log& log) {
-  CompressedMatrix given = in_rows(model, history, "history", pool);
+CompressedMatrix earlier_interactions(const Model& old, const Model& model, const RawRatings& history,
+                                      const CompressedRows& added, ThreadPool& pool, const Log& log) {
+  std::vector<bool> is_added(added.column_count);
+  for (const RowIndex item : added.columns) is_added[item] = true;
+  // An id that was removed or filtered out has no factors, and gets none unless it has new interactions.
+  const auto if_known = [&](RowIndex user, RowIndex item) {
+    const auto knows = [](const IdMap& ids, RowIndex row) { return row < ids.size() && ids.is_used(row); };
+    const bool has_user = added.count(user) > 0 || knows(old.user_ids, user);
+    return has_user && (is_added[item] || knows(old.item_ids, item)) ? item : kNoRow;
+  };
+  CompressedMatrix given =
+      select_entries(in_rows(model, history, "history", pool).view(), added.column_count, if_known);
   const double trained = json_number(old.trained_json, "/entries").value_or(old.user_ids.used());
   if (static_cast<double>(given.columns.size()) < 0.95 * trained) {
     log.warn(
@@ -167,17 +186,18 @@ Model settings_of(const Model& old, const RawRatings& added) {
 }  // namespace
 
 Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, const Log& log) {
-  require_updatable(old, data);
+  require_updatable(old, data, pool);
   Model model = settings_of(old, data.added);
   require_integers(old.user_id_type, old.user_ids, model.user_ids, "user", data.name);
   require_integers(old.item_id_type, old.item_ids, model.item_ids, "item", data.name);
   const CompressedMatrix added = in_rows(model, data.added, data.name, pool);
   if (old.seen && data.history != nullptr)
     log.warn("the history is ignored, because the model stores its interactions");
+  const RawRatings history = old.seen ? RawRatings() : trained_part(*data.history, old, pool);
   const CompressedMatrix given =
-      old.seen ? CompressedMatrix{} : earlier_interactions(old, model, *data.history, pool, log);
+      old.seen ? CompressedMatrix{} : earlier_interactions(old, model, history, added.view(), pool, log);
   const CompressedRows before = old.seen ? old.seen->trained.rows : given.view();
-  const Aging aging = aging_of(old, data, log);
+  const Aging aging = aging_of(old, {data.added, data.name, &history}, log);
   model.reference_time = aging.reference_time;
   const auto all = std::make_shared<CompressedMatrix>(merged(before, added.view(), aging, model));
   handle_outliers(all->values, model, data.name, log);

@@ -1,0 +1,44 @@
+// See given_history.hpp.
+#include "recommend/update/given_history.hpp"
+
+#include <cmath>
+
+#include "data/dataset/split.hpp"
+#include "recommend/histories.hpp"
+#include "setup/data/training_data.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto {
+
+RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool) {
+  const std::string& config = model.config_json;
+  DataConfig settings;
+  if (const std::optional<double> share = json_number(config, "/data/split/test")) {
+    SplitConfig& split = settings.split.emplace();
+    split.test = *share;
+    split.by = json_text(config, "/data/split/by").value_or(split.by);
+    split.seed = static_cast<std::uint64_t>(json_number(config, "/data/split/seed").value_or(1.0));
+  }
+  if (json_flag(config, "/solver/refit") != true)
+    settings.validation_share = json_number(config, "/data/validation").value_or(0.0);
+  const auto [test, validation] = held_out_splits(settings);
+  if ((!test && !validation) || (test && test->by == SplitBy::kTime && history.times.empty())) return history;
+
+  DatasetOptions rules = history_rules(model, history);
+  rules.min_item_entries = static_cast<std::uint32_t>(json_number(config, "/data/min_count").value_or(1.0));
+  BuildCounts counts;
+  const std::vector<Part> parts = assign_parts(history, rules, counts, test, validation, pool);
+  RawRatings part = history;
+  part.users.values = copy_part(history.users.values, parts, Part::kTrain);
+  part.items.values = copy_part(history.items.values, parts, Part::kTrain);
+  part.values = copy_part(history.values, parts, Part::kTrain);
+  part.times = copy_part(history.times, parts, Part::kTrain);
+  const double trained = json_number(model.trained_json, "/entries").value_or(0.0);
+  const auto misfit = [&](const RawRatings& raw) {
+    const HeldOut pairs = build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
+    return std::fabs(static_cast<double>(pairs.known.columns.size()) - trained);
+  };
+  return part.size() > 0 && misfit(part) < misfit(history) ? std::move(part) : std::move(history);
+}
+
+}  // namespace concerto
