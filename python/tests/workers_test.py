@@ -114,6 +114,7 @@ def test_errors_of_workers_are_python_errors():
     for parameters, words in [({"workers": 0}, "workers"), ({"consistency": "weak"}, "^consistency"),
                               ({"settings": {"solver.learning_rate": 1e6}}, "training diverged"),
                               ({"settings": {"data.split.test": 0.1, "data.split.by": "time"}}, "timestamps"),
+                              ({"settings": {"output.publish_if": ["rmse < 1"]}}, "publish_if"),
                               ({"device": "cuda", "workers": 2}, "GPU|CUDA|driver")]:
         if "device" not in parameters or not os.path.exists("/proc/driver/nvidia"):
             with pytest.raises(ValueError, match=words):
@@ -181,3 +182,11 @@ def test_prepared_data_is_refitted_and_checked_before_it_is_published(tmp_path, 
     fit(stars(), "rmse < 1.1 * previous").save(tmp_path / "model")
     with pytest.raises(ValueError, match=r"rmse < 0\.5"):
         fit(stars(), "rmse < 0.5 * previous").save(tmp_path / "model")
+
+
+def test_the_test_set_of_prepared_data_is_used(tmp_path):
+    stars().to_csv(tmp_path / "stars.csv", index=False)
+    subprocess.run([path_of("concerto"), "prepare", "stars.csv", "--split=0.2", "--out=p"], cwd=tmp_path, check=True)
+    one, two = (Factorization(rank=4, solver="als", workers=workers).fit(tmp_path / "p") for workers in (1, 2))
+    assert one.metrics_["rmse"] == pytest.approx(two.metrics_["rmse"], rel=0.01)
+    assert one.evaluate(tmp_path / "p")["rmse"] == pytest.approx(one.metrics_["rmse"], rel=1e-4)

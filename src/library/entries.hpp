@@ -49,6 +49,9 @@ struct Ratings::Entries {
   void read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times, ThreadPool& pool);
   [[nodiscard]] std::string name_or(const char* role) const { return origin.name.empty() ? role : origin.name; }
 
+  [[nodiscard]] bool is_prepared() const;
+  /// Whether these are the training set of a prepared directory that also has a test set.
+  [[nodiscard]] bool has_test_set(ThreadPool& pool) const;
   /// All of them, copied.
   [[nodiscard]] RawRatings all() const;
   /// All of them; nothing stays.

@@ -114,6 +114,14 @@ void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions 
   }
 }
 
+bool Ratings::Entries::is_prepared() const {
+  return values.empty() && !origin.file.empty() && Dataset::is_prepared(origin.file);
+}
+
+bool Ratings::Entries::has_test_set(ThreadPool& pool) const {
+  return is_prepared() && Dataset::open(origin.file, pool).held_out.is_there();
+}
+
 Ratings Ratings::read(const std::filesystem::path& file, const DataConfig& layout, std::uint32_t threads) {
   require_data(file, "Ratings::read");
   ThreadPool pool(threads);

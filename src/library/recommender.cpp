@@ -17,6 +17,7 @@
 #include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
+#include "setup/provenance.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {
@@ -31,6 +32,12 @@ HeldOut in_rows_of(const Model& model, const RawRatings& raw, ThreadPool& pool) 
 
 bool had_conditions(const Model& model) {
   return json_text(model.config_json, "/output/publish_if/0").has_value();
+}
+
+/// Whether `own` is an update of the model at `path`, which has passed the conditions already.
+bool is_change_of(const Model& own, const std::filesystem::path& path) {
+  return own.lineage->digest_at(path) &&
+         json_text(own.trained_json, "/trained_at") == time_of_training(json_object(read_manifest(path), "/trained"));
 }
 
 }  // namespace
@@ -134,7 +141,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
   if (!options.tag.empty()) check_model_target(target);
   if (!run) {
     if (options.publish_if ? !options.publish_if->empty() : had_conditions(own)) {
-      if (options.publish_if && is_model(model)) {
+      if (options.publish_if && is_model(model) && !is_change_of(own, model)) {
         throw Error(ErrorCode::kBadInput,
                     "the conditions cannot be checked, because an opened, unpickled or updated model has no test set; "
                     "save the model directly after training, or remove the conditions",
@@ -203,7 +210,12 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
   if (raw.values.empty() && has_rating_metric(metrics) && !model().objective.is_implicit()) {
     throw Error(ErrorCode::kBadInput, "rmse and mae need ratings, but the data has no values", name);
   }
-  const HeldOut test = in_rows_of(model(), raw, pool);
+  const std::string& file = held_out.entries_->origin.file;
+  const HeldOut test =
+      held_out.entries_->has_test_set(pool)
+          ? load_into_rows(file, model().user_ids, model().item_ids,
+                           file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
+          : in_rows_of(model(), raw, pool);
   Evaluated evaluated = evaluate_model(
       model(), {test, name, training_set, "the training set", metrics, options.clip, options.item_to_item},
       state_->engine, fit);

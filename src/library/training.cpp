@@ -143,7 +143,11 @@ class Training {
     });
     auto state = std::make_unique<Recommender::State>(config.compute, warnings);
     Engine& engine = state->engine;
-    const auto load = [&](const DataConfig& data, bool is_last, const Log& messages) {
+    const auto load = [&](DataConfig data, bool is_last, const Log& messages) {
+      if (ratings.entries_->is_prepared()) {
+        data.train = origin.file;
+        return load_data(data, setup.rules, setup.budget(), engine.pool(), messages);
+      }
       RawRatings entries = is_last && owned != nullptr ? owned->entries_->take() : ratings.entries_->all();
       return load_given(std::move(entries), origin, data, setup.rules, engine.pool(), messages);
     };
@@ -199,6 +203,7 @@ class Training {
   }
 
   static void hand_off(Ratings& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
+    require_test_set_for_conditions(config.output, config.data.split || !config.data.test.empty());
     const RawRatings entries = ratings.entries_->take();
     check_given(entries, ratings.entries_->origin, config.data, reading_rules(config.model), log);
     data::write_handoff_file(entries, file);

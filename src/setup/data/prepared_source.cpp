@@ -66,6 +66,9 @@ Dataset::Opened open_prepared(const DataConfig& data, const ReadingRules& rules,
   if (!prepared.has_times && (splits_by_time(data) || rules.half_life_seconds > 0.0))
     refuse(splits_by_time(data) ? "data.split" : "model.half_life",
            "without timestamps; prepare it again with --keep-times");
+  const bool has_sums = prepared.merging.merged > 0 && prepared.merging.duplicates == Duplicates::kSum;
+  if (has_sums && rules.use_values && rules.half_life_seconds > 0.0)
+    refuse("model.half_life", "in which counts of different ages were summed; prepare it again with --duplicates keep");
   refuse_other_merging(prepared.merging, data.train, parse_duplicates(data.duplicates, rules.is_implicit),
                        rules.use_values);
   if (rules.need_values && !prepared.dataset.has_values()) {
