@@ -70,6 +70,8 @@ def train(request: Request) -> Result:
             answer = request.callback(_flat(record))
             return isinstance(answer, (bool, np.bool_)) and bool(answer)
 
+        lacks_update = request.resume and _engine.was_updated_since(str(settings["output.snapshots"]),
+                                                                    str(settings.get("model.warm_start", "")))
         if is_command:
             result = _train_by_command(request, settings, space, on_epoch)
         else:
@@ -79,6 +81,8 @@ def train(request: Request) -> Result:
             result = Result(model, [_flat(record) for record in model.history()], None)
         if isinstance(request.start, _engine.Recommender):
             result.model.set_lineage(request.start.lineage()[0], True)
+        if lacks_update:  # No stored model has this digest, so the result cannot replace the one that it started from.
+            result.model.set_lineage(dict.fromkeys(result.model.lineage()[0], 1), True)
         return result
 
 

@@ -15,6 +15,7 @@
 #include "interruptible.hpp"
 #include "messages.hpp"
 #include "model/lineage.hpp"
+#include "setup/model/fitted_settings.hpp"
 
 namespace concerto::python {
 namespace {
@@ -100,6 +101,9 @@ void bind_training(nb::module_& module) {
     Lineage lineage;
     lineage.note_current(path);
     return lineage.state().digests;
+  });
+  module.def("was_updated_since", [](const std::string& checkpoints, const std::string& start) {
+    return was_updated_since(settings_of_checkpoint(checkpoints), start);
   });
   module.def("write_for_workers", &hand_off, "ratings"_a, "settings"_a, "path"_a);
 }

@@ -204,3 +204,32 @@ def test_a_derived_model_does_not_overwrite_the_work_of_another_writer(tmp_path,
     current = derive(path)
     save(current, "again")
     save(current.remove(users="u3"), "last")  # A model does not conflict with its own earlier save.
+
+
+def test_a_version_that_is_opened_by_its_folder_conflicts_too(tmp_path):
+    path = tmp_path / "model"
+    Factorization("implicit", rank=8).fit(tastes()).save(path, tag="first")
+    outdated = Factorization.open(path / "versions/first").remove(users="u1")
+    Factorization.open(path).remove(users="u2").save(path, tag="second")
+    with pytest.raises(ConflictError):
+        outdated.save(path, tag="third")
+
+
+def test_a_resumed_warm_start_conflicts_with_a_later_update(tmp_path):
+    path = tmp_path / "model"
+    Factorization("implicit", rank=8).fit(tastes()).save(path)
+    model = Factorization("implicit", rank=8, epochs=2, checkpoints=tmp_path / "checkpoints",
+                          settings={"output.snapshot_every": 1}).fit(tastes(), init_model=path, resume=True)
+    Factorization.open(path).remove(users="u2").save(path)
+    with pytest.raises(ConflictError):
+        model.set_params(epochs=4).fit(tastes(), init_model=path, resume=True).save(path)
+
+
+def test_conditions_neither_block_an_update_nor_end_with_it(tmp_path):
+    path, data = tmp_path / "model", tastes().sample(frac=1, random_state=1)
+    settings = {"data.split.test": 0.2, "output.publish_if": ["recall@20 >= 0.9 * previous"]}
+    Factorization("implicit", rank=5, settings=settings).fit(data[150:]).save(path, keep_seen=True)
+    with pytest.warns(ConcertoWarning, match="not checked"):
+        Factorization.open(path).partial_fit(data[:150]).save(path, keep_seen=False)
+    with pytest.raises(ValueError, match="previous is not satisfied"):
+        Factorization("implicit", rank=1, settings=settings).fit(data).save(path)

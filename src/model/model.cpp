@@ -20,6 +20,7 @@
 #include "model/lineage.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
+#include "model/version_files.hpp"
 
 namespace concerto {
 namespace {
@@ -89,6 +90,8 @@ Model load_with_lineage(const fs::path& path, SeenPart seen, decltype(read_model
   const auto lineage = std::make_shared<Lineage>();
   const bool names_version = !split_reference(path).version.empty();
   if (names_version) lineage->note_current(path);
+  if (const fs::path parent = storage::normal(path).parent_path(); parent.filename() == model::kVersionsFolder)
+    lineage->note_current(parent.has_parent_path() ? parent.parent_path() : ".");
   std::uint64_t digest = 0;
   Model model = read_what_is_meant(path, [&](const fs::path& folder) { return read(folder, seen, digest); });
   if (!names_version) lineage->note(path, digest);

@@ -177,10 +177,11 @@ fs::path model::file_of_turn_to_change(const fs::path& directory) {
 void model::require_no_versions(const fs::path& path) {
   require_outside_versions(path);
   if (!has_versions(path)) return;
-  throw Error(ErrorCode::kBadInput,
-              "the directory contains model versions, which an untagged model would replace; set output.tag, or write "
-              "to another path",
-              path.string());
+  throw Error(
+      ErrorCode::kBadInput,
+      "the directory contains model versions, which an untagged model would replace; set output.tag or --tag, or write "
+      "to another path",
+      path.string());
 }
 
 fs::path model::begin_version(const ModelTarget& target) {

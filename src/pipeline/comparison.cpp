@@ -203,6 +203,7 @@ Comparison compare_models(const Model& old, const std::string& name, const Model
 
 Comparison compare_with(const std::filesystem::path& path, const Model& model, const MeasuredRun& run, const Log& log) {
   constexpr EntryIndex kEnoughPairs = 500;
+  constexpr double kHarmlessShare = 0.1;
   const std::string name = "the previous model " + path.string();
   Model old = load_model_lazily(path, SeenPart::kNone);
   if (!was_updated(old)) return compare_models(old, name, model, run, log);
@@ -214,7 +215,8 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   const CompressedMatrix taken = old.seen ? take_trained_pairs(test, model, old) : CompressedMatrix();
   const bool is_unfair =
       old.seen ? test.known.columns.size() < std::min((all + 3) / 4, kEnoughPairs)
-               : overlap(old.trained_pairs, test.known.view(), model.user_ids, model.item_ids, run.pool).common > 0;
+               : overlap(old.trained_pairs, test.known.view(), model.user_ids, model.item_ids, run.pool).of_entries() >
+                     kHarmlessShare;
   if (is_unfair) {
     log.warn(fmt::format("the conditions on the metrics of {} are not checked, because it was updated with {}", name,
                          old.seen ? "most of the test set; hold out pairs at random, or add a condition on popularity"

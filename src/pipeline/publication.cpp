@@ -162,6 +162,9 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
   publication.reasons = doubts;
   for (const Condition& condition : conditions) {
     const JudgedCondition& judged = publication.conditions.emplace_back(judge(condition, facts, previous));
+    if (const auto& now = previous.comparison.now; now && now->find(condition.metric) == judged.value)
+      log.info(fmt::format("{} is {:.4f} on the part of the test set that the previous model was measured on",
+                           condition.metric, judged.value));
     if (!judged.holds) publication.reasons.push_back(reason_of(judged, condition, previous));
   }
   publication.previous = std::move(previous.comparison.previous);

@@ -52,8 +52,22 @@ TrainingSetup::TrainingSetup(const Config& given)
   rules.keep_left_out = given.output.keep_seen;
 }
 
+bool TrainingSetup::would_undo_update(const std::string& json) const {
+  if (!was_updated_since(json, config.model.warm_start)) return false;
+  Lineage start;
+  start.note_current(config.model.warm_start);
+  return start.digest_at(config.output.model).has_value();
+}
+
 void TrainingSetup::continue_from(const std::string& json) {
   if (json.empty()) return;
+  if (would_undo_update(json)) {
+    throw Error(ErrorCode::kIo,
+                "the model was updated after this run began, and resuming would undo that; start a new run, or write "
+                "to another path",
+                config.output.model)
+        .because(ErrorReason::kSuperseded);
+  }
   config = with_settings_of(std::move(config), json);
   began_warm = !json_text(json, "/model/warm_start").value_or("").empty();
 }

@@ -42,6 +42,9 @@ struct TrainingSetup {
 
   /// Loads model.warm_start. With a `log`, it also warns if that model has seen the held-out sets.
   [[nodiscard]] std::optional<WarmTables> load_start(const SharedData& data, ThreadPool& pool, const Log* log);
+  /// Whether the result of continuing from a checkpoint with these settings would replace an update that it lacks.
+  [[nodiscard]] bool would_undo_update(const std::string& json) const;
+
   /// Returns the setup of the second training of solver.refit.
   [[nodiscard]] TrainingSetup for_refit(std::uint32_t epochs) const;
 

@@ -7,9 +7,10 @@
 namespace concerto {
 
 bool was_updated(const Model& model) {
+  const bool has_test_set = json_number(model.config_json, "/data/split/test") ||
+                            !json_text(model.config_json, "/data/test").value_or("").empty();
   // Version 0.3 did not count updates, but cleared the metrics.
-  return json_number(model.trained_json, "/updates") ||
-         (model.metrics_json == "{}" && json_number(model.config_json, "/data/split/test"));
+  return json_number(model.trained_json, "/updates") || (model.metrics_json == "{}" && has_test_set);
 }
 
 CompressedMatrix take_trained_pairs(HeldOut& test, const Model& tested, const Model& updated) {

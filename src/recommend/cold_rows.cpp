@@ -15,6 +15,7 @@
 #include "setup/json_text.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/paths.hpp"
+#include "setup/provenance.hpp"
 
 namespace concerto {
 namespace {
@@ -167,6 +168,7 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
 void add_feature_files(Model& model, const std::filesystem::path& items, const std::filesystem::path& users,
                        const Log& log) {
   model.lineage = Lineage::derived_from(model.lineage);
+  model.trained_json = provenance_of_change(model.trained_json);
   if (!items.empty()) add_feature_file(model, Side::kItems, items, log);
   if (!users.empty()) add_feature_file(model, Side::kUsers, users, log);
 }

@@ -78,11 +78,16 @@ std::string provenance_of_update(const std::string& before, const DataSource& so
   return json.dump();
 }
 
-std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
-                                  std::optional<EntryIndex> entries) {
+std::string provenance_of_change(const std::string& before) {
   auto json = nlohmann::ordered_json::parse(json_object(before, ""));
   json["trained_at"] = time_of_training(before);
   json["at"] = utc(given_epoch().value_or(std::time(nullptr)));
+  return json.dump();
+}
+
+std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
+                                  std::optional<EntryIndex> entries) {
+  auto json = nlohmann::ordered_json::parse(provenance_of_change(before));
   json["users"] = users;
   json["items"] = items;
   if (entries) json["entries"] = *entries;

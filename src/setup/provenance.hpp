@@ -28,6 +28,9 @@ struct DataSource {
 /// The same for an updated model. It also counts the updates, and keeps the time of the last training.
 [[nodiscard]] std::string provenance_of_update(const std::string& before, const DataSource& source, const Dataset& all);
 
+/// Marks a model as changed after its training.
+[[nodiscard]] std::string provenance_of_change(const std::string& before);
+
 /// Returns `before` with the sizes that remain after a removal.
 [[nodiscard]] std::string provenance_of_removal(const std::string& before, RowIndex users, RowIndex items,
                                                 std::optional<EntryIndex> entries);

@@ -79,7 +79,7 @@ FOLDERS = {
     "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"],
                   ["src/data/bytes", "src/data/features", "src/data/outliers", "src/data/spill", "src/data/text",
-                   "src/compute", "src/train/features", "src/train/solvers"]),
+                   "src/compute", "src/model", "src/train/features", "src/train/solvers"]),
     "src/recommend": (ONE_MACHINE, ["fmt"],
                       ["src/data/dataset", "src/data/features", "src/data/lists", "src/model", "src/setup",
                        "src/compute", "src/train/solvers"]),

@@ -16,11 +16,14 @@ inline void repeat_while_superseded(const std::string& source, const Log& log,
                                     const std::function<void()>& derive_and_save) {
   constexpr int kMostAttempts = 100;
   const std::string version = split_reference(source).version;
+  const bool follows_current = version.empty() || version == "current";
+  const std::filesystem::path directory = split_reference(source).directory;
+  if (!follows_current && is_model(directory) && model_folder(source) != model_folder(directory))
+    log.warn(source + " is not the current version, so the result lacks the changes of later versions");
   for (int attempt = 1;; ++attempt) {
     try {
       return derive_and_save();
     } catch (const Error& error) {
-      const bool follows_current = version.empty() || version == "current";
       if (error.reason() != ErrorReason::kSuperseded || !follows_current || attempt == kMostAttempts) throw;
     }
     log.info(source + " was replaced in the meantime; starting again from the current model");

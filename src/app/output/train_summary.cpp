@@ -119,7 +119,7 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
   }
   print_parts(out, report.parts);
   if (report.validation) {
-    out << "\non the validation set:\n";
+    out << (report.refit ? "\non the validation set, before the refit:\n" : "\non the validation set:\n");
     print_metrics(out, *report.validation, {});
   }
   if (may_gain_from_softmax(config, report.data)) {

@@ -10,6 +10,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "setup/model/fitted_settings.hpp"
+
 namespace concerto {
 namespace {
 
@@ -67,7 +69,8 @@ RunSnapshots::Taken& RunSnapshots::begin_turn(std::uint64_t turn, const Training
   if (place_ == 0) ++begun_;
   Taken& taken = taken_.emplace(Taken{turn, {}, {}});
   if (place_ == 0)
-    taken.head = {course.epoch, ranks_, origin_.data, config_to_json(config_), encode_course(course), {}};
+    taken.head = {course.epoch,          ranks_, origin_.data, settings_for_checkpoint(config_, lineage_.get()),
+                  encode_course(course), {}};
   return taken;
 }
 

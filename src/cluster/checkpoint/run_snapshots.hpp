@@ -21,6 +21,7 @@
 #include "concerto/comm/audit_event.hpp"
 #include "concerto/config/config.hpp"
 #include "concerto/config/snapshot_interval.hpp"
+#include "concerto/model/model.hpp"
 #include "concerto/model/snapshot_writer.hpp"
 #include "concerto/node/roster.hpp"
 #include "concerto/train/sharded.hpp"
@@ -42,6 +43,8 @@ class RunSnapshots final : public StateTaker {
 
   /// With a value, taking the folder removes its checkpoints, except that the one of that name is set aside.
   void replace_earlier_run(std::optional<std::string> spared) { spared_of_earlier_run_ = std::move(spared); }
+  /// Checkpoints then record the model that the run started from.
+  void set_lineage(std::shared_ptr<const Lineage> lineage) { lineage_ = std::move(lineage); }
 
   /// The users that this worker needs of a state if they are partitioned; nothing if it needs all.
   using NeededUsers = std::optional<std::vector<RowRange>>;
@@ -160,6 +163,7 @@ class RunSnapshots final : public StateTaker {
   const TrainOptions& options_;
   const Dataset& train_;
   std::optional<std::string> spared_of_earlier_run_;
+  std::shared_ptr<const Lineage> lineage_;
   bool resumes_;
   ThreadPool& pool_;
   const Log& log_;

@@ -5,11 +5,14 @@
 #include <cmath>
 #include <vector>
 
+#include "concerto/base/checksum.hpp"
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 #include "concerto/model/snapshot.hpp"
+#include "concerto/model/versions.hpp"
 
 #include "data/outliers/extremes.hpp"
+#include "model/lineage.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/model_files.hpp"
 #include "train/solvers/support.hpp"
@@ -110,6 +113,23 @@ TrainOptions fold_in_options_of(const Model& model) {
     options.nonnegative = version != "0.1.0" && version != "0.2.0" && version != "0.3.0";
   }
   return options;
+}
+
+std::string settings_for_checkpoint(const Config& config, const Lineage* lineage) {
+  std::string json = config_to_json(config);
+  if (lineage == nullptr || config.model.warm_start.empty()) return json;
+  if (const auto digest = lineage->digest_at(split_reference(config.model.warm_start).directory))
+    json.insert(1, fmt::format(R"("started_from":{{"checksum":"{}"}},)", checksum_text(*digest)));
+  return json;
+}
+
+bool was_updated_since(const std::string& checkpoint_settings, const std::string& warm_start) {
+  const std::optional<std::string> started_from = json_text(checkpoint_settings, "/started_from/checksum");
+  const std::filesystem::path directory = split_reference(warm_start).directory;
+  if (!started_from || warm_start.empty() || !is_model(directory)) return false;
+  const std::string manifest = read_manifest(directory);
+  return json_text(manifest, "/trained/trained_at") &&
+         checksum_text(checksum(std::as_bytes(std::span(manifest)))) != *started_from;
 }
 
 std::string settings_of_checkpoint(const std::string& folder) {

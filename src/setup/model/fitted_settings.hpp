@@ -31,6 +31,13 @@ namespace concerto {
 /// The configuration of the newest readable checkpoint in `folder` as JSON, or an empty string.
 [[nodiscard]] std::string settings_of_checkpoint(const std::string& folder);
 
+/// Adds to the settings of a checkpoint which model the run started from. `lineage` may be null.
+[[nodiscard]] std::string settings_for_checkpoint(const Config& config, const Lineage* lineage);
+
+/// Whether the model at `warm_start` has an update that the run of a checkpoint lacks. A newly trained model does not
+/// count, because the run may have saved it when it was stopped.
+[[nodiscard]] bool was_updated_since(const std::string& checkpoint_settings, const std::string& warm_start);
+
 /// Returns the options with which further rows of a model are computed.
 [[nodiscard]] TrainOptions options_of(const Model& model);
 /// The same for fold-in and explanations. SGD models from before version 0.4 keep their unconstrained results.

@@ -26,10 +26,10 @@ inline constexpr std::array kSolverTable{SolverInfo{SolverKind::kAls, "squared",
                                          SolverInfo{SolverKind::kSoftmax, "softmax", "model.loss", "softmax"}};
 
 enum class Support : std::uint8_t {
+  kNo,  ///< The setting is rejected. A missing cell has this value.
   kYes,
   kOnGpu,    ///< On a CPU, the setting is ignored with a warning.
   kIgnored,  ///< The setting is ignored with a warning.
-  kNo,       ///< The setting is rejected.
 };
 
 struct SettingSupport {

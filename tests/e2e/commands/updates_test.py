@@ -7,6 +7,7 @@ import json
 import os
 import pathlib
 import shutil
+import signal
 import struct
 import subprocess
 import time
@@ -122,8 +123,60 @@ class ObjectiveTest(ModelTest):
         self.assertEqual(done.returncode, 0)
         self.assertIn("are not checked, because it was updated with most of the test set", done.stderr)
 
+    def test_a_history_is_split_as_in_training(self):
+        self.data("new.csv", ["u1,i2", "x,i3"])
+        for by in ("random", "user"):
+            split = ("--split", 0.2, "--split-by", by, "--split-seed", 4, "--set", "data.validation=0.2")
+            self.train(*split, out="stored")
+            self.train(*split, "--set", "output.keep_seen=false")
+            self.run_well("update", "stored", "new.csv", "--out", "stored")
+            self.run_well("update", "m", "new.csv", "--history", "train.csv", "--out", "m")
+            self.assertEqual(self.digests("m"), self.digests("stored"))
+
+    def test_new_counts_are_not_outliers_among_faded_ones(self):
+        header = "user,item,count,timestamp"
+        self.data("old.csv", [f"{row},{1 + k % 5},{START}" for k, row in enumerate(self.clicks)], header)
+        self.train("--set", "model.alpha=1", "--set", "model.half_life=1 day", "--set", "data.outliers=error",
+                   data="old.csv")
+        for count, status in ((5, 0), (4, 0), (10**6, 2)):
+            self.data("new.csv", [f"u{count},i2,{count},{START + 6 * DAY}"], header)
+            self.assertEqual(self.call("update", "m", "new.csv", "--out", "m").returncode, status)
+
+    def test_prepared_data_that_would_give_another_result_is_rejected(self):
+        self.data("twice.csv", [f"{row},2,{START + day * DAY}" for row in self.clicks for day in (0, 3)],
+                  "user,item,count,timestamp")
+        aged = ("--set", "model.alpha=1", "--set", "model.half_life=1 day")
+        self.run_well("prepare", "twice.csv", "--implicit", "--keep-times", "--out", "p")
+        self.assertIn("--duplicates keep", self.call("train", "p", *USUAL, *aged, "--out", "m").stderr)
+        self.run_well("prepare", "twice.csv", "--implicit", "--keep-times", "--duplicates", "keep", "--out", "p")
+        self.train(*aged, data="p")
+        self.train(*aged, data="twice.csv", out="again")
+        self.assertEqual(self.digests("m"), self.digests("again"))
+        self.run_well("prepare", "twice.csv", "--implicit", "--split", 0.2, "--out", "p")
+        self.assertIn("would be lost", self.call("update", "m", "p", "--out", "m").stderr)
+
 
 class RemovalTest(ModelTest):
+    def train_on_indices(self, *words):
+        rows = [row.replace("u", "").replace("i", "") for row in self.clicks]
+        self.train(*words, data=self.data("numbers.csv", rows))
+
+    def test_ambiguous_lists_remove_nobody(self):
+        self.train_on_indices()
+        removal = ("update", "m", "--remove-users-file", "ids.csv", "--out", "m")
+        for text in ("item\n10\n20\n", "0\n20\n30\n", '"","x"\n"1",10\n"2",99999\n', "ticket,who\n1,99999\n2,20\n"):
+            self.write("ids.csv", text)
+            self.assertEqual(self.call(*removal).returncode, 2, text)
+        self.run_well(*removal, "--columns", "user=2")
+        self.assertEqual([self.knows(users) for users in ("0,1,2,10,30", 20)], [True, False])
+
+    def test_a_history_does_not_bring_removed_ids_back(self):
+        self.train_on_indices("--set", "output.keep_seen=false")
+        self.run_well("update", "m", "--remove-users", 3, "--remove-items", 5, "--out", "m")
+        self.run_well("update", "m", self.data("new.csv", ["0,6"]), "--history", "numbers.csv", "--out", "m")
+        self.assertFalse(self.knows(3))
+        self.assertNotIn("5", self.scores(7, "--include-seen"))
+
     def test_no_file_keeps_a_removed_id(self):
         more = ["gone-user,i1", "gone-user,i2", *(f"u{user},gone-item" for user in range(20)), "gone-too,gone-rare"]
         self.train("--set", "data.min_count=2", "--item-features", "items.csv", "--user-features", "users.csv",
@@ -142,7 +195,7 @@ class RemovalTest(ModelTest):
         self.assertIn("i1", self.scores("gone-user"))
 
     def test_indices_keep_their_rows(self):
-        self.train(data=self.data("numbers.csv", [row.replace("u", "").replace("i", "") for row in self.clicks]))
+        self.train_on_indices()
         before = self.scores(7)
         self.run_well("update", "m", "--remove-users", 3, "--remove-items", 5, "--out", "m")
         self.assertFalse(self.knows(3))
@@ -218,6 +271,34 @@ class OverlapTest(ModelTest):
             self.assertEqual(sorted(process.returncode for process in processes), [0, 1], said)
             self.assertIn("was replaced after it was read", said)
         self.assertTrue(self.knows("u1", "plain.unpublished"))
+
+    def test_a_resumed_warm_start_does_not_undo_an_update(self):
+        warm = ("train", "train.csv", *USUAL, "--epochs", 10**6, "--out", "plain", "--set", "model.warm_start=plain",
+                "--set", "output.snapshots=checkpoints")
+
+        def interrupt(*words):
+            process, said = self.start(*warm, *words), ""
+            for line in process.stderr:
+                said += line
+                if "/1000000 " in line:
+                    break
+            process.send_signal(signal.SIGINT)
+            said += process.communicate(timeout=SECONDS)[1]
+            self.assertEqual(process.returncode, 0, said)
+            return said
+
+        self.run_well(*self.update_of("a", "plain"))
+        interrupt()
+        interrupt("--resume")  # The model that the run saved itself is no obstacle.
+        self.run_well(*self.update_of("b", "plain"))
+        done = self.call(*warm, "--resume")
+        self.assertEqual(done.returncode, 1)
+        self.assertIn("resuming would undo that", done.stderr)
+        self.assertIn("the model that it started from has been updated", interrupt("--auto-resume"))
+
+    def test_going_back_to_an_earlier_version_gets_a_warning(self):
+        said = [self.call(*self.update_of(user, "versioned", "versioned@first")).stderr for user in "ab"]
+        self.assertEqual(["is not the current version" in text for text in said], [False, True])
 
     def test_a_killed_update_loses_no_other(self):
         if not shutil.which("g++"):

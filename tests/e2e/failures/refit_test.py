@@ -1,5 +1,6 @@
 #!/usr/bin/env python3
 """The refit of a job, also when workers are lost or join."""
+import shutil
 import signal
 import unittest
 
@@ -50,6 +51,24 @@ class RefitTest(ElasticJobsTest):
         job = self.start_job(2, *REFIT)
         job.await_epoch()
         self.assertNotIn("refitting", job.stop())
+
+    def test_an_interrupted_refit_replaces_no_model(self):
+        self.train(0, "solver.epochs=1")
+        before = self.factors()
+        job = self.start_job(2, *REFIT, *LONG)
+        job.await_line("refitting for")
+        job.process.send_signal(signal.SIGINT)
+        job.await_end(4)
+        self.assertTrue(self.factors() == before)
+
+    def test_a_worker_joins_after_the_warm_start_has_been_removed(self):
+        self.train(0, "solver.epochs=1", "output.model=start")
+        job = self.start_job(2, *REFIT, *LONG, "model.warm_start=start",
+                             options=("--max-restarts", 1, "--min-ranks", 1))
+        job.await_epoch()
+        shutil.rmtree(self.scratch / "start")
+        self.signal_rank(1)
+        self.assertIn("refitting for", job.await_end(0))
 
     def test_a_job_does_not_overwrite_an_update_of_its_warm_start(self):
         self.train(0, "solver.epochs=1", "output.keep_seen=true")

@@ -82,6 +82,7 @@ int train_alone(TrainRun& run) {
       continuity.taker =
           &snapshots.emplace(config, run.options, data.train, run.resumes, run.engine.pool(), log, 0, audit);
       snapshots->replace_earlier_run(run.spared_checkpoint);
+      snapshots->set_lineage(run.lineage);
       continuity.from = snapshots->begin_alone(validation);
       if (continuity.from) run.signals.leaves(kLeavesLastEpoch);
     }

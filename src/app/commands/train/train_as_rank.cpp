@@ -91,6 +91,17 @@ void settle_as_founder_did(TrainRun& run, const Dataset& train, Store& store, bo
   if (was_warm) run.kept.model.warm_start = config.model.warm_start = start;
 }
 
+/// A worker that joins must not end the job because the warm-start model has been removed or replaced since.
+std::optional<WarmTables> load_refit_start(TrainingSetup& refit, const SharedData& all, TrainRun& run, bool joins) {
+  try {
+    return refit.load_start(all, run.engine.pool(), nullptr);
+  } catch (const Error& error) {
+    if (!joins) throw;
+    run.console.log.warn(fmt::format("this worker will begin the refit from random factors: {}", error.what()));
+    return std::nullopt;
+  }
+}
+
 int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const Log& log = run.console.log;
   const bool is_first = job.rank == 0 && !job.joins;
@@ -134,8 +145,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const std::optional<WarmTables> warm =
       job.joins ? std::nullopt : run.load_start(data, run.engine.pool(), is_first ? &log : nullptr);
   const std::optional<WarmStart> warm_start = start_from(warm);
-  const std::optional<WarmTables> refit_warm =
-      all ? refit.load_start(all->data, run.engine.pool(), nullptr) : std::nullopt;
+  const std::optional<WarmTables> refit_warm = all ? load_refit_start(refit, all->data, run, job.joins) : std::nullopt;
   const std::optional<WarmStart> refit_start = start_from(refit_warm);
   std::optional<RunSnapshots> snapshots;
   if (!config.output.snapshots.empty())
@@ -161,6 +171,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
     run.lineage = Lineage::derived_from(nullptr);
     run.lineage->note(config.output.model, *digest);
   }
+  if (snapshots) snapshots->set_lineage(run.lineage);
   has_met = true;
   run.signals.cuts_short(nullptr);
   run.signals.leaves(kLeavesEpochOfAll);

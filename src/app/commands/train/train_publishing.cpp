@@ -128,7 +128,9 @@ void RankPublisher::measure(const Roster& roster, Communicator& communicator, Ra
 /// Nothing is written before all members have the verdict, so a first member that has none may judge.
 void RankPublisher::agree_on_verdict(RankSteps& steps) {
   TrainResult& result = outcome_.result;
-  const bool was_terminated = sum_over_ranks(steps, result.was_stopped && run_.signals.was_terminated() ? 1 : 0) > 0;
+  // An unfinished refit replaces no model, because it is worse than the epochs that the user has watched.
+  const bool is_unfinished = result.was_stopped && (run_.signals.was_terminated() || training_.is_refitting());
+  const bool was_terminated = sum_over_ranks(steps, is_unfinished ? 1 : 0) > 0;
   std::string bytes;
   work_with_all_users(steps, plan_.users, model_, [&](const RowReader& all_users) {
     add_run_facts(run_, data(), result.kept_epoch, run_.config.output.keep_seen, model_);
