@@ -306,10 +306,11 @@ class Answers(FittedModel):
         return {role: column for role, column in columns.items() if column in labels}
 
     def _read(self, data: Any, values: Any, name: str, read_file: Callable[[str], _engine.Ratings],
-              only_pairs: bool = False) -> _engine.Ratings:
+              only_pairs: bool = False, is_training: bool = False) -> _engine.Ratings:
+        settings = dict(self._settings())
         uses_values, uses_times = _engine.used_columns(self._settings())
-        reading = Reading(self._columns(data), self.objective == "implicit", uses_values, uses_times, read_file,
-                          int(self.threads))
+        reading = Reading(self._columns(data), settings.get("model.objective") == "implicit", uses_values, uses_times,
+                          read_file, int(self.threads), str(settings.get("data.events", "")), is_training)
         return read_entries(data, values, reading, name, only_pairs)
 
     def _entries(self, data: Any, values: Any, name: str, only_pairs: bool = False) -> _engine.Ratings:
@@ -318,4 +319,5 @@ class Answers(FittedModel):
         layout = layout_of(dict(self._settings()) | column_settings(self.columns))
         changed = {key: value for key, value in layout.items() if self._layout.get(key) != value}
         given = list((changed if set(changed) <= {"data.format"} else layout).items())
+        given += [(key, value) for key, value in self._settings() if key == "data.events"]
         return self._read(data, values, name, lambda path: model.read(path, given, only_pairs), only_pairs)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import itertools
 import os
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
@@ -14,7 +15,7 @@ from ._messages import warn
 from ._parquet import is_parquet, open_dataset, plain_errors, with_bytes_as_text
 from ._paths import may_exist
 
-_ROLES = ("user", "item", "value", "time")
+_ROLES = ("user", "item", "value", "time", "event")
 _SAMPLE = 100  # rows by which columns are told apart
 _MOST = 2**32 - 1  # numbers below are ids as they are; others count as texts
 _EXACT = 2**53  # whole numbers below are exact as floats
@@ -29,6 +30,19 @@ class Reading(NamedTuple):
     uses_times: bool
     read_file: Callable[[str], _engine.Ratings]
     threads: int = 0
+    events: str = ""  # The weights of event types, as in data.events.
+    is_training: bool = False  # Other data may lack the event types.
+
+
+class _Columns(NamedTuple):
+    """The columns of interactions. The values and the times may be None."""
+
+    users: Any
+    items: Any
+    values: Any = None
+    times: Any = None
+    has_events: bool = False  # Whether `values` holds event types.
+    event_hint: str = ""
 
 
 def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs: bool = False) -> _engine.Ratings:
@@ -48,11 +62,25 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
         if not may_exist(data):
             raise FileNotFoundError(f"{name}: {os.fspath(data)} does not exist")
         if is_text_file(data):
-            return reading.read_file(os.fspath(data))
+            ratings = reading.read_file(os.fspath(data))
+            if ratings.warning() and not only_pairs:
+                warn(ratings.warning())
+            return ratings
         data, name = _ParquetTable(data), os.fspath(data)
     if hasattr(data, "tocoo"):
+        if reading.events and reading.is_training:
+            raise ValueError(f"{name} is a sparse matrix, which has no event types; remove events")
         return _of_matrix(data, values, reading.is_implicit, name)
-    users, items, own_values, times = _columns_of(data, _needed(reading.columns, only_pairs, values is not None), name)
+    columns = _needed(reading.columns, only_pairs, values is not None)
+    if reading.events:
+        found, values = _weighted_events(data, values, reading._replace(columns=columns), name), None
+    else:
+        found = _columns_of(data, columns, name)
+        if found.has_events:
+            raise ValueError(f"{name}: the event types have no weights; pass events={{TYPE: WEIGHT, ...}}")
+        if found.event_hint and reading.is_training and values is None:
+            warn(f"{name}: {found.event_hint}")
+    users, items, own_values, times = found[:4]
     if only_pairs:
         own_values = times = None
     elif own_values is None and values is None and not reading.is_implicit and len(users):
@@ -72,6 +100,41 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
     return ratings
 
 
+def _weighted_events(data: Any, types: Any, reading: Reading, name: str) -> _Columns:
+    """Returns the events that are not skipped, with their weights as values. `types` overrides the event column."""
+    columns, labels = dict(reading.columns or {}), labels_of(data)
+    if columns.get("value", "none") != "none":
+        raise ValueError("columns: a value column cannot be combined with events; remove it, or select it as "
+                         "\"event\" if it holds the event types")
+    try:
+        found = _columns_of(data, columns, name, reading.events)
+    except ValueError:
+        if reading.is_training or columns.pop("event", None) is None:
+            raise
+        found = _columns_of(data, columns, name, reading.events)
+    if types is None and not found.has_events:
+        problem = f"{name} has no event column, so events does not apply; select it with columns={{\"event\": NAME}}"
+        if reading.is_training and len(found.users):
+            raise ValueError(problem)
+        if len(labels) > (2 if found.times is None else 3):
+            warn(problem)
+        return found
+    codes = _ids(found.values if types is None else types, f"{name}: event types", reading.threads)
+    weights = _engine.event_weights(codes, reading.events, name)
+    parts = [found.users, found.items, weights, found.times]
+    if any(part is not None and len(part) != len(weights) for part in parts):
+        raise ValueError(f"{name}: every column must have one element for each of the {len(weights)} events")
+    is_kept = weights >= 0
+    return _Columns(*(part if part is None or is_kept.all() else _selected(part, is_kept) for part in parts))
+
+
+def _selected(column: Any, is_kept: npt.NDArray[np.bool_]) -> Any:
+    """Selects rows without changing the type of the column."""
+    if hasattr(column, "iloc") or isinstance(column, np.ndarray):
+        return column[is_kept]
+    return column.filter(is_kept) if hasattr(column, "filter") else list(itertools.compress(column, is_kept))
+
+
 def is_text_file(data: Any) -> bool:
     """Whether `data` is the path of a file that the engine reads."""
     return isinstance(data, (str, os.PathLike)) and not is_parquet(data)
@@ -88,7 +151,9 @@ def labels_of(data: Any) -> list[Any]:
 
 def _needed(columns: Mapping[str, Any] | None, only_pairs: bool, has_values: bool) -> Mapping[str, Any] | None:
     """Of the columns that were named those that have to be there."""
-    left_out = {"value", "time"} if only_pairs else {"value"} if has_values else set()
+    left_out = {"value", "time"} if only_pairs else set()
+    if has_values:
+        left_out |= {"value", "event"}
     return {role: column for role, column in columns.items() if role not in left_out} if columns else None
 
 
@@ -96,13 +161,13 @@ def pairs_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tuple[A
     """Users and items of an array or a data frame."""
     if isinstance(data, (str, os.PathLike)) or hasattr(data, "tocoo"):
         raise ValueError(f"{name} must be an array or a data frame of users and items, not {type(data).__name__}")
-    users, items, _, _ = _columns_of(data, _needed(columns, True, True), name)
+    users, items, *_ = _columns_of(data, _needed(columns, True, True), name)
     return users, items
 
 
 def pairs_with_times(frame: Any, columns: Mapping[str, Any] | None, needs_times: bool, name: str) -> _engine.Ratings:
     """The users and the items of a data frame, and its timestamps if they are needed."""
-    users, items, _, times = _columns_of(frame, _needed(columns, not needs_times, True), name)
+    users, items, _, times, *_ = _columns_of(frame, _needed(columns, not needs_times, True), name)
     if len(users) == 0:
         raise ValueError(f"{name} has no interactions")
     ratings = _engine.Ratings.of(_ids(users, f"{name}: users", 0), _ids(items, f"{name}: items", 0),
@@ -157,7 +222,7 @@ def _indices(places: Any, count: int) -> _engine.Ids:
     return _engine.Ids.of_numbers(np.ascontiguousarray(places, dtype=np.uint32), count)
 
 
-def _columns_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tuple[Any, Any, Any, Any]:
+def _columns_of(data: Any, columns: Mapping[str, Any] | None, name: str, events: str = "") -> _Columns:
     """User, item, value and time of each entry; the last two may be None."""
     unknown = set(columns or {}) - set(_ROLES)
     if unknown:
@@ -167,11 +232,11 @@ def _columns_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tupl
     if isinstance(data, tuple):
         parts = list(data)
     elif hasattr(data, "column_names") or hasattr(data, "columns"):
-        return _of_frame(data, columns, name)
+        return _of_frame(data, columns, name, events)
     else:
         rows = np.asarray(data)
         if rows.dtype.names:
-            return _of_frame(_Fields(rows), columns, name)
+            return _of_frame(_Fields(rows), columns, name, events)
         if rows.ndim != 2:
             raise ValueError(f"{name} must be a path, a sparse matrix, a data frame or (user, item) rows, not "
                              f"{type(data).__name__} of shape {rows.shape}")
@@ -181,7 +246,7 @@ def _columns_of(data: Any, columns: Mapping[str, Any] | None, name: str) -> tupl
     if not 2 <= len(parts) <= 4:
         raise ValueError(f"{name} has {len(parts)} columns; expected user, item, and optionally value and time")
     parts += [None] * (4 - len(parts))
-    return parts[0], parts[1], parts[2], parts[3]
+    return _Columns(parts[0], parts[1], parts[2], parts[3], bool(events) and parts[2] is not None)
 
 
 class _Fields:
@@ -195,7 +260,7 @@ class _Fields:
         return self._rows[name]
 
 
-def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple[Any, Any, Any, Any]:
+def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str, events: str) -> _Columns:
     """By the names that files are read by too."""
     labels = labels_of(frame)
     names = [str(label) for label in labels]
@@ -203,21 +268,21 @@ def _of_frame(frame: Any, columns: Mapping[str, Any] | None, name: str) -> tuple
         raise ValueError(f"{name} has two columns named {next(one for one in labels if labels.count(one) > 1)!r}")
     parts = [frame[label] for label in labels]  # of a Parquet table, only the first rows
     if len(parts) >= 2 and len(parts[0]) == 0:
-        return [], [], None, None
+        return _Columns([], [])
     sample = [[_shown(value) for value in _list(part[:_SAMPLE])] for part in parts]
     rows = [list(row) for row in zip(*sample, strict=True)]
     wanted = [_place(column, labels) for column in ((columns or {}).get(role, "") for role in _ROLES)]
-    user, item, value, time = wanted
     partitions = frame.partitions if isinstance(frame, _ParquetTable) else []
-    *places, is_by_place = _engine.find_columns(names, rows, user, item, value, time, partitions)
+    places, is_by_place, has_events, hint = _engine.find_columns(names, rows, wanted, partitions, events)
     if is_by_place and len(labels) > 2:
-        taken = ", ".join(f"{role} = {labels[place]}" for role, place in zip(_ROLES, places, strict=True) if place >= 0)
+        roles = ("user", "item", "event" if has_events else "value", "time")
+        taken = ", ".join(f"{role} = {labels[place]}" for role, place in zip(roles, places, strict=True) if place >= 0)
         warn(f"{name}: columns were assigned by position ({taken}); pass columns={{...}} to choose others")
     if isinstance(frame, _ParquetTable):
         table = frame.read([labels[place] for place in places if place >= 0])
         parts = [table[label] if label in table.column_names else None for label in labels]
     users, items, values, times = (None if place < 0 else parts[place] for place in places)
-    return users, items, values, times
+    return _Columns(users, items, values, times, has_events, hint)
 
 
 def _place(column: Any, labels: list[Any]) -> str:

@@ -18,7 +18,7 @@ Self = TypeVar("Self", bound="FittedModel")
 
 # Their defaults, for pickles from before they existed.
 _LATER_PARAMETERS = {**dict.fromkeys(("loss", "temperature", "balance", "device", "consistency", "checkpoints")),
-                     "workers": 1}
+                     "workers": 1, "events": None}
 
 
 class NotFittedError(ValueError, AttributeError):

@@ -17,12 +17,19 @@ KEYS = {  # The configuration key of each parameter that has one.
     "objective": "model.objective", "solver": "solver.kind", "rank": "model.rank", "epochs": "solver.epochs",
     "regularization": "model.regularization", "alpha": "model.alpha", "unobserved_weight": "model.unobserved_weight",
     "seed": "model.seed", "threads": "compute.threads", "defaults": "model.defaults",
-    "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance",
+    "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance", "events": "data.events",
     "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.snapshots"}
 _OF_ONE_RUN = ("compute.threads", "compute.backend", "replication.level", "output.snapshots")
 _NAMES = {key: name for name, key in KEYS.items()}
 _COLUMNS = "data.columns."
 _LAYOUT = ("data.format", "data.separator", "data.header", "data.encoding", "data.missing")
+
+
+class DefaultText(str):
+    """The default of a parameter, which can be told from an equal string that the caller passes."""
+
+
+DEFAULT_OBJECTIVE = DefaultText("explicit")
 
 
 def engine_settings(parameters: Mapping[str, Any],
@@ -35,9 +42,20 @@ def engine_settings(parameters: Mapping[str, Any],
         if key in found:
             raise ValueError(f"settings: {key} is already set by the parameter {_NAMES[key]}; use that parameter")
         found[key] = value
+    if isinstance(found.get("data.events"), Mapping):
+        found["data.events"] = _events_text(found["data.events"])
+    if isinstance(found.get("model.objective"), DefaultText):
+        found["model.objective"] = "implicit" if found.get("data.events") else "explicit"
     found.setdefault("model.defaults", "auto")
     found.setdefault("compute.backend", "cpu")
     return [(key, _plain(key, value)) for key, value in found.items()]
+
+
+def _events_text(events: Mapping[Any, Any]) -> str:
+    for kind in events:
+        if "," in str(kind):
+            raise ValueError(f"events: the type {kind!r} contains a comma; rename it")
+    return ",".join(f"{kind}={weight}" for kind, weight in events.items())
 
 
 @contextmanager
@@ -100,6 +118,9 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
     except ValueError:  # This version does not accept the settings of the one that wrote the model.
         found = least
     found["model.defaults"] = None if config.get("model.defaults") == "auto" else "fixed"
+    if found.get("data.events"):
+        parts = (part.rpartition("=") for part in found["data.events"].split(",") if part)
+        found["data.events"] = {kind.strip(): parse_number(weight.strip()) for kind, _, weight in parts}
     columns = {key.removeprefix(_COLUMNS): value for key, value in found.items() if key.startswith(_COLUMNS)}
     others = {key: value for key, value in found.items() if key not in _NAMES and not key.startswith(_COLUMNS)}
     return {**{_NAMES[key]: value for key, value in found.items() if key in _NAMES},
@@ -130,7 +151,7 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
     parameters: dict[str, Any] = dict.fromkeys(_NAMES[key] for key in ("model.loss", *foreign) if key in _NAMES)
     others = {key: value for key, value in (settings or {}).items() if key not in foreign}
     for key, value in found:
-        if key in _OF_ONE_RUN:
+        if key in _OF_ONE_RUN or key == "data.events":
             continue
         if key in _NAMES:
             parameters[_NAMES[key]] = value

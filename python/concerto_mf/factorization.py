@@ -20,7 +20,8 @@ from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics
 from ._paths import may_exist
 from ._progress import bar
-from ._settings import KEYS, column_settings, errors_in_terms_of, layout_of, parse_number, tuned_parameters
+from ._settings import (DEFAULT_OBJECTIVE, KEYS, column_settings, errors_in_terms_of, layout_of, parse_number,
+                        tuned_parameters)
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
 
@@ -37,6 +38,7 @@ class Factorization(Answers, FittedModel):
     ----------
     objective : {"explicit", "implicit"}, default="explicit"
         Use "explicit" for ratings and "implicit" for implicit feedback, such as clicks, plays or purchases.
+        With `events`, the default is "implicit".
     solver : {"als", "subspace", "sgd"} or None, default=None
         The algorithm; "subspace" is iALS++, and "sgd" supports only ratings. If None, ratings use "sgd" and
         implicit feedback uses "als". Ratings also use "als" if you set an ALS option.
@@ -58,7 +60,7 @@ class Factorization(Answers, FittedModel):
     threads : int, default=0
         The number of threads. 0 uses all CPU cores that the process may run on, within its CPU quota.
     columns : dict or None, default=None
-        Maps "user", "item", "value" and "time" to columns of a file or data frame. None detects the columns.
+        Maps "user", "item", "value", "time" and "event" to columns of a file or data frame. None detects them.
     settings : dict or None, default=None
         Other configuration keys and their values, such as `{"solver.cg_steps": 5}`.
     progress : bool, default=False
@@ -85,6 +87,10 @@ class Factorization(Answers, FittedModel):
         How closely the workers' copies of the factors must agree. None is "strong".
     checkpoints : str, path-like or None, default=None
         A folder in which `fit` saves checkpoints, by default every ten minutes (setting "output.snapshot_every").
+    events : dict, str or None, default=None
+        The weight of each event type, such as `{"view": 1, "purchase": 10, "dislike": 0, "search": "skip"}`. Weight 0
+        only marks an item as seen, and "skip" leaves the event out. An unlisted type is an error unless "*" is listed.
+        The types take the place of the values, also in `y` and in rows.
 
     Attributes
     ----------
@@ -105,14 +111,15 @@ class Factorization(Answers, FittedModel):
 
     _PARAMETERS = (*KEYS, "workers", "columns", "settings", "progress")
 
-    def __init__(self, objective: str = "explicit", solver: str | None = None, rank: int | None = 64, *,
+    def __init__(self, objective: str = DEFAULT_OBJECTIVE, solver: str | None = None, rank: int | None = 64, *,
                  epochs: int | None = None, regularization: float | None = None, alpha: float | None = None,
                  unobserved_weight: float | None = None, seed: int = 1, threads: int = 0,
                  columns: Mapping[str, Any] | None = None, settings: Mapping[str, Any] | None = None,
                  progress: bool = False, defaults: str | None = None, loss: str | None = None,
                  temperature: float | None = None, balance: float | None = None, device: str | None = None,
                  workers: int = 1, consistency: str | None = None,
-                 checkpoints: str | os.PathLike[str] | None = None) -> None:
+                 checkpoints: str | os.PathLike[str] | None = None,
+                 events: Mapping[Any, float | str] | str | None = None) -> None:
         self.objective = objective
         self.solver = solver
         self.rank = rank
@@ -133,6 +140,7 @@ class Factorization(Answers, FittedModel):
         self.workers = workers
         self.consistency = consistency
         self.checkpoints = checkpoints
+        self.events = events
 
     @classmethod
     def from_factors(cls, user_factors: Any, item_factors: Any, *, user_ids: Any = None, item_ids: Any = None,
@@ -234,7 +242,7 @@ class Factorization(Answers, FittedModel):
 
     @property
     def _estimator_type(self) -> str | None:
-        return "regressor" if self.objective == "explicit" else None
+        return "regressor" if dict(self._settings()).get("model.objective") == "explicit" else None
 
     def __sklearn_tags__(self) -> Any:
         from sklearn.utils import InputTags, RegressorTags, Tags, TargetTags
@@ -353,6 +361,7 @@ class Factorization(Answers, FittedModel):
             if history is not None:
                 raise ValueError("history needs a fitted model; call fit or open first")
             return self.fit(X, y)
+        self._warn_of_ignored_values(X, y)
         earlier = None if history is None else self._entries(history, None, "history")
         self._model = self._fitted().updated(self._entries(X, y, "X"), earlier)
         self._known_ids, self._metrics = {}, None
@@ -492,10 +501,21 @@ class Factorization(Answers, FittedModel):
         columns = self.columns if is_text_file(data) else self._columns(data)
         has_names = all(isinstance(column, str) for column in (columns or {}).values())
         settings = dict(self._settings()) | column_settings(columns if has_names or is_text_file(data) else None)
-        ratings = self._read(data, values, "X", lambda path: _engine.Ratings.read(path, list(settings.items())))
+        ratings = self._read(data, values, "X", lambda path: _engine.Ratings.read(path, list(settings.items())),
+                             is_training=True)
         if len(ratings) == 0:
             raise ValueError("X has no interactions")
+        if settings.get("data.columns.value", "none") == "none":  # Otherwise the engine warns.
+            self._warn_of_ignored_values(data, values)
         return ratings, settings
+
+    def _warn_of_ignored_values(self, data: Any, values: Any) -> None:
+        column = (self._columns(data) or {}).get("value", "none")
+        uses_values, _ = _engine.used_columns(self._settings())
+        if not uses_values and (values is not None or column != "none"):
+            source = f"column {column!r}" if values is None else "y"
+            warn(f"the values in {source} are ignored, so every interaction counts as 1; to use them, fit with "
+                 "settings={\"model.values\": \"weight\"}")
 
     def _warn_of_defaults(self) -> None:
         effect = self._fitted().effect_of_defaults()

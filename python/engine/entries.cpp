@@ -17,6 +17,7 @@
 #include "arrays.hpp"
 #include "data/arrow/string_ids.hpp"
 #include "data/text/columns.hpp"
+#include "data/text/events.hpp"
 #include "interpreter.hpp"
 
 namespace concerto::python {
@@ -117,14 +118,33 @@ void set_time_texts(Ratings& ratings, const nb::list& texts) {
   ratings.set_times(std::span<const std::string_view>(views));
 }
 
-/// Where the user, item, value and time stand, from 0; -1: there is none. And whether no name tells.
-std::vector<int> columns_of(const std::vector<std::string>& names, const std::vector<std::vector<std::string>>& rows,
-                            const std::string& user, const std::string& item, const std::string& value,
-                            const std::string& time, const std::vector<std::string>& partitions) {
-  const TableColumns places = data::find_columns_in_memory(names, rows, {user, item, value, time}, "X", partitions);
+/// Returns the positions of the user, item, value and time, or -1 for each that is absent, and then the other members
+/// of TableColumns. `wanted` has the settings of these four columns and of the event column.
+nb::tuple columns_of(const std::vector<std::string>& names, const std::vector<std::vector<std::string>>& rows,
+                     const std::vector<std::string>& wanted, const std::vector<std::string>& partitions,
+                     const std::string& events) {
+  const ColumnNames columns{wanted.at(0), wanted.at(1), wanted.at(2), wanted.at(3), wanted.at(4)};
+  const TableColumns found = data::find_columns_in_memory(names, rows, columns, "X", partitions, EventWeights(events));
   const auto place_of = [](const std::optional<std::uint32_t>& place) { return place ? static_cast<int>(*place) : -1; };
-  return {static_cast<int>(places.user), static_cast<int>(places.item), place_of(places.value), place_of(places.time),
-          places.is_by_place ? 1 : 0};
+  const std::vector<int> places{place_of(found.user), place_of(found.item), place_of(found.value),
+                                place_of(found.time)};
+  return nb::make_tuple(places, found.is_by_place, found.has_events, found.event_hint);
+}
+
+/// Returns the weight of each event, which is negative if its type is skipped.
+Output<float, 1>::Array event_weights(const IdArray& types, const std::string& events, const std::string& name) {
+  const EventWeights listed(events);
+  Output<float, 1> weights(types.values.size());
+  for (std::size_t row = 0; row < types.values.size(); ++row) {
+    const std::string type = types.names.empty() ? std::to_string(types.values[row]) : types.names[types.values[row]];
+    const std::optional<float> weight = listed.weight_of(type);
+    if (!weight) {
+      throw Error(ErrorCode::kBadInput, data::unlisted_event(type, /*is_in_memory=*/true),
+                  fmt::format("{}: position {}", name, row));
+    }
+    weights.data()[row] = *weight;
+  }
+  return weights.release();
 }
 
 }  // namespace
@@ -171,13 +191,15 @@ void bind_entries(nb::module_& module) {
       .def("set_time_microseconds",
            [](Ratings& self, const Numbers& times) { self.set_times(Microseconds{span_of(times)}); })
       .def("held_out", &held_out_of, "share"_a, "by"_a, "seed"_a)
+      .def("warning", &Ratings::warning)
       .def("__len__", &Ratings::size);
   module.def("used_columns", [](const concerto::Settings& settings) {
     const UsedColumns used = used_columns(make_config(settings));
     return std::pair(used.values, used.times);
   });
   module.def("full_config", [](const concerto::Settings& settings) { return config_to_json(make_config(settings)); });
-  module.def("find_columns", &columns_of, "names"_a, "rows"_a, "user"_a, "item"_a, "value"_a, "time"_a, "partitions"_a);
+  module.def("find_columns", &columns_of, "names"_a, "rows"_a, "wanted"_a, "partitions"_a, "events"_a);
+  module.def("event_weights", &event_weights, "types"_a, "events"_a, "name"_a);
 }
 
 }  // namespace concerto::python

@@ -17,7 +17,8 @@ namespace {
 
 constexpr const char* kLayoutGroup = "Input file options";
 constexpr const char* kColumnsHelp =
-    "Columns of text files, by name or by number, such as user=userId,item=2,value=3,time=4";
+    "Columns of text files, by name or by number, such as user=userId,item=2,value=3,time=4. event=COLUMN selects the "
+    "event types";
 
 struct LayoutOption {
   const char* flag;
@@ -27,6 +28,8 @@ struct LayoutOption {
 };
 
 constexpr auto kLayoutOptions = std::to_array<LayoutOption>({
+    {"--events", "data.events", &DataConfig::events,
+     "Weights of event types, such as view=1,purchase=10. 0 only marks an item as seen, and skip leaves a type out"},
     {"--separator", "data.separator", &DataConfig::separator,
      "Field separator: comma, semicolon, tab, space, pipe, colons, or the character itself"},
     {"--header", "data.header", &DataConfig::header,
@@ -95,6 +98,7 @@ void add_layout(CLI::App& command, std::vector<config::KeyFlag>& flags) {
     set("data.columns.item", columns.item);
     set("data.columns.value", columns.value);
     set("data.columns.time", columns.time);
+    set("data.columns.event", columns.event);
   });
   for (const LayoutOption& option : kLayoutOptions) {
     add_key_flag(command, option.flag, option.key, option.help, flags)->group(kLayoutGroup);

@@ -84,6 +84,7 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
                      "ignore drops the values, which halves the size; weight requires them. By default, they are kept "
                      "if there are any");
   command.parse_complete_callback([&command, &arguments] {
+    if (!arguments.data.events.empty() && command.count("--objective") == 0) arguments.is_implicit = true;
     if (command.count("--values") > 0 && !arguments.is_implicit) throw CLI::RequiresError("--values", "--implicit");
   });
   command.add_option("--duplicates", arguments.data.duplicates,

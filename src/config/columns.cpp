@@ -11,11 +11,12 @@
 namespace concerto {
 
 ColumnsConfig parse_columns(const std::string& text, const std::string& option) {
-  static constexpr std::array<std::pair<std::string_view, std::string ColumnsConfig::*>, 4> kColumns = {
+  static constexpr std::array<std::pair<std::string_view, std::string ColumnsConfig::*>, 5> kColumns = {
       {{"user", &ColumnsConfig::user},
        {"item", &ColumnsConfig::item},
        {"value", &ColumnsConfig::value},
-       {"time", &ColumnsConfig::time}}};
+       {"time", &ColumnsConfig::time},
+       {"event", &ColumnsConfig::event}}};
   ColumnsConfig columns;
   for (std::size_t begin = 0; begin <= text.size();) {
     const std::size_t end = std::min(text.find(',', begin), text.size());
@@ -25,7 +26,7 @@ ColumnsConfig parse_columns(const std::string& text, const std::string& option) 
                                                 &std::pair<std::string_view, std::string ColumnsConfig::*>::first);
     if (known == kColumns.end() || equals + 1 >= one.size()) {
       throw Error(ErrorCode::kBadInput,
-                  "expected user=, item=, value= or time=, each with a column name or number, such as "
+                  "expected user=, item=, value=, time= or event=, each with a column name or number, such as "
                   "user=userId,item=2,value=3,time=4",
                   fmt::format("{} {}", option, text));
     }

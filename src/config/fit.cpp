@@ -47,6 +47,8 @@ std::span<const std::string_view> fitted_keys() {
 }
 
 bool must_be_saved(std::string_view key, const Config& config) {
+  if (key == "model.objective") return !config.data.events.empty();
+  if (key == "model.values") return !config.data.events.empty() && config.model.objective == "implicit";
   return config.model.loss == "softmax" && (key == "solver.epochs" || key == "model.popularity") &&
          std::ranges::count(config.unnamed, key) == 0;
 }

@@ -6,6 +6,7 @@
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/data/reader.hpp"
 
 #include "config/keys.hpp"
 #include "config/suggestions.hpp"
@@ -44,6 +45,8 @@ bool is_known_table(const Entry& entry) {
     return true;
   }
   if (find_rule(entry.name) == nullptr) reject_unknown(entry);
+  if (is_table && entry.name == "data.events")
+    fail(entry, R"(data.events must be a string, such as "view=1,purchase=10", not a table)");
   if (is_table) fail(entry, fmt::format("{} is a key, not a table", entry.name));
   return false;
 }
@@ -52,6 +55,15 @@ bool is_known_table(const Entry& entry) {
 void choose_first_level(ReplicationConfig& config, bool is_named) {
   if (config.control == "sentinel" && !is_named) config.level = "eventual";
   if (config.control == "auto") config.level = "bounded";
+}
+
+/// Checks the event weights, and sets the keys that they imply.
+void apply_events(Config& config, const Places& places) {
+  if (config.data.events.empty()) return;
+  const std::string& where = places.find("data.events")->second;
+  (void)EventWeights(config.data.events, where.empty() ? "data.events" : where);
+  if (!places.contains("model.objective")) config.model.objective = "implicit";
+  if (!places.contains("model.values") && config.model.objective == "implicit") config.model.values = "weight";
 }
 
 }  // namespace
@@ -91,6 +103,7 @@ Config Given::config(ConfigUse use, std::string_view name) const {
     result.named.push_back(entry.name);
   }
   choose_first_level(result.replication, places_.contains("replication.level"));
+  apply_events(result, places_);
   note_unnamed(result, places_);
   check_consistent(result, places_);
   if (use == ConfigUse::kTraining) check_complete(result, name);

@@ -136,6 +136,12 @@ const std::vector<KeyRule>& rules() {
        "by default."},
       {"data.columns.time", ColumnKey{at_columns<&ColumnsConfig::time>},
        "The timestamp column of text files, as a name or a number. Detected by default."},
+      {"data.columns.event", ColumnKey{at_columns<&ColumnsConfig::event>},
+       "The column of event types, as a name or a number, or \"none\" if there is none. Detected by default."},
+      {"data.events", TextKey{at<&Config::data, &DataConfig::events>},
+       "The weight of each event type, such as \"view=1,purchase=10,dislike=0,search=skip\". An event of weight 0 only "
+       "marks its item as seen, and \"skip\" leaves the event out. An unlisted type is an error unless the type \"*\" "
+       "is listed. With this key, model.objective defaults to \"implicit\" and model.values to \"weight\"."},
       {"data.separator", TextKey{at<&Config::data, &DataConfig::separator>},
        "The field separator of text files: \"comma\", \"semicolon\", \"tab\", \"space\", \"pipe\", \"colons\" (::), or "
        "the character itself. Detected by default."},

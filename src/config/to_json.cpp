@@ -26,7 +26,7 @@ std::string table_json(std::string_view table, const Config& config) {
   for (const std::string_view inner : config::table_names()) {
     if (inner == table || table_of(inner) != table) continue;
     const ColumnsConfig& columns = config.data.columns;
-    const bool has_columns = !(columns.user + columns.item + columns.value + columns.time).empty();
+    const bool has_columns = !(columns.user + columns.item + columns.value + columns.time + columns.event).empty();
     const bool is_absent = (inner == "data.split" && !config.data.split) || (inner == "data.columns" && !has_columns);
     append(inner.substr(table.size() + 1), is_absent ? "null" : table_json(inner, config));
   }

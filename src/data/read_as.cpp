@@ -50,8 +50,9 @@ std::string describe(const ReadAs& read_as) {
   for (const auto& [name, member] : kColumns) {
     const std::string& column = read_as.columns.*member;
     if (column.empty()) continue;
-    text += fmt::format(", {} = {}{}", name, read_as.has_header ? "" : "column ", on_one_line(column));
-    first += fmt::format("{}{} {}", first.empty() ? "" : ", ", name, on_one_line(read_as.first.*member));
+    const char* const role = member == &ColumnNames::value && !read_as.columns.event.empty() ? "event" : name;
+    text += fmt::format(", {} = {}{}", role, read_as.has_header ? "" : "column ", on_one_line(column));
+    first += fmt::format("{}{} {}", first.empty() ? "" : ", ", role, on_one_line(read_as.first.*member));
   }
   if (!read_as.ignored.empty()) {
     constexpr std::size_t kMostNamed = 10;
@@ -68,6 +69,7 @@ std::string describe(const ReadAs& read_as) {
   };
   append_lines(read_as.lines_above, "skipped before the data");
   append_lines(read_as.skipped_lines, "skipped because of missing fields");
+  append_lines(read_as.skipped_events, "skipped because of the event type");
   return text;
 }
 

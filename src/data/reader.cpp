@@ -51,6 +51,8 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     const bool has_zip = is_zip(head);
     const bool wants_npz = options.format == FileFormat::kNpz;
     if (has_zip) data::refuse_other_archive(head, path);
+    if (has_zip && !options.events.empty() && !options.may_lack_events)
+      throw Error(ErrorCode::kBadInput, "a matrix has no event types; remove --events (data.events)", name);
     if (has_zip && (wants_npz || options.format == FileFormat::kAuto)) return data::read_npz(path, options);
     if (has_zip) throw Error(ErrorCode::kBadInput, "file is a zip archive (.npz), not text", name);
     if (wants_npz || (path.extension() == ".npz" && !storage::is_folder(path) && !is_glob(path))) {

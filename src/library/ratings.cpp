@@ -227,6 +227,10 @@ IdType Ratings::id_type(Side side) const noexcept {
   return side == Side::kUsers ? entries_->origin.user_id_type : entries_->origin.item_id_type;
 }
 
+const std::string& Ratings::warning() const noexcept {
+  return entries_->read.read_as.warning;
+}
+
 std::size_t Ratings::size() const noexcept {
   return entries_->read.size() + entries_->values.size();
 }

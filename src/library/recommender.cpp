@@ -108,7 +108,13 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   require_data(file, "Ratings::read");
   DataConfig given = layout;
   if (given.missing == DataConfig().missing) given.missing.clear();  // as in training
-  FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, {});
+  if (!given.events.empty() && entry_rules(model(), std::nullopt).events.empty()) {
+    throw Error(ErrorCode::kBadInput, "the model was trained without event weights; train it again with them",
+                "data.events");
+  }
+  std::string warning;
+  const Log keep_warning([&warning](LogLevel, const std::string& line) { warning = line; });
+  FileRules rules = file_rules(model(), given, {file.string()}, std::nullopt, keep_warning);
   if (only_pairs) rules = of_pairs(std::move(rules));
   rules.reading.need_values = false;
   const std::scoped_lock lock(state_->lock);
@@ -116,6 +122,7 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
     require_same_merging(file, rules.building.duplicates, rules.building.use_values, state_->engine.pool());
   Ratings ratings;
   ratings.entries_->read_file(file, rules.layouts.fit(rules.reading, file), !only_pairs, state_->engine.pool());
+  if (!warning.empty()) ratings.entries_->read.read_as.warning = warning;
   return ratings;
 }
 

@@ -78,6 +78,11 @@ std::string name_of(const RatingsOrigin& origin) {
 void check_given(const RawRatings& entries, const RatingsOrigin& origin, const DataConfig& data,
                  const ReadingRules& rules, const Log& log) {
   if (entries.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "ratings");
+  const bool is_parsed = !entries.read_as.encoding.empty();
+  if (!data.events.empty() && is_parsed && entries.read_as.columns.event.empty()) {
+    throw Error(ErrorCode::kBadInput, "the file was read without data.events; read it with Ratings::read_for",
+                origin.file);
+  }
   if (rules.need_values && entries.values.empty()) {
     throw Error(ErrorCode::kBadInput,
                 rules.is_implicit

@@ -16,6 +16,7 @@
 #include "pipeline/loss_choice.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/data/overlaps.hpp"
+#include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "setup/train_options.hpp"
@@ -75,6 +76,7 @@ void TrainingSetup::continue_from(const std::string& json) {
 void TrainingSetup::take_data(SharedData& data, Engine& engine, const Log& log) {
   is_on_gpu = engine.backend().name() == "cuda";
   kept.data = remembered_reading(kept.data, data.format, data.read_as);
+  if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
   load_run_features(config, data, engine.pool(), log);
   data.features.give_to(options);

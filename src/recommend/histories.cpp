@@ -93,6 +93,7 @@ DatasetOptions entry_rules(const Model& model, std::optional<double> min_value) 
   set_duplicates(rules, json_text(model.config_json, "/data/duplicates").value_or(""), model.objective.is_implicit());
   rules.min_value = min_value ? min_value : json_number(model.config_json, "/data/min_value");
   rules.max_value = json_number(model.config_json, "/data/max_value");
+  rules.events = json_text(model.config_json, "/data/events").value_or("");
   return rules;
 }
 
@@ -105,10 +106,15 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
     rules.reading.missing = parse_missing(json_text(model.config_json, "/data/missing").value_or("error"));
   }
   rules.reading.expects_adjacency = json_text(model.config_json, "/data/format") == "adjacency";
-  rules.layouts = FileLayouts(layout, model, files);
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);
+  DataConfig given = layout;
+  if (given.events.empty() && !names_values(given)) given.events = rules.building.events;
+  if (!given.events.empty()) rules.building.events = given.events;
+  rules.reading.events = EventWeights(given.events);
+  rules.layouts = FileLayouts(given, model, files);
   rules.reading.may_lack_values = model.values_ignored && !rules.building.filters_values();
+  if (rules.reading.may_lack_values) log_ignored_weights(layout, R"(train with model.values = "weight")", log);
   if (model.user_ids.kind() == IdKind::kIndex) rules.first_user = model.user_ids.base();
   return rules;
 }

@@ -25,6 +25,7 @@ struct ColumnsConfig {
   std::string item;
   std::string value;
   std::string time;
+  std::string event{};  ///< The column of event types, or "none".
 };
 
 struct DataConfig {
@@ -51,6 +52,7 @@ struct DataConfig {
   std::string user_features{};
   std::vector<std::string> item_feature_roles{};  ///< each is "COLUMN=ROLE"
   std::vector<std::string> user_feature_roles{};
+  std::string events{};  ///< The weights of event types, such as "view=1,purchase=10". See EventWeights.
 };
 
 struct ModelConfig {

@@ -51,6 +51,7 @@ struct SplitOptions {
 struct MergeFacts {
   Duplicates duplicates = Duplicates::kLast;
   EntryIndex merged = 0;
+  std::string events{};  ///< The event weights that the values were made from, if any.
 };
 
 class OpenedData;
@@ -189,17 +190,23 @@ struct DatasetOptions {
   IdRule ids = IdRule::kAuto;
   bool keep_left_out = false;  ///< whether to fill BuiltDataset::left_out
   bool names_unknown = false;  ///< whether to fill HeldOut::named_unknown
+  /// The event weights that the values were made from, if any. Values of 0 are then dropped, and none is capped.
+  std::string events{};
 
-  [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value; }
+  [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value || !events.empty(); }
+  [[nodiscard]] bool is_only_seen(float value) const noexcept { return !events.empty() && value == 0.0F; }
   /// The limits are rounded like the values, so that a value that is written like a limit is within it.
   [[nodiscard]] bool is_too_low(float value) const noexcept {
-    return min_value && value < static_cast<float>(*min_value);
+    return is_only_seen(value) || (min_value && value < static_cast<float>(*min_value));
   }
   [[nodiscard]] bool is_too_high(float value) const noexcept {
     return max_value && value > static_cast<float>(*max_value);
   }
   [[nodiscard]] bool accepts(float value) const noexcept { return !is_too_low(value) && !is_too_high(value); }
-  void accept_all_values() noexcept { min_value = max_value = std::nullopt; }
+  void accept_all_values() noexcept {
+    min_value = max_value = std::nullopt;
+    events.clear();
+  }
 };
 
 /// What became of the entries that were read.
@@ -217,6 +224,7 @@ struct BuildCounts {
   /// A sentence for the capped values and one for the capped times. Each names the most extreme one, with its user and
   /// item.
   std::vector<std::string> outliers{};
+  EntryIndex only_seen = 0;  ///< The number of events of weight 0. They are included in `below_min_value`.
 };
 
 struct BuiltDataset {

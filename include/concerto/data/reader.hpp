@@ -17,6 +17,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <variant>
 #include <vector>
 
@@ -36,7 +37,31 @@ struct ColumnNames {
   std::string item;
   std::string value;
   std::string time;
+  std::string event{};  ///< The column of event types, or "none". Their weights become the values.
   bool operator==(const ColumnNames&) const = default;
+};
+
+/// The weight of each type of event in a log.
+class EventWeights {
+ public:
+  /// The weight that stands for "skip". Lines of such a type are left out.
+  static constexpr float kSkip = -1.0F;
+
+  EventWeights() = default;
+  /// Parses a list such as "view=1,purchase=10,dislike=0,search=skip". The type "*" stands for all unlisted types.
+  ///
+  /// @throws Error{kBadInput} at `where` if the list is malformed, repeats a type or has a negative weight
+  explicit EventWeights(std::string_view text, const std::string& where = "data.events");
+
+  /// Returns the weight of a type, or that of "*" if it is not listed. Returns nothing if neither is listed.
+  [[nodiscard]] std::optional<float> weight_of(std::string_view type) const;
+  /// Returns the weight of a type only if the type itself is listed.
+  [[nodiscard]] std::optional<float> listed(std::string_view type) const;
+  [[nodiscard]] bool empty() const noexcept { return weights_.empty(); }
+  bool operator==(const EventWeights&) const = default;
+
+ private:
+  std::vector<std::pair<std::string, float>> weights_;
 };
 
 enum class HeaderLine { kAuto, kYes, kNo };
@@ -69,6 +94,8 @@ struct ReadOptions {
   MissingEntries missing = MissingEntries::kError;  ///< text
   bool may_lack_values = false;  ///< text: a missing value counts as 1, for models that ignore values
   bool forces_indices = false;   ///< integer ids will be row numbers, however sparse; for predictions of memory
+  EventWeights events{};         ///< If there are any, the value of each line is the weight of its event type.
+  bool may_lack_events = false;  ///< Whether a file without event types is accepted although `events` is set.
 };
 
 /// One column of ids as read, before rows are assigned: numbers where every id is a 32-bit non-negative integer below
@@ -99,6 +126,9 @@ struct ReadAs {
   std::uint64_t lines_above = 0;     ///< titles and sizes above the table
   std::uint64_t skipped_lines = 0;   ///< see MissingEntries::kSkip
   bool is_parquet = false;
+  std::uint64_t skipped_events = 0;  ///< The number of events whose type has the weight "skip".
+  std::string event_hint{};          ///< Advice for the user if an ignored column looks like event types.
+  std::string warning{};             ///< A message for the user if event weights could not be applied.
 };
 
 /// One line: "comma-separated, header, user = userId, item = movieId (ignored: device)". Empty for what is no text.
@@ -159,6 +189,8 @@ struct TableColumns {
   std::optional<std::uint32_t> value;
   std::optional<std::uint32_t> time;
   bool is_by_place = false;  ///< no name tells the user from the item
+  bool has_events = false;   ///< Whether the column `value` holds event types.
+  std::string event_hint{};  ///< Advice for the user if an ignored column looks like event types.
 };
 /// Finds them as `read_ratings` does in a file with a header: `names` of all columns, the first `rows` as texts, and
 /// `columns` as in ReadOptions. Error{kBadInput} at `where` for one that is not there, and where they cannot be told

@@ -46,8 +46,8 @@ class Ratings {
   /// Reads the interactions in a file, in any file format that `concerto train` reads.
   ///
   /// @param file     the input file
-  /// @param layout   overrides what is otherwise detected. Only format, columns, separator, header, missing and
-  ///                 encoding are used.
+  /// @param layout   overrides what is otherwise detected. Only format, columns, separator, header, missing,
+  ///                 encoding and events are used.
   /// @param threads  the number of threads; 0 uses all CPU cores
   /// @throws Error{kBadInput, kCorrupt, kIo} if the file is missing, malformed or unreadable
   /// @throws Error{kUnsupported} for a directory written by `concerto prepare`
@@ -91,6 +91,9 @@ class Ratings {
 
   /// Returns the type that from() was given for the user ids or the item ids.
   [[nodiscard]] IdType id_type(Side side) const noexcept;
+
+  /// Returns a message for the user if weights could not be applied to the file, and otherwise an empty string.
+  [[nodiscard]] const std::string& warning() const noexcept;
 
   /// Returns the number of interactions, including duplicates.
   [[nodiscard]] std::size_t size() const noexcept;

@@ -7,6 +7,7 @@
 #include "app/process/signals.hpp"
 #include "setup/data/preparing.hpp"
 #include "setup/data/reading_rules.hpp"
+#include "setup/data/value_checks.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -49,14 +50,15 @@ void run_prepare(const PrepareArguments& arguments, Console& console) {
   }
   StopSignals signals(console.err);
   ThreadPool pool(arguments.compute.threads);
-  ReadingRules rules = reading_rules(arguments.is_implicit ? "implicit" : "explicit", arguments.values, false);
+  const std::string values = arguments.values.empty() && !arguments.data.events.empty() ? "weight" : arguments.values;
+  ReadingRules rules = reading_rules(arguments.is_implicit ? "implicit" : "explicit", values, false);
   rules.keep_times = arguments.keep_times;
+  if (values == "ignore") log_ignored_weights(arguments.data, "remove --values ignore", console.log);
   const MemoryBudget budget{arguments.compute.memory_limit_bytes, "--memory-limit"};
   const auto on_last_step = [&signals] { signals.leaves("the prepared directory will be completed first"); };
   const Preparation task{arguments.data, rules, budget, arguments.out, signals.token(), on_last_step, key};
-  const PreparedSizes sizes = arguments.is_implicit && arguments.values.empty()
-                                  ? prepare_with_counts(task, pool, console.log)
-                                  : prepare(task, pool, console.log);
+  const PreparedSizes sizes = arguments.is_implicit && values.empty() ? prepare_with_counts(task, pool, console.log)
+                                                                      : prepare(task, pool, console.log);
   console.begin_summary();
   console.out << fmt::format("prepared {} users, {} items, {} interactions{} in {}\n", sizes.users, sizes.items,
                              sizes.entries, sizes.held_out > 0 ? fmt::format(", {} held out", sizes.held_out) : "",

@@ -53,8 +53,13 @@ void run_update(const UpdateArguments& arguments, Console& console) {
     Recommender model = Recommender::open(arguments.model, compute);
     if (!arguments.data.empty()) {
       std::optional<Ratings> history;
-      if (!arguments.history.empty()) history = model.read(arguments.history, arguments.files);
-      model = model.updated(model.read(arguments.data, arguments.files), {history ? &*history : nullptr, console.log});
+      const auto read = [&](const std::string& file) {
+        Ratings ratings = model.read(file, arguments.files);
+        if (!ratings.warning().empty()) console.log.warn(ratings.warning());
+        return ratings;
+      };
+      if (!arguments.history.empty()) history = read(arguments.history);
+      model = model.updated(read(arguments.data), {history ? &*history : nullptr, console.log});
     }
     const auto ids = [&](Side side) { return ids_to_remove(model.model(), side, arguments, console.log); };
     if (removes) model = model.without({ids(Side::kUsers), ids(Side::kItems), console.log});

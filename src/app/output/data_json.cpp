@@ -18,7 +18,7 @@ std::string columns_json(const ColumnNames& columns, const ColumnNames& present)
   };
   append("user", columns.user, present.user);
   append("item", columns.item, present.item);
-  append("value", columns.value, present.value);
+  append(present.event.empty() ? "value" : "event", columns.value, present.value);
   append("time", columns.time, present.time);
   return fmt::format("{{{}}}", members);
 }

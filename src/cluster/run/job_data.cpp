@@ -49,9 +49,9 @@ void text_record_fields(auto& fields, auto& record) {
   auto& counts = record.counts;
   auto& columns = record.read_as.columns;
   fields(counts.read, counts.merged_duplicates, counts.below_min_value, counts.of_rare_items, counts.above_max_value,
-         counts.capped);
+         counts.capped, counts.only_seen);
   fields(record.is_spilled, record.format, record.read_as.has_header, columns.user, columns.item, columns.value,
-         columns.time);
+         columns.time, columns.event);
   fields.each(record.reference_time, plain);
   for (IdMap* ids : {&record.untrained.other_users, &record.untrained.other_items}) {
     std::vector<std::byte> image = ids->size() > 0 ? ids->serialize() : std::vector<std::byte>();
@@ -109,7 +109,8 @@ TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const 
   const Dataset::Opened opened = Dataset::open(task.directory, pool);
   const Dataset& train = opened.dataset;
   TextRecord record{sizes.counts, sizes.format, sizes.read_as, {}, {}, {}, true};
-  if (task.rules.keep_left_out && (task.data.min_value || task.data.max_value || task.data.min_count > 1)) {
+  if (task.rules.keep_left_out &&
+      (dataset_options(task.data, task.rules).filters_values() || task.data.min_count > 1)) {
     log.info(
         "lines that were dropped are not stored as seen; to leave them out of recommendations, pass the original file "
         "as --exclude");

@@ -210,6 +210,7 @@ void drop_by_value(std::vector<Part>& parts, const RawRatings& raw, const Datase
     if (options.accepts(value)) continue;
     parts[i] = Part::kDropped;
     ++(options.is_too_low(value) ? counts.below_min_value : counts.above_max_value);
+    if (options.is_only_seen(value)) ++counts.only_seen;
   }
 }
 
@@ -263,6 +264,8 @@ EntryIndex count_not_positive(const std::vector<float>& values, const DatasetOpt
 }
 
 Error all_values_dropped(const std::string& what, const DatasetOptions& options) {
+  if (!options.min_value && !options.max_value)
+    return {ErrorCode::kBadInput, what + " have the weight 0; give one of their types a higher weight", "data.events"};
   if (!options.max_value) return {ErrorCode::kBadInput, what + " are below the minimum value", "data.min_value"};
   return {ErrorCode::kBadInput,
           fmt::format("{} are {}above the maximum value", what, options.min_value ? "below the minimum or " : ""),

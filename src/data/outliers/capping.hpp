@@ -35,7 +35,7 @@ class ValueCapping {
   ValueCapping(const DatasetOptions& options, EntryIndex entries);
 
   [[nodiscard]] static bool is_wanted(const DatasetOptions& options) noexcept {
-    return options.use_values && options.outliers != OutlierAction::kKeep;
+    return options.use_values && options.events.empty() && options.outliers != OutlierAction::kKeep;
   }
   void survey(std::span<const float> values);
   /// Ends the survey.

@@ -81,7 +81,7 @@ bool all_plain_numbers(const Cells& cells, std::size_t rows, std::uint64_t limit
 
 bool TextParser::take_plain_columns(const RowBatch& batch) {
   const ColumnPlaces& places = rules_.layout.places;
-  if (rules_.is_label[0] || rules_.is_label[1] ||
+  if (places.has_events || rules_.is_label[0] || rules_.is_label[1] ||
       !all_plain_numbers(batch.columns[places.user], batch.rows, rules_.limit[0], ids_[0].get()) ||
       !all_plain_numbers(batch.columns[places.item], batch.rows, rules_.limit[1], ids_[1].get())) {
     return false;
@@ -138,13 +138,16 @@ void TextParser::parse_batch(const RowBatch& batch) {
     return cells.type() == Cells::Type::kText && is_plain_text(cells.all_text(batch.rows));
   };
   const std::array<bool, 2> are_plain = {is_all_plain(columns[places.user]), is_all_plain(columns[places.item])};
+  const auto take_value_at = [&](const Cells& cells, std::size_t row) {
+    return places.has_events ? take_plain_event(cells.written(row)) : plain_value(cells, row, values_[count_]);
+  };
   std::vector<std::string> written(columns.size());
   bool follows_plain_row = false;
   for (std::size_t row = 0; row < batch.rows; ++row, ++lines_) {
     const std::array<std::size_t, 2> known = {labels_[0].size(), labels_[1].size()};
     if (!has_lists && take_plain_id(columns[places.user], row, 0, are_plain[0], follows_plain_row) &&
         take_plain_id(columns[places.item], row, 1, are_plain[1], follows_plain_row) &&
-        (!layout.has_values() || plain_value(columns[places.value], row, values_[count_])) &&
+        (!layout.has_values() || take_value_at(columns[places.value], row)) &&
         (!rules_.keep_times || plain_time(columns[places.time], row, times_[count_]))) {
       ++count_;
       follows_plain_row = true;

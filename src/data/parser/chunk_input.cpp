@@ -9,6 +9,7 @@
 
 #include "data/parquet/parquet_table.hpp"
 #include "data/parser/input_layout.hpp"
+#include "data/text/events.hpp"
 #include "data/text/header.hpp"
 
 namespace concerto::data {
@@ -51,7 +52,7 @@ class ParquetChunks final : public ChunkInput {
     std::vector<JsonField> fields;
     for (const storage::ParquetColumn& column : table_.columns())
       fields.push_back({column.name, true, column.content == Content::kList});
-    const std::vector<std::vector<std::string>> sample = first_rows(options.columns);
+    const std::vector<std::vector<std::string>> sample = first_rows(options);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
     const auto rows_of = [&](const std::vector<JsonField>& chosen) { return lines_of(sample, positions_of(chosen)); };
     TextLayout found = layout_of_named_fields(
@@ -114,7 +115,8 @@ class ParquetChunks final : public ChunkInput {
   }
 
   /// If names tell the user and the item, other texts and lists are not needed to find the columns. They may be large.
-  [[nodiscard]] std::vector<std::size_t> columns_to_sample(const ColumnNames& given) const {
+  [[nodiscard]] std::vector<std::size_t> columns_to_sample(const ReadOptions& options) const {
+    const ColumnNames& given = options.columns;
     const auto has_role = [](const storage::ParquetColumn& column, ColumnRole role, const std::string& setting) {
       if (!setting.empty()) return name_key(column.name) == name_key(setting);
       return std::ranges::count(known_names(role), name_key(column.name)) > 0;
@@ -132,15 +134,17 @@ class ParquetChunks final : public ChunkInput {
     std::vector<std::size_t> sampled;
     for (std::size_t k = 0; k < columns.size(); ++k) {
       const bool is_partition = k + table_.files().front().partitions.size() >= columns.size();
-      if (!are_named || is_partition || !is_plain_text(columns[k], std::to_string(k + 1))) sampled.push_back(k);
+      const bool may_be_events = !options.events.empty() || is_name_of_events(columns[k].name);
+      if (!are_named || is_partition || may_be_events || !is_plain_text(columns[k], std::to_string(k + 1)))
+        sampled.push_back(k);
     }
     return sampled;
   }
 
-  [[nodiscard]] std::vector<std::vector<std::string>> first_rows(const ColumnNames& given) const {
+  [[nodiscard]] std::vector<std::vector<std::string>> first_rows(const ReadOptions& options) const {
     constexpr std::size_t kSampleRows = 2048;
     std::vector<std::vector<std::string>> sample;
-    ParquetRows rows(table_, columns_to_sample(given), kSampleRows);
+    ParquetRows rows(table_, columns_to_sample(options), kSampleRows);
     // Later parts may lack a column that turns out not to be needed.
     const std::optional<RowBatch> batch = rows.next();
     for (std::size_t row = 0; batch && row < batch->rows; ++row) {

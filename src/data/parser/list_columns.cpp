@@ -80,8 +80,8 @@ ListedColumns find_listed_columns(const TableSample& table, const ColumnNames& s
     failure = std::current_exception();
   }
   try {
-    const TableSample by_elements{table.columns, table.names, elements, table.where,
-                                  false,         false,       lists,    table.partitions};
+    const TableSample by_elements{table.columns, table.names, elements,         table.where, false,
+                                  false,         lists,       table.partitions, table.events};
     const ColumnPlaces places = find_columns(by_elements, settings);
     if (has_listed_ids(places)) return with_lists(places);
   } catch (const Error&) {

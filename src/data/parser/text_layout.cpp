@@ -15,6 +15,7 @@
 #include "data/parser/list_columns.hpp"
 #include "data/text/adjacency.hpp"
 #include "data/text/dialect.hpp"
+#include "data/text/events.hpp"
 #include "data/text/foreign.hpp"
 #include "data/text/header.hpp"
 #include "data/text/lists.hpp"
@@ -145,6 +146,7 @@ ReadAs explain(const TextLayout& layout, const std::vector<std::string>& names, 
   set(&ColumnNames::item, layout.places.item);
   if (layout.format == FileFormat::kAdjacency) read_as.columns.item = "2 and on";
   set(&ColumnNames::value, layout.places.value);
+  if (layout.places.has_events) set(&ColumnNames::event, layout.places.value);
   set(&ColumnNames::time, layout.places.time);
   for (unsigned column = 0; column < layout.filled_columns; ++column) {
     if (!layout.places.has(column)) read_as.ignored.push_back(column_name(names, column));
@@ -421,6 +423,8 @@ bool TableFinder::find_adjacency(const FieldCounts& counts) {
   if (!is_set && !(may_be && are_adjacency_lines(fields_, counts, layout_.delimiter, options_.expects_adjacency))) {
     return false;
   }
+  const TableSample table{static_cast<unsigned>(counts.modal), {}, fields_, where()};
+  if (may_be && !options_.events.empty() && detect_event_column(table, options_.events) != kNoColumn) return false;
   if (may_be) refuse_counts_as_users(fields_, where());
   layout_.format = FileFormat::kAdjacency;
   layout_.read_as = explain(layout_, {}, fields_.front());
@@ -441,7 +445,8 @@ void TableFinder::find_table(const FieldCounts& counts) {
   layout_.filled_columns = filled_columns(names, fields_, counts.modal);
   if (!names.empty()) names.resize(layout_.filled_columns);
   const bool may_be_lists = names.empty() && layout_.delimiter == Delimiter::kSpace && layout_.columns > 4;
-  const TableSample table{layout_.filled_columns, names, fields_, where(), may_be_lists, false, {}, partitions_};
+  const TableSample table{layout_.filled_columns, names, fields_, where(), may_be_lists, false, {}, partitions_,
+                          options_.events};
   ListedColumns found = find_listed_columns(table, options_.columns, fields_, list_texts_);
   layout_.places = found.places;
   layout_.lists = std::move(found.lists);
@@ -454,6 +459,14 @@ void TableFinder::find_table(const FieldCounts& counts) {
   if (layout_.lists.empty()) unescape_quotes(lines_.text[0], fields_.front(), scratch);
   layout_.read_as = explain(layout_, names, fields_.front());
   layout_.read_as.has_header = !header_.empty();
+  layout_.read_as.event_hint = event_hint(table, options_.columns, layout_.places);
+  const bool has_other_columns = layout_.has_values() || !layout_.read_as.ignored.empty();
+  if (!options_.events.empty() && !layout_.places.has_events && has_other_columns &&
+      options_.columns.event != kNoValueColumn) {
+    layout_.read_as.warning = name_ +
+                              ": no event column found, so the event weights do not apply; specify it with --columns "
+                              "event=COLUMN, or pass event=none";
+  }
 }
 
 void TableFinder::take_units() {

@@ -3,6 +3,7 @@
 #include <utility>
 
 #include "data/parser/text_parser.hpp"
+#include "data/text/events.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
 #include "data/text/parse_number.hpp"
@@ -30,7 +31,7 @@ std::string column_roles(const TextLayout& layout) {
     roles += column == 0 ? " (" : ", ";
     roles += column == places.user    ? "user"
              : column == places.item  ? "item"
-             : column == places.value ? "value"
+             : column == places.value ? (places.has_events ? "event" : "value")
                                       : "time";
   }
   return roles + ")";
@@ -93,7 +94,8 @@ std::optional<unsigned> TextParser::missing_field() const {
   const ColumnPlaces& places = layout.places;
   if (is_missing(0, fields_[places.user])) return places.user;
   if (is_missing(1, fields_[places.item])) return places.item;
-  if (layout.has_values() && !rules_.may_lack_values && cell_kind(fields_[places.value]) != CellKind::kData) {
+  if (layout.has_values() && !places.has_events && !rules_.may_lack_values &&
+      cell_kind(fields_[places.value]) != CellKind::kData) {
     return places.value;
   }
   if (rules_.keep_times && !rules_.may_lack_times && cell_kind(fields_[places.time]) != CellKind::kData) {
@@ -110,6 +112,8 @@ bool TextParser::skip_missing(unsigned field) {
   const ColumnPlaces& places = rules_.layout.places;
   const std::string_view user = fields_[places.user];
   const std::string_view text = fields_[field];
+  if (places.has_events && field == places.value)
+    return fail(field + 1, std::string("the event type is missing") + kSkipRemedy);
   std::string what = field == places.user    ? "the user is missing"
                      : field == places.value ? "the value is missing"
                      : field == places.time  ? "the timestamp is missing"
@@ -174,15 +178,26 @@ bool TextParser::take_lists() {
 
 bool TextParser::take_entry() {
   const TextLayout& layout = rules_.layout;
+  float value = 1.0F;
+  if (layout.places.has_events) {  // The type comes first, because a skipped event need not have an item.
+    const std::string_view type = fields_[layout.places.value];
+    if (cell_kind(type) != CellKind::kData && !rules_.events.listed(type)) return skip_missing(layout.places.value);
+    const std::optional<float> weight = rules_.events.weight_of(type);
+    if (!weight) return fail(layout.places.value + 1, unlisted_event(type, /*is_in_memory=*/false));
+    if (*weight == EventWeights::kSkip) {
+      ++skipped_events_;
+      return true;
+    }
+    value = *weight;
+  }
   if (const auto field = missing_field()) return skip_missing(*field);
   std::uint32_t user = 0;
   std::uint32_t item = 0;
-  float value = 1.0F;
   std::int64_t time = 0;
   const bool user_fits = take_id(0, layout.places.user, user);
   if (!user_fits && problem_) return false;
   if (!take_id(1, layout.places.item, item) || !user_fits) return false;
-  if (layout.has_values() && !take_value(layout.places.value, value)) return false;
+  if (layout.has_values() && !layout.places.has_events && !take_value(layout.places.value, value)) return false;
   if (rules_.keep_times && !take_time(layout.places.time, time)) return false;
   ids_[0][count_] = user;
   ids_[1][count_] = item;

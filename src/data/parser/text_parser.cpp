@@ -4,6 +4,7 @@
 #include "data/parser/text_parser.hpp"
 
 #include <algorithm>
+#include <utility>
 
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"
@@ -124,7 +125,7 @@ void TextParser::parse(const TextChunk& chunk) {
   if (!layout.lists.empty() || layout.has_bare_lists || layout.is_boxed)
     return parse_slowly(chunk.begin(), chunk.end());
   const bool is_double = layout.delimiter == Delimiter::kDoubleColon;
-  if (has_labels || !is_in_order(layout)) {
+  if (has_labels || layout.places.has_events || !is_in_order(layout)) {
     return is_double ? parse_columns<true>(chunk.begin(), chunk.end())
                      : parse_columns<false>(chunk.begin(), chunk.end());
   }
@@ -144,6 +145,7 @@ void TextParser::reset(std::size_t most) {
   count_ = 0;
   lines_ = 0;
   skipped_ = 0;
+  skipped_events_ = 0;
   saw_line_break_ = false;
   problem_.reset();
   needs_labels_ = {false, false};
@@ -201,7 +203,7 @@ void TextParser::parse_rows(const char* at, const char* end) {
 
 template <bool kTwoCharacters>
 void TextParser::parse_columns(const char* at, const char* end) {
-  enum class Field : std::uint8_t { kUser, kItem, kValue, kTime, kOther };
+  enum class Field : std::uint8_t { kUser, kItem, kValue, kEvent, kTime, kOther };
   const TextLayout& layout = rules_.layout;
   const char delimiter = delimiter_text(layout.delimiter).front();
   const char point = point_of(layout);
@@ -210,7 +212,7 @@ void TextParser::parse_columns(const char* at, const char* end) {
   std::vector<Field> fields(layout.columns, Field::kOther);
   fields[layout.places.user] = Field::kUser;
   fields[layout.places.item] = Field::kItem;
-  if (layout.has_values()) fields[layout.places.value] = Field::kValue;
+  if (layout.has_values()) fields[layout.places.value] = layout.places.has_events ? Field::kEvent : Field::kValue;
   if (rules_.keep_times) fields[layout.places.time] = Field::kTime;
   const auto take_id_at = [&](const char*& text, std::size_t side) {
     if (rules_.is_label[side]) return take_plain_label(side, text, delimiter);
@@ -236,6 +238,10 @@ void TextParser::parse_columns(const char* at, const char* end) {
         return take_id_at(text, 1);
       case Field::kValue:
         return read_value(text, end, point, values_[count_]);
+      case Field::kEvent: {
+        const char* const begin = std::exchange(text, end_of_plain(text, delimiter));
+        return take_plain_event({begin, text});
+      }
       case Field::kTime:
         return take_time_at(text);
       case Field::kOther:
@@ -314,6 +320,11 @@ bool TextParser::refer_to_plain_label(std::size_t side, std::string_view label) 
   if (label.ends_with('0')) saw_decimal_[side] = saw_decimal_[side] || label.find('.') != std::string_view::npos;
   ids_[side][count_] = labels_[side].refer(label);
   return true;
+}
+
+bool TextParser::take_plain_event(std::string_view type) {
+  values_[count_] = rules_.events.listed(type).value_or(EventWeights::kSkip);
+  return values_[count_] != EventWeights::kSkip;
 }
 
 void TextParser::number_labels(std::size_t side, LabelTable& table) {

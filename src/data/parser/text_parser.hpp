@@ -32,6 +32,7 @@ struct ParseRules {
   MissingEntries missing = MissingEntries::kError;
   std::array<std::vector<std::string>, 2> missing_words;  ///< ids such as "None" that turned out to be missing ones
   bool may_lack_values = false;                           ///< see ReadOptions
+  EventWeights events{};
 };
 
 /// What is wrong with a line; the reader adds the file and the lines before the chunk.
@@ -76,6 +77,8 @@ class TextParser {
   [[nodiscard]] bool saw_line_break() const noexcept { return saw_line_break_; }
   /// Lines left out because something is missing.
   [[nodiscard]] std::uint64_t skipped() const noexcept { return skipped_; }
+  /// Returns the number of events that were left out because of their type.
+  [[nodiscard]] std::uint64_t skipped_events() const noexcept { return skipped_events_; }
 
  private:
   /// Makes room for `most` entries.
@@ -106,6 +109,8 @@ class TextParser {
   bool take_plain_id(const Cells& cells, std::size_t row, std::size_t side, bool is_all_plain, bool follows_plain_row);
   /// `label` is printable ASCII without quotes.
   bool refer_to_plain_label(std::size_t side, std::string_view label);
+  /// Stores the weight of a type. Returns false if the type is unlisted or skipped, which `take_entry` handles.
+  bool take_plain_event(std::string_view type);
   bool take_value(unsigned field, float& value);
   bool take_time(unsigned field, std::int64_t& time);
   bool fail(unsigned field, std::string message);
@@ -135,6 +140,7 @@ class TextParser {
   std::array<std::optional<LineProblem>, 2> no_number_;
   bool saw_line_break_ = false;
   std::uint64_t skipped_ = 0;
+  std::uint64_t skipped_events_ = 0;
 };
 
 }  // namespace concerto::data

@@ -38,7 +38,17 @@ void check_columns(const TextLayout& layout, const ReadOptions& options, const C
     throw Error(ErrorCode::kBadInput, fmt::format("no {} column found{}{}", role, may_be_set ? remedy : "", otherwise),
                 layout.read_as.is_parquet ? input.file() : place(input.file(), layout.skip_lines + 1, field));
   };
+  if (!options.events.empty() && !options.may_lack_events && !layout.places.has_events) refuse("event", 0);
+  if (options.events.empty() && layout.places.has_events) {
+    throw Error(ErrorCode::kBadInput,
+                "the event types have no weights; give them with --events (data.events), such as view=1,purchase=10",
+                input.file());
+  }
   if (options.need_values && !layout.has_values()) {
+    if (const std::string& hint = layout.read_as.event_hint; !hint.empty()) {
+      throw Error(ErrorCode::kBadInput, "no value column found; " + hint + " and pass --objective implicit",
+                  input.file());
+    }
     refuse("value", 3, "; to train on implicit feedback without values, pass --objective implicit");
   }
   if (options.keep_times && layout.places.time == kNoColumn) refuse("time", 4);
@@ -51,6 +61,7 @@ ParseRules rules_of(const TextLayout& layout, const ReadOptions& options) {
   rules.missing = options.missing;
   rules.may_lack_times = options.may_lack_times;
   rules.may_lack_values = options.may_lack_values;
+  rules.events = options.events;
   const bool has_shape = layout.format == FileFormat::kMatrixMarket;
   const std::array<std::uint64_t, 2> declared = {options.declared_users, options.declared_items};
   const std::array<RowIndex, 2> shape = {layout.shape_users, layout.shape_items};
@@ -99,7 +110,7 @@ class TextPass {
   }
 
   /// Entries, with those that were left out.
-  [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + skipped_; }
+  [[nodiscard]] std::uint64_t size() const noexcept { return entries_ + skipped_ + skipped_events_; }
 
   /// Returns nothing if the file must be read again under the rules that `widen` gives.
   std::optional<RawRatings> finish();
@@ -136,6 +147,7 @@ class TextPass {
   bool needs_line_breaks_ = false;
   std::uint64_t lines_;
   std::uint64_t skipped_;
+  std::uint64_t skipped_events_ = 0;
   EntryIndex entries_ = 0;
   std::array<bool, 2> saw_text_ = {false, false};
   std::array<bool, 2> saw_decimal_ = {false, false};
@@ -214,6 +226,7 @@ void TextPass::append(const TextParser& parser, double progress) {
   entries_ += parser.size();
   lines_ += parser.lines();
   skipped_ += parser.skipped();
+  skipped_events_ += parser.skipped_events();
 }
 
 void TextPass::check_busiest_word(const IdColumn& column, std::size_t side) {
@@ -256,6 +269,8 @@ std::optional<RawRatings> TextPass::finish() {
                     std::to_string(entries_),
                 file_);
   }
+  if (entries_ == 0 && skipped_events_ > 0)
+    throw Error(ErrorCode::kBadInput, "all events are skipped; check the types in --events (data.events)", file_);
   if (entries_ == 0) throw Error(ErrorCode::kBadInput, "file contains no interactions", file_);
   sink_.end();
   RawRatings ratings;
@@ -277,6 +292,7 @@ std::optional<RawRatings> TextPass::finish() {
   ratings.format = input_.format(layout);
   ratings.read_as = layout.read_as;
   ratings.read_as.skipped_lines = skipped_;
+  ratings.read_as.skipped_events = skipped_events_;
   return ratings;
 }
 

@@ -6,7 +6,8 @@
 // test.unknown (entries of unknown users or items). Where times were kept, by_user.times (i64) and by_user.places
 // (u32).
 //
-// Versions: 3, and 4 where times were kept.
+// Versions: 3, and 4 where times were kept. Version 5 is for weighted events, and adds a flag for the times and the
+// weights as text.
 //
 // Pieces. What has a number for each entry has a checksum for the entries of each chunk of rows (data/partition.hpp),
 // because whole chunks are what a rank owns: it reads exactly its own, however its blocks lie, and the list costs 16

@@ -253,7 +253,8 @@ std::optional<PreparedFacts> Assembly::write(bool stops_at_repeat) {
   facts_.items = items_.used();
   facts_.entries = writer_.by_user().entries();
   if (writer_.test().is_begun()) facts_.test = test_facts_;
-  writer_.commit({options_.duplicates, facts_.counts.merged_duplicates}, [this] { space_->end_if_stopped(); });
+  writer_.commit({options_.duplicates, facts_.counts.merged_duplicates, options_.events},
+                 [this] { space_->end_if_stopped(); });
   return facts_;
 }
 

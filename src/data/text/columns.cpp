@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <array>
+#include <numeric>
 #include <set>
 #include <span>
 
@@ -10,6 +11,7 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/text/events.hpp"
 #include "data/text/header.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/parse_number.hpp"
@@ -32,6 +34,7 @@ constexpr std::array<Role, 4> kRoles = {{{ColumnRole::kUser, "user", &ColumnName
                                          {ColumnRole::kItem, "item", &ColumnNames::item, &ColumnPlaces::item},
                                          {ColumnRole::kValue, "value", &ColumnNames::value, &ColumnPlaces::value},
                                          {ColumnRole::kTime, "time", &ColumnNames::time, &ColumnPlaces::time}}};
+constexpr Role kEventRole = {ColumnRole::kValue, "event types", &ColumnNames::event, &ColumnPlaces::value};
 
 /// `1 "userId" (such as "17")` for each column.
 std::string listed(const TableSample& table) {
@@ -319,7 +322,7 @@ ColumnPlaces find_among(const TableSample& table, const std::vector<unsigned>& k
   std::vector<Fields> lines(table.lines.size());
   TableSample part{static_cast<unsigned>(kept.size()), {}, lines, table.where, false, table.is_in_memory};
   for (const unsigned column : kept) {
-    part.names.push_back(table.names[column]);
+    if (!table.names.empty()) part.names.push_back(table.names[column]);
     if (std::ranges::count(table.lists, column) > 0) part.lists.push_back(place_of(column));
     for (std::size_t line = 0; line < lines.size(); ++line)
       lines[line].push_back(column < table.lines[line].size() ? table.lines[line][column] : std::string_view());
@@ -358,9 +361,7 @@ std::vector<unsigned> columns_before_partitions(const TableSample& table, const 
   return kept;
 }
 
-}  // namespace
-
-ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
+ColumnPlaces find_without_events(const TableSample& table, const ColumnNames& settings) {
   if (table.partitions.empty() || table.names.empty()) return find_among_all(table, settings);
   const std::vector<unsigned> kept = columns_before_partitions(table, settings);
   ColumnPlaces places;
@@ -374,13 +375,55 @@ ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings)
   return places;
 }
 
+/// Finds the other columns as if the table did not have the column `event`.
+ColumnPlaces find_beside_events(const TableSample& table, unsigned event, ColumnNames settings) {
+  settings.value = kNoValueColumn;
+  for (const Role& role : kRoles) {
+    const std::string& wanted = settings.*role.setting;
+    if (role.role != ColumnRole::kValue && !wanted.empty() && column_of_setting(table, role, wanted) == event)
+      refuse_columns(table, fmt::format("{} and event are the same column", role.name));
+  }
+  if (table.columns < 3) refuse_columns(table, "expected columns for the user, the item and the event type");
+  std::vector<unsigned> others(table.columns);
+  std::iota(others.begin(), others.end(), 0U);
+  if (!table.partitions.empty() && !table.names.empty()) others = columns_before_partitions(table, settings);
+  std::erase(others, event);
+  ColumnPlaces places;
+  try {
+    places = find_among(table, others, settings);
+  } catch (const Error&) {  // Its message would number the columns without the event column.
+    refuse_columns(table, "cannot identify the user and item columns");
+  }
+  places.value = event;
+  places.has_events = true;
+  if (places.time == kNoColumn) places.time = column_of_known_name(table, ColumnRole::kTime, places);
+  return places;
+}
+
+bool selects_events(const ColumnNames& settings) {
+  return !settings.event.empty() && settings.event != kNoValueColumn;
+}
+
+}  // namespace
+
+ColumnPlaces find_columns(const TableSample& table, const ColumnNames& settings) {
+  unsigned event = kNoColumn;
+  if (selects_events(settings)) event = column_of_setting(table, kEventRole, settings.event);
+  if (settings.event.empty() && !table.events.empty()) event = detect_event_column(table, table.events);
+  ColumnNames others = settings;
+  others.event.clear();
+  return event == kNoColumn ? find_without_events(table, others) : find_beside_events(table, event, others);
+}
+
 bool selects_columns(const ColumnNames& settings) {
   const bool selects_value = !settings.value.empty() && settings.value != kNoValueColumn;
-  return selects_value || !settings.user.empty() || !settings.item.empty() || !settings.time.empty();
+  return selects_value || selects_events(settings) || !settings.user.empty() || !settings.item.empty() ||
+         !settings.time.empty();
 }
 
 bool is_named_by(const Fields& line, const ColumnNames& settings) {
-  bool has_name = false;
+  bool has_name =
+      selects_events(settings) && !is_digits(settings.event) && std::ranges::count(line, settings.event) > 0;
   for (const Role& role : kRoles) {
     const std::string& wanted = settings.*role.setting;
     if (wanted.empty() || is_digits(wanted)) continue;
@@ -414,17 +457,25 @@ TableColumns find_table_columns(const std::vector<std::string>& names,
 
 TableColumns data::find_columns_in_memory(const std::vector<std::string>& names,
                                           const std::vector<std::vector<std::string>>& rows, const ColumnNames& columns,
-                                          const std::string& where, std::span<const std::string> partitions) {
+                                          const std::string& where, std::span<const std::string> partitions,
+                                          const EventWeights& events) {
   std::vector<data::Fields> lines;
   lines.reserve(rows.size());
   for (const std::vector<std::string>& row : rows) lines.emplace_back(row.begin(), row.end());
   if (lines.empty()) throw Error(ErrorCode::kBadInput, "the data contains no interactions", where);
-  data::TableSample table{static_cast<unsigned>(names.size()), names, lines, where, false, true, {}, partitions};
+  data::TableSample table{
+      static_cast<unsigned>(names.size()), names, lines, where, false, true, {}, partitions, events};
   const data::ColumnPlaces places = data::find_columns(table, columns);
   const auto if_there = [](unsigned column) {
     return column == data::kNoColumn ? std::nullopt : std::optional<std::uint32_t>(column);
   };
-  return {places.user, places.item, if_there(places.value), if_there(places.time), places.is_by_place};
+  return {places.user,
+          places.item,
+          if_there(places.value),
+          if_there(places.time),
+          places.is_by_place,
+          places.has_events,
+          event_hint(table, columns, places)};
 }
 
 }  // namespace concerto

@@ -23,6 +23,7 @@ struct ColumnPlaces {
   unsigned value = kNoColumn;
   unsigned time = kNoColumn;
   bool is_by_place = false;  ///< no name or setting tells the user from the item
+  bool has_events = false;   ///< Whether the column `value` holds event types.
   [[nodiscard]] bool has(unsigned column) const noexcept {
     return column == user || column == item || column == value || column == time;
   }
@@ -39,6 +40,7 @@ struct TableSample {
   std::vector<unsigned> lists{};     ///< the columns that hold lists, of which `lines` has the first elements
   /// The columns that come from the names of folders. They yield to the table's own, and have no role by position.
   std::span<const std::string> partitions{};
+  EventWeights events{};  ///< If there are any, a column of event types takes the place of the values.
 };
 
 /// Error{kBadInput} where a setting names a column that is not there, and where the columns cannot be told apart; that
@@ -49,7 +51,8 @@ struct TableSample {
 [[nodiscard]] TableColumns find_columns_in_memory(const std::vector<std::string>& names,
                                                   const std::vector<std::vector<std::string>>& rows,
                                                   const ColumnNames& columns, const std::string& where,
-                                                  std::span<const std::string> partitions);
+                                                  std::span<const std::string> partitions,
+                                                  const EventWeights& events = {});
 
 /// The value setting that says that there is no value column, unless a column has this name.
 inline constexpr std::string_view kNoValueColumn = "none";

@@ -108,7 +108,7 @@ CompressedMatrix merged(const CompressedRows& before, const CompressedRows& adde
 /// Applies data.outliers as training does, to the earlier and the new values together.
 void handle_outliers(std::span<float> values, const Model& model, const std::string& name, const Log& log) {
   const std::string action = json_text(model.config_json, "/data/outliers").value_or("keep");
-  if (action == "keep" || model.values_ignored) return;
+  if (action == "keep" || model.values_ignored || !entry_rules(model, std::nullopt).events.empty()) return;
   data::OrdinaryRange range = data::ordinary_range(values, !model.objective.is_implicit());
   if (!range.has_outliers) return;
   const float worst = std::ranges::max(values, {}, [&range](float value) { return range.excess(value); });

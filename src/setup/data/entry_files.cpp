@@ -76,6 +76,7 @@ void log_read_as(const std::filesystem::path& path, const ReadAs& read_as, const
   if (const std::string text = describe(read_as); !text.empty()) {
     log.info(fmt::format("{} is read as: {}", path.string(), text));
   }
+  if (!read_as.warning.empty()) log.warn(read_as.warning);
 }
 
 RawRatings read_entries(const std::filesystem::path& path, const FileRules& rules, ThreadPool& pool) {

@@ -20,6 +20,7 @@ ReadOptions with_layout(ReadOptions reading, const ReadOptions& layout) {
   reading.header = layout.header;
   reading.encoding = layout.encoding;
   reading.prefers_utf8 = layout.prefers_utf8;
+  reading.may_lack_events = true;
   return reading;
 }
 
@@ -28,7 +29,8 @@ bool is_number(const std::string& column) {
 }
 
 bool has_numbers(const ColumnNames& columns) {
-  return is_number(columns.user) || is_number(columns.item) || is_number(columns.value) || is_number(columns.time);
+  return is_number(columns.user) || is_number(columns.item) || is_number(columns.value) || is_number(columns.time) ||
+         is_number(columns.event);
 }
 
 bool says_nothing(const ReadOptions& layout) {
@@ -69,7 +71,7 @@ bool fits(const std::filesystem::path& file, const ReadOptions& layout, bool is_
 /// The same without columns that files of pairs alone may lack.
 std::vector<ReadOptions> with_fewer_columns(ReadOptions layout) {
   std::vector<ReadOptions> layouts{layout};
-  for (std::string* column : {&layout.columns.time, &layout.columns.value}) {
+  for (std::string* column : {&layout.columns.time, &layout.columns.value, &layout.columns.event}) {
     if (column->empty()) continue;
     column->clear();
     layouts.push_back(layout);
@@ -83,7 +85,7 @@ ReadOptions remembered_layout(const Model& model) {
   const auto text = [&model](const char* key) { return json_text(model.config_json, key).value_or(""); };
   DataConfig data;
   data.columns = {text("/data/columns/user"), text("/data/columns/item"), text("/data/columns/value"),
-                  text("/data/columns/time")};
+                  text("/data/columns/time"), text("/data/columns/event")};
   data.separator = text("/data/separator");
   data.encoding = text("/data/encoding");
   if (const std::string header = text("/data/header"); !header.empty()) data.header = header;
@@ -103,7 +105,11 @@ DataConfig remembered_reading(DataConfig data, FileFormat format, const ReadAs& 
   name(data.columns.user, read_as.columns.user);
   name(data.columns.item, read_as.columns.item);
   const bool has_no_value = data.columns.value == "none" && read_as.columns.value.empty();
-  if (!has_no_value) name(data.columns.value, read_as.columns.value);
+  if (!read_as.columns.event.empty()) {
+    name(data.columns.event, read_as.columns.event);
+  } else if (!has_no_value) {
+    name(data.columns.value, read_as.columns.value);
+  }
   name(data.columns.time, read_as.columns.time);
   if (is_told) data.header = "auto";
   return data;
@@ -122,7 +128,9 @@ FileLayouts::FileLayouts(const DataConfig& given, const Model& model, const std:
   if (!layouts_.empty() && !texts.empty() && std::ranges::none_of(texts, has_given)) {
     (void)recognize(texts.front(), layouts_.front().options);
   }
-  const ReadOptions remembered = remembered_layout(model);
+  ReadOptions remembered = remembered_layout(model);
+  const bool expects_no_events = remembered.columns.event == "none";
+  if (names_values(given) || (expects_no_events && !given.events.empty())) remembered.columns.event.clear();
   if (says_nothing(remembered)) return;
   const ReadOptions both = completed(layout_options(given), remembered);
   layouts_.insert(layouts_.begin(), {both, both.columns == remembered.columns});

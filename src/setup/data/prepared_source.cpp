@@ -32,7 +32,7 @@ void refuse_reading_options(const DataConfig& data) {
   if (!data.encoding.empty()) refuse("data.encoding");
   if (data.missing != "error") refuse("data.missing");
   const ColumnsConfig& columns = data.columns;
-  if (!(columns.user + columns.item + columns.value + columns.time).empty()) refuse("data.columns");
+  if (!(columns.user + columns.item + columns.value + columns.time + columns.event).empty()) refuse("data.columns");
 }
 
 /// Entries merged by another rule than this run's are other data. The rule matters only where it took entries away and
@@ -61,6 +61,13 @@ Dataset::Opened open_prepared(const DataConfig& data, const ReadingRules& rules,
   const auto refuse = [&](const char* key, const char* why) {
     throw Error(ErrorCode::kBadInput, fmt::format("{} is a prepared directory {}", data.train, why), key);
   };
+  if (const std::string& events = prepared.merging.events; EventWeights(events) != EventWeights(data.events)) {
+    const std::string why =
+        events.empty()
+            ? "without event weights; prepare it again with --events"
+            : fmt::format("of weighted events; pass --events '{}', or prepare it again to change the weights", events);
+    refuse("data.events", why.c_str());
+  }
   if (data.split && prepared.held_out.is_there())
     refuse("data.split", "that already has a test set; remove data.split");
   if (!prepared.has_times && (splits_by_time(data) || rules.half_life_seconds > 0.0))

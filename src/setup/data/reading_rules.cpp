@@ -64,10 +64,21 @@ MissingEntries parse_missing(const std::string& name) {
   throw Error(ErrorCode::kBadInput, "must be error, skip or keep", fmt::format("missing \"{}\"", name));
 }
 
+bool names_values(const DataConfig& data) {
+  return !data.columns.value.empty() && data.columns.value != "none";
+}
+
 ReadOptions layout_options(const DataConfig& data) {
   ReadOptions options;
   options.format = parse_format(data.format);
-  options.columns = {data.columns.user, data.columns.item, data.columns.value, data.columns.time};
+  options.columns = {data.columns.user, data.columns.item, data.columns.value, data.columns.time, data.columns.event};
+  options.events = EventWeights(data.events);
+  if (!data.events.empty() && names_values(data)) {
+    throw Error(ErrorCode::kBadInput,
+                "a value column cannot be combined with event weights; remove it, or select it as the event column if "
+                "it holds the event types",
+                "data.columns.value");
+  }
   options.separator = data.separator;
   options.encoding = data.encoding;
   if (data.header == "yes") {
@@ -88,6 +99,7 @@ bool splits_by_time(const DataConfig& data) {
 ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
   ReadOptions options = layout_options(data);
   options.need_values = rules.need_values || data.min_value || data.max_value;
+  if (rules.is_implicit && !data.events.empty()) options.need_values = false;  // A test file may list only pairs.
   options.forces_indices = data.ids == "indices";
   options.may_lack_values = !rules.use_values && !options.need_values;
   options.declared_users = data.users;
@@ -101,6 +113,7 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.use_values = rules.use_values;
   options.keep_times = rules.keep_times;
   options.half_life_seconds = rules.half_life_seconds;
+  options.events = data.events;
   options.min_value = data.min_value;
   options.max_value = data.max_value;
   options.outliers = data.outliers == "cap"    ? OutlierAction::kCap

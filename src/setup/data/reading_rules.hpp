@@ -32,6 +32,9 @@ struct ReadingRules {
 /// "skip" -> MissingEntries::kSkip; Error{kBadInput} listing the names.
 [[nodiscard]] MissingEntries parse_missing(const std::string& name);
 
+/// Returns whether the user selected a column of values.
+[[nodiscard]] bool names_values(const DataConfig& data);
+
 /// How text files are read, as far as `data` says it: format, columns, separator, header and what is missing.
 [[nodiscard]] ReadOptions layout_options(const DataConfig& data);
 

@@ -84,7 +84,7 @@ LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, bool 
         "lines that `concerto prepare` dropped are not stored as seen; to leave them out of recommendations, pass the "
         "original file as --exclude");
   }
-  if (rules.use_values) {
+  if (rules.use_values && data.events.empty()) {
     log_outliers(loaded.train.by_user(), loaded.train.users(), loaded.train.items(), dataset_options(data, rules),
                  data.train, R"(prepare the data again to cap outliers, or set data.outliers = "keep")", log);
   }
@@ -115,7 +115,7 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
     if (file.data.left_out.size() > 0) append(validation, std::move(file.data.left_out));
     file.data.left_out = std::move(validation);
   }
-  const MergeFacts merging{how.building.duplicates, file.data.counts.merged_duplicates};
+  const MergeFacts merging{how.building.duplicates, file.data.counts.merged_duplicates, data.events};
   LoadedData loaded = loaded_from(std::move(file.data), merging, pool);
   loaded.format = file.format;
   loaded.read_as = std::move(file.read_as);
@@ -290,8 +290,10 @@ void log_counts(const BuildCounts& counts, const Log& log) {
     log.info(fmt::format("dropped {} interactions with items that occur fewer than data.min_count times",
                          counts.of_rare_items));
   }
-  if (counts.below_min_value > 0) {
-    log.info(fmt::format("dropped {} interactions with a value below data.min_value", counts.below_min_value));
+  if (counts.only_seen > 0) log.info(fmt::format("{} events have the weight 0 and are not learned", counts.only_seen));
+  if (counts.below_min_value > counts.only_seen) {
+    log.info(fmt::format("dropped {} interactions with a value below data.min_value",
+                         counts.below_min_value - counts.only_seen));
   }
   if (counts.above_max_value > 0) {
     log.info(fmt::format("dropped {} interactions with a value above data.max_value", counts.above_max_value));
@@ -302,6 +304,7 @@ void log_counts(const BuildCounts& counts, const Log& log) {
 void log_reading(const ReadAs& read_as, const Log& log) {
   const std::string text = describe(read_as);
   if (!text.empty()) log.info("read as: " + text);
+  if (!read_as.event_hint.empty()) log.warn(read_as.event_hint);
 }
 
 LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const MemoryBudget& budget, ThreadPool& pool,
@@ -322,7 +325,7 @@ LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataC
   ReadAs read_as = ratings.read_as;
   log_reading(read_as, log);
   BuiltDataset built = build_dataset(std::move(ratings), options, splits.test, splits.validation, pool);
-  const MergeFacts merging{options.duplicates, built.counts.merged_duplicates};
+  const MergeFacts merging{options.duplicates, built.counts.merged_duplicates, data.events};
   LoadedData loaded = loaded_from(std::move(built), merging, pool);
   loaded.format = format;
   loaded.read_as = std::move(read_as);

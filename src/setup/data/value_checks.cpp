@@ -120,6 +120,15 @@ void log_dislikes(EntryIndex count, const std::string& name, const Log& log) {
       "{} interactions in the {} set have a value of 0 or less, but ranking metrics count them as hits", count, name));
 }
 
+void log_ignored_weights(const DataConfig& data, const std::string& remedy, const Log& log) {
+  if (!data.events.empty()) {
+    log.warn("the event weights only select the events, which then all count as 1; to use the weights, " + remedy);
+  } else if (names_values(data) && !data.min_value && !data.max_value) {
+    log.warn(fmt::format(R"(the values in column "{}" are ignored, so every interaction counts as 1; to use them, {})",
+                         data.columns.value, remedy));
+  }
+}
+
 EntryIndex count_not_positive(const CompressedRows& entries) {
   return static_cast<EntryIndex>(std::ranges::count_if(entries.values, [](float value) { return value <= 0.0F; }));
 }

@@ -36,6 +36,9 @@ void log_not_positive(EntryIndex count, const std::string& file, const Log& log)
 /// Warns of `count` entries of a held-out part that have a value of 0 or less: rankings look at pairs alone.
 void log_dislikes(EntryIndex count, const std::string& name, const Log& log);
 
+/// Warns if `data` names weights, for a model that ignores values. A column that serves as a filter gets no warning.
+void log_ignored_weights(const DataConfig& data, const std::string& remedy, const Log& log);
+
 /// How many entries have a value of 0 or less.
 [[nodiscard]] EntryIndex count_not_positive(const CompressedRows& entries);
 

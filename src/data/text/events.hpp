@@ -1,0 +1,23 @@
+// Finding the column of event types in a table, and the messages about it.
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "data/text/columns.hpp"
+
+namespace concerto::data {
+
+/// Returns whether columns of event types often have this name.
+[[nodiscard]] bool is_name_of_events(std::string_view name);
+
+/// Returns the column that most likely holds the types that `events` lists, or kNoColumn.
+[[nodiscard]] unsigned detect_event_column(const TableSample& table, const EventWeights& events);
+
+/// Returns a hint if a column that is not read looks like event types, and otherwise an empty string.
+[[nodiscard]] std::string event_hint(const TableSample& table, const ColumnNames& settings, const ColumnPlaces& places);
+
+/// Returns the error message for a type that has no weight.
+[[nodiscard]] std::string unlisted_event(std::string_view type, bool is_in_memory);
+
+}  // namespace concerto::data
