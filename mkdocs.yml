@@ -50,6 +50,7 @@ nav:
   - Data:
       - docs/data.md
       - docs/files.md
+      - docs/events.md
       - docs/parquet.md
   - Training:
       - docs/training.md
