@@ -13,10 +13,10 @@
 #include "concerto/base/error.hpp"
 
 #include "data/parser/text_layout.hpp"
-#include "data/text/adjacency.hpp"
 #include "data/text/columns.hpp"
 #include "data/text/dialect.hpp"
 #include "data/text/foreign.hpp"
+#include "data/text/formats/adjacency.hpp"
 #include "data/text/header.hpp"
 #include "data/text/ids.hpp"
 #include "data/text/missing.hpp"

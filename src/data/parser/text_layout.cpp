@@ -13,10 +13,10 @@
 
 #include "data/bytes/file_source.hpp"
 #include "data/parser/list_columns.hpp"
-#include "data/text/adjacency.hpp"
 #include "data/text/dialect.hpp"
 #include "data/text/events.hpp"
 #include "data/text/foreign.hpp"
+#include "data/text/formats/adjacency.hpp"
 #include "data/text/header.hpp"
 #include "data/text/lists.hpp"
 #include "data/text/missing.hpp"

@@ -1,6 +1,6 @@
 // A file that is read as lists by mistake gives a model of nonsense, so doubt speaks for a table, which has more to say
 // against what does not fit.
-#include "data/text/adjacency.hpp"
+#include "data/text/formats/adjacency.hpp"
 
 #include <algorithm>
 #include <cstdint>
