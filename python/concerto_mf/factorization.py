@@ -20,8 +20,15 @@ from ._messages import ConcertoWarning, warn
 from ._metrics import Metrics
 from ._paths import may_exist
 from ._progress import bar
-from ._settings import (DEFAULT_OBJECTIVE, KEYS, column_settings, errors_in_terms_of, layout_of, parse_number,
-                        tuned_parameters)
+from ._settings import (
+    DEFAULT_OBJECTIVE,
+    KEYS,
+    column_settings,
+    errors_in_terms_of,
+    layout_of,
+    parse_number,
+    tuned_parameters,
+)
 
 __all__ = ["ConcertoWarning", "Factorization", "Metrics", "NotFittedError"]
 

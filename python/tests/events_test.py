@@ -8,9 +8,8 @@ import pandas as pd
 import polars as pl
 import pyarrow as pa
 import pytest
-from sklearn.base import clone
-
 from concerto_mf import ConcertoWarning, Factorization
+from sklearn.base import clone
 
 pytestmark = pytest.mark.filterwarnings("error::concerto_mf.ConcertoWarning", "ignore:.*also in the training set",
                                         "ignore:.*too optimistic")
@@ -96,7 +95,7 @@ def test_the_objective_is_implicit_unless_it_is_named():
 
 def test_errors():
     model = Factorization(events=EVENTS, **SMALL)
-    with pytest.raises(ValueError, match='position 1.*"share" has no weight'):
+    with pytest.raises(ValueError, match=r'position 1.*"share" has no weight'):
         model.fit([(1, 2, "view"), (1, 3, "share")])
     with pytest.raises(ValueError, match="no event column"):
         model.fit(weights(log()))
