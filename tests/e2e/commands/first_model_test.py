@@ -210,7 +210,8 @@ class FirstModelTest(ProgramTest):
         self.assertIn("--objective implicit", self.error_of("prepare", "clicks.csv", "--out", "p"))
         self.run_well("prepare", "clicks.csv", "--out", "p", "--objective", "implicit")
         config = self.config_of("ratings.csv", "--out", "m", "--columns", "user=2,item=1", "--columns", "value=3")
-        self.assertEqual(config["data"]["columns"], {"user": "item", "item": "user", "value": "rating", "time": None})
+        self.assertEqual(config["data"]["columns"],
+                         {"user": "item", "item": "user", "value": "rating", "time": None, "event": None})
         self.assertRegex(self.run_well("doctor", "ratings.csv"), r"ok +data ")
 
     def test_unknown_options_and_commands(self):

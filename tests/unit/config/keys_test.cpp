@@ -81,7 +81,8 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
   config.output.model = "out";
   EXPECT_EQ(
       config_to_json(config),
-      R"({"data": {"train": "in.txt", "test": null, "validation": null, "format": "auto", "separator": null, )"
+      R"({"data": {"train": "in.txt", "test": null, "validation": null, "format": "auto", "events": null, )"
+      R"("separator": null, )"
       R"("header": "auto", "encoding": null, "missing": "error", "duplicates": "last", )"
       R"("min_value": null, "max_value": null, "outliers": "cap", "min_count": 1, "ids": "auto", "users": 0, "items": 0, )"
       R"("item_features": null, "user_features": null, "item_feature_roles": null, "user_feature_roles": null, "split": null, )"
@@ -158,7 +159,7 @@ TEST(Columns, AreNamesOrNumbers) {
   EXPECT_EQ(config.data.columns.item, "movieId");
   EXPECT_EQ(config.data.columns.time, "4");
   EXPECT_THAT(config_to_json(config),
-              HasSubstr(R"("columns": {"user": "2", "item": "movieId", "value": null, "time": "4"})"));
+              HasSubstr(R"("columns": {"user": "2", "item": "movieId", "value": null, "time": "4", "event": null})"));
   EXPECT_THAT(error_of("[data.columns]\nuser = 0\n"), HasSubstr("must be from 1 to"));
   EXPECT_THAT(error_of("[data.columns]\nuser = true\n"), HasSubstr("a column name, or a column number starting at 1"));
 }
