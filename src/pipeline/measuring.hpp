@@ -49,7 +49,7 @@ class BatchMeasures {
   /// The model and the backend outlive this.
   BatchMeasures(const Model& model, const std::vector<Metric>& metrics, bool clips, Backend& backend);
   /// `part` and `seen` have the rows of `users`.
-  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen);
+  void add(FactorTable users, const HeldOut& part, const CompressedRows& seen, RowIndex first_user = 0);
   [[nodiscard]] MetricValues values(const HeldOutFacts& whole) const { return sums_.values(whole); }
 
  private:

@@ -8,6 +8,7 @@
 //   map@K = sum of the precision at each hit / min(K, |held out|)    mrr@K = 1 / position of the first hit, or 0
 //   coverage@K = share of items in any list
 // Held-out items that the model does not know count as misses.
+// A held-out item that is masked for its user is a repeat, and is not evaluated.
 #pragma once
 
 #include <array>
@@ -46,6 +47,9 @@ struct Metric {
   MetricKind kind = MetricKind::kRmse;
   std::uint32_t k = 0;  ///< 0 for rating metrics
   std::string name;     ///< as configured: "recall@20"
+  /// Whether training items stay in the lists and can be hits. This and the next must agree within a list of metrics.
+  bool includes_seen = false;
+  bool keeps_users = false;  ///< Whether to fill MetricValues::users and by_user.
   [[nodiscard]] bool is_ranking() const noexcept { return k > 0; }
   /// Is a larger value better?
   [[nodiscard]] bool higher_is_better() const noexcept { return is_ranking(); }
@@ -60,6 +64,10 @@ struct MetricValues {
   std::uint64_t users_skipped = 0;                     ///< known users with nothing held out
   std::uint64_t unknown_entries = 0;                   ///< rating metrics: predicted by fall-back
   std::uint64_t unknown_users = 0;
+  std::vector<std::pair<std::string, double>> standard_errors{};  ///< of each metric but coverage
+  std::vector<RowIndex> users{};  ///< With Metric::keeps_users, the ascending rows of the evaluated users.
+  /// Their values of each ranking metric but coverage.
+  std::vector<std::pair<std::string, std::vector<double>>> by_user{};
   /// What was not measured is a bug.
   [[nodiscard]] double at(std::string_view name) const;
   [[nodiscard]] std::optional<double> find(std::string_view name) const;
@@ -109,6 +117,9 @@ class ItemPopularity {
   /// `value_sums`: of each item's training values (value_sums_of); needed where ratings are predicted.
   ItemPopularity(const RowLengths& train_by_item, std::span<const double> value_sums,
                  std::span<const RowIndex> item_order);
+  /// Ranks the items by any scores, and predicts no ratings.
+  ItemPopularity(std::span<const float> scores, std::span<const RowIndex> item_order);
+
   /// Best first.
   [[nodiscard]] std::span<const RowIndex> ranking() const noexcept { return ranking_; }
   /// kNoRow: the mean.
@@ -142,6 +153,9 @@ class MetricSums {
   using ScoreItems = std::function<void(RowIndex user, std::span<float> scores)>;
   [[nodiscard]] bool measure(const ScoreItems& score, std::span<const RowIndex> item_order, const HeldOut& part,
                              const CompressedRows& train_by_user, ThreadPool& pool, const std::stop_token& stop);
+  /// Says that row 0 of the next parts is this user, for MetricValues::users.
+  void count_users_from(RowIndex first) noexcept;
+
   /// The sums as bytes, of a size that depends on the metrics and the number of items alone; and added from there.
   [[nodiscard]] std::size_t bytes() const noexcept;
   void write(std::span<std::byte> out) const;

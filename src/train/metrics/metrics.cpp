@@ -13,6 +13,7 @@
 #include "concerto/base/error.hpp"
 
 #include "train/metrics/ranking.hpp"
+#include "base/statistics.hpp"
 
 namespace concerto {
 namespace {
@@ -55,14 +56,12 @@ void rank_users(const Scorer& scorer, const HeldOut& held_out, const CompressedR
     query.queries = scorer.users;
     query.rows = std::span(users).subspan(begin, std::min(batch, users.size() - begin));
     query.candidates = scorer.items;
-    query.exclude = &train_by_user;
+    query.exclude = sums.includes_seen() ? nullptr : &train_by_user;
     query.k = k;
     query.tie_order = scorer.item_order;
     const TopKResult lists = scorer.backend->top_k(query);
     for (std::size_t i = 0; i < query.rows.size(); ++i) {
-      const RowIndex user = query.rows[i];
-      sums.add(std::span(lists.candidates).subspan(i * k, k), known.row_columns(user),
-               unknown.empty() ? 0 : unknown[user]);
+      sums.add(query.rows[i], std::span(lists.candidates).subspan(i * k, k), known, train_by_user, unknown);
     }
   }
 }
@@ -154,6 +153,10 @@ bool MetricSums::measure(const ScoreItems& score, std::span<const RowIndex> item
   return rank_by_scores(score, item_order, part, train_by_user, sums_->ranking, pool, stop);
 }
 
+void MetricSums::count_users_from(RowIndex first) noexcept {
+  sums_->ranking.count_users_from(first);
+}
+
 std::size_t MetricSums::bytes() const noexcept {
   return sizeof(ErrorSums) + sums_->ranking.bytes();
 }
@@ -182,8 +185,19 @@ MetricValues MetricSums::values(const HeldOutFacts& whole) const {
     out.users_skipped = whole.users - sums_->ranking.users();
   }
   const auto entries = static_cast<double>(std::max<EntryIndex>(whole.entries(), 1));
-  append_values(sums_->metrics, sums_->ranking.means(), std::sqrt(sums_->errors.squared / entries),
-                sums_->errors.absolute / entries, out);
+  const double rmse = std::sqrt(sums_->errors.squared / entries);
+  std::size_t rankings = 0;
+  for (const Metric& metric : sums_->metrics) {
+    if (metric.is_ranking()) {
+      sums_->ranking.append(rankings++, out);
+      continue;
+    }
+    // The standard error of the RMSE assumes that the errors are normally distributed.
+    const MeanEstimate estimate = metric.kind == MetricKind::kRmse ? MeanEstimate{rmse, rmse / std::sqrt(2.0 * entries)}
+         : estimate_mean(sums_->errors.absolute, sums_->errors.squared, entries);
+    out.values.emplace_back(metric.name, estimate.mean);
+    out.standard_errors.emplace_back(metric.name, estimate.standard_error);
+  }
   return out;
 }
 

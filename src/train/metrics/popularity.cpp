@@ -15,11 +15,11 @@ namespace {
 /// Entries of pretended mean rating that every item has, so that rare items stay near the mean.
 constexpr double kDampingEntries = 5.0;
 
-std::vector<RowIndex> items_by_popularity(const RowLengths& train_by_item, std::span<const RowIndex> item_order) {
-  std::vector<RowIndex> order(train_by_item.rows);
+std::vector<RowIndex> items_by_popularity(RowIndex items, const auto& count, std::span<const RowIndex> item_order) {
+std::vector<RowIndex> order(items);
   std::iota(order.begin(), order.end(), RowIndex{0});
   std::ranges::sort(order, [&](RowIndex a, RowIndex b) {
-    if (train_by_item.count(a) != train_by_item.count(b)) return train_by_item.count(a) > train_by_item.count(b);
+    if (count(a) != count(b)) return count(a) > count(b);
     return item_order.empty() ? a < b : item_order[a] < item_order[b];
   });
   return order;
@@ -29,7 +29,7 @@ std::vector<RowIndex> items_by_popularity(const RowLengths& train_by_item, std::
 
 ItemPopularity::ItemPopularity(const RowLengths& train_by_item, std::span<const double> value_sums,
                                std::span<const RowIndex> item_order)
-    : ranking_(items_by_popularity(train_by_item, item_order)), offsets_(train_by_item.rows) {
+    : ranking_(items_by_popularity(train_by_item.rows, [&](RowIndex item) { return train_by_item.count(item); }, item_order)), offsets_(train_by_item.rows) {
   if (value_sums.empty() || train_by_item.entries() == 0) return;
   const double total = std::accumulate(value_sums.begin(), value_sums.end(), 0.0);
   mean_ = total / static_cast<double>(train_by_item.entries());
@@ -38,6 +38,9 @@ ItemPopularity::ItemPopularity(const RowLengths& train_by_item, std::span<const 
     offsets_[item] = (value_sums[item] - count * mean_) / (count + kDampingEntries);
   }
 }
+
+ItemPopularity::ItemPopularity(std::span<const float> scores, std::span<const RowIndex> item_order)
+ : ranking_(items_by_popularity(static_cast<RowIndex>(scores.size()), [scores](RowIndex item) { return scores[item]; }, item_order)), offsets_(scores.size()) {}
 
 void value_sums_of(const CompressedRows& matrix, RowRange rows, std::span<double> sums) {
   for (RowIndex row = rows.begin; row < rows.end; ++row) {
@@ -53,13 +56,13 @@ void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, c
   const CompressedRows known = part.known.view();
   std::vector<RowIndex> list;
   for (const RowIndex user : users_to_rank(part, unknown)) {
-    const auto seen = train_by_user.row_columns(user);
+    const auto seen = sums.masked(train_by_user, user);
     list.clear();
     for (const RowIndex item : popularity.ranking()) {
       if (list.size() == sums.longest()) break;
       if (!std::binary_search(seen.begin(), seen.end(), item)) list.push_back(item);
     }
-    sums.add(list, known.row_columns(user), unknown.empty() ? 0 : unknown[user]);
+    sums.add(user, list, known, train_by_user, unknown);
   }
 }
 
@@ -76,7 +79,7 @@ bool rank_by_scores(const MetricSums::ScoreItems& score, std::span<const RowInde
     score(user, scores);
     list.resize(scores.size());
     std::iota(list.begin(), list.end(), RowIndex{0});
-    const auto seen = train_by_user.row_columns(user);
+    const auto seen = sums.masked(train_by_user, user);
     std::erase_if(list, [&](RowIndex item) { return std::ranges::binary_search(seen, item); });
     const std::size_t places = std::min<std::size_t>(list.size(), sums.longest());
     std::ranges::partial_sort(list, list.begin() + static_cast<std::ptrdiff_t>(places), [&](RowIndex a, RowIndex b) {
@@ -95,7 +98,7 @@ bool rank_by_scores(const MetricSums::ScoreItems& score, std::span<const RowInde
       for (std::size_t k = begin; k < end; ++k) rank_user(group[k], scores, lists[k]);
     });
     for (std::size_t k = 0; k < group.size(); ++k) {
-      sums.add(lists[k], known.row_columns(group[k]), unknown.empty() ? 0 : unknown[group[k]]);
+      sums.add(group[k], lists[k], known, train_by_user, unknown);
     }
   }
   return true;

@@ -6,6 +6,7 @@
 #include <cstring>
 
 #include "concerto/base/error.hpp"
+#include "base/statistics.hpp"
 
 namespace concerto {
 namespace {
@@ -40,7 +41,8 @@ RankingSums::RankingSums(const std::vector<Metric>& metrics, RowIndex items) : i
   for (const Metric& metric : metrics) {
     if (!metric.is_ranking()) continue;
     longest_ = std::max(longest_, metric.k);
-    One one{metric, 0.0, {}};
+    includes_seen_ = includes_seen_ || metric.includes_seen;
+One one{metric};
     if (metric.kind == MetricKind::kCoverage) one.seen.resize(items);
     metrics_.push_back(std::move(one));
   }
@@ -88,19 +90,29 @@ double RankingSums::value_for(const Metric& metric, std::uint64_t held_out) {
   return 0.0;
 }
 
-void RankingSums::add(std::span<const RowIndex> ranked, std::span<const RowIndex> relevant, std::uint64_t misses) {
+void RankingSums::add(RowIndex user, std::span<const RowIndex> ranked, const CompressedRows& held_out, const CompressedRows& seen,
+   std::span<const std::uint32_t> unknown) {
+  const std::span<const RowIndex> relevant = held_out.row_columns(user);
+  std::uint64_t wanted = unknown.empty() ? 0 : unknown[user];
+  for (std::size_t i = 0; i < relevant.size(); ++i) {
+    const bool is_duplicate = i > 0 && relevant[i] == relevant[i - 1];
+    wanted += is_duplicate || std::ranges::binary_search(masked(seen, user), relevant[i]) ? 0 : 1;
+  }
+  if (wanted == 0) return;
   ++users_;
+  if (metrics_.front().metric.keeps_users) kept_users_.push_back(first_user_ + user);
   for (std::uint32_t place = 0; place < longest_; ++place) {
     const RowIndex item = place < ranked.size() ? ranked[place] : kNoRow;
     const bool hit = item != kNoRow && std::binary_search(relevant.begin(), relevant.end(), item);
     hits_[place + 1] = hits_[place] + (hit ? 1 : 0);
     gains_[place + 1] = gains_[place] + (hit ? discount(place) : 0.0);
   }
-  std::uint64_t held_out = misses;  // distinct items: where duplicates are kept, one may be there twice
-  for (std::size_t i = 0; i < relevant.size(); ++i) held_out += i == 0 || relevant[i] != relevant[i - 1] ? 1 : 0;
   for (One& one : metrics_) {
     if (one.metric.kind != MetricKind::kCoverage) {
-      one.sum += value_for(one.metric, held_out);
+      const double value = value_for(one.metric, wanted);
+one.sums[0] += value;
+one.sums[1] += value * value;
+if (one.metric.keeps_users) one.by_user.push_back(value);
       continue;
     }
     const std::size_t depth = std::min<std::size_t>(one.metric.k, ranked.size());
@@ -111,7 +123,7 @@ void RankingSums::add(std::span<const RowIndex> ranked, std::span<const RowIndex
 std::size_t RankingSums::bytes() const noexcept {
   std::size_t bytes = sizeof users_;
   for (const One& one : metrics_) {
-    bytes += one.metric.kind == MetricKind::kCoverage ? (one.seen.size() + 7) / 8 : sizeof one.sum;
+    bytes += one.metric.kind == MetricKind::kCoverage ? (one.seen.size() + 7) / 8 : sizeof one.sums;
   }
   return bytes;
 }
@@ -121,8 +133,8 @@ void RankingSums::write(std::span<std::byte> out) const {
   out = out.subspan(sizeof users_);
   for (const One& one : metrics_) {
     if (one.metric.kind != MetricKind::kCoverage) {
-      std::memcpy(out.data(), &one.sum, sizeof one.sum);
-      out = out.subspan(sizeof one.sum);
+      std::memcpy(out.data(), one.sums.data(), sizeof one.sums);
+      out = out.subspan(sizeof one.sums);
       continue;
     }
     const std::size_t bytes = (one.seen.size() + 7) / 8;
@@ -141,10 +153,12 @@ void RankingSums::add(std::span<const std::byte> sums) {
   sums = sums.subspan(sizeof users);
   for (One& one : metrics_) {
     if (one.metric.kind != MetricKind::kCoverage) {
-      double sum = 0.0;
-      std::memcpy(&sum, sums.data(), sizeof sum);
-      one.sum += sum;
-      sums = sums.subspan(sizeof sum);
+      for (double& own : one.sums) {
+double sum = 0.0;
+std::memcpy(&sum, sums.data(), sizeof sum);
+own += sum;
+sums = sums.subspan(sizeof sum);
+}
       continue;
     }
     for (std::size_t item = 0; item < one.seen.size(); ++item) {
@@ -154,27 +168,37 @@ void RankingSums::add(std::span<const std::byte> sums) {
   }
 }
 
-std::vector<double> RankingSums::means() const {
-  std::vector<double> values;
-  for (const One& one : metrics_) {
-    if (one.metric.kind == MetricKind::kCoverage) {
-      const auto seen = static_cast<double>(std::count(one.seen.begin(), one.seen.end(), true));
-      values.push_back(items_ == 0 ? 0.0 : seen / items_);
-    } else {
-      values.push_back(users_ == 0 ? 0.0 : one.sum / static_cast<double>(users_));
-    }
+void RankingSums::append(std::size_t position, MetricValues& out) const {
+  const One& one = metrics_[position];
+  const std::string& name = one.metric.name;
+  if (one.metric.kind == MetricKind::kCoverage) {
+    const auto seen = static_cast<double>(std::count(one.seen.begin(), one.seen.end(), true));
+    out.values.emplace_back(name, items_ == 0 ? 0.0 : seen / items_);
+    return;
   }
-  return values;
+  const MeanEstimate estimate = estimate_mean(one.sums[0], one.sums[1], static_cast<double>(users_));
+  out.values.emplace_back(name, estimate.mean);
+  out.standard_errors.emplace_back(name, estimate.standard_error);
+  out.users = kept_users_;
+  if (one.metric.keeps_users) out.by_user.emplace_back(name, one.by_user);
 }
 
-void append_values(const std::vector<Metric>& metrics, const std::vector<double>& ranking, double rmse, double mae,
-                   MetricValues& out) {
-  std::size_t next = 0;
-  for (const Metric& metric : metrics) {
-    double value = metric.kind == MetricKind::kRmse ? rmse : mae;
-    if (metric.is_ranking()) value = ranking[next++];
-    out.values.emplace_back(metric.name, value);
+MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out, const CompressedRows& seen, const std::vector<Metric>& metrics) {
+  RankingSums sums(metrics, lists.column_count);
+  const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
+  for (const RowIndex user : users_to_rank(held_out, unknown)) {
+    std::vector<RowIndex> list;
+    for (const RowIndex item : lists.row_columns(user)) {
+      if (list.size() == sums.longest()) break;
+      if (!std::ranges::binary_search(sums.masked(seen, user), item) && std::ranges::count(list, item) == 0) list.push_back(item);
+    }
+    sums.add(user, list, held_out.known.view(), seen, unknown);
   }
+  MetricValues values;
+  for (const Metric& metric : metrics) {
+    if (metric.is_ranking()) sums.append(values.values.size(), values);
+  }
+  return values;
 }
 
 void require_measurable(const HeldOutFacts& held_out, const std::vector<Metric>& metrics, const std::string& where) {

@@ -11,6 +11,7 @@
 
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/metrics.hpp"
+#include <array>
 
 namespace concerto {
 
@@ -29,24 +30,33 @@ class RankingSums {
   /// The longest list that any metric looks at; 0 when there is no ranking metric.
   [[nodiscard]] std::uint32_t longest() const noexcept { return longest_; }
 
-  /// Adds one user: `ranked` is best first and may be short or end in kNoRow; `relevant` ascends; `misses` more
-  /// held-out items are unknown and cannot be hit.
-  void add(std::span<const RowIndex> ranked, std::span<const RowIndex> relevant, std::uint64_t misses);
+  /// Whether lists are to contain the items that users have seen.
+  [[nodiscard]] bool includes_seen() const noexcept { return includes_seen_; }
+  [[nodiscard]] std::span<const RowIndex> masked(const CompressedRows& seen, RowIndex user) const noexcept {
+    return includes_seen_ ? std::span<const RowIndex>() : seen.row_columns(user);
+  }
+  void count_users_from(RowIndex first) noexcept { first_user_ = first; }
+
+  /// Adds one user, unless all of their held-out items are masked. `ranked` is best first, and may be short or contain
+  /// kNoRow. `unknown` is the result of unknown_items_by_user.
+  void add(RowIndex user, std::span<const RowIndex> ranked, const CompressedRows& held_out, const CompressedRows& seen,
+           std::span<const std::uint32_t> unknown);
 
   /// The sums as bytes, and added from there: users, then of each metric its sum or its seen items.
   [[nodiscard]] std::size_t bytes() const noexcept;
   void write(std::span<std::byte> out) const;
   void add(std::span<const std::byte> sums);
 
-  /// The mean over the users added (coverage: the share of items), in the order of the ranking metrics.
-  [[nodiscard]] std::vector<double> means() const;
+  /// Appends the results of the ranking metric with this position among them.
+  void append(std::size_t position, MetricValues& out) const;
   [[nodiscard]] std::uint64_t users() const noexcept { return users_; }
 
  private:
   struct One {
     Metric metric;
-    double sum = 0.0;
-    std::vector<bool> seen;  // coverage: items in any list
+    std::array<double, 2> sums{};  // of the values and of their squares
+    std::vector<bool> seen{};  // coverage: items in any list
+    std::vector<double> by_user{};
   };
   [[nodiscard]] double value_for(const Metric& metric, std::uint64_t held_out);
   [[nodiscard]] double ideal_gain(std::uint64_t places);
@@ -55,6 +65,9 @@ class RankingSums {
   RowIndex items_ = 0;
   std::uint32_t longest_ = 0;
   std::uint64_t users_ = 0;
+  bool includes_seen_ = false;
+  RowIndex first_user_ = 0;
+  std::vector<RowIndex> kept_users_;
   std::vector<double> ideal_{0.0};   // gain of k hits in the first k places; grows as asked for
   std::vector<std::uint32_t> hits_;  // hits among the first k places, k from 0
   std::vector<double> gains_;        // discounted hits among the first k places
@@ -69,8 +82,8 @@ void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, c
                                   ThreadPool& pool, const std::stop_token& stop);
 [[nodiscard]] ErrorSums popularity_errors(const ItemPopularity& popularity, const HeldOut& part);
 
-/// Puts rating and ranking values into the order of `metrics`.
-void append_values(const std::vector<Metric>& metrics, const std::vector<double>& ranking, double rmse, double mae,
-                   MetricValues& out);
+/// Measures lists that were made elsewhere. Each row of `lists` has a user's items, best first.
+[[nodiscard]] MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out, const CompressedRows& seen,
+                                          const std::vector<Metric>& metrics);
 
 }  // namespace concerto
