@@ -9,8 +9,8 @@ class Module final : public storage::ArrowModule {
  public:
   storage::ObjectStore& s3() override { return s3_store(); }
   std::unique_ptr<storage::ParquetReader> read_parquet(std::shared_ptr<const storage::Readable> file,
-                                                       const std::string& name) override {
-    return parquet_reader(std::move(file), name);
+                                                       const std::string& name, storage::ParquetUse use) override {
+    return parquet_reader(std::move(file), name, use);
   }
   std::unique_ptr<storage::ParquetWriter> write_parquet(storage::ParquetWriter::Sink sink,
                                                         const storage::ParquetWriter::Metadata& metadata) override {
@@ -21,7 +21,7 @@ class Module final : public storage::ArrowModule {
 }  // namespace
 }  // namespace concerto::arrow_module
 
-extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_1() {
+extern "C" [[gnu::visibility("default")]] concerto::storage::ArrowModule* concerto_arrow_module_2() {
   static concerto::arrow_module::Module module;
   return &module;
 }

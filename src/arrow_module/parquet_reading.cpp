@@ -14,6 +14,7 @@
 #include <arrow/memory_pool.h>
 #include <arrow/record_batch.h>
 #include <arrow/type_traits.h>
+#include <arrow/util/key_value_metadata.h>
 #include <parquet/arrow/reader.h>
 #include <parquet/arrow/schema.h>
 #include <parquet/file_reader.h>
@@ -134,7 +135,8 @@ class PlainBatches final : public arrow::RecordBatchReader {
       ARROW_ASSIGN_OR_RAISE(const auto next, column_->Next());
       if (!next) break;
       ARROW_RETURN_NOT_OK(next->Validate());
-      ARROW_ASSIGN_OR_RAISE(auto plain, plain_column(next->column(0)));
+      const bool has_vectors = schema_->field(0)->type()->id() == arrow::Type::BINARY;
+      ARROW_ASSIGN_OR_RAISE(auto plain, has_vectors ? vector_column(next->column(0)) : plain_column(next->column(0)));
       if (waiting_) {
         ARROW_ASSIGN_OR_RAISE(plain, arrow::Concatenate({waiting_, plain}, arrow::system_memory_pool()));
       }
@@ -163,10 +165,11 @@ Content content_of(const arrow::DataType& type) {
 
 class Reader final : public storage::ParquetReader {
  public:
-  Reader(std::shared_ptr<const storage::Readable> file, std::string name)
+  Reader(std::shared_ptr<const storage::Readable> file, std::string name, storage::ParquetUse use)
       : file_(std::make_shared<FileAdapter>(is_remote(name) ? std::make_shared<ReadAhead>(std::move(file))
                                                             : std::move(file))),
-        name_(std::move(name)) {
+        name_(std::move(name)),
+        is_for_features_(use == storage::ParquetUse::kFeatures) {
     parquet::ReaderProperties reading(growing_pool());
     reading.enable_buffered_stream();
     // Each refill of a remote file's buffer is a request.
@@ -179,7 +182,7 @@ class Reader final : public storage::ParquetReader {
     check(builder.Open(file_, reading));
     check(builder.memory_pool(arrow::system_memory_pool())->properties(converting)->Build(&reader_));
     for (const parquet::arrow::SchemaField& field : reader_->manifest().schema_fields)
-      add_columns(field, field.field->name(), false);
+      add_columns(field, field.field->name(), 0, {});
   }
 
   [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const override { return columns_; }
@@ -191,6 +194,11 @@ class Reader final : public storage::ParquetReader {
     return rows;
   }
 
+  [[nodiscard]] std::string metadata(const std::string& key) const override {
+    const auto pairs = reader_->parquet_reader()->metadata()->key_value_metadata();
+    return pairs ? pairs->Get(key).ValueOr("") : "";
+  }
+
   std::int64_t read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* streams) override {
     std::vector<int> groups(static_cast<std::size_t>(reader_->num_row_groups()));
     std::iota(groups.begin(), groups.end(), 0);
@@ -198,8 +206,10 @@ class Reader final : public storage::ParquetReader {
     for (const int group : groups) {
       const auto metadata = reader_->parquet_reader()->metadata()->RowGroup(group);
       for (const std::size_t column : columns) {
-        if (columns_[column].content != Content::kList || leaves_[column].index >= metadata->num_columns()) continue;
-        const std::int64_t values = metadata->ColumnChunk(leaves_[column].index)->num_values();
+        const int leaf = leaves_[column].indices.back();
+        const Content content = columns_[column].content;
+        if ((content != Content::kList && content != Content::kVector) || leaf >= metadata->num_columns()) continue;
+        const std::int64_t values = metadata->ColumnChunk(leaf)->num_values();
         longest = std::max(longest, values / std::max<std::int64_t>(metadata->num_rows(), 1));
       }
     }
@@ -208,7 +218,7 @@ class Reader final : public storage::ParquetReader {
     auto* stream = static_cast<ArrowArrayStream*>(streams);
     for (const std::size_t column : columns) {
       auto schema = arrow::schema({arrow::field(columns_[column].name, leaves_[column].type)});
-      auto batches = reader_->GetRecordBatchReader(groups, {leaves_[column].index});
+      auto batches = reader_->GetRecordBatchReader(groups, leaves_[column].indices);
       check(batches.status());
       check(arrow::ExportRecordBatchReader(
           std::make_shared<PlainBatches>(std::move(schema), std::move(batches).MoveValueUnsafe(), batch_rows),
@@ -227,7 +237,7 @@ class Reader final : public storage::ParquetReader {
 
  private:
   struct Leaf {
-    int index;
+    std::vector<int> indices;  // The keys of the maps around the leaf, and then the leaf.
     std::shared_ptr<arrow::DataType> type;
   };
 
@@ -235,22 +245,42 @@ class Reader final : public storage::ParquetReader {
     if (!status.ok()) fail(status.message());
   }
 
-  /// Maps, lists of lists and durations are left out.
-  void add_columns(const parquet::arrow::SchemaField& field, const std::string& name, bool is_in_list) {
+  /// The number of values in a leaf of lists if they are long lists of floats, and otherwise 0.
+  [[nodiscard]] std::uint64_t vector_values(const parquet::arrow::SchemaField& leaf) const {
+    constexpr std::uint64_t kShortestVector = 8;
+    if (!is_for_features_ || !arrow::is_floating(leaf.field->type()->id())) return 0;
+    std::uint64_t values = 0;
+    for (int group = 0; group < reader_->num_row_groups(); ++group) {
+      const auto chunks = reader_->parquet_reader()->metadata()->RowGroup(group);
+      if (leaf.column_index < chunks->num_columns())
+        values += static_cast<std::uint64_t>(chunks->ColumnChunk(leaf.column_index)->num_values());
+    }
+    return values >= kShortestVector * rows() ? values : 0;
+  }
+
+  /// `depth` counts the lists and maps around the field, and `indices` are the leaves with the keys of those maps.
+  void add_columns(const parquet::arrow::SchemaField& field, const std::string& name, int depth,
+                   std::vector<int> indices) {
     const arrow::DataType& type = *field.field->type();
     if (field.is_leaf()) {
-      if (type.id() == arrow::Type::DURATION) return;
-      columns_.push_back({name, is_in_list ? Content::kList : content_of(type)});
-      leaves_.push_back({field.column_index, is_in_list ? arrow::utf8() : plain_type(type)});
+      if (type.id() == arrow::Type::DURATION && !is_for_features_) return;
+      const std::uint64_t floats = depth == 1 && indices.empty() ? vector_values(field) : 0;
+      indices.push_back(field.column_index);
+      columns_.push_back({name, floats > 0 ? Content::kVector : depth > 0 ? Content::kList : content_of(type), floats});
+      leaves_.push_back({indices, floats > 0 ? arrow::binary() : depth > 0 ? arrow::utf8() : plain_type(type)});
     } else if (type.id() == arrow::Type::STRUCT) {
-      for (const auto& child : field.children) add_columns(child, name + "." + child.field->name(), is_in_list);
-    } else if (arrow::is_list(type.id()) && !is_in_list) {
-      add_columns(field.children.front(), name, true);
+      for (const auto& child : field.children) add_columns(child, name + "." + child.field->name(), depth, indices);
+    } else if (type.id() == arrow::Type::MAP && is_for_features_ && field.children.front().children.front().is_leaf()) {
+      indices.push_back(field.children.front().children.front().column_index);
+      add_columns(field.children.front().children.back(), name, depth + 1, indices);
+    } else if (is_for_features_ ? !field.children.empty() : arrow::is_list(type.id()) && depth == 0) {
+      add_columns(field.children.front(), name, depth + 1, indices);
     }
   }
 
   std::shared_ptr<FileAdapter> file_;
   std::string name_;
+  bool is_for_features_;
   std::unique_ptr<parquet::arrow::FileReader> reader_;
   std::vector<storage::ParquetColumn> columns_;
   std::vector<Leaf> leaves_;
@@ -259,8 +289,8 @@ class Reader final : public storage::ParquetReader {
 }  // namespace
 
 std::unique_ptr<storage::ParquetReader> parquet_reader(std::shared_ptr<const storage::Readable> file,
-                                                       const std::string& name) {
-  return std::make_unique<Reader>(std::move(file), name);
+                                                       const std::string& name, storage::ParquetUse use) {
+  return std::make_unique<Reader>(std::move(file), name, use);
 }
 
 }  // namespace concerto::arrow_module

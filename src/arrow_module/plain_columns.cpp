@@ -2,6 +2,7 @@
 #include "arrow_module/plain_columns.hpp"
 
 #include <algorithm>
+#include <limits>
 #include <string>
 #include <string_view>
 
@@ -75,23 +76,48 @@ arrow::Result<ArrayPointer> strings_of_bytes(const ArrayPointer& array, bool may
   });
 }
 
+bool has_inner_lists(const arrow::DataType& type) {
+  return type.id() == arrow::Type::STRUCT ? has_inner_lists(*type.field(0)->type()) : type.num_fields() > 0;
+}
+
+arrow::Result<ArrayPointer> strings_of(const ArrayPointer& array) {
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer plain, plain_column(array));
+  return converted(plain, arrow::utf8());
+}
+
+void append_element(const arrow::Array& strings, std::int64_t place, bool is_nested, std::string& text) {
+  const std::string_view element =
+      strings.IsValid(place) ? static_cast<const arrow::StringArray&>(strings).GetView(place) : "";
+  if (is_nested) {
+    text += element.empty() ? "[]" : element;
+    return;
+  }
+  text += '"';
+  for (const char letter : element) {
+    if (letter == '"' || letter == '\\') text += '\\';
+    text += letter;
+  }
+  text += '"';
+}
+
+/// With `keys`, which are strings, the lists are maps from them to `items`.
 template <class List>
-arrow::Result<ArrayPointer> strings_of_lists(const List& lists) {
-  ARROW_ASSIGN_OR_RAISE(ArrayPointer values, plain_column(lists.values()));
-  ARROW_ASSIGN_OR_RAISE(values, converted(values, arrow::utf8()));
-  const auto& elements = static_cast<const arrow::StringArray&>(*values);
+arrow::Result<ArrayPointer> strings_of_lists(const List& lists, const ArrayPointer& keys = {},
+                                             const ArrayPointer& items = {}) {
+  const ArrayPointer values = keys ? items : lists.values();
+  const bool is_nested = has_inner_lists(*values->type());
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer elements, strings_of(values));
   return strings_like(lists, [&](std::int64_t row, std::string& text) {
-    text += '[';
+    text += keys ? '{' : '[';
     for (std::int64_t k = 0; k < lists.value_length(row); ++k) {
-      text += k == 0 ? "\"" : ",\"";
-      const std::int64_t place = lists.value_offset(row) + k;
-      for (const char letter : elements.IsValid(place) ? elements.GetView(place) : "") {
-        if (letter == '"' || letter == '\\') text += '\\';
-        text += letter;
+      if (k > 0) text += ',';
+      if (keys) {
+        append_element(*keys, lists.value_offset(row) + k, false, text);
+        text += ':';
       }
-      text += '"';
+      append_element(*elements, lists.value_offset(row) + k, is_nested, text);
     }
-    text += ']';
+    text += keys ? '}' : ']';
   });
 }
 
@@ -112,6 +138,8 @@ std::shared_ptr<arrow::DataType> plain_type(const arrow::DataType& type) {
     case arrow::Type::DATE32:
     case arrow::Type::DATE64:
       return arrow::timestamp(arrow::TimeUnit::MICRO);
+    case arrow::Type::DURATION:
+      return arrow::int64();
     case arrow::Type::UINT64:
       return arrow::utf8();
     default:
@@ -133,6 +161,11 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
     }
     case arrow::Type::EXTENSION:
       return plain_column(static_cast<const arrow::ExtensionArray&>(*array).storage());
+    case arrow::Type::MAP: {
+      const auto& maps = static_cast<const arrow::MapArray&>(*array);
+      ARROW_ASSIGN_OR_RAISE(const ArrayPointer keys, strings_of(maps.keys()));
+      return strings_of_lists(maps, keys, maps.items());
+    }
     case arrow::Type::LIST:
       return strings_of_lists(static_cast<const arrow::ListArray&>(*array));
     case arrow::Type::LARGE_LIST:
@@ -152,6 +185,29 @@ arrow::Result<ArrayPointer> plain_column(const ArrayPointer& array) {
     default:
       return converted(array, plain_type(*array->type()));
   }
+}
+
+arrow::Result<ArrayPointer> vector_column(const ArrayPointer& array) {
+  if (array->type_id() == arrow::Type::EXTENSION)
+    return vector_column(static_cast<const arrow::ExtensionArray&>(*array).storage());
+  if (array->type_id() == arrow::Type::STRUCT) {
+    ARROW_ASSIGN_OR_RAISE(const ArrayPointer field,
+                          static_cast<const arrow::StructArray&>(*array).GetFlattenedField(0));
+    return vector_column(field);
+  }
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer plain, converted(array, arrow::list(array->type()->field(0))));
+  const auto& lists = static_cast<const arrow::ListArray&>(*plain);
+  ARROW_ASSIGN_OR_RAISE(ArrayPointer values, plain_column(lists.values()));
+  ARROW_ASSIGN_OR_RAISE(values, converted(values, arrow::float32()));
+  const auto& floats = static_cast<const arrow::FloatArray&>(*values);
+  const auto write = [&](std::int64_t row, std::string& bytes) {
+    for (std::int64_t k = lists.value_offset(row); k < lists.value_offset(row + 1); ++k) {
+      const float value = floats.IsValid(k) ? floats.Value(k) : std::numeric_limits<float>::quiet_NaN();
+      bytes.append(reinterpret_cast<const char*>(&value), sizeof value);
+    }
+  };
+  ARROW_ASSIGN_OR_RAISE(const ArrayPointer vectors, strings_like(lists, write));
+  return vectors->View(arrow::binary());
 }
 
 }  // namespace concerto::arrow_module

@@ -11,8 +11,11 @@ namespace concerto::arrow_module {
 /// int64, float, double, microseconds or string.
 [[nodiscard]] std::shared_ptr<arrow::DataType> plain_type(const arrow::DataType& type);
 
-/// `array` has one leaf, which may lie within structs and one list. A list becomes a string such as ["a","b"], and
+/// `array` has one leaf, which may lie within structs, lists and maps. A list becomes a string such as ["a","b"], and
 /// bytes that are not text become hexadecimal digits.
 [[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> plain_column(const std::shared_ptr<arrow::Array>& array);
+
+/// For lists of floating-point numbers: each list becomes the bytes of its 32-bit floats, with NaN for a null.
+[[nodiscard]] arrow::Result<std::shared_ptr<arrow::Array>> vector_column(const std::shared_ptr<arrow::Array>& array);
 
 }  // namespace concerto::arrow_module

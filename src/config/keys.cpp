@@ -181,8 +181,8 @@ const std::vector<KeyRule>& rules() {
       {"data.user_features", TextKey{at<&Config::data, &DataConfig::user_features>},
        "A file with features of the users, in the same forms as data.item_features."},
       {"data.item_feature_roles", RoleListKey{at<&Config::data, &DataConfig::item_feature_roles>},
-       "Overrides the detected roles of columns in data.item_features, as in [\"year=category\", \"title=list\"]. The "
-       "roles are id, category, number, list and ignore."},
+       "Overrides the detected roles of columns in data.item_features, as in [\"year=category\", \"title=text\"]. The "
+       "roles are id, category, number, list, text and ignore."},
       {"data.user_feature_roles", RoleListKey{at<&Config::data, &DataConfig::user_feature_roles>},
        "The same for the columns in data.user_features."},
       {"model.objective", WordKey{at<&Config::model, &ModelConfig::objective>, kObjectives},

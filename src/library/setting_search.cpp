@@ -190,7 +190,7 @@ class SettingSearch::TrialTrainer {
 
 SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchData& data, const Metric& metric,
                              const SearchBudget& budget, std::stop_token stop, const Log& log)
-    : metric_(metric), features_(load_features(given, data.train, engine.pool(), log)) {
+    : metric_(metric), features_(load_features(given, data.train, engine.pool(), log, data.columns)) {
   Config config = given;
   if (config.model.loss == "auto") {
     config.evaluate.metrics = {metric.name};

@@ -22,6 +22,7 @@ struct SearchData {
   const Dataset& train;
   HeldOut& validation;
   bool is_borrowed = true;  ///< a final run trains on the validation part too
+  ColumnNames columns{};    ///< The columns of the training file, which help to find the ids of feature files.
 };
 
 class SettingSearch {

@@ -225,7 +225,8 @@ class Training {
     LoadedData data = load_given(ratings.entries_->all(), ratings.entries_->origin, with_validation,
                                  reading_rules(config.model), engine.pool(), log);
     const Metric judge = metric.empty() ? train_options(config).metrics.front() : parse_metric(metric);
-    SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed}, judge, budget, stop, log);
+    SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed, data.read_as.columns}, judge,
+                         budget, stop, log);
     const tune::Outcome outcome = search.run([&](const tune::Trial& trial) {
       if (on_trial) on_trial({search.space().settings(trial.point), trial.epochs, trial.score, trial.seconds});
     });

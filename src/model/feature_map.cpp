@@ -2,6 +2,7 @@
 #include "model/feature_map.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <memory>
 #include <numeric>
@@ -16,7 +17,10 @@
 namespace concerto {
 namespace {
 
-constexpr std::uint32_t kFeatureImageVersion = 1;
+/// Version 2 adds the style and the example of each column.
+constexpr std::uint32_t kFeatureImageVersion = 2;
+constexpr std::array kStyleFlags{&NumberStyle::has_dates, &NumberStyle::is_day_first, &NumberStyle::is_order_known,
+                                 &NumberStyle::has_decimal_comma, &NumberStyle::has_grouping_point};
 
 template <class Values>
 void put_counted(std::vector<std::byte>& out, const Values& values) {
@@ -34,7 +38,7 @@ std::vector<float> take_floats(LittleEndianReader& in) {
   return values;
 }
 
-ColumnEncoding take_column(LittleEndianReader& in) {
+ColumnEncoding take_column(LittleEndianReader& in, bool is_first_version) {
   ColumnEncoding column{std::string(take_text(in))};
   in.read(column.role, column.separator);
   column.has_counts = in.number<std::uint8_t>() != 0;
@@ -42,11 +46,16 @@ ColumnEncoding take_column(LittleEndianReader& in) {
   column.knots = take_floats(in);
   column.centers = take_floats(in);
   column.weights = take_floats(in);
+  if (!is_first_version) {
+    for (const auto flag : kStyleFlags) column.style.*flag = in.number<std::uint8_t>() != 0;
+    column.style.unit = take_text(in);
+    column.example = take_text(in);
+  }
   const std::size_t features = column.weights.size();
   const auto fits = [features](std::size_t size) { return size == 0 || size == features; };
-  if (column.role > FeatureRole::kEmbedding || (column.role == FeatureRole::kIgnore) != (features == 0) ||
-      !fits(column.tokens.size()) || !fits(column.knots.size()) || !fits(column.centers.size()) ||
-      !std::ranges::is_sorted(column.knots)) {
+  if (column.role > FeatureRole::kText || column.role == FeatureRole::kId ||
+      (column.role == FeatureRole::kIgnore) != (features == 0) || !fits(column.tokens.size() + column.knots.size()) ||
+      !fits(column.centers.size()) || !std::ranges::is_sorted(column.knots)) {
     in.fail();
   }
   return column;
@@ -81,8 +90,8 @@ void model::write_feature_image(const SideFeatures& features,
   const FeatureMap& map = *features.map;
   const FeatureEncoding& encoding = map.encoding;
   std::vector<std::byte> out;
-  append_numbers(out, kFeatureImageVersion, features.trained_rows, map.length, map.pull, map.scale, map.strength,
-                 map.last_factor, encoding.scale);
+  append_numbers(out, encoding.is_first_version ? 1U : kFeatureImageVersion, features.trained_rows, map.length,
+                 map.pull, map.scale, map.strength, map.last_factor, encoding.scale);
   for (const bool flag : {encoding.has_header, encoding.is_weighted, encoding.has_intercept})
     append_numbers(out, static_cast<std::uint8_t>(flag));
   put_counted(out, features.cold_rows);
@@ -95,6 +104,10 @@ void model::write_feature_image(const SideFeatures& features,
     for (std::uint32_t k = 0; k < column.tokens.size(); ++k) put_counted(out, column.tokens[k]);
     for (const std::vector<float>* values : {&column.knots, &column.centers, &column.weights})
       put_counted(out, *values);
+    if (encoding.is_first_version) continue;
+    for (const auto flag : kStyleFlags) append_numbers(out, static_cast<std::uint8_t>(column.style.*flag));
+    put_counted(out, column.style.unit);
+    put_counted(out, column.example);
   }
   constexpr std::size_t kPieceBytes = std::size_t{1} << 20U;
   for (RowIndex feature = 0; feature < map.weights.rows(); ++feature) {
@@ -110,17 +123,20 @@ void model::write_feature_image(const SideFeatures& features,
 SideFeatures model::read_feature_image(std::span<const std::byte> image, const TableShape& shape,
                                        const std::string& where) {
   LittleEndianReader in(image);
-  if (in.number<std::uint32_t>() != kFeatureImageVersion)
+  const auto version = in.number<std::uint32_t>();
+  if (version == 0 || version > kFeatureImageVersion)
     throw Error(ErrorCode::kUnsupported, "the features were written by a later version of Concerto; upgrade it", where);
   const auto map = std::make_shared<FeatureMap>();
   FeatureEncoding& encoding = map->encoding;
+  encoding.is_first_version = version == 1;
   SideFeatures features{map};
   in.read(features.trained_rows, map->length, map->pull, map->scale, map->strength, map->last_factor, encoding.scale);
   for (bool* flag : {&encoding.has_header, &encoding.is_weighted, &encoding.has_intercept})
     *flag = in.number<std::uint8_t>() != 0;
   features.cold_rows = in.array<RowIndex>(in.number<std::uint64_t>());
   encoding.id_column = take_text(in);
-  for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left) encoding.columns.push_back(take_column(in));
+  for (auto left = in.number<std::uint32_t>(); left > 0 && in.ok(); --left)
+    encoding.columns.push_back(take_column(in, encoding.is_first_version));
   const std::vector<RowIndex>& cold = features.cold_rows;
   const std::uint64_t row_bytes = (std::uint64_t{shape.rank} + (shape.biases ? 1 : 0)) * sizeof(float);
   bool is_valid =

@@ -107,7 +107,7 @@ HeldOut with_cold_entries(const HeldOut& held_out, const Model& model) {
 }
 
 void load_run_features(const Config& config, SharedData& data, ThreadPool& pool, const Log& log) {
-  data.features = load_features(config, data.train, pool, log);
+  data.features = load_features(config, data.train, pool, log, data.read_as.columns);
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const std::optional<LoadedFeatures>& loaded = data.features.of(side);
     if (!loaded) continue;

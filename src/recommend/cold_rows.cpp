@@ -12,6 +12,7 @@
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
 #include "model/lineage.hpp"
+#include "setup/data/training_features.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/paths.hpp"
@@ -118,6 +119,8 @@ FeatureTable read_model_features(const Model& model, Side side, const std::files
   }
   FeatureFileOptions options{side, side == Side::kUsers ? &model.user_ids : &model.item_ids};
   options.had_header = map->encoding.has_header;
+  options.is_first_version = map->encoding.is_first_version;
+  options.require_memory = feature_memory_check(path.string(), 0);
   options.id_names = {map->encoding.id_column};
   for (const ColumnEncoding& column : map->encoding.columns) options.column_names.push_back(column.name);
   options.column_names.push_back(map->encoding.id_column);

@@ -66,6 +66,8 @@ FOLDERS = {
     "src/data/bytes": (["base", "data"], ["fmt", "iconv", "simdjson", "posix"],
                        ["src/data/compression", "src/data/handoff", "src/data/text"]),
     "src/data/compression": (["base"], ["fmt", "zlib", "zstd", "bzip2", "lzma"], []),
+    "src/data/features": (["base", "data"], ["fmt", "utf8proc"],
+                          ["src/data/bytes", "src/data/npz", "src/data/parquet", "src/data/parser", "src/data/text"]),
     "src/data/text": (["base", "data"], ["fmt", "utf8proc"], ["src/base"]),
     "src/model": (["base", "data", "model"], ["fmt", "nlohmann"], ["src/data/features"]),
     "src/compute": (KERNELS, [], []),

@@ -181,8 +181,8 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   LoadedData data = load_data(source, reading_rules(config.model), {config.compute.memory_limit_bytes}, engine.pool(),
                               console.log, signals.token());
   const bool is_borrowed = config.data.validation_file.empty() && config.data.validation_share == 0.0;
-  SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed}, metric, budget, signals.token(),
-                       console.log);
+  SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed, data.read_as.columns}, metric,
+                       budget, signals.token(), console.log);
   const tune::Space& space = search.space();
   TrialTable table(console.out, space, metric.name);
   const tune::Outcome outcome = search.run([&](const tune::Trial& trial) {

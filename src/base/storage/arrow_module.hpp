@@ -15,11 +15,15 @@
 
 namespace concerto::storage {
 
-/// A column that holds one value or one flat list per row. A field of a struct is named like "user.id".
+/// For features, a file also gives its maps, lists of lists and durations, and long lists of floats stay binary.
+enum class ParquetUse : std::uint8_t { kInteractions, kFeatures };
+
+/// A column that holds one value or one list per row. A field of a struct is named like "user.id".
 struct ParquetColumn {
-  enum class Content : std::uint8_t { kNumber, kTime, kText, kList };
+  enum class Content : std::uint8_t { kNumber, kTime, kText, kList, kVector };
   std::string name;
   Content content = Content::kText;
+  std::uint64_t vector_values = 0;  ///< The number of floats in all vectors of the column.
 };
 
 class ParquetReader {
@@ -27,9 +31,12 @@ class ParquetReader {
   virtual ~ParquetReader() = default;
   [[nodiscard]] virtual const std::vector<ParquetColumn>& columns() const = 0;
   [[nodiscard]] virtual std::uint64_t rows() const = 0;
+  /// Returns an empty string if the file has no such key.
+  [[nodiscard]] virtual std::string metadata(const std::string& key) const = 0;
   /// Fills one ArrowArrayStream of `streams` for each column, and must outlive them. Different threads may read them.
   /// Returns the rows of every batch but the last, which are fewer than `batch_rows` if there are lists. A column
-  /// arrives as int64, float, double, microseconds or a string. A list arrives as a string such as ["a","b"].
+  /// arrives as int64, float, double, microseconds or a string. A list arrives as a string such as ["a","b"],
+  /// a map as a JSON object, and a vector as the bytes of its floats.
   virtual std::int64_t read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* streams) = 0;
   /// Throws the Error behind a failure of a stream.
   [[noreturn]] virtual void fail(const std::string& message) const = 0;
@@ -68,13 +75,13 @@ class ArrowModule {
   [[nodiscard]] virtual ObjectStore& s3() = 0;
   /// `name` is the file's name in errors.
   [[nodiscard]] virtual std::unique_ptr<ParquetReader> read_parquet(std::shared_ptr<const Readable> file,
-                                                                    const std::string& name) = 0;
+                                                                    const std::string& name, ParquetUse use) = 0;
   [[nodiscard]] virtual std::unique_ptr<ParquetWriter> write_parquet(ParquetWriter::Sink sink,
                                                                      const ParquetWriter::Metadata& metadata) = 0;
 };
 
 /// The module's only exported function, which returns an ArrowModule*. Raise its number when the interface changes.
-inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_1";
+inline constexpr const char* kArrowModuleEntry = "concerto_arrow_module_2";
 
 /// Loads the module once. Throws Error{kUnsupported} at `where`, with what to install, if that fails.
 [[nodiscard]] ArrowModule& arrow_module(const std::string& where);

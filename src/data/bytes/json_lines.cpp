@@ -157,11 +157,6 @@ class JsonFieldFinder {
   std::unordered_map<std::string, std::size_t> places_;
 };
 
-/// True for blank lines, comments and Markdown fences.
-bool has_no_object(std::string_view line) {
-  return line.find_first_not_of(" \t\r") == std::string_view::npos || line.starts_with("//") || is_remark(line);
-}
-
 /// Control characters other than white space stay: they are no ids, and the parser says so.
 void append_field(std::string& line, std::string_view text) {
   const std::size_t begin = line.size();
@@ -172,6 +167,10 @@ void append_field(std::string& line, std::string_view text) {
 }
 
 }  // namespace
+
+bool has_no_object(std::string_view line) {
+  return line.find_first_not_of(" \t\r") == std::string_view::npos || line.starts_with("//") || is_remark(line);
+}
 
 bool is_json_lines(std::string_view text, const std::filesystem::path& file) {
   while (!text.empty() && has_no_object(text.substr(0, text.find('\n')))) {

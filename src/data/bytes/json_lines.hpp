@@ -18,6 +18,9 @@ namespace concerto::data {
 /// them.
 [[nodiscard]] bool is_json_lines(std::string_view text, const std::filesystem::path& file);
 
+/// True for blank lines, comments and Markdown fences.
+[[nodiscard]] bool has_no_object(std::string_view line);
+
 /// A field of the objects, which is a column of the table.
 struct JsonField {
   std::string name;       ///< of a field inside of another: "user.id"

@@ -2,7 +2,11 @@
 #include "data/features/cells.hpp"
 
 #include <algorithm>
+#include <cstring>
 #include <utility>
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include "data/features/feature_table.hpp"
 #include "data/text/ids.hpp"
@@ -53,6 +57,20 @@ std::optional<float> number_in_cell(std::string_view cell) {
   return flag ? std::optional(*flag ? 1.0F : 0.0F) : std::nullopt;
 }
 
+std::vector<float> unpacked_vector(std::string_view cell) {
+  std::vector<float> values((cell.size() - 1) / sizeof(float));
+  std::memcpy(values.data(), &cell[1], values.size() * sizeof(float));
+  return values;
+}
+
+bool is_word_of(std::string_view word, std::string_view words) {
+  for (std::size_t at = words.find(word); at != std::string_view::npos; at = words.find(word, at + 1)) {
+    const std::size_t end = at + word.size();
+    if ((at == 0 || words[at - 1] == ' ') && (end == words.size() || words[end] == ' ')) return true;
+  }
+  return false;
+}
+
 std::string_view category_token(std::string_view cell, std::string& scratch) {
   const std::string_view token = feature_token(cell, scratch);
   if (is_missing_feature(token)) return {};
@@ -70,11 +88,14 @@ std::string quoted_name(std::string_view name) {
 }
 
 const data::Fields& CellSplitter::split(std::string_view cell, char separator) {
-  had_brackets_ = cell.find_first_of("[{") == 0 && lists_.split(cell) == data::ListKind::kFlat;
+  if (is_packed_vector(cell)) cell = unpacked_ = fmt::format("[{}]", fmt::join(unpacked_vector(cell), ","));
+  had_brackets_ = (cell.starts_with('[') || cell.starts_with('{')) && lists_.split(cell) == data::ListKind::kFlat;
   if (had_brackets_) return lists_.elements();
   elements_.clear();
   for (std::size_t begin = 0; begin < cell.size();) {
-    const std::size_t end = separator == '\0' ? cell.size() : std::min(cell.find(separator, begin), cell.size());
+    const std::size_t mark =
+        separator == kPathSeparators ? cell.find_first_of(">,", begin) : cell.find(separator, begin);
+    const std::size_t end = separator == '\0' ? cell.size() : std::min(mark, cell.size());
     if (end > begin) elements_.push_back(cell.substr(begin, end - begin));
     begin = end + 1;
   }

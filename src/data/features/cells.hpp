@@ -10,14 +10,30 @@
 namespace concerto {
 
 /// A finite number, which may have a currency or percent sign and separators between thousands. True and false give 1
-/// and 0, and a date that begins with the year gives its days since 1970.
+/// and 0, and a date that begins with the year gives its days since 1970. This reads the elements of embeddings, and
+/// the numbers of first-version encodings, so it must not change. See column_numbers.hpp for other columns.
 [[nodiscard]] std::optional<float> number_in_cell(std::string_view cell);
+
+/// A cell for a list that is given as the bytes of its floats. It begins with a byte that UTF-8 does not use.
+[[nodiscard]] inline std::string packed_vector(std::string_view bytes) {
+  return bytes.empty() ? "" : '\xff' + std::string(bytes);
+}
+[[nodiscard]] inline bool is_packed_vector(std::string_view cell) noexcept {
+  return cell.starts_with('\xff') && cell.size() > sizeof(float);
+}
+[[nodiscard]] std::vector<float> unpacked_vector(std::string_view cell);
+
+/// Whether `word` is one of `words`, which are separated by spaces.
+[[nodiscard]] bool is_word_of(std::string_view word, std::string_view words);
 
 /// The form in which categories are compared: that of ids, but in lower case. It may lie in `scratch`.
 [[nodiscard]] std::string_view category_token(std::string_view cell, std::string& scratch);
 
 /// The name of a column in quotes, for a message.
 [[nodiscard]] std::string quoted_name(std::string_view name);
+
+/// As a separator, this stands for both ">" and ",", as in "Men > Shoes, Sale".
+inline constexpr char kPathSeparators = '\x01';
 
 /// Splits cells into the elements of lists, and reuses its memory.
 class CellSplitter {
@@ -29,6 +45,7 @@ class CellSplitter {
 
  private:
   data::ListSplitter lists_;
+  std::string unpacked_;
   data::Fields elements_;
   bool had_brackets_ = false;
 };

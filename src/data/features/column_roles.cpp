@@ -13,7 +13,7 @@
 namespace concerto {
 namespace {
 
-constexpr std::array<std::string_view, 6> kRoleNames{"ignore", "category", "number", "list", "embedding", "id"};
+constexpr std::array<std::string_view, 7> kRoleNames{"ignore", "category", "number", "list", "embedding", "id", "text"};
 
 }  // namespace
 
@@ -27,9 +27,9 @@ std::vector<GivenRole> parse_column_roles(const std::vector<std::string>& texts)
     const std::size_t equals = text.rfind('=');
     const auto* const found = std::ranges::find(kRoleNames, std::string_view(text).substr(equals + 1));
     if (equals == std::string::npos || found == kRoleNames.end()) {
-      throw Error(
-          ErrorCode::kBadInput,
-          fmt::format("{} is not COLUMN=ROLE; the roles are id, category, number, list and ignore", data::quote(text)));
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("{} is not COLUMN=ROLE; the roles are id, category, number, list, text and ignore",
+                              data::quote(text)));
     }
     roles.push_back({text.substr(0, equals), static_cast<FeatureRole>(found - kRoleNames.begin())});
   }
@@ -37,7 +37,8 @@ std::vector<GivenRole> parse_column_roles(const std::vector<std::string>& texts)
 }
 
 std::optional<FeatureRole> role_given_for(std::string_view column, const std::vector<GivenRole>& roles) {
-  const auto found = std::ranges::find(roles.rbegin(), roles.rend(), column, &GivenRole::column);
+  const auto found = std::ranges::find_if(roles.rbegin(), roles.rend(),
+                                          [column](const GivenRole& one) { return one.applies_to(column); });
   return found == roles.rend() ? std::nullopt : std::optional(found->role);
 }
 

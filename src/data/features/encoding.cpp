@@ -3,6 +3,8 @@
 
 #include <algorithm>
 #include <cmath>
+#include <numeric>
+#include <unordered_map>
 #include <utility>
 
 #include <fmt/format.h>
@@ -11,6 +13,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/features/cells.hpp"
+#include "data/features/column_survey.hpp"
 #include "data/features/column_values.hpp"
 #include "data/features/long_rows.hpp"
 #include "data/text/header.hpp"
@@ -59,6 +62,36 @@ void encode_block(const CompressedRows& matrix, RowIndex row, const ColumnEncodi
     value = is_standardized ? std::clamp(value, -kMostDeviations, kMostDeviations) : value / std::sqrt(squares);
 }
 
+/// For each row of a table, the blocks in which it has values.
+class BlocksByRow {
+ public:
+  struct Place {
+    RowIndex block;
+    RowIndex row;  // The row in the block's matrix.
+  };
+
+  BlocksByRow(const std::vector<ColumnValues>& blocks, RowIndex rows) : offsets_(rows + std::size_t{1}) {
+    for (const ColumnValues& block : blocks) {
+      for (const RowIndex row : block.rows) ++offsets_[row + 1];
+    }
+    std::partial_sum(offsets_.begin(), offsets_.end(), offsets_.begin());
+    places_.resize(offsets_.back());
+    std::vector<EntryIndex> next = offsets_;
+    for (RowIndex block = 0; block < blocks.size(); ++block) {
+      for (RowIndex k = 0; k < blocks[block].rows.size(); ++k) places_[next[blocks[block].rows[k]]++] = {block, k};
+    }
+  }
+
+  [[nodiscard]] std::span<const Place> of(RowIndex row) const {
+    if (row == kNoRow) return {};
+    return std::span(places_).subspan(offsets_[row], offsets_[row + 1] - offsets_[row]);
+  }
+
+ private:
+  std::vector<EntryIndex> offsets_;
+  std::vector<Place> places_;
+};
+
 struct FeatureSums {
   double rows = 0.0;
   double sum = 0.0;
@@ -66,15 +99,14 @@ struct FeatureSums {
   double largest = 1.0;
 };
 
-/// Returns the sum of the squared lengths of the encoded blocks of trained rows.
-double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_trained, ColumnEncoding& encoding) {
+/// Returns the sum of the squared lengths of the encoded blocks of trained rows. The table has `rows` of them.
+double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_trained, double rows,
+                     ColumnEncoding& encoding) {
   std::vector<FeatureSums> sums(encoding.weights.size());
   FeatureValues values;
-  double rows = 0.0;
   bool are_counts = true;
   for (RowIndex row = 0; row < matrix.rows; ++row) {
     if (!is_trained[row]) continue;
-    ++rows;
     gather_values(matrix, row, encoding, values);
     for (const auto& [feature, value] : values) {
       FeatureSums& sum = sums[feature];
@@ -82,14 +114,15 @@ double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_t
       are_counts = are_counts && value >= 0.0 && value == std::round(value);
     }
   }
-  const bool has_tokens = encoding.role == FeatureRole::kList || encoding.role == FeatureRole::kCategory;
+  const bool has_tokens = encoding.role != FeatureRole::kNumber && encoding.role != FeatureRole::kEmbedding;
+  const bool learns_centers = is_centered(encoding) && encoding.centers.empty();
   encoding.has_counts = has_tokens && are_counts;
   for (std::size_t feature = 0; feature < sums.size(); ++feature) {
     const FeatureSums& sum = sums[feature];
-    const double mean = sum.sum / std::max(sum.rows, 1.0);
+    const double mean = learns_centers ? sum.sum / std::max(sum.rows, 1.0) : 0.0;
     const double variance = sum.squares / std::max(sum.rows, 1.0) - mean * mean;
     float& weight = encoding.weights[feature];
-    if (is_centered(encoding)) encoding.centers.push_back(static_cast<float>(mean));
+    if (learns_centers) encoding.centers.push_back(static_cast<float>(mean));
     if (has_tokens)
       weight = static_cast<float>(are_counts ? 1.0 + std::log((1.0 + rows) / (1.0 + sum.rows)) : 1.0 / sum.largest);
     if (is_centered(encoding) && encoding.role == FeatureRole::kNumber)
@@ -105,15 +138,6 @@ double learn_weights(const CompressedRows& matrix, const std::vector<bool>& is_t
   return squares;
 }
 
-/// Many columns of numbers are the dimensions of an embedding, which has linear effects.
-bool has_many_numbers(const FeatureTable& table) {
-  constexpr std::ptrdiff_t kMany = 16;
-  const auto has_numbers = [](const FeatureColumn& column) {
-    return column.texts.size() > 2 && number_in_cell(column.texts[0]);
-  };
-  return std::ranges::count_if(table.columns, has_numbers) >= kMany;
-}
-
 /// The first few names of columns, for a message.
 template <class Columns>
 std::string names_of_columns(const Columns& columns) {
@@ -127,7 +151,8 @@ std::string names_of_columns(const Columns& columns) {
 void require_given_columns(const FeatureTable& table, const std::vector<GivenRole>& roles) {
   for (const GivenRole& given : roles) {
     const bool is_id = given.column == table.id_column;
-    const bool is_feature = std::ranges::count(table.columns, given.column, &FeatureColumn::name) > 0;
+    const bool is_feature =
+        std::ranges::any_of(table.columns, [&](const FeatureColumn& one) { return given.applies_to(one.name); });
     if (given.role == FeatureRole::kId ? is_id : is_feature) continue;
     throw Error(
         ErrorCode::kBadInput,
@@ -139,9 +164,23 @@ void require_given_columns(const FeatureTable& table, const std::vector<GivenRol
   }
 }
 
-const FeatureColumn* column_named(const FeatureTable& table, const std::string& name) {
-  const auto found = std::ranges::find(table.columns, name, &FeatureColumn::name);
-  return found == table.columns.end() ? nullptr : &*found;
+/// Pointers to the first column of each name.
+template <class Columns>
+auto columns_by_name(Columns& columns) {
+  std::unordered_map<std::string, decltype(columns.data())> named;
+  for (auto& column : columns) named.emplace(column.name, &column);
+  return named;
+}
+
+/// "category, 12 values"
+std::string role_text(const ColumnEncoding& column) {
+  if (column.style.has_dates) return "number, from dates";
+  if (column.role == FeatureRole::kNumber) return column.tokens.size() > 0 ? "number and category" : "number";
+  if (column.role == FeatureRole::kIgnore) return "ignore";
+  const char* const noun = column.role == FeatureRole::kEmbedding ? "dimensions"
+                           : column.role == FeatureRole::kText    ? "words"
+                                                                  : "values";
+  return fmt::format("{}, {} {}", role_name(column.role), column.weights.size(), noun);
 }
 
 /// Whether the cells of a column are the names of an encoding's columns, as in long rows.
@@ -180,51 +219,52 @@ FeatureEncoding learn_encoding(FeatureTable& table, const std::vector<bool>& is_
   const auto has_role = [&roles](const FeatureColumn& column) {
     return role_given_for(column.name, roles).has_value();
   };
-  if (has_long_rows(table) && std::ranges::none_of(table.columns, has_role)) {
+  if (has_long_rows(table) && std::ranges::none_of(std::span(table.columns).first(2), has_role)) {
     encoding.is_weighted = has_weighted_features(table);
-    encoding.is_weighted ? weigh_long_rows(table) : pivot_long_rows(table);
+    encoding.is_weighted ? weigh_long_rows(table, false) : pivot_long_rows(table);
   }
   require_given_columns(table, roles);
   encoding.has_header = table.has_header;
   encoding.has_intercept = has_intercept;
+  encoding.columns = survey_columns(table, is_trained, roles);
+  const auto rows = static_cast<double>(std::ranges::count(is_trained, true));
   double squares = 0.0;
   if (table.matrix) {
     ColumnEncoding& only = encoding.columns.emplace_back(
         ColumnEncoding{"matrix", table.is_dense ? FeatureRole::kEmbedding : FeatureRole::kList, '|'});
     only.weights.assign(table.matrix->column_count, 1.0F);
-    squares = learn_weights(table.matrix->view(), is_trained, only);
+    squares = learn_weights(table.matrix->view(), is_trained, rows, only);
   }
-  const bool is_wide = has_many_numbers(table);
-  for (const FeatureColumn& column : table.columns) {
-    if (column_named(table, column.name) != &column)
+  Vocabulary names;
+  for (std::size_t k = 0; k < table.columns.size(); ++k) {
+    const FeatureColumn& column = table.columns[k];
+    if (names.add(column.name) != k)
       throw Error(ErrorCode::kBadInput, fmt::format("two columns are named {}; rename one", quoted_name(column.name)),
                   table.source);
-    ColumnEncoding& one = encoding.columns.emplace_back(
-        survey_column(column, is_trained, role_given_for(column.name, roles), is_wide, table.source));
-    if (one.role != FeatureRole::kIgnore)
-      squares += learn_weights(values_of_column(table, column, one).view(), is_trained, one);
+    if (encoding.columns[k].role == FeatureRole::kIgnore) continue;
+    const ColumnValues values = values_of_column(table, column, encoding.columns[k], is_trained);
+    squares += learn_weights(values.matrix.view(), std::vector(values.rows.size(), true), rows, encoding.columns[k]);
   }
   if (squares == 0.0) {
     throw Error(
         ErrorCode::kBadInput,
-        R"(no column can be used, because all are empty, ignored or nearly unique; to use the words of a text, give its column the role "list")",
+        R"(no column can be used, because all are empty, ignored or nearly unique; to use the words of a text, give its column the role "text")",
         table.source);
   }
-  encoding.scale = static_cast<float>(std::sqrt(static_cast<double>(std::ranges::count(is_trained, true)) / squares));
+  encoding.scale = static_cast<float>(std::sqrt(rows / squares));
   return encoding;
 }
 
 void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const Log& log) {
   if (table.matrix) return require_matching_matrix(table, *table.matrix, encoding);
-  const auto is_known = [&encoding](const FeatureColumn& column) {
-    return std::ranges::count(encoding.columns, column.name, &ColumnEncoding::name) > 0;
-  };
+  const auto known = columns_by_name(encoding.columns);
+  const auto is_known = [&known](const FeatureColumn& column) { return known.contains(column.name); };
   const bool has_one_list = encoding.columns.size() == 1 && encoding.columns.front().role == FeatureRole::kList;
-  const bool is_in_step = table.columns.size() == 2 && table.columns[0].rows == table.columns[1].rows;
+  const bool is_in_step = may_have_long_rows(table);
   const bool has_no_tokens = has_one_list && encoding.columns.front().tokens.size() == 0;
   if (is_in_step && (encoding.is_weighted || has_no_tokens)) {
-    weigh_long_rows(table);
-  } else if (is_in_step && std::ranges::none_of(table.columns, is_known) &&
+    weigh_long_rows(table, encoding.is_first_version);
+  } else if (is_in_step && std::ranges::none_of(std::span(table.columns).first(2), is_known) &&
              (has_long_rows(table) || names_columns(table.columns[0], encoding))) {
     pivot_long_rows(table);
   } else if (table.columns.size() == encoding.columns.size() && (!table.has_header || !encoding.has_header)) {
@@ -232,20 +272,29 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
   }
   const bool has_no_own_name = encoding.is_weighted || encoding.columns.front().name == "matrix";
   if (table.columns.size() == 1 && has_no_own_name) table.columns.front().name = encoding.columns.front().name;
+  auto present = columns_by_name(table.columns);
+  std::unordered_map<std::string, FeatureColumn*> similar;
+  for (FeatureColumn& column : table.columns) {
+    if (!is_known(column)) similar.emplace(data::name_key(column.name), &column);
+  }
+  similar.erase("");
   std::vector<ColumnEncoding> missing;
   bool has_any = false;
   for (const ColumnEncoding& wanted : encoding.columns) {
     if (wanted.role == FeatureRole::kIgnore) continue;
-    for (FeatureColumn& column : table.columns) {
-      if (!is_known(column) && !data::name_key(wanted.name).empty() &&
-          data::name_key(column.name) == data::name_key(wanted.name))
-        column.name = wanted.name;
+    FeatureColumn* column = present[wanted.name];
+    if (column == nullptr) column = std::exchange(similar[data::name_key(wanted.name)], nullptr);
+    if (column == nullptr) {
+      missing.push_back({wanted.name});
+      continue;
     }
-    const bool is_there = column_named(table, wanted.name) != nullptr;
-    if (!is_there) missing.push_back({wanted.name});
-    has_any = has_any || is_there;
+    has_any = true;
+    column->name = wanted.name;
+    if (wanted.role != FeatureRole::kNumber) continue;
+    const std::string doubt = read_column_numbers(*column, &wanted.style, encoding.is_first_version).doubt;
+    if (!doubt.empty()) table.warnings.push_back(fmt::format("the column {} {}", quoted_name(wanted.name), doubt));
   }
-  warn_of_unread_numbers(table, encoding, log);
+  log_warnings(table, log);
   if (!has_any)
     throw Error(ErrorCode::kBadInput, "none of the model's feature columns is there: " + names_of_columns(missing),
                 table.source);
@@ -255,34 +304,39 @@ void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const L
 
 CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,
                              std::span<const RowIndex> rows) {
-  std::vector<CompressedMatrix> blocks(encoding.columns.size());
-  for (std::size_t k = 0; k < blocks.size(); ++k) {
-    const FeatureColumn* const column = column_named(table, encoding.columns[k].name);
-    if (column != nullptr && encoding.columns[k].role != FeatureRole::kIgnore)
-      blocks[k] = values_of_column(table, *column, encoding.columns[k]);
+  std::vector<bool> is_wanted(table.ids.size());
+  for (const RowIndex row : rows) {
+    if (row != kNoRow) is_wanted[row] = true;
   }
-  const auto block = [&](std::size_t k) { return table.matrix ? table.matrix->view() : blocks[k].view(); };
+  auto present = columns_by_name(table.columns);
+  std::vector<ColumnValues> blocks(encoding.columns.size());
+  std::vector<RowIndex> firsts{0};  // The first feature of each block.
+  EntryIndex most = rows.size();
+  for (std::size_t k = 0; k < blocks.size(); ++k) {
+    const ColumnEncoding& one = encoding.columns[k];
+    if (present.contains(one.name) && one.role != FeatureRole::kIgnore)
+      blocks[k] = values_of_column(table, *present[one.name], one, is_wanted);
+    firsts.push_back(firsts.back() + static_cast<RowIndex>(one.weights.size()));
+    most += blocks[k].matrix.columns.size();
+  }
+  for (const RowIndex row : rows) most += table.matrix && row != kNoRow ? table.matrix->view().count(row) : 0;
+  const BlocksByRow filled(blocks, table.ids.size());
   CompressedMatrix encoded{static_cast<RowIndex>(rows.size()), encoding.features(), {0}, {}, {}};
-  EntryIndex most = encoding.has_intercept ? rows.size() : 0;
-  for (std::size_t k = 0; k < blocks.size(); ++k) {
-    for (const RowIndex row : rows) most += row < block(k).rows ? block(k).count(row) : 0;
-  }
   encoded.columns.reserve(most);
   encoded.values.reserve(most);
   FeatureValues values;
-  for (const RowIndex row : rows) {
-    RowIndex first = 0;
-    for (std::size_t k = 0; k < blocks.size(); ++k) {
-      values.clear();
-      if (row < block(k).rows) encode_block(block(k), row, encoding.columns[k], values);
-      for (const auto& [feature, value] : values) {
-        encoded.columns.push_back(first + feature);
-        encoded.values.push_back(static_cast<float>(value) * encoding.scale);
-      }
-      first += static_cast<RowIndex>(encoding.columns[k].weights.size());
+  const auto append = [&](std::size_t block, const CompressedMatrix& matrix, RowIndex row) {
+    encode_block(matrix.view(), row, encoding.columns[block], values);
+    for (const auto& [feature, value] : values) {
+      encoded.columns.push_back(firsts[block] + feature);
+      encoded.values.push_back(static_cast<float>(value) * encoding.scale);
     }
+  };
+  for (const RowIndex row : rows) {
+    if (table.matrix && row != kNoRow) append(0, *table.matrix, row);
+    for (const auto& [block, place] : filled.of(row)) append(block, blocks[block].matrix, place);
     if (encoding.has_intercept) {
-      encoded.columns.push_back(first);
+      encoded.columns.push_back(firsts.back());
       encoded.values.push_back(1.0F);
     }
     encoded.offsets.push_back(encoded.columns.size());
@@ -290,18 +344,37 @@ CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& e
   return encoded;
 }
 
-void warn_of_unread_numbers(const FeatureTable& table, const FeatureEncoding& encoding, const Log& log) {
-  for (const ColumnEncoding& wanted : encoding.columns) {
-    const FeatureColumn* const column =
-        wanted.role == FeatureRole::kNumber ? column_named(table, wanted.name) : nullptr;
-    for (std::uint32_t k = 0; column != nullptr && k < column->texts.size(); ++k) {
-      const std::string_view text = column->texts[k];
-      if (data::cell_kind(text) != data::CellKind::kData || number_in_cell(text)) continue;
-      log.warn(fmt::format("{}: the column {} has values that are not numbers, such as {}; they count as missing",
-                           table.source, quoted_name(wanted.name), quoted_name(text)));
-      break;
-    }
+void log_warnings(const FeatureTable& table, const Log& log) {
+  constexpr std::size_t kMostWarnings = 20;
+  std::vector<std::string> warnings = table.warnings;
+  for (const FeatureColumn& column : table.columns) {
+    const auto unread = std::ranges::find_if(column.cells, [&](std::uint32_t cell) {
+      return !column.numbers.empty() && !column.numbers[cell] &&
+             data::cell_kind(column.texts[cell]) == data::CellKind::kData;
+    });
+    if (unread == column.cells.end()) continue;
+    warnings.push_back(
+        fmt::format("the column {} has values that are not numbers of its kind, such as {}; they count as missing",
+                    quoted_name(column.name), quoted_name(column.texts[*unread])));
   }
+  if (warnings.size() > kMostWarnings + 1) {
+    warnings[kMostWarnings] =
+        fmt::format("{} more warnings about columns are not shown", warnings.size() - kMostWarnings);
+    warnings.resize(kMostWarnings + 1);
+  }
+  for (const std::string& warning : warnings) log.warn(table.source + ": " + warning);
+}
+
+std::vector<std::string> describe_columns(const FeatureEncoding& encoding) {
+  std::vector<std::string> lines;
+  if (!encoding.id_column.empty()) lines.push_back(fmt::format("{:<30}  id", quoted_name(encoding.id_column)));
+  for (const ColumnEncoding& column : encoding.columns) {
+    std::string example = column.example;
+    if (example.empty() && column.tokens.size() > 0) example = quoted_name(column.tokens[0]);
+    if (example.empty() && !column.knots.empty()) example = fmt::to_string(column.knots.front());
+    lines.push_back(fmt::format("{:<30}  {:<26}  {}", quoted_name(column.name), role_text(column), example));
+  }
+  return lines;
 }
 
 std::string describe(const FeatureEncoding& encoding) {
@@ -313,14 +386,11 @@ std::string describe(const FeatureEncoding& encoding) {
       ignored.push_back({column.name});
       continue;
     }
-    const std::string size = column.role == FeatureRole::kNumber
-                                 ? ""
-                                 : fmt::format(", {} {}", column.weights.size(),
-                                               column.role == FeatureRole::kEmbedding ? "dimensions" : "values");
-    used.push_back(fmt::format("{} ({}{})", quoted_name(column.name), role_name(column.role), size));
+    used.push_back(fmt::format("{} ({})", quoted_name(column.name), role_text(column)));
   }
   if (used.size() > kMostShown) {
-    used[kMostShown - 1] = fmt::format("and {} more columns", used.size() - kMostShown + 1);
+    used[kMostShown - 1] =
+        fmt::format("and {} more columns, which `concerto inspect` lists", used.size() - kMostShown + 1);
     used.resize(kMostShown);
   }
   return fmt::format("{}{}{}", fmt::join(used, ", "), ignored.empty() ? "" : "; left out: ", names_of_columns(ignored));

@@ -14,6 +14,7 @@
 #include "concerto/base/log.hpp"
 #include "concerto/data/ratings.hpp"
 
+#include "data/features/column_numbers.hpp"
 #include "data/features/feature_table.hpp"
 
 namespace concerto {
@@ -23,10 +24,12 @@ struct ColumnEncoding {
   FeatureRole role = FeatureRole::kIgnore;
   char separator = '\0';         ///< of a list without brackets
   bool has_counts = false;       ///< whether a value v becomes 1 + log(v)
-  Vocabulary tokens{};           ///< of categories and lists. A sparse matrix has none: its columns are the features.
+  Vocabulary tokens{};           ///< They follow the knots. A sparse matrix has none: its columns are the features.
   std::vector<float> knots{};    ///< of a number, ascending. Without knots, it is standardized.
   std::vector<float> centers{};  ///< by feature, or empty: subtracted from its value
   std::vector<float> weights{};  ///< by feature: multiplies its value
+  NumberStyle style{};
+  std::string example{};
 };
 
 struct FeatureEncoding {
@@ -36,6 +39,9 @@ struct FeatureEncoding {
   std::vector<ColumnEncoding> columns{};
   float scale = 1.0F;          ///< makes the average row have unit length
   bool has_intercept = false;  ///< whether every row has the value 1 in a last feature
+  /// The encoding is from version 1 of the stored format. Files are then read as they were for it: each number on its
+  /// own, without flattening nested values, and without filling in variants.
+  bool is_first_version = false;
 
   [[nodiscard]] RowIndex features() const noexcept;
 };
@@ -55,15 +61,18 @@ struct EncodedRows {
 /// Error{kBadInput} if it has none of them.
 void match_columns(FeatureTable& table, const FeatureEncoding& encoding, const Log& log);
 
-/// A row for each of `rows`, which are rows of the table or kNoRow for a row without features. Unknown categories are
-/// left out. Throws Error{kBadInput} for an embedding of the wrong length.
+/// A row for each of `rows`, which are distinct rows of the table or kNoRow for a row without features. Unknown
+/// categories are left out. Throws Error{kBadInput} for an embedding of the wrong length.
 [[nodiscard]] CompressedMatrix encode_rows(const FeatureTable& table, const FeatureEncoding& encoding,
                                            std::span<const RowIndex> rows);
 
-/// Warns of each column of numbers in which some cells are not numbers, and so count as missing.
-void warn_of_unread_numbers(const FeatureTable& table, const FeatureEncoding& encoding, const Log& log);
+/// Logs the table's warnings, and one for each column of numbers in which some cells are not numbers.
+void log_warnings(const FeatureTable& table, const Log& log);
 
 /// "genres (list of 18), year (number); ignored: title"
 [[nodiscard]] std::string describe(const FeatureEncoding& encoding);
+
+/// A line for each column, with its name, its role and an example.
+[[nodiscard]] std::vector<std::string> describe_columns(const FeatureEncoding& encoding);
 
 }  // namespace concerto

@@ -13,7 +13,11 @@
 
 #include "base/storage/storage.hpp"
 #include "data/bytes/encoding.hpp"
+#include "data/bytes/input_file.hpp"
 #include "data/bytes/text_input.hpp"
+#include "data/features/id_column.hpp"
+#include "data/features/parquet_features.hpp"
+#include "data/features/table_builder.hpp"
 #include "data/npz/npy_matrix.hpp"
 #include "data/npz/npz_reader.hpp"
 #include "data/parquet/parquet_table.hpp"
@@ -50,31 +54,25 @@ void for_each_feature_line(TextInput& input, Delimiter delimiter, std::uint64_t 
 class FeatureText {
  public:
   FeatureText(TextInput& input, const FeatureFileOptions& options, const std::string& source)
-      : input_(input), options_(options), table_{source} {}
+      : input_(input), options_(options), source_(source), builder_(source, options) {}
 
-  /// `is_converted`: the text was made from Parquet.
-  FeatureTable read(bool is_converted) && {
+  FeatureTable read() && {
     TextSample sample = input_.sample(kSampleBytes);
     if (!sample.is_whole && std::ranges::count(sample.text, '\n') < 20) sample = input_.sample(32 * kSampleBytes);
-    is_json_lines(sample.text, input_.file()) ? look_at_json(sample) : look_at_text(std::move(sample), is_converted);
-    id_ = find_id_column();
-    table_.id_column = names_[id_];
-    for (const std::string& name : names_) table_.columns.push_back({name});
-    for_each_feature_line(input_, delimiter_, skip_bytes_, skip_lines_,
-                          [this](std::string_view line, std::uint64_t number) { take_line(line, number); });
-    table_.columns.erase(table_.columns.begin() + static_cast<std::ptrdiff_t>(id_));
-    std::erase_if(table_.columns, [](const FeatureColumn& column) {  // the index of a data frame
-      return column.name.empty() || column.name == "Unnamed: 0" || column.name == "__index_level_0__";
-    });
-    if (table_.ids.size() == 0) refuse("the file has no rows with an id");
-    if (table_.columns.empty()) refuse("the file has only one column; it needs an id and at least one feature");
-    return std::move(table_);
+    const bool has_objects = sample.text.starts_with("{'") || is_json_lines(sample.text, input_.file());
+    if (has_objects && !options_.is_first_version) {
+      for_each_feature_line(input_, Delimiter::kTab, 0, 0, std::bind_front(&FeatureText::take_object, this));
+    } else {
+      has_objects ? look_at_json(sample) : look_at_text(std::move(sample));
+      for (const std::string& name : names_) builder_.add_column(name);
+      for_each_feature_line(input_, delimiter_, skip_bytes_, skip_lines_,
+                            std::bind_front(&FeatureText::take_line, this));
+    }
+    return std::move(builder_).finish(has_header_, [this](RowIndex line) { return input_.place_of(line, 0); });
   }
 
  private:
-  [[noreturn]] void refuse(const std::string& problem) const {
-    throw Error(ErrorCode::kBadInput, problem, table_.source);
-  }
+  [[noreturn]] void refuse(const std::string& problem) const { throw Error(ErrorCode::kBadInput, problem, source_); }
 
   void split(std::string_view line, Fields& fields) {
     const bool may_have_lists = line.find('[') != std::string_view::npos && delimiter_ != Delimiter::kDoubleColon;
@@ -83,15 +81,13 @@ class FeatureText {
     has_escapes_ = quotes.has_escapes;
   }
 
+  /// Models of the first version were trained on the table that the reader of interactions makes of JSON.
   void look_at_json(const TextSample& sample) {
     const std::vector<JsonField> fields = json_fields(sample.text);
     if (fields.empty()) refuse("the file has no JSON object with fields; write one object per line");
-    text_ = json_rows(sample.text, fields);
     input_.set_json_fields(fields);
     delimiter_ = Delimiter::kTab;
-    first_lines_ = split_lines(sample_lines(text_, true, 0).text, delimiter_);
     for (const JsonField& field : fields) names_.push_back(field.name);
-    table_.has_header = true;
   }
 
   /// Lists such as Action|Comedy must not be taken for fields, so a pipe separates fields only if nothing else does.
@@ -109,12 +105,12 @@ class FeatureText {
     return detect_delimiter(lines.text);
   }
 
-  void look_at_text(TextSample sample, bool is_converted) {
+  void look_at_text(TextSample sample) {
     text_ = std::move(sample.text);
     refuse_foreign(text_, input_.file().string());
     SampleLines lines = sample_lines(text_, sample.is_whole, 0);
     if (lines.text.empty()) refuse("the file is empty");
-    delimiter_ = is_converted ? Delimiter::kComma : delimiter_of(lines);
+    delimiter_ = delimiter_of(lines);
     join_quoted(lines, delimiter_);
     for (const std::string_view line : lines.text) split(line, first_lines_.emplace_back());
     const auto is_title = [&] {  // of a spreadsheet, above the header
@@ -124,17 +120,17 @@ class FeatureText {
       return first_lines_.size() > 2 && filled(first_lines_[0]) == 1 && filled(first_lines_[1]) > 1 &&
              first_lines_[0][0].find(' ') != std::string_view::npos && !is_known(first_lines_[0][0]);
     };
-    const std::size_t titles = !is_converted && is_title() ? 1 : 0;
+    const std::size_t titles = is_title() ? 1 : 0;
     if (titles > 0) first_lines_.erase(first_lines_.begin());
     const std::string_view first = lines.text[titles];
     skip_bytes_ = static_cast<std::uint64_t>(first.data() - text_.data());
     skip_lines_ = lines.numbers[titles];
     const Fields top = first_lines_.front();
     if (top.empty()) refuse("the first line has no fields");
-    table_.has_header = is_converted || has_header();
+    has_header_ = has_header();
     for (std::size_t k = 0; k < top.size(); ++k)
-      names_.push_back(table_.has_header ? std::string(top[k]) : std::to_string(k + 1));
-    if (!table_.has_header) return;
+      names_.push_back(has_header_ ? std::string(top[k]) : std::to_string(k + 1));
+    if (!has_header_) return;
     header_ = first.substr(0, first.size() - (first.ends_with('\r') ? 1 : 0));
     first_lines_.erase(first_lines_.begin());
     input_.set_top({text_.substr(0, skip_bytes_ + first.size() + 1), delimiter_});
@@ -145,19 +141,6 @@ class FeatureText {
     return options_.known->find(feature_token(id, scratch)).has_value();
   }
 
-  /// The lower the result, the likelier a column of this name has the ids. Other names give npos.
-  [[nodiscard]] std::size_t id_likelihood(std::string_view name) const {
-    const std::string key = name_key(name);
-    std::vector<std::string_view> likely(options_.id_names.begin(), options_.id_names.end());
-    const auto usual = known_names(options_.side == Side::kUsers ? ColumnRole::kUser : ColumnRole::kItem);
-    likely.insert(likely.end(), usual.begin(), usual.begin() + 2);
-    likely.emplace_back("id");
-    likely.insert(likely.end(), usual.begin() + 2, usual.end());
-    const auto found = std::ranges::find(likely, key, name_key);
-    return key.empty() || is_digits(key) || found == likely.end() ? std::string::npos
-                                                                  : static_cast<std::size_t>(found - likely.begin());
-  }
-
   [[nodiscard]] bool has_header() const {
     const Fields& top = first_lines_.front();
     if (is_known(top.front())) return false;
@@ -165,7 +148,8 @@ class FeatureText {
       return !is_digits(cell) &&
              (role_given_for(cell, options_.roles) || std::ranges::count(options_.column_names, cell) > 0);
     };
-    if (top.front().empty() || id_likelihood(top.front()) != std::string::npos || std::ranges::any_of(top, is_name))
+    if (top.front().empty() || id_likelihood(top.front(), options_) != std::string::npos ||
+        std::ranges::any_of(top, is_name))
       return true;
     if (is_number(top.front()) || options_.had_header == false) return false;
     if (is_header(first_lines_)) return true;
@@ -177,28 +161,14 @@ class FeatureText {
            std::ranges::none_of(first_lines_, recurs) && first_lines_.size() > 1;
   }
 
-  [[nodiscard]] std::size_t find_id_column() const {
-    for (const GivenRole& given : options_.roles) {
-      const auto found = std::ranges::find(names_, given.column);
-      if (given.role == FeatureRole::kId && found != names_.end())
-        return static_cast<std::size_t>(found - names_.begin());
-    }
-    if (options_.had_header == false && !table_.has_header) {
-      const auto found = std::ranges::find(names_, options_.id_names.front());
-      if (found != names_.end()) return static_cast<std::size_t>(found - names_.begin());
-    }
-    std::vector<std::size_t> columns(names_.size());
-    std::iota(columns.begin(), columns.end(), 0);
-    std::ranges::stable_sort(columns, {}, [this](std::size_t k) { return id_likelihood(names_[k]); });
-    // A table of articles may have a column "artist", so a name counts for less than ids that are known.
-    const bool may_be_any = options_.known->kind() == IdKind::kLabel;
-    for (const std::size_t k : columns) {
-      const bool is_named = id_likelihood(names_[k]) != std::string::npos;
-      if (is_named && id_likelihood(names_[k]) < options_.id_names.size()) return k;
-      const auto has_known = [&](const Fields& line) { return k < line.size() && is_known(line[k]); };
-      if ((is_named || k == 0 || may_be_any) && std::ranges::any_of(first_lines_, has_known)) return k;
-    }
-    return columns.front();
+  void take_object(std::string_view line, std::uint64_t number) {
+    if (has_no_object(line)) return;
+    builder_.begin_line(number);
+    if (line[line.find_first_not_of(" \t\r")] == '{' && builder_.add_nested("", line)) return;
+    throw Error(ErrorCode::kBadInput,
+                "the line is not one complete JSON object of at most 32 levels: " + quote(line) +
+                    "; use `jq -c . FILE > LINES` to write one object per line",
+                input_.place_of(number, 0));
   }
 
   void take_line(std::string_view line, std::uint64_t number) {
@@ -215,25 +185,15 @@ class FeatureText {
                       counted(fields_.size(), "field"), names_.size()),
           input_.place_of(number, 0));
     }
-    const std::string_view id = id_ < fields_.size() ? feature_token(fields_[id_], scratch_) : "";
-    if (id.empty() || ((cell_kind(id) == CellKind::kMissing || is_total(id)) && !is_known(id))) {
-      ++table_.lines_without_id;
-      return;
-    }
-    if (has_control_character(id))
-      throw Error(ErrorCode::kBadInput, quote(id) + " is not a valid id: it contains a control character",
-                  input_.place_of(number, id_ + 1));
-    const RowIndex row = table_.ids.add(id);
-    for (std::size_t k = 0; k < fields_.size(); ++k) {
-      // The two columns of long rows must keep their cells in step.
-      if (k != id_ && (names_.size() == 3 || !is_missing_feature(fields_[k]))) table_.columns[k].add(row, fields_[k]);
-    }
-    for (std::size_t k = fields_.size(); k < 3 && names_.size() == 3; ++k) table_.columns[k].add(row, "");
+    builder_.begin_line(number);
+    for (std::size_t k = 0; k < fields_.size(); ++k) builder_.add_cell(k, fields_[k]);
   }
 
   TextInput& input_;
   const FeatureFileOptions& options_;
-  FeatureTable table_;
+  std::string source_;
+  FeatureTableBuilder builder_;
+  bool has_header_ = true;
   std::string text_;
   std::vector<Fields> first_lines_;  // of `text_`
   std::vector<std::string> names_;
@@ -241,17 +201,18 @@ class FeatureText {
   Delimiter delimiter_ = Delimiter::kComma;
   std::uint64_t skip_bytes_ = 0;
   std::uint64_t skip_lines_ = 0;
-  std::size_t id_ = 0;
   Fields fields_;
   bool has_escapes_ = false;
   std::string masked_;
   std::string unescaped_;
-  std::string scratch_;
 };
 
-CompressedMatrix dense_features(const std::filesystem::path& path) {
-  const NpyMatrix dense = read_npy_matrix(path, true);
+CompressedMatrix dense_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
+  const NpyMatrix dense =
+      read_npy_matrix(path, true, [&](std::uint64_t values) { options.require_memory(values * kBytesOfFeatureValue); });
   CompressedMatrix matrix{static_cast<RowIndex>(dense.values.size() / dense.columns), dense.columns, {0}, {}, {}};
+  matrix.columns.reserve(dense.values.size());
+  matrix.values.reserve(dense.values.size());
   for (std::size_t k = 0; k < dense.values.size(); ++k) {
     if (std::isfinite(dense.values[k])) {
       matrix.columns.push_back(static_cast<RowIndex>(k % dense.columns));
@@ -262,8 +223,12 @@ CompressedMatrix dense_features(const std::filesystem::path& path) {
   return matrix;
 }
 
-CompressedMatrix sparse_features(const std::filesystem::path& path) {
+CompressedMatrix sparse_features(const std::filesystem::path& path, const FeatureFileOptions& options) {
+  constexpr std::uint64_t kBytesOfRowOrColumn = 32;
+  options.require_memory(InputFile(path).size());
   const RawRatings raw = read_npz(path, {});
+  options.require_memory(raw.size() * kBytesOfFeatureValue / 2 +
+                         (std::uint64_t{raw.shape_users} + raw.shape_items) * kBytesOfRowOrColumn);
   CompressedMatrix matrix{raw.shape_users, raw.shape_items, std::vector<EntryIndex>(raw.shape_users + std::size_t{1}),
                           std::vector<RowIndex>(raw.size()), std::vector<float>(raw.size(), 1.0F)};
   for (const RowIndex row : raw.users.values) ++matrix.offsets[row + std::size_t{1}];
@@ -277,10 +242,11 @@ CompressedMatrix sparse_features(const std::filesystem::path& path) {
   return matrix;
 }
 
-FeatureTable read_feature_matrix(const std::filesystem::path& path) {
+FeatureTable read_feature_matrix(const std::filesystem::path& path, const FeatureFileOptions& options) {
   FeatureTable table{path.string()};
   table.is_dense = path.extension() == ".npy";
-  const RowIndex rows = table.matrix.emplace(table.is_dense ? dense_features(path) : sparse_features(path)).rows;
+  const RowIndex rows =
+      table.matrix.emplace(table.is_dense ? dense_features(path, options) : sparse_features(path, options)).rows;
   const std::filesystem::path id_file = std::filesystem::path(path).replace_extension(".ids.txt");
   if (!storage::is_file(id_file)) {
     for (RowIndex row = 0; row < rows; ++row) table.ids.add(std::to_string(row));
@@ -315,19 +281,16 @@ std::string_view feature_token(std::string_view text, std::string& scratch) {
 }
 
 FeatureTable read_feature_table(const std::filesystem::path& path, const FeatureFileOptions& options) {
-  if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path);
+  if (path.extension() == ".npy" || path.extension() == ".npz") return data::read_feature_matrix(path, options);
   const std::vector<data::PartFile> files = data::files_of(path);
-  if (data::are_parquet(files)) {
-    data::TextInput converted(path, [&files] { return data::parquet_as_text(files); });
-    return data::FeatureText(converted, options, path.string()).read(true);
-  }
+  if (data::are_parquet(files)) return data::read_parquet_features(files, path.string(), options);
   data::TextInput input(path, options.encoding, true);
   try {
-    return data::FeatureText(input, options, path.string()).read(false);
+    return data::FeatureText(input, options, path.string()).read();
   } catch (const data::NotUtf8&) {
     input.is_not_utf8();
   }
-  return data::FeatureText(input, options, path.string()).read(false);
+  return data::FeatureText(input, options, path.string()).read();
 }
 
 }  // namespace concerto

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -15,6 +16,10 @@
 
 namespace concerto {
 
+inline constexpr std::size_t kMostFeatureColumns = 100'000;
+/// An encoded value is held with its position, both by row and by feature.
+inline constexpr std::uint64_t kBytesOfFeatureValue = 16;
+
 /// The cells of a column that are not missing. A row may have several.
 struct FeatureColumn {
   std::string name;
@@ -22,6 +27,8 @@ struct FeatureColumn {
   std::vector<std::uint32_t> cells{};  ///< numbers in `texts`
   std::vector<RowIndex> rows{};        ///< of each cell
   std::vector<float> weights{};        ///< of each cell, if the file has long rows; otherwise empty
+  bool is_typed = false;               ///< The file stores the cells as numbers, so a point always precedes decimals.
+  std::vector<std::optional<double>> numbers{};  ///< By text, once the column has been read as numbers.
 
   void add(RowIndex row, std::string_view text) {
     cells.push_back(texts.add(text));
@@ -39,6 +46,8 @@ struct FeatureTable {
   std::optional<CompressedMatrix> matrix{};
   bool is_dense = false;
   std::uint64_t lines_without_id = 0;
+  Side side = Side::kItems;
+  std::vector<std::string> warnings{};  ///< See log_warnings.
 };
 
 struct FeatureFileOptions {
@@ -49,6 +58,9 @@ struct FeatureFileOptions {
   std::vector<std::string> column_names{};  ///< that a header is likely to have
   std::string encoding{};                   ///< of text that is not UTF-8
   std::optional<bool> had_header{};         ///< of the file that a model was trained with, whose ids are `id_names[0]`
+  bool is_first_version = false;            ///< See FeatureEncoding.
+  /// Throws if this many more bytes do not fit. It is called before and while the file is read.
+  std::function<void(std::uint64_t)> require_memory = [](std::uint64_t) {};
 };
 
 /// Reads delimited text, JSON lines, Parquet, .npy or .npz. The rows of a matrix in NAME.npy or NAME.npz have the ids

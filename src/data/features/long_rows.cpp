@@ -2,7 +2,7 @@
 #include "data/features/long_rows.hpp"
 
 #include <algorithm>
-#include <array>
+#include <numeric>
 #include <utility>
 
 #include <fmt/format.h>
@@ -10,6 +10,7 @@
 #include "concerto/base/error.hpp"
 
 #include "data/features/cells.hpp"
+#include "data/features/column_numbers.hpp"
 #include "data/text/header.hpp"
 
 namespace concerto {
@@ -22,42 +23,74 @@ bool holds_only_numbers(const FeatureColumn& column) {
   return true;
 }
 
+bool names_features(const FeatureColumn& column) {
+  return is_word_of(data::name_key(column.name),
+                    "feature featurename featureid attribute attributename attributeid attributecode attr key metakey "
+                    "variable property propertyname field fieldname");
+}
+
+bool names_values(const FeatureColumn& column) {
+  return is_word_of(data::name_key(column.name),
+                    "value val featurevalue attributevalue metavalue propertyvalue fieldvalue");
+}
+
+/// Under any other name, a number is a property of its own, as in a table of variants with their prices.
+bool names_weights(const FeatureColumn& column) {
+  return is_word_of(data::name_key(column.name), "count n weight score relevance freq frequency tf tfidf");
+}
+
 }  // namespace
 
+void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines) {
+  if (std::ranges::count_if(columns, names_features) == 1 && std::ranges::count_if(columns, names_values) == 1) {
+    std::ranges::stable_partition(columns, names_values);
+    std::ranges::stable_partition(columns, names_features);
+  } else if (columns.size() != 2) {
+    return;
+  } else if (names_values(columns[0]) || (names_weights(columns[0]) && !names_weights(columns[1]))) {
+    std::swap(columns[0], columns[1]);
+  }
+  if (columns[0].rows == columns[1].rows) return;
+  for (FeatureColumn& column : std::span(columns).first(2)) {
+    if (std::ranges::adjacent_find(column.rows) != column.rows.end()) return;  // A line has several cells.
+    std::vector<std::uint32_t> cells(lines, column.texts.add(""));
+    for (std::size_t k = 0; k < column.cells.size(); ++k) cells[column.rows[k]] = column.cells[k];
+    column.cells = std::move(cells);
+    column.rows.resize(lines);
+    std::iota(column.rows.begin(), column.rows.end(), 0);
+  }
+}
+
+bool may_have_long_rows(const FeatureTable& table) {
+  const std::vector<FeatureColumn>& columns = table.columns;
+  return columns.size() >= 2 && columns[0].rows == columns[1].rows &&
+         (columns.size() == 2 || (names_features(columns[0]) && names_values(columns[1])));
+}
+
 bool has_long_rows(const FeatureTable& table) {
-  if (table.columns.size() != 2 || table.columns[0].rows != table.columns[1].rows) return false;
-  constexpr auto kFeatureNames =
-      std::to_array<std::string_view>({"feature", "featurename", "attribute", "key", "variable", "property"});
-  const std::size_t lines = table.columns[0].cells.size();
-  const bool do_ids_repeat = lines > table.ids.size() + table.ids.size() / 5;
-  // Under any other name, the last column is a property of its own, as in a table of variants with their prices.
-  constexpr auto kWeightNames = std::to_array<std::string_view>(
-      {"count", "n", "weight", "score", "relevance", "freq", "frequency", "tf", "tfidf"});
-  const std::string last = data::name_key(table.columns[1].name);
-  if (std::ranges::count(kFeatureNames, data::name_key(table.columns[0].name)) > 0 &&
-      (do_ids_repeat || last == "value"))
-    return true;
-  const bool may_be_weights = !table.has_header || std::ranges::count(kWeightNames, last) > 0;
-  return do_ids_repeat && (last == "value" || (may_be_weights && holds_only_numbers(table.columns[1])));
+  if (!may_have_long_rows(table)) return false;
+  const FeatureColumn& values = table.columns[1];
+  const bool do_ids_repeat = values.cells.size() > table.ids.size() + table.ids.size() / 5;
+  if (names_features(table.columns[0])) return do_ids_repeat || (names_values(values) && table.columns.size() == 2);
+  const bool may_be_weights = !table.has_header || names_weights(values);
+  return do_ids_repeat && (names_values(values) || (may_be_weights && holds_only_numbers(values)));
 }
 
 bool has_weighted_features(const FeatureTable& table) {
-  constexpr std::uint32_t kMostNumberColumns = 16;
-  constexpr std::uint32_t kMostColumns = 1000;
-  return table.columns[0].texts.size() > (holds_only_numbers(table.columns[1]) ? kMostNumberColumns : kMostColumns);
+  constexpr std::size_t kMostNumberColumns = 16;
+  return table.columns[0].texts.size() >
+         (holds_only_numbers(table.columns[1]) ? kMostNumberColumns : kMostFeatureColumns);
 }
 
-void weigh_long_rows(FeatureTable& table) {
+void weigh_long_rows(FeatureTable& table, bool is_first_version) {
   FeatureColumn& features = table.columns[0];
-  const FeatureColumn& values = table.columns[1];
-  std::vector<std::optional<float>> numbers;
-  numbers.reserve(values.texts.size());
-  for (std::uint32_t k = 0; k < values.texts.size(); ++k)
-    numbers.push_back(is_missing_feature(values.texts[k]) ? 0.0F : number_in_cell(values.texts[k]));
+  FeatureColumn& values = table.columns[1];
+  const NumberStyle plain;
+  read_column_numbers(values, &plain, is_first_version);
   features.weights.reserve(values.cells.size());
   for (std::size_t line = 0; line < values.cells.size(); ++line) {
-    const std::optional<float> number = numbers[values.cells[line]];
-    if (!number) {
+    const std::optional<double> number = values.numbers[values.cells[line]];
+    if (!number && !is_missing_feature(values.texts[values.cells[line]])) {
       throw Error(
           ErrorCode::kBadInput,
           fmt::format("the value {} of id {} and feature {} is not a number; correct it",
@@ -65,9 +98,9 @@ void weigh_long_rows(FeatureTable& table) {
                       data::quote(features.texts[features.cells[line]])),
           table.source);
     }
-    features.weights.push_back(*number);
+    features.weights.push_back(static_cast<float>(number.value_or(0.0)));
   }
-  table.columns.pop_back();
+  table.columns.erase(table.columns.begin() + 1);
 }
 
 void pivot_long_rows(FeatureTable& table) {
@@ -78,6 +111,9 @@ void pivot_long_rows(FeatureTable& table) {
   for (std::uint32_t k = 0; k < features.texts.size(); ++k) columns.push_back({std::string(features.texts[k])});
   for (std::size_t line = 0; line < values.cells.size(); ++line)
     columns[features.cells[line]].add(features.rows[line], values.texts[values.cells[line]]);
+  for (FeatureColumn& column : columns) column.is_typed = values.is_typed;
+  std::erase_if(columns, [](const FeatureColumn& column) { return column.name.empty(); });
+  std::move(table.columns.begin() + 2, table.columns.end(), std::back_inserter(columns));
   table.columns = std::move(columns);
   table.has_header = true;
 }

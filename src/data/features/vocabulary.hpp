@@ -17,6 +17,8 @@ class Vocabulary {
     return std::string_view(letters_).substr(begins_[number], begins_[number + 1] - begins_[number]);
   }
 
+  bool operator==(const Vocabulary& other) const { return begins_ == other.begins_ && letters_ == other.letters_; }
+
   [[nodiscard]] std::optional<std::uint32_t> find(std::string_view text) const noexcept {
     const std::uint32_t found = slots_[slot_of(text)].number;
     return found == 0 ? std::nullopt : std::optional(found - 1);

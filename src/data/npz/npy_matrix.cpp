@@ -67,7 +67,8 @@ std::pair<std::uint64_t, std::uint64_t> npy_shape(std::string_view header) {
 
 }  // namespace
 
-NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_number) {
+NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_number,
+                          const std::function<void(std::uint64_t)>& check_size) {
   const InputFile file(path);
   const auto refusal = [&](std::string problem) {
     return Error(ErrorCode::kBadInput, std::move(problem), file.name());
@@ -89,6 +90,7 @@ NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_numb
   const std::uint64_t count = rows * columns;
   if (file.size() - begin != count * type->bytes)
     throw refusal(fmt::format("the file's length does not fit its shape ({}, {}); write it again", rows, columns));
+  if (check_size) check_size(count);
   const bool is_by_columns = has("'fortran_order':True");
   NpyMatrix matrix{std::vector<float>(count), static_cast<std::uint32_t>(columns)};
   for (std::uint64_t k = 0; k < count; ++k) {

@@ -3,6 +3,7 @@
 
 #include <cstdint>
 #include <filesystem>
+#include <functional>
 #include <vector>
 
 namespace concerto::data {
@@ -13,7 +14,8 @@ struct NpyMatrix {
 };
 
 /// Reads floats of 32 or 64 bits, and with `takes_any_number` also those of 16 bits, integers and booleans. Throws
-/// Error{kBadInput} for any other file.
-[[nodiscard]] NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_number);
+/// Error{kBadInput} for any other file. `check_size` receives the number of values before they are read.
+[[nodiscard]] NpyMatrix read_npy_matrix(const std::filesystem::path& path, bool takes_any_number,
+                                        const std::function<void(std::uint64_t)>& check_size = {});
 
 }  // namespace concerto::data

@@ -28,14 +28,17 @@ std::shared_ptr<T> releasing(std::size_t count = 1) {
 
 }  // namespace
 
-std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file) {
+std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetUse use) {
   const std::string name = file.path.string();
-  return storage::arrow_module(name).read_parquet(storage::open_readable(file.path), name);
+  return storage::arrow_module(name).read_parquet(storage::open_readable(file.path), name, use);
 }
 
 ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
-                         const std::vector<std::size_t>& wanted, std::size_t batch_rows)
-    : reader_(open_parquet(file)), all_rows_(reader_->rows()), batch_rows_(batch_rows), constants_(columns.size()) {
+                         const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetUse use)
+    : reader_(open_parquet(file, use)),
+      all_rows_(reader_->rows()),
+      batch_rows_(batch_rows),
+      constants_(columns.size()) {
   std::vector<std::size_t> positions;
   const std::vector<storage::ParquetColumn>& present = reader_->columns();
   for (const std::size_t column : wanted) {

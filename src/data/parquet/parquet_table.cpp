@@ -77,9 +77,11 @@ bool are_parquet(const std::vector<PartFile>& files) {
   return has_mark(0) && (std::ranges::any_of(start, is_binary) || (file.size() > 8 && has_mark(file.size() - 4)));
 }
 
-ParquetTable::ParquetTable(std::vector<PartFile> files) : files_(std::move(files)) {
+ParquetTable::ParquetTable(std::vector<PartFile> files, storage::ParquetUse use) : files_(std::move(files)), use_(use) {
   std::erase_if(files_, [](const PartFile& file) { return file.size == 0; });
-  columns_ = open_parquet(files_.front())->columns();
+  const auto first = open_parquet(files_.front(), use);
+  columns_ = first->columns();
+  index_ = read_pandas_index(*first);
   for (const Partition& partition : files_.front().partitions) {
     if (std::ranges::count(columns_, partition.name, &storage::ParquetColumn::name) == 0)
       columns_.push_back({partition.name});
@@ -94,7 +96,7 @@ std::uint64_t ParquetTable::estimate_rows() const {
   for (std::size_t k = 0; k < files_.size(); ++k) {
     all_bytes += static_cast<double>(files_[k].size);
     if (k % (files_.size() / kMostOpened + 1) != 0) continue;
-    rows += static_cast<double>(open_parquet(files_[k])->rows());
+    rows += static_cast<double>(open_parquet(files_[k], use_)->rows());
     opened_bytes += static_cast<double>(files_[k].size);
   }
   constexpr double kMostRows = 1e15;  // a damaged footer may claim any number
@@ -117,7 +119,8 @@ BatchLoader ParquetRows::reserve() {
   for (;;) {
     if (!part_) {
       if (first_rows_.size() == table_.files().size()) return {};
-      part_ = std::make_shared<ParquetPart>(table_.columns(), table_.files()[first_rows_.size()], wanted_, batch_rows_);
+      part_ = std::make_shared<ParquetPart>(table_.columns(), table_.files()[first_rows_.size()], wanted_, batch_rows_,
+                                            table_.use());
       const std::scoped_lock lock(mutex_);
       first_rows_.push_back(rows_);
     }

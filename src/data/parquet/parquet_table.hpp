@@ -14,6 +14,7 @@
 #include "data/bytes/byte_source.hpp"
 #include "data/bytes/part_files.hpp"
 #include "data/parquet/cells.hpp"
+#include "data/parquet/pandas_index.hpp"
 
 namespace concerto::data {
 
@@ -24,17 +25,22 @@ class ParquetPart;
 
 class ParquetTable {
  public:
-  explicit ParquetTable(std::vector<PartFile> files);
+  explicit ParquetTable(std::vector<PartFile> files, storage::ParquetUse use = storage::ParquetUse::kInteractions);
 
   /// The columns of the first part, and then the partition columns that it lacks.
   [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const noexcept { return columns_; }
   [[nodiscard]] const std::vector<PartFile>& files() const noexcept { return files_; }
+  [[nodiscard]] storage::ParquetUse use() const noexcept { return use_; }
+  /// The index of the first part.
+  [[nodiscard]] const PandasIndex& index() const noexcept { return index_; }
   /// From the rows of some parts and the sizes of all.
   [[nodiscard]] std::uint64_t estimate_rows() const;
 
  private:
   std::vector<PartFile> files_;
   std::vector<storage::ParquetColumn> columns_;
+  storage::ParquetUse use_;
+  PandasIndex index_;
 };
 
 /// One pass over some columns of a table, which must outlive the pass and its batches.

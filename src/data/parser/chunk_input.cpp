@@ -55,8 +55,10 @@ class ParquetChunks final : public ChunkInput {
     const std::vector<std::vector<std::string>> sample = first_rows(options);
     if (sample.empty()) throw Error(ErrorCode::kBadInput, "file contains no interactions", file());
     const auto rows_of = [&](const std::vector<JsonField>& chosen) { return lines_of(sample, positions_of(chosen)); };
-    TextLayout found = layout_of_named_fields(
-        fields, {rows_of, file(), file(), false, names_of(table_.files().front().partitions)}, options);
+    // Like a partition, a pandas index gets no role by its position.
+    std::vector<std::string> secondary = names_of(table_.files().front().partitions);
+    secondary.insert(secondary.end(), table_.index().columns.begin(), table_.index().columns.end());
+    TextLayout found = layout_of_named_fields(fields, {rows_of, file(), file(), false, secondary}, options);
     positions_ = positions_of(fields);
     if (found.has_values() && table_.columns()[positions_[found.places.value]].content == Content::kNumber)
       found.decimal_mark = DecimalMark::kPoint;

@@ -56,8 +56,18 @@ std::optional<std::int32_t> escaped_code(std::string_view text, std::string_view
   return code;
 }
 
-/// Appends the character that an escape of JSON or Python at the start of `text` stands for, or else the first byte.
-/// Returns the number of bytes used, which is at least the number appended.
+/// The position of the bracket that closes the one at `begin`, or npos. Lists do not contain tabs.
+std::size_t end_of_list(std::string_view line, std::size_t begin) noexcept {
+  std::size_t depth = 0;
+  for (std::size_t at = begin; at < line.size() && line[at] != '\t'; ++at) {
+    if (line[at] == line[begin]) ++depth;
+    if (line[at] == closing_bracket(line[begin]) && --depth == 0) return at;
+  }
+  return std::string_view::npos;
+}
+
+}  // namespace
+
 std::size_t append_unescaped(std::string_view text, std::string& into) {
   const bool is_escape = text.size() > 1 && text[0] == '\\';
   if (is_escape && std::string_view(R"(\"'/)").find(text[1]) != std::string_view::npos) {
@@ -81,18 +91,6 @@ std::size_t append_unescaped(std::string_view text, std::string& into) {
   into.append(bytes.begin(), bytes.begin() + utf8proc_encode_char(code, bytes.data()));
   return length;
 }
-
-/// The position of the bracket that closes the one at `begin`, or npos. Lists do not contain tabs.
-std::size_t end_of_list(std::string_view line, std::size_t begin) noexcept {
-  std::size_t depth = 0;
-  for (std::size_t at = begin; at < line.size() && line[at] != '\t'; ++at) {
-    if (line[at] == line[begin]) ++depth;
-    if (line[at] == closing_bracket(line[begin]) && --depth == 0) return at;
-  }
-  return std::string_view::npos;
-}
-
-}  // namespace
 
 // Returns false, and takes nothing, if the quote is not closed.
 bool ListSplitter::take_quoted(std::string_view& rest) {

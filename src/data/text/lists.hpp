@@ -39,6 +39,10 @@ class ListSplitter {
   ListKind kind_ = ListKind::kNone;
 };
 
+/// Appends the character that an escape of JSON or Python at the start of `text` stands for, or else the first byte.
+/// Returns the number of bytes used, which is at least the number appended.
+std::size_t append_unescaped(std::string_view text, std::string& into);
+
 /// Decides from the first lines of a table whether a column holds lists. Titles such as "[REC]" and ids such as
 /// "{3F25-04E0}" are not lists.
 [[nodiscard]] bool is_list_column(const std::vector<Fields>& lines, unsigned column);

@@ -42,6 +42,14 @@ bool take_one(std::string_view& text, char wanted) noexcept {
   return true;
 }
 
+/// Takes the first of `choices` with which the text begins.
+bool take_any(std::string_view& text, std::initializer_list<std::string_view> choices) noexcept {
+  const auto* const found =
+      std::ranges::find_if(choices, [text](std::string_view one) { return text.starts_with(one); });
+  if (found != choices.end()) text.remove_prefix(found->size());
+  return found != choices.end();
+}
+
 /// The digits behind a point, as ticks. What is finer than a tick is cut off.
 std::int64_t take_fraction(std::string_view& text) noexcept {
   std::int64_t ticks = 0;
@@ -56,8 +64,8 @@ std::int64_t take_fraction(std::string_view& text) noexcept {
 /// "AM" or "PM" behind a time of day; moves the hour to the half of the day that it says.
 bool take_half_of_day(std::string_view& text, int& hour) noexcept {
   std::string_view rest = text;
-  take_one(rest, ' ');
-  if (rest.size() < 2 || (rest[1] | 0x20) != 'm') return true;
+  take_any(rest, {" ", "\u202f"});
+  if (rest.size() < 2 || (rest[1] | 0x20) != 'm' || rest.starts_with("GMT")) return true;
   const char half = static_cast<char>(rest[0] | 0x20);
   if ((half != 'a' && half != 'p') || hour < 1 || hour > 12) return false;
   hour = hour % 12 + (half == 'p' ? 12 : 0);
@@ -69,7 +77,25 @@ bool take_half_of_day(std::string_view& text, int& hour) noexcept {
 std::optional<std::int64_t> read_zone(std::string_view text) noexcept {
   take_one(text, ' ');
   if (text.empty() || text == "Z" || text == "z" || text == "UTC" || text == "GMT") return 0;
-  const bool is_behind = text.front() == '-';
+  constexpr auto kZones = std::to_array<std::pair<std::string_view, int>>({{"PST", -8},
+                                                                           {"PDT", -7},
+                                                                           {"MST", -7},
+                                                                           {"MDT", -6},
+                                                                           {"CST", -6},
+                                                                           {"CDT", -5},
+                                                                           {"EST", -5},
+                                                                           {"EDT", -4},
+                                                                           {"BST", 1},
+                                                                           {"CET", 1},
+                                                                           {"CEST", 2},
+                                                                           {"JST", 9}});
+  for (const auto& [name, hours] : kZones) {
+    if (text == name) return kTicksPerSecond * 3600 * hours;
+  }
+  take_any(text, {"UTC", "GMT"});
+  text =
+      text.substr(0, std::min({text.find(" ("), text.find(" UTC"), text.find('[')}));  // A name may follow the offset.
+  const bool is_behind = text.starts_with('-');
   if (!take_one(text, '-') && !take_one(text, '+')) return std::nullopt;
   const auto hours = take_digits(text, 2, 2);
   take_one(text, ':');
@@ -82,7 +108,7 @@ std::optional<std::int64_t> read_zone(std::string_view text) noexcept {
 /// What stands behind a date: nothing, or a time of day. A zone may put it into the day before or after.
 std::optional<std::int64_t> read_time_of_day(std::string_view text) noexcept {
   if (text.empty()) return 0;
-  if (!take_one(text, ' ') && !take_one(text, 'T')) return std::nullopt;
+  if (!take_any(text, {" at ", " ", "T", ", "})) return std::nullopt;
   auto hour = take_digits(text, 1, 2);
   if (!hour || *hour > 24 || !take_one(text, ':')) return std::nullopt;
   const auto minute = take_digits(text, 2, 2);
@@ -147,8 +173,9 @@ std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) 
   const char between = text.front();
   if (between != '-' && between != '/' && between != '.') return std::nullopt;
   text.remove_prefix(1);
+  const bool is_spaced = between == '.' && take_one(text, ' ');
   const auto second = take_digits(text, 1, 2);
-  if (!second || !take_one(text, between)) return std::nullopt;
+  if (!second || !take_one(text, between) || (is_spaced && !take_one(text, ' '))) return std::nullopt;
   if (*first > kMostDays) {
     const auto day = take_digits(text, 1, 2);
     const auto begin = day ? first_tick(*first, *second, *day) : std::nullopt;
@@ -163,56 +190,86 @@ std::optional<std::int64_t> read_date(std::string_view text, bool may_be_short) 
   return date.time(true) || date.time(false) ? std::optional(date.packed()) : std::nullopt;
 }
 
-/// "Jan", "January" and the like, in any case.
-std::optional<int> take_month(std::string_view& text) noexcept {
-  constexpr std::array<std::string_view, kMostMonths> kMonths = {"january",   "february", "march",    "april",
-                                                                 "may",       "june",     "july",     "august",
-                                                                 "september", "october",  "november", "december"};
-  std::size_t length = 0;
-  while (length < text.size() && ((text[length] | 0x20) >= 'a' && (text[length] | 0x20) <= 'z')) ++length;
-  const std::string_view word = text.substr(0, length);
-  const auto is_meant = [word](std::string_view month) {
-    const auto is_same = [](char a, char b) { return (a | 0x20) == b; };
-    return (word.size() == 3 || word.size() == month.size()) &&
-           std::ranges::equal(word, month.substr(0, word.size()), is_same);
-  };
-  const auto* const month = std::ranges::find_if(kMonths, is_meant);
-  if (month == kMonths.end()) return std::nullopt;
-  text.remove_prefix(length);
-  return static_cast<int>(month - kMonths.begin()) + 1;
+/// The name of a month in English, German, French, Spanish, Italian, Portuguese or Dutch, or three or more of its
+/// first letters.
+std::optional<int> take_month(std::string_view& text) {
+  constexpr std::array<std::string_view, kMostMonths> kMonths = {
+      " january janvier enero gennaio janeiro januari",
+      " february f\u00e9vrier febrero febbraio fevereiro februari",
+      " march m\u00e4rz mrz mars marzo mar\u00e7o maart mrt",
+      " aprile avril abril",
+      " mayo maggio maio mei",
+      " june juin junio giugno junho",
+      " july juillet julio luglio julho",
+      " augustus ao\u00fbt agosto",
+      " september septembre septiembre settembre setembro",
+      " october oktober octobre octubre ottobre outubro",
+      " november novembre noviembre novembro",
+      " december dezember d\u00e9cembre diciembre dicembre dezembro"};
+  std::string word = " ";
+  for (const char letter : text.substr(0, text.find_first_of(" .,-/0123456789")))
+    word += letter >= 'A' && letter <= 'Z' ? static_cast<char>(letter - 'A' + 'a') : letter;
+  const auto is_meant = [&word](std::string_view names) { return names.find(word) != std::string_view::npos; };
+  if (word.size() <= 3 || std::ranges::count_if(kMonths, is_meant) != 1) return std::nullopt;
+  text.remove_prefix(word.size() - 1);
+  return static_cast<int>(std::ranges::find_if(kMonths, is_meant) - kMonths.begin()) + 1;
 }
 
-/// "Sun, ", as mail has it.
 void skip_weekday(std::string_view& text) noexcept {
-  constexpr std::string_view kFirstLetters = "MTWFS";
-  constexpr std::size_t kLength = 5;
-  if (text.size() <= kLength || kFirstLetters.find(text[0]) == std::string_view::npos) return;
-  if (text[3] == ',' && text[4] == ' ') text.remove_prefix(kLength);
+  if (!take_any(text, {"Mon", "Tue", "Wed", "Thu", "Fri", "Sat", "Sun"})) return;
+  take_any(text, {"day", "sday", "nesday", "rsday", "urday"});
+  take_any(text, {", ", " "});
 }
 
-/// "31-Jan-21", "31 January 2021", "Jan 31, 2021" and "01 31, 2021", with a time of day or without.
-std::optional<std::int64_t> read_worded_date(std::string_view text) noexcept {
-  const auto take_gap = [&text] { return take_one(text, '-') || take_one(text, ' ') || take_one(text, '/'); };
+std::optional<int> take_day(std::string_view& text) noexcept {
+  const auto day = take_digits(text, 1, 2);
+  if (day) take_any(text, {"st", "nd", "rd", "th", "er", "."});
+  return day;
+}
+
+/// "31-Jan-21", "31. Januar 2021", "Jan 31st, 2021", "2021-Jan-31" and "01 31, 2021", with or without a time of day.
+std::optional<std::int64_t> read_worded_date(std::string_view text) {
+  const auto take_gap = [&text] { return take_any(text, {" de ", " of ", ", ", ",", "-", " ", "/"}); };
   skip_weekday(text);
-  auto day = take_digits(text, 1, 2);
-  if (day && !take_gap()) return std::nullopt;
+  auto year = take_digits(text, 4, 4);
+  auto day = take_day(text);
+  if (year || day) take_gap();
   auto month = take_month(text);
   if (month) {
     take_one(text, '.');
-    if (!take_gap()) return std::nullopt;
-  } else if (text.find(',') <= 2) {
+    take_gap();
+  } else if (text.find(", ") <= 2) {
     month = std::exchange(day, std::nullopt);
   }
   if (!month) return std::nullopt;
   if (!day) {
-    day = take_digits(text, 1, 2);
-    const bool has_comma = take_one(text, ',');
-    if (!day || (!take_gap() && !has_comma)) return std::nullopt;
+    day = take_day(text);
+    if (!day || (!year && !take_gap())) return std::nullopt;
   }
-  const auto year = take_year(text, true);
+  if (!year) year = take_year(text, true);
   const auto begin = year ? first_tick(*year, *month, *day) : std::nullopt;
   const auto time = read_time_of_day(text);
   return begin && time ? std::optional(*begin + *time) : std::nullopt;
+}
+
+/// Reads "20210131T102030Z", C's "Sun Jan 31 10:20:30 2021", and Chinese and Japanese dates by rewriting them.
+std::optional<std::int64_t> read_rewritten_date(std::string_view text) {
+  std::string plain(text);
+  if (is_compact_date(text.substr(0, 8))) {
+    if (text.size() > 8 && text[8] != 'T') plain.insert(8, 1, 'T');
+    if (plain.size() >= 15) plain.insert(13, 1, ':').insert(11, 1, ':');
+    return read_date(plain.insert(6, 1, '-').insert(4, 1, '-'), false);
+  }
+  if (text.size() >= 24 && text[13] == ':') {
+    if (plain[8] == ' ') plain[8] = '0';
+    std::rotate(plain.begin() + 10, plain.end() - 5, plain.end());
+    return read_worded_date(plain);
+  }
+  for (const std::string_view mark : {"\u5e74", "\u6708", "\u65e5"}) {
+    if (plain.find(mark) == std::string::npos) return std::nullopt;
+    plain.replace(plain.find(mark), mark.size(), mark == "\u65e5" ? "" : "-");
+  }
+  return read_date(plain, false);
 }
 
 template <class Visit>
@@ -274,8 +331,9 @@ std::optional<std::int64_t> read_time(std::string_view text) {
   const auto number = parse_time(text);
   if (!number) {
     if (const auto exact = exact_integer(text)) return ticks_of(static_cast<std::int64_t>(*exact));
-    const auto date = read_date(text, true);
-    return date ? date : read_worded_date(text);
+    if (const auto date = read_date(text, true)) return date;
+    const auto date = read_worded_date(text);
+    return date ? date : read_rewritten_date(text);
   }
   const std::int64_t ticks = ticks_of(*number);
   const std::size_t point = text.find('.');
@@ -283,6 +341,14 @@ std::optional<std::int64_t> read_time(std::string_view text) {
   std::string_view decimals = text.substr(point + 1);
   const std::int64_t fraction = take_fraction(decimals);
   return text.front() == '-' ? ticks - fraction : ticks + fraction;
+}
+
+DateReadings read_date_both_ways(std::string_view text) {
+  const bool is_compact = is_compact_date(text);
+  if (!is_compact && parse_float(text).kind != NumberKind::kNotANumber && !is_unix_time(text)) return {};
+  const auto time = is_compact ? read_rewritten_date(text) : read_time(text);
+  if (!time || *time < YearLast::kBegin) return {time, time};
+  return {YearLast::of(*time).time(true), YearLast::of(*time).time(false)};
 }
 
 void settle_times(std::vector<std::int64_t>& times, const std::string& file) {

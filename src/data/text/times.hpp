@@ -38,6 +38,16 @@ inline constexpr const char* kNoTimestamp =
 /// 1970 (decimals count), or of milli-, micro- or nanoseconds where it is too large for seconds.
 [[nodiscard]] std::optional<std::int64_t> read_time(std::string_view text);
 
+/// The readings differ for "03/04/2021", and one is missing for "31/01/2021".
+struct DateReadings {
+  std::optional<std::int64_t> day_first;
+  std::optional<std::int64_t> month_first;
+
+  explicit operator bool() const noexcept { return day_first || month_first; }
+};
+/// Like `read_time`, for a text that may be anything. A number counts only if it is a Unix time or a compact date.
+[[nodiscard]] DateReadings read_date_both_ways(std::string_view text);
+
 /// Turns what was read of a whole column into seconds, or into the milli- or microseconds that it needs.
 /// Error{kBadInput} naming `file` where dates such as 03/04/2021 may mean two days and no date of the column says
 /// which.

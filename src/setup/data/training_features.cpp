@@ -12,12 +12,16 @@
 
 #include "data/features/cells.hpp"
 #include "data/text/text_fields.hpp"
+#include "setup/memory.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
 namespace {
 
-LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, ThreadPool& pool, const Log& log) {
+constexpr const char* kSmallerFeatures = "remove rows or columns from the file";
+
+LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, ThreadPool& pool, const Log& log,
+                         const ColumnNames& detected) {
   const bool of_users = side == Side::kUsers;
   const DataConfig& data = config.data;
   const char* const noun = of_users ? "user" : "item";
@@ -26,8 +30,8 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   require_data(path, fmt::format("data.{}_features", noun));
   FeatureFileOptions options{side, &ids,
                              parse_column_roles(of_users ? data.user_feature_roles : data.item_feature_roles)};
-  if (const std::string& name = of_users ? data.columns.user : data.columns.item; !name.empty())
-    options.id_names = {name};
+  options.id_names = {of_users ? data.columns.user : data.columns.item, of_users ? detected.user : detected.item};
+  options.require_memory = feature_memory_check(path, config.compute.memory_limit_bytes);
   options.encoding = data.encoding;
   FeatureTable table = read_feature_table(path, options);
   if (table.lines_without_id > 0)
@@ -62,7 +66,7 @@ LoadedFeatures load_side(const Config& config, Side side, const Dataset& train, 
   }
   // An intercept would give every item without known features the direction of the most popular ones.
   loaded.encoding = learn_encoding(table, is_trained, options.roles, of_users || config.model.objective == "explicit");
-  warn_of_unread_numbers(table, loaded.encoding, log);
+  log_warnings(table, log);
   loaded.cold.features = encode_rows(table, loaded.encoding, cold);
   RowFeatures features{encode_rows(table, loaded.encoding, trained), {}};
   table = {};
@@ -105,17 +109,30 @@ std::uint64_t TrainingFeatures::digest(Side side) const {
   return checksum(std::as_bytes(std::span(rows.offsets))) ^ checksum(std::as_bytes(std::span(rows.columns)));
 }
 
-TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool, const Log& log) {
+std::function<void(std::uint64_t)> feature_memory_check(const std::string& path, std::uint64_t limit_bytes) {
+  return [=](std::uint64_t bytes) {
+    require_memory(bytes, {limit_bytes}, "loading the features in " + path, kSmallerFeatures);
+  };
+}
+
+TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool, const Log& log,
+                               const ColumnNames& detected) {
   TrainingFeatures features;
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const char* const noun = side == Side::kUsers ? "user" : "item";
-    if ((side == Side::kUsers ? config.data.user_features : config.data.item_features).empty()) {
+    const std::string& path = side == Side::kUsers ? config.data.user_features : config.data.item_features;
+    if (path.empty()) {
       if (config.data.split && config.data.split->by == fmt::format("new_{}s", noun))
         log.warn(
             fmt::format("the model cannot know the held-out {0}s without their features; set data.{0}_features", noun));
       continue;
     }
-    features.sides[static_cast<std::size_t>(side)] = load_side(config, side, train, pool, log);
+    try {
+      features.sides[static_cast<std::size_t>(side)] = load_side(config, side, train, pool, log, detected);
+    } catch (const std::bad_alloc&) {
+      throw Error(ErrorCode::kOutOfMemory, fmt::format("the features do not fit in memory; {}", kSmallerFeatures),
+                  path);
+    }
   }
   return features;
 }

@@ -40,9 +40,14 @@ struct TrainingFeatures {
   [[nodiscard]] std::uint64_t digest(Side side) const;
 };
 
+/// A value for FeatureFileOptions::require_memory whose error names the file. A limit of 0 means that of the machine.
+[[nodiscard]] std::function<void(std::uint64_t)> feature_memory_check(const std::string& path,
+                                                                      std::uint64_t limit_bytes);
+
 /// Reads data.user_features and data.item_features, if they are set, and logs a line for each. Throws Error{kBadInput}
-/// if a file cannot be used, or has none of the ids of the training data.
+/// if a file cannot be used, or has none of the ids of the training data, and Error{kOutOfMemory} if it is too large.
+/// `detected` are the names of the columns of the interactions, if they are known.
 [[nodiscard]] TrainingFeatures load_features(const Config& config, const Dataset& train, ThreadPool& pool,
-                                             const Log& log);
+                                             const Log& log, const ColumnNames& detected = {});
 
 }  // namespace concerto

@@ -196,6 +196,26 @@ class FeaturesTest(ProgramTest):
         self.run_well("update", "m", "today.csv", "--history", "all.csv", "--out", "m")
         self.assertEqual(self.lists("u1203")[0], before[0])
 
+    def test_inspect_shows_every_column_and_add_reads_numbers_as_training_did(self):
+        names = ";".join(f"extra{k}" for k in range(14))
+        self.write("wide.csv", f"item;price;added;{names}\n" + "".join(
+            f"i{k};{k * 9},5 kr;{k % 28 + 1}/{k % 12 + 1}/2024{f';v{k % 3}' * 14}\n" for k in range(WARM)))
+        self.train(*IMPLICIT, "--item-features", "wide.csv")
+        self.assertRegex(self.run_well("inspect", "m"), r'(?s)"price" +number +0,5 kr.*"extra13" +category, 3 values +v0')
+        self.write("new.csv", "item;price;added\nlocal;1.299 kr;02/11/2024\nplain;1299;2024-11-02\n")
+        self.run_well("add", "m", "--item-features", "new.csv")
+        scores = dict(self.lists("u1", "--top", ITEMS))
+        self.assertEqual(scores["local"], scores["plain"])
+
+    def test_features_that_do_not_fit_in_memory_are_refused_by_name(self):
+        header = "{'descr': '<f4', 'fortran_order': False, 'shape': (100000, 768), }".ljust(117) + "\n"
+        with (self.scratch / "vectors.npy").open("wb") as file:
+            file.write(b"\x93NUMPY\1\0" + struct.pack("<H", len(header)) + header.encode())
+            file.truncate(128 + 100000 * 768 * 4)
+        finished = self.call("train", *IMPLICIT, "--item-features", "vectors.npy", "--out", "m", "--set",
+                             "compute.memory_limit_bytes=1000000000")
+        self.assertRegex(finished.stderr, "error: .*loading the features in .*vectors.npy")
+
     def test_a_damaged_map_is_detected(self):
         self.train(*IMPLICIT, *FEATURES)
         path = self.scratch / "m/item_features.bin"

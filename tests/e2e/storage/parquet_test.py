@@ -70,6 +70,37 @@ class ParquetTest(ProgramTest):
         self.write_parquet("old.parquet", rows, use_deprecated_int96_timestamps=True)
         self.assertEqual(self.model_of("old.parquet", *by_time), expected)
 
+    def write_frame(self, name, columns, index):
+        metadata = {"pandas": json.dumps({"index_columns": [index]})}
+        pq.write_table(pa.table(columns, metadata=metadata), self.scratch / name, row_group_size=30)
+        return name
+
+    def test_a_pandas_index_is_not_a_value(self):
+        rows = interactions(300)
+        for index in ("__index_level_0__", "line"):
+            columns = {"who": rows["user"], "what": rows["item"], index: range(900, 0, -3)}
+            self.assertRegex(self.run_well("inspect", self.write_frame("data.parquet", columns, index)), "values +none")
+
+    def test_nested_features_and_a_range_index_give_the_model_of_json_lines(self):
+        draw = random.Random(2)
+        rows = [{"stock": draw.randrange(70), "paths": [["all", f"k{k % 3}"], [f"s{k % 4}"]], "wait": k % 3,
+                 "details": {"color": f"c{k % 5}", "size": f"{k} cm"}, "offers": {"shop": {"a": f"v{k % 2}", "b": k}},
+                 "sizes": [k % 4 + 0.5] * (k % 30 + 1),
+                 "vector": None if k == 9 else [draw.randrange(64) / 8 for _ in range(12)]} for k in range(80)]
+        self.write("items.jsonl", "".join(json.dumps({"item": k + 1, **row}) + "\n" for k, row in enumerate(rows)))
+        types = {"details": pa.map_(pa.string(), pa.string()), "wait": pa.duration("s"),
+                 "offers": pa.map_(pa.string(), pa.struct({"a": pa.string(), "b": pa.int8()})),
+                 "vector": pa.large_list(pa.float64())}
+        self.write_frame("items.parquet", {key: pa.array([row[key] for row in rows], types.get(key)) for key in rows[0]},
+                         {"kind": "range", "name": "item", "start": 1, "stop": 81, "step": 1})
+        scores = []
+        for features in ("items.jsonl", "items.parquet"):
+            self.model_of(self.write_csv("data.csv", interactions()), "--item-features", features)
+            lines = self.run_well("recommend", "model", "--users", 1, "--top", 80).splitlines()
+            scores.append(dict(line.split("\t")[1:] for line in lines))
+        for item, score in scores[0].items():
+            self.assertAlmostEqual(float(scores[1][item]), float(score), places=3)
+
     def test_ids_follow_the_rules_of_text(self):
         rows = interactions(600)
         del rows["timestamp"]

@@ -22,7 +22,8 @@ class FeatureEncodingTest : public testing::Test {
   FeatureTable read(const std::string& text, const std::vector<std::string>& roles = {}) {
     const std::filesystem::path path = std::filesystem::path(testing::TempDir()) / "concerto_features.csv";
     std::ofstream(path, std::ios::binary) << text;
-    return read_feature_table(path, {Side::kItems, &known_, parse_column_roles(roles)});
+    options_.roles = parse_column_roles(roles);
+    return read_feature_table(path, options_);
   }
 
   /// The inner products of all pairs of rows, which do not depend on the order of the features.
@@ -44,7 +45,12 @@ class FeatureEncodingTest : public testing::Test {
     return all;
   }
 
+  void expect_same(const std::string& text, const std::string& plain) {
+    EXPECT_THAT(products(text), testing::Pointwise(testing::FloatNear(1e-5F), products(plain))) << text;
+  }
+
   IdMap known_ = IdMap::labels({"a0", "a1", "a2"}, 1, 0);
+  FeatureFileOptions options_{Side::kItems, &known_};
   FeatureEncoding encoding_;
 };
 
@@ -55,7 +61,7 @@ TEST_F(FeatureEncodingTest, RolesAreDetectedAndCanBeOverridden) {
   (void)products(text);
   EXPECT_EQ(
       describe(encoding_),
-      R"("year" (number), "kind" (category, 2 values), "genres" (list, 3 values), "shop_id" (category, 2 values); left out: "title")");
+      R"("title" (text, 5 words), "year" (number), "kind" (category, 2 values), "genres" (list, 3 values), "shop_id" (category, 2 values))");
   (void)products(text, {"year=category", "kind=ignore", "genres=ignore", "shop_id=ignore", "title=list"});
   EXPECT_THAT(describe(encoding_), testing::AllOf(testing::HasSubstr(R"("title" (list)"),
                                                   testing::HasSubstr(R"("year" (category, 2 values))")));
@@ -117,6 +123,71 @@ TEST_F(FeatureEncodingTest, UnknownCategoriesAreLeftOut) {
   match_columns(table, encoding_, Log());
   EXPECT_THAT(encode_rows(table, encoding_, std::vector<RowIndex>{0, 1, kNoRow}).offsets,
               testing::ElementsAre(0, 0, 1, 1));
+}
+
+TEST_F(FeatureEncodingTest, IdsAreFoundByNameAndCoverage) {
+  const std::string two = "id,ref,kind\na0,a1,x\na1,a2,y\na2,a0,x\n";
+  EXPECT_EQ(read("parent,Variant SKU,kind\na0,a0,x\na0,a1,y\na0,a2,x\n").id_column, "Variant SKU");
+  EXPECT_THAT(read("id,product_id,kind\na0,a1,x\na1,a2,y\na2,a0,x\n").warnings,
+              testing::ElementsAre(testing::HasSubstr(R"(from "product_id", but "id")")));
+  options_.id_names = {"Ref"};
+  EXPECT_EQ(read(two).id_column, "ref");
+  EXPECT_THAT(read(two).warnings, testing::IsEmpty());
+  EXPECT_EQ(read(two, {"id=id"}).id_column, "id");
+}
+
+TEST_F(FeatureEncodingTest, LongRowsAreFoundByName) {
+  expect_same("meta_value,shop,id,meta_key\nx,s,a0,kind\n1,,a0,size\nx,t,a1,kind\n,,a1,size\ny,s,a2,kind\n2,,a2,size\n",
+              "id,kind,size,shop\na0,x,1,s\na1,x,,t\na2,y,2,s\n");
+}
+
+TEST_F(FeatureEncodingTest, VariantsInheritFromTheirProduct) {
+  expect_same("Handle,Type,Variant SKU\np,tea,a0\np,,a1\np,,\nq,,a2\n", "id,h,type\na0,p,tea\na1,p,tea\na2,q,\n");
+  expect_same("ID,SKU,Kind,Parent\n1,a0,,id:3\n2,a1,own,a2\n3,a2,tea,\n4,a3,,a2\n",
+              "ID,SKU,Kind,P\n1,a0,tea,id:3\n2,a1,own,a2\n3,a2,tea,\n4,a3,tea,a2\n");
+}
+
+TEST_F(FeatureEncodingTest, NestedAndLateFieldsAreFeatures) {
+  const std::string plain = "id,paths,color\na0,x|y|z,\na1,x,red\na2,z|w,blue\n";
+  expect_same(R"({"id":"a0","paths":[["x","y"],["z"]]})" + std::string(300'000, '\n') +
+                  "{'id': 'a1', 'paths': 'x', 'more': {'color': 'red'}}\n" +
+                  R"({"id":"a2","paths":["z","w"],"more":[{"color":"blue"}]})",
+              plain);
+  expect_same("id\tpaths\tmore\na0\tx > y, z\t{}\na1\tx\t{'color': 'red'}\na2\tz > w\t{'color': 'blue'}\n", plain);
+}
+
+TEST_F(FeatureEncodingTest, WeightedTagsKeepTheirPresence) {
+  std::string text;
+  for (int k = 0; k < 660; ++k) text += fmt::format("{{'id':'a{}','tags':{{'t{}':{}}}}}\n", k, k % 20, 1000 + k);
+  const std::vector<float> all = products(text);
+  for (std::size_t k = 0; k < 660; ++k) EXPECT_EQ(all[k] > 0.5F, k % 20 == 0);
+}
+
+TEST_F(FeatureEncodingTest, CodesAreCategoriesAndOnlyItemsUseWords) {
+  std::string text = "id,department_no,shelf,name,image\n";
+  for (int k = 0; k < 160; ++k)
+    text += fmt::format("a{0},{1},{1},The w{2} n{0},https://example.com/a {0}.jpg\n", k, k % 40, k % 7);
+  (void)products(text);
+  EXPECT_EQ(describe(encoding_), R"("department_no" (category, 40 values), "shelf" (number and category), )"
+                                 R"("name" (text, 7 words); left out: "image")");
+  options_.side = Side::kUsers;
+  (void)products(text);
+  EXPECT_EQ(encoding_.columns[2].role, FeatureRole::kIgnore);
+  EXPECT_EQ(encoding_.columns[2].example, "");
+}
+
+TEST_F(FeatureEncodingTest, TooManyKeysAreRefused) {
+  std::string text = "{'id':'a0'";
+  for (std::size_t k = 0; k < kMostFeatureColumns; ++k) text += fmt::format(",'{}':1", k);
+  EXPECT_THAT([&] { read(text + "}"); }, testing::ThrowsMessage<Error>(testing::HasSubstr("100,000 columns")));
+}
+
+TEST_F(FeatureEncodingTest, FirstVersionEncodingsReadFilesAsBefore) {
+  (void)products("id,price\na0,1\na1,2\n");
+  encoding_.is_first_version = options_.is_first_version = true;
+  FeatureTable table = read("id;price;handle\nb0;1.299;p\nb1;2,5;p\nb2;3 kr;p\nb3;;q\n");
+  match_columns(table, encoding_, Log());
+  EXPECT_THAT(table.columns[0].numbers, testing::ElementsAre(1.299F, 2.5, std::nullopt, std::nullopt));
 }
 
 }  // namespace

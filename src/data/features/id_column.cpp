@@ -1,0 +1,125 @@
+// See id_column.hpp. Labels rarely match by chance, but any column of small integers matches some integer ids.
+#include "data/features/id_column.hpp"
+
+#include <algorithm>
+
+#include <fmt/format.h>
+
+#include "data/features/cells.hpp"
+#include "data/text/header.hpp"
+#include "data/text/parse_number.hpp"
+
+namespace concerto {
+namespace {
+
+struct IdCandidate {
+  const FeatureColumn* column;
+  std::size_t likelihood;
+  bool is_unique;
+  double trust = 1.0;  // How much its name and place speak for it.
+  double matches = 0.0;
+
+  [[nodiscard]] bool is_named() const { return likelihood != std::string::npos; }
+  [[nodiscard]] bool is_index() const { return column->name == kFrameIndex; }
+};
+
+double trust_in(const IdCandidate& one, bool is_first, const FeatureFileOptions& options) {
+  if (one.is_index()) return 0.9;
+  if (one.likelihood < options.id_names.size()) return 10.0;
+  if (data::name_key(one.column->name) == "id") return 1.5;  // It may number the rows.
+  if (one.is_named()) return one.is_unique ? 3.0 : 1.6;      // A table of tracks may have a column "artist".
+  return is_first && one.is_unique ? 1.4 : 1.0;
+}
+
+double count_known_ids(const Vocabulary& texts, const IdMap& known) {
+  double count = 0.0;
+  std::string scratch;
+  for (std::uint32_t k = 0; k < texts.size(); ++k) {
+    const auto row = is_packed_vector(texts[k]) ? std::nullopt : known.find(feature_token(texts[k], scratch));
+    if (row && known.is_used(*row)) ++count;
+  }
+  return count;
+}
+
+/// The likeliest comes first.
+std::vector<IdCandidate> id_candidates(const FeatureTable& table, const FeatureFileOptions& options) {
+  const bool has_labels = options.known->kind() == IdKind::kLabel;
+  Vocabulary features;
+  for (const std::string& name : options.column_names) features.add(name);
+  const std::size_t first = table.columns.front().name == kFrameIndex ? 1 : 0;
+  std::vector<IdCandidate> all;
+  for (std::size_t k = 0; k < table.columns.size(); ++k) {
+    const FeatureColumn& column = table.columns[k];
+    IdCandidate one{&column, id_likelihood(column.name, options),
+                    column.texts.size() * 10ULL >= column.cells.size() * 9};
+    const bool may_be_ids = has_labels || one.is_named() || k <= first || (one.is_unique && table.has_header);
+    if (column.cells.empty() || (!one.is_index() && (!may_be_ids || features.find(column.name)))) continue;
+    one.trust = trust_in(one, k == first, options);
+    one.matches = count_known_ids(column.texts, *options.known);
+    all.push_back(one);
+  }
+  // Row numbers must not replace a column of ids that are new, or are written in another way.
+  const bool was_column =
+      options.had_header && options.id_names.front() != kFrameIndex && options.id_names.front() != "id";
+  const auto outranks_index = [&](const IdCandidate& one) {
+    const std::string key = data::name_key(one.column->name);
+    const bool is_plain = is_word_of(key, "item user sku") || (one.is_named() && one.is_unique && key.ends_with("id"));
+    return !one.is_index() && (was_column || is_plain || one.likelihood < options.id_names.size());
+  };
+  if (!has_labels && std::ranges::any_of(all, outranks_index)) std::erase_if(all, std::mem_fn(&IdCandidate::is_index));
+  std::ranges::stable_sort(all, {},
+                           [](const IdCandidate& one) { return std::pair(-one.trust * one.matches, one.likelihood); });
+  return all;
+}
+
+/// Returns why the first candidate may be wrong, or an empty string.
+std::string doubt_about_ids(const std::vector<IdCandidate>& all, const FeatureFileOptions& options) {
+  const IdCandidate& best = all.front();
+  const bool has_integers = options.known->kind() != IdKind::kLabel;
+  const double enough = best.matches * (best.likelihood < options.id_names.size() ? 2.0 : 0.9);
+  for (const IdCandidate& other : std::span(all).subspan(1)) {
+    if (other.is_index() || other.column->texts == best.column->texts) continue;
+    const bool fits_too = other.matches >= enough && other.is_unique && (other.is_named() || !best.is_named());
+    if (fits_too || (has_integers && other.trust > best.trust && other.is_named() &&
+                     (other.matches > 0 || other.likelihood < options.id_names.size())))
+      return quoted_name(other.column->name) + " could be the id column too";
+  }
+  const bool is_weak =
+      has_integers && !best.is_named() && !best.is_unique && best.matches < 0.9 * options.known->used();
+  return is_weak ? "it does not look like an id column, because its values repeat and many ids are missing" : "";
+}
+
+}  // namespace
+
+std::size_t id_likelihood(std::string_view name, const FeatureFileOptions& options) {
+  const std::string key = data::name_key(name);
+  if (name == kFrameIndex || data::is_digits(name)) return std::string::npos;
+  for (std::size_t k = 0; k < options.id_names.size(); ++k) {
+    if (name == options.id_names[k] || (!key.empty() && key == data::name_key(options.id_names[k]))) return k;
+  }
+  const auto usual =
+      data::known_names(options.side == Side::kUsers ? data::ColumnRole::kUser : data::ColumnRole::kItem);
+  const auto found = key == "id" ? usual.begin() + 2 : std::ranges::find(usual, key);
+  return found == usual.end() ? std::string::npos
+                              : options.id_names.size() + static_cast<std::size_t>(found - usual.begin());
+}
+
+std::size_t find_id_column(FeatureTable& table, const FeatureFileOptions& options) {
+  for (std::size_t k = 0; k < table.columns.size(); ++k) {
+    const std::string& name = table.columns[k].name;
+    const bool is_as_trained = options.had_header && name != kFrameIndex &&
+                               (name == options.id_names.front() || id_likelihood(name, options) == 0);
+    if (is_as_trained || role_given_for(name, options.roles) == FeatureRole::kId) return k;
+  }
+  const std::vector<IdCandidate> all = id_candidates(table, options);
+  if (all.empty()) return 0;
+  const std::string doubt = all.front().matches > 0 && table.has_header ? doubt_about_ids(all, options) : "";
+  if (!doubt.empty() && !options.had_header) {
+    table.warnings.push_back(
+        fmt::format(R"(the ids are taken from {}, but {}; to choose, set data.{}_feature_roles = ["NAME=id"])",
+                    quoted_name(all.front().column->name), doubt, options.side == Side::kUsers ? "user" : "item"));
+  }
+  return static_cast<std::size_t>(all.front().column - table.columns.data());
+}
+
+}  // namespace concerto
