@@ -6,7 +6,6 @@ import contextlib
 import csv
 import json
 import os
-import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -17,7 +16,6 @@ from ._entries import is_missing
 from ._frames import library_of
 
 _FORMS = "a path, a data frame, a dict, a sparse matrix, a 2-D array, or a tuple of ids and a matrix"
-_ID_NAME = re.compile(r"^(item|user|product|movie|customer|article)?[ _]?(id|sku|asin|isbn)?$", re.IGNORECASE)
 
 
 @contextlib.contextmanager
@@ -47,9 +45,7 @@ def feature_files(item_features: Any, user_features: Any) -> Iterator[dict[str, 
 def _write(features: Any, name: str, stem: str) -> str:
     """Returns the path of the file."""
     if isinstance(features, (str, bytes, os.PathLike)):
-        with _parquet.plain_errors(features):
-            table = _parquet.with_bytes_as_text(_parquet.open_dataset(features)[0].to_table())
-        return _write_columns(table.to_pydict(), stem)
+        return _write_columns(_parquet.read_columns(features), stem)
     if isinstance(features, Mapping):
         return _write_columns(_columns_of_dict(features), stem)
     if isinstance(features, list) and features and all(isinstance(row, Mapping) for row in features):
@@ -98,16 +94,10 @@ def _columns_of_frame(frame: Any, name: str) -> dict[str, list[Any]]:
     if frame.ndim == 1:
         frame = frame.to_frame(frame.name or "features")
     columns = {str(label): frame.iloc[:, k].tolist() for k, label in enumerate(frame.columns)}
-    # An unnamed index of integers is left over from filtering or sorting if a column looks like the ids.
-    first = frame.iloc[:, 0] if columns else None
-    has_id_column = first is not None and len(columns) > 1 and (
-        any(_ID_NAME.search(label) for label in columns) or
-        (first.dtype.kind != "f" and all(0 <= row < len(frame) for row in frame.index if isinstance(row, int))) or
-        (first.dtype.kind == "O" and first.astype(str).is_unique))
-    if frame.index.name not in columns and (frame.index.name is not None or frame.index.dtype.kind != "i" or
-                                            not has_id_column):
-        return {str(frame.index.name or "id"): frame.index.tolist(), **columns}
-    return columns
+    # The engine decides whether the index or a column has the ids. It never takes an unnamed index for a feature.
+    index = {str(label or (f"__index_level_{k}__" if k else "")): frame.index.get_level_values(k).tolist()
+             for k, label in enumerate(frame.index.names)}
+    return index | columns
 
 
 def _write_columns(columns: Mapping[str, list[Any]], stem: str) -> str:
@@ -125,9 +115,26 @@ def _plain_list(values: Any) -> list[Any]:
             for one in (values.tolist() if hasattr(values, "tolist") else values)]
 
 
-def _cell(value: Any) -> Any:
+def _literal(value: Any) -> Any:
+    """Converts a value to dicts, lists, strings and numbers. pyarrow gives a map as a list of pairs."""
+    if isinstance(value, (np.ndarray, np.generic)):
+        return value.tolist() if value.dtype.kind in "biuf" else _literal(value.tolist())
+    if value is None or isinstance(value, (float, int, str)):
+        return value
+    if isinstance(value, list) and value and all(isinstance(one, tuple) and len(one) == 2 for one in value):
+        value = {str(key): one for key, one in value}
+    if isinstance(value, Mapping):
+        return {_literal(key): _literal(one) for key, one in value.items()}
     if isinstance(value, (set, frozenset)):
         value = sorted(value, key=str)
-    if isinstance(value, (list, tuple, np.ndarray)):
-        return json.dumps(_plain_list(value), ensure_ascii=False, default=str)
+    if isinstance(value, (list, tuple)):
+        return [one if type(one) is float else _literal(one) for one in value]
+    return None if is_missing(value) else str(value)
+
+
+def _cell(value: Any) -> Any:
+    if isinstance(value, Mapping):
+        return str(_literal(value))
+    if isinstance(value, (set, frozenset, list, tuple, np.ndarray)):
+        return json.dumps(_literal(value), ensure_ascii=False)
     return "" if is_missing(value) else value

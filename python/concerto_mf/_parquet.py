@@ -164,7 +164,7 @@ def _partitioning(names: list[str]) -> Any:
 
 
 def open_dataset(path: Any) -> tuple[Any, list[str]]:
-    """Returns a `pyarrow.dataset.Dataset`, and the names of its partition columns."""
+    """Returns a `pyarrow.dataset.Dataset`, and the names of its partition columns and pandas index columns."""
     with plain_errors(path):
         return _open_dataset(path)
 
@@ -176,11 +176,32 @@ def _open_dataset(path: Any) -> tuple[Any, list[str]]:
         raise FileNotFoundError(f"{os.fsdecode(path)}: there is no Parquet file with data")
     keys = _partitioning([file[len(files.root):] for file in found])
     parts = arrow.dataset.dataset(found, format="parquet", filesystem=files.store).get_fragments()
-    stored = _widest([part.physical_schema for part in parts])
+    schemas = [part.physical_schema for part in parts]
+    stored = _widest(schemas)
+    index = [level for level in _index_levels(schemas[0]) if level in stored.names]
     added = [field for field in keys if field.name not in stored.names]
     return arrow.dataset.dataset(
         found, arrow.schema([*stored, *added]), format="parquet", filesystem=files.store, partition_base_dir=files.root,
-        partitioning=arrow.dataset.partitioning(arrow.schema(added), flavor="hive")), keys.names
+        partitioning=arrow.dataset.partitioning(arrow.schema(added), flavor="hive")), keys.names + index
+
+
+def _index_levels(schema: Any) -> list[Any]:
+    """Each level of a pandas index is the name of a column, or a dict that describes a range."""
+    return list((schema.pandas_metadata or {}).get("index_columns", []))
+
+
+def read_columns(path: Any) -> dict[str, list[Any]]:
+    """Returns all columns. A pandas index comes first, even if only the metadata has it."""
+    with plain_errors(path):
+        dataset = open_dataset(path)[0]
+        table = with_bytes_as_text(dataset.to_table())
+        levels = [level for part in dataset.get_fragments() for level in _index_levels(part.physical_schema)]
+    columns: dict[str, list[Any]] = table.to_pydict()
+    index = {level: columns[level] for level in levels if level in table.column_names}
+    ranges = [range(level["start"], level["stop"], level["step"]) for level in levels if isinstance(level, dict)]
+    if ranges and sum(map(len, ranges)) == len(table):
+        index[str(levels[0]["name"] or "")] = [row for part in ranges for row in part]
+    return index | columns
 
 
 def with_bytes_as_text(table: Any) -> Any:

@@ -35,6 +35,9 @@ class FeaturesTest(unittest.TestCase):
         with tempfile.TemporaryDirectory() as folder:
             frame.to_csv(Path(folder, "items.csv"))
             pl.DataFrame({"item": IDS, "vector": (ONE_HOT + 0.5).tolist()}).write_parquet(Path(folder, "items.parquet"))
+            stocked = pd.DataFrame({"stock": IDS * 7 % 90, "genre": TABLE["genre"]})
+            stocked[::-1].rename_axis("article").to_parquet(Path(folder, "range.parquet"))
+            nested = [{"paths": np.array([["all", genre]]), "size": np.float64(1)} for genre in TABLE["genre"]]
             forms = {"pandas": frame, "index": frame.set_index("item"),
                      "shuffled": frame.sample(frac=1, random_state=1),
                      "series": frame["genre"], "polars": pl.DataFrame(TABLE), "dense": ONE_HOT,
@@ -42,7 +45,9 @@ class FeaturesTest(unittest.TestCase):
                      "ids": (IDS[::-1], ONE_HOT[::-1]), "tags": {k: [f"g{k % GROUPS}", "any"] for k in IDS},
                      "dicts": {k: {"genre": f"g{k % GROUPS}", "price": None} for k in IDS},
                      "records": frame.to_dict("records"), "long": frame.melt("item", ["genre"]),
-                     "csv": Path(folder, "items.csv"),
+                     "unnamed index": stocked, "range": Path(folder, "range.parquet"),
+                     "row numbers": frame.rename(columns={"item": "nr"})[::-1].reset_index(drop=True),
+                     "nested": pd.DataFrame({"details": nested}), "csv": Path(folder, "items.csv"),
                      "parquet": Path(folder, "items.parquet")}
             for name, features in forms.items():
                 with self.subTest(name):

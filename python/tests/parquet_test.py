@@ -90,3 +90,10 @@ def test_s3(tmp_path):
         pytest.skip(done.stdout.strip())
     assert (done.returncode, done.stdout) == (0, "done\n"), done.stderr
     assert not list(tmp_path.iterdir())
+
+
+def test_a_pandas_index_is_not_a_value(tmp_path):
+    frame = stars()[["user", "item"]].set_axis(["who", "what"], axis=1).sample(frac=1, random_state=1)
+    frame.to_parquet(tmp_path / "data.parquet")
+    with pytest.warns(UserWarning, match=r"\(user = who, item = what\)"):
+        factors(tmp_path / "data.parquet", objective="implicit")

@@ -14,7 +14,6 @@
 #include "app/output/model_json.hpp"
 #include "app/output/summary.hpp"
 #include "base/storage/storage.hpp"
-#include "model/feature_map.hpp"
 #include "model/losses.hpp"
 #include "pipeline/trained_model.hpp"
 #include "recommend/cold_rows.hpp"
@@ -105,11 +104,6 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
                     json_text(model.trained_json, "/data").value_or("")));
   }
   for (const auto& [name, value] : json_leaves(model.metrics_json, path)) print_row(out, "test " + name, value);
-  for (const Side side : {Side::kUsers, Side::kItems}) {
-    if (!model.features_of(side).map) continue;
-    out << (side == Side::kUsers ? "\nuser" : "\nitem") << " feature columns, with their roles and examples\n";
-    for (const std::string& line : describe_columns(model.features_of(side).map->encoding)) out << "  " << line << '\n';
-  }
   out << "\nconfiguration\n";
   for (const auto& [name, value] : json_leaves(model.config_json, path)) print_setting(out, name, value);
 }
