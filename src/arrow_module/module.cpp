@@ -9,8 +9,8 @@ class Module final : public storage::ArrowModule {
  public:
   storage::ObjectStore& s3() override { return s3_store(); }
   std::unique_ptr<storage::ParquetReader> read_parquet(std::shared_ptr<const storage::Readable> file,
-                                                       const std::string& name, storage::ParquetUse use) override {
-    return parquet_reader(std::move(file), name, use);
+                                                       const std::string& name, storage::ParquetTypes types) override {
+    return parquet_reader(std::move(file), name, types);
   }
   std::unique_ptr<storage::ParquetWriter> write_parquet(storage::ParquetWriter::Sink sink,
                                                         const storage::ParquetWriter::Metadata& metadata) override {

@@ -165,11 +165,11 @@ Content content_of(const arrow::DataType& type) {
 
 class Reader final : public storage::ParquetReader {
  public:
-  Reader(std::shared_ptr<const storage::Readable> file, std::string name, storage::ParquetUse use)
+  Reader(std::shared_ptr<const storage::Readable> file, std::string name, storage::ParquetTypes types)
       : file_(std::make_shared<FileAdapter>(is_remote(name) ? std::make_shared<ReadAhead>(std::move(file))
                                                             : std::move(file))),
         name_(std::move(name)),
-        is_for_features_(use == storage::ParquetUse::kFeatures) {
+        reads_all_types_(types == storage::ParquetTypes::kAll) {
     parquet::ReaderProperties reading(growing_pool());
     reading.enable_buffered_stream();
     // Each refill of a remote file's buffer is a request.
@@ -248,7 +248,7 @@ class Reader final : public storage::ParquetReader {
   /// The number of values in a leaf of lists if they are long lists of floats, and otherwise 0.
   [[nodiscard]] std::uint64_t vector_values(const parquet::arrow::SchemaField& leaf) const {
     constexpr std::uint64_t kShortestVector = 8;
-    if (!is_for_features_ || !arrow::is_floating(leaf.field->type()->id())) return 0;
+    if (!reads_all_types_ || !arrow::is_floating(leaf.field->type()->id())) return 0;
     std::uint64_t values = 0;
     for (int group = 0; group < reader_->num_row_groups(); ++group) {
       const auto chunks = reader_->parquet_reader()->metadata()->RowGroup(group);
@@ -263,24 +263,24 @@ class Reader final : public storage::ParquetReader {
                    std::vector<int> indices) {
     const arrow::DataType& type = *field.field->type();
     if (field.is_leaf()) {
-      if (type.id() == arrow::Type::DURATION && !is_for_features_) return;
+      if (type.id() == arrow::Type::DURATION && !reads_all_types_) return;
       const std::uint64_t floats = depth == 1 && indices.empty() ? vector_values(field) : 0;
       indices.push_back(field.column_index);
       columns_.push_back({name, floats > 0 ? Content::kVector : depth > 0 ? Content::kList : content_of(type), floats});
       leaves_.push_back({indices, floats > 0 ? arrow::binary() : depth > 0 ? arrow::utf8() : plain_type(type)});
     } else if (type.id() == arrow::Type::STRUCT) {
       for (const auto& child : field.children) add_columns(child, name + "." + child.field->name(), depth, indices);
-    } else if (type.id() == arrow::Type::MAP && is_for_features_ && field.children.front().children.front().is_leaf()) {
+    } else if (type.id() == arrow::Type::MAP && reads_all_types_ && field.children.front().children.front().is_leaf()) {
       indices.push_back(field.children.front().children.front().column_index);
       add_columns(field.children.front().children.back(), name, depth + 1, indices);
-    } else if (is_for_features_ ? !field.children.empty() : arrow::is_list(type.id()) && depth == 0) {
+    } else if (reads_all_types_ ? !field.children.empty() : arrow::is_list(type.id()) && depth == 0) {
       add_columns(field.children.front(), name, depth + 1, indices);
     }
   }
 
   std::shared_ptr<FileAdapter> file_;
   std::string name_;
-  bool is_for_features_;
+  bool reads_all_types_;
   std::unique_ptr<parquet::arrow::FileReader> reader_;
   std::vector<storage::ParquetColumn> columns_;
   std::vector<Leaf> leaves_;
@@ -289,8 +289,8 @@ class Reader final : public storage::ParquetReader {
 }  // namespace
 
 std::unique_ptr<storage::ParquetReader> parquet_reader(std::shared_ptr<const storage::Readable> file,
-                                                       const std::string& name, storage::ParquetUse use) {
-  return std::make_unique<Reader>(std::move(file), name, use);
+                                                       const std::string& name, storage::ParquetTypes types) {
+  return std::make_unique<Reader>(std::move(file), name, types);
 }
 
 }  // namespace concerto::arrow_module

@@ -215,7 +215,9 @@ std::vector<std::pair<std::string, std::string>> describe_features(const Model& 
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const SideFeatures& features = model.features_of(side);
     if (!features.map) continue;
-    lines.emplace_back(fmt::format("{} features", noun_of(side)), describe(features.map->encoding));
+    std::string label = fmt::format("{} features", noun_of(side));
+    for (const std::string& line : describe_columns(features.map->encoding))
+      lines.emplace_back(std::exchange(label, ""), line);
     lines.emplace_back(fmt::format("cold {}s", noun_of(side)), std::to_string(features.cold_rows.size()));
   }
   return lines;

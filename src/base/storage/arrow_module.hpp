@@ -15,8 +15,8 @@
 
 namespace concerto::storage {
 
-/// For features, a file also gives its maps, lists of lists and durations, and long lists of floats stay binary.
-enum class ParquetUse : std::uint8_t { kInteractions, kFeatures };
+/// With kAll, a file also gives its maps, lists of lists and durations, and long lists of floats stay binary.
+enum class ParquetTypes : std::uint8_t { kFlat, kAll };
 
 /// A column that holds one value or one list per row. A field of a struct is named like "user.id".
 struct ParquetColumn {
@@ -75,7 +75,7 @@ class ArrowModule {
   [[nodiscard]] virtual ObjectStore& s3() = 0;
   /// `name` is the file's name in errors.
   [[nodiscard]] virtual std::unique_ptr<ParquetReader> read_parquet(std::shared_ptr<const Readable> file,
-                                                                    const std::string& name, ParquetUse use) = 0;
+                                                                    const std::string& name, ParquetTypes types) = 0;
   [[nodiscard]] virtual std::unique_ptr<ParquetWriter> write_parquet(ParquetWriter::Sink sink,
                                                                      const ParquetWriter::Metadata& metadata) = 0;
 };

@@ -108,8 +108,7 @@ bool is_currency(std::string_view unit) {
 }
 
 std::optional<Amount> parse_amount(std::string_view text) {
-  constexpr std::size_t kLongest = 48;
-  constexpr std::size_t kLongestUnit = 12;
+  constexpr std::size_t kLongest = 64;
   if (const auto number = plain_amount(text); number && !data::has_grouping_point(text))
     return Amount{number, text.find('.') == std::string_view::npos ? number : std::nullopt};
   if (text.size() > kLongest) return std::nullopt;
@@ -128,7 +127,7 @@ std::optional<Amount> parse_amount(std::string_view text) {
   const bool is_name =
       !prefix.empty() && prefix != "%" && !is_currency(prefix) && amount.with_point == amount.with_comma;
   if ((!amount.with_point && !amount.with_comma) || is_name || after.starts_with('.') ||
-      amount.unit.size() > kLongestUnit || amount.unit.find_first_of("[{|") != std::string::npos) {
+      amount.unit.find_first_of("[{|") != std::string::npos) {
     return std::nullopt;
   }
   for (std::optional<double>* reading : {&amount.with_point, &amount.with_comma}) {

@@ -85,11 +85,13 @@ struct AmountEvidence {
   std::size_t commas = 0;
   std::size_t integers = 0;
   std::size_t unclear_points = 0;  // Amounts such as "1.299".
+  std::size_t without_unit = 0;
   std::string_view ambiguous;
   std::map<std::string, std::size_t> units;
 
   void add(const Amount& amount, std::string_view text) {
     if (!amount.unit.empty()) ++units[amount.unit];
+    if (amount.unit.empty() && amount.with_point != 0.0) ++without_unit;
     if (!amount.with_comma || !amount.with_point) {
       ++(amount.with_point ? points : commas);
     } else if (amount.with_point == amount.with_comma) {
@@ -103,7 +105,13 @@ struct AmountEvidence {
   void settle(bool is_trained, NumberReading& reading) const {
     NumberStyle& style = reading.style;
     const auto usual = std::ranges::max_element(units, {}, [](const auto& unit) { return unit.second; });
-    if (usual != units.end() && (!is_trained || style.unit.empty())) style.unit = usual->first;
+    if (usual != units.end() && style.unit.empty() &&
+        (is_currency(usual->first) || (!is_trained && usual->second > without_unit)))
+      style.unit = usual->first;
+    if (!is_trained && without_unit > 0 && !style.unit.empty() && !is_currency(style.unit))
+      reading.doubt =
+          fmt::format("has numbers with and without the unit {}, which is assumed for all; write them alike",
+                      quoted_name(style.unit));
     bool is_guess = points > 0 && commas > 0;
     if (points != commas) {
       style.has_decimal_comma = commas > points;

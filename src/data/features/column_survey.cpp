@@ -66,11 +66,13 @@ class ColumnSurvey {
     if (!has_few_values() && 10 * texts_.size() > cells_ && share(is_link) > 0.5) return FeatureRole::kIgnore;
     // The free texts of users are mostly names and addresses.
     const bool may_be_text = side == Side::kItems && !has_numbers && (is_varied || !has_few_values());
-    const bool is_title = is_word_of(last_word_, "title name description desc html") && 20 * texts_.size() > cells_;
+    const bool is_title = is_word_of(last_word_, "title name description desc html") && 10 * texts_.size() > cells_;
     const bool is_bracketed = share([this](auto text) { return is_bracket_list(text); }) > 0.1;
     if (may_be_text && is_varied && is_bracketed && share_with_words(5) > 0.5) return FeatureRole::kText;
-    const bool has_words = may_be_text && !is_bracketed && share_with_words(is_title || is_varied ? 2 : 4) > 0.3;
-    if (has_words && is_title && is_varied) return FeatureRole::kText;
+    const bool has_words = may_be_text && !is_bracketed && share_with_words(is_title || is_varied ? 2 : 6) > 0.3;
+    const auto has_markup = [](std::string_view text) { return text.find("</") != text.npos; };
+    const bool is_path = share([](std::string_view text) { return text.find(" > ") != text.npos; }) > 0.5;
+    if (has_words && !is_path && (is_title || share(has_markup) > 0.1)) return FeatureRole::kText;
     if (is_bracketed || separator(false) != ' ' || name_.ends_with(":token_seq")) return FeatureRole::kList;
     if (has_words) return FeatureRole::kText;
     const bool is_nearly_unique = 10 * texts_.size() > 9 * cells_;
@@ -224,11 +226,12 @@ class ColumnSurvey {
     return splitter_.had_brackets();
   }
 
-  /// The share of the cells that begin with a phrase of this many words. Codes such as "AB-12" are not phrases.
+  /// The share of the cells that have a phrase of this many words. Codes such as "AB-12" are not phrases.
   [[nodiscard]] double share_with_words(std::size_t least) {
     return share([&](std::string_view text) {
       const data::Fields& elements = splitter_.split(text, '\0');
-      const std::string_view start = elements.empty() ? "" : elements.front().substr(0, 200);
+      const std::string_view start =
+          elements.empty() ? "" : std::ranges::max(elements, {}, &std::string_view::size).substr(0, 200);
       const auto is_of_code = [](unsigned char letter) { return letter != ' ' && letter < 0x80; };
       return !std::ranges::all_of(start, is_of_code) && words_in_text(start).size() >= least;
     });

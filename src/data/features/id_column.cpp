@@ -80,8 +80,8 @@ std::string doubt_about_ids(const std::vector<IdCandidate>& all, const FeatureFi
   for (const IdCandidate& other : std::span(all).subspan(1)) {
     if (other.is_index() || other.column->texts == best.column->texts) continue;
     const bool fits_too = other.matches >= enough && other.is_unique && (other.is_named() || !best.is_named());
-    if (fits_too || (has_integers && other.trust > best.trust && other.is_named() &&
-                     (other.matches > 0 || other.likelihood < options.id_names.size())))
+    const bool looks_likelier = has_integers && other.trust > std::max(best.trust, 1.0);
+    if (fits_too || (looks_likelier && (other.matches > 0 || other.likelihood < options.id_names.size())))
       return quoted_name(other.column->name) + " could be the id column too";
   }
   const bool is_weak =

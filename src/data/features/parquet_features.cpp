@@ -49,7 +49,7 @@ FeatureTable read_parquet_features(const std::vector<PartFile>& files, const std
   std::uint64_t values = 0;
   for (const PartFile& file : files) {
     if (file.size == 0) continue;
-    for (const auto& column : parts.emplace_back(std::vector{file}, storage::ParquetUse::kFeatures).columns())
+    for (const auto& column : parts.emplace_back(std::vector{file}, storage::ParquetTypes::kAll).columns())
       values += column.vector_values;
   }
   options.require_memory(values * kBytesOfFeatureValue);

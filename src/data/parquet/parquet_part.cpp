@@ -28,14 +28,14 @@ std::shared_ptr<T> releasing(std::size_t count = 1) {
 
 }  // namespace
 
-std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetUse use) {
+std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetTypes types) {
   const std::string name = file.path.string();
-  return storage::arrow_module(name).read_parquet(storage::open_readable(file.path), name, use);
+  return storage::arrow_module(name).read_parquet(storage::open_readable(file.path), name, types);
 }
 
 ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
-                         const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetUse use)
-    : reader_(open_parquet(file, use)),
+                         const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types)
+    : reader_(open_parquet(file, types)),
       all_rows_(reader_->rows()),
       batch_rows_(batch_rows),
       constants_(columns.size()) {

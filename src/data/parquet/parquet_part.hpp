@@ -17,7 +17,7 @@
 
 namespace concerto::data {
 
-[[nodiscard]] std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetUse use);
+[[nodiscard]] std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetTypes types);
 
 /// A column is decoded in the order of its rows. While one thread decodes a column of its batch, the thread with the
 /// next batch decodes the previous column, and further threads may work on the next file.
@@ -30,7 +30,7 @@ class ParquetPart {
 
   /// Finds the `wanted` ones of the table's `columns` by name. Throws Error{kBadInput} if one is missing.
   ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
-              const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetUse use);
+              const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types);
 
   /// The next batch, which has no rows at the end. One thread may call this at a time.
   [[nodiscard]] Range reserve() noexcept;

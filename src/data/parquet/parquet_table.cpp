@@ -77,9 +77,10 @@ bool are_parquet(const std::vector<PartFile>& files) {
   return has_mark(0) && (std::ranges::any_of(start, is_binary) || (file.size() > 8 && has_mark(file.size() - 4)));
 }
 
-ParquetTable::ParquetTable(std::vector<PartFile> files, storage::ParquetUse use) : files_(std::move(files)), use_(use) {
+ParquetTable::ParquetTable(std::vector<PartFile> files, storage::ParquetTypes types)
+    : files_(std::move(files)), types_(types) {
   std::erase_if(files_, [](const PartFile& file) { return file.size == 0; });
-  const auto first = open_parquet(files_.front(), use);
+  const auto first = open_parquet(files_.front(), types);
   columns_ = first->columns();
   index_ = read_pandas_index(*first);
   for (const Partition& partition : files_.front().partitions) {
@@ -96,7 +97,7 @@ std::uint64_t ParquetTable::estimate_rows() const {
   for (std::size_t k = 0; k < files_.size(); ++k) {
     all_bytes += static_cast<double>(files_[k].size);
     if (k % (files_.size() / kMostOpened + 1) != 0) continue;
-    rows += static_cast<double>(open_parquet(files_[k], use_)->rows());
+    rows += static_cast<double>(open_parquet(files_[k], types_)->rows());
     opened_bytes += static_cast<double>(files_[k].size);
   }
   constexpr double kMostRows = 1e15;  // a damaged footer may claim any number
@@ -120,7 +121,7 @@ BatchLoader ParquetRows::reserve() {
     if (!part_) {
       if (first_rows_.size() == table_.files().size()) return {};
       part_ = std::make_shared<ParquetPart>(table_.columns(), table_.files()[first_rows_.size()], wanted_, batch_rows_,
-                                            table_.use());
+                                            table_.types());
       const std::scoped_lock lock(mutex_);
       first_rows_.push_back(rows_);
     }

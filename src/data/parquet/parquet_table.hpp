@@ -25,12 +25,12 @@ class ParquetPart;
 
 class ParquetTable {
  public:
-  explicit ParquetTable(std::vector<PartFile> files, storage::ParquetUse use = storage::ParquetUse::kInteractions);
+  explicit ParquetTable(std::vector<PartFile> files, storage::ParquetTypes types = storage::ParquetTypes::kFlat);
 
   /// The columns of the first part, and then the partition columns that it lacks.
   [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const noexcept { return columns_; }
   [[nodiscard]] const std::vector<PartFile>& files() const noexcept { return files_; }
-  [[nodiscard]] storage::ParquetUse use() const noexcept { return use_; }
+  [[nodiscard]] storage::ParquetTypes types() const noexcept { return types_; }
   /// The index of the first part.
   [[nodiscard]] const PandasIndex& index() const noexcept { return index_; }
   /// From the rows of some parts and the sizes of all.
@@ -39,7 +39,7 @@ class ParquetTable {
  private:
   std::vector<PartFile> files_;
   std::vector<storage::ParquetColumn> columns_;
-  storage::ParquetUse use_;
+  storage::ParquetTypes types_;
   PandasIndex index_;
 };
 

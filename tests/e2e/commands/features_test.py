@@ -201,7 +201,8 @@ class FeaturesTest(ProgramTest):
         self.write("wide.csv", f"item;price;added;{names}\n" + "".join(
             f"i{k};{k * 9},5 kr;{k % 28 + 1}/{k % 12 + 1}/2024{f';v{k % 3}' * 14}\n" for k in range(WARM)))
         self.train(*IMPLICIT, "--item-features", "wide.csv")
-        self.assertRegex(self.run_well("inspect", "m"), r'(?s)"price" +number +0,5 kr.*"extra13" +category, 3 values +v0')
+        self.assertRegex(self.run_well("inspect", "m"),
+                         r'(?s)"price" +number +0,5 kr.*"extra13" +category, 3 values +v0')
         self.write("new.csv", "item;price;added\nlocal;1.299 kr;02/11/2024\nplain;1299;2024-11-02\n")
         self.run_well("add", "m", "--item-features", "new.csv")
         scores = dict(self.lists("u1", "--top", ITEMS))

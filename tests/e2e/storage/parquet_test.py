@@ -91,7 +91,8 @@ class ParquetTest(ProgramTest):
         types = {"details": pa.map_(pa.string(), pa.string()), "wait": pa.duration("s"),
                  "offers": pa.map_(pa.string(), pa.struct({"a": pa.string(), "b": pa.int8()})),
                  "vector": pa.large_list(pa.float64())}
-        self.write_frame("items.parquet", {key: pa.array([row[key] for row in rows], types.get(key)) for key in rows[0]},
+        self.write_frame("items.parquet",
+                         {key: pa.array([row[key] for row in rows], types.get(key)) for key in rows[0]},
                          {"kind": "range", "name": "item", "start": 1, "stop": 81, "step": 1})
         scores = []
         for features in ("items.jsonl", "items.parquet"):

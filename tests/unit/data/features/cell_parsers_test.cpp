@@ -85,6 +85,7 @@ TEST(CellParsersTest, DatesKeepTheirValueInEverySpelling) {
 TEST(CellParsersTest, GuessesAreReportedAndNamesAreNotNumbers) {
   EXPECT_THAT(numbers_in_column({"01/02/1970"}, true), testing::ElementsAre(1.0));
   EXPECT_THAT(numbers_in_column({"1.125", "2"}, true), testing::ElementsAre(1.125, 2.0));
+  EXPECT_THAT(numbers_in_column({"950", "1.2K"}), testing::ElementsAre(950.0, std::nullopt));
   EXPECT_THAT(numbers_in_column({"$1", "2 EUR"}, true), testing::ElementsAre(1.0, 2.0));
   EXPECT_THAT(numbers_in_column({"5 g", "7g", "1.5 KG", "2 m"}), testing::ElementsAre(5.0, 7.0, 1500.0, std::nullopt));
   EXPECT_THAT(numbers_in_column({"B12", "size 3", "1,2,3", "10.0.0.1", "7.jpg", "[1.5]", "3 x 4"}),

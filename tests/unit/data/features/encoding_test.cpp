@@ -176,6 +176,15 @@ TEST_F(FeatureEncodingTest, CodesAreCategoriesAndOnlyItemsUseWords) {
   EXPECT_EQ(encoding_.columns[2].example, "");
 }
 
+TEST_F(FeatureEncodingTest, HtmlAndListsOfSentencesAreTexts) {
+  std::string text;
+  for (int k = 0; k < 120; ++k)
+    text += fmt::format("{{'id':'a{0}','Body (HTML)':'<p>a w{1}</p>','about':['Note','it is as w{1} as n{0}']}}\n", k,
+                        k / 3);
+  (void)products(text);
+  for (const ColumnEncoding& column : encoding_.columns) EXPECT_EQ(column.role, FeatureRole::kText) << column.name;
+}
+
 TEST_F(FeatureEncodingTest, TooManyKeysAreRefused) {
   std::string text = "{'id':'a0'";
   for (std::size_t k = 0; k < kMostFeatureColumns; ++k) text += fmt::format(",'{}':1", k);
