@@ -23,6 +23,12 @@ bool is_end(std::string_view text, std::size_t place, char delimiter) {
   return text[place] == '\r' && (place + 1 == text.size() || text[place + 1] == '\n');
 }
 
+/// Whether the content of a quoted field is JSON with doubled quotes. Its backslashes then belong to the JSON.
+bool is_json_with_doubled_quotes(std::string_view content) {
+  const std::size_t start = content.find_first_not_of("[{");
+  return start > 0 && start != std::string_view::npos && content.substr(start).starts_with(R"("")");
+}
+
 /// The length of a quoted field at the beginning of `rest`, blanks around it included, or 0 if none is properly closed
 /// before a delimiter or the end. Between spaces a blank ends the field.
 std::size_t quoted_length(std::string_view rest, char delimiter) {
@@ -37,7 +43,7 @@ std::size_t quoted_length(std::string_view rest, char delimiter) {
   };
   for (std::size_t close = rest.find('"', open + 1); close != std::string_view::npos;) {
     const bool is_doubled = close + 1 < rest.size() && rest[close + 1] == '"';
-    const bool is_escaped = rest[close - 1] == '\\';
+    const bool is_escaped = rest[close - 1] == '\\' && !is_json_with_doubled_quotes(rest.substr(open + 1));
     if (const std::size_t end = is_doubled && !is_escaped ? 0 : end_at(close + (is_doubled ? 1 : 0)); end != 0)
       return end;
     if (!is_doubled && !is_escaped) return 0;
@@ -117,7 +123,7 @@ void unescape_quotes(std::string_view line, Fields& fields, std::string& scratch
     if (!is_quoted || field.find('"') == std::string_view::npos) continue;
     const std::size_t begin = scratch.size();
     for (std::size_t place = 0; place < field.size(); ++place) {
-      const bool is_escape = field[place] == '"' || field[place] == '\\';
+      const bool is_escape = field[place] == '"' || (field[place] == '\\' && !is_json_with_doubled_quotes(field));
       if (is_escape && place + 1 < field.size() && field[place + 1] == '"') ++place;
       scratch += field[place];
     }

@@ -185,6 +185,12 @@ TEST_F(FeatureEncodingTest, HtmlAndListsOfSentencesAreTexts) {
   for (const ColumnEncoding& column : encoding_.columns) EXPECT_EQ(column.role, FeatureRole::kText) << column.name;
 }
 
+TEST_F(FeatureEncodingTest, JsonInACellKeepsItsEscapedQuotes) {
+  const std::string line = R"(a0,"[""15\"", black"",""9\""""]",x)";
+  const std::string cell = R"(["15\", black","9\""])";
+  EXPECT_EQ(read("id,sizes,kind\n" + line).columns[0].texts[0], cell);
+}
+
 TEST_F(FeatureEncodingTest, TooManyKeysAreRefused) {
   std::string text = "{'id':'a0'";
   for (std::size_t k = 0; k < kMostFeatureColumns; ++k) text += fmt::format(",'{}':1", k);
