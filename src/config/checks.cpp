@@ -22,11 +22,17 @@ class Checker {
   Checker(const Config& config, const Places& places) : config_(config), places_(places) {}
 
   void data() const {
-    if (given("data.split") && !given("data.split.test")) {
-      fail("data.split", "data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1");
-    }
-    if (given("data.test") && given("data.split")) excludes("data.test", "data.split");
     const DataConfig& data = config_.data;
+    if (given("data.split") && !given("data.split.test") && !data.splits_validation() && !config_.model.automatic) {
+      fail("data.split",
+           "data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1, or one in "
+           "data.validation");
+    }
+    if (given("data.test") && given("data.split.test")) excludes("data.test", "data.split");
+    if (data.split && !data.split->period.empty() && data.split->by != "time") {
+      fail("data.split.by",
+           R"(a duration or a date in data.split.test needs data.split.by = "time"; give a fraction instead)");
+    }
     if (data.min_value && data.max_value && *data.min_value > *data.max_value) {
       fail("data.max_value", "data.max_value is below data.min_value, so no interactions would be left");
     }
@@ -54,12 +60,6 @@ class Checker {
              "\"subspace\"");
       }
     }
-    if (given("model.half_life")) {
-      if (config_.model.objective == "explicit") {
-        fail("model.half_life", "model.half_life needs model.objective = \"implicit\"");
-      }
-      (void)parse_duration(config_.model.half_life, places_.find("model.half_life")->second + ": model.half_life");
-    }
     if (given("model.confidence") && !config_.model.alpha)
       fail("model.confidence", "model.confidence needs model.alpha");
     if (given("model.values") && config_.model.values == "ignore" && config_.model.alpha) {
@@ -69,6 +69,18 @@ class Checker {
     if (given("model.bias_regularization") && !config_.model.biases) {
       fail("model.bias_regularization", "model.bias_regularization needs model.biases = true");
     }
+  }
+
+  void times_and_cold_items() const {
+    const ModelConfig& model = config_.model;
+    for (const std::string key : {"model.half_life", "model.trend", "model.recency", "model.cold_share"}) {
+      if (given(key) && model.objective == "explicit" && (key != "model.recency" || model.recency > 0.0))
+        fail(key, key + R"( needs model.objective = "implicit")");
+    }
+    for (const auto& [key, text] : {std::pair("model.half_life", model.half_life), {"model.trend", model.trend}}) {
+      if (given(key)) (void)parse_duration(text, places_.find(key)->second + ": " + key);
+    }
+    if (model.cold_share && !model.calibrate) fail("model.cold_share", "model.cold_share needs model.calibrate = true");
   }
 
   void loss() const {
@@ -310,6 +322,7 @@ void check_consistent(const Config& config, const Places& places) {
   checker.data();
   checker.loss();
   checker.objective();
+  checker.times_and_cold_items();
   checker.support();
   checker.solver();
   checker.replication();

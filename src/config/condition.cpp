@@ -34,9 +34,11 @@ class ConditionReader {
     if (!condition.is_of_size()) (void)parse_metric(condition.metric);
     condition.relation = relation();
     read_limit(condition);
-    if (condition.is_of_size() && condition.reference == Condition::Reference::kPopularity) {
+    if (condition.is_of_size() && condition.reference >= Condition::Reference::kPopularity) {
       fail(fmt::format("the number of {} cannot be compared with popularity", condition.metric));
     }
+    if (condition.reference == Condition::Reference::kRecentPopularity && !parse_metric(condition.metric).is_ranking())
+      fail("recent_popularity has only ranking metrics");
     if (!rest_.empty()) fail(fmt::format("unexpected \"{}\" at the end", rest_));
     return condition;
   }
@@ -88,7 +90,8 @@ class ConditionReader {
     skip_space();
     if (name == "previous") return Condition::Reference::kPrevious;
     if (name == "popularity") return Condition::Reference::kPopularity;
-    fail(fmt::format("expected a number, previous or popularity, found \"{}\"", name));
+    if (name == "recent_popularity") return Condition::Reference::kRecentPopularity;
+    fail(fmt::format("expected a number, previous, popularity or recent_popularity, found \"{}\"", name));
   }
 
   double needed_number(std::string_view after) {

@@ -10,6 +10,9 @@
 #include "concerto/config/config.hpp"
 #include "concerto/config/snapshot_interval.hpp"
 
+#include "config/period.hpp"
+#include "data/text/times.hpp"
+
 namespace concerto {
 namespace {
 
@@ -45,6 +48,20 @@ double parse_duration(const std::string& text, const std::string& where) {
                   "hours (h), days (d), weeks (w), months and years (y)",
                   text),
       where);
+}
+
+std::optional<SplitOptions> config::parse_period(const std::string& text) try {
+  SplitOptions split{.by = SplitBy::kTime};
+  if (text.find_first_not_of("0123456789") != 4 || text[4] != '-') {
+    split.last_seconds = parse_duration(text, "");
+    return split;
+  }
+  const std::optional<std::int64_t> ticks = data::parse_date(text);
+  if (!ticks) return std::nullopt;
+  split.from_seconds = static_cast<double>(*ticks) / static_cast<double>(data::kTicksPerSecond);
+  return split;
+} catch (const Error&) {
+  return std::nullopt;
 }
 
 SnapshotInterval parse_snapshot_interval(const std::string& text) {

@@ -254,9 +254,9 @@ Config with_loss(Config config, const std::string& loss) {
         },
         config::find_rule(key)->kind);
   }
-  const std::string epochs = "solver.epochs";
-  if (loss == "softmax" && std::ranges::count(config.named, epochs) + std::ranges::count(config.unnamed, epochs) == 0) {
-    config.unnamed.push_back(epochs);
+  for (const std::string key : {"model.temperature", "model.balance", "model.popularity", "solver.epochs"}) {
+    if (loss == "softmax" && std::ranges::count(config.named, key) + std::ranges::count(config.unnamed, key) == 0)
+      config.unnamed.push_back(key);
   }
   return resolve_defaults(std::move(config));
 }

@@ -57,6 +57,14 @@ void choose_first_level(ReplicationConfig& config, bool is_named) {
   if (config.control == "auto") config.level = "bounded";
 }
 
+void apply_periods_and_auto(Config& config, const Places& places) {
+  std::optional<SplitConfig>& split = config.data.split;
+  const bool has_period = split && !(split->period + config.data.validation_period).empty();
+  if (has_period && !places.contains("data.split.by")) split->by = "time";
+  if (config.model.automatic && config.data.has_validation() && !places.contains("solver.refit"))
+    config.solver.refit = true;
+}
+
 /// Checks the event weights, and sets the keys that they imply.
 void apply_events(Config& config, const Places& places) {
   if (config.data.events.empty()) return;
@@ -104,6 +112,7 @@ Config Given::config(ConfigUse use, std::string_view name) const {
   }
   choose_first_level(result.replication, places_.contains("replication.level"));
   apply_events(result, places_);
+  apply_periods_and_auto(result, places_);
   note_unnamed(result, places_);
   check_consistent(result, places_);
   if (use == ConfigUse::kTraining) check_complete(result, name);

@@ -15,6 +15,8 @@ namespace concerto::config {
 /// The given keys by name: later entries replace earlier ones.
 class Given {
  public:
+  [[nodiscard]] bool has(std::string_view key) const { return places_.contains(key); }
+
   /// Error{kBadInput, kUnsupported} for a name that no key or table has.
   void add(const Entry& entry);
   /// As add, and with data.split.test the table data.split is given too.

@@ -11,7 +11,7 @@ namespace concerto::config {
 namespace {
 
 using Words = std::string_view;
-constexpr std::array<Words, 6> kSplits{"random", "user", "last", "time", "new_items", "new_users"};
+constexpr std::array<Words, 7> kSplits{"random", "user", "last", "last_basket", "time", "new_items", "new_users"};
 constexpr std::array<Words, 3> kOutliers{"cap", "keep", "error"};
 constexpr std::array<Words, 3> kIds{"auto", "labels", "indices"};
 constexpr std::array<Words, 2> kDefaults{"auto", "fixed"};
@@ -51,6 +51,7 @@ constexpr Range kShareOrAll{0.0, 1.0, true, false, "a number above 0 and at most
 constexpr Range kUpToHalf{0.0, 0.5, false, false, "a fraction from 0 to 0.5"};
 constexpr Range kTemperature{0.03, 2.0, false, false, "a number from 0.03 to 2"};
 constexpr Range kBalance{0.1, 10.0, false, false, "a number from 0.1 to 10"};
+constexpr Range kRecency{0.0, 3.0, false, false, "a number from 0 to 3"};
 constexpr Range kUpToOne{0.0, 1.0, false, false, "a number from 0 to 1"};
 constexpr Range kBelowOne{0.0, 1.0, false, true, "a number of at least 0 and below 1"};
 
@@ -113,18 +114,21 @@ const std::vector<KeyRule>& rules() {
        "S3. Required."},
       {"data.test", TextKey{at<&Config::data, &DataConfig::test>},
        "The test set: a file, or a prepared directory that contains a test set. Cannot be combined with data.split."},
-      {"data.split.test", RealKey{at_split<&SplitConfig::test>, kShare},
-       "The fraction of data.train to hold out as the test set. Required if any key of data.split is set."},
+      {"data.split.test", FileOrShareKey{nullptr, at_split<&SplitConfig::test>, at_split<&SplitConfig::period>, kShare},
+       "The part of data.train to hold out as the test set: a fraction, the latest period such as \"14d\", or "
+       "everything from a date on, such as \"2024-03-01\"."},
       {"data.split.by", WordKey{at_split<&SplitConfig::by>, kSplits},
-       "How the test set is chosen: \"random\" samples from all interactions, \"user\" samples from each user's "
-       "interactions, \"last\" takes each user's latest interactions, and \"time\" takes everything after one point in "
-       "time. These two require timestamps. \"new_items\" and \"new_users\" hold out all interactions of a fraction of "
-       "the items or users."},
+       "How the test and validation sets are chosen: \"random\" samples from all interactions, \"user\" samples from "
+       "each user's interactions, \"last\" takes each user's latest interactions, \"last_basket\" also keeps equal "
+       "times together, and \"time\" takes everything after one point in time. These three require timestamps. "
+       "\"new_items\" and \"new_users\" hold out all interactions of a fraction of the items or users. With a period, "
+       "or with model.auto and timestamps, the default is \"time\"."},
       {"data.split.seed", LongCountKey{at_split<&SplitConfig::seed>, kMostInteger}, "The random seed of the split."},
       {"data.validation",
        FileOrShareKey{at<&Config::data, &DataConfig::validation_file>, at<&Config::data, &DataConfig::validation_share>,
-                      kShare},
-       "The validation set for early stopping: a file, or the fraction of the training data to hold out."},
+                      at<&Config::data, &DataConfig::validation_period>, kShare},
+       "The validation set for early stopping, tuning and model.auto: a file, or a fraction, period or date as in "
+       "data.split.test."},
       {"data.format", WordKey{at<&Config::data, &DataConfig::format>, kFormats},
        "The format of the data files. If \"auto\", the format of each file is detected automatically."},
       {"data.columns.user", ColumnKey{at_columns<&ColumnsConfig::user>},
@@ -188,6 +192,9 @@ const std::vector<KeyRule>& rules() {
       {"model.objective", WordKey{at<&Config::model, &ModelConfig::objective>, kObjectives},
        "\"explicit\" predicts the observed ratings. \"implicit\" ranks items from implicit feedback, and treats "
        "unobserved pairs as weak negatives."},
+      {"model.auto", FlagKey{at<&Config::model, &ModelConfig::automatic>},
+       "Whether to choose the loss, regularization, trend, recency and use of features on a validation set before "
+       "training. The keys that you set keep their values."},
       {"model.loss", WordKey{at<&Config::model, &ModelConfig::loss>, kLosses},
        "For implicit feedback: \"squared\" is the loss of ALS. \"softmax\" usually gives better recommendations on "
        "sparse data, but takes longer. \"auto\" compares the two on a part of the training data and trains with the "
@@ -201,12 +208,15 @@ const std::vector<KeyRule>& rules() {
        "without a configuration file default to \"auto\"."},
       {"model.feature_regularization", RealKey{at<&Config::model, &ModelConfig::feature_regularization>, kPositive},
        "The L2 penalty on the map from features to factors. Higher values make rare features count less."},
-      {"model.feature_strength", RealKey{at<&Config::model, &ModelConfig::feature_strength>, kShareOrAll},
+      {"model.feature_strength", RealKey{at<&Config::model, &ModelConfig::feature_strength>, kUpToOne},
        "For ALS: each row is regularized towards this fraction of what its features predict. Higher values help "
        "cold users and items if the features are informative, and harm the others if they are not."},
       {"model.calibrate", FlagKey{at<&Config::model, &ModelConfig::calibrate>},
        "For implicit feedback: whether cold items, whose factors come from their features, are scaled so that they can "
        "compete with the other items."},
+      {"model.cold_share", OptionalRealKey{at<&Config::model, &ModelConfig::cold_share>, kBelowOne},
+       "For implicit feedback with item features: the fraction of the top 20 that new items are to fill. By default it "
+       "is the share of the latest interactions that went to new items."},
       {"model.cold_scale", RealKey{at<&Config::model, &ModelConfig::cold_scale>, kPositive},
        "For implicit feedback: multiplies the factors of cold items. Values above 1 put more cold items into the "
        "recommendations."},
@@ -261,6 +271,15 @@ const std::vector<KeyRule>& rules() {
       {"model.half_life", TextKey{at<&Config::model, &ModelConfig::half_life>},
        "For implicit feedback: the age, such as \"90 days\", at which the weight of an interaction is halved. Age is "
        "measured from the newest interaction. Needs timestamps."},
+      {"model.trend", TextKey{at<&Config::model, &ModelConfig::trend>},
+       "For implicit feedback: gives each item its recent popularity, counted with this half-life, such as \"7d\". "
+       "Tastes still come from all data. Needs timestamps."},
+      {"model.recency", RealKey{at<&Config::model, &ModelConfig::recency>, kRecency},
+       "For implicit feedback: after training, each user is computed again with the weight 1 / k to this power on "
+       "their k-th newest item. Try 1. Needs timestamps."},
+      {"model.repeats", FlagKey{at<&Config::model, &ModelConfig::repeats>},
+       "Whether items that a user already has are recommended again, and count as hits in ranking metrics. Otherwise "
+       "they are left out of both the lists and the test set."},
       {"solver.kind", WordKey{at<&Config::solver, &SolverConfig::kind>, kSolvers},
        "The algorithm: \"als\" is alternating least squares, \"subspace\" is iALS++, and \"sgd\" is stochastic "
        "gradient descent, which supports only ratings. The default is \"sgd\" for ratings, unless a key that only ALS "

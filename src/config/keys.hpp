@@ -76,10 +76,11 @@ struct OptionalRealKey {
   std::optional<double>& (*at)(Config&);
   Range range;
 };
-/// A file's path or a share of the entries.
+/// A held-out set: a fraction of the interactions, a period (period.hpp), or a path unless `file` is null.
 struct FileOrShareKey {
   std::string& (*file)(Config&);
   double& (*share)(Config&);
+  std::string& (*period)(Config&);
   Range range;
 };
 

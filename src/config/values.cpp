@@ -12,6 +12,7 @@
 #include "concerto/config/snapshot_interval.hpp"
 #include "concerto/train/metrics.hpp"
 
+#include "config/period.hpp"
 #include "config/suggestions.hpp"
 #include "config/text.hpp"
 #include "data/features/column_roles.hpp"
@@ -105,12 +106,20 @@ class Reader {
   void operator()(const OptionalRealKey& key) const { key.at(config_) = real(key.range, "a number"); }
 
   void operator()(const FileOrShareKey& key) const {
-    key.file(config_).clear();
+    if (key.file != nullptr) key.file(config_).clear();
+    key.period(config_).clear();
     key.share(config_) = 0.0;
-    if (const std::string* file = std::get_if<std::string>(&entry_.value)) {
-      key.file(config_) = *file;
+    const std::string* word = std::get_if<std::string>(&entry_.value);
+    const bool may_be_file = word != nullptr && key.file != nullptr;
+    std::error_code ignored;
+    if (word != nullptr && parse_period(*word) && !(may_be_file && std::filesystem::exists(*word, ignored))) {
+      key.period(config_) = *word;
+    } else if (may_be_file) {
+      key.file(config_) = *word;
     } else {
-      key.share(config_) = real(key.range, "a file name or a fraction");
+      key.share(config_) =
+          real(key.range, fmt::format("{}a fraction, a duration such as 14d or a date such as 2024-03-01",
+                                      key.file != nullptr ? "a file name, " : ""));
     }
   }
 
@@ -243,7 +252,8 @@ class Getter {
     return number ? real(*number) : std::nullopt;
   }
   std::optional<Value> operator()(const FileOrShareKey& key) const {
-    if (!key.file(config_).empty()) return text(key.file(config_));
+    if (!key.period(config_).empty()) return text(key.period(config_));
+    if (key.file != nullptr && !key.file(config_).empty()) return text(key.file(config_));
     return key.share(config_) != 0.0 ? real(key.share(config_)) : std::nullopt;
   }
   std::optional<Value> operator()(const PhaseListKey& key) const {

@@ -15,8 +15,9 @@ namespace concerto {
 
 struct SplitConfig {
   double test = 0.0;          ///< share of the entries, in (0, 1)
-  std::string by = "random";  ///< "random", "user", "last", "time", "new_items", "new_users"
+  std::string by = "random";  ///< "random", "user", "last", "last_basket", "time", "new_items", "new_users"
   std::uint64_t seed = 1;
+  std::string period{};  ///< Instead of `test`: a duration such as "14d", or the date on which the test set begins.
 };
 
 /// Each by the name that a header gives it, or by its number, counted from 1; empty: found by itself.
@@ -52,7 +53,13 @@ struct DataConfig {
   std::string user_features{};
   std::vector<std::string> item_feature_roles{};  ///< each is "COLUMN=ROLE"
   std::vector<std::string> user_feature_roles{};
-  std::string events{};  ///< The weights of event types, such as "view=1,purchase=10". See EventWeights.
+  std::string events{};             ///< The weights of event types, such as "view=1,purchase=10". See EventWeights.
+  std::string validation_period{};  ///< data.validation given as a duration or a date
+
+  /// Without a test set, `split` only says how the validation set is chosen.
+  [[nodiscard]] bool splits_test() const noexcept { return split && (split->test != 0.0 || !split->period.empty()); }
+  [[nodiscard]] bool splits_validation() const noexcept { return validation_share > 0.0 || !validation_period.empty(); }
+  [[nodiscard]] bool has_validation() const noexcept { return splits_validation() || !validation_file.empty(); }
 };
 
 struct ModelConfig {
@@ -82,6 +89,15 @@ struct ModelConfig {
   double feature_strength = 0.5;        ///< ALS: the share of the map's prediction that a row is regularized towards
   bool calibrate = true;                ///< implicit: whether cold items are scaled to compete with warm ones
   double cold_scale = 1.0;              ///< multiplies their factors
+  std::optional<double> cold_share{};   ///< Their share of the lists. By default it is estimated from the data.
+  std::string trend{};                  ///< implicit: the half-life of the items' popularity, or empty for no trend
+  double recency = 0.0;                 ///< implicit: a user's k-th newest item has the weight k^-recency
+  bool repeats = false;                 ///< Whether a user's own items are recommended again, and count as hits.
+  bool automatic = false;               ///< model.auto
+
+  [[nodiscard]] bool uses_times() const noexcept { return !trend.empty() || recency > 0.0; }
+  /// Whether some settings are chosen on a validation set before training.
+  [[nodiscard]] bool needs_trials() const noexcept { return automatic || loss == "auto"; }
 };
 
 struct SolverConfig {

@@ -59,6 +59,7 @@ config::Value number_or_text(const std::string& text) {
     const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
     return error == std::errc{} && end == text.data() + text.size();
   };
+  if (text == "true") return true;
   if (std::int64_t integer = 0; parses(integer)) return integer;
   if (double real = 0.0; parses(real)) return real;
   return text;
@@ -70,6 +71,28 @@ void add_flag(const config::KeyFlag& flag, config::Given& given) {
   if (flag.key == "data.split.test") given.reset("data.test", where);
   const bool is_text = bare_words_of(config::find_rule(flag.key)) == BareWords::kText;
   given.add_with_table({.name = flag.key, .value = is_text ? flag.value : number_or_text(flag.value), .where = where});
+}
+
+/// Data without values, and with model.auto also quantities and prices, are implicit feedback. Returns a line for the
+/// log.
+std::string infer_objective(config::Given& given, bool is_command_line,
+                            const std::function<config::ValueKind(const Config&)>& look) {
+  if (given.has("model.objective") || given.has("data.events") || !(is_command_line || given.has("model.auto")))
+    return {};
+  config::Given implicit = given;
+  implicit.add({.name = "model.objective", .value = std::string("implicit"), .where = {}});
+  if (!given.has("model.auto")) implicit.add({.name = "model.auto", .value = true, .where = {}});
+  try {
+    const Config config = implicit.config(ConfigUse::kAny, "");
+    const config::ValueKind kind = look(config);
+    const bool is_asked_for = given.has("model.auto") && config.model.automatic;
+    if (kind == config::ValueKind::kRatings || (kind == config::ValueKind::kAmounts && !is_asked_for)) return {};
+  } catch (const Error&) {
+    return {};  // The run reports what is wrong with the settings or the data.
+  }
+  given = std::move(implicit);
+  return "the data has no column of ratings, so it is trained as implicit feedback; if it has ratings, pass "
+         "--objective explicit and select them with --columns value=NAME";
 }
 
 /// Does a line start one of our tables, or set one of their keys? No line of a data file does.
@@ -119,7 +142,8 @@ bool config::is_configuration(const std::filesystem::path& input, bool if_empty)
   return if_empty;
 }
 
-config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse use) {
+config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse use,
+                                          const std::function<ValueKind(const Config&)>& look) {
   const std::string& input = settings.input;
   const bool sets_data = std::ranges::any_of(settings.overrides, [](const std::string& one) {
     const std::string name = override_name(one);
@@ -136,15 +160,18 @@ config::RunConfig config::load_run_config(const RunSettings& settings, ConfigUse
     given.add({.name = "model.defaults", .value = std::string("auto"), .where = {}});
     given.add({.name = "output.keep_seen", .value = true, .where = {}});
   }
-  for (const KeyFlag& flag : settings.flags) add_flag(flag, given);
+  std::vector<KeyFlag> flags = settings.flags;  // --test comes first, because it resets data.split.
+  std::ranges::stable_partition(flags, [](const KeyFlag& flag) { return flag.key == "data.test"; });
+  for (const KeyFlag& flag : flags) add_flag(flag, given);
   for (const std::string& one : settings.overrides) add_override(one, given);
+  const std::string note = look ? infer_objective(given, file.empty(), look) : "";
   if (!file.empty()) {
-    RunConfig run{given.config(use, file), file};
+    RunConfig run{given.config(use, file), file, note};
     if (run.config.data.train.empty()) check_complete(run.config, file);
     return run;
   }
   const std::string where = "command line";
-  RunConfig run{given.config(ConfigUse::kAny, where), file};
+  RunConfig run{given.config(ConfigUse::kAny, where), file, note};
   if (run.config.data.train.empty()) {
     throw Error(ErrorCode::kBadInput, "pass a data file or a configuration file, or set data.train (see --help)",
                 where);

@@ -40,6 +40,10 @@ Plain plain_of(const toml::node& node) {
       return Foreign{"a list"};
     case toml::node_type::table:
       return Foreign{"a table"};
+    case toml::node_type::date: {
+      const toml::date date = node.as_date()->get();
+      return fmt::format("{:04}-{:02}-{:02}", date.year, date.month, date.day);
+    }
     default:
       return Foreign{"a date or time"};
   }

@@ -2,10 +2,13 @@
 #pragma once
 
 #include <filesystem>
+#include <functional>
 #include <string>
 #include <vector>
 
 #include "concerto/config/config.hpp"
+
+#include "config/value_kind.hpp"
 
 namespace concerto::config {
 
@@ -24,7 +27,8 @@ struct RunSettings {
 
 struct RunConfig {
   Config config;
-  std::string file;  ///< the configuration file; empty if there is none
+  std::string file;    ///< the configuration file; empty if there is none
+  std::string note{};  ///< Says which objective was inferred from the data, if any.
 };
 
 /// A file is a configuration if it is valid TOML, a pipe, or named *.toml, or if it has a line that starts one of
@@ -33,6 +37,8 @@ struct RunConfig {
 
 /// Combines all settings. An input that is not a configuration is data.train. The errors are those of load_config, and
 /// data.train is required whatever `use` is.
-[[nodiscard]] RunConfig load_run_config(const RunSettings& settings, ConfigUse use = ConfigUse::kTraining);
+/// If no objective is set, `look` is asked what the data holds.
+[[nodiscard]] RunConfig load_run_config(const RunSettings& settings, ConfigUse use = ConfigUse::kTraining,
+                                        const std::function<ValueKind(const Config&)>& look = {});
 
 }  // namespace concerto::config
