@@ -45,6 +45,11 @@ struct SplitOptions {
   double share = 0.0;  ///< in (0, 1)
   SplitBy by = SplitBy::kRandom;
   std::uint64_t seed = 1;
+  double last_seconds = 0.0;             ///< For kTime, instead of `share`: the length of the held-out period.
+  std::optional<double> from_seconds{};  ///< For kTime, instead of `share`: its start, in seconds since 1970.
+  bool keeps_baskets = false;            ///< For kLast: whether a user's entries with equal times stay together.
+
+  [[nodiscard]] bool is_period() const noexcept { return last_seconds > 0.0 || from_seconds; }
 };
 
 /// How repeated pairs were treated when data was built, and how many entries that took away.
@@ -58,8 +63,9 @@ class OpenedData;
 
 /// When the entries of by_user() were made, where that was kept.
 struct EntryTimes {
-  std::vector<std::int64_t> times;    ///< as RawRatings has them
-  std::vector<std::uint32_t> places;  ///< of each entry among its user's as they were read: orders equal times
+  std::vector<std::int64_t> times;     ///< as RawRatings has them
+  std::vector<std::uint32_t> places;   ///< of each entry among its user's as they were read: orders equal times
+  std::vector<std::int64_t> firsts{};  ///< If pairs were merged, their earliest times. They are not stored.
   [[nodiscard]] bool empty() const noexcept { return times.empty(); }
 };
 
@@ -85,6 +91,10 @@ class Dataset {
   [[nodiscard]] EntryIndex entries() const noexcept { return lengths(Side::kUsers).entries(); }
   [[nodiscard]] bool has_values() const noexcept { return has_values_; }
   [[nodiscard]] const EntryTimes& times() const noexcept { return times_; }
+  /// Returns a copy of EntryTimes::times, which opened data reads now. It is empty if there are none.
+  [[nodiscard]] std::vector<std::int64_t> all_times() const;
+  /// Gives mapped or opened data the times that it lacks.
+  void set_times(EntryTimes times) { times_ = std::move(times); }
 
   /// How many entries each user or item has.
   [[nodiscard]] RowLengths lengths(Side side) const noexcept {
@@ -192,6 +202,8 @@ struct DatasetOptions {
   bool names_unknown = false;  ///< whether to fill HeldOut::named_unknown
   /// The event weights that the values were made from, if any. Values of 0 are then dropped, and none is capped.
   std::string events{};
+  /// Whether held-out pairs stay if they are in the training set too. They are then not in BuiltDataset::left_out.
+  bool keeps_repeats = false;
 
   [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value || !events.empty(); }
   [[nodiscard]] bool is_only_seen(float value) const noexcept { return !events.empty() && value == 0.0F; }
@@ -225,6 +237,8 @@ struct BuildCounts {
   /// item.
   std::vector<std::string> outliers{};
   EntryIndex only_seen = 0;  ///< The number of events of weight 0. They are included in `below_min_value`.
+  /// With DatasetOptions::names_unknown, the sorted ids of the items that filters left without a training entry.
+  std::vector<std::string> filtered_items{};
 };
 
 struct BuiltDataset {

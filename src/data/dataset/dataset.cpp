@@ -41,12 +41,29 @@ void keep_part(std::vector<T>& values, const std::vector<Part>& parts, Part part
 }
 
 /// One column of the entries that are not trained on.
-[[nodiscard]] IdColumn untrained_ids(const IdColumn& column, const std::vector<Part>& parts) {
+[[nodiscard]] IdColumn untrained_ids(const IdColumn& column, const std::vector<Part>& parts, bool only_dropped) {
   IdColumn ids{{}, column.is_label, column.labels, column.first_index};
   ids.values.reserve(parts.size() - static_cast<std::size_t>(std::ranges::count(parts, Part::kTrain)));
   for (std::size_t i = 0; i < parts.size(); ++i) {
-    if (parts[i] != Part::kTrain) ids.values.push_back(column.values[i]);
+    if (only_dropped ? parts[i] == Part::kDropped : parts[i] != Part::kTrain) ids.values.push_back(column.values[i]);
   }
+  return ids;
+}
+
+/// Returns the sorted ids that have dropped entries and no training entries.
+[[nodiscard]] std::vector<std::string> filtered_ids(const IdColumn& column, const std::vector<Part>& parts,
+                                                    ThreadPool& pool) {
+  const IdRanks ranks = IdRanks::of(column.values, pool);
+  std::vector<bool> is_settled(ranks.size());
+  std::vector<std::string> ids;
+  for (const Part part : {Part::kTrain, Part::kDropped}) {
+    for (std::size_t i = 0; i < parts.size(); ++i) {
+      if (parts[i] != part || is_settled[ranks.rank(column.values[i])]) continue;
+      is_settled[ranks.rank(column.values[i])] = true;
+      if (part == Part::kDropped) ids.push_back(column.text(column.values[i]));
+    }
+  }
+  std::ranges::sort(ids);
   return ids;
 }
 
@@ -76,9 +93,10 @@ struct SplitRatings {
     if (test) result.test = take_part(raw, parts, Part::kTest, options.use_values);
     if (validation) result.validation = take_part(raw, parts, Part::kValidation, options.use_values);
     if (!options.use_values) std::vector<float>().swap(raw.values);
+    if (options.names_unknown) result.counts.filtered_items = filtered_ids(raw.items, parts, pool);
     if (options.keep_left_out) {
-      result.left_out.users = untrained_ids(raw.users, parts);
-      result.left_out.items = untrained_ids(raw.items, parts);
+      result.left_out.users = untrained_ids(raw.users, parts, options.keeps_repeats);
+      result.left_out.items = untrained_ids(raw.items, parts, options.keeps_repeats);
     }
     keep_part(raw.users.values, parts, Part::kTrain);
     keep_part(raw.items.values, parts, Part::kTrain);
@@ -145,6 +163,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
                          return "user " + users.map.text(user) + ", item " + items.map.text(item);
                        }};
   MergeRule training_rule = rule;
+  training_rule.keeps_first_times = options.keep_times;
   if (options.half_life_seconds > 0.0) {
     training_rule.use_values = true;
     if (!options.use_values && rule.duplicates == Duplicates::kSum) training_rule.duplicates = Duplicates::kLast;
@@ -171,7 +190,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
     };
     HeldOut part = make_held_out(std::move(*source), rule, pool);
     split.counts.held_out_merged += part.merged;
-    if (options.duplicates != Duplicates::kKeep) {
+    if (options.duplicates != Duplicates::kKeep && !options.keeps_repeats) {
       const EntryIndex dropped = drop_known_pairs(part, by_user.view());
       split.counts.held_out_known += dropped;
       check_dropped_pairs(dropped, part.entries(), options.duplicates, key);

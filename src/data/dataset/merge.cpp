@@ -29,6 +29,7 @@ struct RowSpans {
   std::span<float> values;
   std::span<std::int64_t> times;
   std::span<std::uint32_t> places;
+  std::span<std::int64_t> firsts;
 };
 
 [[nodiscard]] RowSpans row_of(GroupedEntries& entries, std::size_t row) {
@@ -38,7 +39,7 @@ struct RowSpans {
     return all.empty() ? std::span<T>{} : std::span(all).subspan(first, count);
   };
   return {part_of(entries.matrix.columns), part_of(entries.matrix.values), part_of(entries.times.times),
-          part_of(entries.times.places)};
+          part_of(entries.times.places), part_of(entries.times.firsts)};
 }
 
 template <class T>
@@ -112,6 +113,7 @@ void sort_row(const RowSpans& row, Scratch& scratch) {
   EntryIndex kept = 0;
   for (std::size_t i = 0; i < columns.size(); ++kept) {
     const RowIndex column = columns[i];
+    if (!row.firsts.empty()) row.firsts[kept] = row.times[i];
     double sum = 0.0;
     float last = 1.0F;
     for (; i < columns.size() && columns[i] == column; ++i) {
@@ -153,6 +155,7 @@ void close_gaps(GroupedEntries& entries, std::span<const EntryIndex> kept) {
     move_row(matrix.values);
     move_row(entries.times.times);
     move_row(entries.times.places);
+    move_row(entries.times.firsts);
     matrix.offsets[row] = target;
     target += kept[row];
   }
@@ -165,6 +168,7 @@ void close_gaps(GroupedEntries& entries, std::span<const EntryIndex> kept) {
   cut(matrix.values);
   cut(entries.times.times);
   cut(entries.times.places);
+  cut(entries.times.firsts);
 }
 
 }  // namespace
@@ -178,6 +182,7 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
   if (rule.duplicates == Duplicates::kSum && rule.use_values && matrix.values.empty()) {
     matrix.values.assign(matrix.columns.size(), 1.0F);  // from here on they count
   }
+  if (rule.keeps_first_times) entries.times.firsts.resize(entries.times.times.size());
   std::vector<EntryIndex> kept(matrix.rows);
   pool.parallel_for(matrix.rows, kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
     for (std::size_t row = begin; row < end; ++row) {

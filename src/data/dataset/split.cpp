@@ -11,6 +11,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "data/dataset/time_cut.hpp"
+
 namespace concerto {
 namespace {
 
@@ -46,9 +48,6 @@ constexpr double kShareSlack = 1e-9;
 
 [[nodiscard]] EntryIndex floor_share(double share, EntryIndex count) {
   return static_cast<EntryIndex>(std::floor(share * static_cast<double>(count) + kShareSlack));
-}
-[[nodiscard]] EntryIndex ceil_share(double share, EntryIndex count) {
-  return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
 }
 
 void split_at_random(std::vector<Part>& parts, Part target, const Draws& draws, const SplitOptions& options,
@@ -110,8 +109,8 @@ void split_each_user(std::vector<Part>& parts, Part target, const RawRatings& ra
 
 /// Takes the last ceil(share * count) of each user's entries, leaving at least one. Equal times are put in order by
 /// drawing; without times the order is the file's.
-void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws, double share,
-                ThreadPool& pool) {
+void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, const Draws& draws,
+                const SplitOptions& options, ThreadPool& pool) {
   const auto is_earlier = [&](EntryIndex a, EntryIndex b) {
     if (raw.times[a] != raw.times[b]) return raw.times[a] < raw.times[b];
     const std::uint64_t drawn_a = draws.bits(a);
@@ -120,20 +119,27 @@ void split_last(std::vector<Part>& parts, Part target, const RawRatings& raw, co
   };
   for_each_user(parts, raw, pool, [&](std::span<EntryIndex> own) {
     if (own.size() < 2) return;
-    const EntryIndex taken = std::min(ceil_share(share, own.size()), own.size() - 1);
+    const EntryIndex taken = std::min(ceil_share(options.share, own.size()), own.size() - 1);
     const auto first_taken = own.end() - static_cast<std::ptrdiff_t>(taken);
     if (!raw.times.empty() && taken > 0) std::nth_element(own.begin(), first_taken, own.end(), is_earlier);
+    if (options.keeps_baskets && !raw.times.empty() && taken > 0) {
+      const std::int64_t first_basket = raw.times[std::ranges::min(own, is_earlier)];
+      for (const EntryIndex i : own) {
+        if (raw.times[i] >= raw.times[*first_taken] && raw.times[i] > first_basket) parts[i] = target;
+      }
+      return;
+    }
     for (auto position = first_taken; position != own.end(); ++position) parts[*position] = target;
   });
 }
 
-void split_by_time(std::vector<Part>& parts, Part target, const RawRatings& raw, double share) {
+void split_by_time(std::vector<Part>& parts, Part target, const RawRatings& raw, const SplitOptions& options) {
   const auto for_each_time = [&](const std::function<void(std::int64_t)>& visit) {
     for (std::size_t i = 0; i < raw.times.size(); ++i) {
       if (parts[i] == Part::kTrain) visit(raw.times[i]);
     }
   };
-  const std::int64_t first = first_held_out_time(for_each_time, share, target);
+  const std::int64_t first = first_held_out_time(for_each_time, options, target);
   for (std::size_t i = 0; i < parts.size(); ++i) {
     if (parts[i] == Part::kTrain && raw.times[i] >= first) parts[i] = target;
   }
@@ -141,44 +147,14 @@ void split_by_time(std::vector<Part>& parts, Part target, const RawRatings& raw,
 
 }  // namespace
 
-// A radix selection, 16 bits at a time, finds the time at which the share is reached.
-std::int64_t first_held_out_time(const ForEachTime& for_each_time, double share, Part target) {
-  constexpr std::uint64_t kSign = std::uint64_t{1} << 63U;
-  constexpr unsigned kDigitBits = 16;
-  constexpr std::uint64_t kDigits = std::uint64_t{1} << kDigitBits;
-  EntryIndex total = 0;
-  for_each_time([&total](std::int64_t) { ++total; });
-  const EntryIndex wanted = std::min(std::max<EntryIndex>(ceil_share(share, total), 1), total);
-  std::uint64_t prefix = 0;
-  EntryIndex later = 0;
-  EntryIndex equal = 0;
-  for (unsigned shift = 64; shift > 0 && total > 0;) {
-    shift -= kDigitBits;
-    std::vector<EntryIndex> counts(kDigits);
-    for_each_time([&](std::int64_t time) {
-      const std::uint64_t leading = (static_cast<std::uint64_t>(time) ^ kSign) >> shift;
-      if (leading / kDigits == prefix) ++counts[leading % kDigits];
-    });
-    std::uint64_t digit = kDigits - 1;
-    for (; later + counts[digit] < wanted; --digit) later += counts[digit];
-    prefix = prefix * kDigits + digit;
-    equal = counts[digit];
-  }
-  if (equal == total) {
-    throw Error(ErrorCode::kBadInput,
-                fmt::format("a split by time needs different timestamps, but the data has {}; set data.columns.time, "
-                            "or choose another data.split.by",
-                            total == 0 ? "none" : "only one"),
-                target == Part::kTest ? "data.split" : "data.validation");
-  }
-  const bool is_closer_without = later > 0 && wanted - later < later + equal - wanted;
-  return static_cast<std::int64_t>(prefix ^ kSign) + (is_closer_without || later + equal == total ? 1 : 0);
+EntryIndex ceil_share(double share, EntryIndex count) {
+  return static_cast<EntryIndex>(std::ceil(share * static_cast<double>(count) - kShareSlack));
 }
 
 void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
                const SplitOptions& options, ThreadPool& pool) {
   const char* const key = target == Part::kTest ? "data.split" : "data.validation";
-  if (!(options.share > 0.0)) {
+  if (!(options.share > 0.0) && !options.is_period()) {
     throw Error(ErrorCode::kBadInput, "the fraction must be greater than 0, not " + std::to_string(options.share), key);
   }
   if (options.share >= 1.0)
@@ -194,10 +170,10 @@ void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, con
       split_each_user(parts, target, raw, draws, options.share, pool);
       break;
     case SplitBy::kLast:
-      split_last(parts, target, raw, draws, options.share, pool);
+      split_last(parts, target, raw, draws, options, pool);
       break;
     case SplitBy::kTime:
-      split_by_time(parts, target, raw, options.share);
+      split_by_time(parts, target, raw, options);
       break;
   }
 }

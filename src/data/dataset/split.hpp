@@ -61,16 +61,12 @@ struct IdHashes {
   data::ColumnHashes items;
 };
 
+/// Returns ceil(share * count), without the rounding errors of a decimal fraction.
+[[nodiscard]] EntryIndex ceil_share(double share, EntryIndex count);
+
 /// Moves training entries to `target`.
 void split_off(std::vector<Part>& parts, Part target, const RawRatings& raw, const IdHashes& hashes,
                const SplitOptions& options, ThreadPool& pool);
-
-/// Calls a function with each time of a column, which need not be in memory.
-using ForEachTime = std::function<void(const std::function<void(std::int64_t)>&)>;
-
-/// Returns the first time of the held-out part of a split by time. Equal times stay together, and both parts keep at
-/// least one entry. Visits the times five times. Throws Error{kBadInput} if there are not two different times.
-[[nodiscard]] std::int64_t first_held_out_time(const ForEachTime& for_each_time, double share, Part target);
 
 /// What a column has of the entries of `part`; nothing of one that is not there.
 template <class T>

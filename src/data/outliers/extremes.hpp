@@ -67,4 +67,11 @@ class ValueSurvey {
 /// if the gap before them is longer than the half-life, and much longer than the gaps between the times before that.
 [[nodiscard]] double newest_ordinary_time(const LargestNumbers& latest, std::uint64_t total, double half_life_seconds);
 
+/// The same for any number of times, if gaps of up to a week are ordinary.
+[[nodiscard]] inline double newest_of_log(const LargestNumbers& latest, std::uint64_t total) {
+  constexpr std::uint64_t kLeastForOutliers = 50;
+  if (total == 0) return 0.0;
+  return total < kLeastForOutliers ? latest.descending().front() : newest_ordinary_time(latest, total, 7 * 86'400.0);
+}
+
 }  // namespace concerto::data

@@ -166,6 +166,11 @@ Dataset::Opened Dataset::open(const fs::path& directory, ThreadPool& pool) {
   return {std::move(dataset), std::move(held_out), header.merging, files->digest(), header.has_times};
 }
 
+std::vector<std::int64_t> Dataset::all_times() const {
+  if (source_ == nullptr || !source_->files().header().has_times) return times_.times;
+  return source_->files().times(source_->matrix(Side::kUsers)).times;
+}
+
 const IdMap& Dataset::ids(Side side) const {
   return source_->ids(side);
 }

@@ -164,7 +164,8 @@ void Assembly::write_test(CompressedMatrix test, RowIndex first, EntryIndex unme
   HeldOut part{std::move(test), {}};
   if (is_split_) {
     facts_.counts.held_out_merged += unmerged - part.entries();
-    if (options_.duplicates != Duplicates::kKeep) facts_.counts.held_out_known += drop_known_pairs(part, train);
+    if (options_.duplicates != Duplicates::kKeep && !options_.keeps_repeats)
+      facts_.counts.held_out_known += drop_known_pairs(part, train);
   }
   note_test(part.known.view(), train);
   writer_.test().append(first, part.known.view());

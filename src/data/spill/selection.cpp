@@ -8,6 +8,7 @@
 
 #include "data/dataset/repeats.hpp"
 #include "data/dataset/split.hpp"
+#include "data/dataset/time_cut.hpp"
 #include "data/outliers/capping.hpp"
 #include "data/spill/buckets.hpp"
 #include "data/spill/census.hpp"
@@ -54,7 +55,8 @@ data::ColumnHashes hash_ids(const SpilledRatings& file, Side side) {
 }
 
 /// The point in time depends on all entries that the filters leave, so the split is a pass of its own.
-Selection select_by_time(SpilledRatings& ratings, const DatasetOptions& options, double share, const Workspace& space) {
+Selection select_by_time(SpilledRatings& ratings, const DatasetOptions& options, const SplitOptions& split,
+                         const Workspace& space) {
   DatasetOptions filters = options;
   filters.keep_times = true;
   Selection result = select_entries(ratings, filters, std::nullopt, space);
@@ -64,7 +66,7 @@ Selection select_by_time(SpilledRatings& ratings, const DatasetOptions& options,
     space.for_each_batch(
         all.size, [&](EntryIndex begin, EntryIndex end) { std::ranges::for_each(all.times.read(begin, end), visit); });
   };
-  const std::int64_t first = first_held_out_time(for_each_time, share, Part::kTest);
+  const std::int64_t first = first_held_out_time(for_each_time, split, Part::kTest);
   space.for_each_batch(all.size, [&](EntryIndex begin, EntryIndex end) {
     const RawRatings batch = as_ratings(all.read(begin, end));
     std::vector<Part> parts(batch.size());
@@ -81,7 +83,7 @@ Selection select_by_time(SpilledRatings& ratings, const DatasetOptions& options,
 
 Selection select_entries(SpilledRatings& ratings, const DatasetOptions& options,
                          const std::optional<SplitOptions>& split, const Workspace& space) {
-  if (split && split->by == SplitBy::kTime) return select_by_time(ratings, options, split->share, space);
+  if (split && split->by == SplitBy::kTime) return select_by_time(ratings, options, *split, space);
   EntryFile all = std::move(ratings.entries);
   Selection result{EntryFile(space.place()), EntryFile(space.place()), {}};
   BuildCounts& counts = result.counts;

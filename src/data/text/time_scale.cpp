@@ -55,7 +55,7 @@ bool holds_for_most_times(std::span<const std::int64_t> times, std::size_t posit
 }
 
 /// Day 1 to 365, 202401 and 240131 would all lie within days of each other if they were seconds.
-void refuse_small_counts(std::span<const std::int64_t> times, double half_life_seconds) {
+void refuse_small_counts(std::span<const std::int64_t> times, double half_life_seconds, const char* key) {
   constexpr std::int64_t kLargestCount = 1'000'000;
   constexpr double kNoticeableShare = 0.01;
   std::int64_t earliest = std::numeric_limits<std::int64_t>::max();
@@ -70,23 +70,23 @@ void refuse_small_counts(std::span<const std::int64_t> times, double half_life_s
   throw Error(ErrorCode::kBadInput,
               fmt::format("the unit of the timestamps, which range from {} to {}, is unclear; {}", earliest, latest,
                           kTimeUnitRemedy),
-              "model.half_life");
+              key);
 }
 
 }  // namespace
 
-TimeScale::TimeScale(std::span<const std::int64_t> times, double half_life_seconds) {
+TimeScale::TimeScale(std::span<const std::int64_t> times, double half_life_seconds, const char* key) : key_(key) {
   const auto positive =
       static_cast<std::size_t>(std::ranges::count_if(times, [](std::int64_t time) { return time > 0; }));
   const auto are_most = [&](const auto& holds) { return holds_for_most_times(times, positive, holds); };
   if (are_most([](std::int64_t time) { return compact_seconds(time).has_value(); })) {
     unit_ = Unit::kCompactDate;
-  } else if (half_life_seconds >= kSecondsPerDay && are_most(is_day_number)) {
+  } else if ((half_life_seconds >= kSecondsPerDay || half_life_seconds == 0.0) && are_most(is_day_number)) {
     unit_ = Unit::kDay;
   } else if (are_most([](std::int64_t time) { return is_day_number(time / kTicksPerSecond); })) {
     unit_ = Unit::kMillionthOfDay;
   } else {
-    refuse_small_counts(times, half_life_seconds);
+    refuse_small_counts(times, half_life_seconds, key);
   }
 }
 
@@ -101,7 +101,7 @@ double TimeScale::seconds(std::int64_t time) const {
   throw Error(ErrorCode::kBadInput,
               fmt::format("most timestamps are dates of the form YYYYMMDD, but {} is not; correct it, or {}", time,
                           kTimeUnitRemedy),
-              "model.half_life");
+              key_);
 }
 
 std::string TimeScale::text(double seconds) const {

@@ -40,6 +40,20 @@ auto with_times(const Read& read, const Log& log) {
   return read(false);
 }
 
+/// Reads the times too, unless one of them is invalid.
+RawRatings read_with_any_times(const auto& read, const ReadOptions& reading, const Log& log) {
+  ReadOptions dated = reading;
+  dated.keep_times = dated.may_lack_times = true;
+  try {
+    return read(dated);
+  } catch (const Error& error) {
+    if (error.code() != ErrorCode::kBadInput) throw;
+    RawRatings raw = read(reading);
+    log.warn(fmt::format("{}; the timestamps are ignored", error.what()));
+    return raw;
+  }
+}
+
 using Input = SpilledPreparation::Input;
 
 void spill_with_times(SpilledPreparation& work, Input input, const std::filesystem::path& path, ReadOptions reading,
@@ -74,7 +88,8 @@ BuiltFile build_file(const std::filesystem::path& path, const FileRules& rules, 
   ReadOptions reading = rules.reading;
   const bool needs_all_times = rules.building.keep_times || rules.building.half_life_seconds > 0.0;
   reading.keep_times = needs_all_times || needs_times(splits.test) || needs_times(splits.validation);
-  RawRatings raw = read_all(reading);
+  RawRatings raw =
+      rules.wants_times && !reading.keep_times ? read_with_any_times(read_all, reading, rules.log) : read_all(reading);
   after_reading(raw.read_as);
   const FileFormat format = raw.format;
   ReadAs read_as = raw.read_as;
@@ -90,6 +105,7 @@ BuiltFile build_file(const std::filesystem::path& path, const FileRules& rules, 
   const auto build = [&](bool by_time) {
     DatasetOptions building = rules.building;
     building.by_time = by_time;
+    building.keep_times = building.keep_times || rules.wants_times;
     return build_dataset(std::move(raw), building, splits.test, splits.validation, pool);
   };
   bool may_read_again = !needs_all_times && may_need_times(raw, rules.building);

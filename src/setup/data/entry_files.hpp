@@ -23,6 +23,7 @@ struct FileRules {
   FileLayouts layouts = {};         ///< what `reading` says of text holds for files that have it
   Log log = {};                     ///< is told how the file was read, and of times that cannot be read
   std::filesystem::path also = {};  ///< a second file whose entries are added; empty: none
+  bool wants_times = false;         ///< As in ReadingRules, for a training file that has a time column.
 };
 
 /// One line on how such a file was read, if it is text.

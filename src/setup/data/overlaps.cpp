@@ -64,7 +64,8 @@ void warn_of_known_answers(const std::string& part, EntryIndex common, EntryInde
   if (common == 0) return;
   log.warn(
       fmt::format("{} of {} interactions in {} are also in the training data, so error metrics are too optimistic and "
-                  "ranking metrics exclude these interactions; remove them from one of the files",
+                  "ranking metrics exclude these interactions; remove them from one of the files, or set model.repeats "
+                  "= true to recommend and score repeats",
                   common, entries, part));
 }
 

@@ -50,9 +50,8 @@ void refuse_other_merging(const MergeFacts& merging, const std::string& path, Du
 }  // namespace
 
 bool is_built_again(const DataConfig& data, const ReadingRules& rules) {
-  const bool changes_validation =
-      rules.trains_on_validation ? !data.validation_file.empty() : data.validation_share > 0.0;
-  return data.split || changes_validation || rules.half_life_seconds > 0.0;
+  const bool changes_validation = rules.trains_on_validation ? !data.validation_file.empty() : data.splits_validation();
+  return data.splits_test() || changes_validation || rules.half_life_seconds > 0.0;
 }
 
 Dataset::Opened open_prepared(const DataConfig& data, const ReadingRules& rules, ThreadPool& pool, const Log& log) {
@@ -68,11 +67,17 @@ Dataset::Opened open_prepared(const DataConfig& data, const ReadingRules& rules,
             : fmt::format("of weighted events; pass --events '{}', or prepare it again to change the weights", events);
     refuse("data.events", why.c_str());
   }
-  if (data.split && prepared.held_out.is_there())
+  if (data.splits_test() && prepared.held_out.is_there())
     refuse("data.split", "that already has a test set; remove data.split");
-  if (!prepared.has_times && (splits_by_time(data) || rules.half_life_seconds > 0.0))
-    refuse(splits_by_time(data) ? "data.split" : "model.half_life",
+  if (!prepared.has_times && (splits_by_time(data) || rules.key_of_times != nullptr))
+    refuse(splits_by_time(data) ? "data.split" : rules.key_of_times,
            "without timestamps; prepare it again with --keep-times");
+  if (prepared.merging.merged > 0 && rules.is_implicit &&
+      (splits_by_time(data) || (rules.keeps_repeats && prepared.held_out.is_there()))) {
+    log.warn(data.train +
+             " has merged its repeated pairs, so the test set cannot tell first interactions from repeats; prepare it "
+             "again with --duplicates keep");
+  }
   const bool has_sums = prepared.merging.merged > 0 && prepared.merging.duplicates == Duplicates::kSum;
   if (has_sums && rules.use_values && rules.half_life_seconds > 0.0)
     refuse("model.half_life", "in which counts of different ages were summed; prepare it again with --duplicates keep");

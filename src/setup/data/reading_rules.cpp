@@ -3,10 +3,14 @@
 
 #include <algorithm>
 #include <array>
+#include <cctype>
 
 #include <fmt/format.h>
 
 #include "concerto/base/error.hpp"
+#include "concerto/config/condition.hpp"
+
+#include "setup/paths.hpp"
 
 namespace concerto {
 namespace {
@@ -26,7 +30,65 @@ ReadingRules reading_rules(const std::string& objective, const std::string& valu
 ReadingRules reading_rules(const ModelConfig& model) {
   ReadingRules rules = reading_rules(model.objective, model.values, model.alpha.has_value());
   if (!model.half_life.empty()) rules.half_life_seconds = parse_duration(model.half_life, "model.half_life");
+  rules.keep_times = model.uses_times();
+  if (model.recency > 0.0) rules.key_of_times = "model.recency";
+  if (!model.trend.empty()) rules.key_of_times = "model.trend";
+  if (!model.half_life.empty()) rules.key_of_times = "model.half_life";
+  rules.keeps_repeats = model.repeats;
   return rules;
+}
+
+ReadingRules reading_rules(const Config& config) {
+  ReadingRules rules = reading_rules(config.model);
+  const DataConfig& data = config.data;
+  const bool may_test_later = (data.split && data.split->by == "time") || !data.test.empty();
+  const bool has_catalog = !data.item_features.empty();
+  rules.wants_times = config.model.automatic || (rules.is_implicit && (may_test_later || has_catalog));
+  for (const std::string& condition : config.output.publish_if) {
+    if (parse_condition(condition).reference != Condition::Reference::kRecentPopularity) continue;
+    if (!rules.is_implicit)
+      throw Error(ErrorCode::kBadInput, R"(recent_popularity needs model.objective = "implicit")", "output.publish_if");
+    rules.keep_times = true;
+    rules.key_of_times = "output.publish_if";
+  }
+  return rules;
+}
+
+bool is_name_of_ratings(std::string column) {
+  std::ranges::transform(column, column.begin(), [](unsigned char letter) { return std::tolower(letter); });
+  return column == "overall" || column == "rate" ||
+         std::ranges::any_of(std::array{"rating", "stars", "score", "grade", "vote"},
+                             [&](const char* word) { return column.find(word) != std::string::npos; });
+}
+
+config::ValueKind kind_of_values(const Config& config) {
+  using config::ValueKind;
+  ReadOptions options = layout_options(config.data);
+  const ReadAs read_as = recognize(config.data.train, options);
+  const std::string& name = read_as.columns.value;
+  if (!name.empty()) {
+    const bool is_unnamed =
+        read_as.encoding.empty() ? !read_as.is_parquet : name.find_first_not_of("0123456789") == std::string::npos;
+    return is_unnamed || is_name_of_ratings(name) ? ValueKind::kRatings : ValueKind::kAmounts;
+  }
+  if (!read_as.columns.user.empty()) return ValueKind::kNone;
+  options.need_values = true;  // Matrices and adjacency lines have no columns.
+  try {
+    (void)recognize(config.data.train, options);
+  } catch (const Error&) {
+    return ValueKind::kNone;
+  }
+  return ValueKind::kRatings;
+}
+
+Config with_split_for_auto(Config config, std::optional<bool> has_times) {
+  DataConfig& data = config.data;
+  const bool is_open = std::ranges::count(config.named, "data.split.by") == 0;
+  if (!config.model.automatic || !is_open || !(data.splits_test() || data.splits_validation())) return config;
+  if (!has_times) require_data(data.train, "data.train");
+  if (has_times ? *has_times : !recognize(data.train, layout_options(data)).columns.time.empty())
+    (data.split ? *data.split : data.split.emplace()).by = "time";
+  return config;
 }
 
 std::string_view duplicates_name(Duplicates duplicates) {
@@ -93,7 +155,8 @@ ReadOptions layout_options(const DataConfig& data) {
 }
 
 bool splits_by_time(const DataConfig& data) {
-  return data.split && (data.split->by == "last" || data.split->by == "time");
+  return !data.validation_period.empty() ||
+         (data.split && (data.split->by.starts_with("last") || data.split->by == "time"));
 }
 
 ReadOptions read_options(const DataConfig& data, const ReadingRules& rules) {
@@ -112,6 +175,7 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   set_duplicates(options, data.duplicates, rules.is_implicit);
   options.use_values = rules.use_values;
   options.keep_times = rules.keep_times;
+  options.keeps_repeats = rules.keeps_repeats;
   options.half_life_seconds = rules.half_life_seconds;
   options.events = data.events;
   options.min_value = data.min_value;

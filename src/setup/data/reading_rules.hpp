@@ -8,23 +8,41 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/data/reader.hpp"
 
+#include "config/value_kind.hpp"
+
 namespace concerto {
 
 /// How entries are read, whatever the file.
 struct ReadingRules {
   bool is_implicit = false;
-  bool use_values = true;             ///< false: every entry counts 1, whatever the file says
-  bool need_values = true;            ///< a file without values is an error; else its entries count 1 each
-  bool keep_times = false;            ///< times stay beside training entries; a file without them is an error
-  double half_life_seconds = 0.0;     ///< as in DatasetOptions
-  bool keep_left_out = false;         ///< likewise
-  bool trains_on_validation = false;  ///< For solver.refit, data.validation is part of the training set.
+  bool use_values = true;              ///< false: every entry counts 1, whatever the file says
+  bool need_values = true;             ///< a file without values is an error; else its entries count 1 each
+  bool keep_times = false;             ///< times stay beside training entries; a file without them is an error
+  double half_life_seconds = 0.0;      ///< as in DatasetOptions
+  bool keep_left_out = false;          ///< likewise
+  bool trains_on_validation = false;   ///< For solver.refit, data.validation is part of the training set.
+  bool wants_times = false;            ///< Times are kept if the data has readable ones, and if they fit in memory.
+  const char* key_of_times = nullptr;  ///< A setting of the model that cannot do without times, for messages.
+  bool keeps_repeats = false;          ///< model.repeats
+
+  /// Whether held-out pairs are stored as seen.
+  [[nodiscard]] bool hides_held_out() const noexcept { return keep_left_out && !keeps_repeats; }
 };
 /// With alpha, values are used where the file has them: clicks without counts are what alpha was made for.
 [[nodiscard]] ReadingRules reading_rules(const std::string& objective, const std::string& values, bool has_alpha);
 
 /// The same with the rest that a configuration says of it.
 [[nodiscard]] ReadingRules reading_rules(const ModelConfig& model);
+/// The same for training, which also uses times for its choices and baselines.
+[[nodiscard]] ReadingRules reading_rules(const Config& config);
+
+[[nodiscard]] bool is_name_of_ratings(std::string column);
+/// Looks at the beginning of data.train. Values without a name count as ratings. Throws the errors of `recognize`.
+[[nodiscard]] config::ValueKind kind_of_values(const Config& config);
+
+/// With model.auto, a fraction that is held out of data with times is its latest part, unless data.split.by is set.
+/// Without `has_times`, this looks at the beginning of data.train.
+[[nodiscard]] Config with_split_for_auto(Config config, std::optional<bool> has_times = {});
 
 /// "text" -> FileFormat::kText; Error{kBadInput} listing the names.
 [[nodiscard]] FileFormat parse_format(const std::string& name);

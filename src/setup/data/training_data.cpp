@@ -13,6 +13,7 @@
 #include "concerto/base/pages.hpp"
 
 #include "base/storage/storage.hpp"
+#include "config/period.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/data/overlaps.hpp"
@@ -37,21 +38,28 @@ void require_loading_memory(std::uint64_t bytes, const MemoryBudget& budget, con
 SplitBy parse_split_by(const std::string& name) {
   if (name == "random") return SplitBy::kRandom;
   if (name == "user") return SplitBy::kUser;
-  if (name == "last") return SplitBy::kLast;
+  if (name == "last" || name == "last_basket") return SplitBy::kLast;
   if (name == "time") return SplitBy::kTime;
   if (name == "new_items") return SplitBy::kNewItems;
   if (name == "new_users") return SplitBy::kNewUsers;
-  throw Error(ErrorCode::kBadInput, "must be random, user, last, time, new_items or new_users",
+  throw Error(ErrorCode::kBadInput, "must be random, user, last, last_basket, time, new_items or new_users",
               fmt::format("data.split.by = \"{}\"", name));
 }
 
 /// Says which setting wants times of a file that has none.
 void require_times(const DataConfig& data, const ReadingRules& rules) {
-  if (rules.half_life_seconds == 0.0 || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
+  if (rules.key_of_times == nullptr || !recognize(data.train, read_options(data, rules)).columns.time.empty()) return;
   throw Error(ErrorCode::kBadInput,
               fmt::format("timestamps are required, but no timestamp column was found in {}; set data.columns.time",
                           data.train),
-              "model.half_life");
+              rules.key_of_times);
+}
+
+DataConfig without_validation(DataConfig data) {
+  data.validation_share = 0.0;
+  data.validation_period.clear();
+  data.validation_file.clear();
+  return data;
 }
 
 void ignore_values(HeldOut& part) {
@@ -71,6 +79,8 @@ LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, bool 
                         const Log& log) {
   Dataset::Prepared prepared = streams ? Dataset::map_streamed(data.train, pool) : Dataset::map(data.train, pool);
   BuildCounts counts;
+  if (rules.keep_times || (rules.wants_times && !streams))
+    prepared.dataset.set_times({Dataset::open(data.train, pool).dataset.all_times(), {}});
   if (!rules.use_values) {
     counts.not_positive = count_not_positive(prepared.dataset.by_user());
     prepared.dataset.ignore_values();
@@ -102,13 +112,14 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
   FileRules how{read_options(data, rules), dataset_options(data, rules)};
   how.layouts = FileLayouts(data);
   how.also = also;
+  how.wants_times = rules.wants_times && !recognize(data.train, how.reading).columns.time.empty();
   how.log = log;
   const auto after_reading = [&](const ReadAs& read_as) {
     log_reading(read_as, log);
     end_if_stopped(stop);
   };
   BuiltFile file = build_file(data.train, how, held_out_splits(data), pool, after_reading);
-  if (rules.keep_left_out && !data.validation_file.empty() && !Dataset::is_prepared(data.validation_file)) {
+  if (rules.hides_held_out() && !data.validation_file.empty() && !Dataset::is_prepared(data.validation_file)) {
     FileRules beside = held_out_rules(data, rules, file.format, Log());
     beside.reading.declared_users = beside.reading.declared_items = 0;
     RawRatings validation = read_entries(data.validation_file, beside, pool);
@@ -208,11 +219,39 @@ void check_loaded(const LoadedData& loaded, const std::string& name, const Readi
   }
 }
 
-LoadedData load(const DataConfig& data, const std::string& also, const ReadingRules& rules, const MemoryBudget& budget,
+void read_held_out_files(LoadedData& loaded, const DataConfig& data, const ReadingRules& rules,
+                         const MemoryBudget& budget, ThreadPool& pool, const Log& log) {
+  const auto read_part = [&](const std::string& file) {
+    require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
+    HeldOut part = load_into_rows(file, loaded.train.users(), loaded.train.items(),
+                                  held_out_rules(data, rules, loaded.format, log), PreparedPart::kTest, pool);
+    if (!Dataset::is_prepared(file)) log_held_out_match(file, part, log);
+    if (!rules.keeps_repeats)
+      warn_of_known_answers(file, count_common(part.known.view(), loaded.train.by_user()), part.known.columns.size(),
+                            log);
+    log_not_positive(part.not_positive, file, log);
+    if (!rules.is_implicit) {
+      log_outliers(part.known.view(), loaded.train.users(), loaded.train.items(), dataset_options(data, rules), file,
+                   "correct the file, because such a value dominates the error metrics", log);
+    }
+    return part;
+  };
+  const bool has_it = loaded.test && is_same_directory(data.test, data.train);  // it came with the training data
+  if (!data.test.empty() && !has_it) loaded.test = read_part(data.test);
+  if (!data.validation_file.empty()) loaded.validation = read_part(data.validation_file);
+  if (!data.validation_file.empty() && rules.hides_held_out())
+    add_pairs(loaded.untrained, loaded.validation->known.view());
+}
+
+LoadedData load(const DataConfig& data, const std::string& also, ReadingRules rules, const MemoryBudget& budget,
                 ThreadPool& pool, const Log& log, const std::stop_token& stop) {
   constexpr std::uint64_t kBytesOfAge = 12;  // of an entry's time and weight
-  const bool has_ages = rules.half_life_seconds > 0.0 && !Dataset::is_prepared(data.train);
+  const bool has_ages = rules.key_of_times != nullptr && !Dataset::is_prepared(data.train);
   const std::uint64_t ages = has_ages ? kBytesOfAge * estimate_entries(data.train) : 0;
+  rules.wants_times = rules.wants_times &&
+                      do_times_fit(Dataset::is_prepared(data.train) ? Dataset::open(data.train, pool).dataset.entries()
+                                                                    : estimate_entries(data.train),
+                                   budget);
   const bool is_prepared = Dataset::is_prepared(data.train);
   const bool has_own_test = is_prepared && open_prepared(data, rules, pool, log).held_out.is_there();
   const bool is_mapped = is_prepared && also.empty() && !is_built_again(data, rules);
@@ -233,27 +272,9 @@ LoadedData load(const DataConfig& data, const std::string& also, const ReadingRu
     loaded.test = load_into_rows(data.train, loaded.train.users(), loaded.train.items(),
                                  held_out_rules(data, rules, loaded.format, Log()), PreparedPart::kTest, pool);
   }
-  if (has_own_test && rules.keep_left_out) add_pairs(loaded.untrained, loaded.test.value().known.view());
+  if (has_own_test && rules.hides_held_out()) add_pairs(loaded.untrained, loaded.test.value().known.view());
   end_if_stopped(stop);
-  const auto read_part = [&](const std::string& file) {
-    require_loading_memory(predict_part_bytes(file, rules.use_values), budget, file);
-    HeldOut part = load_into_rows(file, loaded.train.users(), loaded.train.items(),
-                                  held_out_rules(data, rules, loaded.format, log), PreparedPart::kTest, pool);
-    if (!Dataset::is_prepared(file)) log_held_out_match(file, part, log);
-    warn_of_known_answers(file, count_common(part.known.view(), loaded.train.by_user()), part.known.columns.size(),
-                          log);
-    log_not_positive(part.not_positive, file, log);
-    if (!rules.is_implicit) {
-      log_outliers(part.known.view(), loaded.train.users(), loaded.train.items(), dataset_options(data, rules), file,
-                   "correct the file, because such a value dominates the error metrics", log);
-    }
-    return part;
-  };
-  const bool has_it = loaded.test && is_same_directory(data.test, data.train);  // it came with the training data
-  if (!data.test.empty() && !has_it) loaded.test = read_part(data.test);
-  if (!data.validation_file.empty()) loaded.validation = read_part(data.validation_file);
-  if (!data.validation_file.empty() && rules.keep_left_out)
-    add_pairs(loaded.untrained, loaded.validation->known.view());
+  read_held_out_files(loaded, data, rules, budget, pool, log);
   end_if_stopped(stop);
   release_freed_memory();
   check_loaded(loaded, data.train, rules, log);
@@ -264,18 +285,33 @@ LoadedData load(const DataConfig& data, const std::string& also, const ReadingRu
 }  // namespace
 
 Splits held_out_splits(const DataConfig& data) {
+  const SplitConfig manner = data.split.value_or(SplitConfig{});
+  const auto split_of = [&manner](double share, const std::string& period, const char* key) {
+    if (period.empty())
+      return SplitOptions{.share = share,
+                          .by = parse_split_by(manner.by),
+                          .seed = manner.seed,
+                          .keeps_baskets = manner.by == "last_basket"};
+    if (const std::optional<SplitOptions> split = config::parse_period(period)) return *split;
+    throw Error(ErrorCode::kBadInput,
+                fmt::format(R"("{}" is neither a duration such as 14d nor a date such as 2024-03-01)", period), key);
+  };
   Splits splits;
-  if (data.split) splits.test = SplitOptions{data.split->test, parse_split_by(data.split->by), data.split->seed};
-  if (data.validation_share > 0.0) {
-    const SplitConfig manner = data.split.value_or(SplitConfig{});
-    splits.validation = SplitOptions{data.validation_share, parse_split_by(manner.by), manner.seed};
-  }
+  if (data.splits_test()) splits.test = split_of(manner.test, manner.period, "data.split");
+  if (data.splits_validation())
+    splits.validation = split_of(data.validation_share, data.validation_period, "data.validation");
   return splits;
+}
+
+bool do_times_fit(EntryIndex entries, const MemoryBudget& budget) {
+  constexpr std::uint64_t kBytesOfDatedEntry = 48;  // with the entry itself, and the copies that sorting needs
+  return 2 * kBytesOfDatedEntry * entries <= memory_left(budget);
 }
 
 FileRules held_out_rules(const DataConfig& data, const ReadingRules& rules, FileFormat format, const Log& log) {
   FileRules beside{read_options(data, rules), dataset_options(data, rules), std::nullopt, FileLayouts(data), log};
   beside.reading.expects_adjacency = format == FileFormat::kAdjacency;
+  beside.building.keep_times = false;
   return beside;
 }
 
@@ -284,7 +320,9 @@ void log_counts(const BuildCounts& counts, const Log& log) {
     log.info(fmt::format("merged {} duplicate interactions", counts.merged_duplicates));
   }
   if (counts.held_out_known > 0) {
-    log.info(fmt::format("dropped {} held-out interactions that are also in the training set", counts.held_out_known));
+    log.info(fmt::format(
+        "dropped {} held-out interactions that are also in the training set; model.repeats = true keeps them",
+        counts.held_out_known));
   }
   if (counts.of_rare_items > 0) {
     log.info(fmt::format("dropped {} interactions with items that occur fewer than data.min_count times",
@@ -311,15 +349,22 @@ LoadedData load_data(const DataConfig& data, const ReadingRules& rules, const Me
                      const Log& log, const std::stop_token& stop) {
   if (!rules.trains_on_validation) return load(data, "", rules, budget, pool, log, stop);
   require_joinable_validation(data, rules, "data.validation");
-  DataConfig joined = data;
-  joined.validation_share = 0.0;
-  joined.validation_file.clear();
-  return load(joined, data.validation_file, rules, budget, pool, log, stop);
+  return load(without_validation(data), data.validation_file, rules, budget, pool, log, stop);
 }
 
-LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& data, const ReadingRules& rules,
+LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& given, const ReadingRules& rules,
                         ThreadPool& pool, const Log& log) {
-  const DatasetOptions options = dataset_options(data, rules);
+  if (rules.trains_on_validation && !given.validation_file.empty()) {
+    FileRules beside = held_out_rules(given, rules, ratings.format, log);
+    const bool has_times = !recognize(given.validation_file, beside.layouts.fit(beside.reading, given.validation_file))
+                                .columns.time.empty();
+    beside.reading.keep_times = !ratings.times.empty() && (has_times || rules.key_of_times != nullptr);
+    beside.reading.need_values = rules.use_values && !ratings.values.empty();
+    append(ratings, read_entries(given.validation_file, beside, pool));
+  }
+  const DataConfig data = rules.trains_on_validation ? without_validation(given) : given;
+  DatasetOptions options = dataset_options(data, rules);
+  options.keep_times = rules.keep_times || rules.wants_times;
   const Splits splits = held_out_splits(data);
   const FileFormat format = ratings.format;
   ReadAs read_as = ratings.read_as;
@@ -329,6 +374,7 @@ LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataC
   LoadedData loaded = loaded_from(std::move(built), merging, pool);
   loaded.format = format;
   loaded.read_as = std::move(read_as);
+  read_held_out_files(loaded, data, rules, {}, pool, log);
   check_loaded(loaded, name, rules, log);
   return loaded;
 }
@@ -354,7 +400,7 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
                 key);
   };
   require(rules.use_values, first.value, second.value, "values");
-  require(rules.half_life_seconds > 0.0 || splits_by_time(data), first.time, second.time, "timestamps");
+  require(rules.key_of_times != nullptr || splits_by_time(data), first.time, second.time, "timestamps");
 }
 
 std::vector<DataPart> data_parts(const Dataset& train, const HeldOut* test, const HeldOut* validation,
@@ -410,7 +456,7 @@ SharedData load_shared_data(const DataConfig& data, const ReadingRules& rules, c
   shared.counts.read = shared.train.entries();
   shared.parts = {training_part(shared.train, opened.digest)};
   const auto note_untrained = [&](const SharedHeldOut& part) {
-    if (rules.keep_left_out && part.is_there()) shared.unread_untrained.push_back(part);
+    if (rules.hides_held_out() && part.is_there()) shared.unread_untrained.push_back(part);
   };
   note_untrained(shared.test);
   const auto share_part = [&](const char* key, const std::string& file) {

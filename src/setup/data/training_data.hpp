@@ -24,6 +24,9 @@ namespace concerto {
 /// that it predicts it.
 [[nodiscard]] Splits held_out_splits(const DataConfig& data);
 
+/// Whether there is memory for the times of so many interactions, if they are merely useful.
+[[nodiscard]] bool do_times_fit(EntryIndex entries, const MemoryBudget& budget);
+
 struct LoadedData {
   Dataset train;
   std::optional<HeldOut> test;

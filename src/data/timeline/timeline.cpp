@@ -1,0 +1,116 @@
+// See timeline.hpp.
+#include "data/timeline/timeline.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include "data/dataset/held_out.hpp"
+#include "data/outliers/extremes.hpp"
+#include "data/text/time_scale.hpp"
+
+namespace concerto::data {
+
+std::vector<double> seconds_of(std::span<const std::int64_t> times) {
+  const TimeScale scale(times);
+  std::vector<double> seconds(times.size());
+  std::ranges::transform(times, seconds.begin(), [&scale](std::int64_t time) { return scale.seconds(time); });
+  return seconds;
+}
+
+double newest_time(std::span<const double> seconds) {
+  LargestNumbers latest(seconds.size());
+  for (const double time : seconds) latest.add(time);
+  return newest_of_log(latest, seconds.size());
+}
+
+double start_of_latest(std::span<const double> seconds, double fraction) {
+  constexpr std::size_t kSampledTimes = 1'000'000;
+  std::vector<double> sample;
+  for (std::size_t k = 0; k < seconds.size(); k += seconds.size() / kSampledTimes + 1) {
+    if (seconds[k] > kUndated) sample.push_back(seconds[k]);
+  }
+  if (sample.empty()) return kUndated;
+  const auto start =
+      sample.begin() + static_cast<std::ptrdiff_t>((1.0 - fraction) * static_cast<double>(sample.size()));
+  std::ranges::nth_element(sample, start);
+  return *start;
+}
+
+std::vector<float> trend_counts(const CompressedRows& by_user, std::span<const double> seconds, double half_life) {
+  constexpr double kLeastWeight = 0.02;
+  const double newest = newest_time(seconds);
+  std::vector<double> weights(by_user.column_count);
+  std::vector<double> counts(by_user.column_count);
+  for (EntryIndex e = 0; e < by_user.entries(); ++e) {
+    ++counts[by_user.columns[e]];
+    if (by_user.value(e) > 0.0F)
+      weights[by_user.columns[e]] += std::exp2(std::min(seconds[e] - newest, 0.0) / half_life);
+  }
+  const double mean = std::accumulate(weights.begin(), weights.end(), 1e-300) /
+                      static_cast<double>(std::max<EntryIndex>(by_user.entries(), 1));
+  std::vector<float> trend(weights.size());
+  for (std::size_t item = 0; item < trend.size(); ++item)
+    trend[item] = static_cast<float>(weights[item] / mean + kLeastWeight * counts[item]);
+  return trend;
+}
+
+std::vector<float> recent_counts(const CompressedRows& by_user, std::span<const double> seconds) {
+  const double week_ago = newest_time(seconds) - 7.0 * kDayInSeconds + 1.0;
+  const double start = std::clamp(week_ago, start_of_latest(seconds, 0.25), start_of_latest(seconds, 0.01));
+  const double of_earlier = 1.0 / (by_user.rows + 1.0);
+  std::vector<double> counts(by_user.column_count);
+  for (EntryIndex e = 0; e < by_user.entries(); ++e) {
+    if (by_user.value(e) > 0.0F) counts[by_user.columns[e]] += seconds[e] >= start ? 1.0 : of_earlier;
+  }
+  return {counts.begin(), counts.end()};
+}
+
+void weigh_by_recency(CompressedMatrix& by_user, std::span<const double> seconds, double exponent) {
+  by_user.values.resize(by_user.columns.size(), 1.0F);
+  std::vector<double> sorted;
+  for (RowIndex user = 0; user < by_user.rows; ++user) {
+    const std::span<const double> times = seconds.subspan(by_user.offsets[user], by_user.view().count(user));
+    const std::span<float> values = std::span(by_user.values).subspan(by_user.offsets[user], times.size());
+    sorted.assign(times.begin(), times.end());
+    std::ranges::sort(sorted);
+    double before = 0.0;
+    double after = 0.0;
+    for (std::size_t k = 0; k < times.size(); ++k) {
+      const auto basket = std::ranges::equal_range(sorted, times[k]);
+      const double place =
+          static_cast<double>(sorted.end() - basket.end()) + static_cast<double>(basket.size() + 1) / 2.0;
+      before += std::fabs(values[k]);
+      values[k] *= static_cast<float>(std::pow(place, -exponent));
+      after += std::fabs(values[k]);
+    }
+    for (float& value : values) value *= after > 0.0 ? static_cast<float>(before / after) : 0.0F;
+  }
+}
+
+void note_time(const CompressedRows& by_user, RowIndex user, RowIndex item, double time, std::span<double> seconds) {
+  if (user == kNoRow) return;
+  // If duplicates are kept, the entries of the pair hold its latest times in ascending order.
+  const auto pair = std::ranges::equal_range(by_user.row_columns(user), item);
+  const std::span<double> times =
+      seconds.subspan(static_cast<std::size_t>(pair.data() - by_user.columns.data()), pair.size());
+  if (times.empty() || time <= times.front()) return;
+  times.front() = time;
+  std::ranges::rotate(times.begin(), times.begin() + 1, std::lower_bound(times.begin() + 1, times.end(), time));
+}
+
+std::vector<DatedPair> dated_pairs(const RawRatings& raw, const IdMap& users, const IdMap& items,
+                                   const DatasetOptions& rules, double undated, ThreadPool& pool) {
+  const RowLookup user_rows = look_up(raw.users, users, pool);
+  const RowLookup item_rows = look_up(raw.items, items, pool);
+  const std::vector<double> seconds = seconds_of(raw.times);
+  std::vector<DatedPair> pairs;
+  for (std::size_t k = 0; k < raw.size(); ++k) {
+    if (!raw.values.empty() && !rules.accepts(raw.values[k])) continue;
+    pairs.push_back({user_rows.row(raw.users.values[k]), item_rows.row(raw.items.values[k]),
+                     seconds.empty() || seconds[k] <= kUndated ? undated : seconds[k]});
+  }
+  return pairs;
+}
+
+}  // namespace concerto::data
