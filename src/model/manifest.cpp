@@ -39,7 +39,8 @@ constexpr std::array<std::pair<IdType, std::string_view>, 2> kIdTypes{
 
 /// All lists but the first are optional, and older readers ignore them.
 constexpr std::array kFileLists{std::pair("files", &Manifest::files), std::pair("seen_files", &Manifest::seen_files),
-                                std::pair("feature_files", &Manifest::feature_files)};
+                                std::pair("feature_files", &Manifest::feature_files),
+                                std::pair("adjustment_files", &Manifest::adjustment_files)};
 
 template <class Names, class Value>
 std::string_view name_of(const Names& names, Value value) {

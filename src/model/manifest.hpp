@@ -41,6 +41,7 @@ struct Manifest {
   std::optional<std::vector<std::string>> given_keys{};
   std::vector<FileRecord> feature_files{};
   std::optional<double> reference_time{};
+  std::vector<FileRecord> adjustment_files{};
 };
 
 /// The text of a manifest, its own checksum at its end.

@@ -48,12 +48,36 @@ inline constexpr std::array kSeenFiles = {kSeenTrained.offsets,   kSeenTrained.i
                                           kSeenUntrained.offsets, kSeenUntrained.items, kSeenUsers,
                                           kSeenOther.offsets,     kSeenOther.items,     kSeenOtherIds};
 
-inline constexpr std::array kModelFiles = {
-    kUserFiles.factors,  kUserFiles.biases,   kUserFiles.ids,          kItemFiles.factors,      kItemFiles.biases,
-    kItemFiles.ids,      kItemCounts,         kTrainedPairs,           model::kManifestName,    kSeenTrained.offsets,
-    kSeenTrained.items,  kSeenValues,         kSeenUntrained.offsets,  kSeenUntrained.items,    kSeenUsers,
-    kUserFiles.features, kItemFiles.features, kUserFiles.row_features, kItemFiles.row_features, kSeenOther.offsets,
-    kSeenOther.items,    kSeenOtherIds};
+/// The optional files of Adjustments.
+inline constexpr std::string_view kAdjustments = "adjustments.bin";
+inline constexpr std::string_view kTrainedUsers = "adjustment_users.bin";
+inline constexpr std::string_view kSeenTimes = "adjustment_times.bin";
+
+inline constexpr std::array kModelFiles = {kUserFiles.factors,
+                                           kUserFiles.biases,
+                                           kUserFiles.ids,
+                                           kItemFiles.factors,
+                                           kItemFiles.biases,
+                                           kItemFiles.ids,
+                                           kItemCounts,
+                                           kTrainedPairs,
+                                           model::kManifestName,
+                                           kSeenTrained.offsets,
+                                           kSeenTrained.items,
+                                           kSeenValues,
+                                           kSeenUntrained.offsets,
+                                           kSeenUntrained.items,
+                                           kSeenUsers,
+                                           kUserFiles.features,
+                                           kItemFiles.features,
+                                           kUserFiles.row_features,
+                                           kItemFiles.row_features,
+                                           kSeenOther.offsets,
+                                           kSeenOther.items,
+                                           kSeenOtherIds,
+                                           kAdjustments,
+                                           kTrainedUsers,
+                                           kSeenTimes};
 
 /// Error{kBadInput} where the folder has none.
 [[nodiscard]] StoredInput open_manifest(const std::filesystem::path& folder);

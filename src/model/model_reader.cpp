@@ -2,6 +2,7 @@
 #include "concerto/model/model_reader.hpp"
 
 #include <algorithm>
+#include <cmath>
 #include <cstring>
 #include <map>
 #include <new>
@@ -17,6 +18,7 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
+#include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
 #include "model/manifest.hpp"
 #include "model/model_files.hpp"
@@ -54,6 +56,10 @@ class ModelReader::Impl {
     for (const Side side : {Side::kUsers, Side::kItems}) open_side(side);
     open_numbers(model::kItemCounts, sizeof(std::uint32_t), manifest_.items, manifest_.items);
     open_numbers(model::kTrainedPairs, sizeof(std::uint64_t), 0, PairSample::kMost);
+    open_numbers(model::kTrainedUsers, row_bytes(), manifest_.users, manifest_.users);
+    for (const std::string_view name : {model::kAdjustments, model::kSeenTimes}) {
+      if (const model::FileRecord* const listed = record(name)) open(name, listed->bytes, 1);
+    }
     for (const std::string_view name : model::kSeenFiles) {
       if (const model::FileRecord* const listed = record(name)) open(name, listed->bytes, 1);
     }
@@ -83,6 +89,10 @@ class ModelReader::Impl {
     result.item_id_type = manifest_.item_id_type;
     result.given_keys = manifest_.given_keys;
     result.reference_time = manifest_.reference_time;
+    if (files_.contains(model::kAdjustments)) {
+      result.adjustments = std::make_shared<const Adjustments>(model::read_adjustments(
+          content(model::kAdjustments).bytes(), shape(Side::kItems), (folder_ / model::kAdjustments).string()));
+    }
     for (const Side side : {Side::kUsers, Side::kItems}) {
       const std::string_view name = model::names_of(side).features;
       if (!files_.contains(name)) continue;
@@ -121,6 +131,22 @@ class ModelReader::Impl {
     if (!files_.contains(name) || !features.map) return;
     features.rows = SharedRows(model::read_row_features(content(name).bytes(), shape(side).rows,
                                                         features.map->weights.rows(), (folder_ / name).string()));
+  }
+
+  void read_users_and_times(const SeenItems* seen, Adjustments& adjustments) const {
+    if (files_.contains(model::kTrainedUsers)) {
+      adjustments.trained_users = [file = std::make_shared<const MappedFile>(content(model::kTrainedUsers)),
+                                   rank = manifest_.rank, bytes = row_bytes(),
+                                   where = (folder_ / model::kTrainedUsers).string()](RowRange rows) {
+        return model::read_packed_rows(file->bytes().subspan(rows.begin * bytes, rows.size() * bytes), rank, where);
+      };
+    }
+    if (seen == nullptr || !files_.contains(model::kSeenTimes)) return;
+    std::vector<double> seconds = whole<double>(model::kSeenTimes);
+    if (seconds.size() != seen->trained.rows.entries() ||
+        !std::ranges::all_of(seconds, [](double time) { return std::isfinite(time); }))
+      corrupt(model::kSeenTimes, "file does not have a finite time for each interaction");
+    adjustments.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
   }
 
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const {
@@ -174,6 +200,7 @@ class ModelReader::Impl {
   /// Null where the manifest has none.
   [[nodiscard]] const model::FileRecord* record(std::string_view name) const {
     const auto& files = std::ranges::count(model::kSeenFiles, name) > 0 ? manifest_.seen_files
+                        : name.starts_with("adjustment")                ? manifest_.adjustment_files
                         : name.ends_with("_features.bin")               ? manifest_.feature_files
                                                                         : manifest_.files;
     const auto found = std::ranges::find(files, name, &model::FileRecord::name);
@@ -391,6 +418,7 @@ std::shared_ptr<const SeenItems> ModelReader::seen(SeenPart part) const {
 void ModelReader::read_training_data(SeenPart part, Model& model) const {
   model.seen = seen(part);
   if (part != SeenPart::kPairsAndValues) return;
+  if (model.adjustments) impl_->read_users_and_times(model.seen.get(), change_adjustments(model));
   for (const Side side : {Side::kUsers, Side::kItems})
     impl_->read_row_features(side, model.features[static_cast<std::size_t>(side)]);
 }

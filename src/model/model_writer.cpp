@@ -14,6 +14,7 @@
 
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
+#include "model/adjustments.hpp"
 #include "model/feature_map.hpp"
 #include "model/lineage.hpp"
 #include "model/manifest.hpp"
@@ -84,6 +85,20 @@ std::vector<FileRecord> write_seen(const fs::path& folder, const SeenItems& seen
     write(model::kSeenOther.offsets, seen.untrained.other_pairs.view().offsets);
     write(model::kSeenOther.items, seen.untrained.other_pairs.view().columns);
   }
+  return files;
+}
+
+std::vector<FileRecord> write_adjustment_files(const fs::path& folder, const Model& model, bool keeps_seen) {
+  const Adjustments& adjustments = *model.adjustments;
+  std::vector files{write_in_pieces(folder, model::kAdjustments, model.key,
+                                    [&](const auto& write) { model::write_adjustments(adjustments, write); })};
+  if (adjustments.trained_users) {
+    files.push_back(write_in_pieces(folder, model::kTrainedUsers, model.key, [&](const auto& write) {
+      for (const RowRange rows : user_batches(model)) model::write_packed_rows(adjustments.trained_users(rows), write);
+    }));
+  }
+  if (adjustments.seconds && keeps_seen)
+    files.push_back(write_whole(folder, model::kSeenTimes, std::as_bytes(std::span(*adjustments.seconds)), model.key));
   return files;
 }
 
@@ -285,6 +300,8 @@ void StagedModel::commit(const Model& model, const PieceChecksums& checksums) {
         write_whole(folder(), model::kTrainedPairs, std::as_bytes(std::span(model.trained_pairs.lowest)), model.key));
   }
   if (model.seen && target_.keeps_seen) manifest.seen_files = write_seen(folder(), *model.seen, model.key);
+  if (model.adjustments)
+    manifest.adjustment_files = write_adjustment_files(folder(), model, !manifest.seen_files.empty());
   StoredOutput file(folder() / model::kManifestName, model.key);
   const std::string text = model::manifest_text(manifest);
   file.write(text);

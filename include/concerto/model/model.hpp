@@ -8,8 +8,8 @@
 // them can be written and verified apart. It is written under a temporary name, fsynced and renamed; loading verifies
 // every length and checksum.
 //
-// The files seen_*.bin and *_features.bin are optional. The manifest lists them apart from the others, so older readers
-// ignore them.
+// The files seen_*.bin, *_features.bin and adjustment*.bin are optional. The manifest lists them apart from the others,
+// so older readers ignore them.
 //
 // A directory may hold named versions instead (versions.hpp): what reads a model here takes MODEL and MODEL@NAME.
 #pragma once
@@ -53,6 +53,7 @@ enum class SeenPart : std::uint8_t { kNone, kPairs, kPairsAndValues };
 /// The type that ids had in the program that passed them. Files have no types.
 enum class IdType : std::uint8_t { kUnknown, kInteger, kString };
 
+struct Adjustments;
 struct FeatureMap;
 class Lineage;
 
@@ -94,6 +95,8 @@ struct Model {
   /// The stored models that this one was read from or written to. A model that is derived from one of them replaces it
   /// only if it is still current; otherwise saving throws an Error with ErrorReason::kSuperseded.
   std::shared_ptr<Lineage> lineage{};
+  /// How `users` and `items` were derived from the trained rows, for example by a trend. It may be null.
+  std::shared_ptr<const Adjustments> adjustments{};
 
   [[nodiscard]] const SideFeatures& features_of(Side side) const noexcept {
     return features[static_cast<std::size_t>(side)];

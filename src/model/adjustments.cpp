@@ -1,0 +1,113 @@
+// See adjustments.hpp. The file has little-endian numbers, and each text or array follows its 64-bit length.
+#include "model/adjustments.hpp"
+
+#include <algorithm>
+#include <cmath>
+
+#include "concerto/base/error.hpp"
+#include "concerto/base/little_endian.hpp"
+
+#include "model/model_files.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::uint32_t kAdjustmentsVersion = 1;
+
+}  // namespace
+
+const Adjustments& adjustments_of(const Model& model) {
+  static const Adjustments kNone;
+  return model.adjustments ? *model.adjustments : kNone;
+}
+
+Adjustments& change_adjustments(Model& model) {
+  const auto copy = std::make_shared<Adjustments>(adjustments_of(model));
+  model.adjustments = copy;
+  return *copy;
+}
+
+const FactorTable& trained_items(const Model& model) {
+  const std::shared_ptr<const FactorTable>& items = adjustments_of(model).trained_items;
+  return items ? *items : model.items;
+}
+
+FactorTable trained_users(const Model& model) {
+  const RowReader& read = adjustments_of(model).trained_users;
+  const RowRange all{0, model.users.rows()};
+  return read ? read(all) : user_rows(model, all);
+}
+
+RowReader reader_of(FactorTable table) {
+  return [all = std::make_shared<const FactorTable>(std::move(table))](RowRange rows) {
+    FactorTable some({rows.size(), all->rank(), all->shape().biases});
+    some.copy_rows(*all, rows, 0);
+    return some;
+  };
+}
+
+void model::write_adjustments(const Adjustments& adjustments, const WriteBytes& write) {
+  std::vector<std::byte> out;
+  const auto put = [&out](const auto& values) {
+    append_numbers(out, std::uint64_t{values.size()});
+    append_array(out, values);
+  };
+  append_numbers(out, kAdjustmentsVersion, adjustments.trend_half_life, adjustments.recency,
+                 adjustments.cold_share.value_or(-1.0));
+  put(adjustments.trend);
+  put(adjustments.recent);
+  put(adjustments.new_items);
+  append_numbers(out, std::uint64_t{adjustments.filtered_items.size()});
+  std::ranges::for_each(adjustments.filtered_items, put);
+  write(out);
+  if (adjustments.trained_items) write_packed_rows(*adjustments.trained_items, write);
+}
+
+Adjustments model::read_adjustments(std::span<const std::byte> image, const TableShape& items,
+                                    const std::string& where) {
+  LittleEndianReader in(image);
+  if (in.number<std::uint32_t>() != kAdjustmentsVersion)
+    throw Error(ErrorCode::kUnsupported, "the file was written by a later version of Concerto; upgrade it", where);
+  Adjustments adjustments;
+  for (double* setting : {&adjustments.trend_half_life, &adjustments.recency}) {
+    in.read(*setting);
+    if (!std::isfinite(*setting) || *setting < 0.0) in.fail();
+  }
+  if (const auto share = in.number<double>(); share >= 0.0) adjustments.cold_share = share;
+  for (std::vector<float>* counts : {&adjustments.trend, &adjustments.recent}) {
+    *counts = in.array<float>(in.number<std::uint64_t>());
+    if (!all_finite(*counts) || (!counts->empty() && counts->size() != items.rows)) in.fail();
+  }
+  adjustments.new_items = in.array<RowIndex>(in.number<std::uint64_t>());
+  if (std::ranges::any_of(adjustments.new_items, [&items](RowIndex item) { return item >= items.rows; })) in.fail();
+  for (auto left = in.number<std::uint64_t>(); left > 0 && in.ok(); --left)
+    adjustments.filtered_items.emplace_back(in.text(in.number<std::uint64_t>()));
+  if (in.ok() && in.rest().empty()) return adjustments;
+  if (!in.ok() || items.biases || in.rest().size() != std::uint64_t{items.rows} * items.rank * sizeof(float))
+    throw Error(ErrorCode::kCorrupt, "the adjustments do not match the model", where);
+  adjustments.trained_items = std::make_shared<const FactorTable>(read_packed_rows(in.rest(), items.rank, where));
+  return adjustments;
+}
+
+void model::write_packed_rows(const FactorTable& table, const WriteBytes& write) {
+  constexpr std::size_t kPieceBytes = std::size_t{1} << 20U;
+  std::vector<std::byte> piece;
+  for (RowIndex row = 0; row < table.rows(); ++row) {
+    append_array(piece, table.row(row));
+    if (piece.size() < kPieceBytes && row + 1 < table.rows()) continue;
+    write(piece);
+    piece.clear();
+  }
+}
+
+FactorTable model::read_packed_rows(std::span<const std::byte> bytes, std::uint32_t rank, const std::string& where) {
+  const std::size_t row_bytes = rank * sizeof(float);
+  FactorTable table({static_cast<RowIndex>(bytes.size() / row_bytes), rank, false});
+  for (RowIndex row = 0; row < table.rows(); ++row) {
+    std::ranges::copy(bytes.subspan(row * row_bytes, row_bytes), std::as_writable_bytes(table.row(row)).begin());
+    if (!all_finite(table.row(row))) throw Error(ErrorCode::kCorrupt, "a factor is not finite", where);
+  }
+  return table;
+}
+
+}  // namespace concerto

@@ -1,0 +1,65 @@
+// What a model keeps if its factors were adjusted after training (see recommend/adjust/adjust.hpp).
+//
+// Model::users and Model::items always give the scores. Fold-in, similarity, warm starts and updates use the trained
+// rows, which are here.
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "concerto/model/model.hpp"
+
+namespace concerto {
+
+struct Adjustments {
+  double trend_half_life = 0.0;  ///< model.trend in seconds, or 0
+  double recency = 0.0;          ///< model.recency
+  /// The fraction of the lists that new items are calibrated to fill. It is missing without calibration.
+  std::optional<double> cold_share{};
+
+  std::vector<float> trend{};                 ///< By item, or empty. See data::trend_counts.
+  std::vector<float> recent{};                ///< By item, or empty. See data::recent_counts.
+  std::vector<RowIndex> new_items{};          ///< The ascending items that were cold, or had just begun to sell.
+  std::vector<std::string> filtered_items{};  ///< Sorted ids that a filter removed, and that must not return as cold.
+
+  std::shared_ptr<const FactorTable> trained_items{};  ///< Null if the items were not adjusted.
+  // The next two are loaded only with SeenPart::kPairsAndValues.
+  RowReader trained_users{};                             ///< Empty if the users were not adjusted.
+  std::shared_ptr<const std::vector<double>> seconds{};  ///< The time of each entry of SeenItems::trained, or null.
+
+  [[nodiscard]] bool uses_times() const noexcept { return trend_half_life > 0.0 || recency > 0.0; }
+};
+
+/// Returns empty adjustments for a model that has none.
+[[nodiscard]] const Adjustments& adjustments_of(const Model& model);
+
+/// Replaces the model's adjustments, which other models may share, with a copy that can be changed.
+[[nodiscard]] Adjustments& change_adjustments(Model& model);
+
+[[nodiscard]] const FactorTable& trained_items(const Model& model);
+/// Returns a copy of all users as they were trained.
+[[nodiscard]] FactorTable trained_users(const Model& model);
+
+[[nodiscard]] RowReader reader_of(FactorTable table);
+
+namespace model {
+
+using WriteBytes = std::function<void(std::span<const std::byte>)>;
+
+/// Writes everything but the users and the times, which have files of their own.
+void write_adjustments(const Adjustments& adjustments, const WriteBytes& write);
+/// Throws Error{kCorrupt} naming `where` if the content does not fit the model's `items`.
+[[nodiscard]] Adjustments read_adjustments(std::span<const std::byte> image, const TableShape& items,
+                                           const std::string& where);
+
+/// These two convert between a table without biases and its rows without padding.
+void write_packed_rows(const FactorTable& table, const WriteBytes& write);
+[[nodiscard]] FactorTable read_packed_rows(std::span<const std::byte> bytes, std::uint32_t rank,
+                                           const std::string& where);
+
+}  // namespace model
+}  // namespace concerto
