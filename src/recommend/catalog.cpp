@@ -27,7 +27,9 @@ void Catalog::apply(const ListRules& rules, IdFiles& files, const Log& log) {
   is_listed_.assign(is_listed_.size(), false);
   for (const RowIndex item : choose_items(model_, rules.items, files, log)) is_listed_[item] = true;
   if (rules.exclude.empty()) {
-    if (model_.seen || rules.seen_part() == SeenPart::kNone || rules.has_warned->exchange(true)) return;
+    if (model_.seen || entry_rules_.keeps_repeats || rules.seen_part() == SeenPart::kNone ||
+        rules.has_warned->exchange(true))
+      return;
     log.warn(
         "the model does not store the items that users have seen, so these may be recommended again; pass the "
         "training data as --exclude, train with output.keep_seen = true, or pass --include-seen to allow them");
@@ -77,7 +79,7 @@ void Catalog::for_each_hidden(RowIndex row, std::string_view id, bool include_se
   if (row == kNoRow && !id.empty()) row = model_.user_ids.find(id).value_or(kNoRow);
   hide(items_of(excluded_, model_.user_ids, row, id));
   if (include_seen || !model_.seen) return;
-  if (row != kNoRow) hide(model_.seen->trained.rows.row_columns(row));
+  if (row != kNoRow && !entry_rules_.keeps_repeats) hide(model_.seen->trained.rows.row_columns(row));
   hide(items_of(model_.seen->untrained, model_.user_ids, row, id));
 }
 
@@ -89,7 +91,8 @@ const PopularItems& Catalog::popular() const {
 void check_excluded(const std::string& name, const HeldOut& pairs, const Model& model, bool include_seen,
                     ThreadPool& pool, const FitLog& log) {
   log_match(name, pairs, "the model", log);
-  if (!model.seen && !include_seen) warn_of_foreign_entries(name, pairs.known.view(), model, false, pool, log);
+  if (!model.seen && !include_seen && !recommends_repeats(model))
+    warn_of_foreign_entries(name, pairs.known.view(), model, false, pool, log);
 }
 
 }  // namespace concerto

@@ -11,12 +11,15 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
+#include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "setup/data/training_features.hpp"
 #include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
 #include "setup/model/more_rows.hpp"
 #include "setup/paths.hpp"
 #include "setup/provenance.hpp"
+#include "train/solvers/support.hpp"
 
 namespace concerto {
 namespace {
@@ -71,6 +74,22 @@ RowReader with_cold_users(RowReader read, RowIndex known, const std::vector<RowI
   };
 }
 
+/// `appended` are the rows that the model did not have.
+void add_to_trained_rows(Adjustments& adjustments, Side side, RowRange appended, const std::vector<RowIndex>& places,
+                         const FactorTable& cold) {
+  if (side == Side::kUsers) {
+    if (RowReader& users = adjustments.trained_users) users = with_cold_users(users, appended.begin, places, cold);
+    return;
+  }
+  for (std::vector<float>* counts : {&adjustments.trend, &adjustments.recent}) {
+    if (!counts->empty()) counts->resize(appended.end);
+  }
+  if (!adjustments.trained_items) return;
+  FactorTable items = with_more_rows(*adjustments.trained_items, appended.end);
+  for (RowIndex k = 0; k < cold.rows(); ++k) items.copy_rows(cold, {k, k + 1}, places[k]);
+  adjustments.trained_items = std::make_shared<const FactorTable>(std::move(items));
+}
+
 }  // namespace
 
 void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::string& source) {
@@ -90,6 +109,8 @@ void add_cold_rows(Model& model, Side side, const EncodedRows& rows, const std::
     apply_map(*features.map, rows.features.view(), k, cold, k);
     calibrate(*features.map, model.objective, cold.row(k));
   }
+  if (model.adjustments)
+    add_to_trained_rows(change_adjustments(model), side, {before.size(), ids.size()}, places, cold);
   if (of_users && model.read_users) {
     table = FactorTable::partial({ids.size(), cold.rank(), cold.shape().biases});
     model.read_users = with_cold_users(std::move(model.read_users), before.size(), places, std::move(cold));
@@ -147,7 +168,8 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
     if (const RowIndex place = ids.find(table.ids[row]).value_or(kNoRow); is_warm(model, side, place)) {
       warm_rows.push_back(row);
       warm_places.push_back(place);
-    } else {
+    } else if (side == Side::kUsers ||
+               !std::ranges::binary_search(adjustments_of(model).filtered_items, table.ids[row], std::less<>())) {
       rows.push_back(row);
       cold.ids.emplace_back(table.ids[row]);
     }
@@ -158,7 +180,9 @@ void add_feature_file(Model& model, Side side, const std::filesystem::path& path
   add_cold_rows(model, side, cold, table.source);
   const std::size_t added = ids.used() - used;
   log.info(fmt::format("added {0} {1}s and recomputed {2}; {3} {1}s have interactions and keep their factors", added,
-                       noun_of(side), rows.size() - added, table.ids.size() - rows.size()));
+                       noun_of(side), rows.size() - added, warm_rows.size()));
+  if (const std::size_t filtered = table.ids.size() - rows.size() - warm_rows.size(); filtered > 0)
+    log.info(fmt::format("{} items were not added, because a filter removed them from the training data", filtered));
   std::size_t featureless = 0;
   for (RowIndex k = 0; k < cold.features.rows; ++k)
     featureless += cold.features.view().count(k) == (encoding.has_intercept ? 1 : 0) ? 1 : 0;
@@ -223,9 +247,22 @@ std::vector<std::pair<std::string, std::string>> describe_features(const Model& 
   return lines;
 }
 
+std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows) {
+  const SideFeatures& features = model.features_of(side);
+  if (!features.rows.owner || !takes_priors(options_of(model).solver)) return std::nullopt;
+  CompressedMatrix scaled = gather_rows(features.rows.rows, rows);
+  for (float& value : scaled.values) value *= features.map->strength;
+  FactorTable priors({scaled.rows, model.items.rank(), model.objective.biases});
+  for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
+  return priors;
+}
+
 FixedItems fixed_items(const Model& model) {
   const SideFeatures& features = model.features_of(Side::kItems);
-  return {&model.items, features.map ? features.trained_rows : model.item_ids.size(), features.cold_rows};
+  FixedItems items{&trained_items(model), features.map ? features.trained_rows : model.item_ids.size(),
+                   features.cold_rows};
+  items.scored = &model.items;
+  return items;
 }
 
 }  // namespace concerto

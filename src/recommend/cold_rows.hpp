@@ -40,6 +40,9 @@ void add_feature_files(Model& model, const std::filesystem::path& items, const s
 /// the model has no user features, or if the table does not match them.
 [[nodiscard]] FoldIn with_user_features(const FoldIn& solve, const Model& model, FeatureTable table);
 
+/// Returns the priors of rows, which are zero for rows beyond the model's. Returns nothing if the side has none.
+[[nodiscard]] std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows);
+
 /// Returns the labels and texts that `inspect` shows.
 [[nodiscard]] std::vector<std::pair<std::string, std::string>> describe_features(const Model& model);
 

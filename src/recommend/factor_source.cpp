@@ -5,16 +5,15 @@
 #include <numeric>
 #include <utility>
 
+#include "model/adjustments.hpp"
+
 namespace concerto {
 namespace {
 
 class BackendCandidates final : public Candidates {
  public:
-  BackendCandidates(std::vector<RowIndex> items, const Catalog& catalog, Backend& backend)
-      : Candidates(std::move(items), catalog), backend_(backend) {
-    const FactorTable& all = catalog.model().items;
-    table_ = size() == all.rows() ? upload_table(all, backend) : upload_table(gather_factors(all, rows()), backend);
-  }
+  BackendCandidates(std::vector<RowIndex> items, const FactorTable& factors, const Catalog& catalog, Backend& backend)
+      : Candidates(std::move(items), catalog), backend_(backend), table_(upload_table(factors, backend)) {}
 
  private:
   [[nodiscard]] TopKResult rank(const FactorTable& queries, const CompressedRows& exclude, std::uint32_t k,
@@ -70,6 +69,14 @@ TopKResult Candidates::best(const FactorTable& queries, const CompressedRows& ex
   return lists;
 }
 
+const Candidates& FactorSource::trained_part() const {
+  std::call_once(making_trained_part_, [this] {
+    const std::vector<RowIndex> items = catalog().listed();
+    trained_part_ = part_of(items, gather_factors(trained_items(catalog().model()), items));
+  });
+  return *trained_part_;
+}
+
 FactorTable ModelFactors::factors(Side side, std::span<const RowIndex> rows) const {
   if (side == Side::kItems) return gather_factors(catalog_.model().items, rows);
   std::vector<RowIndex> places;
@@ -96,12 +103,17 @@ std::size_t ModelFactors::users_at_a_time() const noexcept {
 }
 
 void ModelFactors::for_each_part(const std::function<void(const Candidates&)>& visit) const {
-  if (!listed_) listed_ = part_of(catalog_.listed());
+  if (!listed_) {
+    const std::vector<RowIndex> items = catalog_.listed();
+    const FactorTable& all = catalog_.model().items;
+    listed_ = items.size() == all.rows() ? std::make_unique<const BackendCandidates>(items, all, catalog_, backend_)
+                                         : part_of(items, gather_factors(all, items));
+  }
   visit(*listed_);
 }
 
-std::unique_ptr<const Candidates> ModelFactors::part_of(std::vector<RowIndex> items) const {
-  return std::make_unique<const BackendCandidates>(std::move(items), catalog_, backend_);
+std::unique_ptr<const Candidates> ModelFactors::part_of(std::vector<RowIndex> items, FactorTable factors) const {
+  return std::make_unique<const BackendCandidates>(std::move(items), factors, catalog_, backend_);
 }
 
 }  // namespace concerto

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <mutex>
 #include <optional>
 #include <span>
 #include <vector>
@@ -49,9 +50,16 @@ class FactorSource {
   /// Visits parts that together have each listed item once.
   virtual void for_each_part(const std::function<void(const Candidates&)>& visit) const = 0;
   /// Makes a part of ascending, listed items. It takes time and memory by their number, not by the model's.
-  [[nodiscard]] virtual std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items) const = 0;
+  [[nodiscard]] virtual std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
+                                                                  FactorTable factors) const = 0;
+  /// Returns all listed items with their trained factors, for a model whose items were adjusted.
+  [[nodiscard]] const Candidates& trained_part() const;
   /// The most queries to rank at a time.
   [[nodiscard]] virtual std::size_t batch_size() const noexcept = 0;
+
+ private:
+  mutable std::once_flag making_trained_part_;
+  mutable std::unique_ptr<const Candidates> trained_part_;
 };
 
 /// A whole model, which a backend ranks with all its threads. Not thread-safe.
@@ -63,7 +71,8 @@ class ModelFactors final : public FactorSource {
   [[nodiscard]] const Catalog& catalog() const noexcept override { return catalog_; }
   [[nodiscard]] FactorTable factors(Side side, std::span<const RowIndex> rows) const override;
   void for_each_part(const std::function<void(const Candidates&)>& visit) const override;
-  [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items) const override;
+  [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items,
+                                                          FactorTable factors) const override;
   [[nodiscard]] std::size_t batch_size() const noexcept override { return 4096; }
 
   /// If the model reads its users on demand, each read is a pass over its file. This reads those that are about to be

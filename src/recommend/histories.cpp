@@ -8,7 +8,10 @@
 
 #include <fmt/format.h>
 
+#include "compute/row_copies.hpp"
 #include "data/dataset/age_weights.hpp"
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/reading_rules.hpp"
@@ -51,11 +54,26 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
   FoldedUsers users;
   users.ids = std::move(ids);
   users.outliers = outliers_among(raw, rules, model);
-  if (rules.filters_values()) users.unfiltered = pairs_in_rows(raw, users.ids, model.item_ids, pool).known;
+  if (rules.filters_values()) users.hidden = pairs_in_rows(raw, users.ids, model.item_ids, pool).known;
+  const double recency = raw.times.empty() ? 0.0 : adjustments_of(model).recency;
+  std::vector<data::DatedPair> dated;  // `build` may consume `raw`.
+  if (recency > 0.0) dated = data::dated_pairs(raw, users.ids, model.item_ids, rules, data::kUndated, pool);
   HeldOut entries = build(users.ids);
   require_weights(entries.known.view(), model.objective, where);
   users.seen = std::move(entries.known);
   users.item_ids = entries.item_ids;
+  if (recency > 0.0) {
+    std::vector<double> seconds(users.seen.columns.size(), data::kUndated);
+    for (const auto& [user, item, time] : dated) data::note_time(users.seen.view(), user, item, time, seconds);
+    data::weigh_by_recency(users.seen, seconds, recency);
+  }
+  if (rules.keeps_repeats) {
+    users.hidden =
+        select_entries((users.hidden.rows > 0 ? users.hidden : users.seen).view(), model.item_ids.size(),
+                       [&](RowIndex user, RowIndex item) {
+                         return std::ranges::binary_search(users.seen.view().row_columns(user), item) ? kNoRow : item;
+                       });
+  }
   return users;
 }
 
@@ -87,12 +105,29 @@ FileRules of_pairs(FileRules rules) {
   return rules;
 }
 
+bool recommends_repeats(const Model& model) {
+  return json_flag(model.config_json, "/model/repeats").value_or(false);
+}
+
+bool weighs_times(const Model& model) {
+  return half_life_of(model) > 0.0 || adjustments_of(model).recency > 0.0;
+}
+
+CompressedMatrix stored_history(const Model& model, RowIndex user) {
+  const CompressedRows& all = model.seen->trained.rows;
+  CompressedMatrix history = gather_rows(all, {&user, 1});
+  if (const Adjustments& adjustments = adjustments_of(model); adjustments.recency > 0.0 && adjustments.seconds)
+    data::weigh_by_recency(history, std::span(*adjustments.seconds).subspan(all.offsets[user]), adjustments.recency);
+  return history;
+}
+
 DatasetOptions entry_rules(const Model& model, std::optional<double> min_value) {
   DatasetOptions rules;
   rules.use_values = !model.values_ignored;
   set_duplicates(rules, json_text(model.config_json, "/data/duplicates").value_or(""), model.objective.is_implicit());
   rules.min_value = min_value ? min_value : json_number(model.config_json, "/data/min_value");
   rules.max_value = json_number(model.config_json, "/data/max_value");
+  rules.keeps_repeats = recommends_repeats(model);
   rules.events = json_text(model.config_json, "/data/events").value_or("");
   return rules;
 }
@@ -137,7 +172,7 @@ FoldedUsers fold_in(const Model& model, const RawRatings& entries, Backend& back
 }
 
 FileRules with_ages(const Model& model, FileRules rules, const std::filesystem::path& history) {
-  if (half_life_of(model) == 0.0) return rules;
+  if (!weighs_times(model)) return rules;
   if (recognize(history, rules.layouts.fit(rules.reading, history)).columns.time.empty()) return rules;
   rules.reading.keep_times = true;
   rules.reading.may_lack_times = true;

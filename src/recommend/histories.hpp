@@ -34,19 +34,27 @@ namespace concerto {
 struct FoldedUsers {
   IdMap ids;
   FactorTable factors;
-  CompressedMatrix seen;             ///< rows = `ids`, columns = item rows of the model
-  IdMatch item_ids;                  ///< of the file
-  CompressedMatrix unfiltered = {};  ///< `seen` with the interactions that value limits dropped; no rows without limits
+  CompressedMatrix seen;                   ///< rows = `ids`, columns = item rows of the model
+  IdMatch item_ids;                        ///< of the file
+  CompressedMatrix hidden = {};            ///< The rows of history(), if they differ from those of `seen`.
   std::vector<std::string> outliers = {};  ///< descriptions of odd timestamps and ratings
 
-  /// The ascending items of a user's whole history.
+  /// The ascending items of a user's history that are not to be recommended.
   [[nodiscard]] std::span<const RowIndex> history(RowIndex user) const {
-    return (unfiltered.rows > 0 ? unfiltered : seen).view().row_columns(user);
+    return (hidden.rows > 0 ? hidden : seen).view().row_columns(user);
   }
 };
 
 /// Warns of unknown items and of outliers in the histories called `name`.
 void log_histories(const FoldedUsers& users, const std::string& name, const Log& log);
+
+[[nodiscard]] bool recommends_repeats(const Model& model);
+
+/// Whether the times of a user's interactions affect their factors.
+[[nodiscard]] bool weighs_times(const Model& model);
+
+/// Returns the stored interactions of a user as one row, with the weights that the user's factors came from.
+[[nodiscard]] CompressedMatrix stored_history(const Model& model, RowIndex user);
 
 /// How the entries of a model's users count: as in training, or with another minimum.
 [[nodiscard]] DatasetOptions entry_rules(const Model& model, std::optional<double> min_value);

@@ -10,6 +10,8 @@
 
 #include <fmt/format.h>
 
+#include "model/adjustments.hpp"
+
 namespace concerto {
 namespace {
 
@@ -23,7 +25,8 @@ class ListMaker {
         requests_(requests),
         before_step_(before_step),
         subjects_(subjects_of(source, side, requests)),
-        lists_(requests.size()) {}
+        lists_(requests.size()),
+        trained_(side == Side::kItems ? adjustments_of(catalog_.model()).trained_items.get() : nullptr) {}
 
   std::vector<ItemList> make() && {
     // Lists of about one length go together, so that one long list does not slow down all others.
@@ -76,9 +79,10 @@ class ListMaker {
   void rank_together(std::span<const RowIndex> places) {
     std::unique_ptr<const Candidates> allowed;
     if (const std::vector<RowIndex>* const allow = requests_[places.front()].allow) {
-      std::vector<RowIndex> items = catalog_.listed(allow);
+      const std::vector<RowIndex> items = catalog_.listed(allow);
       if (items.empty()) return;
-      allowed = source_.part_of(std::move(items));
+      allowed = source_.part_of(
+          items, trained_ != nullptr ? gather_factors(*trained_, items) : source_.factors(Side::kItems, items));
     }
     for (std::size_t first = 0; first < places.size(); first += source_.batch_size()) {
       const auto batch = places.subspan(first, std::min(source_.batch_size(), places.size() - first));
@@ -87,6 +91,7 @@ class ListMaker {
       std::uint32_t top = 0;
       for (RowIndex k = 0; k < queries.rows(); ++k) {
         copy_factors(subjects_.factors, batch[k], queries, k);
+        if (trained_ != nullptr) copy_factors(*trained_, requests_[batch[k]].row, queries, k);
         append_hidden(requests_[batch[k]], hidden.columns);
         hidden.offsets.push_back(hidden.columns.size());
         top = std::max(top, requests_[batch[k]].top);
@@ -97,7 +102,7 @@ class ListMaker {
         const TopKResult best = part.best(queries, hidden.view(), count, side_ == Side::kItems);
         for (std::size_t k = 0; k < batch.size(); ++k) merge(batch[k], best, k * count, (k + 1) * count);
       };
-      allowed ? rank(*allowed) : source_.for_each_part(rank);
+      allowed || trained_ != nullptr ? rank(allowed ? *allowed : source_.trained_part()) : source_.for_each_part(rank);
     }
   }
 
@@ -128,6 +133,7 @@ class ListMaker {
   const std::function<void()>& before_step_;
   Subjects subjects_;
   std::vector<ItemList> lists_;
+  const FactorTable* trained_;  // Similar items are found among these rows, if the model has adjusted ones.
   const std::vector<RowIndex>* popular_among_ = nullptr;
   std::optional<PopularItems> popular_;
 };

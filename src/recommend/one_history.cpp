@@ -5,8 +5,12 @@
 #include <utility>
 
 #include "concerto/base/error.hpp"
+#include "concerto/train/fold_in.hpp"
 
+#include "compute/row_copies.hpp"
 #include "data/dataset/age_weights.hpp"
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/value_checks.hpp"
@@ -15,18 +19,23 @@
 namespace concerto {
 namespace {
 
-/// Returns the weight of each interaction's age, or nothing unless the model has a half-life and the history has times.
-std::vector<float> age_weights_of(const Model& model, std::span<const HistoryEntry> history) {
-  std::vector<float> weights;
+/// Returns the times of a history, or none unless it has them and the model uses them.
+std::vector<std::int64_t> times_of_history(const Model& model, std::span<const HistoryEntry> history) {
   const auto undated = std::ranges::count(history, "", &HistoryEntry::time);
-  const double half_life = undated == std::ssize(history) ? 0.0 : history_rules(model, {}).half_life_seconds;
-  if (half_life == 0.0) return weights;
+  if (undated == std::ssize(history) || !weighs_times(model)) return {};
   if (undated > 0) throw Error(ErrorCode::kBadInput, "give a time for every element, or for none", "history");
   std::vector<std::string_view> texts;
   for (const HistoryEntry& entry : history) texts.emplace_back(entry.time);
+  return read_times(std::span<const std::string_view>(texts), "history");
+}
+
+/// Returns the weight of each interaction's age, or nothing unless the model has a half-life.
+std::vector<float> age_weights_of(const Model& model, const std::vector<std::int64_t>& times) {
+  std::vector<float> weights;
   RawRatings dated;
-  dated.times = read_times(std::span<const std::string_view>(texts), "history");
-  data::weigh_by_age(dated, half_life, texts.size() + 1, weights);
+  dated.times = times;
+  const double half_life = times.empty() ? 0.0 : history_rules(model, {}).half_life_seconds;
+  if (half_life > 0.0) data::weigh_by_age(dated, half_life, times.size() + 1, weights);
   return weights;
 }
 
@@ -40,6 +49,14 @@ FoldIn prepare_fold_in(const FactorSource& source, Backend& backend,
   items.table = nullptr;
   items.read = [&source](std::span<const RowIndex> rows) { return source.factors(Side::kItems, rows); };
   items.gram = std::bind_front(gram, items.cold_rows);
+  if (const std::shared_ptr<const FactorTable>& trained = adjustments_of(source.catalog().model()).trained_items) {
+    items.read = [trained](std::span<const RowIndex> rows) { return gather_factors(*trained, rows); };
+    items.gram = [&] {
+      FactorTable warm = *trained;
+      for (const RowIndex item : items.cold_rows) std::ranges::fill(warm.row(item), 0.0F);
+      return gram_of_items(backend, warm);
+    };
+  }
   return make_row_solver(options)->fold_in(backend, items);
 }
 
@@ -48,15 +65,21 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   const DatasetOptions& rules = catalog.entry_rules();
   FoldedUser user{FactorTable(catalog.shape(1)), {}, 0};
   std::vector<std::pair<RowIndex, float>> entries;
-  const std::vector<float> weights = age_weights_of(catalog.model(), history);
+  const std::vector<std::int64_t> times = times_of_history(catalog.model(), history);
+  const std::vector<float> weights = age_weights_of(catalog.model(), times);
+  const std::vector<double> seconds = data::seconds_of(times);
+  std::vector<std::pair<RowIndex, double>> dated;
   for (std::size_t k = 0; k < history.size(); ++k) {
     const auto& [id, value, time] = history[k];
     const float weight = weights.empty() ? 1.0F : weights[k];
     const std::optional<RowIndex> item = catalog.find(Side::kItems, id);
     user.unknown_items += item ? 0 : 1;
-    if (item) user.items.push_back(*item);
-    if (item && (!value || rules.accepts(*value)))
-      entries.emplace_back(*item, weight * (rules.use_values ? value.value_or(1.0F) : 1.0F));
+    if (!item) continue;
+    const bool counts = !value || rules.accepts(*value);
+    if (!counts || !rules.keeps_repeats) user.items.push_back(*item);
+    if (!counts) continue;
+    if (!seconds.empty()) dated.emplace_back(*item, seconds[k]);
+    entries.emplace_back(*item, weight * (rules.use_values ? value.value_or(1.0F) : 1.0F));
   }
   std::ranges::sort(user.items);
   std::ranges::stable_sort(entries, {}, &std::pair<RowIndex, float>::first);
@@ -80,6 +103,11 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   row.column_count = catalog.ids(Side::kItems).size();
   row.offsets = {0, items.size()};
   require_weights(row.view(), catalog.model().objective, "history");
+  if (const double recency = adjustments_of(catalog.model()).recency; recency > 0.0 && !dated.empty()) {
+    std::vector<double> latest(items.size(), data::kUndated);
+    for (const auto& [item, time] : dated) data::note_time(row.view(), 0, item, time, latest);
+    data::weigh_by_recency(row, latest, recency);
+  }
   user.factors = solve(backend, row.view(), nullptr);
   return user;
 }

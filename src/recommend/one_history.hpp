@@ -21,7 +21,7 @@ struct HistoryEntry {
 
 struct FoldedUser {
   FactorTable factors;          ///< one row, which is zero if no interaction counts
-  std::vector<RowIndex> items;  ///< all known items of the history, ascending
+  std::vector<RowIndex> items;  ///< the ascending items of the history that are not to be recommended
   std::size_t unknown_items = 0;
 };
 

@@ -5,6 +5,8 @@
 
 #include "concerto/base/error.hpp"
 
+#include "model/adjustments.hpp"
+
 namespace concerto {
 
 void require_item_counts(const Model& model, const std::string& option) {
@@ -20,9 +22,14 @@ PopularItems::PopularItems(const Model& model, std::span<const RowIndex> items, 
   require_item_counts(model, option);
   const std::span<const RowIndex> order = model.item_ids.rank_order();
   std::ranges::sort(ranking_, [&](RowIndex a, RowIndex b) {
-    if (model.item_counts[a] != model.item_counts[b]) return model.item_counts[a] > model.item_counts[b];
+    if (count_of(a) != count_of(b)) return count_of(a) > count_of(b);
     return order[a] < order[b];
   });
+}
+
+double PopularItems::count_of(RowIndex item) const {
+  const std::vector<float>& trend = adjustments_of(model_).trend;
+  return trend.empty() ? static_cast<double>(model_.item_counts[item]) : trend[item];
 }
 
 PopularItems::List PopularItems::best(std::span<const RowIndex> seen, std::uint32_t k) const {
@@ -32,7 +39,7 @@ PopularItems::List PopularItems::best(std::span<const RowIndex> seen, std::uint3
     if (list.items.size() == k) break;
     if (std::ranges::binary_search(seen, item)) continue;
     list.items.push_back(item);
-    list.scores.push_back(static_cast<float>(model_.item_counts[item]) / users);
+    list.scores.push_back(static_cast<float>(count_of(item)) / users);
   }
   return list;
 }

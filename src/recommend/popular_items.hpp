@@ -26,6 +26,9 @@ class PopularItems {
   [[nodiscard]] List best(std::span<const RowIndex> seen, std::uint32_t k) const;
 
  private:
+  /// Follows the trend if the model has one.
+  [[nodiscard]] double count_of(RowIndex item) const;
+
   const Model& model_;
   std::vector<RowIndex> ranking_;
 };

@@ -7,6 +7,8 @@
 
 #include "data/dataset/age_weights.hpp"
 #include "data/text/times.hpp"
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
 
 namespace concerto {
@@ -51,6 +53,44 @@ Aging aging_of(const Model& old, const UpdateData& data, const Log& log) {
         fmt::format("{}: {}, so the older interactions have almost no weight; check the timestamps", data.name, fact));
   const auto faded = static_cast<float>(std::exp2(-std::fabs(gap)));
   return gap > 0.0 ? Aging{added, faded, 1.0F} : Aging{earlier, 1.0F, faded};
+}
+
+std::shared_ptr<const std::vector<double>> updated_times(const Model& old, const Model& model,
+                                                         const CompressedRows& all, const UpdateData& data,
+                                                         ThreadPool& pool, const Log& log) {
+  const Adjustments& adjustments = adjustments_of(old);
+  if (!adjustments.uses_times()) return nullptr;
+  std::vector<double> seconds(all.entries(), data::kUndated);
+  const auto note = [&](const RawRatings& raw, double undated) {
+    for (const auto& [user, item, time] :
+         data::dated_pairs(raw, model.user_ids, model.item_ids, history_rules(old, raw), undated, pool))
+      data::note_time(all, user, item, time, seconds);
+  };
+  if (old.seen && adjustments.seconds) {
+    const CompressedRows& before = old.seen->trained.rows;
+    for (RowIndex user = 0; user < before.rows; ++user) {
+      for (EntryIndex e = before.offsets[user]; e < before.offsets[user + 1]; ++e)
+        data::note_time(all, user, before.columns[e], (*adjustments.seconds)[e], seconds);
+    }
+  } else if (data.history->times.empty()) {
+    throw Error(ErrorCode::kBadInput,
+                "model.trend and model.recency need the times of the earlier interactions; add a time column",
+                "history");
+  } else {
+    note(*data.history, data::kUndated);
+  }
+  const double newest = data::newest_time(seconds);
+  const std::vector<double> added = data::seconds_of(data.added.times);
+  if (added.empty() || std::ranges::min(added) <= data::kUndated) {
+    log.warn(data.name +
+             ": interactions without a timestamp count as the newest ones; add their times for model.trend and "
+             "model.recency");
+  } else if (const double oldest = data::start_of_latest(seconds, 1.0);
+             std::ranges::max(added) < oldest || std::ranges::min(added) > 2.0 * newest - oldest) {
+    log.warn(data.name + ": the timestamps are far from those of the model; check that they have the same unit");
+  }
+  note(data.added, std::max(newest, data::newest_time(added)) + 1.0);
+  return std::make_shared<const std::vector<double>>(std::move(seconds));
 }
 
 }  // namespace concerto

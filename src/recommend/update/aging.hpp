@@ -1,4 +1,4 @@
-// Moves the reference time of a model with model.half_life forward, so that an update ages the earlier interactions.
+// The times of an update: the aging of earlier interactions with model.half_life, and the times of all pairs.
 #pragma once
 
 #include <optional>
@@ -16,5 +16,12 @@ struct Aging {
 
 /// Throws Error{kBadInput} if the new times are so much later that the model would forget everything.
 [[nodiscard]] Aging aging_of(const Model& old, const UpdateData& data, const Log& log);
+
+/// Returns the time of each entry of `all`, which are the interactions of the updated `model`. Returns null unless the
+/// model has a trend or recency.
+[[nodiscard]] std::shared_ptr<const std::vector<double>> updated_times(const Model& old, const Model& model,
+                                                                       const CompressedRows& all,
+                                                                       const UpdateData& data, ThreadPool& pool,
+                                                                       const Log& log);
 
 }  // namespace concerto

@@ -3,6 +3,7 @@
 
 #include <cmath>
 
+#include "config/period.hpp"
 #include "data/dataset/split.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/training_data.hpp"
@@ -13,21 +14,30 @@ namespace concerto {
 RawRatings trained_part(RawRatings history, const Model& model, ThreadPool& pool) {
   const std::string& config = model.config_json;
   DataConfig settings;
-  if (const std::optional<double> share = json_number(config, "/data/split/test")) {
+  if (json_text(config, "/data/split/by")) {
     SplitConfig& split = settings.split.emplace();
-    split.test = *share;
+    split.test = json_number(config, "/data/split/test").value_or(0.0);
+    split.period = json_text(config, "/data/split/test").value_or("");
     split.by = json_text(config, "/data/split/by").value_or(split.by);
     split.seed = static_cast<std::uint64_t>(json_number(config, "/data/split/seed").value_or(1.0));
   }
-  if (json_flag(config, "/solver/refit") != true)
+  if (json_flag(config, "/solver/refit") != true) {
     settings.validation_share = json_number(config, "/data/validation").value_or(0.0);
+    if (const auto text = json_text(config, "/data/validation"); text && config::parse_period(*text))
+      settings.validation_period = *text;
+  }
   const auto [test, validation] = held_out_splits(settings);
-  if ((!test && !validation) || (test && test->by == SplitBy::kTime && history.times.empty())) return history;
+  if ((!test && !validation)) return history;
 
   DatasetOptions rules = history_rules(model, history);
   rules.min_item_entries = static_cast<std::uint32_t>(json_number(config, "/data/min_count").value_or(1.0));
   BuildCounts counts;
-  const std::vector<Part> parts = assign_parts(history, rules, counts, test, validation, pool);
+  std::vector<Part> parts;
+  try {
+    parts = assign_parts(history, rules, counts, test, validation, pool);
+  } catch (const Error&) {
+    return history;  // It has no times, or lacks the held-out period.
+  }
   RawRatings part = history;
   part.users.values = copy_part(history.users.values, parts, Part::kTrain);
   part.items.values = copy_part(history.items.values, parts, Part::kTrain);

@@ -7,6 +7,7 @@
 
 #include "compute/row_copies.hpp"
 #include "data/dataset/extended_ids.hpp"
+#include "model/adjustments.hpp"
 #include "model/lineage.hpp"
 #include "recommend/update/stored_features.hpp"
 #include "setup/provenance.hpp"
@@ -64,6 +65,30 @@ Remaining remove_rows(Model& model, Side side, std::span<const std::string> remo
   return remaining;
 }
 
+void keep_adjustments(const Model& old, const Remaining& users, const Remaining& items, Model& model) {
+  Adjustments& kept = change_adjustments(model);
+  if (kept.trained_users) kept.trained_users = reader_of(gather_factors(trained_users(old), users.sources));
+  if (kept.trained_items)
+    kept.trained_items = std::make_shared<const FactorTable>(gather_factors(trained_items(old), items.sources));
+  for (RowIndex& item : kept.new_items) item = items.places[item];
+  std::erase(kept.new_items, kNoRow);
+  for (std::vector<float>* counts : {&kept.trend, &kept.recent}) {
+    const std::vector<float> before = std::exchange(*counts, {});
+    if (before.empty()) continue;
+    for (const RowIndex item : items.sources) counts->push_back(item == kNoRow ? 0.0F : before[item]);
+  }
+  if (!kept.seconds || !old.seen) return;
+  const CompressedRows& pairs = old.seen->trained.rows;
+  std::vector<double> seconds;
+  for (RowIndex user = 0; user < pairs.rows; ++user) {
+    for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
+      if (users.places[user] != kNoRow && items.places[pairs.columns[e]] != kNoRow)
+        seconds.push_back((*kept.seconds)[e]);
+    }
+  }
+  kept.seconds = std::make_shared<const std::vector<double>>(std::move(seconds));
+}
+
 }  // namespace
 
 Model without_ids(const Model& old, std::span<const std::string> users, std::span<const std::string> items,
@@ -96,6 +121,7 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
     model.trained_pairs = sample_pairs(seen.trained.rows, model.user_ids, model.item_ids, pool);
     model.seen = std::make_shared<const SeenItems>(std::move(seen));
   }
+  if (old.adjustments) keep_adjustments(old, of_users, of_items, model);
   const auto warm = [&model](Side side, const IdMap& ids) {
     return ids.used() - static_cast<RowIndex>(model.features_of(side).cold_rows.size());
   };

@@ -15,16 +15,6 @@ bool lacks_priors(const Model& model, Side side) {
   return model.features_of(side).map && !model.features_of(side).rows.owner && takes_priors(options_of(model).solver);
 }
 
-std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows) {
-  const SideFeatures& features = model.features_of(side);
-  if (!features.rows.owner || !takes_priors(options_of(model).solver)) return std::nullopt;
-  CompressedMatrix scaled = gather_rows(features.rows.rows, rows);
-  for (float& value : scaled.values) value *= features.map->strength;
-  FactorTable priors({scaled.rows, model.items.rank(), model.objective.biases});
-  for (RowIndex k = 0; k < scaled.rows; ++k) apply_map(*features.map, scaled.view(), k, priors, k);
-  return priors;
-}
-
 RowIndex hide_cold_rows(const Model& model, Side side, FactorTable& table) {
   const SideFeatures& features = model.features_of(side);
   for (const RowIndex row : features.cold_rows) std::ranges::fill(table.row(row), 0.0F);

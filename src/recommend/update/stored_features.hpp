@@ -8,8 +8,6 @@ namespace concerto {
 
 /// Whether training regularized these rows towards features that the model has not stored.
 [[nodiscard]] bool lacks_priors(const Model& model, Side side);
-/// Returns the priors of rows, which are zero for rows beyond the model's. Returns nothing if the side has none.
-[[nodiscard]] std::optional<FactorTable> stored_priors(const Model& model, Side side, std::span<const RowIndex> rows);
 
 /// Sets the cold rows in a copy of a model's factors to zero, and returns FixedSide::cold_rows.
 RowIndex hide_cold_rows(const Model& model, Side side, FactorTable& table);

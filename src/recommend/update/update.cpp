@@ -15,6 +15,7 @@
 #include "data/dataset/extended_ids.hpp"
 #include "data/outliers/extremes.hpp"
 #include "model/lineage.hpp"
+#include "recommend/adjust/adjust.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/aging.hpp"
 #include "recommend/update/given_history.hpp"
@@ -206,15 +207,20 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   const CompressedRows item_lengths{by_user.column_count, by_user.rows, item_offsets, {}, {}};
   mark_used(model.user_ids, old.user_ids, by_user);
   mark_used(model.item_ids, old.item_ids, item_lengths);
+  const DatedRows dated{{by_user, all},
+                        updated_times(old, model, by_user, {data.added, data.name, &history}, pool, log)};
+  const std::optional<Model> unadjusted = old.adjustments ? std::optional(without_adjustments(old)) : std::nullopt;
+  const Model& trained = unadjusted ? *unadjusted : old;
   const std::array<RowIndex, 2> touched =
-      compute_touched_rows(old, {before, added.view(), by_user, item_lengths}, pool, model);
-  keep_cold_rows(old, by_user, Side::kUsers, model, log);
-  keep_cold_rows(old, item_lengths, Side::kItems, model, log);
+      compute_touched_rows(trained, {before, added.view(), by_user, item_lengths}, pool, model);
+  keep_cold_rows(trained, by_user, Side::kUsers, model, log);
+  keep_cold_rows(trained, item_lengths, Side::kItems, model, log);
   log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
                        model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));
 
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
+  if (old.adjustments) adjust_update(model, old, dated, added.view(), pool);
   for (const float value : all->values) {
     model.lowest_value = std::min(model.lowest_value, value);
     model.highest_value = std::max(model.highest_value, value);

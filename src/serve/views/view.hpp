@@ -26,8 +26,7 @@ class View : public FactorSource {
   virtual void check_files() const {}
 
   void for_each_part(const std::function<void(const Candidates&)>& visit) const final { for_each_segment(visit); }
-  [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items) const final {
-    FactorTable table = factors(Side::kItems, items);
+  [[nodiscard]] std::unique_ptr<const Candidates> part_of(std::vector<RowIndex> items, FactorTable table) const final {
     return std::make_unique<const Segment>(std::move(items), std::move(table), catalog());
   }
   /// The time limit of a request is checked between batches.

@@ -13,7 +13,7 @@
 #include "concerto/base/error.hpp"
 
 #include "train/metrics/ranking.hpp"
-#include "base/statistics.hpp"
+#include "train/metrics/statistics.hpp"
 
 namespace concerto {
 namespace {
@@ -193,8 +193,9 @@ MetricValues MetricSums::values(const HeldOutFacts& whole) const {
       continue;
     }
     // The standard error of the RMSE assumes that the errors are normally distributed.
-    const MeanEstimate estimate = metric.kind == MetricKind::kRmse ? MeanEstimate{rmse, rmse / std::sqrt(2.0 * entries)}
-         : estimate_mean(sums_->errors.absolute, sums_->errors.squared, entries);
+    const MeanEstimate estimate = metric.kind == MetricKind::kRmse
+                                      ? MeanEstimate{rmse, rmse / std::sqrt(2.0 * entries)}
+                                      : estimate_mean(sums_->errors.absolute, sums_->errors.squared, entries);
     out.values.emplace_back(metric.name, estimate.mean);
     out.standard_errors.emplace_back(metric.name, estimate.standard_error);
   }

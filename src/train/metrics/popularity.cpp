@@ -16,7 +16,7 @@ namespace {
 constexpr double kDampingEntries = 5.0;
 
 std::vector<RowIndex> items_by_popularity(RowIndex items, const auto& count, std::span<const RowIndex> item_order) {
-std::vector<RowIndex> order(items);
+  std::vector<RowIndex> order(items);
   std::iota(order.begin(), order.end(), RowIndex{0});
   std::ranges::sort(order, [&](RowIndex a, RowIndex b) {
     if (count(a) != count(b)) return count(a) > count(b);
@@ -29,7 +29,9 @@ std::vector<RowIndex> order(items);
 
 ItemPopularity::ItemPopularity(const RowLengths& train_by_item, std::span<const double> value_sums,
                                std::span<const RowIndex> item_order)
-    : ranking_(items_by_popularity(train_by_item.rows, [&](RowIndex item) { return train_by_item.count(item); }, item_order)), offsets_(train_by_item.rows) {
+    : ranking_(items_by_popularity(
+          train_by_item.rows, [&](RowIndex item) { return train_by_item.count(item); }, item_order)),
+      offsets_(train_by_item.rows) {
   if (value_sums.empty() || train_by_item.entries() == 0) return;
   const double total = std::accumulate(value_sums.begin(), value_sums.end(), 0.0);
   mean_ = total / static_cast<double>(train_by_item.entries());
@@ -40,7 +42,9 @@ ItemPopularity::ItemPopularity(const RowLengths& train_by_item, std::span<const 
 }
 
 ItemPopularity::ItemPopularity(std::span<const float> scores, std::span<const RowIndex> item_order)
- : ranking_(items_by_popularity(static_cast<RowIndex>(scores.size()), [scores](RowIndex item) { return scores[item]; }, item_order)), offsets_(scores.size()) {}
+    : ranking_(items_by_popularity(
+          static_cast<RowIndex>(scores.size()), [scores](RowIndex item) { return scores[item]; }, item_order)),
+      offsets_(scores.size()) {}
 
 void value_sums_of(const CompressedRows& matrix, RowRange rows, std::span<double> sums) {
   for (RowIndex row = rows.begin; row < rows.end; ++row) {

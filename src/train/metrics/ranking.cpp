@@ -6,7 +6,8 @@
 #include <cstring>
 
 #include "concerto/base/error.hpp"
-#include "base/statistics.hpp"
+
+#include "train/metrics/statistics.hpp"
 
 namespace concerto {
 namespace {
@@ -42,7 +43,7 @@ RankingSums::RankingSums(const std::vector<Metric>& metrics, RowIndex items) : i
     if (!metric.is_ranking()) continue;
     longest_ = std::max(longest_, metric.k);
     includes_seen_ = includes_seen_ || metric.includes_seen;
-One one{metric};
+    One one{metric};
     if (metric.kind == MetricKind::kCoverage) one.seen.resize(items);
     metrics_.push_back(std::move(one));
   }
@@ -90,8 +91,8 @@ double RankingSums::value_for(const Metric& metric, std::uint64_t held_out) {
   return 0.0;
 }
 
-void RankingSums::add(RowIndex user, std::span<const RowIndex> ranked, const CompressedRows& held_out, const CompressedRows& seen,
-   std::span<const std::uint32_t> unknown) {
+void RankingSums::add(RowIndex user, std::span<const RowIndex> ranked, const CompressedRows& held_out,
+                      const CompressedRows& seen, std::span<const std::uint32_t> unknown) {
   const std::span<const RowIndex> relevant = held_out.row_columns(user);
   std::uint64_t wanted = unknown.empty() ? 0 : unknown[user];
   for (std::size_t i = 0; i < relevant.size(); ++i) {
@@ -110,9 +111,9 @@ void RankingSums::add(RowIndex user, std::span<const RowIndex> ranked, const Com
   for (One& one : metrics_) {
     if (one.metric.kind != MetricKind::kCoverage) {
       const double value = value_for(one.metric, wanted);
-one.sums[0] += value;
-one.sums[1] += value * value;
-if (one.metric.keeps_users) one.by_user.push_back(value);
+      one.sums[0] += value;
+      one.sums[1] += value * value;
+      if (one.metric.keeps_users) one.by_user.push_back(value);
       continue;
     }
     const std::size_t depth = std::min<std::size_t>(one.metric.k, ranked.size());
@@ -154,11 +155,11 @@ void RankingSums::add(std::span<const std::byte> sums) {
   for (One& one : metrics_) {
     if (one.metric.kind != MetricKind::kCoverage) {
       for (double& own : one.sums) {
-double sum = 0.0;
-std::memcpy(&sum, sums.data(), sizeof sum);
-own += sum;
-sums = sums.subspan(sizeof sum);
-}
+        double sum = 0.0;
+        std::memcpy(&sum, sums.data(), sizeof sum);
+        own += sum;
+        sums = sums.subspan(sizeof sum);
+      }
       continue;
     }
     for (std::size_t item = 0; item < one.seen.size(); ++item) {
@@ -183,14 +184,16 @@ void RankingSums::append(std::size_t position, MetricValues& out) const {
   if (one.metric.keeps_users) out.by_user.emplace_back(name, one.by_user);
 }
 
-MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out, const CompressedRows& seen, const std::vector<Metric>& metrics) {
+MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out, const CompressedRows& seen,
+                            const std::vector<Metric>& metrics) {
   RankingSums sums(metrics, lists.column_count);
   const std::vector<std::uint32_t> unknown = unknown_items_by_user(held_out);
   for (const RowIndex user : users_to_rank(held_out, unknown)) {
     std::vector<RowIndex> list;
     for (const RowIndex item : lists.row_columns(user)) {
       if (list.size() == sums.longest()) break;
-      if (!std::ranges::binary_search(sums.masked(seen, user), item) && std::ranges::count(list, item) == 0) list.push_back(item);
+      if (!std::ranges::binary_search(sums.masked(seen, user), item) && std::ranges::count(list, item) == 0)
+        list.push_back(item);
     }
     sums.add(user, list, held_out.known.view(), seen, unknown);
   }

@@ -4,6 +4,7 @@
 // It adds up per-user values in the order in which users are given; it does not rank.
 #pragma once
 
+#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <span>
@@ -11,7 +12,6 @@
 
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/metrics.hpp"
-#include <array>
 
 namespace concerto {
 
@@ -55,7 +55,7 @@ class RankingSums {
   struct One {
     Metric metric;
     std::array<double, 2> sums{};  // of the values and of their squares
-    std::vector<bool> seen{};  // coverage: items in any list
+    std::vector<bool> seen{};      // coverage: items in any list
     std::vector<double> by_user{};
   };
   [[nodiscard]] double value_for(const Metric& metric, std::uint64_t held_out);
@@ -83,7 +83,7 @@ void rank_by_popularity(const ItemPopularity& popularity, const HeldOut& part, c
 [[nodiscard]] ErrorSums popularity_errors(const ItemPopularity& popularity, const HeldOut& part);
 
 /// Measures lists that were made elsewhere. Each row of `lists` has a user's items, best first.
-[[nodiscard]] MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out, const CompressedRows& seen,
-                                          const std::vector<Metric>& metrics);
+[[nodiscard]] MetricValues evaluate_lists(const CompressedRows& lists, const HeldOut& held_out,
+                                          const CompressedRows& seen, const std::vector<Metric>& metrics);
 
 }  // namespace concerto

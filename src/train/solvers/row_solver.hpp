@@ -64,6 +64,7 @@ struct FixedItems {
   std::span<const RowIndex> cold_rows{};  ///< These ascending items stay out of sums and samples over all items.
   std::function<FactorTable(std::span<const RowIndex>)> read{};
   std::function<std::vector<double>()> gram{};  ///< Called only by RowSolver::fold_in(). See gram_of_items.
+  const FactorTable* scored = nullptr;          ///< The rows whose scores are explained, if they differ from `table`.
 
   [[nodiscard]] FactorTable rows(std::span<const RowIndex> items) const;
 };
@@ -103,6 +104,9 @@ class RowSolver {
   /// solvers need the factors that fold-in gave the `user`.
   [[nodiscard]] virtual Explanation explain(const FixedItems& items, const CompressedRows& history,
                                             std::span<const float> user, RowIndex item, ThreadPool& pool) const = 0;
+
+  /// Gives an item that was trained on `count` interactions the popularity of `trend` interactions.
+  virtual void apply_trend(float trend, float count, std::span<float> item) const = 0;
 
   /// Prepares a sweep over the items, if each of several workers has only its own users (tile_solver.hpp).
   virtual void begin_tiles(const FixedSide& /*own_users*/, std::uint32_t /*epoch*/, TileInputs& /*inputs*/) const {}

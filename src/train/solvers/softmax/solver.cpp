@@ -93,6 +93,11 @@ std::unique_ptr<RowSweep> SoftmaxSolver::begin(Backend& backend, const FixedSide
   return std::make_unique<SoftmaxSweep>(backend, options_, fixed, epoch);
 }
 
+void SoftmaxSolver::apply_trend(float trend, float /*count*/, std::span<float> item) const {
+  constexpr double kTrendExponent = 0.9;
+  item.back() = static_cast<float>(kTrendExponent * options_.objective.temperature * std::log(trend));
+}
+
 WorkModel SoftmaxSolver::work() const {
   return {4.0 * options_.rank, 0.5 * options_.rank * options_.negatives};  // Dense products are several times faster.
 }

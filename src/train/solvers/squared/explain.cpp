@@ -81,7 +81,7 @@ Explanation SquaredSolver::explain(const FixedItems& items, const CompressedRows
                                    RowIndex item, ThreadPool& pool) const {
   const Objective objective = constrained_objective();
   const FactorTable& table = *items.table;
-  const std::vector<double> wanted = vector_of(table, item);
+  const std::vector<double> wanted = vector_of(items.scored != nullptr ? *items.scored : table, item);
   SymmetricMatrix system(wanted.size());
   if (objective.base_weight() > 0.0) add_gram(table, items.cold_rows, objective.base_weight(), system, pool);
   double count = 0.0;

@@ -115,6 +115,11 @@ std::unique_ptr<TileSolver> SquaredSolver::tiles(const TileInputs& inputs, bool 
                        : on_backend(inputs, make_system_tiles(inputs, options_), &Device::make_system_tile);
 }
 
+void SquaredSolver::apply_trend(float trend, float count, std::span<float> item) const {
+  const float factor = std::sqrt(trend / (count + 1.0F));
+  for (float& value : item) value *= factor;
+}
+
 WorkModel SquaredSolver::work() const {
   if (options_.solver == SolverKind::kSgd) return {1.0, 1.0};  // Loading and storing a row costs about one update.
   const double rank = options_.rank;

@@ -16,6 +16,7 @@ class SquaredSolver final : public RowSolver {
   [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
                                     RowIndex item, ThreadPool& pool) const override;
   [[nodiscard]] std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const override;
+  void apply_trend(float trend, float count, std::span<float> item) const override;
   [[nodiscard]] WorkModel work() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
   [[nodiscard]] MemoryShape::Solver kernel() const override;

@@ -1,0 +1,130 @@
+// See adjust.hpp.
+#include "recommend/adjust/adjust.hpp"
+
+#include <utility>
+
+#include "concerto/compute/backends.hpp"
+
+#include "compute/row_copies.hpp"
+#include "data/timeline/timeline.hpp"
+#include "recommend/adjust/cold_share.hpp"
+#include "recommend/cold_rows.hpp"
+#include "setup/model/fitted_settings.hpp"
+
+namespace concerto {
+namespace {
+
+/// Folds in the users of a model with the weights of recency. It keeps what it needs of the model.
+class RecentUsers {
+ public:
+  RecentUsers(const Model& model, DatedRows data, const RowLengths& wanted, ThreadPool& pool)
+      : data_(std::move(data)),
+        wanted_(wanted),
+        exponent_(adjustments_of(model).recency),
+        backend_(make_cpu_backend(pool)) {
+    model_.objective = model.objective;
+    model_.config_json = model.config_json;
+    model_.items = trained_items(model);
+    model_.item_ids = model.item_ids;
+    model_.features = model.features;
+    solve_ = make_row_solver(fold_in_options_of(model))->fold_in(*backend_, fixed_items(model_));
+  }
+
+  /// Overwrites the wanted users of `rows` in a table whose row 0 is the user `first`.
+  void compute(RowRange rows, FactorTable& table, RowIndex first) const {
+    const CompressedRows& all = data_.by_user.rows;
+    std::vector<RowIndex> users;
+    std::vector<double> seconds;
+    for (RowIndex user = rows.begin; user < rows.end; ++user) {
+      if (wanted_.count(user) == 0 || all.count(user) == 0) continue;
+      users.push_back(user);
+      std::ranges::copy(std::span(*data_.seconds).subspan(all.offsets[user], all.count(user)),
+                        std::back_inserter(seconds));
+    }
+    if (users.empty()) return;
+    CompressedMatrix histories = gather_rows(all, users);
+    data::weigh_by_recency(histories, seconds, exponent_);
+    const std::optional<FactorTable> priors = stored_priors(model_, Side::kUsers, users);
+    const FactorTable solved = solve_(*backend_, histories.view(), priors ? &*priors : nullptr);
+    for (RowIndex k = 0; k < solved.rows(); ++k) table.copy_rows(solved, {k, k + 1}, users[k] - first);
+  }
+
+ private:
+  Model model_;
+  DatedRows data_;
+  RowLengths wanted_;
+  double exponent_;
+  std::unique_ptr<Backend> backend_;
+  FoldIn solve_;
+};
+
+/// Users that are not `wanted` keep their rows of `earlier`, if it has them.
+void apply_recency(Model& model, const DatedRows& data, const RowLengths& wanted, const FactorTable& earlier,
+                   ThreadPool& pool) {
+  if (adjustments_of(model).recency == 0.0) return;
+  const auto users = std::make_shared<const RecentUsers>(model, data, wanted, pool);
+  change_adjustments(model).trained_users = model.read_users ? model.read_users : reader_of(model.users);
+  if (model.read_users) {
+    model.read_users = [users, read = model.read_users](RowRange rows) {
+      FactorTable batch = read(rows);
+      users->compute(rows, batch, rows.begin);
+      return batch;
+    };
+    return;
+  }
+  if (earlier.rows() > 0) model.users.copy_rows(earlier, {0, earlier.rows()}, 0);
+  for (const RowRange rows : user_batches(model)) users->compute(rows, model.users, 0);
+}
+
+/// Counts the recent interactions, and applies the trend if the model has one.
+void apply_times_to_items(Model& model, const DatedRows& data) {
+  Adjustments& adjustments = change_adjustments(model);
+  adjustments.recent = data::recent_counts(data.by_user.rows, *data.seconds);
+  if (adjustments.uses_times()) adjustments.seconds = data.seconds;
+  if (adjustments.trend_half_life == 0.0) return;
+  adjustments.trend = data::trend_counts(data.by_user.rows, *data.seconds, adjustments.trend_half_life);
+  adjustments.trained_items = std::make_shared<const FactorTable>(model.items);
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options_of(model));
+  for (RowIndex item = 0; item < model.items.rows(); ++item) {
+    if (model.item_counts[item] == 0 || !is_warm(model, Side::kItems, item)) continue;
+    solver->apply_trend(adjustments.trend[item], static_cast<float>(model.item_counts[item]), model.items.row(item));
+  }
+}
+
+}  // namespace
+
+void adjust_model(Model& model, const Config& config, const DatedRows& data, ThreadPool& pool, const Log& log,
+                  const std::optional<RowLengths>& wanted) {
+  if (!model.objective.is_implicit()) return;
+  if (data.seconds) {
+    Adjustments& adjustments = change_adjustments(model);
+    adjustments.recency = config.model.recency;
+    if (!config.model.trend.empty()) adjustments.trend_half_life = parse_duration(config.model.trend, "model.trend");
+    apply_recency(model, data, wanted.value_or(data.by_user.rows), {}, pool);
+    apply_times_to_items(model, data);
+  }
+  calibrate_cold_items(model, config, data.by_user.rows, data.seconds ? *data.seconds : std::span<const double>(), log);
+  blend_rare_items(model);
+}
+
+Model without_adjustments(const Model& model) {
+  Model trained = model;
+  if (adjustments_of(model).trained_users) trained.users = trained_users(model);
+  trained.items = trained_items(model);
+  trained.adjustments = nullptr;
+  return trained;
+}
+
+void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ThreadPool& pool) {
+  model.adjustments = old.adjustments;
+  Adjustments& adjustments = change_adjustments(model);
+  adjustments.trained_items = nullptr;
+  adjustments.recent.clear();
+  if (data.seconds) {
+    apply_recency(model, data, added, old.users, pool);
+    apply_times_to_items(model, data);
+  }
+  blend_rare_items(model);
+}
+
+}  // namespace concerto

@@ -1,0 +1,36 @@
+// Turns the trained rows of an implicit model into the factors that give its scores, without further training.
+//
+// - The trend gives each item the popularity of recent days, while its direction comes from all data.
+// - Recency folds each user in again, with more weight on their latest items.
+// - Items with few interactions move towards the factors of their features (cold_share.hpp).
+#pragma once
+
+#include <optional>
+
+#include "concerto/base/log.hpp"
+#include "concerto/base/thread_pool.hpp"
+#include "concerto/config/config.hpp"
+
+#include "model/adjustments.hpp"
+
+namespace concerto {
+
+/// The training set, in the rows of a model.
+struct DatedRows {
+  SharedRows by_user;
+  std::shared_ptr<const std::vector<double>> seconds;  ///< The time of each entry, or null.
+};
+
+/// Adjusts a model that has just been trained, and has its cold rows. If `wanted` is given, only the users with
+/// entries in it are adjusted. If the model reads its users on demand, they are adjusted then, on `pool`.
+void adjust_model(Model& model, const Config& config, const DatedRows& data, ThreadPool& pool, const Log& log,
+                  const std::optional<RowLengths>& wanted = {});
+
+/// Returns a copy that has the trained rows as its factors.
+[[nodiscard]] Model without_adjustments(const Model& model);
+
+/// Adjusts the updated trained rows in `model` as those of `old` were. Users without entries in `added` keep their
+/// factors.
+void adjust_update(Model& model, const Model& old, const DatedRows& data, const RowLengths& added, ThreadPool& pool);
+
+}  // namespace concerto

@@ -1,0 +1,125 @@
+// See cold_exposure.hpp.
+#include "recommend/adjust/cold_exposure.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+#include <numeric>
+
+#include "model/feature_map.hpp"
+#include "model/losses.hpp"
+#include "recommend/cold_rows.hpp"
+
+namespace concerto {
+namespace {
+
+constexpr std::size_t kCalibratedPlaces = 20;
+constexpr float kCosineOfListedItem = 0.5F;  // with its user, typically
+
+float product_of_rows(std::span<const float> first, std::span<const float> second) {
+  return std::transform_reduce(first.begin(), first.end(), second.begin(), 0.0F);
+}
+
+std::size_t count_warm_items(const Model& model) {
+  return model.item_ids.used() - model.features_of(Side::kItems).cold_rows.size();
+}
+
+}  // namespace
+
+ColdBlend::ColdBlend(const Model& model, std::vector<RareItem> rare)
+    : items(std::move(rare)), cold({static_cast<RowIndex>(items.size()), model.items.rank(), false}) {
+  const SideFeatures& features = model.features_of(Side::kItems);
+  const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
+  const auto length_of = [reserved](std::span<const float> row) {
+    return std::sqrt(product_of_rows(row.first(row.size() - reserved), row));
+  };
+  popularity = reserved > 0 ? features.map->last_factor : 0.0F;
+  for (RowIndex k = 0; k < cold.rows(); ++k) {
+    apply_map(*features.map, features.rows.rows, items[k].row, cold, k);
+    calibrate(*features.map, model.objective, cold.row(k));
+    cold_lengths_.push_back(length_of(cold.row(k)));
+    const std::span<const float> trained = model.items.row(items[k].row);
+    trained_reaches_.push_back(length_of(trained) +
+                               (reserved > 0 ? trained.back() - popularity : 0.0F) / kCosineOfListedItem);
+  }
+}
+
+std::vector<float> ColdBlend::weights_at(float scale) const {
+  constexpr float kGapOfFullWeight = 1.0F / 3.0F;
+  std::vector<float> weights(items.size(), 1.0F);
+  for (std::size_t k = 0; k < items.size(); ++k) {
+    const float gap = 1.0F - trained_reaches_[k] / std::max(scale * cold_lengths_[k], 1e-20F);
+    if (!items[k].is_cold) weights[k] = items[k].coldness * std::clamp(gap / kGapOfFullWeight, 0.0F, 1.0F);
+  }
+  return weights;
+}
+
+bool ColdExposure::lists_have_most_items(const Model& model) {
+  return count_warm_items(model) < 2 * kCalibratedPlaces;
+}
+
+ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare, const CompressedRows& seen)
+    : blend_(model, std::move(rare)),
+      top_(std::clamp<std::size_t>(count_warm_items(model) / 10, 1, kCalibratedPlaces)) {
+  constexpr std::size_t kScores = 4'000'000;
+  constexpr RowIndex kReadUsers = 16'384;  // Rows are in random order, and these are whole chunks.
+  const std::size_t wanted = std::clamp<std::size_t>(kScores / model.items.rows(), 20, 300);
+  const FactorTable users = user_rows(model, {0, std::min(model.users.rows(), kReadUsers)});
+  const std::size_t scaled = users.rank() - loss_of(model.objective).reserved_factors;
+  std::vector<RowIndex> places(model.items.rows(), kNoRow);
+  for (RowIndex k = 0; k < blend_.items.size(); ++k) places[blend_.items[k].row] = k;
+
+  for (RowIndex user = 0; user < users.rows() && users_.size() < wanted; ++user) {
+    if (!is_warm(model, Side::kUsers, user)) continue;
+    const std::span<const RowIndex> hidden = user < seen.rows ? seen.row_columns(user) : std::span<const RowIndex>();
+    SampledUser& sampled = users_.emplace_back();
+    std::vector<float> others;
+    for (RowIndex item = 0; item < places.size(); ++item) {
+      if (!model.item_ids.is_used(item) || std::ranges::binary_search(hidden, item)) continue;
+      const float score = product_of_rows(users.row(user), model.items.row(item));
+      if (places[item] == kNoRow) {
+        others.push_back(score);
+      } else {
+        sampled.rare.push_back(
+            {places[item], score, product_of_rows(users.row(user).first(scaled), blend_.cold.row(places[item]))});
+      }
+    }
+    sampled.best_others.assign(top_, std::numeric_limits<float>::lowest());
+    std::ranges::partial_sort_copy(others, sampled.best_others, std::greater());
+  }
+}
+
+double ColdExposure::share_at(float scale) const {
+  const std::vector<float> weights = blend_.weights_at(scale);
+  double places = 0.0;
+  std::vector<std::pair<float, const RareScore*>> list;
+  for (const SampledUser& user : users_) {
+    list.clear();
+    for (const float score : user.best_others) list.emplace_back(score, nullptr);
+    for (const RareScore& rare : user.rare) {
+      const float score = rare.trained + weights[rare.place] * (scale * rare.cold + blend_.popularity - rare.trained);
+      if (score > user.best_others.back()) list.emplace_back(score, &rare);
+    }
+    const auto last = list.begin() + static_cast<std::ptrdiff_t>(top_ - 1);
+    std::ranges::nth_element(list, last, std::greater());
+    for (const auto& [score, rare] : std::span(list).first(top_)) {
+      if (rare == nullptr) continue;
+      const RareItem& item = blend_.items[rare->place];
+      places += item.is_counted && (item.is_cold || rare->trained < last->first) ? 1.0 : 0.0;
+    }
+  }
+  return places / static_cast<double>(std::max<std::size_t>(users_.size() * top_, 1));
+}
+
+float ColdExposure::largest_scale(double share, float limit) const {
+  float low = limit / 1000.0F;
+  if (share == 0.0) return low;
+  if (share_at(limit) <= share) return limit;
+  for (float high = limit; high > 1.002F * low;) {
+    const float middle = std::sqrt(low * high);
+    (share_at(middle) <= share ? low : high) = middle;
+  }
+  return low;
+}
+
+}  // namespace concerto

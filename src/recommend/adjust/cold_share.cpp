@@ -1,0 +1,207 @@
+// See cold_share.hpp. The constants were chosen on validation sets of CiteULike-t and Online Retail.
+#include "recommend/adjust/cold_share.hpp"
+
+#include <algorithm>
+#include <cmath>
+#include <numeric>
+
+#include <fmt/format.h>
+
+#include "concerto/base/checksum.hpp"
+
+#include "data/timeline/timeline.hpp"
+#include "model/adjustments.hpp"
+#include "model/feature_map.hpp"
+#include "model/losses.hpp"
+#include "recommend/adjust/cold_exposure.hpp"
+#include "recommend/cold_rows.hpp"
+#include "setup/json_text.hpp"
+
+namespace concerto {
+namespace {
+
+/// Unless the user sets a share, cold items are at most this much longer than the average warm item.
+constexpr double kLongestCold = 1.35;
+/// Even a catalog that seems never to change gives new items a chance.
+constexpr double kLeastColdShare = 0.01;
+
+/// 1 if there are many features and no two items have the same ones, and 0 if there are only a few.
+double resolution_of(const CompressedRows& features, const FeatureEncoding& encoding) {
+  const bool has_embedding = std::ranges::count(encoding.columns, FeatureRole::kEmbedding, &ColumnEncoding::role) > 0;
+  std::vector<std::uint64_t> rows;
+  for (RowIndex row = 0; row < features.rows; ++row) {
+    if (features.count(row) > 0)
+      rows.push_back(checksum(std::as_bytes(features.row_columns(row))) ^
+                     checksum(std::as_bytes(features.row_values(row))));
+  }
+  std::ranges::sort(rows);
+  const auto all = static_cast<double>(rows.size());
+  const auto distinct = static_cast<double>(std::ranges::unique(rows).begin() - rows.begin());
+  return distinct / std::max(all, 1.0) *
+         (has_embedding ? 1.0 : std::clamp(std::log2(features.column_count / 16.0) / 2.0, 0.0, 1.0));
+}
+
+/// Gives cold items the size of the average warm item. Coarse features, such as a few genres, give many items the same
+/// direction, and these would fill a list together. Such items stay closer to their predicted length.
+void match_warm_items(const Model& model, bool calibrates, FeatureMap& map) {
+  const std::uint32_t reserved = loss_of(model.objective).reserved_factors;
+  double items = 0.0;
+  double lengths = 0.0;
+  double popularities = 0.0;
+  for (RowIndex item = 0; item < model.items.rows(); ++item) {
+    if (model.item_counts[item] == 0) continue;
+    const std::span<const float> row = model.items.row(item);
+    items += 1.0;
+    lengths += std::sqrt(std::inner_product(row.begin(), row.end() - reserved, row.begin(), 0.0));
+    popularities += row.back();
+  }
+  if (reserved > 0) map.last_factor = static_cast<float>(popularities / items);
+  if (!calibrates) return;
+  const SideFeatures& features = model.features_of(Side::kItems);
+  CompressedRows trained = features.rows.rows;
+  trained.rows = features.trained_rows;
+  map.length = static_cast<float>(kLongestCold * lengths / items);
+  map.pull = static_cast<float>(resolution_of(trained, map.encoding));
+}
+
+struct DemandForNewItems {
+  double share;
+  const char* evidence;
+  std::vector<RowIndex> young_items{};  ///< They have interactions only in the latest period.
+};
+
+/// Without times, the chance that the next interaction has a new item is estimated as by Good (1953).
+DemandForNewItems demand_for_new_items(const Model& model, const CompressedRows& by_user,
+                                       std::span<const double> seconds) {
+  const double start = data::start_of_latest(seconds, 0.1);
+  const auto latest = std::ranges::count_if(seconds, [start](double time) { return time >= start; });
+  if (2 * latest >= std::ssize(seconds)) {
+    return {static_cast<double>(std::ranges::count(model.item_counts, 1U)) / static_cast<double>(by_user.entries()),
+            "the number of items with a single interaction"};
+  }
+  std::vector<bool> is_old(by_user.column_count);
+  for (EntryIndex e = 0; e < by_user.entries(); ++e) {
+    if (seconds[e] < start) is_old[by_user.columns[e]] = true;
+  }
+  DemandForNewItems demand{0.0, "their share of the latest interactions"};
+  for (RowIndex item = 0; item < is_old.size(); ++item) {
+    if (is_old[item] || model.item_counts[item] == 0) continue;
+    demand.share += model.item_counts[item] / static_cast<double>(latest);
+    demand.young_items.push_back(item);
+  }
+  return demand;
+}
+
+/// Returns the cold items, and the warm ones that their features still count for.
+std::vector<RareItem> rare_items(const Model& model) {
+  constexpr float kCountOfGrownItem = 20.0F;
+  constexpr float kCountOfUsualItem = 5.0F;  // An item that is not known to be new is more likely unpopular.
+  std::vector<RareItem> rare;
+  const CompressedRows& features = model.features_of(Side::kItems).rows.rows;
+  for (RowIndex item = 0; item < features.rows; ++item) {
+    if (!model.item_ids.is_used(item) || features.count(item) == 0) continue;
+    const bool is_new = std::ranges::binary_search(adjustments_of(model).new_items, item);
+    const float grown = static_cast<float>(model.item_counts[item]) / (is_new ? kCountOfGrownItem : kCountOfUsualItem);
+    if (grown < 1.0F)
+      rare.push_back({item, is_new ? 1.0F - grown * grown : 1.0F - grown, !is_warm(model, Side::kItems, item), is_new});
+  }
+  return rare;
+}
+
+/// Computes cold rows with this map, in both the adjusted and the trained table.
+void set_cold_items(Model& model, const FeatureMap& map, std::span<const RowIndex> items) {
+  for (const RowIndex item : items) {
+    apply_map(map, model.features_of(Side::kItems).rows.rows, item, model.items, item);
+    calibrate(map, model.objective, model.items.row(item));
+  }
+  if (!adjustments_of(model).trained_items) return;
+  FactorTable trained = trained_items(model);
+  for (const RowIndex item : items) trained.copy_rows(model.items, {item, item + 1}, item);
+  change_adjustments(model).trained_items = std::make_shared<const FactorTable>(std::move(trained));
+}
+
+void note_new_items(Model& model, std::span<const RowIndex> items) {
+  std::vector<RowIndex> all;
+  std::ranges::set_union(adjustments_of(model).new_items, items, std::back_inserter(all));
+  change_adjustments(model).new_items = std::move(all);
+}
+
+/// Returns the scale at which new items get their share.
+float scale_for_share(Model& model, const Config& config, const CompressedRows& by_user,
+                      std::span<const double> seconds, const Log& log) {
+  constexpr float kLargestScale = 16.0F;
+  const std::vector<RowIndex>& cold = model.features_of(Side::kItems).cold_rows;
+  const DemandForNewItems demand = demand_for_new_items(model, by_user, seconds);
+  const std::optional<SplitConfig>& split = config.data.split;
+  const double held_out = split && split->by == "new_items" ? split->test : 0.0;
+  const std::optional<double> given = config.model.cold_share;
+  const double share = given.value_or(std::max({demand.share, held_out, kLeastColdShare}));
+  change_adjustments(model).cold_share = share;
+  note_new_items(model, cold);
+  note_new_items(model, demand.young_items);
+  if (!given && ColdExposure::lists_have_most_items(model)) return 1.0F;
+
+  std::vector<RareItem> rare = rare_items(model);
+  for (RareItem& item : rare) item.is_counted = item.is_counted || cold.empty();  // They stand in for later ones.
+  const ColdExposure exposure(model, std::move(rare), by_user);
+  const float scale = exposure.largest_scale(share, given && !cold.empty() ? kLargestScale : 1.0F);
+  if (cold.empty()) return scale;
+  const std::string reason =
+      given ? "model.cold_share"
+            : fmt::format("{}; set model.cold_share to change it", share == held_out ? "the split" : demand.evidence);
+  log.info(fmt::format("new items fill {:.1f} % of the lists of a sample of users; the aim of {:.1f} % follows from {}",
+                       100.0 * exposure.share_at(scale * static_cast<float>(config.model.cold_scale)), 100.0 * share,
+                       reason));
+  return scale;
+}
+
+}  // namespace
+
+void calibrate_cold_items(Model& model, const Config& config, const CompressedRows& by_user,
+                          std::span<const double> seconds, const Log& log) {
+  SideFeatures& features = model.features[static_cast<std::size_t>(Side::kItems)];
+  if (!features.map) return;
+  const auto map = std::make_shared<FeatureMap>(*features.map);
+  features.map = map;
+  match_warm_items(model, config.model.calibrate, *map);
+  if (config.model.calibrate) map->scale = scale_for_share(model, config, by_user, seconds, log);
+  map->scale *= static_cast<float>(config.model.cold_scale);
+  set_cold_items(model, *map, features.cold_rows);
+}
+
+void blend_rare_items(Model& model) {
+  if (!adjustments_of(model).cold_share) return;
+  std::vector<RareItem> rare = rare_items(model);
+  std::erase_if(rare, [](const RareItem& item) { return item.is_cold; });
+  if (rare.empty()) return;
+  if (!adjustments_of(model).trained_items)
+    change_adjustments(model).trained_items = std::make_shared<const FactorTable>(model.items);
+  const ColdBlend blend(model, std::move(rare));
+  const std::vector<float> weights = blend.weights_at(1.0F);
+  for (RowIndex k = 0; k < weights.size(); ++k) {
+    const std::span<float> row = model.items.row(blend.items[k].row);
+    for (std::size_t c = 0; c < row.size(); ++c) row[c] += weights[k] * (blend.cold.row(k)[c] - row[c]);
+  }
+}
+
+void limit_added_items(Model& model, const Model& before) {
+  const std::optional<double> share = adjustments_of(model).cold_share;
+  const SideFeatures& features = model.features_of(Side::kItems);
+  if (!share || !features.rows.owner) return;
+  std::vector<RowIndex> rows;
+  std::vector<RareItem> added;
+  for (const RowIndex item : features.cold_rows) {
+    if (item < before.items.rows() && std::ranges::equal(model.items.row(item), before.items.row(item))) continue;
+    added.push_back({rows.emplace_back(item), 1.0F, true, true});
+  }
+  note_new_items(model, rows);
+  if (rows.empty() || ColdExposure::lists_have_most_items(model)) return;
+  // The share is that of the items before model.cold_scale multiplies them.
+  const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
+  const ColdExposure exposure(model, std::move(added), model.seen ? model.seen->trained.rows : CompressedRows());
+  FeatureMap map = *features.map;
+  map.scale *= given * exposure.largest_scale(*share, 1.0F / given);
+  set_cold_items(model, map, rows);
+}
+
+}  // namespace concerto

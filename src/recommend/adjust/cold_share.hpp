@@ -1,0 +1,27 @@
+// Decides how often new items appear in the lists of an implicit model with item features.
+//
+// The map gives a cold item a direction, but says little about its demand. So all cold factors get one scale, at which
+// new items fill a given share of the lists of a sample of users. An item's first interactions would give it very short
+// factors, so it moves only gradually from its cold factors to its trained ones.
+#pragma once
+
+#include <span>
+
+#include "concerto/base/log.hpp"
+#include "concerto/config/config.hpp"
+#include "concerto/model/model.hpp"
+
+namespace concerto {
+
+/// Sets the scale of the items' map, if there is one, and computes the cold rows again. `seconds` has the time of each
+/// training interaction, or is empty.
+void calibrate_cold_items(Model& model, const Config& config, const CompressedRows& by_user,
+                          std::span<const double> seconds, const Log& log);
+
+/// Moves the items that have few interactions towards their cold factors, if the model is calibrated.
+void blend_rare_items(Model& model);
+
+/// Shortens the cold items that differ from those in `before`, if they would fill more than the model's share.
+void limit_added_items(Model& model, const Model& before);
+
+}  // namespace concerto
