@@ -43,7 +43,7 @@ concerto_layer(settings src/config EXCEPT src/config/toml USES concerto_train co
 concerto_layer(setup src/setup USES concerto_settings concerto_train concerto_kernels_cuda concerto_kernels_cpu
   concerto_kernels_reference concerto_model concerto_data nlohmann_json::nlohmann_json)
 concerto_layer(recommend src/recommend USES concerto_setup)
-concerto_layer(pipeline src/pipeline USES concerto_setup)
+concerto_layer(pipeline src/pipeline USES concerto_recommend concerto_tune concerto_setup)
 concerto_layer(tune src/tune USES concerto_settings nlohmann_json::nlohmann_json)
 concerto_embed_page(tune page_skeleton.hpp tune::page_skeleton=index.html)
 concerto_layer(library src/library USES concerto_pipeline concerto_recommend concerto_tune concerto_setup)

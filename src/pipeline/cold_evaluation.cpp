@@ -49,7 +49,7 @@ class PartEvaluator {
       return std::ranges::binary_search(cold, user) == has_cold_users;
     });
     const CompressedMatrix nothing = nothing_seen(model);
-    seen_ = entries_among(task.trained.value_or(nothing.view()), items_,
+    seen_ = entries_among(task.hidden().value_or(nothing.view()), items_,
                           [this](RowIndex user) { return test_.known.view().count(user) > 0; });
     for (const Metric& metric : task.metrics) (metric.is_ranking() ? rankings_ : ratings_).push_back(metric);
   }

@@ -6,17 +6,25 @@
 
 #include <fmt/format.h>
 
+#include "model/adjustments.hpp"
+#include "pipeline/baselines/item_to_item.hpp"
+#include "pipeline/baselines/other_lists.hpp"
 #include "pipeline/cold_evaluation.hpp"
-#include "pipeline/item_to_item.hpp"
 #include "pipeline/measuring.hpp"
 #include "pipeline/updated_pairs.hpp"
+#include "recommend/histories.hpp"
+#include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
+#include "setup/json_text.hpp"
 
 namespace concerto {
 namespace {
 
 void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) {
   const HeldOut& test = task.test;
+  if (!has_ranking(task.metrics) && (task.other_lists != nullptr || task.metrics.front().keeps_users))
+    throw Error(ErrorCode::kBadInput, "other lists and values for each user need a ranking metric, such as recall@20",
+                "metrics");
   log_not_positive(test.not_positive, task.test_name, log.log());
   const bool has_ids = test.user_ids.ids > 0;  // A prepared directory has rows instead.
   if (has_ids) log_match(task.test_name, test, "the model", log);
@@ -26,15 +34,19 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
     log_outliers(test.known.view(), model.user_ids, model.item_ids, warning, task.test_name,
                  "correct the data, because such a value dominates the error metrics", log.log());
   }
-  const EntryIndex trained = task.trained ? count_common(test.known.view(), *task.trained) : 0;
+  const std::optional<CompressedRows> hidden = task.hidden();
+  const bool scores_repeats = (task.excluded || task.metrics.front().includes_seen) && !has_rating_metric(task.metrics);
+  const EntryIndex trained =
+      hidden && !task.metrics.front().includes_seen ? count_common(test.known.view(), *hidden) : 0;
   const bool is_most = trained > test.entries() / 2;
   if (trained > 0 && has_ranking(task.metrics)) {
     log.misfit(
-        fmt::format("{} of {} test interactions are also in {}; they are never recommended, so they count as misses",
-                    trained, test.entries(), task.trained_name),
+        fmt::format(
+            "{} of {} test interactions are also in {}; they are never recommended, so ranking metrics leave them out",
+            trained, test.entries(), task.trained_name),
         is_most);
   }
-  if (!is_most || has_rating_metric(task.metrics)) {
+  if ((trained == 0 && !scores_repeats) || has_rating_metric(task.metrics)) {
     warn_of_trained_entries(task.test_name, test.known.view(), model.user_ids, model.item_ids, model.trained_pairs,
                             "the model", pool, log);
   }
@@ -42,8 +54,8 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
 }
 
 /// evaluate_popularity without a second copy of the training set.
-MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained, std::span<const RowIndex> order,
-                                 const std::vector<Metric>& metrics) {
+MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trained, const CompressedRows& excluded,
+                                 std::span<const RowIndex> order, const std::vector<Metric>& metrics) {
   require_measurable(test.facts(), metrics);
   std::vector<EntryIndex> offsets(trained.column_count + std::size_t{1});
   std::vector<double> value_sums(trained.column_count);
@@ -53,18 +65,24 @@ MetricValues popularity_baseline(const HeldOut& test, const CompressedRows& trai
   }
   std::inclusive_scan(offsets.begin(), offsets.end(), offsets.begin());
   MetricSums sums(metrics, test.known.column_count);
-  sums.measure(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, trained);
+  sums.measure(ItemPopularity({trained.column_count, offsets}, value_sums, order), test, excluded);
   return sums.values(test.facts());
 }
 
 Evaluated evaluate_as_given(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
   check_test_set(model, task, engine.pool(), log);
   const CompressedMatrix nothing = task.trained ? CompressedMatrix() : nothing_seen(model);
-  MetricValues values = measure_model(model, task.test, task.trained.value_or(nothing.view()), task.metrics, task.clips,
-                                      engine.backend());
+  const CompressedRows hidden = task.hidden().value_or(nothing.view());
+  std::vector<Metric> metrics = task.metrics;
+  for (Metric& metric : metrics) metric.keeps_users = metric.keeps_users || task.other_lists != nullptr;
+  MetricValues values = measure_model(model, task.test, hidden, metrics, task.clips, engine.backend());
   warn_of_unranked_users(values, log.log());
-  return {std::move(values), evaluate_baselines(model, task, {}, engine.pool(), log.log()),
-          evaluate_parts(model, task, engine.backend(), engine.pool())};
+  Baselines baselines = evaluate_baselines(model, task, {}, engine.pool(), log.log());
+  warn_of_recent_popularity(model, values, baselines.recent_popularity, log.log());
+  if (task.other_lists != nullptr)
+    baselines.other_lists =
+        evaluate_other_lists(*task.other_lists, model, task.test, hidden, metrics, engine.pool(), log.log());
+  return {std::move(values), std::move(baselines), evaluate_parts(model, task, engine.backend(), engine.pool())};
 }
 
 }  // namespace
@@ -75,6 +93,47 @@ bool has_ranking(const std::vector<Metric>& metrics) {
 
 bool has_rating_metric(const std::vector<Metric>& metrics) {
   return !std::ranges::all_of(metrics, &Metric::is_ranking);
+}
+
+void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen, bool has_given_pairs) {
+  if (!include_seen || (*include_seen && !has_given_pairs)) {
+    for (Metric& metric : task.metrics) metric.includes_seen = include_seen || recommends_repeats(model);
+    return;
+  }
+  UserItems excluded{nothing_seen(model), {}};
+  if (has_given_pairs && task.trained) add_pairs(excluded, *task.trained);
+  if (!*include_seen && model.seen) {
+    if (!recommends_repeats(model)) add_pairs(excluded, model.seen->trained.rows);
+    CompressedRows untrained = model.seen->untrained.items.view();
+    untrained.rows = std::min(untrained.rows, model.users.rows());
+    if (untrained.rows > 0) add_pairs(excluded, untrained);
+  }
+  task.excluded = SharedRows(std::move(excluded.items));
+  task.trained_name = "the excluded pairs";
+  if (model.seen) task.trained = model.seen->trained.rows;
+}
+
+std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,
+                                                       const CompressedRows& excluded, std::vector<Metric> metrics) {
+  const std::vector<float>& counts = adjustments_of(model).recent;
+  std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
+  if (counts.empty() || metrics.empty()) return std::nullopt;
+  MetricSums sums(metrics, test.known.column_count);
+  sums.measure(ItemPopularity(counts, model.item_ids.rank_order()), test, excluded);
+  return sums.values(test.facts());
+}
+
+void warn_of_recent_popularity(const Model& model, const MetricValues& values,
+                               const std::optional<MetricValues>& recent, const Log& log) {
+  if (!recent) return;
+  const auto& [name, simple] = recent->values.front();
+  const double own = values.find(name).value_or(1.0);
+  if (own > simple || own == 1.0 || simple == 0.0) return;
+  const bool was_chosen = json_flag(model.config_json, "/model/auto").value_or(false);
+  log.warn(fmt::format("the model does not beat the recently most popular items: its {} is {:.4f}, against {:.4f}; {}",
+                       name, own, simple,
+                       was_chosen ? "try a shorter model.trend, or run `concerto tune`"
+                                  : "train with --auto (model.auto), or set model.trend"));
 }
 
 void check_training_set(const std::string& name, const HeldOut& given, const Model& model,
@@ -91,19 +150,22 @@ Baselines evaluate_baselines(const Model& model, const EvaluationTask& task, con
   if (task.trained->values.empty() && !model.objective.is_implicit()) {
     std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });  // Item means need the ratings.
   }
+  const CompressedRows hidden = task.excluded ? task.excluded->rows : *task.trained;
   Baselines baselines;
-  if (!metrics.empty()) baselines.popularity = popularity_baseline(task.test, *task.trained, order, metrics);
+  baselines.recent_popularity = evaluate_recent_popularity(model, task.test, hidden, metrics);
+  if (!metrics.empty()) baselines.popularity = popularity_baseline(task.test, *task.trained, hidden, order, metrics);
   if (task.item_to_item) {
     const CompressedMatrix by_item = transpose(*task.trained, pool);
-    baselines.item_to_item =
-        evaluate_item_to_item(task.test, *task.trained, by_item.view(), order, metrics, budget, pool, log, stop);
+    baselines.item_to_item = evaluate_item_to_item(task.test, hidden, *task.trained, by_item.view(), order, metrics,
+                                                   budget, pool, log, stop);
   }
   return baselines;
 }
 
 Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine& engine, const FitLog& log) {
   const Model& stored = task.stored != nullptr ? *task.stored : model;
-  if (!stored.seen || !was_updated(stored)) return evaluate_as_given(model, task, engine, log);
+  const bool scores_repeats = task.excluded || task.metrics.front().includes_seen;
+  if (!stored.seen || !was_updated(stored) || scores_repeats) return evaluate_as_given(model, task, engine, log);
   HeldOut rest = task.test;
   const CompressedMatrix taken = take_trained_pairs(rest, model, stored);
   // If nothing else is left, the caller is measuring the fit to training data, and gets a warning that says so.
@@ -113,7 +175,8 @@ Evaluated evaluate_model(const Model& model, const EvaluationTask& task, Engine&
                   task.test_name, taken.columns.size(), task.test.entries()),
       false);
   EvaluationTask fair{rest,         task.test_name, task.trained,      task.trained_name,
-                      task.metrics, task.clips,     task.item_to_item, task.item_content};
+                      task.metrics, task.clips,     task.item_to_item, task.item_content,
+                      nullptr,      task.excluded,  task.other_lists};
   if (fair.trained && stored.user_ids.has_rows_of(model.user_ids) &&
       count_common(taken.view(), *fair.trained) < taken.columns.size()) {
     fair.trained = stored.seen->trained.rows;  // Otherwise these pairs would take up the first places of the lists.

@@ -29,12 +29,18 @@ struct EvaluationTask {
   bool item_to_item = false;
   /// Returns the encoded features of all items, for the content-only baseline. It may be empty.
   std::function<CompressedMatrix()> item_content{};
-  const Model* stored = nullptr;  ///< Has the ids and seen items of the model from before users were folded in.
+  const Model* stored = nullptr;         ///< Has the ids and seen items of the model from before users were folded in.
+  std::optional<SharedRows> excluded{};  ///< What rankings leave out, if that is not `trained`.
+  const RawRatings* other_lists = nullptr;  ///< Another system's recommendations, as a further baseline.
+
+  [[nodiscard]] std::optional<CompressedRows> hidden() const { return excluded ? excluded->rows : trained; }
 };
 
 struct Baselines {
   std::optional<MetricValues> popularity;
   std::optional<MetricValues> item_to_item;
+  std::optional<MetricValues> recent_popularity;
+  std::optional<MetricValues> other_lists;
 };
 
 struct Evaluated {
@@ -45,6 +51,20 @@ struct Evaluated {
 
 [[nodiscard]] bool has_ranking(const std::vector<Metric>& metrics);
 [[nodiscard]] bool has_rating_metric(const std::vector<Metric>& metrics);
+
+/// Decides what the rankings of a task leave out. By default that is the training set, unless the model recommends
+/// repeats. If `include_seen` is set, it is what `recommend` leaves out with that option. If `has_given_pairs`, the
+/// task's `trained` then has the further pairs to exclude.
+void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool> include_seen, bool has_given_pairs);
+
+/// Returns nothing unless there is a ranking metric and the model knows the recent counts of its items.
+[[nodiscard]] std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const HeldOut& test,
+                                                                     const CompressedRows& excluded,
+                                                                     std::vector<Metric> metrics);
+
+/// Warns unless the model beats that baseline by the first ranking metric.
+void warn_of_recent_popularity(const Model& model, const MetricValues& values,
+                               const std::optional<MetricValues>& recent, const Log& log);
 
 /// Says how the interactions that are given as the training set match the model, and warns if they are others.
 void check_training_set(const std::string& name, const HeldOut& given, const Model& model,

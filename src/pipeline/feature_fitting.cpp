@@ -12,9 +12,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "pipeline/cold_calibration.hpp"
-#include "pipeline/cold_evaluation.hpp"
-#include "pipeline/evaluation.hpp"
+#include "compute/row_copies.hpp"
 #include "pipeline/trained_model.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/more_rows.hpp"
@@ -26,8 +24,21 @@ namespace {
 
 constexpr std::uint32_t kFinalRidgeSteps = 50;
 
+/// An item that a filter has removed is not new.
+void drop_cold_ids(EncodedRows& cold, const std::vector<std::string>& filtered, const Log& log) {
+  const auto is_filtered = [&filtered](const std::string& id) { return std::ranges::binary_search(filtered, id); };
+  std::vector<RowIndex> kept;
+  for (RowIndex row = 0; row < cold.ids.size(); ++row) {
+    if (!is_filtered(cold.ids[row])) kept.push_back(row);
+  }
+  const std::size_t dropped = std::erase_if(cold.ids, is_filtered);
+  if (dropped == 0) return;
+  cold.features = gather_rows(cold.features.view(), kept);
+  log.info(fmt::format("{} of the cold items are left out, because a filter removed their interactions", dropped));
+}
+
 SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loaded, const Dataset& train,
-                      const TrainOptions& options, const ModelConfig& config, ThreadPool& pool) {
+                      const TrainOptions& options, ThreadPool& pool) {
   const FactorTable& table = side == Side::kUsers ? model.users : model.items;
   Ridge ridge(loaded.trained, regression_weights(train, side, options), table.shape(), options.feature_regularization,
               pool.size());
@@ -40,8 +51,6 @@ SideFeatures fit_side(const Model& model, Side side, const LoadedFeatures& loade
   }
   FeatureMap map{loaded.encoding, std::move(ridge).take_map()};
   map.strength = takes_priors(options.solver) ? static_cast<float>(options.feature_strength) : 1.0F;
-  if (side == Side::kItems && model.objective.is_implicit())
-    calibrate_items(model, loaded.trained->by_row.view(), train.lengths(side), config, map);
   SideFeatures features{std::make_shared<const FeatureMap>(std::move(map)), {}, table.rows()};
   // The features of users may be personal, so they are kept only if updates need them.
   if (side == Side::kItems || takes_priors(options.solver))
@@ -63,12 +72,34 @@ bool is_measured_in_training(const SharedHeldOut& held_out, const Dataset& train
   return false;
 }
 
+void give_priors(const TrainingFeatures& features, TrainOptions& options) {
+  options.features = {};
+  if (options.feature_strength > 0.0) features.give_to(options);
+}
+
+TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample,
+                                    ThreadPool& pool) {
+  if (std::optional<LoadedFeatures>& users = features.sides[static_cast<std::size_t>(Side::kUsers)]) {
+    RowFeatures some{local_rows(users->trained->by_row.view(), std::array{RowRange{0, sample.users().size()}}), {}};
+    some.by_feature = transpose(some.by_row.view(), pool);
+    users->trained = std::make_shared<const RowFeatures>(std::move(some));
+    users->cold = {};
+  }
+  std::optional<LoadedFeatures>& items = features.sides[static_cast<std::size_t>(Side::kItems)];
+  for (RowIndex item = 0; items && item < all.items().size(); ++item) {
+    if (sample.items().is_used(item) || items->trained->by_row.view().count(item) == 0) continue;
+    items->cold.ids.push_back(all.items().text(item));
+    append_row(items->trained->by_row.view(), item, items->cold.features);
+  }
+  return features;
+}
+
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
-                  const ModelConfig& config, ThreadPool& pool) {
+                  ThreadPool& pool) {
   for (const Side side : {Side::kUsers, Side::kItems}) {
     const std::optional<LoadedFeatures>& loaded = features.of(side);
     if (!loaded) continue;
-    model.features[static_cast<std::size_t>(side)] = fit_side(model, side, *loaded, train, options, config, pool);
+    model.features[static_cast<std::size_t>(side)] = fit_side(model, side, *loaded, train, options, pool);
     add_cold_rows(model, side, loaded->cold, loaded->source);
   }
 }
@@ -109,8 +140,9 @@ HeldOut with_cold_entries(const HeldOut& held_out, const Model& model) {
 void load_run_features(const Config& config, SharedData& data, ThreadPool& pool, const Log& log) {
   data.features = load_features(config, data.train, pool, log, data.read_as.columns);
   for (const Side side : {Side::kUsers, Side::kItems}) {
-    const std::optional<LoadedFeatures>& loaded = data.features.of(side);
+    std::optional<LoadedFeatures>& loaded = data.features.sides[static_cast<std::size_t>(side)];
     if (!loaded) continue;
+    if (side == Side::kItems) drop_cold_ids(loaded->cold, data.counts.filtered_items, log);
     data.parts.push_back(
         {side == Side::kUsers ? "data.user_features" : "data.item_features", data.features.digest(side),
          fmt::format("{} values of {} features", loaded->trained->by_row.columns.size(), loaded->encoding.features())});
@@ -123,50 +155,6 @@ void load_run_features(const Config& config, SharedData& data, ThreadPool& pool,
               "the validation set has only cold users or items, which are measured after training; pass a file with "
               "warm ones as data.validation, or turn early stopping off",
               "solver.stop_after");
-}
-
-void finish_features(Model& model, const TrainingSetup& setup, const SharedData& data, TrainingOutcome& outcome,
-                     Engine& engine, const Log& log) {
-  if (data.features.empty()) return;
-  const TrainOptions& options = setup.options;
-  add_features(model, data.features, data.train, options, setup.config.model, engine.pool());
-  const auto in_model = [&](const SharedHeldOut& warm, const SharedHeldOut& cold,
-                            const std::vector<NamedEntry>& named) -> std::optional<HeldOut> {
-    const SharedHeldOut& shared = warm.is_there() ? warm : cold;
-    if (!shared.is_there()) return std::nullopt;
-    HeldOut whole = shared.of_users(std::vector<RowRange>{{0, data.train.lengths(Side::kUsers).rows}}, true);
-    whole.named_unknown = named;
-    whole.unknown_users = shared.facts().unknown_users;
-    if (named.size() != whole.unknown.size()) {
-      log.warn(
-          fmt::format("{} test interactions count as unknown, because prepared data does not store the ids of cold "
-                      "users and items; pass the test set as a file",
-                      whole.unknown.size()));
-    }
-    return with_cold_entries(whole, model);
-  };
-  outcome.test = in_model(data.test, data.cold_test, data.named_test);
-  TrainResult& result = outcome.result;
-  if (result.was_stopped) return;  // Nobody is kept waiting for metrics.
-  log_share_of_cold_items(model, data.train, log);
-  const std::optional<HeldOut> validation = in_model(data.validation, data.cold_validation, data.named_validation);
-  if (!validation && !outcome.test) return;
-  const SharedRows seen = with_more_rows(data.train.all_by_user(), model.user_ids.size(), model.item_ids.size());
-  const auto measure = [&](const HeldOut& part) -> std::optional<MetricValues> {
-    if (has_ranking(options.metrics) && !part.facts().has_known_user) return std::nullopt;
-    return measure_model(model, part, seen.rows, options.metrics, options.clip_to_range, engine.backend());
-  };
-  if (validation) result.final_validation = measure(*validation);
-  if (!outcome.test) return;
-  result.final_test = measure(*outcome.test);
-  model.metrics_json = settled_metrics(result.final_test);
-  if (!result.final_test) return;
-  EvaluationTask task{*outcome.test, {}, seen.rows, {}, options.metrics, options.clip_to_range};
-  task.item_content = [&rows = model.features_of(Side::kItems).rows.rows] {
-    return rows.rows > 0 ? local_rows(rows, std::array{RowRange{0, rows.rows}}) : CompressedMatrix();
-  };
-  outcome.popularity = evaluate_baselines(model, task, {}, engine.pool(), Log()).popularity;
-  outcome.parts = evaluate_parts(model, task, engine.backend(), engine.pool());
 }
 
 }  // namespace concerto

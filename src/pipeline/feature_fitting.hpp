@@ -21,15 +21,18 @@ namespace concerto {
 /// that leaves early stopping without a validation set.
 void load_run_features(const Config& config, SharedData& data, ThreadPool& pool, const Log& log);
 
-/// `model` has the rows and ids of `train`.
+/// `model` has the rows and ids of `train`. The cold items of an implicit model still need adjust_model().
 void add_features(Model& model, const TrainingFeatures& features, const Dataset& train, const TrainOptions& options,
-                  const ModelConfig& config, ThreadPool& pool);
+                  ThreadPool& pool);
 
 /// Moves a held-out set from the rows of the training data to those of a model with cold rows.
 [[nodiscard]] HeldOut with_cold_entries(const HeldOut& held_out, const Model& model);
 
-/// Calls add_features, and measures the held-out sets again with the cold rows. It does nothing without features.
-void finish_features(Model& model, const TrainingSetup& setup, const SharedData& data, TrainingOutcome& outcome,
-                     Engine& engine, const Log& log);
+/// Sets TrainOptions::features, unless the features have no strength in training.
+void give_priors(const TrainingFeatures& features, TrainOptions& options);
+
+/// Returns the features for a sample that has the first users of `all`. The items that it lacks become cold.
+[[nodiscard]] TrainingFeatures features_of_sample(TrainingFeatures features, const Dataset& all, const Dataset& sample,
+                                                  ThreadPool& pool);
 
 }  // namespace concerto

@@ -9,7 +9,7 @@
 
 #include "concerto/data/partition.hpp"
 
-#include "pipeline/feature_fitting.hpp"
+#include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
 #include "setup/model/model_files.hpp"
@@ -28,7 +28,7 @@ Trained train_once(TrainingSetup& setup, LoadedData loaded, const TrainingHooks&
   Dataset& train = data.train;
   setup.take_data(data, engine, is_refit ? Log() : log);
   if (!is_refit) {
-    setup.settle_loss(train, engine, log, stop);
+    setup.choose(data, engine, log, stop);
     setup.settle(train, log, train.by_user().values);
   }
   const Config& config = setup.config;
@@ -58,7 +58,7 @@ Trained train_once(TrainingSetup& setup, LoadedData loaded, const TrainingHooks&
         fmt::format(R"({{"users":{},"items":{},"entries":{}}})", train.users().used(), train.items().used(),
                     train.entries() + (validation != nullptr ? validation->entries() : 0));
   }
-  finish_features(model, setup, data, outcome, engine, log);
+  finish_model(model, setup, data, outcome, engine, log);
   if (!outcome.test) outcome.test = std::move(loaded.test);
   setup.options.features = {};
   if (needs_seen) {  // So far, the seen items only refer to the data.

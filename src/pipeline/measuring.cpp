@@ -40,7 +40,7 @@ BatchMeasures::BatchMeasures(const Model& model, const std::vector<Metric>& metr
 }
 
 void BatchMeasures::add(FactorTable users, const HeldOut& part, const CompressedRows& seen, RowIndex first_user) {
-sums_.count_users_from(first_user);
+  sums_.count_users_from(first_user);
   const RowStore store(*scorer_.backend, std::move(users));
   Scorer scorer = scorer_;
   scorer.users = &store.buffer();
@@ -65,7 +65,8 @@ MetricValues measure_model(const Model& model, const HeldOut& held_out, const Co
   std::ranges::stable_sort(unknown, {}, &UnknownEntry::user);
   for (const RowRange batch : user_batches(model)) {
     const HeldOut part = part_of_batch(held_out.known.view(), unknown, batch);
-    if (part.entries() > 0) measures.add(model.read_users(batch), part, local_rows(seen, std::span(&batch, 1)).view(), batch.begin);
+    if (part.entries() > 0)
+      measures.add(model.read_users(batch), part, local_rows(seen, std::span(&batch, 1)).view(), batch.begin);
   }
   return measures.values(whole);
 }

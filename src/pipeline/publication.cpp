@@ -14,6 +14,7 @@
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
 #include "model/losses.hpp"
+#include "pipeline/evaluation.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
 #include "train/solvers/row_solver.hpp"
@@ -83,7 +84,10 @@ JudgedCondition judge(const Condition& condition, const TrainedFacts& facts, con
   };
   JudgedCondition judged{condition.text, value_of(facts.test).value_or(std::nan("")), std::nullopt, true};
   const bool is_of_previous = condition.reference == Condition::Reference::kPrevious;
-  const std::optional<double> reference = value_of(is_of_previous ? previous.comparison.previous : facts.popularity);
+  const bool is_recent = condition.reference == Condition::Reference::kRecentPopularity;
+  const std::optional<double> reference = value_of(is_of_previous ? previous.comparison.previous
+                                                   : is_recent    ? facts.recent_popularity
+                                                                  : facts.popularity);
   if (is_of_previous && !reference) {
     judged.holds = !previous.is_there || previous.comparison.is_waived;
     return judged;
@@ -175,9 +179,12 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
   return publication;
 }
 
-void review_model(const Model& model, const std::optional<MetricValues>& test, const Log& log) {
+void review_model(const Model& model, const TrainingOutcome& outcome, const Log& log) {
   constexpr float kVanishing = 1e-6F;
-  if (test) warn_of_unranked_users(*test, log);
+  if (const std::optional<MetricValues>& test = outcome.result.final_test) {
+    warn_of_unranked_users(*test, log);
+    if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.recent_popularity, log);
+  }
   const Collapse collapse = make_row_solver(options_of(model))->collapse_of(model.items);
   if (collapse.degree != Collapse::Degree::kNone) log.warn("training has begun to collapse: " + collapse.advice);
   constexpr RowIndex kMoreThanAnExample = 20;
@@ -202,13 +209,14 @@ Publication judge_model(const TrainingSetup& setup, const Model& model, Training
   const MeasuredRun run{trained, test, options.metrics, options.clip_to_range, engine.backend(), engine.pool()};
   const bool has_conditions = !output.publish_if.empty() && !(was_terminated && is_model(output.model));
   if (result.was_stopped && has_conditions && run.test.is_there()) result.final_test = measure_run(model, run);
-  review_model(model, result.final_test, log);
+  review_model(model, outcome, log);
   const auto compare = [&](const Log& noting) {
     return run.test.is_there() ? compare_with(output.model, model, run, noting) : Comparison{};
   };
-  const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,
-                           result.final_loss,     result.final_test,
-                           outcome.popularity,    is_before_refit ? outcome.awaited_sizes_json : model.trained_json};
+  const TrainedFacts facts{outcome.last_epochs(),    result.kept_epoch,
+                           result.final_loss,        result.final_test,
+                           outcome.popularity,       is_before_refit ? outcome.awaited_sizes_json : model.trained_json,
+                           outcome.recent_popularity};
   Publication publication = decide_publication(output, facts, options, was_terminated, compare, log);
   publication.target.keeps_seen = output.keep_seen;
   return publication;

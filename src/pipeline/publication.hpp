@@ -55,6 +55,7 @@ struct TrainedFacts {
   const std::optional<MetricValues>& test;
   const std::optional<MetricValues>& popularity;
   const std::string& trained_json;  ///< as the model has it (setup/provenance.hpp)
+  const std::optional<MetricValues>& recent_popularity;
 };
 
 /// Compares with the model that a run may replace. What `log` is warned of speaks against the comparison.
@@ -73,7 +74,7 @@ using Compare = std::function<Comparison(const Log& log)>;
                                              const Log& log);
 
 /// Warns of what a look at the finished model and its test metrics shows, whether it is published or not.
-void review_model(const Model& model, const std::optional<MetricValues>& test, const Log& log);
+void review_model(const Model& model, const TrainingOutcome& outcome, const Log& log);
 
 /// decide_publication for a finished run. If a stop left `outcome` with the metrics of a sample of users, and
 /// conditions depend on them, all users are evaluated first. `shared_test` is used if `outcome` has no test set, and

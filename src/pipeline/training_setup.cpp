@@ -13,7 +13,7 @@
 #include "config/losses.hpp"
 #include "model/lineage.hpp"
 #include "pipeline/feature_fitting.hpp"
-#include "pipeline/loss_choice.hpp"
+#include "pipeline/finishing.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/data/overlaps.hpp"
 #include "setup/data/value_checks.hpp"
@@ -38,6 +38,7 @@ std::string why_unused_by_solver(const std::string& key, const Config& config, b
   const bool is_of_cg =
       key == "solver.cg_steps" || key == "solver.cg_tolerance" || (key == "solver.inner" && solver.inner == "cg");
   if (is_of_cg && config.model.nonnegative) return "with model.nonnegative";
+  if (key == "model.cold_share" && config.data.item_features.empty()) return "without data.item_features";
   if (key == "data.split.seed" && config.data.split->by == "time") return R"(with data.split.by = "time")";
   return {};
 }
@@ -48,7 +49,7 @@ TrainingSetup::TrainingSetup(const Config& given)
     : config(given),
       kept(given),
       options(train_options(given)),
-      rules(reading_rules(given.model)),
+      rules(reading_rules(given)),
       source(look_at_source(given.data.train)) {
   rules.keep_left_out = given.output.keep_seen;
 }
@@ -70,6 +71,7 @@ void TrainingSetup::continue_from(const std::string& json) {
         .because(ErrorReason::kSuperseded);
   }
   config = with_settings_of(std::move(config), json);
+  is_choice_open = config.model.loss == "auto";
   began_warm = !json_text(json, "/model/warm_start").value_or("").empty();
 }
 
@@ -79,7 +81,8 @@ void TrainingSetup::take_data(SharedData& data, Engine& engine, const Log& log) 
   if (!rules.use_values) log_ignored_weights(config.data, R"(set model.values = "weight")", log);
   require_test_set_for_conditions(config.output, data.test.is_there());
   load_run_features(config, data, engine.pool(), log);
-  data.features.give_to(options);
+  give_priors(data.features, options);
+  if (rules.keep_times) (void)training_times(config, data.train);  // Its errors are to come before training.
 }
 
 std::optional<WarmTables> TrainingSetup::load_start(const SharedData& data, ThreadPool& pool, const Log* log) {
@@ -106,8 +109,9 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
   return refit;
 }
 
-void TrainingSetup::settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop) {
-  if (config.model.loss == "auto") config = with_loss(config, choose_loss(config, train, engine, log, stop));
+void TrainingSetup::choose(const SharedData& data, Engine& engine, const Log& log, const std::stop_token& stop) {
+  if (std::exchange(is_choice_open, false))
+    choices = choose_settings(config, data.train, data.validation, data.features, engine, log, stop);
 }
 
 void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const float> values) {
@@ -117,6 +121,7 @@ void TrainingSetup::settle(const Dataset& train, const Log& log, std::span<const
   kept.model = config.model;
   kept.solver = config.solver;
   options.features = std::exchange(options, train_options(config)).features;
+  if (options.feature_strength == 0.0) options.features = {};
   options.is_warm = began_warm.value_or(options.is_warm);
   const std::string chosen = describe_unnamed(config);
   if (!chosen.empty()) log.info("hyperparameters chosen from the data: " + chosen);

@@ -12,6 +12,7 @@
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/trainer.hpp"
 
+#include "pipeline/choice.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/engine.hpp"
@@ -33,8 +34,9 @@ struct TrainingSetup {
   void continue_from(const std::string& json);
   /// Completes loaded data with its features, and checks that it has the held-out sets that the settings need.
   void take_data(SharedData& data, Engine& engine, const Log& log);
-  /// Resolves model.loss = "auto", before settle(). Throws the errors of choose_loss.
-  void settle_loss(const Dataset& train, Engine& engine, const Log& log, const std::stop_token& stop);
+  /// Makes the choices of model.auto and model.loss = "auto" if they are open, before settle(). Throws the errors of
+  /// choose_settings.
+  void choose(const SharedData& data, Engine& engine, const Log& log, const std::stop_token& stop);
 
   /// Chooses the settings that depend on the data, logs them, and warns of settings without effect. `values` is as in
   /// shape_of.
@@ -59,6 +61,8 @@ struct TrainingSetup {
   bool is_on_gpu = false;
   std::pair<IdType, IdType> id_types{};  ///< of users and items
   std::shared_ptr<Lineage> lineage;      ///< Set by load_start().
+  bool is_choice_open = config.model.needs_trials();
+  ChoiceReport choices;
 };
 
 /// Throws Error{kBadInput} if a condition of output.publish_if needs a test set and there is none.

@@ -88,6 +88,17 @@ TrainOptions train_options(const Config& given) {
   if (options.stop_after > 0 && !config.solver.stop_metric.empty()) {
     options.stop_metric = parse_metric(config.solver.stop_metric);
   }
+  for (Metric& metric : options.metrics) metric.includes_seen = config.model.repeats;
+  if (options.stop_metric) options.stop_metric->includes_seen = config.model.repeats;
+  return options;
+}
+
+TrainOptions trial_options(const Config& config) {
+  TrainOptions options = train_options(config);
+  options.evaluate_every = 0;
+  options.stop_after = 0;
+  options.stop_metric.reset();
+  options.is_warm = false;
   return options;
 }
 

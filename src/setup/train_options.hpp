@@ -16,6 +16,8 @@ namespace concerto {
 
 /// `given` with its defaults resolved. Error{kBadInput} for metrics that are none.
 [[nodiscard]] TrainOptions train_options(const Config& given);
+/// The same for a trial of a search, which is evaluated only after its last epoch.
+[[nodiscard]] TrainOptions trial_options(const Config& config);
 
 /// Returns the part of the shape that does not depend on the data.
 [[nodiscard]] MemoryShape memory_shape(const TrainOptions& options);

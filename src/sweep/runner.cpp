@@ -211,7 +211,7 @@ class Runner::Impl {
                     "output.snapshots");
       }
       // Prepared data may bring their test part along; the judge finds out.
-      if (config.data.test.empty() && !config.data.split && !Dataset::is_prepared(config.data.train)) {
+      if (config.data.test.empty() && !config.data.splits_test() && !Dataset::is_prepared(config.data.train)) {
         throw Error(ErrorCode::kBadInput,
                     "a sweep needs data.test or data.split, because its runs are evaluated on a test set", "data.test");
       }
@@ -241,7 +241,8 @@ class Runner::Impl {
     record.of = of;
     for (const SweepLevel& level : of.levels) {
       const Config& config = configs.emplace_back(read_config(of, level));
-      if (config.data.test.empty() && !config.data.split) judge_for(config, {});  // refuses data without a test part
+      if (config.data.test.empty() && !config.data.splits_test())
+        judge_for(config, {});  // refuses data without a test part
       LevelRecord& one = record.levels.emplace_back();
       one.level = level;
       one.replication = config.replication;

@@ -77,19 +77,20 @@ FOLDERS = {
     "kernels/cuda/nvidia": (KERNELS, ["fmt", "cuda", "loader"], ["kernels/cuda/runtime", "src/base"]),
     "kernels/cuda/nvidia/device": ([], ["cuda"], ["kernels/cuda/nvidia", "kernels/cuda/runtime", "src/base"]),
     "src/train": ([*KERNELS, "train"], ["fmt"], ["src/compute", "src/data/streaming"]),
-    "src/config": (ONE_MACHINE, ["fmt"], ["src/base", "src/data/features"]),
+    "src/config": (ONE_MACHINE, ["fmt"], ["src/base", "src/data/features", "src/data/text"]),
     "src/config/toml": (ONE_MACHINE, ["fmt", "toml++"], ["src/config"]),
     "src/setup": (ONE_MACHINE, ["fmt", "nlohmann", "posix"],
                   ["src/data/bytes", "src/data/features", "src/data/outliers", "src/data/spill", "src/data/text",
                    "src/compute", "src/model", "src/train/features", "src/train/solvers"]),
     "src/recommend": (ONE_MACHINE, ["fmt"],
                       ["src/data/dataset", "src/data/features", "src/data/lists", "src/model", "src/setup",
-                       "src/compute", "src/train/solvers"]),
+                       "src/compute", "src/data/timeline", "src/train/solvers"]),
     "src/recommend/update": (ONE_MACHINE, ["fmt"],
                              ["src/compute", "src/data", "src/data/text", "src/model", "src/recommend", "src/setup",
                               "src/train"]),
     "src/pipeline": (ONE_MACHINE, ["fmt"],
-                     ["src/compute", "src/config", "src/model", "src/recommend", "src/setup", "src/train"]),
+                     ["src/compute", "src/config", "src/data/dataset", "src/data/text", "src/data/timeline",
+                      "src/model", "src/recommend", "src/setup", "src/train", "src/tune"]),
     "src/tune": (["base", "config"], ["fmt", "nlohmann"], []),
     "src/library": (ONE_MACHINE, ["fmt"],
                     ["src/data", "src/data/text", "src/model", "src/pipeline", "src/recommend", "src/recommend/update",
@@ -133,7 +134,8 @@ FOLDERS = {
 }
 
 # The tables of losses and solvers are constants that every layer from the model up may read.
-SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp")
+SHARED_TABLES = ("src/model/losses.hpp", "src/train/solvers/support.hpp", "src/config/period.hpp",
+                 "src/config/value_kind.hpp", "src/train/metrics/statistics.hpp")
 
 # Training on one machine includes none of this, not even through another header.
 CLUSTER = ("src/cluster/", "src/comm/", "src/legacy/", *(f"include/concerto/{name}/" for name in CLUSTER_CONTRACTS))

@@ -35,6 +35,7 @@ struct TextRecord {
   bool is_spilled = false;  ///< Then `untrained` is missing.
   std::vector<NamedEntry> named_test{};
   std::optional<double> reference_time{};
+  std::vector<std::int64_t> first_times{};  ///< EntryTimes::firsts, for model.auto
 };
 
 /// Only what workers and the report use.
@@ -53,6 +54,8 @@ void text_record_fields(auto& fields, auto& record) {
   fields(record.is_spilled, record.format, record.read_as.has_header, columns.user, columns.item, columns.value,
          columns.time, columns.event);
   fields.each(record.reference_time, plain);
+  fields.each(record.first_times, plain);
+  fields.each(counts.filtered_items, plain);
   for (IdMap* ids : {&record.untrained.other_users, &record.untrained.other_items}) {
     std::vector<std::byte> image = ids->size() > 0 ? ids->serialize() : std::vector<std::byte>();
     fields.each(image, plain);
@@ -77,6 +80,7 @@ std::string key_of_text(const Config& config, const ReadingRules& rules, const S
   std::string text = fmt::format("{} {} {} {} {} {} {} {} {}", CONCERTO_VERSION, config_to_json(reading),
                                  rules.is_implicit, rules.use_values, rules.need_values, rules.half_life_seconds,
                                  rules.keep_left_out, rules.trains_on_validation, key ? key->id() : 0);
+  text += fmt::format(" {} {} {} {}", rules.keep_times, rules.wants_times, rules.keeps_repeats, config.model.automatic);
   for (const std::string& file : {config.data.train, config.data.test, config.data.validation_file}) {
     if (file.empty()) continue;
     text += fmt::format(" {}", Dataset::is_prepared(file) ? storage::identity_in(file, "prepared.bin").changed_ns
@@ -97,7 +101,8 @@ TextRecord prepare_in_one_piece(const Preparation& task, ThreadPool& pool, const
           std::move(loaded.untrained),
           false,
           test != nullptr ? test->named_unknown : std::vector<NamedEntry>(),
-          loaded.reference_time};
+          loaded.reference_time,
+          loaded.train.times().firsts};
 }
 
 TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const Log& log) {
@@ -128,14 +133,20 @@ TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const 
   return record;
 }
 
-void fill_with_text(const std::filesystem::path& directory, Preparation task, ThreadPool& pool, const Log& log) {
+void fill_with_text(const std::filesystem::path& directory, Preparation task, bool is_automatic, ThreadPool& pool,
+                    const Log& log) {
   task.directory = directory / kPreparedName;
   const bool needs_names = dataset_options(task.data, task.rules).names_unknown &&
-                           (task.data.split || !task.data.test.empty());  // Spilling drops cold ids.
-  const bool can_spill = !needs_names && task.data.validation_share == 0.0 && task.rules.half_life_seconds == 0.0 &&
+                           (task.data.split || !task.data.test.empty() || task.data.min_count > 1 ||
+                            dataset_options(task.data, task.rules).filters_values());  // Spilling drops cold ids.
+  const bool can_spill = !needs_names && !task.data.splits_validation() && task.rules.half_life_seconds == 0.0 &&
                          !task.rules.trains_on_validation;
-  TextRecord record =
-      can_spill && needs_spilling(task) ? prepare_by_spilling(task, pool, log) : prepare_in_one_piece(task, pool, log);
+  const bool spills = can_spill && needs_spilling(task);
+  if (spills && is_automatic)
+    task.rules.keep_times =
+        task.rules.keep_times || !recognize(task.data.train, read_options(task.data, task.rules)).columns.time.empty();
+  TextRecord record = spills ? prepare_by_spilling(task, pool, log) : prepare_in_one_piece(task, pool, log);
+  if (!is_automatic) record.first_times = {};
   RecordEncoder encoder;
   text_record_fields(encoder, record);
   StoredOutput file(directory / kRecordName, task.key);
@@ -155,12 +166,13 @@ SharedData open_text(const std::filesystem::path& directory, const Preparation& 
       std::move(record.read_as)};
   if (record.validation) data.named_validation = std::move(record.validation->named_unknown);
   if (record.validation) data.validation = SharedHeldOut(*std::move(record.validation));
-  if (record.is_spilled && task.rules.keep_left_out) {
-    if (task.data.split) data.unread_untrained.push_back(data.test);
+  if (record.is_spilled && task.rules.hides_held_out()) {
+    if (task.data.splits_test()) data.unread_untrained.push_back(data.test);
     if (data.validation.is_there()) data.unread_untrained.push_back(data.validation);
   }
   data.named_test = std::move(record.named_test);
   data.reference_time = record.reference_time;
+  data.train.set_times({{}, {}, std::move(record.first_times)});
   data.untrained = std::move(record.untrained);
   return data;
 }
@@ -188,7 +200,8 @@ JobData load_job_data(const Config& config, const ReadingRules& rules, const Mem
     try {
       auto directory = std::make_unique<SharedDirectory>(
           *folder, ".concerto-data", key_of_text(config, rules, key),
-          [&](const std::filesystem::path& path) { fill_with_text(path, task, pool, log); }, stop);
+          [&](const std::filesystem::path& path) { fill_with_text(path, task, config.model.automatic, pool, log); },
+          stop);
       release_freed_memory();
       SharedData data = open_text(directory->path(), task, pool);
       return {std::move(directory), std::move(data)};

@@ -83,7 +83,17 @@ Config with_warm_shape(Config config) {
 Config with_settings_of(Config config, const std::string& json) {
   if (json_text(json, "/model/objective") != config.model.objective) return config;
   const std::string loss = json_text(json, "/model/loss").value_or("squared");
-  if (config.model.loss == "auto") config = with_loss(std::move(config), std::string(loss_named(loss).name));
+  const auto is_chosen = [&config](const char* key) {
+    return config.model.automatic && std::ranges::count(config.named, key) == 0;
+  };
+  if (is_chosen("model.trend")) config.model.trend = json_text(json, "/model/trend").value_or("");
+  if (is_chosen("model.recency")) config.model.recency = json_number(json, "/model/recency").value_or(0.0);
+  if (is_chosen("model.cold_share")) config.model.cold_share = json_number(json, "/model/cold_share");
+  double& strength = config.model.feature_strength;
+  strength =
+      is_chosen("model.feature_strength") ? json_number(json, "/model/feature_strength").value_or(strength) : strength;
+  if (config.model.loss == "auto" || is_chosen("model.loss"))
+    config = with_loss(std::move(config), std::string(loss_named(loss).name));
   if (config.model.loss != loss) return config;
   if (std::ranges::count(config.named, "model.center") == 0) {
     config.model.center = json_flag(json, "/model/center").value_or(config.model.center);

@@ -11,6 +11,7 @@
 #include "concerto/base/error.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "model/adjustments.hpp"
 #include "setup/json_text.hpp"
 #include "setup/memory.hpp"
 #include "setup/paths.hpp"
@@ -86,6 +87,8 @@ std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, con
                                           const TrainOptions& options, const Log* log) {
   if (path.empty()) return std::nullopt;
   const auto opened = std::make_shared<Model>(load_model_lazily(path, SeenPart::kNone));
+  if (adjustments_of(*opened).recency > 0.0) *opened = load_model_lazily(path, SeenPart::kPairsAndValues);
+  if (const RowReader& read = adjustments_of(*opened).trained_users) opened->read_users = read;
   const Model& old = *opened;
   const auto describe = [](std::uint32_t rank, bool biases) {
     return fmt::format("rank {} {} biases", rank, biases ? "with" : "without");
@@ -102,9 +105,10 @@ std::optional<WarmTables> load_warm_start(const std::filesystem::path& path, con
                   old.lineage};
   initialize(warm.items, Side::kItems, options.seed, options.init_stddev);
   match_ids(data.items(), warm.items.held(), old.item_ids, [&](RowIndex row, RowIndex old_row) {
-    warm.items.copy_rows(old.items, {old_row, old_row + 1}, row);
+    warm.items.copy_rows(trained_items(old), {old_row, old_row + 1}, row);
   });
   opened->items = {};
+  opened->adjustments = nullptr;
   if (log == nullptr) return warm;
   const RowIndex users = count_known(data.users(), old.user_ids);
   const RowIndex items = count_known(data.items(), old.item_ids);

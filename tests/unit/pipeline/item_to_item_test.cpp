@@ -1,5 +1,5 @@
 // The baseline by likeness of items: both kinds find the other half of a pair that is always bought together.
-#include "pipeline/item_to_item.hpp"
+#include "pipeline/baselines/item_to_item.hpp"
 
 #include <gtest/gtest.h>
 

@@ -1,5 +1,5 @@
 // Likeness of items from the users that they share.
-#include "pipeline/item_to_item.hpp"
+#include "pipeline/baselines/item_to_item.hpp"
 
 #include <algorithm>
 #include <cmath>
@@ -123,12 +123,13 @@ void ItemToItem::score(RowIndex user, std::span<float> scores) const {
   }
 }
 
-std::optional<MetricValues> ItemToItem::measure(const HeldOut& held_out, std::span<const RowIndex> item_order,
+std::optional<MetricValues> ItemToItem::measure(const HeldOut& held_out, const CompressedRows& excluded,
+                                                std::span<const RowIndex> item_order,
                                                 const std::vector<Metric>& metrics, ThreadPool& pool,
                                                 const std::stop_token& stop) const {
   MetricSums sums(metrics, by_item_.rows);
   const auto score_user = [this](RowIndex user, std::span<float> scores) { score(user, scores); };
-  if (!sums.measure(score_user, item_order, held_out, by_user_, pool, stop)) return std::nullopt;
+  if (!sums.measure(score_user, item_order, held_out, excluded, pool, stop)) return std::nullopt;
   return sums.values(held_out.facts());
 }
 
@@ -138,8 +139,9 @@ void require_ranking(const std::vector<Metric>& metrics, const std::string& wher
               where);
 }
 
-std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const CompressedRows& by_user,
-                                                  const CompressedRows& by_item, std::span<const RowIndex> item_order,
+std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const CompressedRows& excluded,
+                                                  const CompressedRows& by_user, const CompressedRows& by_item,
+                                                  std::span<const RowIndex> item_order,
                                                   const std::vector<Metric>& metrics, const MemoryBudget& budget,
                                                   ThreadPool& pool, const Log& log, const std::stop_token& stop) {
   std::vector<Metric> rankings;
@@ -151,7 +153,7 @@ std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const
   }
   const ItemToItem::Kind kind = ItemToItem::kind_for(by_item.rows, memory);
   log.info(fmt::format("item-to-item baseline: {} on {} items", name_of(kind), by_item.rows));
-  return ItemToItem(kind, by_user, by_item, pool).measure(held_out, item_order, rankings, pool, stop);
+  return ItemToItem(kind, by_user, by_item, pool).measure(held_out, excluded, item_order, rankings, pool, stop);
 }
 
 }  // namespace concerto

@@ -30,7 +30,8 @@ class ItemToItem {
   ItemToItem(Kind kind, const CompressedRows& by_user, const CompressedRows& by_item, ThreadPool& pool);
 
   /// Only ranking metrics, of which there must be one. Nothing where a stop was requested before the end.
-  [[nodiscard]] std::optional<MetricValues> measure(const HeldOut& held_out, std::span<const RowIndex> item_order,
+  [[nodiscard]] std::optional<MetricValues> measure(const HeldOut& held_out, const CompressedRows& excluded,
+                                                    std::span<const RowIndex> item_order,
                                                     const std::vector<Metric>& metrics, ThreadPool& pool,
                                                     const std::stop_token& stop = {}) const;
 
@@ -56,11 +57,9 @@ void require_ranking(const std::vector<Metric>& metrics, const std::string& wher
 
 /// The baseline on `held_out` by the ranking metrics among `metrics`, and `log` told which one it is. Nothing where a
 /// stop was requested.
-[[nodiscard]] std::optional<MetricValues> evaluate_item_to_item(const HeldOut& held_out, const CompressedRows& by_user,
-                                                                const CompressedRows& by_item,
-                                                                std::span<const RowIndex> item_order,
-                                                                const std::vector<Metric>& metrics,
-                                                                const MemoryBudget& budget, ThreadPool& pool,
-                                                                const Log& log, const std::stop_token& stop = {});
+[[nodiscard]] std::optional<MetricValues> evaluate_item_to_item(
+    const HeldOut& held_out, const CompressedRows& excluded, const CompressedRows& by_user,
+    const CompressedRows& by_item, std::span<const RowIndex> item_order, const std::vector<Metric>& metrics,
+    const MemoryBudget& budget, ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
 
 }  // namespace concerto

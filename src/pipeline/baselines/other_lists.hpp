@@ -1,0 +1,23 @@
+// Scores the recommendations of another system, on the same users and by the same rules as a model's.
+#pragma once
+
+#include <filesystem>
+
+#include "concerto/model/model.hpp"
+#include "concerto/train/metrics.hpp"
+
+#include "setup/data/entry_files.hpp"
+
+namespace concerto {
+
+/// Reads lines of a user, an item and perhaps a rank or a score. `rules` are those of the model's other files.
+[[nodiscard]] RawRatings read_other_lists(const std::filesystem::path& path, FileRules rules, ThreadPool& pool);
+
+/// Values that count up from 0 or 1 for every user are ranks, and any others are scores. Without values, the order of
+/// the lines counts. An item that the model does not know can be a hit if `test` has its id. Throws Error{kBadInput} if
+/// no user of the test set has a list.
+[[nodiscard]] MetricValues evaluate_other_lists(const RawRatings& lists, const Model& model, const HeldOut& test,
+                                                const CompressedRows& excluded, const std::vector<Metric>& metrics,
+                                                ThreadPool& pool, const Log& log);
+
+}  // namespace concerto

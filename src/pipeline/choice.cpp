@@ -1,0 +1,208 @@
+// See choice.hpp.
+#include "pipeline/choice.hpp"
+
+#include <algorithm>
+#include <utility>
+
+#include <fmt/format.h>
+
+#include "config/losses.hpp"
+#include "data/timeline/timeline.hpp"
+#include "pipeline/choice_data.hpp"
+#include "pipeline/feature_fitting.hpp"
+#include "pipeline/measuring.hpp"
+#include "recommend/adjust/adjust.hpp"
+#include "setup/json_text.hpp"
+#include "setup/model/fitted_settings.hpp"
+#include "setup/model/more_rows.hpp"
+#include "setup/train_options.hpp"
+#include "setup/training_memory.hpp"
+
+namespace concerto {
+namespace {
+
+bool is_open_key(const Config& config, std::string_view key) {
+  return config.model.automatic && std::ranges::count(config.named, key) == 0;
+}
+
+std::vector<std::string> usable_losses(const Config& config, const Dataset& sample, const Log& log) {
+  if (config.model.loss != "auto") {
+    const auto is_set = [&config](const SettingSupport& row) {
+      const bool is_of_one_loss = std::ranges::count(config::keys_foreign_to(kLossTable.back().name), row.key) > 0;
+      return is_of_one_loss && !is_open_key(config, row.key) && config::is_in_use(row, config);
+    };
+    if (config.model.objective == "explicit" || !is_open_key(config, "model.loss") ||
+        std::ranges::any_of(kSupportTable, is_set))
+      return {config.model.loss};
+  }
+  const auto can_train = [&config](std::string_view loss) {
+    return !config.model.nonnegative || supports(solver_named(loss, config.solver.kind).kind, "model.nonnegative");
+  };
+  if (const std::string& start = config.model.warm_start; !start.empty()) {
+    const std::string_view loss = loss_named(json_text(read_manifest(start), "/config/model/loss").value_or("")).name;
+    if (!can_train(loss))
+      throw Error(ErrorCode::kBadInput,
+                  fmt::format("the {} loss of the warm-start model does not support this setting; remove it", loss),
+                  "model.nonnegative");
+    log.info(fmt::format("the {} loss of the warm-start model is used", loss));
+    return {std::string(loss)};
+  }
+  const bool has_dislikes = std::ranges::any_of(sample.by_user().values, [](float value) { return value < 0.0F; });
+  std::vector<std::string> losses;
+  for (const LossInfo& loss : kLossTable) {
+    if (has_dislikes && !loss.takes_dislikes) {
+      log.info(fmt::format("the {} loss does not support negative values", loss.name));
+    } else if (!can_train(loss.name) || config.model.rank < loss.min_factors) {
+      log.info(fmt::format("the {} loss does not support {}", loss.name,
+                           can_train(loss.name) ? "so few factors" : "non-negative factors"));
+    } else {
+      losses.emplace_back(loss.name);
+    }
+  }
+  return losses;
+}
+
+/// Returns a half-life that suits the length of the log, and then a longer and a shorter one.
+std::vector<std::string> trends_to_try(std::span<const double> seconds) {
+  const double days = (data::newest_time(seconds) - data::start_of_latest(seconds, 0.99)) / data::kDayInSeconds;
+  if (days > 28.0) return {"7d", "28d", "2d"};
+  if (days > 4.0) return {"1d", "4d", "6h"};
+  return days > 0.5 ? std::vector<std::string>{"3h", "12h", "1h"} : std::vector<std::string>();
+}
+
+/// Unless the user names a metric, model.auto goes by NDCG, which is less noisy than recall.
+Metric metric_of_choice(const Config& config) {
+  std::vector<Metric> metrics = train_options(config).metrics;
+  if (config.model.objective == "implicit") {
+    if (is_open_key(config, "evaluate.metrics")) metrics = {parse_metric("ndcg@20")};
+    std::erase_if(metrics, [](const Metric& metric) { return !metric.is_ranking(); });
+  }
+  Metric metric = metrics.empty() ? parse_metric("recall@20") : metrics.front();
+  metric.includes_seen = config.model.repeats;
+  metric.keeps_users = true;
+  return metric;
+}
+
+class CandidateScorer {
+ public:
+  CandidateScorer(const Config& config, const ChoiceData& data, TrainingFeatures features, Engine& engine,
+                  const Log& log, std::stop_token stop)
+      : data_(data),
+        features_(std::move(features)),
+        metric_(metric_of_choice(config)),
+        shape_(shape_of(data.train, config.model, data.train.by_user().values)),
+        engine_(engine),
+        log_(log),
+        stop_(std::move(stop)) {}
+
+  tune::Scored operator()(const tune::Candidate& candidate, const tune::Scored* best) const try {
+    Config config = fit_to_data(candidate.for_data(shape_), shape_);
+    config.output = {};
+    config.model.warm_start.clear();  // That model may have seen the validation set.
+    const auto training_of = [](const tune::Candidate& one) {
+      return std::tie(one.config.model.loss, one.config.model.feature_strength);
+    };
+    const Model* const similar =
+        best != nullptr && training_of(best->candidate) == training_of(candidate) ? best->rows.get() : nullptr;
+    const bool is_trained = similar != nullptr && best->candidate.regularization == candidate.regularization;
+    tune::Scored scored{candidate, 0.0, {}, is_trained ? best->rows : train_rows(config, similar)};
+    if (stop_.stop_requested())
+      throw Error(ErrorCode::kCancelled, "stopped while choosing the settings; nothing was saved");
+
+    Model model = *scored.rows;
+    if (candidate.has_cold_items) add_features(model, features_, data_.train, train_options(config), engine_.pool());
+    const HeldOut validation = with_cold_entries(data_.validation, model);
+    const DatedRows seen{with_more_rows(data_.train.all_by_user(), model.user_ids.size(), model.item_ids.size()),
+                         data_.seconds};
+    adjust_model(model, config, seen, engine_.pool(), Log(), validation.known.view());
+    MetricValues values = measure_model(model, validation, seen.by_user.rows, {metric_},
+                                        config.evaluate.clip == "range", engine_.backend());
+    scored.score = values.values.front().second;
+    if (!values.by_user.empty()) scored.by_user = std::move(values.by_user.front().second);
+    return scored;
+  } catch (const Error& error) {
+    if (error.reason() != ErrorReason::kDiverged) throw;
+    log_.warn(error.what());
+    return {candidate};
+  }
+
+ private:
+  /// Solved rows follow a new penalty within a few epochs, so they start from those of a `similar` model.
+  [[nodiscard]] std::shared_ptr<const Model> train_rows(const Config& config, const Model* similar) const {
+    TrainOptions options = trial_options(config);
+    give_priors(features_, options);
+    std::optional<WarmStart> start;
+    if (similar != nullptr && options.traits().solves_rows && !loss_of(options.objective).is_annealed) {
+      start = WarmStart{&similar->users, &similar->items};
+      options.epochs = (options.epochs + 2) / 3;
+    }
+    require_training_memory(config, memory_shape(options, data_.train, engine_.pool().size()), engine_, false,
+                            features_.fitting_bytes(options));
+    TrainResult result = train(engine_.backend(), data_.train, nullptr, nullptr, options, start, {}, stop_);
+    const auto model = std::make_shared<Model>(trained_model(result, options, data_.train, config));
+    add_training_facts({}, data_.train, options.epochs, *model);
+    return model;
+  }
+
+  const ChoiceData& data_;
+  TrainingFeatures features_;
+  Metric metric_;
+  DataShape shape_;
+  Engine& engine_;
+  const Log& log_;
+  std::stop_token stop_;
+};
+
+tune::Plan plan_for(const Config& config, const ChoiceData& data, const TrainingFeatures& features, const Log& log) {
+  tune::Plan plan{usable_losses(config, data.train, log)};
+  const bool is_ordered = data.seconds && config.model.objective == "implicit";
+  if (is_ordered && is_open_key(config, "model.trend")) plan.trends = trends_to_try(*data.seconds);
+  plan.tries_recency = is_ordered && is_open_key(config, "model.recency");
+  plan.tries_features = !features.empty() && is_open_key(config, "model.feature_strength") &&
+                        takes_priors(solver_named(plan.losses.front(), config.solver.kind).kind);
+  plan.tries_regularization = config.model.automatic;
+  plan.tries_cold_items = is_ordered && features.of(Side::kItems) && config.model.calibrate &&
+                          is_open_key(config, "model.cold_share") && !config.data.has_validation();
+  plan.higher_is_better = metric_of_choice(config).higher_is_better();
+  if (!config.model.automatic) plan.least_errors = 0.0;  // model.loss = "auto" takes the better loss, however close.
+  return plan;
+}
+
+}  // namespace
+
+std::string describe(const tune::Choice& choice) {
+  const std::string line = fmt::format("{}: {:.4f}", choice.name, choice.score);
+  if (choice.is_chosen && choice.gain == 0.0) return line;
+  return fmt::format("{} (gain {:+.4f}, standard error {:.4f}), {}", line, choice.gain, choice.standard_error,
+                     choice.is_chosen ? "chosen" : "not chosen");
+}
+
+ChoiceReport choose_settings(Config& config, const Dataset& train, const SharedHeldOut& validation,
+                             const TrainingFeatures& features, Engine& engine, const Log& log,
+                             const std::stop_token& stop) {
+  constexpr EntryIndex kFewestForErrors = 30;
+  const bool is_automatic = config.model.automatic;
+  const ChoiceData data = choice_data(config, train, validation, engine.pool());
+  const tune::Plan plan = plan_for(config, data, features, log);
+  if (const bool is_small = data.validation.entries() < (is_automatic ? kFewestForErrors : 1);
+      is_small || (!is_automatic && plan.losses.size() == 1)) {
+    if (is_small)
+      log.info(fmt::format("there are too few interactions to compare, so the {} loss is used", plan.losses.front()));
+    config = with_loss(config, plan.losses.front());
+    return {};
+  }
+  ChoiceReport report{fmt::format("{} on {} interactions {}", metric_of_choice(config).name, data.validation.entries(),
+                                  data.description),
+                      {}};
+  log.info(fmt::format("comparing {} by {}", is_automatic ? "settings" : "the two losses", report.basis));
+  const CandidateScorer scorer(
+      config, data, is_automatic ? features_of_sample(features, train, data.train, engine.pool()) : TrainingFeatures(),
+      engine, log, stop);
+  const auto tell = [&](const tune::Choice& choice) { log.info(describe(report.choices.emplace_back(choice))); };
+  config =
+      tune::follow_plan(with_warm_shape(config), plan, std::cref(scorer), tell).for_data(shape_of(train, config.model));
+  if (!is_automatic) log.info(fmt::format("the other loss is no better, so the {} loss is used", config.model.loss));
+  return report;
+}
+
+}  // namespace concerto

@@ -1,0 +1,26 @@
+// The data on which model.auto and model.loss = "auto" compare models: a sample of the users, with a validation set.
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "concerto/config/config.hpp"
+#include "concerto/data/dataset.hpp"
+
+namespace concerto {
+
+/// The users are the first rows of the training data, and the items have the same rows as there.
+struct ChoiceData {
+  Dataset train;
+  HeldOut validation;
+  std::string description;                             ///< of the validation set, for people
+  std::shared_ptr<const std::vector<double>> seconds;  ///< The times of `train`. Null after a split at random.
+};
+
+/// Uses `validation` if model.auto is set and it is there. Otherwise interactions are held out in the manner of
+/// data.split, which by default is by time if the data has times. The result does not depend on the number of threads.
+[[nodiscard]] ChoiceData choice_data(const Config& config, const Dataset& data, const SharedHeldOut& validation,
+                                     ThreadPool& pool);
+
+}  // namespace concerto

@@ -1,0 +1,119 @@
+// See plan.hpp. Changes that need no training come first, so that all models are compared with them.
+#include "tune/plan.hpp"
+
+#include <cmath>
+#include <utility>
+
+#include "model/losses.hpp"
+#include "train/metrics/statistics.hpp"
+#include "tune/search.hpp"
+
+namespace concerto::tune {
+namespace {
+
+class Chooser {
+ public:
+  Chooser(const Config& given, const Plan& plan, const ScoreCandidate& score,
+          const std::function<void(const Choice&)>& tell)
+      : given_(given), plan_(plan), score_(score), tell_(tell) {}
+
+  Candidate run() {
+    Candidate simplest{with_loss(given_, plan_.losses.front())};
+    simplest.config.model.feature_strength *= plan_.tries_features ? 0.0 : 1.0;
+    best_ = score_(simplest, nullptr);
+    tell_({plan_.losses.front() + " loss", best_.score, 0.0, 0.0, true});
+    try_times();
+    if (plan_.tries_features)
+      try_change("features in training",
+                 [this](Candidate& next) { next.config.model.feature_strength = given_.model.feature_strength; });
+    for (const std::string& loss : std::span(plan_.losses).subspan(1)) {
+      if (try_loss(loss)) try_times();
+    }
+    if (plan_.tries_regularization) try_regularization();
+    if (plan_.tries_cold_items) try_cold_items();
+    return best_.candidate;
+  }
+
+ private:
+  [[nodiscard]] Choice compare(const std::string& name, const Scored& next) const {
+    constexpr double kNoiseOfErrors = 0.0005;  // Rating errors differ by about this fraction between two seeds.
+    const bool is_paired = !next.by_user.empty() && !best_.by_user.empty();
+    const double error =
+        is_paired ? paired_difference(next.by_user, best_.by_user).standard_error : kNoiseOfErrors * best_.score;
+    const double gain = plan_.higher_is_better ? next.score - best_.score : best_.score - next.score;
+    return {name, next.score, gain, error, next.rows && (!best_.rows || gain > plan_.least_errors * error)};
+  }
+
+  bool try_change(const std::string& name, const std::function<void(Candidate&)>& change) {
+    Candidate candidate = best_.candidate;
+    change(candidate);
+    Scored next = score_(candidate, &best_);
+    const Choice choice = compare(name, next);
+    tell_(choice);
+    if (choice.is_chosen) best_ = std::move(next);
+    return choice.is_chosen;
+  }
+
+  /// Tries those uses of time that the best model does not have yet.
+  void try_times() {
+    if (best_.candidate.config.model.trend.empty()) {
+      for (const std::string& trend : plan_.trends)
+        try_change("trend of " + trend, [&](Candidate& next) { next.config.model.trend = trend; });
+    }
+    if (plan_.tries_recency && best_.candidate.config.model.recency == 0.0)
+      try_change("recency", [](Candidate& next) { next.config.model.recency = 1.0; });
+  }
+
+  bool try_loss(const std::string& loss) {
+    return try_change(loss + " loss", [&](Candidate& next) {
+      const ModelConfig before = std::exchange(next.config, with_loss(given_, loss)).model;
+      next.config.model.trend = before.trend;
+      next.config.model.recency = before.recency;
+    });
+  }
+
+  void try_regularization() {
+    const Config& config = best_.candidate.config;
+    if (std::ranges::count(config.unnamed, loss_named(config.model.loss).stabilizing_key) == 0) return;
+    const double step = plan_.higher_is_better ? 1.7 : 1.3;  // Rating errors have a narrower minimum.
+    if (!try_change("more regularization", [step](Candidate& next) { next.regularization = step; }))
+      try_change("less regularization", [step](Candidate& next) { next.regularization = 1.0 / step; });
+  }
+
+  /// The user has asked for new items by passing their features, so they stay unless they clearly do harm.
+  void try_cold_items() {
+    constexpr double kAcceptedLoss = 0.01;
+    Candidate candidate = best_.candidate;
+    candidate.has_cold_items = true;
+    Choice choice = compare("new items in the lists", score_(candidate, &best_));
+    choice.is_chosen =
+        -choice.gain <= std::max(plan_.least_errors * choice.standard_error, kAcceptedLoss * best_.score);
+    tell_(choice);
+    if (!choice.is_chosen) best_.candidate.config.model.cold_share = 0.0;
+  }
+
+  const Config& given_;
+  const Plan& plan_;
+  const ScoreCandidate& score_;
+  const std::function<void(const Choice&)>& tell_;
+  Scored best_;
+};
+
+}  // namespace
+
+Config Candidate::for_data(const DataShape& shape) const {
+  Config result = config;
+  if (regularization == 1.0) return result;
+  const ModelConfig moved = space_of(config, shape).at({.regularization = regularization}).model;
+  result.model.regularization = moved.regularization;
+  result.model.temperature = moved.temperature;
+  std::erase(result.unnamed, loss_named(config.model.loss).stabilizing_key);
+  return result;
+}
+
+Candidate follow_plan(const Config& config, const Plan& plan, const ScoreCandidate& score,
+                      const std::function<void(const Choice&)>& tell) {
+  return Chooser(config, plan, score, tell).run();
+}
+
+}  // namespace concerto::tune
