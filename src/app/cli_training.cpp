@@ -3,14 +3,17 @@
 
 #include "app/cli_options.hpp"
 #include "app/commands/sizes.hpp"
+#include "config/period.hpp"
 
 namespace concerto::cli {
 namespace {
 
-constexpr const char* kSplitHelp = "Hold out this fraction of the data as the test set, such as 0.1";
+constexpr const char* kSplitHelp =
+    "Hold out a test set: a fraction such as 0.1, the latest period such as 14d, or everything from a date on";
 constexpr const char* kSplitByHelp =
     "How to choose the test set: random, user (a fraction of each user's interactions), last (each user's latest), "
-    "time (all after one point in time), new_items or new_users (whole items or users)";
+    "last_basket (the same with whole baskets), time (all after one point in time), new_items or new_users (whole "
+    "items or users)";
 
 constexpr const char* kMaxValueHelp = "Drop interactions with a value above this number";
 
@@ -28,17 +31,30 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
   const auto add = [&](const char* flag, const char* type, const char* key, const char* help) {
     return add_key_flag(command, flag, key, help, settings.flags)->type_name(type);
   };
+  const auto add_switch = [&](const char* flag, const std::string& key, const std::string& help) {
+    command.add_flag_callback(
+        flag,
+        [&settings, flag, key] {
+          settings.flags.push_back({flag, key, "true"});
+        },
+        help + " (" + key + ")");
+  };
+  add_switch("--auto", "model.auto",
+             "Choose the loss, regularization, trend, recency and use of features on a validation set");
+  add_switch("--repeats", "model.repeats", "Recommend items that a user already has, and count them as hits");
   add("--objective", "TEXT", "model.objective",
-      "explicit to predict ratings, which is the default, or implicit to rank items from clicks, plays or purchases");
+      "explicit to predict ratings, which is the default for data with values, or implicit to rank items from clicks, "
+      "plays or purchases");
   add("--loss", "TEXT", "model.loss",
       "For implicit feedback: squared, which is the default; softmax, which is often better on sparse data; or auto to "
       "compare the two");
   add("--factors", "UINT", "model.rank", "Number of factors; the default is 64");
   add("--epochs", "UINT", "solver.epochs", "Number of passes over the data");
-  auto* split = add("--split", "FLOAT", "data.split.test", kSplitHelp);
-  auto* split_by = add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
+  auto* split = add("--split", "PART", "data.split.test", kSplitHelp);
+  add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
   auto* split_seed = add("--split-seed", "UINT", "data.split.seed", "Random seed of the split");
-  add("--test", "FILE", "data.test", "File with the test set")->excludes(split, split_by, split_seed);
+  add("--test", "FILE", "data.test", "File with the test set")->excludes(split, split_seed);
+  add("--validation", "PART", "data.validation", "The validation set: a file, or a part of the data as for --split");
   add("--item-features", "FILE", "data.item_features", "Features of the items, so that new items can be recommended");
   add("--user-features", "FILE", "data.user_features", "Features of the users, so that new users get recommendations");
   add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
@@ -110,12 +126,23 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
     if (!arguments.data.split) arguments.data.split.emplace();
     return *arguments.data.split;
   };
-  auto* share = command.add_option_function<double>(
-      "--split", [split](double value) { split().test = value; }, kSplitHelp);
-  share->check(real([](double number) { return number > 0.0 && number < 1.0; }, " above 0 and below 1"));
+  const auto set_test = [split](const std::string& text) {
+    if (config::parse_period(text)) {
+      split() = {.by = "time", .period = text};
+    } else if (!CLI::detail::lexical_cast(text, split().test) || !(split().test > 0.0 && split().test < 1.0)) {
+      throw CLI::ValidationError("--split", "must be a number above 0 and below 1, a duration or a date, not " + text);
+    }
+  };
+  auto* share = command.add_option_function<std::string>("--split", set_test, kSplitHelp)->type_name("PART");
   command
       .add_option_function<std::string>(
-          "--split-by", [split](const std::string& by) { split().by = by; }, kSplitByHelp)
+          "--split-by",
+          [split](const std::string& by) {
+            if (!split().period.empty() && by != "time")
+              throw CLI::ValidationError("--split-by", "must be time if --split is a duration or a date");
+            split().by = by;
+          },
+          kSplitByHelp)
       ->needs(share);
   command
       .add_option_function<std::uint64_t>(
@@ -188,6 +215,7 @@ void add_train(CLI::App& program, TrainArguments& arguments) {
   command.footer(
       "Hyperparameters that you do not set are chosen from the data.\n\n"
       "Examples:\n"
+      "  concerto train orders.csv --auto --item-features catalog.csv --split 14d --out my.model\n"
       "  concerto train ratings.csv --out my.model\n"
       "  concerto train clicks.csv --objective implicit --factors 128 --split 0.1 --out my.model\n"
       "  concerto train run.toml --set solver.kind=als\n\n"
@@ -234,6 +262,22 @@ void add_evaluate(CLI::App& program, EvaluateArguments& arguments) {
   command
       .add_option("--history", arguments.history,
                   "Interactions from which users that are new to the model are folded in")
+      ->type_name("FILE");
+  auto* include_seen = command.add_flag_callback(
+      "--include-seen", [&arguments] { arguments.include_seen = true; },
+      "Rank and score a user's own items too, and leave out only --exclude, as recommend --include-seen does");
+  command
+      .add_flag_callback(
+          "--exclude-seen", [&arguments] { arguments.include_seen = false; },
+          "Leave out both the model's seen items and --exclude, as recommend does")
+      ->excludes(include_seen)
+      ->excludes("--history");
+  command
+      .add_option("--lists", arguments.lists,
+                  "Another system's recommendations to compare with: a user, an item and perhaps a rank or a score on "
+                  "each line")
+      ->type_name("FILE");
+  command.add_option("--per-user", arguments.per_user, "Write the ranking metrics of each user to this CSV file")
       ->type_name("FILE");
   command.add_option("--metrics", arguments.metrics, "Metrics, such as rmse,mae,recall@20,ndcg@20,coverage@100")
       ->delimiter(',');

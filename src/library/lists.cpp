@@ -10,6 +10,7 @@
 
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
+#include "model/adjustments.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
 #include "setup/data/user_items.hpp"
@@ -84,7 +85,7 @@ void Recommender::State::recommend(std::span<const RowIndex> users, std::span<co
                                    const std::function<void(std::size_t, const ItemList&)>& visit) {
   require_rows(users, model().users.rows(), options.popular_fallback, "users");
   require_rows(options.among, model().items.rows(), false, "among");
-  if (!options.include_seen && options.exclude == nullptr && !model().seen) {
+  if (!options.include_seen && options.exclude == nullptr && !model().seen && !recommends_repeats(model())) {
     throw Error(
         ErrorCode::kBadInput,
         "the model does not contain its training data, because it was saved without keep_seen; pass the training "
@@ -182,7 +183,7 @@ std::vector<std::pair<std::string, std::vector<ScoredItem>>> Recommender::recomm
   const std::scoped_lock lock(state_->lock);
   if (histories.size() == 0) throw Error(ErrorCode::kBadInput, "there are no interactions", "histories");
   const std::optional<Error>& time_error = histories.entries_->origin.time_error;
-  if (time_error && !json_text(model().config_json, "/model/half_life").value_or("").empty()) throw Error(*time_error);
+  if (time_error && weighs_times(model())) throw Error(*time_error);
   Backend& backend = state_->engine.fold_in_backend(model().items.shape(), model().objective);
   const FoldedUsers folded = fold_in(model(), histories.entries_->all(), backend, state_->engine.pool());
   log_histories(folded, histories.entries_->name_or("histories"), log);
@@ -224,7 +225,7 @@ RowLists Recommender::similar_rows(Side side, std::span<const RowIndex> rows, st
   if (side == Side::kUsers && !state_->user_factors) {
     Model mirrored;
     mirrored.objective = model().objective;
-    mirrored.items = model().users;
+    mirrored.items = trained_users(model());
     mirrored.item_ids = model().user_ids;
     mirrored.config_json = model().config_json;
     state_->user_factors.emplace(state_->user_catalog.emplace(std::move(mirrored), model().users.rank()),
@@ -254,7 +255,7 @@ std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_
                 "interactions",
                 "Recommender::explain");
   }
-  return parts_of(model(), trained(), row, of, state_->engine.pool());
+  return parts_of(model(), stored_history(model(), row).view(), 0, of, state_->engine.pool());
 }
 
 std::vector<ScoredItem> Recommender::explain(std::string_view user, std::string_view item,

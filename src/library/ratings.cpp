@@ -93,11 +93,11 @@ Ratings::Ratings(Ratings&&) noexcept = default;
 Ratings& Ratings::operator=(Ratings&&) noexcept = default;
 
 UsedColumns used_columns(const Config& config) {
-  const ReadingRules rules = reading_rules(config.model);
+  const ReadingRules rules = reading_rules(config);
   const DatasetOptions options = dataset_options(config.data, rules);
   const bool keeps_newest = options.duplicates == Duplicates::kLast && options.by_time && options.use_values;
   return {rules.use_values || options.filters_values(),
-          keeps_newest || rules.half_life_seconds > 0.0 || splits_by_time(config.data)};
+          keeps_newest || rules.key_of_times != nullptr || rules.wants_times || splits_by_time(config.data)};
 }
 
 void Ratings::Entries::read_file(const std::filesystem::path& file, ReadOptions options, bool wants_times,
@@ -139,7 +139,7 @@ Ratings Ratings::read_for(const std::filesystem::path& file, const Config& confi
                        reading_rules(config.model).use_values, pool);
   ReadOptions options = read_options(config.data, reading_rules(config.model));
   options.need_values = false;  // train() says so, in the terms of the library.
-  const bool needs_times = splits_by_time(config.data) || !config.model.half_life.empty();
+  const bool needs_times = splits_by_time(config.data) || reading_rules(config).key_of_times != nullptr;
   options.may_lack_times = !needs_times || options.missing != MissingEntries::kSkip;
   Ratings ratings;
   ratings.entries_->read_file(file, options, used_columns(config).times, pool);
@@ -206,6 +206,7 @@ std::vector<bool> Ratings::held_out(const SplitConfig& split) const {
   DataConfig config;
   config.split = split;
   const RawRatings raw = entries_->all();
+  if (!config.splits_test()) throw Error(ErrorCode::kBadInput, "the fraction must be greater than 0", "data.split");
   if (splits_by_time(config)) {
     if (entries_->origin.time_error) throw Error(*entries_->origin.time_error);
     if (raw.times.empty() || std::ranges::any_of(raw.times, data::is_missing_time)) {

@@ -6,9 +6,12 @@
 
 #include "library/entries.hpp"
 #include "library/recommender_state.hpp"
+#include "model/adjustments.hpp"
 #include "model/index_vectors.hpp"
+#include "pipeline/baselines/item_to_item.hpp"
+#include "pipeline/baselines/other_lists.hpp"
 #include "pipeline/evaluation.hpp"
-#include "pipeline/item_to_item.hpp"
+#include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
 #include "recommend/update/removal.hpp"
@@ -24,8 +27,9 @@ namespace concerto {
 namespace {
 
 /// Interactions in the rows of the model, filtered and merged as in training.
-HeldOut in_rows_of(const Model& model, const RawRatings& raw, ThreadPool& pool) {
+HeldOut in_rows_of(const Model& model, const RawRatings& raw, ThreadPool& pool, bool names_unknown = false) {
   DatasetOptions rules = entry_rules(model, std::nullopt);
+  rules.names_unknown = names_unknown;
   if (raw.values.empty()) rules.accept_all_values();
   return build_held_out(raw, model.user_ids, model.item_ids, rules, pool);
 }
@@ -61,7 +65,7 @@ Recommender Recommender::from_model(Model model, const ComputeConfig& compute) {
 
 Recommender Recommender::updated(const Ratings& added, const UpdateOptions& options) const {
   const std::scoped_lock lock(state_->lock);
-  const bool has_ages = !json_text(model().config_json, "/model/half_life").value_or("").empty();
+  const bool has_ages = weighs_times(model()) || adjustments_of(model()).uses_times();
   for (const Ratings* ratings : {&added, options.history}) {
     if (has_ages && ratings != nullptr && ratings->entries_->origin.time_error)
       throw Error(*ratings->entries_->origin.time_error);
@@ -81,6 +85,7 @@ Recommender Recommender::without(const RemoveOptions& options) const {
 Recommender Recommender::with_added(const AddOptions& options) const {
   Model more = model();
   add_feature_files(more, options.item_features, options.user_features, options.log);
+  limit_added_items(more, model());
   return from_model(std::move(more), state_->compute);
 }
 
@@ -124,6 +129,21 @@ Ratings Recommender::read(const std::filesystem::path& file, const DataConfig& l
   ratings.entries_->read_file(file, rules.layouts.fit(rules.reading, file), !only_pairs, state_->engine.pool());
   if (!warning.empty()) ratings.entries_->read.read_as.warning = warning;
   return ratings;
+}
+
+Ratings Recommender::read_lists(const std::filesystem::path& file) const {
+  require_data(file, "lists");
+  const std::scoped_lock lock(state_->lock);
+  Ratings lists;
+  lists.entries_->read = read_other_lists(file, file_rules(model(), {}, {}, std::nullopt, {}), state_->engine.pool());
+  return lists;
+}
+
+std::vector<std::string> Recommender::choices() const {
+  std::vector<std::string> lines;
+  if (!state_->run) return lines;
+  for (const tune::Choice& choice : state_->run->setup.choices.choices) lines.push_back(describe(choice));
+  return lines;
 }
 
 void Recommender::save(const std::filesystem::path& model) const {
@@ -180,6 +200,7 @@ void Recommender::publish(const std::filesystem::path& model, const PublishOptio
     Evaluated again = evaluate_model(own, task, state_->engine, FitLog(silent));
     outcome.result.final_test = std::move(again.values);
     outcome.popularity = std::move(again.baselines.popularity);
+    outcome.recent_popularity = std::move(again.baselines.recent_popularity);
   }
   const Publication publication = publish_locally(setup, own, outcome, false, state_->engine, options.log);
   if (publication.fate == Fate::kRefused) {
@@ -191,20 +212,25 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
   const std::scoped_lock lock(state_->lock);
   ThreadPool& pool = state_->engine.pool();
   const FitLog fit(options.log);
-  const std::vector<Metric> metrics = parse_metrics(options.metrics, model().objective.is_implicit());
+  std::vector<Metric> metrics = parse_metrics(options.metrics, model().objective.is_implicit());
+  for (Metric& metric : metrics) metric.keeps_users = options.per_user;
   if (options.item_to_item) require_ranking(metrics, "item_to_item");
   std::optional<CompressedRows> training_set;
   HeldOut given;
   if (options.trained == nullptr && model().seen) {
     training_set = trained();
-  } else if (options.trained == nullptr && has_ranking(metrics)) {
+  } else if (options.trained == nullptr && has_ranking(metrics) &&
+             !options.include_seen.value_or(recommends_repeats(model()))) {
     throw Error(ErrorCode::kBadInput,
                 "the model does not contain its training data, because it was saved without keep_seen; pass the "
                 "training interactions",
                 "exclude");
   } else if (options.trained != nullptr && options.trained->size() > 0) {
-    given = in_rows_of(model(), options.trained->entries_->all(), pool);
-    check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
+    const RawRatings pairs = options.trained->entries_->all();
+    given = options.include_seen ? pairs_in_rows(pairs, model().user_ids, model().item_ids, pool)
+                                 : in_rows_of(model(), pairs, pool);
+    if (!options.include_seen)
+      check_training_set(options.trained->entries_->name_or("the training set"), given, model(), metrics, pool, fit);
     training_set = given.known.view();
   }
   if (options.item_to_item && !training_set) {
@@ -222,12 +248,18 @@ Evaluation Recommender::evaluate_with(const Ratings& held_out, const EvaluateOpt
       held_out.entries_->has_test_set(pool)
           ? load_into_rows(file, model().user_ids, model().item_ids,
                            file_rules(model(), {}, {}, std::nullopt, options.log), PreparedPart::kTest, pool)
-          : in_rows_of(model(), raw, pool);
-  Evaluated evaluated = evaluate_model(
-      model(), {test, name, training_set, "the training set", metrics, options.clip, options.item_to_item},
-      state_->engine, fit);
-  return {std::move(evaluated.values), std::move(evaluated.baselines.popularity),
-          std::move(evaluated.baselines.item_to_item), std::move(evaluated.parts)};
+          : in_rows_of(model(), raw, pool, options.other_lists != nullptr);
+  EvaluationTask task{test, name, training_set, "the training set", metrics, options.clip, options.item_to_item};
+  set_exclusions(task, model(), options.include_seen, options.trained != nullptr);
+  const RawRatings lists = options.other_lists != nullptr ? options.other_lists->entries_->all() : RawRatings();
+  if (options.other_lists != nullptr) task.other_lists = &lists;
+  Evaluated evaluated = evaluate_model(model(), task, state_->engine, fit);
+  return {std::move(evaluated.values),
+          std::move(evaluated.baselines.popularity),
+          std::move(evaluated.baselines.item_to_item),
+          std::move(evaluated.parts),
+          std::move(evaluated.baselines.recent_popularity),
+          std::move(evaluated.baselines.other_lists)};
 }
 
 std::vector<std::pair<std::string, double>> Recommender::evaluate(const Ratings& held_out, const Ratings& trained,
@@ -244,7 +276,7 @@ Evaluation Recommender::test_evaluation() const {
   Evaluation evaluation;
   if (const std::optional<State::Run>& run = state_->run) {
     evaluation = {run->outcome.result.final_test.value_or(MetricValues()), run->outcome.popularity, run->item_to_item,
-                  run->outcome.parts};
+                  run->outcome.parts, run->outcome.recent_popularity};
   }
   evaluation.model.values = metrics();
   return evaluation;

@@ -14,9 +14,10 @@
 #include "concerto/train/trainer.hpp"
 
 #include "model/losses.hpp"
+#include "pipeline/choice.hpp"
 #include "pipeline/cold_evaluation.hpp"
 #include "pipeline/feature_fitting.hpp"
-#include "pipeline/loss_choice.hpp"
+#include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/machine.hpp"
 #include "setup/model/fitted_settings.hpp"
@@ -70,12 +71,12 @@ class SettingSearch::TrialTrainer {
     if (!is_measured_in_training(&validation_, data_, config.data)) return of_cold_part_without_features_;
     const TrainResult result = train(engine_.backend(), data_, nullptr, &validation_, options_of(config, epochs),
                                      std::nullopt, TrainObserver{}, stop_);
-    return result.was_stopped ? std::nullopt : std::optional(result.final_validation.value().values.front().second);
+    return result.was_stopped ? std::nullopt : std::optional(score_of(result, config, options_of(config, epochs), {}));
   }
 
   std::optional<tune::Trial> run(const tune::Point& point, const Config& config, std::uint32_t epochs) {
     TrainOptions options = options_of(config, epochs);
-    features_.give_to(options);
+    give_priors(features_, options);
     const Kept* const before = kept_of(point);
     std::optional<WarmStart> warm;
     if (before != nullptr) {
@@ -87,11 +88,11 @@ class SettingSearch::TrialTrainer {
     try {
       require_training_memory(config, memory_shape(options, data_, engine_.pool().size()), engine_, false,
                               features_.fitting_bytes(options));
-      TrainResult result = train(engine_.backend(), data_, nullptr, features_.empty() ? &validation_ : nullptr, options,
-                                 warm, TrainObserver{}, stop_);
+      TrainResult result =
+          train(engine_.backend(), data_, nullptr, rewrites_rows(config, features_) ? nullptr : &validation_, options,
+                warm, TrainObserver{}, stop_);
       if (result.was_stopped) return std::nullopt;
-      const double score = features_.empty() ? result.final_validation->values.front().second
-                                             : score_with_features(result, config, options);
+      const double score = score_of(result, config, options, features_);
       const double seconds = std::chrono::duration<double>(Clock::now() - begin).count();
       epochs_ += options.epochs;
       seconds_per_epoch_ = seconds / options.epochs;
@@ -109,25 +110,23 @@ class SettingSearch::TrialTrainer {
 
  private:
   [[nodiscard]] TrainOptions options_of(const Config& config, std::uint32_t epochs) const {
-    TrainOptions options = train_options(config);
+    TrainOptions options = trial_options(config);
     options.metrics = {metric_};
-    options.evaluate_every = 0;
-    options.stop_after = 0;
-    options.stop_metric.reset();
     options.epochs = epochs;
-    options.is_warm = false;
     return options;
   }
 
   /// A validation set without warm interactions is scored among its cold items, and any other with all items in one
   /// list.
-  double score_with_features(TrainResult result, const Config& config, const TrainOptions& options) {
+  double score_of(const TrainResult& trained, const Config& config, const TrainOptions& options,
+                  const TrainingFeatures& features) {
+    if (!rewrites_rows(config, features)) return trained.final_validation.value().values.front().second;
+    TrainResult result = trained;
     Model model = trained_model(result, options, data_, config);
     add_training_facts({}, data_, options.epochs, model);
-    add_features(model, features_, data_, options, config.model, engine_.pool());
+    const SharedRows seen = complete_rows(model, config, data_, features, engine_.pool(), Log());
     const HeldOut held_out = with_cold_entries(validation_, model);
     require_measurable(held_out.facts(), options.metrics, "the validation set");
-    const SharedRows seen = with_more_rows(data_.all_by_user(), model.user_ids.size(), model.item_ids.size());
     if (is_measured_in_training(&validation_, data_, config.data))
       return measure_model(model, held_out, seen.rows, options.metrics, options.clip_to_range, engine_.backend())
           .values.front()
@@ -192,9 +191,13 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
                              const SearchBudget& budget, std::stop_token stop, const Log& log)
     : metric_(metric), features_(load_features(given, data.train, engine.pool(), log, data.columns)) {
   Config config = given;
-  if (config.model.loss == "auto") {
+  metric_.includes_seen = config.model.repeats;
+  if (config.model.needs_trials()) {
     config.evaluate.metrics = {metric.name};
-    config = with_loss(given, choose_loss(config, data.train, engine, log, stop));
+    config.named.emplace_back("evaluate.metrics");
+    choose_settings(config, data.train, &data.validation, features_, engine, log, stop);
+    config.evaluate = given.evaluate;
+    config.model.automatic = false;
   }
   DataShape shape = shape_of(data.train, config.model);
   space_ = tune::space_of(config, shape);
@@ -206,7 +209,7 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
   // Trials of an annealed loss are whole runs, whose scores differ by less than the noise of a small sample.
   if (features_.empty()) keep_some_users(data.validation, loss_named(config.model.loss).is_annealed ? 40'000 : 10'000);
   trainer_ =
-      std::make_unique<TrialTrainer>(engine, data.train, data.validation, features_, metric, budget, std::move(stop));
+      std::make_unique<TrialTrainer>(engine, data.train, data.validation, features_, metric_, budget, std::move(stop));
 }
 
 SettingSearch::~SettingSearch() = default;
@@ -229,8 +232,11 @@ std::string SettingSearch::gain_of_features(const tune::Trial& trial) {
                      helps ? "the features help: " : "the features do not help on this validation set: ", *without);
 }
 
-double usual_validation_share(const Config& config) {
-  return config.model.objective == "explicit" ? 0.1 : 0.2;
+DataConfig search_data(Config config, std::optional<bool> has_times) {
+  config.data.test.clear();
+  // Rankings need more interactions than ratings to be told apart.
+  if (!config.data.has_validation()) config.data.validation_share = config.model.objective == "explicit" ? 0.1 : 0.2;
+  return with_split_for_auto(std::move(config), has_times).data;
 }
 
 }  // namespace concerto

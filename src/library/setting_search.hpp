@@ -27,8 +27,8 @@ struct SearchData {
 
 class SettingSearch {
  public:
-  /// `given` is the configuration as the user gave it. The arguments outlive this. With model.loss = "auto", this
-  /// compares the losses first, and the search is for the better one.
+  /// `given` is the configuration as the user gave it. The arguments outlive this. The choices of model.auto and
+  /// model.loss = "auto" are made first, and the search starts from them.
   SettingSearch(const Config& given, Engine& engine, const SearchData& data, const Metric& metric,
                 const SearchBudget& budget, std::stop_token stop, const Log& log);
   ~SettingSearch();
@@ -54,8 +54,8 @@ class SettingSearch {
   std::unique_ptr<TrialTrainer> trainer_;
 };
 
-/// Which part of the training entries a search holds out where the configuration names none: lists need more to be told
-/// apart.
-[[nodiscard]] double usual_validation_share(const Config& config);
+/// Returns the data settings of a search, which has a validation set and no test file. `has_times` is as in
+/// with_split_for_auto.
+[[nodiscard]] DataConfig search_data(Config config, std::optional<bool> has_times = {});
 
 }  // namespace concerto

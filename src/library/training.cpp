@@ -22,6 +22,7 @@
 #include "pipeline/local_training.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/model/fitted_settings.hpp"
+#include "setup/paths.hpp"
 #include "setup/train_options.hpp"
 
 namespace concerto {
@@ -55,7 +56,7 @@ void check_missing_times(std::span<const std::int64_t> times, const DataConfig& 
   const auto missing = std::ranges::count_if(times, data::is_missing_time);
   if (missing == 0) return;
   const std::string fact = fmt::format("{} of the {} interactions have no timestamp", missing, times.size());
-  if (data.split && data.split->by == "time") {
+  if (!data.validation_period.empty() || (data.split && data.split->by == "time")) {
     throw Error(ErrorCode::kBadInput, fact + R"(, which data.split.by = "time" needs; drop these interactions)", name);
   }
   log.warn(fmt::format("{}: {}; they count as older than all others", name, fact));
@@ -91,11 +92,13 @@ void check_given(const RawRatings& entries, const RatingsOrigin& origin, const D
                       "implicit feedback such as clicks",
                 "ratings");
   }
-  const bool needs_times = rules.half_life_seconds > 0.0 || splits_by_time(data);
+  const bool needs_times = rules.key_of_times != nullptr || splits_by_time(data);
   if (needs_times && origin.time_error) throw Error(*origin.time_error);
+  if (rules.wants_times && origin.time_error)
+    log.warn(fmt::format("{}; the timestamps are ignored", origin.time_error->what()));
   if (entries.times.empty() && rules.half_life_seconds > 0.0)
     log.warn("model.half_life has no effect, because the data has no timestamps");
-  if (entries.times.empty() && data.split && data.split->by == "last") {
+  if (entries.times.empty() && data.split && data.split->by.starts_with("last")) {
     log.warn(R"(the data has no timestamps, so data.split.by = "last" goes by the order of the interactions)");
   }
   const std::string name = name_of(origin);
@@ -134,7 +137,7 @@ class Training {
     const Log& log = control.log;
     const std::stop_token& stop = control.stop;
     const RatingsOrigin& origin = ratings.entries_->origin;
-    TrainingSetup setup(checked(given));
+    TrainingSetup setup(with_split_for_auto(checked(given), !ratings.entries_->read.times.empty()));
     warn_of_unused_settings(
         setup.config, [&](const std::string& key) { return why_unused_by_library(key, origin); }, log);
     const std::optional<double> implied = implied_regularization(given, setup.config);
@@ -148,13 +151,14 @@ class Training {
     });
     auto state = std::make_unique<Recommender::State>(config.compute, warnings);
     Engine& engine = state->engine;
-    const auto load = [&](DataConfig data, bool is_last, const Log& messages) {
+    const auto load = [&](const ReadingRules& rules, bool is_last, const Log& messages) {
+      DataConfig data = config.data;
       if (ratings.entries_->is_prepared()) {
         data.train = origin.file;
-        return load_data(data, setup.rules, setup.budget(), engine.pool(), messages);
+        return load_data(data, rules, setup.budget(), engine.pool(), messages);
       }
       RawRatings entries = is_last && owned != nullptr ? owned->entries_->take() : ratings.entries_->all();
-      return load_given(std::move(entries), origin, data, setup.rules, engine.pool(), messages);
+      return load_given(std::move(entries), origin, data, rules, engine.pool(), messages);
     };
     std::stop_source stops;
     const std::stop_callback also_stops(stop, [&] { stops.request_stop(); });
@@ -167,21 +171,19 @@ class Training {
       return of_epochs;
     };
     hooks.reload = [&] {
-      DataConfig all = config.data;
-      all.validation_share = 0.0;
-      return load(all, true, Log());  // The warnings would be the same again.
+      return load(setup.for_refit(0).rules, true, Log());  // The warnings would be the same again.
     };
     Trained trained =
-        train_locally(setup, load(config.data, !config.solver.refit, log), hooks, engine, log, stops.get_token());
+        train_locally(setup, load(setup.rules, !config.solver.refit, log), hooks, engine, log, stops.get_token());
     if (implied && config.model.regularization && implied != config.model.regularization) {
       setup.effect_of_defaults =
           fmt::format("model.regularization = {} instead of {:g}", *config.model.regularization, *implied);
     }
     auto& [model, outcome] = trained;
     const TrainResult& result = outcome.result;
-    review_model(model, result.final_test, log);
-    const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,  result.final_loss,
-                             result.final_test,     outcome.popularity, model.trained_json};
+    review_model(model, outcome, log);
+    const TrainedFacts facts{outcome.last_epochs(), result.kept_epoch,  result.final_loss,        result.final_test,
+                             outcome.popularity,    model.trained_json, outcome.recent_popularity};
     for (const std::string& doubt : doubts_about(facts, setup.options)) log.warn(doubt);
     std::optional<MetricValues> item_to_item;
     if (config.evaluate.item_to_item && outcome.test && has_ranking(setup.options.metrics)) {
@@ -196,34 +198,33 @@ class Training {
 
   static void attach(Recommender& model, const Config& config) {
     Recommender::State& state = *model.state_;
-    Recommender::State::Run run{TrainingSetup(config), {}, {}};
+    Recommender::State::Run run{TrainingSetup(with_split_for_auto(config)), {}, {}};
     TrainingSetup& setup = run.setup;
     setup.continue_from(state.model().config_json);
     setup.config.output.publish_if.clear();  // Recommender::publish then measures what the conditions need.
     setup.rules.keep_left_out = false;
     setup.rules.trains_on_validation = config.solver.refit;
-    const LoadedData data = load_data(config.data, setup.rules, setup.budget(), state.engine.pool(), Log());
+    const LoadedData data = load_data(setup.config.data, setup.rules, setup.budget(), state.engine.pool(), Log());
     if (data.test) run.outcome.test = with_cold_entries(*data.test, state.model());
     state.run = std::move(run);
   }
 
   static void hand_off(Ratings& ratings, const Config& config, const std::filesystem::path& file, const Log& log) {
-    require_test_set_for_conditions(config.output, config.data.split || !config.data.test.empty());
+    require_test_set_for_conditions(config.output, config.data.splits_test() || !config.data.test.empty());
     const RawRatings entries = ratings.entries_->take();
-    check_given(entries, ratings.entries_->origin, config.data, reading_rules(config.model), log);
+    check_given(entries, ratings.entries_->origin, config.data, reading_rules(config), log);
     data::write_handoff_file(entries, file);
   }
 
   static Config search(const Ratings& ratings, const Config& given, const SearchBudget& budget,
                        const std::string& metric, const std::function<void(const SearchTrial&)>& on_trial,
                        const std::stop_token& stop, const Log& log) {
-    const Config config = with_warm_shape(checked(given));
-    DataConfig with_validation = config.data;
-    const bool is_borrowed = with_validation.validation_share == 0.0;
-    if (is_borrowed) with_validation.validation_share = usual_validation_share(config);
+    const Config config = with_warm_shape(with_split_for_auto(checked(given), !ratings.entries_->read.times.empty()));
+    const DataConfig with_validation = search_data(config, !ratings.entries_->read.times.empty());
+    const bool is_borrowed = !config.data.has_validation();
     Engine engine(config.compute, log);
     LoadedData data = load_given(ratings.entries_->all(), ratings.entries_->origin, with_validation,
-                                 reading_rules(config.model), engine.pool(), log);
+                                 reading_rules(config), engine.pool(), log);
     const Metric judge = metric.empty() ? train_options(config).metrics.front() : parse_metric(metric);
     SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed, data.read_as.columns}, judge,
                          budget, stop, log);
@@ -242,11 +243,11 @@ class Training {
 
  private:
   static Config checked(const Config& config) {
-    if (!config.data.test.empty() || !config.data.validation_file.empty()) {
+    if (!config.data.validation_file.empty()) require_data(config.data.validation_file, "data.validation");
+    if (!config.data.test.empty()) {
       throw Error(ErrorCode::kUnsupported,
-                  "the library does not read separate test or validation files; hold out a fraction of the data, or "
-                  "call evaluate",
-                  config.data.test.empty() ? "data.validation" : "data.test");
+                  "the library does not read a separate test file; hold out a part of the data, or call evaluate",
+                  "data.test");
     }
     if (!config.output.snapshots.empty()) {
       throw Error(ErrorCode::kUnsupported, "only `concerto train` writes checkpoints; leave this setting empty",

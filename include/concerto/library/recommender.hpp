@@ -55,6 +55,12 @@ struct EvaluateOptions {
   bool clip = false;          ///< Whether to clip predictions to the range of the training ratings.
   bool item_to_item = false;  ///< Whether to evaluate the item-to-item baseline too.
   Log log{};                  ///< Gets the warnings that `concerto evaluate` would print.
+  /// If this is set, rankings leave out what recommend_with() does with the same `include_seen`, and with `trained` as
+  /// its `exclude`.
+  std::optional<bool> include_seen{};
+  /// Another system's recommendations, to be scored on the same users. Their values, if any, are ranks or scores.
+  const Ratings* other_lists = nullptr;
+  bool per_user = false;  ///< Whether to fill MetricValues::users and by_user.
 };
 
 /// The metrics of a model and of its baselines, with the numbers of users that they cover.
@@ -63,6 +69,8 @@ struct Evaluation {
   std::optional<MetricValues> popularity;  ///< Missing if the training set is unknown.
   std::optional<MetricValues> item_to_item;
   std::vector<PartMetrics> parts{};  ///< The warm and cold parts of the test set, if it has cold users or items.
+  std::optional<MetricValues> recent_popularity{};  ///< Missing unless training has read the times.
+  std::optional<MetricValues> other_lists{};
 };
 
 /// The new users and items of Recommender::with_added.
@@ -178,6 +186,9 @@ class Recommender {
   [[nodiscard]] Ratings read(const std::filesystem::path& file, const DataConfig& layout = {},
                              bool only_pairs = false) const;
 
+  /// Reads a file for EvaluateOptions::other_lists: a user, an item and perhaps a rank or a score on each line.
+  [[nodiscard]] Ratings read_lists(const std::filesystem::path& file) const;
+
   /// Recommends items to a batch of users as `concerto recommend` does, leaving out the items that they have seen.
   ///
   /// @return one list for each user, in the order of `users`. Items are sorted by descending score.
@@ -279,6 +290,9 @@ class Recommender {
 
   /// Returns the evaluation on the test set that config.data.split held out. A model from open() has only the metrics.
   [[nodiscard]] Evaluation test_evaluation() const;
+
+  /// Returns a line for each change that model.auto tried, with its gain. Empty for a model from open().
+  [[nodiscard]] std::vector<std::string> choices() const;
 
   /// Lists the hyperparameters that the other value of model.defaults would have changed, as "model.biases = true
   /// instead of false, ...". Empty if there are none, and for a model from open().

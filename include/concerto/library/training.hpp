@@ -27,11 +27,11 @@ using OnEpoch = std::function<bool(std::uint32_t epoch, std::uint32_t epochs)>;
 /// @param ratings   the training data
 /// @param config    the configuration. Hyperparameters that still have their values from default_config() may be chosen
 ///                  from the data. In config.data, the keys that locate or parse the training file are ignored. The
-///                  keys that filter or merge interactions apply, as do split, a validation fraction and solver.refit.
+///                  keys that filter or merge interactions apply, as do split, validation and solver.refit.
 /// @param on_epoch  called after each epoch; may be empty
 /// @param stop      ends training without waiting for the current epoch, and keeps the last complete epoch
 /// @throws Error{kBadInput} if the data or the configuration is invalid, or if training diverges
-/// @throws Error{kUnsupported} for a setting that the library does not support, such as a test or validation file,
+/// @throws Error{kUnsupported} for a setting that the library does not support, such as a test file,
 ///         checkpoints or an audit log
 /// @throws Error{kOutOfMemory} if training does not fit in memory
 /// @throws Error{kCancelled} if `stop` is requested before the first epoch is complete

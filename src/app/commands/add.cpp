@@ -6,6 +6,7 @@
 
 #include "app/commands/commands.hpp"
 #include "app/commands/derived_model.hpp"
+#include "recommend/adjust/cold_share.hpp"
 #include "recommend/cold_rows.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
@@ -29,7 +30,9 @@ void run_add(const AddArguments& arguments, Console& console) {
     check_model_target(target);
     Model model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
     if (!model.key) model.key = AtRestKey::held_or_read("");
+    const Model before = model;
     add_feature_files(model, arguments.item_features, arguments.user_features, console.log);
+    limit_added_items(model, before);
     target.keeps_seen = model.seen != nullptr;
     save_model(model, target);
   });

@@ -57,6 +57,9 @@ struct EvaluateArguments {
   std::string exclude;
   std::string history;
   std::string item_features;  ///< for the content-only baseline
+  std::string lists;
+  std::string per_user;
+  std::optional<bool> include_seen;
   std::vector<std::string> metrics;
   DataConfig files = as_in_training();  ///< how they are laid out: format, columns, separator, header, missing
   std::optional<double> min_value;      ///< absent: as in training

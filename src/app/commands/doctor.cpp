@@ -15,6 +15,7 @@
 #include "doctor/judge.hpp"
 #include "doctor/page.hpp"
 #include "doctor/probe.hpp"
+#include "setup/data/reading_rules.hpp"
 
 namespace concerto {
 namespace {
@@ -69,7 +70,8 @@ std::vector<Facts> ask_as_rank(const JobEnvironment& job, const Config& config, 
 
 /// For a data file, the working directory is checked as the place of the model.
 Config config_to_check(const DoctorArguments& arguments) {
-  config::RunConfig run = config::load_run_config({arguments.config, {}, arguments.overrides}, ConfigUse::kAny);
+  config::RunConfig run =
+      config::load_run_config({arguments.config, {}, arguments.overrides}, ConfigUse::kAny, kind_of_values);
   if (run.config.output.model.empty()) run.config.output.model = "my.model";
   return run.config;
 }

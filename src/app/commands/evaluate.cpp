@@ -11,8 +11,9 @@
 #include "app/commands/commands.hpp"
 #include "app/output/report.hpp"
 #include "app/output/summary.hpp"
+#include "pipeline/baselines/item_to_item.hpp"
+#include "pipeline/baselines/other_lists.hpp"
 #include "pipeline/evaluation.hpp"
-#include "pipeline/item_to_item.hpp"
 #include "pipeline/updated_pairs.hpp"
 #include "recommend/cold_rows.hpp"
 #include "recommend/histories.hpp"
@@ -41,12 +42,29 @@ void check_arguments(const EvaluateArguments& arguments) {
   }
   if (!arguments.exclude.empty()) require_data(arguments.exclude, "--exclude");
   if (!arguments.history.empty()) require_data(arguments.history, "--history");
-  if (!arguments.report.empty()) require_file_target(arguments.report, "--report");
-  require_apart({"--report", arguments.report}, {{"MODEL", arguments.model},
-                                                 {"--data", arguments.data},
-                                                 {"--exclude", arguments.exclude},
-                                                 {"--history", arguments.history},
-                                                 {"--item-features", arguments.item_features}});
+  if (!arguments.lists.empty()) require_data(arguments.lists, "--lists");
+  std::vector<NamedPath> others = {{"MODEL", arguments.model},       {"--data", arguments.data},
+                                   {"--exclude", arguments.exclude}, {"--history", arguments.history},
+                                   {"--lists", arguments.lists},     {"--item-features", arguments.item_features}};
+  for (const NamedPath& output : {NamedPath{"--report", arguments.report}, {"--per-user", arguments.per_user}}) {
+    if (!output.path.empty()) require_file_target(output.path, output.what);
+    require_apart(output, others);
+    others.push_back(output);
+  }
+}
+
+void show_results(const EvaluateReport& report, const Model& model, const EvaluateArguments& arguments,
+                  Console& console) {
+  const auto measured = [](const std::optional<MetricValues>& values) { return values ? &*values : nullptr; };
+  const std::vector<Baseline> baselines = {{"popularity", measured(report.popularity)},
+                                           {"recent popularity", measured(report.recent_popularity), false},
+                                           {"item-to-item", measured(report.item_to_item)},
+                                           {"other lists", measured(report.other_lists), false}};
+  print_metrics(console.out, report.values, baselines);
+  if (report.other_lists) print_differences(console.out, report.values, *report.other_lists);
+  print_parts(console.out, report.parts);
+  if (!arguments.per_user.empty())
+    write_file(arguments.per_user, per_user_table(model.user_ids, report.values, baselines));
 }
 
 /// The training set is needed, and neither --exclude nor the model has it.
@@ -67,10 +85,13 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   require_model(arguments.model, "MODEL");
   check_arguments(arguments);
   Model model =
-      open_model(arguments.model, "MODEL", 2, arguments.exclude.empty() ? SeenPart::kPairsAndValues : SeenPart::kNone);
+      open_model(arguments.model, "MODEL", 2,
+                 arguments.exclude.empty() || arguments.include_seen ? SeenPart::kPairsAndValues : SeenPart::kNone);
   if (!model.seen && was_updated(model)) model = open_model(arguments.model, "MODEL", 2, SeenPart::kPairsAndValues);
-  const std::vector<Metric> metrics = parse_metrics(arguments.metrics, model.objective.is_implicit());
-  if (arguments.exclude.empty() && !model.seen && (arguments.item_to_item || has_ranking(metrics)))
+  std::vector<Metric> metrics = parse_metrics(arguments.metrics, model.objective.is_implicit());
+  for (Metric& metric : metrics) metric.keeps_users = !arguments.per_user.empty();
+  const bool hides_seen = has_ranking(metrics) && !arguments.include_seen.value_or(recommends_repeats(model));
+  if (arguments.exclude.empty() && !model.seen && (arguments.item_to_item || hides_seen))
     reject_without_training_set(arguments);
   if (arguments.item_to_item) require_ranking(metrics, "--item-to-item");
   Engine engine(arguments.compute, console.log);
@@ -84,11 +105,12 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   std::optional<SharedRows> trained = model.seen ? std::optional(model.seen->trained) : std::nullopt;
   std::string trained_name = "the training set";
   if (!arguments.exclude.empty()) {
-    FileRules pairs = measured;
+    FileRules pairs = arguments.include_seen ? of_pairs(measured) : measured;
     pairs.building.by_time = false;
     HeldOut excluded =
         load_into_rows(arguments.exclude, model.user_ids, model.item_ids, pairs, PreparedPart::kTraining, pool);
-    check_training_set(arguments.exclude, excluded, model, metrics, pool, fit);
+    arguments.include_seen ? log_match(arguments.exclude, excluded, "the model", fit)
+                           : check_training_set(arguments.exclude, excluded, model, metrics, pool, fit);
     trained = SharedRows(std::move(excluded.known));
     trained_name = "--exclude " + arguments.exclude;
   }
@@ -109,6 +131,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
       if (trained) trained = SharedRows(with_seen(trained->rows, trained_ids, model, folded));
     }
   }
+  measured.building.names_unknown = !arguments.lists.empty();
   const HeldOut held_out =
       load_into_rows(arguments.data, model.user_ids, model.item_ids, measured, PreparedPart::kTest, pool);
   EvaluationTask task{held_out,
@@ -120,10 +143,15 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
                       arguments.item_to_item};
   task.item_content = [content = read_item_content(model, arguments.item_features, console.log)] { return content; };
   task.stored = stored ? &*stored : nullptr;
+  set_exclusions(task, model, arguments.include_seen, !arguments.exclude.empty());
+  std::optional<RawRatings> lists;
+  if (!arguments.lists.empty()) task.other_lists = &lists.emplace(read_other_lists(arguments.lists, rules, pool));
   const auto [values, baselines, parts] = evaluate_model(model, task, engine, fit);
   report.parts = parts;
   report.values = values;
   report.popularity = baselines.popularity;
+  report.recent_popularity = baselines.recent_popularity;
+  report.other_lists = baselines.other_lists;
   report.item_to_item = baselines.item_to_item;
   report.model = arguments.model;
   report.data = arguments.data;
@@ -134,10 +162,7 @@ void run_evaluate(const EvaluateArguments& arguments, Console& console) {
   report.clip = arguments.clip;
   report.test_entries = held_out.entries();
   report.total_seconds = seconds_since_process_start();
-  print_metrics(console.out, report.values,
-                {{"popularity", report.popularity ? &*report.popularity : nullptr},
-                 {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr}});
-  print_parts(console.out, report.parts);
+  show_results(report, model, arguments, console);
   console.out << std::flush;
   if (!arguments.report.empty()) write_file(arguments.report, to_json(report));
 }

@@ -14,6 +14,7 @@
 #include "app/output/list_output.hpp"
 #include "app/output/lists.hpp"
 #include "base/storage/storage.hpp"
+#include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "recommend/explained_score.hpp"
 #include "recommend/histories.hpp"
@@ -60,19 +61,19 @@ UserEntries entries_of(const Model& model, const ExplainArguments& arguments, En
   if (model.seen) {
     const RowIndex user =
         rows_of({arguments.user}, model.user_ids, "--user", "pass their interactions as --history").front();
-    return of_row(model.seen->trained.rows, user);
+    return of_row(stored_history(model, user).view(), 0);
   }
   const std::string file = history_of(model, arguments.history);
   const FileRules rules = file_rules(model, arguments.files, {file}, std::nullopt, log);
   CompressedMatrix all;
   std::optional<RowIndex> row = model.user_ids.find(arguments.user);
-  if (row) {
+  if (row && adjustments_of(model).recency == 0.0) {
     all = load_into_rows(file, model.user_ids, model.item_ids, with_ages(model, rules, file), PreparedPart::kTraining,
                          engine.pool())
               .known;
   } else {
     Backend& backend = engine.fold_in_backend(model.items.shape(), model.objective);
-    FoldedUsers folded = fold_in_file(model, file, rules, true, backend, engine.pool());
+    FoldedUsers folded = fold_in_file(model, file, rules, !row, backend, engine.pool());
     row = folded.ids.find(arguments.user);
     all = std::move(folded.seen);
   }

@@ -117,15 +117,6 @@ Targets targets_of(const TuneArguments& arguments, const Config& config, const s
   return targets;
 }
 
-/// The data of the search: no test file, and a validation part, of the training entries where none is named.
-DataConfig search_data(const Config& config) {
-  DataConfig data = config.data;
-  data.test.clear();
-  if (!data.validation_file.empty() || data.validation_share > 0.0) return data;
-  data.validation_share = usual_validation_share(config);
-  return data;
-}
-
 /// The table of trials, a line each as they end.
 class TrialTable {
  public:
@@ -160,11 +151,12 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   StopSignals signals(console.err);
   const Clock::time_point begin = Clock::now();
   const SearchBudget budget = parse_budget(arguments.budget);
-  config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny);
+  config::RunConfig given = config::load_run_config(arguments.settings, ConfigUse::kAny, kind_of_values);
+  if (!given.note.empty()) console.log.info(given.note);
   std::string& model = given.config.output.model;  // for the configuration that is written
   const bool is_model_named = !model.empty();
   if (!is_model_named) model = stem_of_data(arguments.out.empty() ? given.config.data.train : arguments.out) + ".model";
-  const Config config = with_warm_shape(given.config);
+  const Config config = with_warm_shape(with_split_for_auto(given.config));
   const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for what is read
   const TrainOptions options = train_options(config);
   const Metric metric = arguments.metric.empty() ? options.metrics.front() : parse_metric(arguments.metric);
@@ -178,9 +170,9 @@ void run_tune(const TuneArguments& arguments, Console& console) {
   Engine engine(config.compute, console.log);
 
   const DataConfig source = search_data(config);
-  LoadedData data = load_data(source, reading_rules(config.model), {config.compute.memory_limit_bytes}, engine.pool(),
+  LoadedData data = load_data(source, reading_rules(config), {config.compute.memory_limit_bytes}, engine.pool(),
                               console.log, signals.token());
-  const bool is_borrowed = config.data.validation_file.empty() && config.data.validation_share == 0.0;
+  const bool is_borrowed = !config.data.has_validation();
   SettingSearch search(config, engine, {data.train, *data.validation, is_borrowed, data.read_as.columns}, metric,
                        budget, signals.token(), console.log);
   const tune::Space& space = search.space();

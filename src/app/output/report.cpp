@@ -105,6 +105,8 @@ Json final_json(const TrainReport& report) {
   json["metrics"] = report.test ? pairs_json(report.test->values) : Json::object();
   json["validation"] = report.validation ? pairs_json(report.validation->values) : Json::object();
   json["popularity"] = report.popularity ? pairs_json(report.popularity->values) : Json::object();
+  if (report.test) json["standard_errors"] = pairs_json(report.test->standard_errors);
+  if (report.recent_popularity) json["recent_popularity"] = pairs_json(report.recent_popularity->values);
   if (report.item_to_item) json["item_to_item"] = pairs_json(report.item_to_item->values);
   if (!report.parts.empty()) json["parts"] = parts_json(report.parts);
   if (report.test) json["evaluated"] = counts_json(*report.test);
@@ -372,6 +374,14 @@ std::string to_json(const TrainReport& report) {
     for (const EpochRecord& record : report.refit->epochs) json["refit"]["epochs"].push_back(epoch_json(record));
   }
   json["final"] = final_json(report);
+  for (const tune::Choice& choice : report.choices.choices) {
+    json["choices"].push_back({{"name", choice.name},
+                               {"score", choice.score},
+                               {"gain", choice.gain},
+                               {"standard_error", choice.standard_error},
+                               {"chosen", choice.is_chosen},
+                               {"text", describe(choice)}});
+  }
   if (!report.trained_json.empty()) json["trained"] = Json::parse(report.trained_json);
   if (report.replication) json["replication"] = replication_json(*report.replication);
   if (report.membership) json["membership"] = membership_json(*report.membership);
@@ -397,6 +407,9 @@ std::string to_json(const EvaluateReport& report) {
                    {"folded_in_users", report.folded_in_users},
                    {"total_seconds", report.total_seconds}};
   if (!report.parts.empty()) json["final"]["parts"] = parts_json(report.parts);
+  json["final"]["standard_errors"] = pairs_json(report.values.standard_errors);
+  if (report.recent_popularity) json["final"]["recent_popularity"] = pairs_json(report.recent_popularity->values);
+  if (report.other_lists) json["final"]["other_lists"] = pairs_json(report.other_lists->values);
   if (report.item_to_item) json["final"]["item_to_item"] = pairs_json(report.item_to_item->values);
   return text_of(json);
 }

@@ -14,6 +14,7 @@
 #include "cluster/metrics/membership_facts.hpp"
 #include "cluster/metrics/replication_facts.hpp"
 #include "cluster/metrics/snapshot_facts.hpp"
+#include "pipeline/choice.hpp"
 #include "pipeline/local_training.hpp"
 #include "pipeline/publication.hpp"
 
@@ -57,6 +58,8 @@ struct TrainReport {
   std::optional<MetricValues> test;
   std::optional<MetricValues> validation;
   std::optional<MetricValues> popularity;
+  std::optional<MetricValues> recent_popularity;
+  ChoiceReport choices;
   std::optional<MetricValues> item_to_item;  ///< rankings alone
   std::vector<PartMetrics> parts;            ///< of the test set, if it has cold users or items
   std::optional<RefitFacts> refit;
@@ -89,6 +92,8 @@ struct EvaluateReport {
   std::uint64_t test_entries = 0;
   MetricValues values;
   std::optional<MetricValues> popularity;
+  std::optional<MetricValues> recent_popularity;
+  std::optional<MetricValues> other_lists;
   std::optional<MetricValues> item_to_item;  ///< rankings alone
   std::vector<PartMetrics> parts;
   std::uint64_t folded_in_users = 0;

@@ -3,10 +3,14 @@
 
 #include <algorithm>
 #include <iterator>
+#include <numeric>
 
 #include <fmt/format.h>
 
+#include "concerto/base/delimited.hpp"
+
 #include "pipeline/cold_evaluation.hpp"
+#include "train/metrics/statistics.hpp"
 
 namespace concerto {
 
@@ -23,7 +27,7 @@ void print_better(std::ostream& out, const MetricValues& model, const Baseline& 
     const double* const simple = value_of(*baseline.values, name);
     if (simple == nullptr) continue;
     const bool is_better = parse_metric(name).higher_is_better() ? *simple > value : *simple < value;
-    if (is_better) {
+    if (is_better && baseline.suggests_tuning) {
       out << fmt::format(
           "the {} baseline beats this model on {}; run `concerto tune` to search for better hyperparameters\n",
           baseline.name, name);
@@ -39,13 +43,14 @@ std::vector<Baseline> print_table(std::ostream& out, const MetricValues& model,
   std::ranges::copy_if(baselines, std::back_inserter(measured),
                        [](const Baseline& one) { return one.values != nullptr; });
   out << fmt::format("{:<20}{:>12}", "", "model");
-  for (const Baseline& one : measured) out << fmt::format("{:>14}", one.name);
+  for (const Baseline& one : measured) out << fmt::format("  {:>12}", one.name);
   out << '\n';
   for (const auto& [name, value] : model.values) {
     out << fmt::format("{:<20}{:>12.4f}", name, value);
     for (const Baseline& one : measured) {
       const double* const beside = value_of(*one.values, name);
-      out << fmt::format("{:>14}", beside != nullptr ? fmt::format("{:.4f}", *beside) : "-");
+      out << fmt::format("  {:>{}}", beside != nullptr ? fmt::format("{:.4f}", *beside) : "-",
+                         std::max<std::size_t>(one.name.size(), 12));
     }
     out << '\n';
   }
@@ -56,6 +61,10 @@ std::vector<Baseline> print_table(std::ostream& out, const MetricValues& model,
 
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines) {
   const std::vector<Baseline> measured = print_table(out, model, baselines);
+  std::string errors;
+  for (const auto& [name, error] : model.standard_errors)
+    errors += fmt::format("{}{:.4f} ({})", errors.empty() ? "" : ", ", error, name);
+  if (!errors.empty()) out << "standard errors of the model: " << errors << '\n';
   if (model.users_evaluated > 0) {
     out << fmt::format("ranking metrics cover {} users; {} were skipped because they have no held-out interactions\n",
                        model.users_evaluated, model.users_skipped);
@@ -65,6 +74,40 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
                        model.unknown_entries, model.unknown_users);
   }
   for (const Baseline& one : measured) print_better(out, model, one);
+}
+
+void print_differences(std::ostream& out, const MetricValues& model, const MetricValues& other) {
+  for (std::size_t k = 0; k < model.by_user.size(); ++k) {
+    const auto [mean, error] = paired_difference(model.by_user[k].second, other.by_user[k].second);
+    out << fmt::format("the model's {} differs from the other lists' by {:+.4f}, with a standard error of {:.4f}{}\n",
+                       model.by_user[k].first, mean, error,
+                       std::fabs(mean) > 2.0 * error ? "" : ", which may be chance");
+  }
+}
+
+std::string per_user_table(const IdMap& users, const MetricValues& model, const std::vector<Baseline>& baselines) {
+  std::string text = "user";
+  std::vector<const std::vector<double>*> columns;
+  const auto add = [&](std::string prefix, const MetricValues& measured) {
+    std::ranges::replace_if(
+        prefix, [](char letter) { return letter == ' ' || letter == '-'; }, '_');
+    for (const auto& [name, values] : measured.by_user) {
+      text += fmt::format(",{}{}", prefix, name);
+      columns.push_back(&values);
+    }
+  };
+  add("", model);
+  for (const Baseline& baseline : baselines) {
+    if (baseline.values != nullptr) add(baseline.name + "_", *baseline.values);
+  }
+  std::vector<std::size_t> order(model.users.size());
+  std::iota(order.begin(), order.end(), std::size_t{0});
+  std::ranges::sort(order, {}, [&](std::size_t k) { return users.rank_order()[model.users[k]]; });
+  for (const std::size_t k : order) {
+    text += '\n' + delimited_field(users.text(model.users[k]), ',');
+    for (const std::vector<double>* column : columns) text += fmt::format(",{:.6g}", (*column)[k]);
+  }
+  return text + '\n';
 }
 
 void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts) {

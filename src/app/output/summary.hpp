@@ -13,11 +13,19 @@ namespace concerto {
 struct Baseline {
   std::string name;
   const MetricValues* values = nullptr;  ///< null: it was not measured
+  bool suggests_tuning = true;           ///< if it beats the model
 };
 
 /// A table of metrics with a column for the model and one for each baseline that was measured, and a line where one of
 /// them is better by the first metric that both have.
 void print_metrics(std::ostream& out, const MetricValues& model, const std::vector<Baseline>& baselines);
+
+/// A line for each metric with the difference between the model and other lists, and whether it is more than noise.
+void print_differences(std::ostream& out, const MetricValues& model, const MetricValues& other);
+
+/// Returns a CSV table with the metrics of each user, for the model and for each baseline that was measured.
+[[nodiscard]] std::string per_user_table(const IdMap& users, const MetricValues& model,
+                                         const std::vector<Baseline>& baselines);
 
 /// A table for each part of a test set, and a line if the features do not help there.
 void print_parts(std::ostream& out, const std::vector<PartMetrics>& parts);

@@ -27,6 +27,8 @@ std::string outcome(const Config& config, const TrainReport& report) {
     const auto popularity = report.popularity ? report.popularity->find(name) : std::nullopt;
     const auto previous = publication.previous ? publication.previous->find(name) : std::nullopt;
     if (popularity) others += fmt::format("popularity {:.4f}", *popularity);
+    if (const auto recent = report.recent_popularity ? report.recent_popularity->find(name) : std::nullopt)
+      others += fmt::format(", recent popularity {:.4f}", *recent);
     if (previous) others += fmt::format("{}previous {:.4f}", others.empty() ? "" : ", ", *previous);
     if (!others.empty()) line += fmt::format(" ({})", others);
   }
@@ -53,11 +55,21 @@ std::string level_changes_line(const DialFacts& facts) {
                      facts.changes.size(), facts.changes.size() == 1 ? "" : "s", duration_text(cost));
 }
 
-bool may_gain_from_softmax(const Config& config, const DataFacts& data) {
-  constexpr double kSparse = 0.005;
-  return config.model.objective == "implicit" && std::ranges::count(config.named, "model.loss") == 0 &&
-         static_cast<double>(data.train_entries) <
-             kSparse * static_cast<double>(data.users) * static_cast<double>(data.items);
+void print_choices(std::ostream& out, const ChoiceReport& report) {
+  if (report.choices.empty()) return;
+  out << fmt::format("\nchosen by {}:\n", report.basis);
+  std::vector<std::string> others;
+  for (const tune::Choice& choice : report.choices) {
+    std::erase(others, choice.name);
+    if (!choice.is_chosen) {
+      others.push_back(choice.name);
+      continue;
+    }
+    const std::string gain = fmt::format("gain {:+.4f}, standard error {:.4f}", choice.gain, choice.standard_error);
+    out << fmt::format("  {:<24}{:.4f}  {}\n", choice.name, choice.score,
+                       &choice == report.choices.data() ? "the simplest model" : gain);
+  }
+  if (!others.empty()) out << fmt::format("  no clear gain from: {}\n", fmt::join(others, ", "));
 }
 
 /// A command that can be pasted into a shell. A command that prints a key may contain a secret, so it is not repeated.
@@ -67,7 +79,7 @@ std::string recommend_command(const Config& config, const TrainReport& report) {
   const bool is_printable = !user.empty() && std::ranges::none_of(user, is_control);
   std::string command = fmt::format("concerto recommend {} --users{}{}", shell_path(report.publication.model.string()),
                                     user.starts_with('-') ? "=" : " ", is_printable ? shell_word(user) : "all");
-  if (!config.output.keep_seen) command += " --exclude " + shell_path(config.data.train);
+  if (!config.output.keep_seen && !config.model.repeats) command += " --exclude " + shell_path(config.data.train);
   if (const std::string& key = config.security.at_rest_key; !key.empty()) {
     command += " --at-rest-key " + (key.starts_with("command:") ? "KEY" : shell_path(key));
   }
@@ -110,10 +122,12 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     out << fmt::format("trained again for {} epochs, on {} training and validation interactions\n",
                        report.refit->epochs.size(), report.refit->train_entries);
   }
+  print_choices(out, report.choices);
   if (report.test) {
     out << "\non the test set:\n";
     print_metrics(out, *report.test,
                   {{"popularity", report.popularity ? &*report.popularity : nullptr},
+                   {"recent popularity", report.recent_popularity ? &*report.recent_popularity : nullptr, false},
                    {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr},
                    {"previous", report.publication.previous ? &*report.publication.previous : nullptr}});
   }
@@ -122,8 +136,9 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     out << (report.refit ? "\non the validation set, before the refit:\n" : "\non the validation set:\n");
     print_metrics(out, *report.validation, {});
   }
-  if (may_gain_from_softmax(config, report.data)) {
-    out << "\nThe softmax loss is often better on data this sparse. To compare the two, add --loss auto\n";
+  if (config.model.objective == "implicit" && !config.model.automatic && !config.model.uses_times()) {
+    out << "\nAnother loss, a trend or recency often gives better lists. To choose them on a validation set, add "
+           "--auto\n";
   }
   out << '\n';
   if (!report.publication.model.empty()) print_row(out, "model", report.publication.model.string());

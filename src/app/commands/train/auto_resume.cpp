@@ -22,6 +22,7 @@ namespace {
 /// Compares with the settings that the run would choose without a checkpoint, except for the choice of the loss.
 std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& train, const Snapshot& snapshot) {
   const std::string& earlier = snapshot.head.config;
+  if (fresh.config.model.automatic) fresh.config = with_settings_of(fresh.config, earlier);
   if (fresh.config.model.loss == "auto")
     fresh.config = with_loss(fresh.config, json_text(earlier, "/model/loss").value_or("squared"));
   // The model that the run would start from may be the one that it saved when it was stopped.

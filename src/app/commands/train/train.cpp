@@ -93,7 +93,7 @@ int run_train(const TrainArguments& arguments, Console& console) {
   std::vector<std::string>& overrides = settings.overrides;
   if (!arguments.report.empty()) overrides.push_back(text_override("output.report", arguments.report));
   if (arguments.refit) overrides.emplace_back("solver.refit=true");
-  auto [config, config_file] = config::load_run_config(settings);
+  auto [config, config_file, note] = config::load_run_config(settings, ConfigUse::kTraining, kind_of_values);
   const SharedKey key = AtRestKey::read(config.security.at_rest_key);  // held for all that the run reads and writes
   const std::optional<JobEnvironment> job = job_of_this_process();
   const bool joins = job && job->joins;
@@ -104,9 +104,10 @@ int run_train(const TrainArguments& arguments, Console& console) {
                            storage::DirectoryInUse::by_run(config.data.train),
                            storage::DirectoryInUse::by_run(config.model.warm_start)};
   if (!joins) begin_without_warm_start(config, console.log);
-  TrainingSetup setup(config);
+  TrainingSetup setup(with_split_for_auto(config));
   // What a rank that joins finds at the outputs is the work of its own run.
   const bool is_first = !job || (job->rank == 0 && !joins);
+  if (is_first && !note.empty()) console.log.info(note);
   check_paths(config, config_file, is_first);
   check_monitoring(arguments, config, config_file, job.has_value(), is_first);
   if (is_first) require_key_to_follow(config.output.model, key);

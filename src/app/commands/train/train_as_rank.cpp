@@ -117,19 +117,19 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
                         run.signals.token());
   const double load_seconds = run.seconds();
   if (is_first && run.resumes_automatically) prepare_auto_resume(run, data.train, data.validation);
-  // Only rank 0 may see the checkpoints, and only it compares the losses.
-  const bool is_loss_open = run.config.model.loss == "auto";
-  const bool follows = !is_first && (job.joins || run.resumes || is_loss_open);
-  if (!follows && !is_loss_open) run.settle(data.train, is_first ? log : Log{});
+  // Only rank 0 may see the checkpoints, and only it makes the choices of model.auto.
+  const bool is_open = run.is_choice_open;
+  const bool follows = !is_first && (job.joins || run.resumes || is_open);
+  if (!follows && !is_open) run.settle(data.train, is_first ? log : Log{});
   const Config& config = run.config;
   const JobStore meeting_place(job, config);
   if (is_first && !config.security.audit_log.empty()) {
     begin_audit_log(meeting_place.store(), config.security.audit_log, job.job,
                     std::chrono::milliseconds(config.cluster.meet_limit_ms));
   }
-  if (is_first && is_loss_open) {
+  if (is_first && is_open) {
     announce_comparison(meeting_place.store(), config.cluster);
-    run.settle_loss(data.train, run.engine, log, run.signals.token());
+    run.choose(data, run.engine, log, run.signals.token());
     run.settle(data.train, log);
   }
   if (is_first) share_settings(meeting_place.store(), config, run.options.is_warm);

@@ -6,7 +6,7 @@
 
 #include "concerto/base/error.hpp"
 
-#include "pipeline/item_to_item.hpp"
+#include "pipeline/baselines/item_to_item.hpp"
 #include "setup/data/reading_rules.hpp"
 #include "setup/data/training_data.hpp"
 #include "setup/paths.hpp"

@@ -17,7 +17,7 @@
 #include "base/storage/storage.hpp"
 #include "cluster/exchange/rank_steps.hpp"
 #include "cluster/run/spread_users.hpp"
-#include "pipeline/feature_fitting.hpp"
+#include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "setup/paths.hpp"
 
@@ -109,7 +109,8 @@ void LastEpochKeeper::write_in_turn(RankAchievement achieved, bool may_go_on) {
   Model model = achieved.model ? std::move(*achieved.model) : salvaged_model();
   const SharedData& data = training_.inputs().data;
   add_run_facts(run_, data, training_.kept_epoch(), output.keep_seen, model);
-  add_features(model, data.features, data.train, run_.options, run_.config.model, run_.engine.pool());
+  if (rewrites_rows(run_.config, data.features))
+    complete_rows(model, run_.config, data.train, data.features, run_.engine.pool(), Log());
   mark_as_salvaged(model, mark);
   const bool is_unjudged = !output.publish_if.empty() && achieved.fate != Fate::kPublished;
   std::string beside;

@@ -126,6 +126,8 @@ DataFacts data_facts(const Dataset& train, const SharedHeldOut& test, const Shar
 void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport& report) {
   const TrainResult& result = outcome.result;
   report.popularity = outcome.popularity;
+  report.recent_popularity = outcome.recent_popularity;
+  report.choices = run.choices;
   report.parts = outcome.parts;
   report.refit = outcome.refit;
   Config shown = run.kept;  // a report is plain, and a command may hold a secret

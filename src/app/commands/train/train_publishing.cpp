@@ -21,7 +21,7 @@
 #include "cluster/run/model_writing.hpp"
 #include "cluster/run/share_measures.hpp"
 #include "cluster/run/spread_users.hpp"
-#include "pipeline/feature_fitting.hpp"
+#include "pipeline/finishing.hpp"
 #include "pipeline/trained_model.hpp"
 #include "pipeline/unpublished.hpp"
 #include "setup/machine.hpp"
@@ -134,12 +134,14 @@ void RankPublisher::agree_on_verdict(RankSteps& steps) {
   std::string bytes;
   work_with_all_users(steps, plan_.users, model_, [&](const RowReader& all_users) {
     add_run_facts(run_, data(), result.kept_epoch, run_.config.output.keep_seen, model_);
-    if (all_users || !data().features.empty()) whole_ = model_;
+    if (all_users || is_written_by_first()) whole_ = model_;
     if (all_users) whole_.value().read_users = [this](RowRange rows) { return all_users_(rows); };
     Model& model = model_to_write(all_users);
-    finish_features(model, run_, data(), outcome_, run_.engine, run_.console.log);
+    finish_model(model, run_, data(), outcome_, run_.engine, run_.console.log);
     bytes = encode_verdict(has_verdict_ ? verdict_ : judged(model, was_terminated));
-    if (data().features.empty()) whole_.reset();  // All workers write their own rows.
+    if (is_written_by_first()) return;
+    model_.adjustments = model.adjustments;
+    whole_.reset();  // All workers write their own rows.
   });
   verdict_ = parse_verdict(steps.text_of_first(bytes));
   verdict_.publication.target.keeps_seen = run_.config.output.keep_seen;
@@ -148,6 +150,10 @@ void RankPublisher::agree_on_verdict(RankSteps& steps) {
   report_.trained_json = model_.trained_json = verdict_.trained_json;
   model_to_write(model_.read_users).trained_json = verdict_.trained_json;
   result.final_test = verdict_.test;
+}
+
+bool RankPublisher::is_written_by_first() const {
+  return rewrites_rows(run_.config, data().features);
 }
 
 Model& RankPublisher::model_to_write(const RowReader& all_users) {
@@ -189,7 +195,7 @@ void RankPublisher::place_model(const Roster& roster, Communicator& communicator
     WritingFacts written{1, true};
     const ModelWriting writing{
         [&](const ModelTarget& target) {
-          written = data().features.empty()
+          written = !is_written_by_first()
                         ? write_model_together(model_, target, plan_, communicator, roster.formed, hooks)
                         : write_model_by_first(model_, std::bind_front(&RankPublisher::model_to_write, this), target,
                                                plan_, communicator, roster.formed, hooks);

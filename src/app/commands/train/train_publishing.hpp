@@ -30,6 +30,7 @@ class RankPublisher {
   [[nodiscard]] RankAchievement take_achievement();
 
  private:
+  [[nodiscard]] bool is_written_by_first() const;
   void measure(const Roster& roster, Communicator& communicator, RankSteps& steps);
   void fence_predecessor();
   void agree_on_verdict(RankSteps& steps);
