@@ -22,6 +22,7 @@ class Answers(FittedModel):
 
     objective: str
     columns: Mapping[str, Any] | None
+    _has_ratings = False  # What `auto` found in the training data. It matters only if `objective` is not given.
 
     def recommend(self, users: Any, n: int = 10, *, exclude: Any = True, items: Any = None,
                   include_seen: bool = False, min_count: int = 1,
@@ -58,7 +59,7 @@ class Answers(FittedModel):
         ------
         ValueError
             If any of `users` is unknown, or if all of `items` are unknown. Also raised if `exclude` is True for a model
-            that was saved without `keep_seen`, because such a model does not contain its training data.
+            that was saved with `keep_seen=False`, because such a model does not contain its training data.
 
         Examples
         --------
@@ -233,7 +234,8 @@ class Answers(FittedModel):
         return _trained.scores_of(self._fitted(), users, items)
 
     def evaluate(self, X: Any, y: Any = None, *, exclude: Any = True,  # noqa: N803
-                 metrics: str | Iterable[str] = (), item_to_item: bool | None = None) -> Metrics:
+                 metrics: str | Iterable[str] = (), item_to_item: bool | None = None,
+                 include_seen: bool | None = None, lists: Any = None, per_user: bool = False) -> Metrics:
         """Compute metrics on held-out interactions, and compare them with baselines.
 
         Parameters
@@ -251,11 +253,18 @@ class Answers(FittedModel):
             feedback, together with those in the setting "evaluate.metrics".
         item_to_item : bool or None, default=None
             Whether to evaluate the item-to-item baseline too. None uses the setting "evaluate.item_to_item".
+        include_seen : bool or None, default=None
+            If this is not None, it and `exclude` leave out the same items as they do in `recommend`.
+        lists : interactions or None, default=None
+            Another system's recommendations, which are scored as the baseline "other_lists". Each row has a user, an
+            item and perhaps a rank or a score. Without either, the rows are in the order of the lists.
+        per_user : bool, default=False
+            Whether to fill the attribute `per_user` of the result.
 
         Returns
         -------
         values : Metrics
-            A dict with the value of each metric by name. It also has the attributes `baselines` and `counts`.
+            A dict with the value of each metric by name. It also has attributes such as `baselines`.
         """
         model, settings = self._fitted(), self.settings or {}
         wanted = [metrics] if isinstance(metrics, str) else list(metrics)
@@ -270,8 +279,15 @@ class Answers(FittedModel):
                 trained = self._entries(exclude, None, "exclude")
             except ValueError:  # Without its values, all of it counts as trained on.
                 trained = self._entries(exclude, None, "exclude", only_pairs=True)
-        return metrics_of(*model.evaluate(self._entries(X, y, "X"), trained, wanted,
-                                          settings.get("evaluate.clip") == "range", bool(item_to_item)))
+        if include_seen is not None:
+            include_seen = bool(include_seen) or exclude is False
+        evaluation, rows, columns = model.evaluate(
+            self._entries(X, y, "X"), trained, wanted, settings.get("evaluate.clip") == "range", bool(item_to_item),
+            include_seen, None if lists is None else self._other_lists(lists), bool(per_user))
+        result = metrics_of(*evaluation)
+        if per_user:
+            result.per_user = {"user": self.user_ids_[rows], **{name: np.asarray(one) for name, one in columns.items()}}
+        return result
 
     def score(self, X: Any, y: Any = None) -> float:  # noqa: N803
         """Score held-out interactions for model selection with scikit-learn. Higher is better.
@@ -295,7 +311,21 @@ class Answers(FittedModel):
         return -self.evaluate(X, y, metrics=["rmse"])["rmse"]
 
     def _settings(self) -> list[tuple[str, _engine.SettingValue]]:
-        return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings)
+        return engine_settings({name: getattr(self, name) for name in KEYS}, self.settings, self._has_ratings)
+
+    def _used_columns(self) -> tuple[bool, bool]:
+        """Returns whether the values and the times of interactions matter."""
+        settings = dict(self._settings())
+        if settings.keys() & {"solver.stop_after", "solver.refit", "data.split.by"}:
+            settings.setdefault("data.validation", 1e-6)  # These keys need one, which may be an argument of `fit`.
+        return _engine.used_columns(list(settings.items()))
+
+    def _other_lists(self, lists: Any) -> _engine.Ratings:
+        labels = labels_of(lists)
+        columns = {role: column for role, column in (self._columns(lists) or {}).items()
+                   if role in ("user", "item") and column in labels}
+        columns |= {"value": label for label in labels if str(label).lower() in ("rank", "position")}
+        return read_entries(lists, None, Reading(columns, True, True, False, self._fitted().read_lists), "lists")
 
     def _columns(self, data: Any) -> Mapping[str, Any] | None:
         """The columns that `open` restored apply only to data that has them."""
@@ -308,7 +338,7 @@ class Answers(FittedModel):
     def _read(self, data: Any, values: Any, name: str, read_file: Callable[[str], _engine.Ratings],
               only_pairs: bool = False, is_training: bool = False) -> _engine.Ratings:
         settings = dict(self._settings())
-        uses_values, uses_times = _engine.used_columns(self._settings())
+        uses_values, uses_times = self._used_columns()
         reading = Reading(self._columns(data), settings.get("model.objective") == "implicit", uses_values, uses_times,
                           read_file, int(self.threads), str(settings.get("data.events", "")), is_training)
         return read_entries(data, values, reading, name, only_pairs)

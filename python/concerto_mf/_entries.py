@@ -149,6 +149,17 @@ def labels_of(data: Any) -> list[Any]:
     return list(data.column_names if hasattr(data, "column_names") else getattr(data, "columns", ()))
 
 
+def has_ratings(data: Any, values: Any, column: Any) -> bool:
+    """Whether data in memory has values that have no name, or one such as "rating". `column` selects them."""
+    if values is not None or hasattr(data, "tocoo"):
+        return True
+    labels = labels_of(data) or getattr(getattr(data, "dtype", None), "names", None)
+    if not labels:
+        return _columns_of(data, None, "X").values is not None
+    names = [column] if column is not None else labels if len(labels) > 2 else []
+    return any(not isinstance(name, str) or _engine.is_name_of_ratings(name) for name in names)
+
+
 def _needed(columns: Mapping[str, Any] | None, only_pairs: bool, has_values: bool) -> Mapping[str, Any] | None:
     """Of the columns that were named those that have to be there."""
     left_out = {"value", "time"} if only_pairs else set()

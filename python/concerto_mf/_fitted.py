@@ -18,7 +18,7 @@ Self = TypeVar("Self", bound="FittedModel")
 
 # Their defaults, for pickles from before they existed.
 _LATER_PARAMETERS = {**dict.fromkeys(("loss", "temperature", "balance", "device", "consistency", "checkpoints")),
-                     "workers": 1, "events": None}
+                     "workers": 1, "events": None, "auto": False}
 
 
 class NotFittedError(ValueError, AttributeError):
@@ -52,10 +52,10 @@ class FittedModel:
     # Pickles of earlier versions lack most of the following attributes.
     defaults: str | None = "fixed"
     _has_numbers: tuple[bool | None, bool | None] = (None, None)  # The id types, if the model lacks them.
-    _keeps_seen = False
     _layout: Mapping[str, Any] = {}  # The parsing settings that the model remembers.
     _restored_columns: Mapping[str, Any] | None = None
     _history: tuple[dict[str, Any], ...] = ()
+    _choices: tuple[str, ...] = ()
     _metrics: Metrics | None = None  # From the report, if workers trained the model.
     _frame_library: str | None = None
 
@@ -99,6 +99,12 @@ class FittedModel:
         """A dict for each epoch of `fit`, with "epoch", "seconds", "loss" and metrics such as "validation_rmse"."""
         self._fitted()
         return [dict(epoch) for epoch in self._history]
+
+    @property
+    def choices_(self) -> list[str]:
+        """A line for each change that `auto=True` tried in `fit`, with its gain on the validation set."""
+        self._fitted()
+        return list(self._choices)
 
     @property
     def user_ids_(self) -> npt.NDArray[Any]:
@@ -180,7 +186,7 @@ class FittedModel:
             If set, add the model to the directory as a version with this name, and make it the current version.
         keep_seen : bool or None, default=None
             Whether to store the interactions with the model, so that seen items are still left out after `open`. None
-            uses the setting "output.keep_seen", which is on by default only for a model that was opened with them.
+            uses the setting "output.keep_seen", which is on by default.
 
         Raises
         ------
@@ -193,7 +199,7 @@ class FittedModel:
         """
         model, settings = self._fitted(), self.settings or {}
         if keep_seen is None:
-            keep_seen = settings.get("output.keep_seen", self._keeps_seen) and model.has_seen()
+            keep_seen = settings.get("output.keep_seen", True) and model.has_seen()
         conditions = settings.get("output.publish_if") or []
         model.publish(os.fsdecode(path), tag or "", bool(keep_seen),
                       [conditions] if isinstance(conditions, str) else list(conditions))
@@ -223,7 +229,7 @@ class FittedModel:
         vars(model).update(parameters, threads=threads, device=device, rank=engine_model.factors(False).shape[1])
         model._restored_columns = parameters.get("columns")
         layout = layout_of(parameters.get("settings") or {}) | column_settings(model._restored_columns)
-        model._take(engine_model, layout, engine_model.has_seen())
+        model._take(engine_model, layout)
         return model
 
     def __copy__(self: Self) -> Self:
@@ -258,8 +264,8 @@ class FittedModel:
         rows, cosines = model.similar_rows(of_users, _trained.known_rows(model, of_users, ids), _trained.list_length(n))
         return _trained.ids_in_lists(self._ids(of_users), rows, cosines, np.ndim(ids) == 0)
 
-    def _take(self, model: _engine.Recommender, layout: Mapping[str, Any], keeps_seen: bool) -> None:
-        self._model, self._layout, self._keeps_seen = model, layout, keeps_seen
+    def _take(self, model: _engine.Recommender, layout: Mapping[str, Any]) -> None:
+        self._model, self._layout = model, layout
         self._has_numbers, self._metrics = (None, None), None
         self._known_ids: dict[bool, npt.NDArray[Any]] = {}
 

@@ -10,20 +10,23 @@ from typing import Any
 import numpy as np
 import numpy.typing as npt
 
+from . import _engine
 from ._entries import pairs_with_times
+from ._settings import period_text
 
 _LIBRARIES = ("pandas", "polars")
 
 
-def split_by_time(frame: Any, test_size: float = 0.1, *, columns: Mapping[str, Any] | None = None) -> tuple[Any, Any]:
+def split_by_time(frame: Any, test_size: Any = 0.1, *, columns: Mapping[str, Any] | None = None) -> tuple[Any, Any]:
     """Hold out the latest interactions, from one point in time on. Equal timestamps stay together.
 
     Parameters
     ----------
     frame : data frame
         The interactions, as a pandas or polars data frame with timestamps.
-    test_size : float, default=0.1
-        The approximate fraction of the rows to hold out.
+    test_size : float, str, date or timedelta, default=0.1
+        The approximate fraction of the rows to hold out, the length of the latest period, such as "14d", or the date on
+        which the test set begins, such as "2024-03-01".
     columns : dict or None, default=None
         Maps "user", "item" and "time" to columns. None detects them.
 
@@ -36,7 +39,7 @@ def split_by_time(frame: Any, test_size: float = 0.1, *, columns: Mapping[str, A
 
 
 def split_by_user(frame: Any, test_size: float = 0.2, *, latest: bool = False, seed: int = 1,
-                  columns: Mapping[str, Any] | None = None) -> tuple[Any, Any]:
+                  columns: Mapping[str, Any] | None = None, baskets: bool = False) -> tuple[Any, Any]:
     """Hold out a fraction of each user's interactions. Every user keeps at least one for training.
 
     Parameters
@@ -51,13 +54,15 @@ def split_by_user(frame: Any, test_size: float = 0.2, *, latest: bool = False, s
         The random seed.
     columns : dict or None, default=None
         Maps "user", "item" and "time" to columns. None detects them.
+    baskets : bool, default=False
+        Like `latest`, but a user's rows with equal timestamps stay together.
 
     Returns
     -------
     train, test : data frames
         The rows of `frame`, in their order and with all their columns.
     """
-    return _split(frame, test_size, "last" if latest else "user", seed, columns)
+    return _split(frame, test_size, "last_basket" if baskets else "last" if latest else "user", seed, columns)
 
 
 def library_of(data: Any) -> str | None:
@@ -82,13 +87,17 @@ def recommendation_frame(library: str | None, users: npt.NDArray[Any], items: np
     return module.DataFrame(columns)
 
 
-def _split(frame: Any, test_size: float, by: str, seed: int, columns: Mapping[str, Any] | None) -> tuple[Any, Any]:
+def _split(frame: Any, test_size: Any, by: str, seed: int, columns: Mapping[str, Any] | None) -> tuple[Any, Any]:
     library = library_of(frame)
     if library is None or not hasattr(type(frame), "columns"):
         raise ValueError(f"frame must be a pandas or polars data frame, not {type(frame).__name__}")
-    if not isinstance(test_size, (float, np.floating)) or not 0 < test_size < 1:
-        raise ValueError(f"test_size must be a fraction between 0 and 1, not {test_size!r}")
+    share, period = test_size, ""
+    if by == "time" and _engine.is_period(str(period_text(test_size))):
+        share, period = 0.0, period_text(test_size)
+    elif not isinstance(test_size, (float, np.floating)) or not 0 < test_size < 1:
+        others = ', a duration such as "14d" or a date' if by == "time" else ""
+        raise ValueError(f"test_size must be a fraction between 0 and 1{others}, not {test_size!r}")
     if library == "polars":
         frame = frame.lazy().collect()
-    is_test = pairs_with_times(frame, columns, by != "user", "frame").held_out(float(test_size), by, seed)
+    is_test = pairs_with_times(frame, columns, by != "user", "frame").held_out(float(share), by, seed, period)
     return (frame.filter(~is_test), frame.filter(is_test)) if library == "polars" else (frame[~is_test], frame[is_test])

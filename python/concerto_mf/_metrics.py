@@ -6,7 +6,7 @@ from collections.abc import Iterable, Mapping
 from typing import Any
 
 Pairs = Iterable[tuple[str, float]]
-Part = tuple[Pairs, Mapping[str, Pairs], dict[str, int]]
+Part = tuple[Pairs, Mapping[str, Pairs], dict[str, int], Pairs]
 
 
 class Metrics(dict[str, float]):
@@ -15,7 +15,13 @@ class Metrics(dict[str, float]):
     Attributes
     ----------
     baselines : dict
-        The same metrics for "popularity" and, if requested, for "item_to_item". Empty if the training set is unknown.
+        The same metrics for "popularity", for "recent_popularity" if training has read timestamps, and on request for
+        "item_to_item" and "other_lists". Empty if the training set is unknown.
+    standard_errors : dict
+        The standard error of each metric except coverage.
+    per_user : dict
+        On request, the columns of a table with a row for each evaluated user: "user", each ranking metric, and the
+        baselines' metrics under names such as "popularity_ndcg@20".
     counts : dict
         "users_evaluated" is the number of users that the ranking metrics cover. "users_skipped" have no held-out
         interactions, and "unknown_users" are not in the training set. "unknown_entries" is the number of held-out
@@ -29,17 +35,20 @@ class Metrics(dict[str, float]):
     baselines: dict[str, dict[str, float]]
     counts: dict[str, int]
     parts: dict[str, Metrics]
+    standard_errors: dict[str, float]
+    per_user: dict[str, Any]
 
     def __setstate__(self, state: dict[str, Any]) -> None:
-        vars(self).update({"parts": {}} | state)  # Older pickles have no parts.
+        vars(self).update({"parts": {}, "standard_errors": {}, "per_user": {}} | state)  # Older pickles lack these.
 
 
-def metrics_of(values: Pairs, baselines: Mapping[str, Pairs], counts: dict[str, int],
+def metrics_of(values: Pairs, baselines: Mapping[str, Pairs], counts: dict[str, int], errors: Pairs,
                parts: Mapping[str, Part] | None = None) -> Metrics:
     """Converts an evaluation of the engine."""
     metrics = Metrics(values)
     metrics.baselines = {name: dict(pairs) for name, pairs in baselines.items()}
     metrics.counts = counts
+    metrics.standard_errors, metrics.per_user = dict(errors), {}
     metrics.parts = {name: metrics_of(*part) for name, part in (parts or {}).items()}
     return metrics
 
@@ -47,8 +56,8 @@ def metrics_of(values: Pairs, baselines: Mapping[str, Pairs], counts: dict[str, 
 def metrics_of_report(final: Mapping[str, Any]) -> Metrics:
     """Converts the final results in the report of `concerto train`."""
     def part_of(results: Mapping[str, Any]) -> Part:
-        names = ("popularity", "item_to_item", "without_features", "content_only")
+        names = ("popularity", "recent_popularity", "item_to_item", "without_features", "content_only")
         baselines = {name: results[name].items() for name in names if results.get(name)}
-        return results["metrics"].items(), baselines, results["evaluated"]
+        return results["metrics"].items(), baselines, results["evaluated"], results.get("standard_errors", {}).items()
 
     return metrics_of(*part_of(final), {name: part_of(part) for name, part in final.get("parts", {}).items()})

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import datetime
 import json
 import os
 from collections.abc import Iterator, Mapping
@@ -18,7 +19,8 @@ KEYS = {  # The configuration key of each parameter that has one.
     "regularization": "model.regularization", "alpha": "model.alpha", "unobserved_weight": "model.unobserved_weight",
     "seed": "model.seed", "threads": "compute.threads", "defaults": "model.defaults",
     "loss": "model.loss", "temperature": "model.temperature", "balance": "model.balance", "events": "data.events",
-    "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.snapshots"}
+    "device": "compute.backend", "consistency": "replication.level", "checkpoints": "output.snapshots",
+    "auto": "model.auto"}
 _OF_ONE_RUN = ("compute.threads", "compute.backend", "replication.level", "output.snapshots")
 _NAMES = {key: name for name, key in KEYS.items()}
 _COLUMNS = "data.columns."
@@ -32,10 +34,12 @@ class DefaultText(str):
 DEFAULT_OBJECTIVE = DefaultText("explicit")
 
 
-def engine_settings(parameters: Mapping[str, Any],
-                    settings: Mapping[str, Any] | None) -> list[tuple[str, _engine.SettingValue]]:
+def engine_settings(parameters: Mapping[str, Any], settings: Mapping[str, Any] | None,
+                    has_ratings: bool = True) -> list[tuple[str, _engine.SettingValue]]:
     """Returns (key, value) for each of the parameters in `KEYS` and each of `settings` that is not None."""
     found = {key: parameters[name] for name, key in KEYS.items() if parameters[name] is not None}
+    if not found.get("model.auto", True):
+        del found["model.auto"]
     for key, value in (settings or {}).items():
         if value is None:
             continue
@@ -45,7 +49,8 @@ def engine_settings(parameters: Mapping[str, Any],
     if isinstance(found.get("data.events"), Mapping):
         found["data.events"] = _events_text(found["data.events"])
     if isinstance(found.get("model.objective"), DefaultText):
-        found["model.objective"] = "implicit" if found.get("data.events") else "explicit"
+        is_implicit = found.get("data.events") or (found.get("model.auto") and not has_ratings)
+        found["model.objective"] = "implicit" if is_implicit else "explicit"
     found.setdefault("model.defaults", "auto")
     found.setdefault("compute.backend", "cpu")
     return [(key, _plain(key, value)) for key, value in found.items()]
@@ -109,7 +114,8 @@ def restored_parameters(config_json: str, given_keys: list[str] | None) -> dict[
     try:
         found = {key: config[key] for key in (_older_keys(config) if given_keys is None else given_keys)
                  if config.get(key) is not None and not is_temporary(config[key])} | least
-        if isinstance(found.get("data.validation"), str):  # Python does not read a validation file.
+        validation = config.get("data.validation")
+        if validation and isinstance(validation, str) and not _engine.is_period(validation):  # It suits only that data.
             for key in ("data.validation", "solver.stop_after", "solver.stop_metric", "solver.refit"):
                 found.pop(key, None)
         if "data.split.test" not in found and config.get("data.test"):
@@ -157,10 +163,10 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
             parameters[_NAMES[key]] = value
         elif key.startswith(("model.", "solver.")):
             others[key] = value
-    for name in (*parameters, "defaults"):
+    for name in (*parameters, "defaults", "auto"):
         others.pop(KEYS[name], None)
     # The result leaves out the keys that have their fixed defaults.
-    return {**parameters, "defaults": "fixed", "settings": others or None}
+    return {**parameters, "defaults": "fixed", "auto": False, "settings": others or None}
 
 
 def parse_number(text: str) -> int | float | str:
@@ -173,8 +179,18 @@ def parse_number(text: str) -> int | float | str:
     return text
 
 
+def period_text(value: Any) -> Any:
+    """Converts a date or a duration to the text that the engine reads. Other values stay as they are."""
+    if isinstance(value, (np.datetime64, np.timedelta64)):
+        value = value.astype(f"{type(value).__name__}[us]").item()
+    if isinstance(value, datetime.timedelta):
+        return f"{value.total_seconds():f}s"
+    return value.isoformat() if isinstance(value, datetime.date) else value
+
+
 def _plain(key: str, value: Any) -> _engine.SettingValue:
     """Converts NumPy scalars and tuples to the types that the engine accepts."""
+    value = period_text(value)
     if isinstance(value, np.generic):
         value = value.item()
     if isinstance(value, os.PathLike):

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import os
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any, NamedTuple
 
 import numpy as np
@@ -36,11 +36,25 @@ class Result(NamedTuple):
     model: _engine.Recommender
     history: list[Epoch]
     metrics: Metrics | None
+    choices: list[str]
 
 
 def needs_command(settings: Mapping[str, Any], workers: int) -> bool:
     """Whether training needs a feature that only the command has."""
     return workers > 1 or bool(settings.get("output.snapshots"))
+
+
+@contextlib.contextmanager
+def validation_file(ratings: _engine.Ratings, objective: _engine.SettingValue) -> Iterator[str]:
+    """Yields the path of a temporary file with a validation set. Errors name the argument instead."""
+    with _job.Workspace() as space:
+        path = space.path("validation")
+        _engine.write_for_workers(ratings, [("model.objective", objective)], path)
+        try:
+            yield path
+        except ValueError as error:
+            error.args = (str(error).replace(path, "validation"),)
+            raise
 
 
 def train(request: Request) -> Result:
@@ -78,7 +92,7 @@ def train(request: Request) -> Result:
             assert isinstance(request.data, _engine.Ratings)
             model = _engine.train(request.data, list(settings.items()),
                                   on_epoch if request.progress or request.callback else None)
-            result = Result(model, [_flat(record) for record in model.history()], None)
+            result = Result(model, [_flat(record) for record in model.history()], None, model.choices())
         if isinstance(request.start, _engine.Recommender):
             result.model.set_lineage(request.start.lineage()[0], True)
         if lacks_update:  # No stored model has this digest, so the result cannot replace the one that it started from.
@@ -117,7 +131,8 @@ def _train_by_command(request: Request, settings: dict[str, _engine.SettingValue
         _engine.attach_test_set(model, [*settings.items(), ("data.train", data)])
     final = report["final"]
     return Result(model, [_flat({**epoch, "test": epoch["metrics"]}) for epoch in report["epochs"]],
-                  metrics_of_report(final) if final["metrics"] else None)
+                  metrics_of_report(final) if final["metrics"] else None,
+                  [choice["text"] for choice in report.get("choices", [])])
 
 
 def _flat(record: Mapping[str, Any]) -> Epoch:

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import contextlib
+import copy
 import os
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from typing import Any
 
 import numpy as np
@@ -12,7 +14,7 @@ import numpy as np
 from . import _engine, _given, _trained, _training
 from ._answers import Answers
 from ._display import model_html
-from ._entries import is_text_file
+from ._entries import has_ratings, is_text_file
 from ._features import feature_files
 from ._fitted import FittedModel, NotFittedError
 from ._frames import library_of
@@ -27,6 +29,7 @@ from ._settings import (
     errors_in_terms_of,
     layout_of,
     parse_number,
+    period_text,
     tuned_parameters,
 )
 
@@ -45,7 +48,8 @@ class Factorization(Answers, FittedModel):
     ----------
     objective : {"explicit", "implicit"}, default="explicit"
         Use "explicit" for ratings and "implicit" for implicit feedback, such as clicks, plays or purchases.
-        With `events`, the default is "implicit".
+        With `events`, the default is "implicit". So it is with `auto`, unless the data has ratings: values without a
+        column name, or with one such as "rating" or "stars".
     solver : {"als", "subspace", "sgd"} or None, default=None
         The algorithm; "subspace" is iALS++, and "sgd" supports only ratings. If None, ratings use "sgd" and
         implicit feedback uses "als". Ratings also use "als" if you set an ALS option.
@@ -98,6 +102,9 @@ class Factorization(Answers, FittedModel):
         The weight of each event type, such as `{"view": 1, "purchase": 10, "dislike": 0, "search": "skip"}`. Weight 0
         only marks an item as seen, and "skip" leaves the event out. An unlisted type is an error unless "*" is listed.
         The types take the place of the values, also in `y` and in rows.
+    auto : bool, default=False
+        Whether `fit` first chooses the loss, regularization, trend, recency and use of features on a validation set,
+        which is the latest period if the data has timestamps. Whatever you set is kept. See `choices_`.
 
     Attributes
     ----------
@@ -126,7 +133,7 @@ class Factorization(Answers, FittedModel):
                  temperature: float | None = None, balance: float | None = None, device: str | None = None,
                  workers: int = 1, consistency: str | None = None,
                  checkpoints: str | os.PathLike[str] | None = None,
-                 events: Mapping[Any, float | str] | str | None = None) -> None:
+                 events: Mapping[Any, float | str] | str | None = None, auto: bool = False) -> None:
         self.objective = objective
         self.solver = solver
         self.rank = rank
@@ -148,6 +155,7 @@ class Factorization(Answers, FittedModel):
         self.consistency = consistency
         self.checkpoints = checkpoints
         self.events = events
+        self.auto = auto
 
     @classmethod
     def from_factors(cls, user_factors: Any, item_factors: Any, *, user_ids: Any = None, item_ids: Any = None,
@@ -208,7 +216,7 @@ class Factorization(Answers, FittedModel):
             if len(users.biases) or len(items.biases):
                 implied["model.biases"] = True
             model.settings = {**implied, **(model.settings or {})} or None
-        model._take(_engine.Recommender.from_factors(*users, *items, float(mean), model._settings()), {}, False)
+        model._take(_engine.Recommender.from_factors(*users, *items, float(mean), model._settings()), {})
         return model
 
     # -- scikit-learn --
@@ -281,7 +289,7 @@ class Factorization(Answers, FittedModel):
 
     def fit(self, X: Any, y: Any = None, *, init_model: Any = None,  # noqa: N803, as scikit-learn has it
             callback: Callable[[dict[str, Any]], Any] | None = None, resume: bool = False,
-            item_features: Any = None, user_features: Any = None) -> Factorization:
+            item_features: Any = None, user_features: Any = None, validation: Any = None) -> Factorization:
         """Train a new model. Ctrl-C stops training within about a second and keeps the previous model.
 
         Parameters
@@ -305,6 +313,9 @@ class Factorization(Answers, FittedModel):
             Items that have features but no interactions can be recommended too.
         user_features : features or None, default=None
             The same for the users.
+        validation : interactions, float, str, date, timedelta or None, default=None
+            The validation set for early stopping and `auto`: interactions in any form that `X` can have, or the part of
+            `X` to hold out, as a fraction, a period such as "14d" or a date. It overrides "data.validation".
 
         Returns
         -------
@@ -323,16 +334,16 @@ class Factorization(Answers, FittedModel):
         start = self._start_of(init_model)
         data: _engine.Ratings | str
         with errors_in_terms_of({name: getattr(self, name) for name in ("device", "consistency", "checkpoints")}), \
-                feature_files(item_features, user_features) as features:
-            is_read_by_command = is_text_file(X) and _training.needs_command(dict(self._settings()), self.workers)
+                feature_files(item_features, user_features) as features, self._for_data(X, y, validation) as run:
+            is_read_by_command = is_text_file(X) and _training.needs_command(dict(run._settings()), self.workers)
             if is_read_by_command and y is None and may_exist(X):
-                data, settings = os.fsdecode(X), dict(self._settings()) | column_settings(self.columns)
+                data, settings = os.fsdecode(X), dict(run._settings()) | column_settings(self.columns)
             else:
-                data, settings = self._training_data(X, y)
+                data, settings = run._training_data(X, y)
             result = _training.train(_training.Request(data, settings | features, int(self.workers), start,
                                                        bool(resume), callback, self.progress))
-        self._take(result.model, {key: value for key, value in layout_of(settings).items() if key != "data.format"},
-                   False)
+        self._take(result.model, {key: value for key, value in layout_of(settings).items() if key != "data.format"})
+        self._choices, self._has_ratings = tuple(result.choices), run._has_ratings
         self._history, self._metrics, self._frame_library = tuple(result.history), result.metrics, library_of(X)
         self._warn_of_defaults()
         return self
@@ -350,7 +361,7 @@ class Factorization(Answers, FittedModel):
         y : array-like of shape (n_interactions,), default=None
             The values, as in `fit`.
         history : interactions or None, default=None
-            All earlier interactions. Required for the first update of a model that was saved without `keep_seen`.
+            All earlier interactions. Required for the first update of a model that was saved with `keep_seen=False`.
 
         Returns
         -------
@@ -439,8 +450,8 @@ class Factorization(Answers, FittedModel):
 
     def tune(self, X: Any, y: Any = None, *, metric: str | None = None,  # noqa: N803
              epochs: int | None = None, seconds: float = float("inf"), item_features: Any = None,
-             user_features: Any = None) -> Factorization:
-        """Search for the hyperparameters that score best on a validation set split from `X`. Call `fit` afterwards.
+             user_features: Any = None, validation: Any = None) -> Factorization:
+        """Search for the hyperparameters that score best on a validation set. Call `fit` afterwards.
 
         The search starts from the current values and always varies the regularization and any implicit feedback weight,
         or the temperature, balance and popularity exponent of the softmax loss. It varies `rank`, `solver` and the
@@ -466,6 +477,8 @@ class Factorization(Answers, FittedModel):
             The features of the items, as in `fit`. The search then also varies "model.feature_regularization".
         user_features : features or None, default=None
             The same for the users.
+        validation : interactions, float, str, date, timedelta or None, default=None
+            The validation set, as in `fit`. By default it is split from `X`.
 
         Returns
         -------
@@ -473,18 +486,21 @@ class Factorization(Answers, FittedModel):
             This estimator. Its parameters are set to the best values found, and `trials_` lists all trials.
         """
         if epochs is None:
-            epochs = 60 if dict(self._settings()).get("model.loss", "squared") == "squared" else 600
+            loss = dict(self._settings()).get("model.loss", "auto" if self.auto else "squared")
+            epochs = 60 if loss == "squared" else 600
         if epochs < 1:
             raise ValueError(f"epochs must be at least 1, not {epochs}")
         trials: list[dict[str, Any]] = []
-        ratings, _ = self._training_data(X, y)
-        with feature_files(item_features, user_features) as features, bar(None, self.progress) as shown:
+        with feature_files(item_features, user_features) as features, bar(None, self.progress) as shown, \
+                self._for_data(X, y, validation) as run:
+            ratings, _ = run._training_data(X, y)
+
             def tell(trial: dict[str, Any]) -> None:
                 trial["settings"] = {key: parse_number(text) for key, text in trial["settings"].items()}
                 trials.append(trial)
                 shown.set_postfix({"score": trial["score"]})
                 shown.update(1)
-            settings = [one for one in self._settings() if not one[0].startswith(("output.snapshot", "replication."))]
+            settings = [one for one in run._settings() if not one[0].startswith(("output.snapshot", "replication."))]
             found = _engine.tune(ratings, list((dict(settings) | features).items()),
                                  epochs, seconds, metric or "", tell)
         self.set_params(**tuned_parameters(found, self.settings))
@@ -503,22 +519,42 @@ class Factorization(Answers, FittedModel):
             raise ValueError(f"init_model has rank {rank}, but this estimator has rank={self.rank}; set rank={rank}")
         return init_model._fitted()
 
-    def _training_data(self, data: Any, values: Any) -> tuple[_engine.Ratings, dict[str, _engine.SettingValue]]:
+    @contextlib.contextmanager
+    def _for_data(self, data: Any, values: Any, validation: Any) -> Iterator[Factorization]:
+        """Yields a copy whose settings have the objective that suits the data, and the validation set."""
+        run, settings = copy.copy(self), dict(self._settings())
+        if settings.get("model.auto") and is_text_file(data):
+            layout = layout_of(settings | column_settings(self.columns))
+            run._has_ratings = may_exist(data) and _engine.has_ratings(os.fsdecode(data), list(layout.items()))
+        elif settings.get("model.auto"):
+            run._has_ratings = has_ratings(data, values, (self._columns(data) or {}).get("value"))
+        with contextlib.ExitStack() as stack:
+            part = period_text(validation)
+            is_period = isinstance(part, str) and _engine.is_period(part)
+            if not (part is None or is_period or isinstance(part, (int, float, np.number)) or is_text_file(part)):
+                ratings, settings = run._training_data(part, None, "validation")
+                part = stack.enter_context(_training.validation_file(ratings, settings["model.objective"]))
+            if part is not None:
+                run.settings = {**(self.settings or {}), "data.validation": part}
+            yield run
+
+    def _training_data(self, data: Any, values: Any,
+                       name: str = "X") -> tuple[_engine.Ratings, dict[str, _engine.SettingValue]]:
         """Returns the interactions, and the settings with the columns that the model is to remember."""
         columns = self.columns if is_text_file(data) else self._columns(data)
         has_names = all(isinstance(column, str) for column in (columns or {}).values())
         settings = dict(self._settings()) | column_settings(columns if has_names or is_text_file(data) else None)
-        ratings = self._read(data, values, "X", lambda path: _engine.Ratings.read(path, list(settings.items())),
+        ratings = self._read(data, values, name, lambda path: _engine.Ratings.read(path, list(settings.items())),
                              is_training=True)
         if len(ratings) == 0:
-            raise ValueError("X has no interactions")
+            raise ValueError(f"{name} has no interactions")
         if settings.get("data.columns.value", "none") == "none":  # Otherwise the engine warns.
             self._warn_of_ignored_values(data, values)
         return ratings, settings
 
     def _warn_of_ignored_values(self, data: Any, values: Any) -> None:
         column = (self._columns(data) or {}).get("value", "none")
-        uses_values, _ = _engine.used_columns(self._settings())
+        uses_values, _ = self._used_columns()
         if not uses_values and (values is not None or column != "none"):
             source = f"column {column!r}" if values is None else "y"
             warn(f"the values in {source} are ignored, so every interaction counts as 1; to use them, fit with "

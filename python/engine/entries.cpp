@@ -15,10 +15,12 @@
 #include "concerto/library/ratings.hpp"
 
 #include "arrays.hpp"
+#include "config/period.hpp"
 #include "data/arrow/string_ids.hpp"
 #include "data/text/columns.hpp"
 #include "data/text/events.hpp"
 #include "interpreter.hpp"
+#include "setup/data/reading_rules.hpp"
 
 namespace concerto::python {
 namespace {
@@ -99,8 +101,9 @@ void select_ids(IdArray& ids, const Input<std::uint32_t, 1>& positions) {
   ids.values = std::move(values);
 }
 
-Output<bool, 1>::Array held_out_of(const Ratings& ratings, double share, const std::string& by, std::uint64_t seed) {
-  const std::vector<bool> is_held_out = unlocked([&] { return ratings.held_out({share, by, seed}); });
+Output<bool, 1>::Array held_out_of(const Ratings& ratings, double share, const std::string& by, std::uint64_t seed,
+                                   const std::string& period) {
+  const std::vector<bool> is_held_out = unlocked([&] { return ratings.held_out({share, by, seed, period}); });
   Output<bool, 1> mask(is_held_out.size());
   std::ranges::copy(is_held_out, mask.data());
   return mask.release();
@@ -190,13 +193,20 @@ void bind_entries(nb::module_& module) {
       .def("set_time_floats", [](Ratings& self, const Input<double, 1>& times) { self.set_times(span_of(times)); })
       .def("set_time_microseconds",
            [](Ratings& self, const Numbers& times) { self.set_times(Microseconds{span_of(times)}); })
-      .def("held_out", &held_out_of, "share"_a, "by"_a, "seed"_a)
+      .def("held_out", &held_out_of, "share"_a, "by"_a, "seed"_a, "period"_a)
       .def("warning", &Ratings::warning)
       .def("__len__", &Ratings::size);
   module.def("used_columns", [](const concerto::Settings& settings) {
     const UsedColumns used = used_columns(make_config(settings));
     return std::pair(used.values, used.times);
   });
+  module.def("has_ratings", [](const std::string& path, const concerto::Settings& layout) {
+    Config config = make_config(layout);
+    config.data.train = path;
+    return unlocked([&] { return kind_of_values(config); }) == config::ValueKind::kRatings;
+  });
+  module.def("is_name_of_ratings", &is_name_of_ratings);
+  module.def("is_period", [](const std::string& text) { return config::parse_period(text).has_value(); });
   module.def("full_config", [](const concerto::Settings& settings) { return config_to_json(make_config(settings)); });
   module.def("find_columns", &columns_of, "names"_a, "rows"_a, "wanted"_a, "partitions"_a, "events"_a);
   module.def("event_weights", &event_weights, "types"_a, "events"_a, "name"_a);

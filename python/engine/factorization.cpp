@@ -1,6 +1,7 @@
 // Arguments are of the right types here; what is wrong with their values throws Error, which becomes a ValueError.
 #include "factorization.hpp"
 
+#include <array>
 #include <cmath>
 #include <optional>
 #include <string>
@@ -139,7 +140,11 @@ nb::dict counts_of(const MetricValues& values) {
   return counts;
 }
 
-/// (metrics, baselines by name, counts by name, the same three for each part by name)
+constexpr std::array kBaselines{
+    std::pair("popularity", &Evaluation::popularity), std::pair("recent_popularity", &Evaluation::recent_popularity),
+    std::pair("item_to_item", &Evaluation::item_to_item), std::pair("other_lists", &Evaluation::other_lists)};
+
+/// (metrics, baselines by name, counts by name, standard errors, the same four for each part by name)
 nb::tuple tuple_of(const Evaluation& evaluation) {
   nb::dict parts;
   for (const PartMetrics& part : evaluation.parts) {
@@ -147,12 +152,36 @@ nb::tuple tuple_of(const Evaluation& evaluation) {
     for (const auto& [name, member] : kPartBaselines) {
       if (const auto& baseline = part.*member) baselines[name] = baseline->values;
     }
-    parts[part.name.c_str()] = nb::make_tuple(part.model.values, baselines, counts_of(part.model));
+    parts[part.name.c_str()] =
+        nb::make_tuple(part.model.values, baselines, counts_of(part.model), part.model.standard_errors);
   }
   nb::dict baselines;
-  if (evaluation.popularity) baselines["popularity"] = evaluation.popularity->values;
-  if (evaluation.item_to_item) baselines["item_to_item"] = evaluation.item_to_item->values;
-  return nb::make_tuple(evaluation.model.values, baselines, counts_of(evaluation.model), parts);
+  for (const auto& [name, member] : kBaselines) {
+    if (const auto& baseline = evaluation.*member) baselines[name] = baseline->values;
+  }
+  return nb::make_tuple(evaluation.model.values, baselines, counts_of(evaluation.model),
+                        evaluation.model.standard_errors, parts);
+}
+
+/// Returns the evaluation, the rows of the evaluated users, and a dict with their values of each metric.
+nb::tuple evaluate_ratings(const Recommender& self, const Ratings& held_out,
+                           const std::optional<const Ratings*>& trained, const std::vector<std::string>& metrics,
+                           bool clip, bool item_to_item, std::optional<bool> include_seen,
+                           const std::optional<const Ratings*>& lists, bool per_user) {
+  const Evaluation evaluation = with_messages([&](const Log& log) {
+    return self.evaluate_with(held_out, {metrics, trained.value_or(nullptr), clip, item_to_item, log, include_seen,
+                                         lists.value_or(nullptr), per_user});
+  });
+  nb::dict columns;
+  const auto add_columns = [&](const std::string& prefix, const MetricValues& values) {
+    if (!per_user || values.users != evaluation.model.users) return;
+    for (const auto& [metric, column] : values.by_user) columns[(prefix + metric).c_str()] = column;
+  };
+  add_columns("", evaluation.model);
+  for (const auto& [name, member] : kBaselines) {
+    if (const auto& baseline = evaluation.*member) add_columns(name + std::string("_"), *baseline);
+  }
+  return nb::make_tuple(tuple_of(evaluation), evaluation.model.users, columns);
 }
 
 void bind_answers(nb::class_<Recommender>& model) {
@@ -207,15 +236,11 @@ void bind_answers(nb::class_<Recommender>& model) {
                 unlocked([&] { return entries ? self.explain(user, item, **entries) : self.explain(user, item); }));
           },
           "user"_a, "item"_a, "entries"_a.none())
-      .def(
-          "evaluate",
-          [](const Recommender& self, const Ratings& held_out, const std::optional<const Ratings*>& trained,
-             const std::vector<std::string>& metrics, bool clip, bool item_to_item) {
-            return tuple_of(with_messages([&](const Log& log) {
-              return self.evaluate_with(held_out, {metrics, trained.value_or(nullptr), clip, item_to_item, log});
-            }));
-          },
-          "held_out"_a, "trained"_a.none(), "metrics"_a, "clip"_a, "item_to_item"_a)
+      .def("evaluate", &evaluate_ratings, "held_out"_a, "trained"_a.none(), "metrics"_a, "clip"_a, "item_to_item"_a,
+           "include_seen"_a.none(), "lists"_a.none(), "per_user"_a)
+      .def("read_lists", [](const Recommender& self,
+                            const std::string& path) { return unlocked([&] { return self.read_lists(path); }); })
+      .def("choices", &Recommender::choices)
       .def("test_evaluation", [](const Recommender& self) { return tuple_of(self.test_evaluation()); })
       .def("effect_of_defaults", &Recommender::effect_of_defaults)
       .def(
