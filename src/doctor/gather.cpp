@@ -172,7 +172,7 @@ void predict_needs(const Config& config, Rank ranks, Facts& facts, std::optional
   const bool fits = facts.memory_needed <= held + room;
   if (streams && !fits) facts.memory_needed = need_without_streaming(config.data.train, facts.memory_needed);
   facts.memory_of = fmt::format("training with {} factors", fitted.model.rank);
-  if (facts.rank == 0) facts.model_size = predict_model_size(data.train, job.options, fitted.output.keep_seen);
+  if (facts.rank == 0) facts.model_size = predict_model_size(data.train, job.options, fitted);
   // A job prepares text once, so its workers do not hold the whole data set.
   describe_sizing(job, limit > 0 ? limit : available_memory_bytes() + resident_bytes(),
                   is_prepared ? before + held : before + side_data, ranks == 0 && fits, facts);

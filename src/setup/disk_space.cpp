@@ -18,13 +18,16 @@
 
 namespace concerto {
 
-ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, bool keeps_seen) {
+ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, const Config& config) {
   const std::uint64_t items = train.items().size();
   ModelSize size{options.rank, (train.users().size() + items) * sizeof(float), items * sizeof(std::uint32_t)};
   if (options.objective.biases) size.other_bytes += size.column_bytes;
   for (const IdMap* ids : {&train.users(), &train.items()}) size.other_bytes += ids->serialize().size();
   size.other_bytes += std::min<std::uint64_t>(train.entries(), PairSample::kMost) * sizeof(std::uint64_t);
-  if (keeps_seen)
+  if (!config.model.trend.empty()) size.column_bytes += items * sizeof(float);  // The trained rows are kept too.
+if (config.model.recency > 0.0) size.column_bytes += train.users().size() * sizeof(float);
+if (config.output.keep_seen && config.model.uses_times()) size.other_bytes += train.entries() * sizeof(double);
+if (config.output.keep_seen)
     size.other_bytes += train.entries() * (train.has_values() ? 8 : 4) + 2 * sizeof(EntryIndex) * train.users().size();
   return size;
 }

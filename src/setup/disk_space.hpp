@@ -9,6 +9,7 @@
 #include "concerto/base/log.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/trainer.hpp"
+#include "concerto/config/config.hpp"
 
 namespace concerto {
 
@@ -21,7 +22,7 @@ struct ModelSize {
 };
 
 /// O(rows). Reads the ids of opened data, with the errors of that.
-[[nodiscard]] ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, bool keeps_seen = false);
+[[nodiscard]] ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, const Config& config = {});
 
 /// Where a model is written before it takes its place.
 struct ModelDisk {

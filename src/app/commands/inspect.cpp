@@ -25,6 +25,7 @@
 #include "setup/memory.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
+#include "model/adjustments.hpp"
 
 namespace concerto {
 namespace {
@@ -88,7 +89,9 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
   print_row(out, "values", model.values_ignored ? "ignored: every interaction counts as 1" : range);
   print_row(out, "factor bytes",
             bytes_text(FactorTable::bytes(model.users.shape()) + FactorTable::bytes(model.items.shape())));
-  if (model.seen) {
+  if (const std::optional<double> share = adjustments_of(model).cold_share)
+print_row(out, "new items", fmt::format("fill up to {:.1f} % of the lists", 100.0 * *share));
+if (model.seen) {
     const EntryIndex pairs = model.seen->trained.rows.entries() + model.seen->untrained.items.columns.size();
     print_row(out, "seen items", fmt::format("{} interactions are stored", pairs));
   }

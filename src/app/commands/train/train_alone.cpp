@@ -62,7 +62,7 @@ int train_alone(TrainRun& run) {
   TrainingHooks hooks;
   hooks.begin = [&](const SharedData& data, const HeldOut* validation, const TrainOptions& options,
                     bool is_refit) -> EpochControl {
-    require_disk(predict_model_size(data.train, options, config.output.keep_seen), disk_of_model(config.output.model),
+    require_disk(predict_model_size(data.train, options, config), disk_of_model(config.output.model),
                  log);
     EpochControl control;
     control.observer =
