@@ -42,7 +42,8 @@ not_in_nav: |
 nav:
   - Home: README.md
   - Getting started:
-      - Tutorial: docs/tutorial.md
+      - Shop tutorial: docs/shop.md
+      - MovieLens tutorial: docs/tutorial.md
       - docs/concepts.md
       - docs/migrating.md
       - docs/troubleshooting.md
@@ -54,6 +55,7 @@ nav:
       - docs/parquet.md
   - Training:
       - docs/training.md
+      - docs/auto.md
       - docs/softmax.md
       - docs/features.md
       - docs/quality.md

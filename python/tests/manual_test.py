@@ -18,12 +18,14 @@ def examples(page):
 
 
 @pytest.mark.parametrize("page", ["README.md", "python/README.md", "docs/python.md", "docs/python-training.md",
-                                  "docs/migrating.md", "docs/features.md"])
+                                  "docs/migrating.md", "docs/features.md", "docs/shop.md"])
 def test_examples(page, tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
     for file, text in re.findall(r"^cat > (\S+) <<END\n(.*?)^END$", (MANUAL / "README.md").read_text(encoding="utf-8"),
                                  re.DOTALL | re.MULTILINE):
         (tmp_path / file).write_text(text)
+    if page == "docs/shop.md":
+        runpy.run_path(str(MANUAL / "examples/shop.py"), run_name="__main__")
     names = {}
     ran = 0
     for program, printed in examples(page):

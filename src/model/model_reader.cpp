@@ -152,10 +152,11 @@ class ModelReader::Impl {
   [[nodiscard]] std::uint64_t seen_bytes(SeenPart part) const {
     std::uint64_t bytes = 0;
     for (const model::FileRecord& file : manifest_.adjustment_files) {
-const bool is_loaded = file.name == model::kSeenTimes ? part == SeenPart::kPairsAndValues : file.name != model::kTrainedUsers;
-if (is_loaded) bytes += file.bytes;
-}
-for (const model::FileRecord& file : manifest_.seen_files) {
+      const bool is_loaded =
+          file.name == model::kSeenTimes ? part == SeenPart::kPairsAndValues : file.name != model::kTrainedUsers;
+      if (is_loaded) bytes += file.bytes;
+    }
+    for (const model::FileRecord& file : manifest_.seen_files) {
       const bool is_mapped = maps_ && !key_ && file.name.starts_with("seen_trained");
       if (!is_mapped && part >= (file.name == model::kSeenValues ? SeenPart::kPairsAndValues : SeenPart::kPairs))
         bytes += file.bytes;

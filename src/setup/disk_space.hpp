@@ -7,9 +7,9 @@
 #include <string>
 
 #include "concerto/base/log.hpp"
+#include "concerto/config/config.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/trainer.hpp"
-#include "concerto/config/config.hpp"
 
 namespace concerto {
 
@@ -22,7 +22,8 @@ struct ModelSize {
 };
 
 /// O(rows). Reads the ids of opened data, with the errors of that.
-[[nodiscard]] ModelSize predict_model_size(const Dataset& train, const TrainOptions& options, const Config& config = {});
+[[nodiscard]] ModelSize predict_model_size(const Dataset& train, const TrainOptions& options,
+                                           const Config& config = {});
 
 /// Where a model is written before it takes its place.
 struct ModelDisk {

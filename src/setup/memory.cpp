@@ -60,7 +60,7 @@ std::uint64_t predict_model_bytes(const std::filesystem::path& directory) {
 
 std::uint64_t predict_seen_bytes(const std::filesystem::path& directory) {
   const std::filesystem::path folder = model_folder(directory);
-return directory_bytes(folder, "seen_") + directory_bytes(folder, "adjustment_");  // These are loaded together.
+  return directory_bytes(folder, "seen_") + directory_bytes(folder, "adjustment_");  // These are loaded together.
 }
 
 std::uint64_t predict_training_bytes(const MemoryShape& shape, unsigned copies, std::string_view backend) {

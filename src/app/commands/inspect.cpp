@@ -14,6 +14,7 @@
 #include "app/output/model_json.hpp"
 #include "app/output/summary.hpp"
 #include "base/storage/storage.hpp"
+#include "model/adjustments.hpp"
 #include "model/losses.hpp"
 #include "pipeline/trained_model.hpp"
 #include "recommend/cold_rows.hpp"
@@ -25,7 +26,6 @@
 #include "setup/memory.hpp"
 #include "setup/model/model_files.hpp"
 #include "setup/paths.hpp"
-#include "model/adjustments.hpp"
 
 namespace concerto {
 namespace {
@@ -90,8 +90,8 @@ void inspect_model(const std::string& path, bool is_json, std::ostream& out) {
   print_row(out, "factor bytes",
             bytes_text(FactorTable::bytes(model.users.shape()) + FactorTable::bytes(model.items.shape())));
   if (const std::optional<double> share = adjustments_of(model).cold_share)
-print_row(out, "new items", fmt::format("fill up to {:.1f} % of the lists", 100.0 * *share));
-if (model.seen) {
+    print_row(out, "new items", fmt::format("fill up to {:.1f} % of the lists", 100.0 * *share));
+  if (model.seen) {
     const EntryIndex pairs = model.seen->trained.rows.entries() + model.seen->untrained.items.columns.size();
     print_row(out, "seen items", fmt::format("{} interactions are stored", pairs));
   }

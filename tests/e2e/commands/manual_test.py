@@ -69,6 +69,7 @@ class ManualTest(ProgramTest):
         script = script.replace("concerto serve ", f"concerto serve --listen {address} ").replace(
             "localhost:8080", address
         )
+        script = script.replace("examples/shop.py", f"{SOURCE}/examples/shop.py")
         environment = os.environ | {"PATH": f"{pathlib.Path(PROGRAM).parent}:{os.environ['PATH']}", "no_proxy": "*"}
         with (self.scratch / "errors").open("w") as errors:
             shell = subprocess.Popen(
@@ -96,11 +97,15 @@ class ManualTest(ProgramTest):
         return outputs
 
     def test_readme_and_the_pages_that_continue_it(self):
-        self.write("ratings.csv", "user,item,rating\n" + generated_ratings(","))
         outputs = self.follow("README.md", has_numbers_of)
         self.assertIn('"items":[{"item":"assam"', outputs[-1])
         self.follow("docs/recommending.md")  # Many of its scores are tied, so their order is arbitrary.
         self.follow("docs/updating.md")
+
+    def test_shop_tutorial(self):
+        outputs = self.follow("docs/shop.md", has_shape_of)
+        self.assertEqual(outputs[-2].count("a-new-visitor"), 3)
+        self.assertIn("shop.model", outputs[-1])
 
     def test_side_features(self):
         self.assertIn("gyokuro", "".join(map(str, self.follow("docs/features.md"))))

@@ -62,8 +62,7 @@ int train_alone(TrainRun& run) {
   TrainingHooks hooks;
   hooks.begin = [&](const SharedData& data, const HeldOut* validation, const TrainOptions& options,
                     bool is_refit) -> EpochControl {
-    require_disk(predict_model_size(data.train, options, config), disk_of_model(config.output.model),
-                 log);
+    require_disk(predict_model_size(data.train, options, config), disk_of_model(config.output.model), log);
     EpochControl control;
     control.observer =
         progress_observer(run, options.epochs, data.train.entries(), is_refit ? kLeavesFirstModel : kLeavesLastEpoch);

@@ -140,8 +140,7 @@ int load_and_train(TrainRun& run, JobEnvironment job, bool& has_met) {
   const MemoryVerdict memory =
       require_rank_memory(config, run.options, all ? all->data : data, run.engine, job, sharing);
   if (is_first)
-    require_disk(predict_model_size(data.train, run.options, config),
-                 disk_of_model(config.output.model), log);
+    require_disk(predict_model_size(data.train, run.options, config), disk_of_model(config.output.model), log);
   const std::optional<WarmTables> warm =
       job.joins ? std::nullopt : run.load_start(data, run.engine.pool(), is_first ? &log : nullptr);
   const std::optional<WarmStart> warm_start = start_from(warm);
