@@ -3,6 +3,7 @@ import io
 import os
 import pathlib
 import re
+import runpy
 from contextlib import redirect_stdout
 
 import pytest

@@ -23,10 +23,14 @@ NEEDS = {"model.confidence": ["model.alpha=2"], "model.feature_strength": ["data
 CLICKS = ["data.train=train.csv", "model.objective=implicit"]
 FEATURES = ["data.item_features=items.csv", "data.user_features=users.csv"]
 NONNEGATIVE_SGD = ["solver.kind=sgd", "model.nonnegative=true", "model.center=false"]
+DATED = [*CLICKS, *FEATURES, "data.train=dated.csv"]
+TIME = ["model.trend=30d", "model.recency=0.5"]
 KINDS = {"ALS": CLICKS, "ALS with features": CLICKS + FEATURES,
          "non-negative ALS with features": [*CLICKS, *FEATURES, "model.nonnegative=true"],
          "iALS++ with features": [*CLICKS, *FEATURES, "solver.kind=subspace"],
          "softmax with features": [*CLICKS, *FEATURES, "model.loss=softmax", "solver.epochs=12"],
+         "ALS with time": DATED + TIME, "softmax with time": [*DATED, *TIME, "model.loss=softmax", "solver.epochs=12"],
+         "auto": [*DATED, "model.auto=true"],
          "ratings with features": ["solver.kind=als", *FEATURES], "non-negative SGD": NONNEGATIVE_SGD}
 JOBS = {"replicated": ["replication.layout=replicated"], "partitioned": ["replication.layout=partitioned"],
         "bounded": ["replication.level=bounded", "replication.max_lag=1"]}
@@ -36,6 +40,9 @@ class CombinationsTest(ProgramTest):
     def setUp(self):
         super().setUp()
         write_catalog(self.scratch)
+        header, *clicks = (self.scratch / "train.csv").read_text().split()
+        self.write("dated.csv", "\n".join([f"{header},date",
+                                           *(f"{row},2026-01-{1 + 11 * k % 31:02}" for k, row in enumerate(clicks))]))
         self.write("run.toml", 'data.train = "ratings.csv"\nmodel.rank = 16\ncompute.threads = 1\n'
                                'compute.backend = "cpu"\n'
                                'output = {model = "m", report = "report.json", keep_seen = true}\n')
