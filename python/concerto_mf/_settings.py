@@ -163,6 +163,9 @@ def tuned_parameters(found: list[tuple[str, _engine.SettingValue]],
             parameters[_NAMES[key]] = value
         elif key.startswith(("model.", "solver.")):
             others[key] = value
+    if "data.validation" not in others:  # The search had a validation set that `fit` will lack.
+        for key in ("solver.refit", *(() if "data.split.test" in others else ("data.split.by",))):
+            others.pop(key, None)
     for name in (*parameters, "defaults", "auto"):
         others.pop(KEYS[name], None)
     # The result leaves out the keys that have their fixed defaults.

@@ -78,7 +78,7 @@ class Checker {
         fail(key, key + R"( needs model.objective = "implicit")");
     }
     for (const auto& [key, text] : {std::pair("model.half_life", model.half_life), {"model.trend", model.trend}}) {
-      if (given(key)) (void)parse_duration(text, places_.find(key)->second + ": " + key);
+      if (given(key) && !text.empty()) (void)parse_duration(text, places_.find(key)->second + ": " + key);
     }
     if (model.cold_share && !model.calibrate) fail("model.cold_share", "model.cold_share needs model.calibrate = true");
   }

@@ -58,6 +58,7 @@ void choose_first_level(ReplicationConfig& config, bool is_named) {
 }
 
 void apply_periods_and_auto(Config& config, const Places& places) {
+  if (config.model.trend == "none") config.model.trend.clear();
   std::optional<SplitConfig>& split = config.data.split;
   const bool has_period = split && !(split->period + config.data.validation_period).empty();
   if (has_period && !places.contains("data.split.by")) split->by = "time";

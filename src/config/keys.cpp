@@ -273,7 +273,7 @@ const std::vector<KeyRule>& rules() {
        "measured from the newest interaction. Needs timestamps."},
       {"model.trend", TextKey{at<&Config::model, &ModelConfig::trend>},
        "For implicit feedback: gives each item its recent popularity, counted with this half-life, such as \"7d\". "
-       "Tastes still come from all data. Needs timestamps."},
+       "Tastes still come from all data. Needs timestamps. \"none\" keeps model.auto from trying a trend."},
       {"model.recency", RealKey{at<&Config::model, &ModelConfig::recency>, kRecency},
        "For implicit feedback: after training, each user is computed again with the weight 1 / k to this power on "
        "their k-th newest item. Try 1. Needs timestamps."},

@@ -198,6 +198,7 @@ SettingSearch::SettingSearch(const Config& given, Engine& engine, const SearchDa
     choose_settings(config, data.train, &data.validation, features_, engine, log, stop);
     config.evaluate = given.evaluate;
     config.model.automatic = false;
+    if (!config.data.splits_test() && !config.data.splits_validation()) config.data.split.reset();
   }
   DataShape shape = shape_of(data.train, config.model);
   space_ = tune::space_of(config, shape);

@@ -63,11 +63,15 @@ std::vector<std::string> usable_losses(const Config& config, const Dataset& samp
 }
 
 /// Returns a half-life that suits the length of the log, and then a longer and a shorter one.
-std::vector<std::string> trends_to_try(std::span<const double> seconds) {
+std::vector<std::string> trends_to_try(std::span<const double> seconds, const Log& log) {
   const double days = (data::newest_time(seconds) - data::start_of_latest(seconds, 0.99)) / data::kDayInSeconds;
   if (days > 28.0) return {"7d", "28d", "2d"};
   if (days > 4.0) return {"1d", "4d", "6h"};
-  return days > 0.5 ? std::vector<std::string>{"3h", "12h", "1h"} : std::vector<std::string>();
+  if (days > 0.5) return {"3h", "12h", "1h"};
+  log.warn(
+      "no trend is tried, because the timestamps span less than half a day; if they are not seconds, write them as "
+      "dates");
+  return {};
 }
 
 /// Unless the user names a metric, model.auto goes by NDCG, which is less noisy than recall.
@@ -156,7 +160,7 @@ class CandidateScorer {
 tune::Plan plan_for(const Config& config, const ChoiceData& data, const TrainingFeatures& features, const Log& log) {
   tune::Plan plan{usable_losses(config, data.train, log)};
   const bool is_ordered = data.seconds && config.model.objective == "implicit";
-  if (is_ordered && is_open_key(config, "model.trend")) plan.trends = trends_to_try(*data.seconds);
+  if (is_ordered && is_open_key(config, "model.trend")) plan.trends = trends_to_try(*data.seconds, log);
   plan.tries_recency = is_ordered && is_open_key(config, "model.recency");
   plan.tries_features = !features.empty() && is_open_key(config, "model.feature_strength") &&
                         takes_priors(solver_named(plan.losses.front(), config.solver.kind).kind);

@@ -28,46 +28,49 @@ RowRange sample_of_users(const RowLengths& users, bool is_automatic) {
   return {0, end};
 }
 
-/// The interactions of the sample. A pair that was repeated has two different times.
 struct DatedSample {
   CompressedRows pairs;
-  std::vector<std::int64_t> first_times;
-  std::vector<std::int64_t> last_times;
+  std::vector<std::int64_t> times;  ///< The latest time of each pair, or none.
+  std::span<const MergedEntry> merged;
   bool has_ratings;
 
   /// A dislike cannot be a hit.
   [[nodiscard]] bool can_test(EntryIndex entry) const { return has_ratings || pairs.value(entry) > 0.0F; }
+  /// Returns the interactions of a pair before its latest one.
+  [[nodiscard]] std::span<const MergedEntry> earlier(EntryIndex entry) const {
+    return std::ranges::equal_range(merged, entry, {}, &MergedEntry::entry);
+  }
 };
 
-/// Where each pair of a sample goes. A pair whose repeat is held out is trained with its first time.
-enum class Use : std::uint8_t { kTrained, kRepeated, kHeldOut };
+/// For each pair of a sample, how many of its latest interactions are held out.
+using HeldCounts = std::vector<std::uint32_t>;
 
 /// Holds out some interactions of the first users, and never a user's last one.
-std::vector<Use> hold_out_at_random(const DatedSample& sample, RowIndex users, std::uint64_t seed) {
+HeldCounts hold_out_at_random(const DatedSample& sample, RowIndex users, std::uint64_t seed) {
   const CompressedRows& all = sample.pairs;
-  std::vector<Use> uses(all.entries());
+  HeldCounts cut(all.entries());
   Random random(seed, 0x6c6f7373);
   for (RowIndex user = 0; user < all.rows && users > 0; ++user) {
     EntryIndex held = 0;
     for (EntryIndex e = all.offsets[user]; e < all.offsets[user + 1]; ++e) {
       if (held + 1 == all.count(user) || !sample.can_test(e) || random.uniform() >= kValidationShare) continue;
-      uses[e] = Use::kHeldOut;
+      cut[e] = 1;
       ++held;
     }
     users -= held > 0 ? 1 : 0;
   }
-  return uses;
+  return cut;
 }
 
 /// Returns nothing if the times do not leave enough users with interactions on both sides of the cut.
-std::vector<Use> hold_out_latest(const DatedSample& sample, const SplitOptions& split, ThreadPool& pool) {
+HeldCounts hold_out_latest(const DatedSample& sample, const SplitOptions& split, ThreadPool& pool) {
   constexpr RowIndex kEnoughUsers = 30;
   const CompressedRows& pairs = sample.pairs;
   RawRatings events;
   for (RowIndex user = 0; user < pairs.rows; ++user) {
     for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
-      events.times.push_back(sample.first_times[e]);
-      if (sample.last_times[e] != sample.first_times[e]) events.times.push_back(sample.last_times[e]);
+      for (const MergedEntry& one : sample.earlier(e)) events.times.push_back(one.time);
+      events.times.push_back(sample.times[e]);
       events.users.values.resize(events.times.size(), user);
       events.items.values.resize(events.times.size(), pairs.columns[e]);
     }
@@ -75,40 +78,46 @@ std::vector<Use> hold_out_latest(const DatedSample& sample, const SplitOptions& 
   if (std::ranges::min(events.times) == std::ranges::max(events.times)) return {};
   BuildCounts counts;
   const std::vector<Part> parts = assign_parts(events, {}, counts, std::nullopt, split, pool);
-  std::vector<Use> uses;
+  HeldCounts cut;
   auto part = parts.begin();
   RowIndex users = 0;
   for (RowIndex user = 0; user < pairs.rows; ++user) {
     bool is_known = false;
     bool is_tested = false;
     for (EntryIndex e = pairs.offsets[user]; e < pairs.offsets[user + 1]; ++e) {
-      const bool is_trained = *part++ == Part::kTrain;
-      const bool is_repeated = sample.last_times[e] != sample.first_times[e] && *part++ != Part::kTrain;
-      uses.push_back(!is_trained ? Use::kHeldOut : is_repeated ? Use::kRepeated : Use::kTrained);
-      is_known = is_known || is_trained;
-      is_tested = is_tested || uses.back() != Use::kTrained;
+      const auto all = std::ssize(sample.earlier(e)) + 1;
+      const auto trained = std::count(part, part + all, Part::kTrain);
+      part += all;
+      cut.push_back(static_cast<std::uint32_t>(all - trained));
+      is_known = is_known || trained > 0;
+      is_tested = is_tested || trained < all;
     }
     users += is_known && is_tested ? 1 : 0;
   }
-  return users < kEnoughUsers ? std::vector<Use>() : uses;
+  return users < kEnoughUsers ? HeldCounts() : cut;
 }
 
-ChoiceData divided(const DatedSample& sample, const std::vector<Use>& uses, const IdMap& items, ThreadPool& pool) {
+ChoiceData divided(const DatedSample& sample, const HeldCounts& cut, const IdMap& items, ThreadPool& pool) {
   const CompressedRows& all = sample.pairs;
   CompressedMatrix kept{all.rows, all.column_count, {0}, {}, {}};
   CompressedMatrix held = kept;
   std::vector<std::int64_t> times;
+  const float largest = all.values.empty() ? 1.0F : std::ranges::max(all.values);  // Outliers stay capped.
   const auto copy = [&all](EntryIndex e, CompressedMatrix& to) {
     to.columns.push_back(all.columns[e]);
     if (!all.values.empty()) to.values.push_back(all.values[e]);
   };
   for (RowIndex user = 0; user < all.rows; ++user) {
     for (EntryIndex e = all.offsets[user]; e < all.offsets[user + 1]; ++e) {
-      if (uses[e] != Use::kTrained && sample.can_test(e)) copy(e, held);
-      if (uses[e] == Use::kHeldOut) continue;
+      const std::span<const MergedEntry> earlier = sample.earlier(e);
+      if (cut[e] > 0 && sample.can_test(e)) copy(e, held);
+      if (cut[e] > earlier.size()) continue;
       copy(e, kept);
-      if (!sample.last_times.empty())
-        times.push_back((uses[e] == Use::kRepeated ? sample.first_times : sample.last_times)[e]);
+      if (!sample.times.empty()) times.push_back(sample.times[e]);
+      if (cut[e] == 0) continue;
+      const MergedEntry& before_cut = earlier[earlier.size() - cut[e]];
+      times.back() = before_cut.time;
+      if (!kept.values.empty()) kept.values.back() = std::min(before_cut.value, largest);
     }
     for (CompressedMatrix* part : {&kept, &held}) part->offsets.push_back(part->columns.size());
   }
@@ -143,30 +152,31 @@ ChoiceData choice_data(const Config& config, const Dataset& data, const SharedHe
   const bool is_by_user = manner.by.starts_with("last");
   DatedSample sample{pairs.view(), {}, {}, config.model.objective == "explicit"};
   if (is_automatic && (is_by_user || manner.by == "time")) {
-    sample.last_times = data.all_times();
-    sample.first_times = data.times().firsts.empty() || sample.has_ratings ? sample.last_times : data.times().firsts;
+    sample.times = data.all_times();
+    sample.merged = data.times().merged;
   }
 
-  std::vector<Use> uses;
+  HeldCounts cut;
   std::string description = "of the validation set";
   const bool is_given = is_automatic && validation.is_there();
   if (is_given) {
-    uses.resize(pairs.columns.size());
-  } else if (!sample.last_times.empty()) {
+    cut.resize(pairs.columns.size());
+  } else if (!sample.times.empty()) {
     constexpr double kOnlyTheLast = 1e-7;
     const SplitOptions of_users{.share = std::max(manner.test, kOnlyTheLast),
                                 .by = SplitBy::kLast,
                                 .keeps_baskets = manner.by == "last_basket"};
-    uses = hold_out_latest(sample, is_by_user ? of_users : SplitOptions{kValidationShare, SplitBy::kTime}, pool);
+    cut = hold_out_latest(sample, is_by_user ? of_users : SplitOptions{kValidationShare, SplitBy::kTime}, pool);
     description =
         is_by_user ? "that are each user's latest in the training data" : "from the latest tenth of the training data";
   }
-  if (uses.empty()) {
-    sample.last_times.clear();
-    uses = hold_out_at_random(sample, kMeasuredUsers, config.model.seed);
+  if (cut.empty()) {
+    sample.times.clear();
+    sample.merged = {};
+    cut = hold_out_at_random(sample, kMeasuredUsers, config.model.seed);
     description = "held out at random from the training data";
   }
-  ChoiceData result = divided(sample, uses, data.items(), pool);
+  ChoiceData result = divided(sample, cut, data.items(), pool);
   if (is_given) result.validation = validation.of_users(users, false);
   keep_measured_users(result, kMeasuredUsers);
   result.description = description;

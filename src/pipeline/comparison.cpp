@@ -48,6 +48,11 @@ std::vector<RowIndex> rows_in(const IdMap& to, const IdMap& from, RowRange rows,
   return found;
 }
 
+/// Returns the test pairs of some users without the repeats, which an earlier model may know without a leak.
+CompressedMatrix first_pairs(const HeldOut& test, const MeasuredRun& run, RowRange users) {
+  return run.metrics.front().includes_seen ? without_pairs(test.known.view(), run.trained(users).rows) : test.known;
+}
+
 void add_overlap(Overlap& sum, const Overlap& part) {
   sum = {sum.compared + part.compared, sum.common + part.common, part.sampled};
 }
@@ -112,7 +117,7 @@ class OldMeasures {
         rows_in(old_->user_ids, model_->user_ids, group, [&](RowIndex row) -> bool { return is_tested[row]; });
     for (RowIndex row = 0; row < group.size(); ++row)
       is_new_[group.begin + row] = is_tested[row] && rows[row] == kNoRow;
-    add_overlap(tested_, overlap_of(test.known.view(), group));
+    add_overlap(tested_, overlap_of(first_pairs(test, *run_, group).view(), group));
     CompressedMatrix seen{group.size(), facts_.items, std::vector<EntryIndex>(group.size() + std::size_t{1}), {}, {}};
     if (ranks_) {
       const SharedRows trained = run_->trained(group);
@@ -211,6 +216,7 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
   old = load_model_lazily(path, SeenPart::kPairs);
   HeldOut test = run.test_of({0, model.users.rows()});
   test.unknown_users = run.test.facts().unknown_users;
+  test.known = first_pairs(test, run, {0, model.users.rows()});
   const EntryIndex all = test.known.columns.size();
   const CompressedMatrix taken = old.seen ? take_trained_pairs(test, model, old) : CompressedMatrix();
   const bool is_unfair =
@@ -230,7 +236,9 @@ Comparison compare_with(const std::filesystem::path& path, const Model& model, c
     return SharedRows(union_of_pairs(run.trained(users).rows, local_rows(taken.view(), std::span(&users, 1)).view()));
   };
   const SharedHeldOut rest(&test);
-  const MeasuredRun fair{seen, rest, run.metrics, run.clips, run.backend, run.pool};
+  std::vector<Metric> metrics = run.metrics;
+  for (Metric& metric : metrics) metric.includes_seen = false;
+  const MeasuredRun fair{seen, rest, metrics, run.clips, run.backend, run.pool};
   Comparison comparison = compare_models(old, name, model, fair, log);
   // Rankings without the new users take precedence, because the first value of a name counts.
   std::ranges::copy(measure_run(model, fair).values,

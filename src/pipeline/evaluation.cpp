@@ -22,8 +22,10 @@ namespace {
 
 void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& pool, const FitLog& log) {
   const HeldOut& test = task.test;
-  if (!has_ranking(task.metrics) && (task.other_lists != nullptr || task.metrics.front().keeps_users))
-    throw Error(ErrorCode::kBadInput, "other lists and values for each user need a ranking metric, such as recall@20",
+  const auto is_by_user = [](const Metric& one) { return one.is_ranking() && one.kind != MetricKind::kCoverage; };
+  if (std::ranges::none_of(task.metrics, is_by_user) &&
+      (task.other_lists != nullptr || task.metrics.front().keeps_users))
+    throw Error(ErrorCode::kBadInput, "other lists and values for each user need a metric such as recall@20",
                 "metrics");
   log_not_positive(test.not_positive, task.test_name, log.log());
   const bool has_ids = test.user_ids.ids > 0;  // A prepared directory has rows instead.
@@ -49,6 +51,10 @@ void check_test_set(const Model& model, const EvaluationTask& task, ThreadPool& 
   if ((trained == 0 && !scores_repeats) || has_rating_metric(task.metrics)) {
     warn_of_trained_entries(task.test_name, test.known.view(), model.user_ids, model.item_ids, model.trained_pairs,
                             "the model", pool, log);
+  } else if (scores_repeats && trained == 0) {
+    constexpr double kMoreThanRepeats = 0.95;
+    const Overlap shared = overlap(model.trained_pairs, test.known.view(), model.user_ids, model.item_ids, pool);
+    if (shared.of_entries() > kMoreThanRepeats) warn_of_trained_entries(task.test_name, shared, "the model", log);
   }
   require_measurable(test.facts(), task.metrics, task.test_name);
 }
@@ -109,7 +115,8 @@ void set_exclusions(EvaluationTask& task, const Model& model, std::optional<bool
     if (untrained.rows > 0) add_pairs(excluded, untrained);
   }
   task.excluded = SharedRows(std::move(excluded.items));
-  task.trained_name = "the excluded pairs";
+  task.trained_name =
+      *include_seen ? "the excluded pairs" : "the excluded pairs, which include those that a split held out";
   if (model.seen) task.trained = model.seen->trained.rows;
 }
 
@@ -125,13 +132,14 @@ std::optional<MetricValues> evaluate_recent_popularity(const Model& model, const
 
 void warn_of_recent_popularity(const Model& model, const MetricValues& values,
                                const std::optional<MetricValues>& recent, const Log& log) {
-  if (!recent) return;
-  const auto& [name, simple] = recent->values.front();
+  if (!recent || recent->standard_errors.empty()) return;
+  const std::string& name = recent->standard_errors.front().first;  // the first metric that is not coverage
+  const double simple = recent->at(name);
   const double own = values.find(name).value_or(1.0);
   if (own > simple || own == 1.0 || simple == 0.0) return;
   const bool was_chosen = json_flag(model.config_json, "/model/auto").value_or(false);
-  log.warn(fmt::format("the model does not beat the recently most popular items: its {} is {:.4f}, against {:.4f}; {}",
-                       name, own, simple,
+  log.warn(fmt::format("the model does not beat recent popularity: its {} is {:.4f}, against {:.4f}; {}", name, own,
+                       simple,
                        was_chosen ? "try a shorter model.trend, or run `concerto tune`"
                                   : "train with --auto (model.auto), or set model.trend"));
 }

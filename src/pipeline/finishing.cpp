@@ -71,7 +71,9 @@ void finish_model(Model& model, const TrainingSetup& setup, const SharedData& da
   };
   outcome.test = in_model(data.test, data.cold_test, data.named_test);
   TrainResult& result = outcome.result;
-  if (outcome.test)
+  const DataConfig& source = setup.config.data;
+  const bool may_be_later = !source.splits_test() || splits_by_time(source);
+  if (outcome.test && (may_be_later || setup.rules.keep_times))
     outcome.recent_popularity = evaluate_recent_popularity(model, *outcome.test, seen.rows, options.metrics);
   if (!is_changed || result.was_stopped) return;  // Nobody is kept waiting for metrics.
   const std::optional<HeldOut> validation = in_model(data.validation, data.cold_validation, data.named_validation);

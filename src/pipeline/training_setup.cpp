@@ -16,6 +16,7 @@
 #include "pipeline/finishing.hpp"
 #include "setup/data/file_layout.hpp"
 #include "setup/data/overlaps.hpp"
+#include "setup/data/user_items.hpp"
 #include "setup/data/value_checks.hpp"
 #include "setup/json_text.hpp"
 #include "setup/model/fitted_settings.hpp"
@@ -92,7 +93,8 @@ std::optional<WarmTables> TrainingSetup::load_start(const SharedData& data, Thre
   if (!lineage) lineage = Lineage::derived_from(warm->lineage);
   for (const auto& [name, part] : {std::pair("the test set", &data.test), {"the validation set", &data.validation}}) {
     if (log == nullptr || !part->is_there()) continue;
-    const HeldOut whole = part->of_users(std::vector<RowRange>{{0, train.lengths(Side::kUsers).rows}}, false);
+    HeldOut whole = part->of_users(std::vector<RowRange>{{0, train.lengths(Side::kUsers).rows}}, false);
+    if (rules.keeps_repeats) whole.known = without_pairs(whole.known.view(), train.all_by_user().rows);
     warn_of_trained_entries(name, whole.known.view(), train.users(), train.items(), warm->trained_pairs,
                             "the warm-start model", pool, FitLog(*log));
   }

@@ -54,7 +54,11 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
   FoldedUsers users;
   users.ids = std::move(ids);
   users.outliers = outliers_among(raw, rules, model);
-  if (rules.filters_values()) users.hidden = pairs_in_rows(raw, users.ids, model.item_ids, pool).known;
+  if (rules.keeps_repeats) {
+    users.hidden = rejected_pairs(raw, rules, users.ids, model.item_ids, pool);
+  } else if (rules.filters_values()) {
+    users.hidden = pairs_in_rows(raw, users.ids, model.item_ids, pool).known;
+  }
   const double recency = raw.times.empty() ? 0.0 : adjustments_of(model).recency;
   std::vector<data::DatedPair> dated;  // `build` may consume `raw`.
   if (recency > 0.0) dated = data::dated_pairs(raw, users.ids, model.item_ids, rules, data::kUndated, pool);
@@ -66,13 +70,6 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
     std::vector<double> seconds(users.seen.columns.size(), data::kUndated);
     for (const auto& [user, item, time] : dated) data::note_time(users.seen.view(), user, item, time, seconds);
     data::weigh_by_recency(users.seen, seconds, recency);
-  }
-  if (rules.keeps_repeats) {
-    users.hidden =
-        select_entries((users.hidden.rows > 0 ? users.hidden : users.seen).view(), model.item_ids.size(),
-                       [&](RowIndex user, RowIndex item) {
-                         return std::ranges::binary_search(users.seen.view().row_columns(user), item) ? kNoRow : item;
-                       });
   }
   return users;
 }

@@ -183,7 +183,7 @@ def may_use(rule, header):
     layer, _, _, others = rule
     owner = (rule_of(header) or [None])[0]
     if header in SHARED_TABLES:
-        return layer.startswith("src/") and not layer.startswith(("src/base", "src/comm", "src/data"))
+        return layer.startswith(("src/", "python/")) and not layer.startswith(("src/base", "src/comm", "src/data"))
     if owner == "src/base/storage":  # Whatever takes a path may be given an S3 address.
         return layer.startswith("src/")
     return owner == layer or any(header.startswith(f"{other}/") and len(owner) <= len(other) for other in others)

@@ -61,11 +61,18 @@ struct MergeFacts {
 
 class OpenedData;
 
+/// An interaction that was merged into a later one of the same pair.
+struct MergedEntry {
+  std::int64_t time;
+  EntryIndex entry;  ///< The position of the pair in by_user().
+  float value;       ///< The value that the pair had after this interaction.
+};
+
 /// When the entries of by_user() were made, where that was kept.
 struct EntryTimes {
-  std::vector<std::int64_t> times;     ///< as RawRatings has them
-  std::vector<std::uint32_t> places;   ///< of each entry among its user's as they were read: orders equal times
-  std::vector<std::int64_t> firsts{};  ///< If pairs were merged, their earliest times. They are not stored.
+  std::vector<std::int64_t> times;    ///< as RawRatings has them
+  std::vector<std::uint32_t> places;  ///< of each entry among its user's as they were read: orders equal times
+  std::vector<MergedEntry> merged{};  ///< Sorted by entry and time. They are kept on request, and are not stored.
   [[nodiscard]] bool empty() const noexcept { return times.empty(); }
 };
 
@@ -204,6 +211,7 @@ struct DatasetOptions {
   std::string events{};
   /// Whether held-out pairs stay if they are in the training set too. They are then not in BuiltDataset::left_out.
   bool keeps_repeats = false;
+  bool keeps_merged = false;  ///< With `keep_times`, whether to fill EntryTimes::merged.
 
   [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value || !events.empty(); }
   [[nodiscard]] bool is_only_seen(float value) const noexcept { return !events.empty() && value == 0.0F; }

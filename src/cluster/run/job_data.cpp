@@ -35,7 +35,7 @@ struct TextRecord {
   bool is_spilled = false;  ///< Then `untrained` is missing.
   std::vector<NamedEntry> named_test{};
   std::optional<double> reference_time{};
-  std::vector<std::int64_t> first_times{};  ///< EntryTimes::firsts, for model.auto
+  std::vector<MergedEntry> merged{};
 };
 
 /// Only what workers and the report use.
@@ -54,7 +54,7 @@ void text_record_fields(auto& fields, auto& record) {
   fields(record.is_spilled, record.format, record.read_as.has_header, columns.user, columns.item, columns.value,
          columns.time, columns.event);
   fields.each(record.reference_time, plain);
-  fields.each(record.first_times, plain);
+  fields.each(record.merged, [&](auto& one) { fields(one.time, one.entry, one.value); });
   fields.each(counts.filtered_items, plain);
   for (IdMap* ids : {&record.untrained.other_users, &record.untrained.other_items}) {
     std::vector<std::byte> image = ids->size() > 0 ? ids->serialize() : std::vector<std::byte>();
@@ -80,7 +80,7 @@ std::string key_of_text(const Config& config, const ReadingRules& rules, const S
   std::string text = fmt::format("{} {} {} {} {} {} {} {} {}", CONCERTO_VERSION, config_to_json(reading),
                                  rules.is_implicit, rules.use_values, rules.need_values, rules.half_life_seconds,
                                  rules.keep_left_out, rules.trains_on_validation, key ? key->id() : 0);
-  text += fmt::format(" {} {} {} {}", rules.keep_times, rules.wants_times, rules.keeps_repeats, config.model.automatic);
+  text += fmt::format(" {} {} {} {}", rules.keep_times, rules.wants_times, rules.keeps_repeats, rules.is_automatic);
   for (const std::string& file : {config.data.train, config.data.test, config.data.validation_file}) {
     if (file.empty()) continue;
     text += fmt::format(" {}", Dataset::is_prepared(file) ? storage::identity_in(file, "prepared.bin").changed_ns
@@ -102,7 +102,7 @@ TextRecord prepare_in_one_piece(const Preparation& task, ThreadPool& pool, const
           false,
           test != nullptr ? test->named_unknown : std::vector<NamedEntry>(),
           loaded.reference_time,
-          loaded.train.times().firsts};
+          loaded.train.times().merged};
 }
 
 TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const Log& log) {
@@ -133,8 +133,7 @@ TextRecord prepare_by_spilling(const Preparation& task, ThreadPool& pool, const 
   return record;
 }
 
-void fill_with_text(const std::filesystem::path& directory, Preparation task, bool is_automatic, ThreadPool& pool,
-                    const Log& log) {
+void fill_with_text(const std::filesystem::path& directory, Preparation task, ThreadPool& pool, const Log& log) {
   task.directory = directory / kPreparedName;
   const bool needs_names = dataset_options(task.data, task.rules).names_unknown &&
                            (task.data.split || !task.data.test.empty() || task.data.min_count > 1 ||
@@ -142,11 +141,13 @@ void fill_with_text(const std::filesystem::path& directory, Preparation task, bo
   const bool can_spill = !needs_names && !task.data.splits_validation() && task.rules.half_life_seconds == 0.0 &&
                          !task.rules.trains_on_validation;
   const bool spills = can_spill && needs_spilling(task);
-  if (spills && is_automatic)
+  if (spills && task.rules.is_automatic)
     task.rules.keep_times =
         task.rules.keep_times || !recognize(task.data.train, read_options(task.data, task.rules)).columns.time.empty();
   TextRecord record = spills ? prepare_by_spilling(task, pool, log) : prepare_in_one_piece(task, pool, log);
-  if (!is_automatic) record.first_times = {};
+  if (spills && task.rules.is_automatic && task.rules.is_implicit && task.rules.keep_times &&
+      record.counts.merged_duplicates > 0)
+    log.warn("the data exceeds the memory, so model.auto validates with only the latest time of each repeated pair");
   RecordEncoder encoder;
   text_record_fields(encoder, record);
   StoredOutput file(directory / kRecordName, task.key);
@@ -172,7 +173,7 @@ SharedData open_text(const std::filesystem::path& directory, const Preparation& 
   }
   data.named_test = std::move(record.named_test);
   data.reference_time = record.reference_time;
-  data.train.set_times({{}, {}, std::move(record.first_times)});
+  data.train.set_times({{}, {}, std::move(record.merged)});
   data.untrained = std::move(record.untrained);
   return data;
 }
@@ -200,8 +201,7 @@ JobData load_job_data(const Config& config, const ReadingRules& rules, const Mem
     try {
       auto directory = std::make_unique<SharedDirectory>(
           *folder, ".concerto-data", key_of_text(config, rules, key),
-          [&](const std::filesystem::path& path) { fill_with_text(path, task, config.model.automatic, pool, log); },
-          stop);
+          [&](const std::filesystem::path& path) { fill_with_text(path, task, pool, log); }, stop);
       release_freed_memory();
       SharedData data = open_text(directory->path(), task, pool);
       return {std::move(directory), std::move(data)};

@@ -88,7 +88,9 @@ std::string infer_objective(config::Given& given, bool is_command_line,
     const bool is_asked_for = given.has("model.auto") && config.model.automatic;
     if (kind == config::ValueKind::kRatings || (kind == config::ValueKind::kAmounts && !is_asked_for)) return {};
   } catch (const Error&) {
-    return {};  // The run reports what is wrong with the settings or the data.
+    // The run reports what is wrong. With these keys, it is not the objective.
+    if (given.has("model.auto") && (given.has("model.trend") || given.has("model.cold_share"))) throw;
+    return {};
   }
   given = std::move(implicit);
   return "the data has no column of ratings, so it is trained as implicit feedback; if it has ratings, pass "

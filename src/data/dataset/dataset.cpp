@@ -163,7 +163,7 @@ BuiltDataset build_dataset(RawRatings raw, const DatasetOptions& options, const 
                          return "user " + users.map.text(user) + ", item " + items.map.text(item);
                        }};
   MergeRule training_rule = rule;
-  training_rule.keeps_first_times = options.keep_times;
+  training_rule.keeps_merged = options.keep_times && options.keeps_merged;
   if (options.half_life_seconds > 0.0) {
     training_rule.use_values = true;
     if (!options.use_values && rule.duplicates == Duplicates::kSum) training_rule.duplicates = Duplicates::kLast;

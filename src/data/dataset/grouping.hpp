@@ -43,7 +43,7 @@ struct MergeRule {
   Duplicates duplicates = Duplicates::kLast;
   bool use_values = true;  ///< false: merged entries stay without values even when summed
   std::function<std::string(RowIndex row, RowIndex column)> pair_text;
-  bool keeps_first_times = false;  ///< Whether to fill EntryTimes::firsts.
+  bool keeps_merged = false;  ///< Whether to fill EntryTimes::merged.
 };
 
 /// Groups entries by row. Within a row, entries with values or times keep the order of the input (without either the

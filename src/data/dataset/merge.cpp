@@ -29,7 +29,6 @@ struct RowSpans {
   std::span<float> values;
   std::span<std::int64_t> times;
   std::span<std::uint32_t> places;
-  std::span<std::int64_t> firsts;
 };
 
 [[nodiscard]] RowSpans row_of(GroupedEntries& entries, std::size_t row) {
@@ -39,7 +38,7 @@ struct RowSpans {
     return all.empty() ? std::span<T>{} : std::span(all).subspan(first, count);
   };
   return {part_of(entries.matrix.columns), part_of(entries.matrix.values), part_of(entries.times.times),
-          part_of(entries.times.places), part_of(entries.times.firsts)};
+          part_of(entries.times.places)};
 }
 
 template <class T>
@@ -113,7 +112,6 @@ void sort_row(const RowSpans& row, Scratch& scratch) {
   EntryIndex kept = 0;
   for (std::size_t i = 0; i < columns.size(); ++kept) {
     const RowIndex column = columns[i];
-    if (!row.firsts.empty()) row.firsts[kept] = row.times[i];
     double sum = 0.0;
     float last = 1.0F;
     for (; i < columns.size() && columns[i] == column; ++i) {
@@ -127,6 +125,23 @@ void sort_row(const RowSpans& row, Scratch& scratch) {
     if (!values.empty()) values[kept] = duplicates == Duplicates::kSum ? static_cast<float>(sum) : last;
   }
   return kept;
+}
+
+/// Lists the entries that merging the sorted rows will remove.
+std::vector<MergedEntry> entries_to_merge(const GroupedEntries& entries, Duplicates duplicates, EntryIndex repeats) {
+  const CompressedRows rows = entries.matrix.view();
+  const bool sums = duplicates == Duplicates::kSum;
+  std::vector<MergedEntry> merged;
+  merged.reserve(repeats);
+  for (RowIndex row = 0; row < rows.rows; ++row) {
+    for (EntryIndex e = rows.offsets[row]; e + 1 < rows.offsets[row + 1]; ++e) {
+      if (rows.columns[e] != rows.columns[e + 1]) continue;
+      const EntryIndex pair = e - merged.size();
+      const float before = sums && !merged.empty() && merged.back().entry == pair ? merged.back().value : 0.0F;
+      merged.push_back({entries.times.times[e], pair, before + rows.value(e)});
+    }
+  }
+  return merged;
 }
 
 /// The sum of finite values may be none.
@@ -155,7 +170,6 @@ void close_gaps(GroupedEntries& entries, std::span<const EntryIndex> kept) {
     move_row(matrix.values);
     move_row(entries.times.times);
     move_row(entries.times.places);
-    move_row(entries.times.firsts);
     matrix.offsets[row] = target;
     target += kept[row];
   }
@@ -168,7 +182,6 @@ void close_gaps(GroupedEntries& entries, std::span<const EntryIndex> kept) {
   cut(matrix.values);
   cut(entries.times.times);
   cut(entries.times.places);
-  cut(entries.times.firsts);
 }
 
 }  // namespace
@@ -182,7 +195,8 @@ EntryIndex sort_and_merge(GroupedEntries& entries, const MergeRule& rule, Thread
   if (rule.duplicates == Duplicates::kSum && rule.use_values && matrix.values.empty()) {
     matrix.values.assign(matrix.columns.size(), 1.0F);  // from here on they count
   }
-  if (rule.keeps_first_times) entries.times.firsts.resize(entries.times.times.size());
+  if (rule.keeps_merged && !entries.times.empty())
+    entries.times.merged = entries_to_merge(entries, rule.duplicates, repeats);
   std::vector<EntryIndex> kept(matrix.rows);
   pool.parallel_for(matrix.rows, kRowsAtATime, [&](std::size_t begin, std::size_t end, unsigned) {
     for (std::size_t row = begin; row < end; ++row) {

@@ -15,6 +15,7 @@
 #include "model/losses.hpp"
 #include "recommend/adjust/cold_exposure.hpp"
 #include "recommend/cold_rows.hpp"
+#include "recommend/histories.hpp"
 #include "setup/json_text.hpp"
 
 namespace concerto {
@@ -143,7 +144,7 @@ float scale_for_share(Model& model, const Config& config, const CompressedRows& 
 
   std::vector<RareItem> rare = rare_items(model);
   for (RareItem& item : rare) item.is_counted = item.is_counted || cold.empty();  // They stand in for later ones.
-  const ColdExposure exposure(model, std::move(rare), by_user);
+  const ColdExposure exposure(model, std::move(rare), config.model.repeats ? CompressedRows() : by_user);
   const float scale = exposure.largest_scale(share, given && !cold.empty() ? kLargestScale : 1.0F);
   if (cold.empty()) return scale;
   const std::string reason =
@@ -189,16 +190,18 @@ void limit_added_items(Model& model, const Model& before) {
   const SideFeatures& features = model.features_of(Side::kItems);
   if (!share || !features.rows.owner) return;
   std::vector<RowIndex> rows;
-  std::vector<RareItem> added;
+  std::vector<RareItem> cold;
   for (const RowIndex item : features.cold_rows) {
-    if (item < before.items.rows() && std::ranges::equal(model.items.row(item), before.items.row(item))) continue;
-    added.push_back({rows.emplace_back(item), 1.0F, true, true});
+    cold.push_back({item, 1.0F, true, true});
+    if (item >= before.items.rows() || !std::ranges::equal(model.items.row(item), before.items.row(item)))
+      rows.push_back(item);
   }
   note_new_items(model, rows);
   if (rows.empty() || ColdExposure::lists_have_most_items(model)) return;
   // The share is that of the items before model.cold_scale multiplies them.
   const auto given = static_cast<float>(json_number(model.config_json, "/model/cold_scale").value_or(1.0));
-  const ColdExposure exposure(model, std::move(added), model.seen ? model.seen->trained.rows : CompressedRows());
+  const ColdExposure exposure(model, std::move(cold),
+                              model.seen && !recommends_repeats(model) ? model.seen->trained.rows : CompressedRows());
   FeatureMap map = *features.map;
   map.scale *= given * exposure.largest_scale(*share, 1.0F / given);
   set_cold_items(model, map, rows);

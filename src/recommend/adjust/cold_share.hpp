@@ -21,7 +21,8 @@ void calibrate_cold_items(Model& model, const Config& config, const CompressedRo
 /// Moves the items that have few interactions towards their cold factors, if the model is calibrated.
 void blend_rare_items(Model& model);
 
-/// Shortens the cold items that differ from those in `before`, if they would fill more than the model's share.
+/// Shortens the cold items that differ from those in `before`, to the scale at which all cold items together would fill
+/// the model's share. The others keep their scores.
 void limit_added_items(Model& model, const Model& before);
 
 }  // namespace concerto

@@ -10,6 +10,7 @@
 #include "data/timeline/timeline.hpp"
 #include "model/adjustments.hpp"
 #include "recommend/histories.hpp"
+#include "setup/json_text.hpp"
 
 namespace concerto {
 
@@ -59,6 +60,10 @@ std::shared_ptr<const std::vector<double>> updated_times(const Model& old, const
                                                          const CompressedRows& all, const UpdateData& data,
                                                          ThreadPool& pool, const Log& log) {
   const Adjustments& adjustments = adjustments_of(old);
+  if (!old.adjustments &&
+      (json_text(old.config_json, "/model/trend") > "" || json_number(old.config_json, "/model/recency") > 0.0))
+    log.warn(
+        "the trend and recency are not updated, because an earlier version has rewritten this model; train it again");
   if (!adjustments.uses_times()) return nullptr;
   std::vector<double> seconds(all.entries(), data::kUndated);
   const auto note = [&](const RawRatings& raw, double undated) {

@@ -2,6 +2,7 @@
 #include "recommend/update/removal.hpp"
 
 #include <algorithm>
+#include <set>
 
 #include <fmt/format.h>
 
@@ -121,7 +122,12 @@ Model without_ids(const Model& old, std::span<const std::string> users, std::spa
     model.trained_pairs = sample_pairs(seen.trained.rows, model.user_ids, model.item_ids, pool);
     model.seen = std::make_shared<const SeenItems>(std::move(seen));
   }
-  if (old.adjustments) keep_adjustments(old, of_users, of_items, model);
+  if (old.adjustments) {
+    keep_adjustments(old, of_users, of_items, model);
+    const std::set<std::string_view> removed(items.begin(), items.end());
+    std::erase_if(change_adjustments(model).filtered_items,
+                  [&](const std::string& id) { return removed.contains(id); });
+  }
   const auto warm = [&model](Side side, const IdMap& ids) {
     return ids.used() - static_cast<RowIndex>(model.features_of(side).cold_rows.size());
   };

@@ -165,6 +165,21 @@ void mark_used(IdMap& ids, const IdMap& before, const RowLengths& lengths) {
   ids.set_used({ids.size(), offsets});
 }
 
+/// Returns SeenItems::untrained of the updated `model`. With repeats, a dislike also hides a pair that is `trained`.
+UserItems only_seen_pairs(const Model& old, const Model& model, const CompressedRows& trained, const UpdateData& data,
+                          ThreadPool& pool) {
+  const DatasetOptions rules = entry_rules(old, std::nullopt);
+  UserItems pairs = old.seen              ? with_more_ids(old.seen->untrained, old.user_ids, model)
+                    : rules.keeps_repeats ? UserItems()
+                                          : untrained_pairs(*data.history, model.user_ids, model.item_ids, pool);
+  for (const RawRatings* raw : {&data.added, old.seen ? nullptr : data.history}) {
+    if (raw != nullptr && rules.filters_values())
+      add_pairs(pairs, rejected_pairs(*raw, rules, model.user_ids, model.item_ids, pool).view());
+  }
+  if (pairs.items.rows > 0 && !rules.keeps_repeats) pairs.items = without_pairs(pairs.items.view(), trained);
+  return pairs;
+}
+
 /// Everything that does not depend on the interactions, with the extended ids.
 Model settings_of(const Model& old, const RawRatings& added) {
   Model model;
@@ -232,17 +247,8 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   model.trained_json =
       provenance_of_update(old.trained_json, look_at_source(data.name), Dataset(by_user, item_lengths));
 
-  UserItems untrained = old.seen ? with_more_ids(old.seen->untrained, old.user_ids, model)
-                                 : untrained_pairs(*data.history, model.user_ids, model.item_ids, pool);
-  if (entry_rules(old, std::nullopt).filters_values())
-    add_pairs(untrained, pairs_in_rows(data.added, model.user_ids, model.item_ids, pool).known.view());
-  if (untrained.items.rows > 0) {
-    untrained.items =
-        select_entries(untrained.items.view(), by_user.column_count, [&by_user](RowIndex user, RowIndex item) {
-          return user < by_user.rows && std::ranges::binary_search(by_user.row_columns(user), item) ? kNoRow : item;
-        });
-  }
-  model.seen = std::make_shared<const SeenItems>(SeenItems{{by_user, all}, std::move(untrained)});
+  model.seen =
+      std::make_shared<const SeenItems>(SeenItems{{by_user, all}, only_seen_pairs(old, model, by_user, data, pool)});
   return model;
 }
 

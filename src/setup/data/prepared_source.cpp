@@ -73,10 +73,11 @@ Dataset::Opened open_prepared(const DataConfig& data, const ReadingRules& rules,
     refuse(splits_by_time(data) ? "data.split" : rules.key_of_times,
            "without timestamps; prepare it again with --keep-times");
   if (prepared.merging.merged > 0 && rules.is_implicit &&
-      (splits_by_time(data) || (rules.keeps_repeats && prepared.held_out.is_there()))) {
+      (splits_by_time(data) || (rules.is_automatic && prepared.has_times) ||
+       (rules.keeps_repeats && prepared.held_out.is_there()))) {
     log.warn(data.train +
-             " has merged its repeated pairs, so the test set cannot tell first interactions from repeats; prepare it "
-             "again with --duplicates keep");
+             " has merged its repeated pairs, so a held-out set cannot tell first interactions from repeats; train on "
+             "the original file, or prepare it again with --duplicates keep");
   }
   const bool has_sums = prepared.merging.merged > 0 && prepared.merging.duplicates == Duplicates::kSum;
   if (has_sums && rules.use_values && rules.half_life_seconds > 0.0)

@@ -35,6 +35,7 @@ ReadingRules reading_rules(const ModelConfig& model) {
   if (!model.trend.empty()) rules.key_of_times = "model.trend";
   if (!model.half_life.empty()) rules.key_of_times = "model.half_life";
   rules.keeps_repeats = model.repeats;
+  rules.is_automatic = model.automatic;
   return rules;
 }
 
@@ -63,6 +64,12 @@ bool is_name_of_ratings(std::string column) {
 
 config::ValueKind kind_of_values(const Config& config) {
   using config::ValueKind;
+  if (Dataset::is_prepared(config.data.train)) {
+    ThreadPool pool(1);
+    const Dataset::Opened prepared = Dataset::open(config.data.train, pool);
+    if (!prepared.dataset.has_values()) return ValueKind::kNone;
+    return prepared.merging.duplicates == Duplicates::kSum ? ValueKind::kAmounts : ValueKind::kRatings;
+  }
   ReadOptions options = layout_options(config.data);
   const ReadAs read_as = recognize(config.data.train, options);
   const std::string& name = read_as.columns.value;
@@ -176,6 +183,7 @@ DatasetOptions dataset_options(const DataConfig& data, const ReadingRules& rules
   options.use_values = rules.use_values;
   options.keep_times = rules.keep_times;
   options.keeps_repeats = rules.keeps_repeats;
+  options.keeps_merged = rules.is_automatic && rules.is_implicit;
   options.half_life_seconds = rules.half_life_seconds;
   options.events = data.events;
   options.min_value = data.min_value;

@@ -15,13 +15,14 @@ namespace concerto {
 /// How entries are read, whatever the file.
 struct ReadingRules {
   bool is_implicit = false;
-  bool use_values = true;              ///< false: every entry counts 1, whatever the file says
-  bool need_values = true;             ///< a file without values is an error; else its entries count 1 each
-  bool keep_times = false;             ///< times stay beside training entries; a file without them is an error
-  double half_life_seconds = 0.0;      ///< as in DatasetOptions
-  bool keep_left_out = false;          ///< likewise
-  bool trains_on_validation = false;   ///< For solver.refit, data.validation is part of the training set.
-  bool wants_times = false;            ///< Times are kept if the data has readable ones, and if they fit in memory.
+  bool use_values = true;             ///< false: every entry counts 1, whatever the file says
+  bool need_values = true;            ///< a file without values is an error; else its entries count 1 each
+  bool keep_times = false;            ///< times stay beside training entries; a file without them is an error
+  double half_life_seconds = 0.0;     ///< as in DatasetOptions
+  bool keep_left_out = false;         ///< likewise
+  bool trains_on_validation = false;  ///< For solver.refit, data.validation is part of the training set.
+  bool wants_times = false;           ///< Times are kept if the data has readable ones, and if they fit in memory.
+  bool is_automatic = false;  ///< model.auto divides the training set by time, so it wants the merged entries too.
   const char* key_of_times = nullptr;  ///< A setting of the model that cannot do without times, for messages.
   bool keeps_repeats = false;          ///< model.repeats
 

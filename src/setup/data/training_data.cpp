@@ -81,6 +81,8 @@ LoadedData map_prepared(const DataConfig& data, const ReadingRules& rules, bool 
   BuildCounts counts;
   if (rules.keep_times || (rules.wants_times && !streams))
     prepared.dataset.set_times({Dataset::open(data.train, pool).dataset.all_times(), {}});
+  else if (rules.is_automatic && Dataset::open(data.train, pool).has_times)
+    log.warn("model.auto ignores the timestamps, because the data is streamed from disk; set model.trend to use them");
   if (!rules.use_values) {
     counts.not_positive = count_not_positive(prepared.dataset.by_user());
     prepared.dataset.ignore_values();
@@ -246,12 +248,16 @@ void read_held_out_files(LoadedData& loaded, const DataConfig& data, const Readi
 LoadedData load(const DataConfig& data, const std::string& also, ReadingRules rules, const MemoryBudget& budget,
                 ThreadPool& pool, const Log& log, const std::stop_token& stop) {
   constexpr std::uint64_t kBytesOfAge = 12;  // of an entry's time and weight
-  const bool has_ages = rules.key_of_times != nullptr && !Dataset::is_prepared(data.train);
+  const bool has_ages =
+      !Dataset::is_prepared(data.train) &&
+      (rules.key_of_times != nullptr ||
+       (rules.is_automatic && !recognize(data.train, read_options(data, rules)).columns.time.empty()));
   const std::uint64_t ages = has_ages ? kBytesOfAge * estimate_entries(data.train) : 0;
-  rules.wants_times = rules.wants_times &&
-                      do_times_fit(Dataset::is_prepared(data.train) ? Dataset::open(data.train, pool).dataset.entries()
-                                                                    : estimate_entries(data.train),
-                                   budget);
+  if (rules.wants_times && !rules.is_automatic)
+    rules.wants_times =
+        do_times_fit(Dataset::is_prepared(data.train) ? Dataset::open(data.train, pool).dataset.entries()
+                                                      : estimate_entries(data.train),
+                     budget);
   const bool is_prepared = Dataset::is_prepared(data.train);
   const bool has_own_test = is_prepared && open_prepared(data, rules, pool, log).held_out.is_there();
   const bool is_mapped = is_prepared && also.empty() && !is_built_again(data, rules);
@@ -400,7 +406,8 @@ void require_joinable_validation(const DataConfig& data, const ReadingRules& rul
                 key);
   };
   require(rules.use_values, first.value, second.value, "values");
-  require(rules.key_of_times != nullptr || splits_by_time(data), first.time, second.time, "timestamps");
+  require(rules.key_of_times != nullptr || (rules.is_automatic && rules.is_implicit) || splits_by_time(data),
+          first.time, second.time, "timestamps");
 }
 
 std::vector<DataPart> data_parts(const Dataset& train, const HeldOut* test, const HeldOut* validation,

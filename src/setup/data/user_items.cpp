@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "compute/row_copies.hpp"
+
 namespace concerto {
 
 HeldOut pairs_in_rows(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {
@@ -37,6 +39,26 @@ UserItems with_other_users(HeldOut pairs, const RawRatings& ratings, const IdMap
   if (all.other_users.size() == 0) return all;
   append_other_rows(all, pairs_in_rows(ratings, all.other_users, items, pool).known.view());
   return all;
+}
+
+CompressedMatrix without_pairs(const CompressedRows& all, const CompressedRows& others) {
+  return select_entries(all, all.column_count, [&others](RowIndex user, RowIndex item) {
+    return user < others.rows && std::ranges::binary_search(others.row_columns(user), item) ? kNoRow : item;
+  });
+}
+
+CompressedMatrix rejected_pairs(const RawRatings& ratings, const DatasetOptions& rules, const IdMap& users,
+                                const IdMap& items, ThreadPool& pool) {
+  RawRatings rejected;
+  rejected.users = {{}, ratings.users.is_label, ratings.users.labels, ratings.users.first_index};
+  rejected.items = {{}, ratings.items.is_label, ratings.items.labels, ratings.items.first_index};
+  for (std::size_t k = 0; k < ratings.values.size(); ++k) {
+    if (rules.accepts(ratings.values[k])) continue;
+    rejected.users.values.push_back(ratings.users.values[k]);
+    rejected.items.values.push_back(ratings.items.values[k]);
+  }
+  if (rejected.size() > 0) return pairs_in_rows(rejected, users, items, pool).known;
+  return {users.size(), items.size(), std::vector<EntryIndex>(users.size() + std::size_t{1}), {}, {}};
 }
 
 UserItems untrained_pairs(const RawRatings& ratings, const IdMap& users, const IdMap& items, ThreadPool& pool) {

@@ -86,9 +86,9 @@ class JobFeaturesTest(ElasticJobsTest):
 
     def test_conditions_compare_models_with_their_cold_rows(self):
         condition = 'output.publish_if=["recall@10 >= 0.9 * previous"]'
-        self.train(2, *PARTITIONED, condition)
-        self.train(2, *PARTITIONED, condition, "model.seed=2")
-        self.train(2, *PARTITIONED, condition, "model.cold_scale=0.01", status=3)
+        self.train(2, *PARTITIONED, condition, "model.cold_share=0.3")
+        self.train(2, *PARTITIONED, condition, "model.cold_share=0.3", "model.seed=2")
+        self.train(2, *PARTITIONED, condition, "model.cold_share=0.3", "model.cold_scale=0.01", status=3)
 
     def test_workers_must_have_the_same_features(self):
         script = 'exec "$@" --item-features items$CONCERTO_RANK.csv'

@@ -87,8 +87,8 @@ class FeaturesTest(ProgramTest):
             self.assertEqual(self.lists("u1", "--top", ITEMS), self.lists("u1", "--top", ITEMS, model="all"))
 
     def test_calibration_brings_cold_items_into_the_lists(self):
-        recalls = [self.train(*IMPLICIT, *FEATURES, "--test", "cold.csv", "--set", f"model.calibrate={value}")
-                   ["metrics"]["recall@20"] for value in ("false", "true")]
+        recalls = [self.train(*IMPLICIT, *FEATURES, "--test", "cold.csv", "--set", f"model.{setting}")
+                   ["metrics"]["recall@20"] for setting in ("calibrate=false", "cold_share=0.3")]
         self.assertGreater(recalls[1], recalls[0] + 0.3)
 
     def test_add_writes_versions_and_keeps_the_seen_items(self):

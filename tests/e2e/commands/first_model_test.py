@@ -174,7 +174,8 @@ class FirstModelTest(ProgramTest):
         self.write("clicks.csv", "user,item\n1,2\n")
         self.run_well("prepare", "clicks.csv", "--implicit", "--out", "prepared")
         for name in ("clicks.csv", "prepared"):
-            self.assertIn("--objective implicit", self.error_of("train", name, "--out", "m"))
+            self.assertIn("--objective implicit", self.error_of("train", name, "--objective", "explicit", "--out", "m"))
+            self.assertIn("trained als", self.run_well("train", name, "--out", "m"))
 
     def test_the_summary_ends_with_a_command_that_works(self):
         for first in ("1", "-ann", "$(touch x) 'o neil'"):

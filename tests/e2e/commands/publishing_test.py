@@ -18,7 +18,8 @@ output.report = "report.json"
 """
 
 
-METRICS = ("metrics", "validation", "popularity", "item_to_item", "previous")  # fields whose names are metrics
+# fields whose names are metrics
+METRICS = ("metrics", "validation", "popularity", "item_to_item", "previous", "standard_errors")
 
 
 def ratings(seed=2, users=400, items=120, entries=16000):

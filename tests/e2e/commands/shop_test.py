@@ -112,6 +112,24 @@ class EvaluationTest(ShopTest):
             final = self.evaluate("--lists", "lists.csv")
             self.assert_close(final["other_lists"], final["metrics"])
 
+    def test_with_repeats_a_dislike_hides_a_bought_item(self):
+        header = "user,item,event\n"
+        self.write("events.csv", header + "".join(f"{user},{item},buy\n" for user, item, _ in self.orders))
+        self.write("new.csv", header + "x,p1,buy\nx,p1,dislike\nx,p13,buy\n")
+        self.train("--repeats", "--events", "buy=1,dislike=0", data="events.csv")
+        folded = self.lists("--history", "new.csv", "--top", 480)["x"]
+        self.run_well("update", "m", "new.csv", "--out", "m")
+        for items in (folded, self.scores("x")):
+            self.assertEqual({"p1", "p13"} & set(items), {"p13"})
+
+    def test_repeats_are_told_from_leaks(self):
+        for _ in range(2):
+            self.train("--repeats", "--split", "14d", *TREND, "--set", "output.publish_if=ndcg@20 > 0.9 * previous")
+        self.assertNotIn("too optimistic", self.said)
+        self.evaluate("--strict")
+        self.run_well("update", "m", "later.csv", "--out", "m")
+        self.assertIn("too optimistic", self.call("evaluate", "m", "--data", "later.csv").stderr)
+
     def test_the_last_basket_stays_whole(self):
         last = {user: date for user, _, date in self.orders}
         first = {user: date for user, _, date in reversed(self.orders)}
@@ -134,6 +152,7 @@ class EvaluationTest(ShopTest):
         self.log("tasteless.csv", [(users[7919 * k % len(users)], *row[1:]) for k, row in enumerate(self.orders)])
         self.train("--split", "7d", data="tasteless.csv")
         self.assertRegex(self.said, "warning: .*recent popularity")
+        self.assertIn("add --auto", self.said)
         gate = ("--split", "7d", "--set", "output.publish_if=ndcg@20 > recent_popularity")
         self.train(*gate, data="tasteless.csv", status=3)
         self.train(*gate, *TREND)
@@ -224,13 +243,21 @@ class AutoTest(ShopTest):
         keys = ("loss", "trend", "recency", "regularization" if model["loss"] == "squared" else "temperature")
         self.train("--set=model.defaults=auto", *(f"--set=model.{key}={model[key]}" for key in keys), data="earlier.csv")
         self.assertEqual(self.digests("m")["item_factors.bin"], expected)
-        self.assertIn("--auto", self.said)
+
+    def test_later_events_of_a_pair_do_not_reach_the_candidates(self):
+        lines = [f"{user},{item},{date},{'view' if k % 3 else 'buy'}" for k, (user, item, date) in enumerate(self.orders)]
+        self.write("events.csv", "\n".join(["user,item,date,event", *lines]))
+        options = ("--auto", "--repeats", "--loss", "squared", "--events", "view=1,buy=10")
+        inner, given = (self.train(*options, *more, data="events.csv")["choices"]
+                        for more in ((), ("--validation", "0.1")))
+        for one, other in zip(inner[:5], given[:5], strict=True):
+            self.assertAlmostEqual(one["score"], other["score"], delta=0.01)
 
     def test_given_keys_are_kept(self):
-        report = self.train("--auto", "--loss", "squared", "--set", "model.trend=90d", "--set", "model.recency=0",
+        report = self.train("--auto", "--loss", "squared", "--set", "model.trend=none", "--set", "model.recency=0",
                             "--set", "model.regularization=0.5")
         self.assertEqual([choice["name"] for choice in report["choices"]], ["squared loss"])
-        self.assertEqual([report["config"]["model"][key] for key in ("trend", "regularization")], ["90d", 0.5])
+        self.assertEqual([report["config"]["model"][key] for key in ("trend", "regularization")], [None, 0.5])
 
     def test_the_objective_follows_the_value_column(self):
         for column, flags, expected in (("", (), ("implicit", True)), (",quantity", (), ("explicit", False)),
@@ -264,6 +291,9 @@ class AutoTest(ShopTest):
                       "--out", "tuned.toml")
         self.assertIn("\ntrend = ", (self.scratch / "tuned.toml").read_text())
         self.run_well("train", "tuned.toml")
+        self.run_well("tune", "orders.csv", "--auto", "--factors", 4, "--split-by", "last", "--budget", "10 epochs",
+                      "--out", "last.toml")
+        self.run_well("train", "last.toml")
 
 
 if __name__ == "__main__":

@@ -103,7 +103,7 @@ class ObjectiveTest(ModelTest):
         for words in (("--set", "data.min_count=3"), ("--set", "data.validation=one.csv")):
             self.data("one.csv", ["u0,i480", "u1,i2"])
             self.train(*words, "--item-features", "items.csv", data="rare.csv" if "min" in words[1] else "train.csv")
-            self.assertEqual(["i480" in self.scores(user) for user in ("u0", "u24")], [False, True])
+            self.assertEqual(["i480" in self.scores(user) for user in ("u0", "u24")], [False, "min" not in words[1]])
 
     def test_updated_pairs_are_not_test_data(self):
         split = ("--split", 0.2, "--set", "model.rank=64")

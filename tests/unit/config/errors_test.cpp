@@ -59,7 +59,7 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"FlagForNumber", "[model]\nregularization = true\n",
              "run.toml:6: model.regularization must be a number, not a boolean (true)"},
         Case{"TableForKey", "[model.rank]\nx = 1\n", "run.toml:5: model.rank is a key, not a table"},
-        Case{"DateForWord", "[model]\nobjective = 2024-01-31\n",
+        Case{"DateForWord", "[model]\nobjective = 10:30:00\n",
              "run.toml:6: model.objective must be a string, not a date or time"},
         Case{"TextForList", "[evaluate]\nmetrics = \"rmse\"\n",
              "run.toml:6: evaluate.metrics must be a list of metrics, such as [\"rmse\"], not a string (\"rmse\")"},
@@ -106,9 +106,11 @@ INSTANTIATE_TEST_SUITE_P(
              "run.toml:8: model.alpha cannot be combined with model.unobserved_weight (run.toml:7); set only one of "
              "them"},
         Case{"SplitWithoutShare", "[data.split]\nby = \"user\"\n",
-             "run.toml:5: data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1"},
+             "run.toml:5: data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1, or "
+             "one in data.validation"},
         Case{"EmptySplit", "[data.split]\n",
-             "run.toml:5: data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1"},
+             "run.toml:5: data.split needs the fraction to hold out, such as data.split.test = 0.1 or --split 0.1, or "
+             "one in data.validation"},
         Case{"BiasesImplicit", "[model]\nobjective = \"implicit\"\nbiases = true\n",
              "run.toml:7: model.biases needs model.objective = \"explicit\""},
         Case{"SgdImplicit", "[model]\nobjective = \"implicit\"\n[solver]\nkind = \"sgd\"\n",

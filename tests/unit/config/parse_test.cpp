@@ -187,7 +187,7 @@ TEST(Overrides, TakeBareWordsAsText) {
   EXPECT_EQ(parse("", {"output.model=\"quoted name\""}).output.model, "quoted name");
   EXPECT_EQ(parse("", {"output.model=2024"}).output.model, "2024");
   EXPECT_EQ(parse("", {"output.model=2024-01-31"}).output.model, "2024-01-31");
-  EXPECT_EQ(parse("", {"data.validation=2024-01-31"}).data.validation_file, "2024-01-31");
+  EXPECT_EQ(parse("", {"data.validation=2024-01-31"}).data.validation_period, "2024-01-31");
   EXPECT_EQ(parse("", {"data.train=true"}).data.train, "true");
 }
 

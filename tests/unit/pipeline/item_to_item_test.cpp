@@ -33,7 +33,8 @@ TEST(ItemToItem, FindsWhatGoesTogether) {
   const CompressedMatrix by_item = transpose(pairs.train.view(), pool);
   for (const auto kind : {ItemToItem::Kind::kEase, ItemToItem::Kind::kCosine}) {
     const ItemToItem baseline(kind, pairs.train.view(), by_item.view(), pool);
-    const MetricValues values = baseline.measure(pairs.test, {}, {parse_metric("hr@3")}, pool).value();
+    const MetricValues values =
+        baseline.measure(pairs.test, pairs.train.view(), {}, {parse_metric("hr@3")}, pool).value();
     EXPECT_EQ(values.users_evaluated, kBuyers);
     EXPECT_GT(values.at("hr@3"), 0.5) << name_of(kind);
   }
@@ -46,7 +47,8 @@ TEST(ItemToItem, EndsOnRequest) {
   const ItemToItem baseline(ItemToItem::Kind::kCosine, pairs.train.view(), by_item.view(), pool);
   std::stop_source stop;
   stop.request_stop();
-  EXPECT_EQ(baseline.measure(pairs.test, {}, {parse_metric("hr@3")}, pool, stop.get_token()), std::nullopt);
+  EXPECT_EQ(baseline.measure(pairs.test, pairs.train.view(), {}, {parse_metric("hr@3")}, pool, stop.get_token()),
+            std::nullopt);
 }
 
 TEST(ItemToItem, IsTheKindThatFits) {

@@ -41,7 +41,7 @@ class PublicationTest : public testing::Test {
       if (level == LogLevel::kWarning) warnings_.push_back(line);
     });
     return decide_publication(
-        output_, {epochs_, 2, epochs_.back().loss, test, popularity, trained_}, options_, was_terminated,
+        output_, {epochs_, 2, epochs_.back().loss, test, popularity, trained_, popularity}, options_, was_terminated,
         [this](const Log& noting) {
           ++asked_;
           if (!caveat_.empty()) noting.warn(caveat_);

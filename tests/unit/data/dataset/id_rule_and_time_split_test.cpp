@@ -8,6 +8,7 @@
 #include "concerto/data/dataset.hpp"
 
 #include "data/dataset/split.hpp"
+#include "data/dataset/time_cut.hpp"
 
 namespace concerto::test {
 namespace {
@@ -43,7 +44,7 @@ TEST(IdRule, SettingsOverrideIt) {
 }
 
 std::int64_t cut_of(const std::vector<std::int64_t>& times, double share) {
-  return first_held_out_time([&](const auto& visit) { std::ranges::for_each(times, visit); }, share, Part::kTest);
+  return first_held_out_time([&](const auto& visit) { std::ranges::for_each(times, visit); }, {share}, Part::kTest);
 }
 
 TEST(SplitByTime, CutsAtThePointThatComesClosestToTheShare) {

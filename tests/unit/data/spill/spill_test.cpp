@@ -63,10 +63,10 @@ class SpillTest : public ReaderTest {
                       {options_.duplicates, built.counts.merged_duplicates});
     EXPECT_EQ(files_of("spilled"), files_of("whole"));
     const auto fields = [](const BuildCounts& counts) {
-      const auto& [read, below, merged, held_out, known, held_out_merged, not_positive, rare, above, capped, outliers] =
-          counts;
+      const auto& [read, below, merged, held_out, known, held_out_merged, not_positive, rare, above, capped, outliers,
+                   only_seen, filtered] = counts;
       return std::tuple(read, below, merged, held_out, known, held_out_merged, not_positive, rare, above, capped,
-                        outliers);
+                        outliers, only_seen, filtered);
     };
     EXPECT_EQ(fields(facts.counts), fields(built.counts));
     EXPECT_EQ(facts.users, built.train.users().used());
