@@ -324,7 +324,8 @@ class Answers(FittedModel):
         labels = labels_of(lists)
         columns = {role: column for role, column in (self._columns(lists) or {}).items()
                    if role in ("user", "item") and column in labels}
-        columns |= {"value": label for label in labels if str(label).lower() in ("rank", "position")}
+        if ranks := [label for label in labels if str(label).lower() in ("rank", "position")]:
+            columns["value"] = ranks[0]
         return read_entries(lists, None, Reading(columns, True, True, False, self._fitted().read_lists), "lists")
 
     def _columns(self, data: Any) -> Mapping[str, Any] | None:

@@ -272,7 +272,7 @@ def test_factors_are_views_that_outlive_the_model():
 
 def test_is_kept_in_files_and_pickles(tmp_path):
     model = trained(named(plays()))
-    model.save(tmp_path / "m")
+    model.save(tmp_path / "m", keep_seen=False)
     opened = Factorization.open(tmp_path / "m")
     assert (opened.objective, opened.rank) == ("implicit", 8)
     expected = model.recommend("u5", 3, exclude=False)[0]
@@ -342,7 +342,7 @@ def test_shares_models_with_the_program(tmp_path):
                                        'output.model = "theirs"\n')
     subprocess.run([program, "train", "run.toml"], cwd=tmp_path, check=True, capture_output=True)
     theirs, ours = Factorization.open(tmp_path / "theirs"), trained(tmp_path / "plays.csv")
-    ours.save(tmp_path / "ours")
+    ours.save(tmp_path / "ours", keep_seen=False)
     lists = subprocess.run([program, "recommend", "ours", "--users", "5", "--top", "3"], cwd=tmp_path, check=True,
                            capture_output=True, text=True).stdout
     printed = [int(line.split()[1]) for line in lists.splitlines()]

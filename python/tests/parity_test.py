@@ -47,14 +47,14 @@ def test_everything_given_to_fit_is_seen_in_every_copy(settings, tmp_path):
         assert lists(other, include_seen=True) == lists(model, exclude=False) != lists(model)
 
 
-def test_a_saved_model_has_seen_items_only_on_request(tmp_path):
-    pickle.loads(pickle.dumps(clicks().fit(tastes()))).save(tmp_path / "plain")
+def test_a_saved_model_has_seen_items_unless_they_are_declined(tmp_path):
+    pickle.loads(pickle.dumps(clicks(output__keep_seen=False).fit(tastes()))).save(tmp_path / "plain")
     assert not list((tmp_path / "plain").glob("seen_*"))
     with pytest.raises(ValueError, match="keep_seen"):
         Factorization.open(tmp_path / "plain").recommend(1)
     with pytest.raises(ValueError, match="no seen items"):
         Factorization.open(tmp_path / "plain").save(tmp_path / "other", keep_seen=True)
-    clicks(output__keep_seen=True).fit(tastes()).save(tmp_path / "kept")
+    clicks().fit(tastes()).save(tmp_path / "kept")
     assert len(Factorization.open(tmp_path / "kept").recommend(1)[0]) == 10
 
 
@@ -66,7 +66,7 @@ def test_evaluate_leaves_out_only_what_was_trained_on():
         metrics = one.evaluate(data[is_late])
         assert metrics == pytest.approx(model.metrics_) and metrics["recall@20"] > 0.6
         assert metrics.baselines == model.metrics_.baselines
-        assert set(metrics.baselines) == {"popularity", "item_to_item"}
+        assert set(metrics.baselines) == {"popularity", "recent_popularity", "item_to_item"}
         assert metrics.counts == model.metrics_.counts
         assert metrics.counts["users_evaluated"] == data[is_late].user.nunique()
 

@@ -17,7 +17,8 @@ CUT = "2026-06-16"
 @pytest.fixture(scope="module")
 def folder(tmp_path_factory):
     path = tmp_path_factory.mktemp("shop")
-    subprocess.run([sys.executable, pathlib.Path(os.environ["CONCERTO_MANUAL"], "examples/shop.py")], cwd=path, check=True)
+    script = pathlib.Path(os.environ["CONCERTO_MANUAL"], "examples/shop.py")
+    subprocess.run([sys.executable, script], cwd=path, check=True)
     return path
 
 

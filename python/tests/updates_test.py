@@ -98,7 +98,7 @@ def test_what_a_filter_dropped_stays_seen():
 def test_a_model_without_its_interactions_asks_for_them(tmp_path):
     data = tastes()[["user", "item"]]
     model = Factorization("implicit", rank=8).fit(data)
-    model.save(tmp_path / "model")
+    model.save(tmp_path / "model", keep_seen=False)
     opened = Factorization.open(tmp_path / "model")
     with pytest.raises(ValueError, match="history"):
         opened.partial_fit(NEW)

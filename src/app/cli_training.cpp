@@ -50,11 +50,11 @@ void add_run_settings(CLI::App& command, config::RunSettings& settings) {
       "compare the two");
   add("--factors", "UINT", "model.rank", "Number of factors; the default is 64");
   add("--epochs", "UINT", "solver.epochs", "Number of passes over the data");
-  auto* split = add("--split", "PART", "data.split.test", kSplitHelp);
+  auto* split = add("--split", "SET", "data.split.test", kSplitHelp);
   add("--split-by", "TEXT", "data.split.by", kSplitByHelp);
   auto* split_seed = add("--split-seed", "UINT", "data.split.seed", "Random seed of the split");
   add("--test", "FILE", "data.test", "File with the test set")->excludes(split, split_seed);
-  add("--validation", "PART", "data.validation", "The validation set: a file, or a part of the data as for --split");
+  add("--validation", "SET", "data.validation", "The validation set: a file, or a part of the data as for --split");
   add("--item-features", "FILE", "data.item_features", "Features of the items, so that new items can be recommended");
   add("--user-features", "FILE", "data.user_features", "Features of the users, so that new users get recommendations");
   add("--min-value", "FLOAT", "data.min_value", kMinValueHelp);
@@ -133,7 +133,7 @@ void add_prepare(CLI::App& program, PrepareArguments& arguments) {
       throw CLI::ValidationError("--split", "must be a number above 0 and below 1, a duration or a date, not " + text);
     }
   };
-  auto* share = command.add_option_function<std::string>("--split", set_test, kSplitHelp)->type_name("PART");
+  auto* share = command.add_option_function<std::string>("--split", set_test, kSplitHelp)->type_name("SET");
   command
       .add_option_function<std::string>(
           "--split-by",

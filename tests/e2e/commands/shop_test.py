@@ -48,7 +48,8 @@ class ShopTest(ProgramTest):
         launcher = [f"{PROGRAM}-launch", "--nproc-per-node", str(workers), "--"] if workers > 1 else []
         done = subprocess.run([*launcher, PROGRAM, "train", data, "--objective", "implicit", "--factors", "16",
                                "--threads", "1", "--set", "evaluate.every=0", "--out", out, "--report", "report.json",
-                               *options], cwd=self.scratch, text=True, capture_output=True, timeout=SECONDS, check=False)
+                               *options],
+                              cwd=self.scratch, text=True, capture_output=True, timeout=SECONDS, check=False)
         self.assertEqual(done.returncode, status, done.stderr)
         self.said = done.stdout + done.stderr
         return self.report() if status == 0 else None
@@ -140,7 +141,8 @@ class EvaluationTest(ShopTest):
     def test_a_validation_period_ends_where_the_test_set_begins(self):
         report = self.train("--split", "14d", "--validation", "7d", "--set", "evaluate.every=1",
                             "--set", "solver.stop_after=1")
-        self.assertEqual(report["data"]["train_entries"], len({row[:2] for row in self.orders if row[2] < "2026-06-09"}))
+        self.assertEqual(report["data"]["train_entries"],
+                         len({row[:2] for row in self.orders if row[2] < "2026-06-09"}))
 
     def test_bad_periods_are_rejected(self):
         for cut, words in (("400d", "hold out all"), ("2030-01-01", "hold out none"), ("14 parsecs", "14d")):
@@ -241,11 +243,13 @@ class AutoTest(ShopTest):
             self.assertEqual(choice["chosen"], choice["gain"] > 1.64 * choice["standard_error"])
         self.assertEqual(self.train("--auto", data="earlier.csv")["choices"], report["choices"])
         keys = ("loss", "trend", "recency", "regularization" if model["loss"] == "squared" else "temperature")
-        self.train("--set=model.defaults=auto", *(f"--set=model.{key}={model[key]}" for key in keys), data="earlier.csv")
+        self.train("--set=model.defaults=auto", *(f"--set=model.{key}={model[key]}" for key in keys),
+                   data="earlier.csv")
         self.assertEqual(self.digests("m")["item_factors.bin"], expected)
 
     def test_later_events_of_a_pair_do_not_reach_the_candidates(self):
-        lines = [f"{user},{item},{date},{'view' if k % 3 else 'buy'}" for k, (user, item, date) in enumerate(self.orders)]
+        lines = [f"{user},{item},{date},{'view' if k % 3 else 'buy'}"
+                 for k, (user, item, date) in enumerate(self.orders)]
         self.write("events.csv", "\n".join(["user,item,date,event", *lines]))
         options = ("--auto", "--repeats", "--loss", "squared", "--events", "view=1,buy=10")
         inner, given = (self.train(*options, *more, data="events.csv")["choices"]
