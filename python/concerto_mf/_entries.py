@@ -86,7 +86,7 @@ def read_entries(data: Any, values: Any, reading: Reading, name: str, only_pairs
     elif own_values is None and values is None and not reading.is_implicit and len(users):
         has_others = len(labels_of(data)) > 2
         raise ValueError(f"{name} has no values, but objective=\"explicit\" needs ratings; " + (
-            "select the rating column with columns={\"value\": NAME}" if has_others
+            "select the rating column with columns={\"value\": NAME}, or pass auto=True" if has_others
             else "use objective=\"implicit\" for implicit feedback such as clicks"))
     if values is None and own_values is None:
         floats = np.empty(0, dtype=np.float32)
@@ -154,7 +154,7 @@ def has_ratings(data: Any, values: Any, column: Any) -> bool:
     if values is not None or hasattr(data, "tocoo"):
         return True
     labels = labels_of(data) or getattr(getattr(data, "dtype", None), "names", None)
-    if not labels:
+    if not labels or (column is None and not isinstance(labels[0], str)):
         return _columns_of(data, None, "X").values is not None
     names = [column] if column is not None else labels if len(labels) > 2 else []
     return any(not isinstance(name, str) or _engine.is_name_of_ratings(name) for name in names)

@@ -55,6 +55,11 @@ def test_auto_finds_ratings(orders, column, objective):
     assert Factorization(rank=4, auto=True).fit(frame).settings_["model.objective"] == objective
 
 
+@pytest.mark.filterwarnings("ignore:.*by position")
+def test_auto_without_column_names(orders):
+    assert Factorization(rank=16, auto=True).fit(orders.set_axis(range(3), axis=1)).settings_["model.trend"]
+
+
 def test_saved_and_pickled_models_recommend_and_update(orders, tmp_path):
     earlier, later = split_by_time(orders, CUT)
     model = Factorization(rank=16, auto=True).fit(earlier)

@@ -61,7 +61,7 @@ RawRatings read_ratings(const std::filesystem::path& path, const ReadOptions& op
     data::ArraySink entries(pool);
     RawRatings raw = data::read_text(path, options, entries, pool);
     entries.move_into(raw);
-    data::settle_times(raw.times, name);
+    data::settle_times(raw.times, name, options.end_of_log);
     return raw;
   } catch (const std::bad_alloc&) {
     throw Error(ErrorCode::kOutOfMemory, "not enough memory to load the interactions", name);

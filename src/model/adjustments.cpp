@@ -17,8 +17,8 @@ constexpr std::uint32_t kAdjustmentsVersion = 1;
 }  // namespace
 
 const Adjustments& adjustments_of(const Model& model) {
-  static const Adjustments kNone;
-  return model.adjustments ? *model.adjustments : kNone;
+  static const Adjustments none;
+  return model.adjustments ? *model.adjustments : none;
 }
 
 Adjustments& change_adjustments(Model& model) {

@@ -175,7 +175,7 @@ tune::Plan plan_for(const Config& config, const ChoiceData& data, const Training
 }  // namespace
 
 std::string describe(const tune::Choice& choice) {
-  const std::string line = fmt::format("{}: {:.4f}", choice.name, choice.score);
+  std::string line = fmt::format("{}: {:.4f}", choice.name, choice.score);
   if (choice.is_chosen && choice.gain == 0.0) return line;
   return fmt::format("{} (gain {:+.4f}, standard error {:.4f}), {}", line, choice.gain, choice.standard_error,
                      choice.is_chosen ? "chosen" : "not chosen");

@@ -66,6 +66,8 @@ FoldedUsers users_with(IdMap ids, const RawRatings& raw, const DatasetOptions& r
   require_weights(entries.known.view(), model.objective, where);
   users.seen = std::move(entries.known);
   users.item_ids = entries.item_ids;
+  if (rules.keeps_repeats && !rules.hides_rejected())
+    users.hidden = without_pairs(users.hidden.view(), users.seen.view());
   if (recency > 0.0) {
     std::vector<double> seconds(users.seen.columns.size(), data::kUndated);
     for (const auto& [user, item, time] : dated) data::note_time(users.seen.view(), user, item, time, seconds);
@@ -137,6 +139,7 @@ FileRules file_rules(const Model& model, const DataConfig& layout, const std::ve
   if (layout.missing.empty()) {
     rules.reading.missing = parse_missing(json_text(model.config_json, "/data/missing").value_or("error"));
   }
+  if (const auto& seconds = adjustments_of(model).seconds) rules.reading.end_of_log = data::newest_time(*seconds);
   rules.reading.expects_adjacency = json_text(model.config_json, "/data/format") == "adjacency";
   rules.reading.need_values = !model.objective.is_implicit() || min_value.has_value();
   rules.building = entry_rules(model, min_value);

@@ -102,6 +102,8 @@ FoldedUser fold_in_one(const Catalog& catalog, std::span<const HistoryEntry> his
   row.rows = 1;
   row.column_count = catalog.ids(Side::kItems).size();
   row.offsets = {0, items.size()};
+  if (rules.keeps_repeats && !rules.hides_rejected())
+    std::erase_if(user.items, [&items](RowIndex item) { return std::ranges::binary_search(items, item); });
   require_weights(row.view(), catalog.model().objective, "history");
   if (const double recency = adjustments_of(catalog.model()).recency; recency > 0.0 && !dated.empty()) {
     std::vector<double> latest(items.size(), data::kUndated);

@@ -80,16 +80,16 @@ class Chooser {
       try_change("less regularization", [step](Candidate& next) { next.regularization = 1.0 / step; });
   }
 
-  /// The user has asked for new items by passing their features, so they stay unless they clearly do harm.
+  /// The user has asked for new items by passing their features, so they always keep a chance.
   void try_cold_items() {
     constexpr double kAcceptedLoss = 0.01;
+    static constexpr double kSmallShare = 0.005;
+    const double without = best_.score;
     Candidate candidate = best_.candidate;
     candidate.has_cold_items = true;
-    Choice choice = compare("new items in the lists", score_(candidate, &best_));
-    choice.is_chosen =
-        -choice.gain <= std::max(plan_.least_errors * choice.standard_error, kAcceptedLoss * best_.score);
-    tell_(choice);
-    if (!choice.is_chosen) best_.candidate.config.model.cold_share = 0.0;
+    best_ = score_(candidate, &best_);
+    if (best_.score < (1.0 - kAcceptedLoss) * without)
+      try_change("fewer new items", [](Candidate& next) { next.config.model.cold_share = kSmallShare; });
   }
 
   const Config& given_;

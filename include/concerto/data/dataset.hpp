@@ -213,6 +213,8 @@ struct DatasetOptions {
   bool keeps_repeats = false;
   bool keeps_merged = false;  ///< With `keep_times`, whether to fill EntryTimes::merged.
 
+  /// Whether one rejected entry hides a pair that would be recommended again. A dislike does, but a return does not.
+  [[nodiscard]] bool hides_rejected() const noexcept { return keeps_repeats && !events.empty(); }
   [[nodiscard]] bool filters_values() const noexcept { return min_value || max_value || !events.empty(); }
   [[nodiscard]] bool is_only_seen(float value) const noexcept { return !events.empty() && value == 0.0F; }
   /// The limits are rounded like the values, so that a value that is written like a limit is within it.

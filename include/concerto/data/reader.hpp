@@ -96,6 +96,8 @@ struct ReadOptions {
   bool forces_indices = false;   ///< integer ids will be row numbers, however sparse; for predictions of memory
   EventWeights events{};         ///< If there are any, the value of each line is the weight of its event type.
   bool may_lack_events = false;  ///< Whether a file without event types is accepted although `events` is set.
+  /// If the file continues a log, the time in seconds at which that ends. It decides what a date like 03/04/2021 means.
+  std::optional<double> end_of_log{};
 };
 
 /// One column of ids as read, before rows are assigned: numbers where every id is a 32-bit non-negative integer below

@@ -65,6 +65,9 @@ void print_metrics(std::ostream& out, const MetricValues& model, const std::vect
   for (const auto& [name, error] : model.standard_errors)
     errors += fmt::format("{}{:.4f} ({})", errors.empty() ? "" : ", ", error, name);
   if (!errors.empty()) out << "standard errors of the model: " << errors << '\n';
+  constexpr std::uint64_t kEnoughUsers = 30;
+  if (model.users_evaluated > 0 && model.users_evaluated < kEnoughUsers)
+    out << "there are too few users to judge a model by\n";
   if (model.users_evaluated > 0) {
     out << fmt::format("ranking metrics cover {} users; {} were skipped because they have no held-out interactions\n",
                        model.users_evaluated, model.users_skipped);

@@ -136,6 +136,9 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
     out << (report.refit ? "\non the validation set, before the refit:\n" : "\non the validation set:\n");
     print_metrics(out, *report.validation, {});
   }
+  if (config.model.objective == "explicit" && !config.model.automatic &&
+      std::ranges::count(config.named, "model.objective") == 0)
+    out << "\nIf the values are quantities or counts rather than ratings, add --objective implicit --auto\n";
   if (config.model.objective == "implicit" && !config.model.automatic && !config.model.uses_times()) {
     out << "\nAnother loss, a trend or recency often gives better lists. To choose them on a validation set, add "
            "--auto\n";

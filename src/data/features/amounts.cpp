@@ -100,7 +100,8 @@ std::string unit_key(std::string_view text) {
 bool is_currency(std::string_view unit) {
   // The last two are the first bytes of the currency symbols from U+20A0 on, and of the full-width ones.
   constexpr auto kSigns = std::to_array<std::string_view>({"$", "\u00a3", "\u00a5", "\u0e3f", "\xe2\x82", "\xef\xbf"});
-  return std::ranges::any_of(kSigns, [unit](std::string_view sign) { return unit.find(sign) != unit.npos; }) ||
+  return std::ranges::any_of(kSigns,
+                             [unit](std::string_view sign) { return unit.find(sign) != std::string_view::npos; }) ||
          is_word_of(
              unit,
              "usd eur gbp chf jpy cny rmb inr cad aud nzd sek nok dkk isk pln czk huf ron rub uah try brl mxn ars clp "

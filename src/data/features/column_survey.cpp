@@ -62,7 +62,7 @@ class ColumnSurvey {
     if (has_numbers && !is_named_like_a_code()) return FeatureRole::kNumber;
     if (embedding_length(true) > 0) return FeatureRole::kEmbedding;
     const bool is_varied = 2 * texts_.size() > cells_;
-    const auto is_link = [](std::string_view text) { return text.substr(0, 10).find("://") != text.npos; };
+    const auto is_link = [](std::string_view text) { return text.substr(0, 10).find("://") != std::string_view::npos; };
     if (!has_few_values() && 10 * texts_.size() > cells_ && share(is_link) > 0.5) return FeatureRole::kIgnore;
     // The free texts of users are mostly names and addresses.
     const bool may_be_text = side == Side::kItems && !has_numbers && (is_varied || !has_few_values());
@@ -70,8 +70,8 @@ class ColumnSurvey {
     const bool is_bracketed = share([this](auto text) { return is_bracket_list(text); }) > 0.1;
     if (may_be_text && is_varied && is_bracketed && share_with_words(5) > 0.5) return FeatureRole::kText;
     const bool has_words = may_be_text && !is_bracketed && share_with_words(is_title || is_varied ? 2 : 6) > 0.3;
-    const auto has_markup = [](std::string_view text) { return text.find("</") != text.npos; };
-    const bool is_path = share([](std::string_view text) { return text.find(" > ") != text.npos; }) > 0.5;
+    const auto has_markup = [](std::string_view text) { return text.find("</") != std::string_view::npos; };
+    const bool is_path = share([](std::string_view text) { return text.find(" > ") != std::string_view::npos; }) > 0.5;
     if (has_words && !is_path && (is_title || share(has_markup) > 0.1)) return FeatureRole::kText;
     if (is_bracketed || separator(false) != ' ' || name_.ends_with(":token_seq")) return FeatureRole::kList;
     if (has_words) return FeatureRole::kText;
@@ -85,7 +85,7 @@ class ColumnSurvey {
     const auto unread = std::ranges::find_if(texts_, [](const Text& one) { return !one.number; });
     if (has_few_values() || is_named_like_a_code() || unread == texts_.end()) return "";
     const auto is_numeric = [](std::string_view text) {
-      return text.find_first_not_of("0123456789./-: ") == text.npos;
+      return text.find_first_not_of("0123456789./-: ") == std::string_view::npos;
     };
     const bool is_named = is_word_of(last_word_, "date time at released created price cost amount weight");
     if (!is_named && 2 * numbers_ < cells_ && share(is_numeric) < 0.5) return "";

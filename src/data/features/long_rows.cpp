@@ -29,7 +29,7 @@ bool names_features(const FeatureColumn& column) {
                     "variable property propertyname field fieldname");
 }
 
-bool names_values(const FeatureColumn& column) {
+bool is_value_column(const FeatureColumn& column) {
   return is_word_of(data::name_key(column.name),
                     "value val featurevalue attributevalue metavalue propertyvalue fieldvalue");
 }
@@ -42,12 +42,12 @@ bool names_weights(const FeatureColumn& column) {
 }  // namespace
 
 void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines) {
-  if (std::ranges::count_if(columns, names_features) == 1 && std::ranges::count_if(columns, names_values) == 1) {
-    std::ranges::stable_partition(columns, names_values);
+  if (std::ranges::count_if(columns, names_features) == 1 && std::ranges::count_if(columns, is_value_column) == 1) {
+    std::ranges::stable_partition(columns, is_value_column);
     std::ranges::stable_partition(columns, names_features);
   } else if (columns.size() != 2) {
     return;
-  } else if (names_values(columns[0]) || (names_weights(columns[0]) && !names_weights(columns[1]))) {
+  } else if (is_value_column(columns[0]) || (names_weights(columns[0]) && !names_weights(columns[1]))) {
     std::swap(columns[0], columns[1]);
   }
   if (columns[0].rows == columns[1].rows) return;
@@ -64,16 +64,16 @@ void align_long_rows(std::vector<FeatureColumn>& columns, RowIndex lines) {
 bool may_have_long_rows(const FeatureTable& table) {
   const std::vector<FeatureColumn>& columns = table.columns;
   return columns.size() >= 2 && columns[0].rows == columns[1].rows &&
-         (columns.size() == 2 || (names_features(columns[0]) && names_values(columns[1])));
+         (columns.size() == 2 || (names_features(columns[0]) && is_value_column(columns[1])));
 }
 
 bool has_long_rows(const FeatureTable& table) {
   if (!may_have_long_rows(table)) return false;
   const FeatureColumn& values = table.columns[1];
   const bool do_ids_repeat = values.cells.size() > table.ids.size() + table.ids.size() / 5;
-  if (names_features(table.columns[0])) return do_ids_repeat || (names_values(values) && table.columns.size() == 2);
+  if (names_features(table.columns[0])) return do_ids_repeat || (is_value_column(values) && table.columns.size() == 2);
   const bool may_be_weights = !table.has_header || names_weights(values);
-  return do_ids_repeat && (names_values(values) || (may_be_weights && holds_only_numbers(values)));
+  return do_ids_repeat && (is_value_column(values) || (may_be_weights && holds_only_numbers(values)));
 }
 
 bool has_weighted_features(const FeatureTable& table) {

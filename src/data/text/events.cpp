@@ -89,6 +89,7 @@ std::string event_hint(const TableSample& table, const ColumnNames& settings, co
     // A log often begins with nothing but views. Any other single type suggests that it was filtered.
     if (types.size() > kMostTypes || (types.size() < 2 && !types.contains("view") && !types.contains("pv"))) continue;
     std::vector<std::string> quoted;
+    quoted.reserve(types.size());
     for (const std::string_view type : types) quoted.push_back(quote(type));
     return fmt::format(
         "column {} looks like event types ({}), but they have no weights; weight them with {}, or ignore the "

@@ -277,8 +277,20 @@ void for_each_time(const TimePieces& pieces, const Visit& visit) {
   pieces([&](std::span<std::int64_t> times) { std::ranges::for_each(times, visit); });
 }
 
+/// Whether one reading of ambiguous dates puts them all near the end of a log. The other is at least 27 days off.
+bool continues_log(const TimePieces& pieces, bool is_day_first, double end_of_log) {
+  bool continues = true;
+  for_each_time(pieces, [&](std::int64_t time) {
+    if (time < YearLast::kBegin) return;
+    const auto ticks = static_cast<double>(*YearLast::of(time).time(is_day_first));
+    const double days = (ticks / kTicksPerSecond - end_of_log) / 86'400.0;
+    continues = continues && days > -7.0 && days < 14.0;
+  });
+  return continues;
+}
+
 /// Decides where the day stands in dates with the year last.
-void settle_days(const TimePieces& pieces, const std::string& file) {
+void settle_days(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log) {
   std::optional<YearLast> with_day_first;
   std::optional<YearLast> with_month_first;
   std::optional<YearLast> unclear;
@@ -299,6 +311,10 @@ void settle_days(const TimePieces& pieces, const std::string& file) {
                 fmt::format("file mixes dates with the day first, such as {}, and with the month first, such as {}; {}",
                             with_day_first->text(), with_month_first->text(), kRemedy),
                 file);
+  }
+  if (end_of_log && !with_day_first && !with_month_first) {
+    if (continues_log(pieces, true, *end_of_log)) with_day_first = unclear;
+    if (continues_log(pieces, false, *end_of_log)) with_month_first = unclear;
   }
   if (unclear && !with_day_first && !with_month_first) {
     throw Error(
@@ -351,12 +367,12 @@ DateReadings read_date_both_ways(std::string_view text) {
   return {YearLast::of(*time).time(true), YearLast::of(*time).time(false)};
 }
 
-void settle_times(std::vector<std::int64_t>& times, const std::string& file) {
-  settle_times([&times](const auto& visit) { visit(times); }, file);
+void settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log) {
+  settle_times([&times](const auto& visit) { visit(times); }, file, end_of_log);
 }
 
-void settle_times(const TimePieces& pieces, const std::string& file) {
-  settle_days(pieces, file);
+void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log) {
+  settle_days(pieces, file, end_of_log);
   std::int64_t unit = kTicksPerSecond;
   std::uint64_t positive = 0;
   std::uint64_t day_numbers = 0;

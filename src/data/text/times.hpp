@@ -50,13 +50,13 @@ struct DateReadings {
 
 /// Turns what was read of a whole column into seconds, or into the milli- or microseconds that it needs.
 /// Error{kBadInput} naming `file` where dates such as 03/04/2021 may mean two days and no date of the column says
-/// which.
-void settle_times(std::vector<std::int64_t>& times, const std::string& file);
+/// which, unless one reading puts all of them just after `end_of_log`.
+void settle_times(std::vector<std::int64_t>& times, const std::string& file, std::optional<double> end_of_log = {});
 
 /// Shows all of a column, piece by piece and in order, to a function that may change it.
 using TimePieces = std::function<void(const std::function<void(std::span<std::int64_t>)>&)>;
 /// The same for a column that is not in memory.
-void settle_times(const TimePieces& pieces, const std::string& file);
+void settle_times(const TimePieces& pieces, const std::string& file, std::optional<double> end_of_log = {});
 
 /// A number that stands for a moment between 1985 and 2128, in seconds, with decimals or not, or in a finer unit.
 [[nodiscard]] bool is_unix_time(std::string_view text) noexcept;

@@ -148,7 +148,9 @@ float scale_for_share(Model& model, const Config& config, const CompressedRows& 
   const float scale = exposure.largest_scale(share, given && !cold.empty() ? kLargestScale : 1.0F);
   if (cold.empty()) return scale;
   const std::string reason =
-      given ? "model.cold_share"
+      given ? (config.model.automatic && std::ranges::count(config.named, "model.cold_share") == 0
+                   ? "the validation set; set model.cold_share to change it"
+                   : "model.cold_share")
             : fmt::format("{}; set model.cold_share to change it", share == held_out ? "the split" : demand.evidence);
   log.info(fmt::format("new items fill {:.1f} % of the lists of a sample of users; the aim of {:.1f} % follows from {}",
                        100.0 * exposure.share_at(scale * static_cast<float>(config.model.cold_scale)), 100.0 * share,

@@ -176,7 +176,7 @@ UserItems only_seen_pairs(const Model& old, const Model& model, const Compressed
     if (raw != nullptr && rules.filters_values())
       add_pairs(pairs, rejected_pairs(*raw, rules, model.user_ids, model.item_ids, pool).view());
   }
-  if (pairs.items.rows > 0 && !rules.keeps_repeats) pairs.items = without_pairs(pairs.items.view(), trained);
+  if (pairs.items.rows > 0 && !rules.hides_rejected()) pairs.items = without_pairs(pairs.items.view(), trained);
   return pairs;
 }
 
@@ -233,6 +233,10 @@ Model updated_model(const Model& old, const UpdateData& data, ThreadPool& pool, 
   log.info(fmt::format("updated {} users and {} items, of which {} and {} are new", touched[0], touched[1],
                        model.user_ids.used() - old.user_ids.used(), model.item_ids.used() - old.item_ids.used()));
 
+  constexpr RowIndex kMoreThanALaunch = 100;
+  if (touched[1] >= kMoreThanALaunch && touched[1] == model.item_ids.used() - old.item_ids.used())
+    log.warn(data.name +
+             ": all items are new to the model; check that the ids are written as before, with any leading zeros");
   for (RowIndex item = 0; item < item_lengths.rows; ++item)
     model.item_counts.push_back(static_cast<std::uint32_t>(item_lengths.count(item)));
   if (old.adjustments) adjust_update(model, old, dated, added.view(), pool);

@@ -14,6 +14,7 @@
 
 #include "base/storage/storage.hpp"
 #include "config/period.hpp"
+#include "data/text/time_scale.hpp"
 #include "setup/data/built_file.hpp"
 #include "setup/data/entry_files.hpp"
 #include "setup/data/overlaps.hpp"
@@ -62,16 +63,27 @@ DataConfig without_validation(DataConfig data) {
   return data;
 }
 
+void log_latest_time(std::span<const std::int64_t> times, const Log& log) try {
+  if (times.empty() || std::ranges::max(times) <= 0) return;
+  const data::TimeScale scale(times);
+  log.info("the latest training interaction is from " + scale.text(scale.seconds(std::ranges::max(times))));
+} catch (const Error& error) {
+  log.info(error.message());  // A split needs only the order of the times.
+}
+
 void ignore_values(HeldOut& part) {
   part.known.values = {};
   for (UnknownEntry& entry : part.unknown) entry.value = 1.0F;
 }
 
-LoadedData loaded_from(BuiltDataset built, const MergeFacts& merging, ThreadPool& pool) {
+LoadedData loaded_from(BuiltDataset built, const MergeFacts& merging, const DatasetOptions& options, ThreadPool& pool) {
   LoadedData loaded{std::move(built.train), std::move(built.test), std::move(built.validation), std::move(built.counts),
                     merging};
   loaded.reference_time = built.reference_time;
   loaded.untrained = untrained_pairs(built.left_out, loaded.train.users(), loaded.train.items(), pool);
+  if (CompressedMatrix& hidden = loaded.untrained.items;
+      hidden.rows > 0 && options.keeps_repeats && !options.hides_rejected())
+    hidden = without_pairs(hidden.view(), loaded.train.by_user());
   return loaded;
 }
 
@@ -129,7 +141,7 @@ LoadedData read_and_build(const DataConfig& data, const std::string& also, const
     file.data.left_out = std::move(validation);
   }
   const MergeFacts merging{how.building.duplicates, file.data.counts.merged_duplicates, data.events};
-  LoadedData loaded = loaded_from(std::move(file.data), merging, pool);
+  LoadedData loaded = loaded_from(std::move(file.data), merging, how.building, pool);
   loaded.format = file.format;
   loaded.read_as = std::move(file.read_as);
   return loaded;
@@ -208,6 +220,7 @@ void log_loaded(const Dataset& train, const SharedHeldOut& test, const SharedHel
 }
 
 void check_loaded(const LoadedData& loaded, const std::string& name, const ReadingRules& rules, const Log& log) {
+  log_latest_time(loaded.train.times().times, log);
   log_loaded(loaded.train, loaded.test ? &*loaded.test : nullptr, loaded.validation ? &*loaded.validation : nullptr,
              loaded.counts, log);
   log_not_positive(loaded.counts.not_positive, name, log);
@@ -377,7 +390,7 @@ LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataC
   log_reading(read_as, log);
   BuiltDataset built = build_dataset(std::move(ratings), options, splits.test, splits.validation, pool);
   const MergeFacts merging{options.duplicates, built.counts.merged_duplicates, data.events};
-  LoadedData loaded = loaded_from(std::move(built), merging, pool);
+  LoadedData loaded = loaded_from(std::move(built), merging, options, pool);
   loaded.format = format;
   loaded.read_as = std::move(read_as);
   read_held_out_files(loaded, data, rules, {}, pool, log);

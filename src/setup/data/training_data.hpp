@@ -57,7 +57,7 @@ void log_reading(const ReadAs& read_as, const Log& log);
                                    ThreadPool& pool, const Log& log, const std::stop_token& stop = {});
 
 /// Filters, splits and checks interactions in memory as load_data does those of a file. Messages call them `name`.
-[[nodiscard]] LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& data,
+[[nodiscard]] LoadedData load_ratings(RawRatings ratings, const std::string& name, const DataConfig& given,
                                       const ReadingRules& rules, ThreadPool& pool, const Log& log);
 
 /// Throws Error{kBadInput} at `key` if the validation set cannot be added to the training set. It reads no

@@ -123,6 +123,14 @@ class EvaluationTest(ShopTest):
         for items in (folded, self.scores("x")):
             self.assertEqual({"p1", "p13"} & set(items), {"p13"})
 
+    def test_with_repeats_a_return_does_not_hide_a_bought_item(self):
+        self.write("returns.csv", "user,item,quantity\nx,milk,5\nx,milk,-1\nx,jam,-1\ny,jam,1\ny,tea,1\n")
+        self.train("--repeats", "--min-value", "1", data="returns.csv")
+        lists = [self.scores("x"), self.lists("--history", "returns.csv")["x"]]
+        self.run_well("update", "m", "returns.csv", "--out", "m")
+        for items in [*lists, self.scores("x")]:
+            self.assertEqual(set(items), {"milk", "tea"})
+
     def test_repeats_are_told_from_leaks(self):
         for _ in range(2):
             self.train("--repeats", "--split", "14d", *TREND, "--set", "output.publish_if=ndcg@20 > 0.9 * previous")
@@ -201,6 +209,15 @@ class TimeTest(ShopTest):
         self.run_well("update", "m", "new.csv", "--out", "m")
         lists = self.lists("--users", "x,y", "--top", 3)
         self.assertEqual([{int(item[1:]) % 12 for item in lists[user]} for user in "xy"], [{1}, {0}])
+
+    def test_an_ambiguous_date_continues_the_log(self):
+        self.train(*TREND)
+        for number, date in enumerate(("2026-07-02", "07/02/2026", "02/07/2026")):
+            self.log("day.csv", [("c1", "p1", date)])
+            self.run_well("update", "m", "day.csv", "--out", f"m{number}")
+            self.assertEqual(self.scores("c1", f"m{number}"), self.scores("c1", "m0"))
+        self.log("day.csv", [("c1", "p1", "02/03/2026")])
+        self.assertIn("ambiguous", self.call("update", "m", "day.csv", "--out", "m").stderr)
 
     def test_times_are_required(self):
         self.log("pairs.csv", [row[:2] for row in self.orders])

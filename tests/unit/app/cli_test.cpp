@@ -78,7 +78,7 @@ TEST_F(CliTest, NumbersOutOfRangeAreRefusedInPlainWords) {
   refused({"inspect", path("m")}, "--threads", "-1", "an integer from 0 to 4294967295");
   refused(prepare, "--users", "-5", "an integer from 0 to 4294967295");
   refused(prepare, "--memory-limit", "-1", "a size, such as 500MB or 1GiB");
-  refused(prepare, "--split", "1", "a number above 0 and below 1");
+  refused(prepare, "--split", "1", "a number above 0 and below 1, a duration or a date");
   refused(synth, "--seed", "-1", "an integer from 0 to 18446744073709551615");
   refused(synth, "--users", "0", "an integer from 1 to 4294967294");
   refused(synth, "--zipf", "-0.5", "a number of at least 0");

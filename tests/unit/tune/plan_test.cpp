@@ -55,11 +55,12 @@ TEST(AutoPlan, NeverChoosesADivergedModel) {
             1.0);
 }
 
-TEST(AutoPlan, HidesNewItemsOnlyIfTheyDoHarm) {
+TEST(AutoPlan, ShowsFewerNewItemsOnlyIfTheyDoHarm) {
   for (const double cost : {0.005, 0.05}) {
-    const Candidate best = winner_of({.losses = {"squared"}, .tries_cold_items = true}, 0.0, 1,
-                                     [cost](const Candidate& one) { return one.has_cold_items ? 1.0 - cost : 1.0; });
-    EXPECT_EQ(best.config.model.cold_share == 0.0, cost > 0.01);
+    const Candidate best = winner_of(
+        {.losses = {"squared"}, .tries_cold_items = true}, 0.0, 1,
+        [cost](const Candidate& one) { return one.has_cold_items && !one.config.model.cold_share ? 1.0 - cost : 1.0; });
+    EXPECT_EQ(best.config.model.cold_share == 0.005, cost > 0.01);
   }
 }
 
