@@ -2,6 +2,7 @@
 #include "recommend/adjust/cold_exposure.hpp"
 
 #include <algorithm>
+#include <array>
 #include <cmath>
 #include <limits>
 #include <numeric>
@@ -17,7 +18,14 @@ constexpr std::size_t kCalibratedPlaces = 20;
 constexpr float kCosineOfListedItem = 0.5F;  // with its user, typically
 
 float product_of_rows(std::span<const float> first, std::span<const float> second) {
-  return std::transform_reduce(first.begin(), first.end(), second.begin(), 0.0F);
+  constexpr std::size_t kLanes = 8;  // Separate sums let the compiler use vector instructions.
+  std::array<float, kLanes> sums{};
+  const float* a = first.data();
+  const float* b = second.data();
+  for (std::size_t blocks = first.size() / kLanes; blocks > 0; --blocks, a += kLanes, b += kLanes) {
+    for (std::size_t lane = 0; lane < kLanes; ++lane) sums[lane] += a[lane] * b[lane];
+  }
+  return std::inner_product(a, a + first.size() % kLanes, b, std::reduce(sums.begin(), sums.end()));
 }
 
 std::size_t count_warm_items(const Model& model) {
@@ -76,7 +84,8 @@ ColdExposure::ColdExposure(const Model& model, std::vector<RareItem> rare, const
     std::vector<float> others;
     for (RowIndex item = 0; item < places.size(); ++item) {
       if (!model.item_ids.is_used(item) || std::ranges::binary_search(hidden, item)) continue;
-      const float score = product_of_rows(users.row(user), model.items.row(item));
+      const bool is_cold = places[item] != kNoRow && blend_.items[places[item]].is_cold;
+      const float score = is_cold ? 0.0F : product_of_rows(users.row(user), model.items.row(item));
       if (places[item] == kNoRow) {
         others.push_back(score);
       } else {
