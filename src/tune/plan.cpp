@@ -23,11 +23,12 @@ class Chooser {
     best_ = score_(simplest, nullptr);
     tell_({plan_.losses.front() + " loss", best_.score, 0.0, 0.0, true});
     try_times();
-    if (plan_.tries_features)
-      try_change("features in training",
-                 [this](Candidate& next) { next.config.model.feature_strength = given_.model.feature_strength; });
+    const bool has_priors = plan_.tries_features && try_change("features in training", [this](Candidate& next) {
+                              next.config.model.feature_strength = given_.model.feature_strength;
+                            });
+    // The other losses train without features. That costs cold items too, which the validation set does not show.
     for (const std::string& loss : std::span(plan_.losses).subspan(1)) {
-      if (try_loss(loss)) try_times();
+      if (try_loss(loss, has_priors ? 2.0 : 1.0)) try_times();
     }
     if (plan_.tries_regularization) try_regularization();
     if (plan_.tries_cold_items) try_cold_items();
@@ -35,20 +36,20 @@ class Chooser {
   }
 
  private:
-  [[nodiscard]] Choice compare(const std::string& name, const Scored& next) const {
+  [[nodiscard]] Choice compare(const std::string& name, const Scored& next, double margin) const {
     constexpr double kNoiseOfErrors = 0.0005;  // Rating errors differ by about this fraction between two seeds.
     const bool is_paired = !next.by_user.empty() && !best_.by_user.empty();
     const double error =
         is_paired ? paired_difference(next.by_user, best_.by_user).standard_error : kNoiseOfErrors * best_.score;
     const double gain = plan_.higher_is_better ? next.score - best_.score : best_.score - next.score;
-    return {name, next.score, gain, error, next.rows && (!best_.rows || gain > plan_.least_errors * error)};
+    return {name, next.score, gain, error, next.rows && (!best_.rows || gain > margin * plan_.least_errors * error)};
   }
 
-  bool try_change(const std::string& name, const std::function<void(Candidate&)>& change) {
+  bool try_change(const std::string& name, const std::function<void(Candidate&)>& change, double margin = 1.0) {
     Candidate candidate = best_.candidate;
     change(candidate);
     Scored next = score_(candidate, &best_);
-    const Choice choice = compare(name, next);
+    const Choice choice = compare(name, next, margin);
     tell_(choice);
     if (choice.is_chosen) best_ = std::move(next);
     return choice.is_chosen;
@@ -64,12 +65,13 @@ class Chooser {
       try_change("recency", [](Candidate& next) { next.config.model.recency = 1.0; });
   }
 
-  bool try_loss(const std::string& loss) {
-    return try_change(loss + " loss", [&](Candidate& next) {
+  bool try_loss(const std::string& loss, double margin) {
+    const auto change = [&](Candidate& next) {
       const ModelConfig before = std::exchange(next.config, with_loss(given_, loss)).model;
       next.config.model.trend = before.trend;
       next.config.model.recency = before.recency;
-    });
+    };
+    return try_change(loss + " loss", change, margin);
   }
 
   void try_regularization() {
