@@ -220,7 +220,7 @@ void log_loaded(const Dataset& train, const SharedHeldOut& test, const SharedHel
 }
 
 void check_loaded(const LoadedData& loaded, const std::string& name, const ReadingRules& rules, const Log& log) {
-  log_latest_time(loaded.train.times().times, log);
+  if (rules.wants_times) log_latest_time(loaded.train.times().times, log);
   log_loaded(loaded.train, loaded.test ? &*loaded.test : nullptr, loaded.validation ? &*loaded.validation : nullptr,
              loaded.counts, log);
   log_not_positive(loaded.counts.not_positive, name, log);

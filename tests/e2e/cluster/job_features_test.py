@@ -85,10 +85,11 @@ class JobFeaturesTest(ElasticJobsTest):
         self.assertEqual(self.final()["parts"]["cold_items"]["interactions"], 1200)
 
     def test_conditions_compare_models_with_their_cold_rows(self):
-        condition = 'output.publish_if=["recall@10 >= 0.9 * previous"]'
-        self.train(2, *PARTITIONED, condition, "model.cold_share=0.3")
-        self.train(2, *PARTITIONED, condition, "model.cold_share=0.3", "model.seed=2")
-        self.train(2, *PARTITIONED, condition, "model.cold_share=0.3", "model.cold_scale=0.01", status=3)
+        condition = 'output.publish_if=["recall@20 >= 0.9 * previous"]'
+        cold = ("model.cold_share=0.3", "data.test=cold.csv")
+        self.train(2, *PARTITIONED, condition, *cold)
+        self.train(2, *PARTITIONED, condition, *cold, "model.seed=2")
+        self.train(2, *PARTITIONED, condition, *cold, "model.cold_scale=0.01", status=3)
 
     def test_workers_must_have_the_same_features(self):
         script = 'exec "$@" --item-features items$CONCERTO_RANK.csv'
