@@ -187,10 +187,15 @@ class Reader final : public storage::ParquetReader {
 
   [[nodiscard]] const std::vector<storage::ParquetColumn>& columns() const override { return columns_; }
   [[nodiscard]] std::uint64_t rows() const override {
+    const std::vector<std::uint64_t> groups = rows_of_groups();  // some writers leave the file's own count at 0
+    return std::accumulate(groups.begin(), groups.end(), std::uint64_t{0});
+  }
+  [[nodiscard]] std::vector<std::uint64_t> rows_of_groups() const override {
     const auto metadata = reader_->parquet_reader()->metadata();
-    std::uint64_t rows = 0;  // some writers leave the file's own count at 0
+    std::vector<std::uint64_t> rows;
+    rows.reserve(static_cast<std::size_t>(metadata->num_row_groups()));
     for (int group = 0; group < metadata->num_row_groups(); ++group)
-      rows += static_cast<std::uint64_t>(std::max<std::int64_t>(metadata->RowGroup(group)->num_rows(), 0));
+      rows.push_back(static_cast<std::uint64_t>(std::max<std::int64_t>(metadata->RowGroup(group)->num_rows(), 0)));
     return rows;
   }
 
@@ -199,11 +204,9 @@ class Reader final : public storage::ParquetReader {
     return pairs ? pairs->Get(key).ValueOr("") : "";
   }
 
-  std::int64_t read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* streams) override {
-    std::vector<int> groups(static_cast<std::size_t>(reader_->num_row_groups()));
-    std::iota(groups.begin(), groups.end(), 0);
-    std::int64_t longest = 1;  // the mean length of lists, so that a batch has about `batch_rows` values
-    for (const int group : groups) {
+  std::int64_t set_batch_rows(std::span<const std::size_t> columns, std::int64_t wanted) override {
+    std::int64_t longest = 1;  // the mean length of lists, so that a batch has about `wanted` values
+    for (int group = 0; group < reader_->num_row_groups(); ++group) {
       const auto metadata = reader_->parquet_reader()->metadata()->RowGroup(group);
       for (const std::size_t column : columns) {
         const int leaf = leaves_[column].indices.back();
@@ -213,18 +216,21 @@ class Reader final : public storage::ParquetReader {
         longest = std::max(longest, values / std::max<std::int64_t>(metadata->num_rows(), 1));
       }
     }
-    batch_rows = std::max<std::int64_t>(batch_rows / longest, 1);
-    reader_->set_batch_size(batch_rows);
+    batch_rows_ = std::max<std::int64_t>(wanted / longest, 1);
+    reader_->set_batch_size(batch_rows_);
+    return batch_rows_;
+  }
+
+  void read(std::span<const std::size_t> columns, const std::vector<int>& groups, void* streams) override {
     auto* stream = static_cast<ArrowArrayStream*>(streams);
     for (const std::size_t column : columns) {
       auto schema = arrow::schema({arrow::field(columns_[column].name, leaves_[column].type)});
       auto batches = reader_->GetRecordBatchReader(groups, leaves_[column].indices);
       check(batches.status());
       check(arrow::ExportRecordBatchReader(
-          std::make_shared<PlainBatches>(std::move(schema), std::move(batches).MoveValueUnsafe(), batch_rows),
+          std::make_shared<PlainBatches>(std::move(schema), std::move(batches).MoveValueUnsafe(), batch_rows_),
           stream++));
     }
-    return batch_rows;
   }
 
   [[noreturn]] void fail(const std::string& message) const override {
@@ -281,6 +287,7 @@ class Reader final : public storage::ParquetReader {
   std::shared_ptr<FileAdapter> file_;
   std::string name_;
   bool reads_all_types_;
+  std::int64_t batch_rows_ = 1;
   std::unique_ptr<parquet::arrow::FileReader> reader_;
   std::vector<storage::ParquetColumn> columns_;
   std::vector<Leaf> leaves_;

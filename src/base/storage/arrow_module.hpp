@@ -31,13 +31,15 @@ class ParquetReader {
   virtual ~ParquetReader() = default;
   [[nodiscard]] virtual const std::vector<ParquetColumn>& columns() const = 0;
   [[nodiscard]] virtual std::uint64_t rows() const = 0;
+  [[nodiscard]] virtual std::vector<std::uint64_t> rows_of_groups() const = 0;
   /// Returns an empty string if the file has no such key.
   [[nodiscard]] virtual std::string metadata(const std::string& key) const = 0;
-  /// Fills one ArrowArrayStream of `streams` for each column, and must outlive them. Different threads may read them.
-  /// Returns the rows of every batch but the last, which are fewer than `batch_rows` if there are lists. A column
-  /// arrives as int64, float, double, microseconds or a string. A list arrives as a string such as ["a","b"],
-  /// a map as a JSON object, and a vector as the bytes of its floats.
-  virtual std::int64_t read(std::span<const std::size_t> columns, std::int64_t batch_rows, void* streams) = 0;
+  /// Must precede read(). Returns the rows of a stream's batches, which are fewer than `wanted` if there are lists.
+  virtual std::int64_t set_batch_rows(std::span<const std::size_t> columns, std::int64_t wanted) = 0;
+  /// Fills one ArrowArrayStream of `streams` for each column of some row groups, and must outlive them. Different
+  /// threads may read them. A column arrives as int64, float, double, microseconds or a string. A list arrives as a
+  /// string such as ["a","b"], a map as a JSON object, and a vector as the bytes of its floats.
+  virtual void read(std::span<const std::size_t> columns, const std::vector<int>& groups, void* streams) = 0;
   /// Throws the Error behind a failure of a stream.
   [[noreturn]] virtual void fail(const std::string& message) const = 0;
 };

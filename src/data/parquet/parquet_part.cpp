@@ -1,4 +1,4 @@
-// Matches a file's columns to the table's, and passes each column from thread to thread.
+// Matches a file's columns to the table's, and shares their decoding among threads.
 #include "data/parquet/parquet_part.hpp"
 
 #include <algorithm>
@@ -34,12 +34,13 @@ std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, stora
 }
 
 ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
-                         const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types)
+                         const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types,
+                         unsigned sections_ahead)
     : reader_(open_parquet(file, types)),
       all_rows_(reader_->rows()),
       batch_rows_(batch_rows),
+      sections_ahead_(storage::is_remote(file.path) ? 0 : sections_ahead),  // Requests are made one at a time.
       constants_(columns.size()) {
-  std::vector<std::size_t> positions;
   const std::vector<storage::ParquetColumn>& present = reader_->columns();
   for (const std::size_t column : wanted) {
     const std::string& name = columns[column].name;
@@ -48,8 +49,8 @@ ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, con
                                    : std::ranges::find(present, name, &storage::ParquetColumn::name);
     const auto partition = std::ranges::find(file.partitions, name, &Partition::name);
     if (found != present.end()) {
-      positions.push_back(static_cast<std::size_t>(found - present.begin()));
-      columns_.emplace_back().place = column;
+      positions_.push_back(static_cast<std::size_t>(found - present.begin()));
+      places_.push_back(column);
     } else if (partition != file.partitions.end()) {
       constants_[column] = Cells(partition->value);
     } else if (all_rows_ > 0) {
@@ -59,64 +60,106 @@ ParquetPart::ParquetPart(const std::vector<storage::ParquetColumn>& columns, con
                   file.path.string());
     }
   }
-  if (!positions.empty()) open_streams(positions);
+  batch_rows_ = static_cast<std::size_t>(reader_->set_batch_rows(positions_, static_cast<std::int64_t>(batch_rows_)));
+  cut_sections();
 }
 
-void ParquetPart::open_streams(const std::vector<std::size_t>& positions) {
-  const auto streams = releasing<arrow::Stream>(positions.size());
-  batch_rows_ =
-      static_cast<std::size_t>(reader_->read(positions, static_cast<std::int64_t>(batch_rows_), streams.get()));
-  for (std::size_t k = 0; k < columns_.size(); ++k) {
-    arrow::Stream* const stream = streams.get() + k;
-    const auto schema = releasing<arrow::Schema>();
-    if (stream->get_schema(stream, schema.get()) != 0) reader_->fail("a column has an unknown type");
-    columns_[k].stream = {streams, stream};
-    columns_[k].format = schema->children[0]->format;
+void ParquetPart::cut_sections() {
+  constexpr std::size_t kFewestBatches = 4;
+  std::uint64_t row = 0;
+  int group = 0;
+  for (const std::uint64_t rows : reader_->rows_of_groups()) {
+    if (sections_.empty() || (sections_ahead_ > 0 && row - sections_.back().first_row >= kFewestBatches * batch_rows_))
+      sections_.push_back({{}, row});
+    row += rows;
+    sections_.back().groups.push_back(group++);
+    sections_.back().end_row = row;
   }
 }
 
-ParquetPart::Range ParquetPart::reserve() noexcept {
-  const Range range{reserved_rows_,
-                    static_cast<std::size_t>(std::min<std::uint64_t>(batch_rows_, all_rows_ - reserved_rows_))};
-  reserved_rows_ += range.rows;
-  return range;
+void ParquetPart::open(Section& section) {
+  const auto streams = releasing<arrow::Stream>(positions_.size());
+  reader_->read(positions_, section.groups, streams.get());
+  std::vector<Column> columns(positions_.size());
+  for (std::size_t k = 0; k < columns.size(); ++k) {
+    arrow::Stream* const stream = streams.get() + k;
+    const auto schema = releasing<arrow::Schema>();
+    if (stream->get_schema(stream, schema.get()) != 0) reader_->fail("a column has an unknown type");
+    columns[k].stream = {streams, stream};
+    columns[k].format = schema->children[0]->format;
+    columns[k].next_row = section.first_row;
+    columns[k].end_row = section.end_row;
+  }
+  const std::scoped_lock lock(mutex_);
+  section.columns = std::move(columns);
+}
+
+BatchLoader ParquetPart::reserve() {
+  while (current_ < sections_.size() && reserved_rows_ == sections_[current_].end_row) ++current_;
+  if (current_ == sections_.size()) return {};
+  while (opened_ < sections_.size() && opened_ <= current_ + sections_ahead_) open(sections_[opened_++]);
+  const std::uint64_t first = reserved_rows_;
+  const std::size_t rows = std::min<std::uint64_t>(batch_rows_, sections_[current_].end_row - first);
+  reserved_rows_ += rows;
+  return [part = shared_from_this(), section = current_, first, rows] { return part->load(section, first, rows); };
 }
 
 double ParquetPart::progress() const noexcept {
   return static_cast<double>(reserved_rows_) / static_cast<double>(std::max(all_rows_, std::uint64_t{1}));
 }
 
-RowBatch ParquetPart::load(Range range) {
-  RowBatch batch{range.rows, constants_, {}};
-  std::exception_ptr failure;
-  // Later batches wait for this one, so it passes every column even after a failure.
-  for (Column& column : columns_) {
-    std::unique_lock lock(column.mutex);
-    column.turn.wait(lock, [&] { return column.next_row == range.first; });
-    try {
-      if (!column.failure) decode(column, range, batch);
-    } catch (...) {
-      column.failure = std::current_exception();
+RowBatch ParquetPart::load(std::size_t section, std::uint64_t first_row, std::size_t rows) {
+  RowBatch batch{rows, constants_, {}};
+  std::unique_lock lock(mutex_);
+  for (std::size_t k = 0; k < places_.size(); ++k) {
+    Column& column = sections_[section].columns[k];
+    while (!column.decoded.contains(first_row)) {
+      if (column.failure) std::rethrow_exception(column.failure);
+      Column* const next = column.is_busy ? idle_column(section) : &column;
+      next != nullptr ? decode_next(*next, lock) : decoded_.wait(lock);
     }
-    if (!failure) failure = column.failure;
-    column.next_row += range.rows;
-    lock.unlock();
-    column.turn.notify_all();
+    batch.memory.push_back(column.decoded.extract(first_row).mapped());
+    batch.columns[places_[k]] = Cells(*batch.memory.back()->children[0], column.format);
   }
-  if (failure) std::rethrow_exception(failure);
   return batch;
 }
 
-void ParquetPart::decode(Column& column, Range range, RowBatch& batch) const {
-  arrow::Stream* const stream = column.stream.get();
-  arrow::Array& array = *batch.memory.emplace_back(releasing<arrow::Array>());
-  if (stream->get_next(stream, &array) != 0) {
-    const char* const message = stream->get_last_error(stream);
-    reader_->fail(message != nullptr ? message : "unknown error");
+ParquetPart::Column* ParquetPart::idle_column(std::size_t first_section) {
+  const std::size_t most_waiting = sections_ahead_ > 0 ? 64 : 1;
+  for (std::size_t k = first_section; k < sections_.size() && k <= first_section + sections_ahead_; ++k) {
+    for (Column& column : sections_[k].columns) {
+      const bool has_more = column.next_row < column.end_row && !column.failure;
+      if (has_more && !column.is_busy && column.decoded.size() < most_waiting) return &column;
+    }
   }
-  const auto rows = static_cast<std::size_t>(array.release == nullptr ? 0 : array.length);
-  if (rows != range.rows) reader_->fail(fmt::format("it has {} rows instead of {}", range.first + rows, all_rows_));
-  batch.columns[column.place] = Cells(*array.children[0], column.format);
+  return nullptr;
+}
+
+void ParquetPart::decode_next(Column& column, std::unique_lock<std::mutex>& lock) {
+  arrow::Stream* const stream = column.stream.get();
+  const std::uint64_t wanted = std::min<std::uint64_t>(batch_rows_, column.end_row - column.next_row);
+  column.is_busy = true;
+  lock.unlock();
+  try {
+    const auto array = releasing<arrow::Array>();
+    if (stream->get_next(stream, array.get()) != 0) {
+      const char* const message = stream->get_last_error(stream);
+      reader_->fail(message != nullptr ? message : "unknown error");
+    }
+    const auto rows = static_cast<std::uint64_t>(array->release == nullptr ? 0 : array->length);
+    lock.lock();
+    if (rows != wanted)
+      reader_->fail(
+          fmt::format("it has {} rows instead of {}", all_rows_ - column.end_row + column.next_row + rows, all_rows_));
+    column.decoded.emplace(column.next_row, array);
+    column.next_row += rows;
+    if (column.next_row == column.end_row) column.stream.reset();
+  } catch (...) {  // The thread that needs this batch reports the failure, so errors keep the order of the rows.
+    if (!lock.owns_lock()) lock.lock();
+    column.failure = std::current_exception();
+  }
+  column.is_busy = false;
+  decoded_.notify_all();
 }
 
 }  // namespace concerto::data

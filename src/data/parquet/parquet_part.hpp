@@ -1,11 +1,11 @@
-// One file of a Parquet table, whose columns several threads decode at the same time.
+// One file of a Parquet table, whose columns and row groups several threads decode at the same time.
 #pragma once
 
 #include <condition_variable>
 #include <cstddef>
 #include <cstdint>
-#include <deque>
 #include <exception>
+#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -19,45 +19,58 @@ namespace concerto::data {
 
 [[nodiscard]] std::unique_ptr<storage::ParquetReader> open_parquet(const PartFile& file, storage::ParquetTypes types);
 
-/// A column is decoded in the order of its rows. While one thread decodes a column of its batch, the thread with the
-/// next batch decodes the previous column, and further threads may work on the next file.
-class ParquetPart {
+/// The file is cut into sections of whole row groups. A column of a section is decoded in the order of its rows, by one
+/// thread at a time. A thread that would have to wait for that decodes a batch of another column or section.
+class ParquetPart : public std::enable_shared_from_this<ParquetPart> {
  public:
-  struct Range {
-    std::uint64_t first = 0;
-    std::size_t rows = 0;
-  };
-
-  /// Finds the `wanted` ones of the table's `columns` by name. Throws Error{kBadInput} if one is missing.
+  /// Finds the `wanted` ones of the table's `columns` by name. Throws Error{kBadInput} if one is missing. Each of the
+  /// `sections_ahead` can hold about a million decoded rows.
   ParquetPart(const std::vector<storage::ParquetColumn>& columns, const PartFile& file,
-              const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types);
+              const std::vector<std::size_t>& wanted, std::size_t batch_rows, storage::ParquetTypes types,
+              unsigned sections_ahead);
 
-  /// The next batch, which has no rows at the end. One thread may call this at a time.
-  [[nodiscard]] Range reserve() noexcept;
-  /// Waits until the earlier batches have been loaded from each column.
-  [[nodiscard]] RowBatch load(Range range);
+  /// Returns what loads the next batch, or nothing at the end. One thread may call this at a time.
+  [[nodiscard]] BatchLoader reserve();
+  [[nodiscard]] std::uint64_t reserved_rows() const noexcept { return reserved_rows_; }
   [[nodiscard]] double progress() const noexcept;
 
  private:
   struct Column {
-    std::size_t place = 0;  // in the table
-    std::shared_ptr<arrow::Stream> stream;
+    std::shared_ptr<arrow::Stream> stream;  // It is released after its last batch.
     std::string format;
-    std::mutex mutex;  // guards the stream and the rest
-    std::condition_variable turn;
     std::uint64_t next_row = 0;
+    std::uint64_t end_row = 0;
+    std::map<std::uint64_t, std::shared_ptr<arrow::Array>> decoded;  // by first row
     std::exception_ptr failure;
+    bool is_busy = false;
+  };
+  struct Section {
+    std::vector<int> groups;
+    std::uint64_t first_row = 0;
+    std::uint64_t end_row = 0;
+    std::vector<Column> columns{};
   };
 
-  void open_streams(const std::vector<std::size_t>& positions);
-  void decode(Column& column, Range range, RowBatch& batch) const;
+  void cut_sections();
+  void open(Section& section);
+  [[nodiscard]] RowBatch load(std::size_t section, std::uint64_t first_row, std::size_t rows);
+  [[nodiscard]] Column* idle_column(std::size_t first_section);
+  /// Releases the lock while it decodes.
+  void decode_next(Column& column, std::unique_lock<std::mutex>& lock);
 
   std::unique_ptr<storage::ParquetReader> reader_;
   std::uint64_t all_rows_;
   std::size_t batch_rows_;
+  unsigned sections_ahead_;
   std::vector<Cells> constants_;
-  std::deque<Column> columns_;
+  std::vector<std::size_t> positions_;  // of the decoded columns in the file
+  std::vector<std::size_t> places_;     // of the same columns in the table
+  std::vector<Section> sections_;
+  std::size_t current_ = 0;
+  std::size_t opened_ = 0;
   std::uint64_t reserved_rows_ = 0;
+  std::mutex mutex_;  // guards the columns of all sections
+  std::condition_variable decoded_;
 };
 
 }  // namespace concerto::data

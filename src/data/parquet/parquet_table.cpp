@@ -104,8 +104,9 @@ std::uint64_t ParquetTable::estimate_rows() const {
   return static_cast<std::uint64_t>(std::min(rows * (all_bytes / opened_bytes), kMostRows));
 }
 
-ParquetRows::ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows)
-    : table_(table), wanted_(std::move(wanted)), batch_rows_(batch_rows) {
+ParquetRows::ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows,
+                         unsigned sections_ahead)
+    : table_(table), wanted_(std::move(wanted)), batch_rows_(batch_rows), sections_ahead_(sections_ahead) {
   for (const PartFile& file : table.files()) all_bytes_ += file.size;
 }
 
@@ -121,14 +122,12 @@ BatchLoader ParquetRows::reserve() {
     if (!part_) {
       if (first_rows_.size() == table_.files().size()) return {};
       part_ = std::make_shared<ParquetPart>(table_.columns(), table_.files()[first_rows_.size()], wanted_, batch_rows_,
-                                            table_.types());
+                                            table_.types(), sections_ahead_);
       const std::scoped_lock lock(mutex_);
       first_rows_.push_back(rows_);
     }
-    if (const ParquetPart::Range range = part_->reserve(); range.rows > 0) {
-      rows_ += range.rows;
-      return [part = part_, range] { return part->load(range); };
-    }
+    if (BatchLoader load = part_->reserve()) return load;
+    rows_ += part_->reserved_rows();
     finished_bytes_ += table_.files()[first_rows_.size() - 1].size;
     part_.reset();
   }

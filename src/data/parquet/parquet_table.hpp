@@ -47,7 +47,9 @@ class ParquetTable {
 class ParquetRows {
  public:
   /// `wanted` are positions in `table.columns()`. Other parts may have them in another order, or with another type.
-  ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows);
+  /// See ParquetPart for `sections_ahead`.
+  ParquetRows(const ParquetTable& table, std::vector<std::size_t> wanted, std::size_t batch_rows,
+              unsigned sections_ahead = 0);
   ~ParquetRows();
   ParquetRows(const ParquetRows&) = delete;
   ParquetRows& operator=(const ParquetRows&) = delete;
@@ -64,8 +66,9 @@ class ParquetRows {
   const ParquetTable& table_;
   std::vector<std::size_t> wanted_;
   std::size_t batch_rows_;
+  unsigned sections_ahead_;
   std::shared_ptr<ParquetPart> part_;
-  std::uint64_t rows_ = 0;
+  std::uint64_t rows_ = 0;  // of the finished parts
   std::uint64_t all_bytes_ = 0;
   std::uint64_t finished_bytes_ = 0;
   mutable std::mutex mutex_;               // guards the next

@@ -2,6 +2,7 @@
 // memory that is reserved but never written costs nothing, and so the peak is the arrays themselves.
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <memory>
 #include <mutex>
@@ -21,6 +22,7 @@ class ArraySink final : public EntrySink {
   void take_ids(TextParser& chunk) override;
   void append(const TextParser& chunk, double progress) override;
   void look_ahead() override;
+  [[nodiscard]] unsigned groups_ahead() const override { return std::min(pool_->size() / 2, 8U); }
   [[nodiscard]] std::string sort_labels(std::size_t side, bool saw_decimal, IdColumn& column) override;
   [[nodiscard]] std::string busiest_word(std::size_t side, const IdColumn& column) override;
   void mirror(int sign, const std::string& file) override;

@@ -22,7 +22,7 @@ class TextChunks final : public ChunkInput {
   TextLayout layout(const ReadOptions& options, bool may_have_size) override {
     return layout_of(text_, options, may_have_size);
   }
-  void begin(const TextLayout& layout, const ReadOptions& options) override {
+  void begin(const TextLayout& layout, const ReadOptions& options, unsigned /*groups_ahead*/) override {
     chunks_.reset();
     chunks_.emplace(text_.open(), file(), options.chunk_bytes, layout.skip_bytes,
                     layout.has_line_breaks ? std::optional(layout.delimiter) : std::nullopt);
@@ -67,14 +67,14 @@ class ParquetChunks final : public ChunkInput {
     return found;
   }
 
-  void begin(const TextLayout& layout, const ReadOptions& options) override {
+  void begin(const TextLayout& layout, const ReadOptions& options, unsigned groups_ahead) override {
     constexpr std::size_t kBytesOfRow = 16;
     std::vector<std::size_t> wanted;
     for (unsigned field = 0; field < positions_.size(); ++field) {
       const bool is_unused_time = field == layout.places.time && !options.keep_times;
       if (layout.places.has(field) && !is_unused_time) wanted.push_back(positions_[field]);
     }
-    rows_.emplace(table_, std::move(wanted), options.chunk_bytes / kBytesOfRow + 1);
+    rows_.emplace(table_, std::move(wanted), options.chunk_bytes / kBytesOfRow + 1, groups_ahead);
   }
 
   bool next(TextChunk& chunk) override {

@@ -22,6 +22,8 @@ class EntrySink {
   virtual void append(const TextParser& chunk, double progress) = 0;
   /// From the thread that has appended, while no other waits for it.
   virtual void look_ahead() {}
+  /// The number of Parquet row groups that may wait in memory. A sink with a memory limit allows none.
+  [[nodiscard]] virtual unsigned groups_ahead() const { return 0; }
   /// All chunks have come.
   virtual void end() {}
 

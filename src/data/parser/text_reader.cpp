@@ -85,7 +85,7 @@ class TextPass {
         rules_(rules),
         lines_(rules.layout.skip_lines),
         skipped_(rules.layout.skipped_lines) {
-    input_.begin(rules.layout, options);
+    input_.begin(rules.layout, options, sink.groups_ahead());
     sink_.begin(rules);
   }
 

@@ -216,6 +216,19 @@ class ParquetTest(ProgramTest):
         for path in ("data", "data/day=1", "data/day=*", "data/day=1/*.parquet"):
             self.assert_rejected("Delta Lake", "train", path)
 
+    def test_row_groups_that_are_decoded_ahead_keep_their_order(self):
+        draw = random.Random(2)  # Most pairs repeat, and the last rating counts.
+        rows = {"user": [f"u{k}" for k in draw.choices(range(900), k=400_000)],
+                "item": draw.choices(range(90), k=400_000), "rating": draw.choices(range(1, 6), k=400_000)}
+        expected = self.model_of(self.write_csv("data.csv", rows))
+        for size in (9_000, 70_000):
+            self.write_parquet("data.parquet", rows, row_group_size=size)
+            self.run_well("train", "data.parquet", "--out", "model", *QUICK[:-1], 8)
+            self.assertEqual(self.digests("model"), expected)
+        rows["item"][150_000] = rows["item"][300_000] = None
+        self.write_parquet("data.parquet", rows, row_group_size=70_000)
+        self.assert_rejected("row 150001", "train", "data.parquet", "--threads", 8)
+
     def test_other_columns_are_not_read(self):
         rows = interactions(600)
         self.write_parquet("data.parquet", {"review": ["a long text"] * 600, **rows})
