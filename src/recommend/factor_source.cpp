@@ -53,6 +53,7 @@ std::optional<RowIndex> Candidates::place_of(RowIndex item) const noexcept {
 
 TopKResult Candidates::best(const FactorTable& queries, const CompressedRows& exclude, std::uint32_t k,
                             bool cosine) const {
+  if (size() == exclude.column_count) return rank(queries, exclude, k, cosine);  // Places and rows are the same.
   CompressedMatrix places{exclude.rows, size(), {0}, {}, {}};
   for (RowIndex query = 0; query < exclude.rows; ++query) {
     const std::span<const RowIndex> items = exclude.row_columns(query);

@@ -153,31 +153,34 @@ void write_recommendations(ModelFactors& source, const Audience& audience, const
     }
     return request;
   };
-  std::vector<std::pair<std::string, ItemList>> postponed;
+  std::vector<NamedList> ready;
+  std::vector<NamedList> postponed;
   std::size_t without_factors = 0;
-  const auto write = [&](const std::string& user, const ItemList& list) {
-    out.write_list(user, list.items, list.scores, list.offset, model.item_ids);
-  };
-  const auto write_postponed = [&] {
-    for (const auto& [user, list] : std::exchange(postponed, {})) write(user, list);
+  const auto write = [&](std::vector<NamedList>& lists) {
+    out.write_lists(lists, model.item_ids, pool);
+    lists.clear();
   };
   const auto write_batch = [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) {
     if (scores == ScoreKind::kShare) put_shares(source, requests, lists, pool);
     for (std::size_t k = 0; k < lists.size(); ++k) {
       if (lists[k].lack == Lack::kNoInteractions) {
         ++without_factors;
-        if (has_fallback) postponed.emplace_back(names[k], std::move(lists[k]));
+        if (has_fallback) postponed.push_back({names[k], std::move(lists[k])});
         continue;
       }
-      if (lists[k].lack == Lack::kUnknownId) write_postponed();
+      if (lists[k].lack == Lack::kUnknownId && !postponed.empty()) {
+        write(ready);
+        write(postponed);
+      }
       if (lists[k].lack == Lack::kNone && scores == ScoreKind::kRating) clip_to_ratings(model, lists[k]);
-      write(names[k], lists[k]);
+      ready.push_back({names[k], std::move(lists[k])});
     }
+    write(ready);
     names.clear();
   };
   for_each_batch_of_lists(source, Side::kUsers, audience.rows.size() + audience.unknown.size(), arguments.top,
                           request_of, write_batch);
-  write_postponed();
+  write(postponed);
   log_users_without_factors(without_factors, has_fallback, log);
 }
 

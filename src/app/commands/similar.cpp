@@ -29,9 +29,10 @@ void run_similar(const SimilarArguments& arguments, Console& console) {
       ModelFactors(catalog, engine.backend()), Side::kItems, queries.size(), arguments.top,
       [&](std::size_t k) { return ListRequest{.row = queries[k], .top = arguments.top}; },
       [&](std::size_t, std::span<const ListRequest> requests, std::span<ItemList> lists) {
-        for (std::size_t k = 0; k < lists.size(); ++k) {
-          out.write_list(model.item_ids.text(requests[k].row), lists[k].items, lists[k].scores, 0.0, model.item_ids);
-        }
+        std::vector<NamedList> named(lists.size());
+        for (std::size_t k = 0; k < lists.size(); ++k)
+          named[k] = {model.item_ids.text(requests[k].row), std::move(lists[k])};
+        out.write_lists(named, model.item_ids, engine.pool());
       });
   out.finish();
 }

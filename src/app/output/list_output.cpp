@@ -74,6 +74,60 @@ bool is_formula(std::string_view field) {
   return std::from_chars(field.data(), end, number).ptr != end;
 }
 
+template <class Number, class... Format>
+void append_number(std::string& text, Number number, Format... format) {
+  std::array<char, 24> digits{};
+  const char* const end = std::to_chars(digits.begin(), digits.end(), number, format...).ptr;
+  text.append(digits.data(), static_cast<std::size_t>(end - digits.data()));
+}
+
+void append_score(double score, std::string& text) {
+  append_number(text, score, std::chars_format::general, 6);
+}
+
+/// The text of some lists, which one thread formats.
+struct ListText {
+  ListFormat format = ListFormat::kTsv;
+  std::string text{};
+  std::string first_formula{};
+
+  [[nodiscard]] char separator() const { return format == ListFormat::kCsv ? ',' : '\t'; }
+  [[nodiscard]] std::string field(const std::string& id) {
+    if (format == ListFormat::kCsv && first_formula.empty() && is_formula(id)) first_formula = id;
+    return delimited_field(id, separator());
+  }
+
+  void add_rows(const NamedList& named, const IdMap& items) {
+    const ItemList& list = named.list;
+    if (list.items.empty()) return;
+    const std::string start = field(named.query) + separator();
+    for (std::size_t k = 0; k < list.items.size(); ++k) {
+      text += start;
+      if (const std::optional<std::uint64_t> number = items.number(list.items[k])) {
+        append_number(text, *number);
+      } else {
+        text += field(items.text(list.items[k]));
+      }
+      text += separator();
+      append_score(list.scores[k] + list.offset, text);
+      text += '\n';
+    }
+  }
+
+  void add_object(const NamedList& named, const IdMap& items) {
+    const ItemList& list = named.list;
+    text += R"({"id": )" + json_quote(named.query) + R"(, "items": [)";
+    for (std::size_t k = 0; k < list.items.size(); ++k) {
+      text += k == 0 ? R"({"item": )" : R"(, {"item": )";
+      text += json_quote(items.text(list.items[k]));
+      text += R"(, "score": )";
+      append_score(list.scores[k] + list.offset, text);
+      text += '}';
+    }
+    text += "]}\n";
+  }
+};
+
 }  // namespace
 
 bool is_parquet_name(const std::string& path) {
@@ -159,40 +213,47 @@ std::ostream& ListOutput::stream() {
   return (file_ ? file_->stream() : console_.out) << std::exchange(header_, {});
 }
 
+void ListOutput::warn_of_formula(std::string_view id) {
+  if (!is_formula(id) || std::exchange(has_warned_of_formula_, true)) return;
+  console_.log.warn(
+      fmt::format("--format csv: a spreadsheet would read the id {} as a formula; to open the output in a "
+                  "spreadsheet, use --format excel",
+                  json_quote(std::string(id))));
+}
+
 void ListOutput::write_row(std::initializer_list<std::string_view> ids, double number) {
   if (parquet_) return parquet_->add(ids, number);
   if (format_ == ListFormat::kExcel) return workbook_.add_row({ids.begin(), ids.size()}, number);
   const char separator = format_ == ListFormat::kCsv ? ',' : '\t';
   std::string line;
   for (const std::string_view id : ids) {
-    if (format_ == ListFormat::kCsv && !has_warned_of_formula_ && is_formula(id)) {
-      has_warned_of_formula_ = true;
-      console_.log.warn(
-          fmt::format("--format csv: a spreadsheet would read the id {} as a formula; to open the output in a "
-                      "spreadsheet, use --format excel",
-                      json_quote(std::string(id))));
-    }
+    if (format_ == ListFormat::kCsv) warn_of_formula(id);
     line += delimited_field(id, separator);
     line += separator;
   }
-  line += fmt::format("{:.6g}\n", number);
-  stream() << line;
+  append_score(number, line);
+  stream() << line << '\n';
 }
 
-void ListOutput::write_list(const std::string& query, std::span<const RowIndex> rows, std::span<const float> scores,
-                            double offset, const IdMap& items) {
-  std::string text;
-  for (std::size_t place = 0; place < rows.size(); ++place) {
-    const std::string item = items.text(rows[place]);
-    const double score = scores[place] + offset;
-    if (format_ == ListFormat::kJson) {
-      text += fmt::format(R"({}{{"item": {}, "score": {:.6g}}})", text.empty() ? "" : ", ", json_quote(item), score);
-    } else {
-      write_row({query, item}, score);
+void ListOutput::write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool) {
+  if (parquet_ || format_ == ListFormat::kExcel) {
+    for (const auto& [query, list] : lists) {
+      for (std::size_t k = 0; k < list.items.size(); ++k)
+        write_row({query, items.text(list.items[k])}, list.scores[k] + list.offset);
     }
+    return;
   }
-  if (format_ == ListFormat::kJson)
-    stream() << fmt::format("{{\"id\": {}, \"items\": [{}]}}\n", json_quote(query), text);
+  std::vector<ListText> parts(std::min(lists.size(), std::size_t{4} * pool.size()));
+  pool.parallel_for(parts.size(), 1, [&](std::size_t part, std::size_t, unsigned) {
+    ListText own{format_};  // Neighboring parts share a cache line.
+    for (std::size_t k = part * lists.size() / parts.size(); k < (part + 1) * lists.size() / parts.size(); ++k)
+      format_ == ListFormat::kJson ? own.add_object(lists[k], items) : own.add_rows(lists[k], items);
+    parts[part] = std::move(own);
+  });
+  for (const ListText& part : parts) {
+    warn_of_formula(part.first_formula);
+    stream() << part.text;
+  }
 }
 
 void ListOutput::finish() {

@@ -10,12 +10,14 @@
 #include <string_view>
 #include <vector>
 
+#include "concerto/base/thread_pool.hpp"
 #include "concerto/model/model.hpp"
 
 #include "app/output/lists.hpp"
 #include "app/output/parquet_rows.hpp"
 #include "app/output/workbook.hpp"
 #include "app/process/log.hpp"
+#include "recommend/lists.hpp"
 #include "setup/paths.hpp"
 
 namespace concerto {
@@ -29,6 +31,11 @@ struct ListArguments {
 };
 
 [[nodiscard]] bool is_parquet_name(const std::string& path);
+
+struct NamedList {
+  std::string query;
+  ItemList list;
+};
 
 class ListOutput {
  public:
@@ -47,14 +54,15 @@ class ListOutput {
   [[nodiscard]] std::ostream& stream();
   /// Writes one row in any format but JSON. In CSV, the first id that a spreadsheet would evaluate causes a warning.
   void write_row(std::initializer_list<std::string_view> ids, double number);
-  /// Writes one list, as rows `query item score` or as one JSON object. `offset` is added to every score.
-  void write_list(const std::string& query, std::span<const RowIndex> rows, std::span<const float> scores,
-                  double offset, const IdMap& items);
+  /// Writes each list as rows `query item score`, or as one JSON object. All threads format the text.
+  void write_lists(std::span<const NamedList> lists, const IdMap& items, ThreadPool& pool);
   /// All is written: the file takes its place.
   void finish();
 
  private:
   class File;
+  void warn_of_formula(std::string_view id);
+
   Console& console_;
   ListFormat format_;
   std::string header_;  ///< empty once it is written
