@@ -8,6 +8,7 @@
 #include <span>
 
 #include "concerto/base/error.hpp"
+#include "concerto/base/large_array.hpp"
 #include "concerto/compute/backends.hpp"
 #include "concerto/data/dataset.hpp"
 #include "concerto/train/fold_in.hpp"
@@ -59,12 +60,17 @@ double sum_of_confidences(const CompressedRows& entries, const Objective& object
 /// Copies the factors after each epoch.
 class FactorCopier final : public StateTaker {
  public:
+  explicit FactorCopier(ThreadPool& pool) : pool_(&pool) {}
   [[nodiscard]] StateWish wish(std::uint32_t /*epoch*/) override { return {.is_due = true}; }
   void take(const StateView& state) override {
     for (const StateArray& array : state.arrays) {
       float* const copy = copies_.at(array.side == Side::kItems ? 0 : 1).emplace(array.rows, array.width).data();
-      for (std::size_t row = 0; row < array.rows; ++row)
-        std::copy_n(array.data + row * array.stride, array.width, copy + row * array.width);
+      prefer_large_pages(copy, sizeof(float) * array.rows * array.width);
+      pool_->parallel_for(array.rows, (std::size_t{1} << 19U) / array.width + 1,
+                          [&](std::size_t begin, std::size_t end, unsigned) {
+                            for (std::size_t row = begin; row < end; ++row)
+                              std::copy_n(array.data + row * array.stride, array.width, copy + row * array.width);
+                          });
     }
   }
   [[nodiscard]] nb::object release() {
@@ -72,6 +78,7 @@ class FactorCopier final : public StateTaker {
   }
 
  private:
+  ThreadPool* pool_;
   std::array<std::optional<Output<float, 2>>, 2> copies_;
 };
 
@@ -88,12 +95,14 @@ nb::tuple alternate(const SparseRows& by_user, const FactorArray& users, const F
     compute.threads = settings.threads;
     const Log silent;
     Engine engine(compute, silent);  // New threads for each call, because the process may have forked.
-    const CompressedMatrix by_item = transpose(by_user.view(), engine.pool());
-    const Dataset data(by_item.view(), by_user.view());
+    CompressedRows entries = by_user.view();
+    if (std::ranges::all_of(entries.values, [](float value) { return value == 1.0F; })) entries.values = {};
+    const CompressedMatrix by_item = transpose(entries, engine.pool());
+    const Dataset data(by_item.view(), entries);
     if (settings.use_gpu) engine.settle_for(memory_shape(options, data, engine.pool().size()), "training");
     const double confidences = with_loss ? sum_of_confidences(by_user.view(), options.objective) : 1.0;
     std::array<FactorTable, 2> initial = {table_of(items), table_of(users)};
-    FactorCopier copier;
+    FactorCopier copier(engine.pool());
     TrainObserver observer;
     observer.on_step = [&initial](std::uint32_t, double) {
       initial = {};  // The engine has its own copy by now.
