@@ -16,13 +16,29 @@ void round_rows(const FactorTable& table, std::size_t begin, std::size_t end, fl
     round_row(table.data() + row * width, width, rounded + row * rounded_stride(width));
 }
 
-/// See PairProducts.
+/// Compares PairProducts with scalar arithmetic. The operands are small integers, so both must be exact.
+HWY_NOINLINE bool are_pair_products_right() {
+  const Tag d;
+  HWY_ALIGN float terms[5][kLanes];
+  for (std::size_t k = 0; k < 5 * kLanes; ++k) terms[k / kLanes][k % kLanes] = static_cast<float>(k * 37 % 101) - 50.0F;
+  const auto pairs = [&](std::size_t k) HWY_ATTR { return pair_of(hn::Load(d, terms[k]), hn::Load(d, terms[k + 1])); };
+  HWY_ALIGN float sums[kLanes];
+  hn::Store(PairProducts::add(pairs(0), pairs(2), hn::Load(d, terms[4])), d, sums);
+  for (std::size_t k = 0; k < kLanes; ++k) {
+    if (sums[k] != terms[0][k] * terms[2][k] + terms[1][k] * terms[3][k] + terms[4][k]) return false;
+  }
+  return true;
+}
+
+/// See PairProducts. If the check fails, products use fp32.
 bool can_multiply_pairs([[maybe_unused]] bool may_imitate) {
 #if HWY_ARCH_X86 && HWY_TARGET <= HWY_AVX3
-  return __builtin_cpu_supports("avx512bf16");
+  if (!__builtin_cpu_supports("avx512bf16")) return false;
 #else
-  return may_imitate;
+  if (!may_imitate) return false;
 #endif
+  static const bool kIsRight = are_pair_products_right();
+  return kIsRight;
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE

@@ -1,6 +1,8 @@
 // Tables and ratings of the cpu backend, and the choice of an instruction set. Host memory is the backend's memory, so
 // ratings are kept as views and tables are FactorTables.
 #include <algorithm>
+#include <cctype>
+#include <cstdlib>
 
 #include <fmt/format.h>
 #include <hwy/highway.h>
@@ -16,7 +18,7 @@ namespace {
 /// Highway's names are short codes; people know these sets by others.
 std::string_view readable_name(std::string_view code) {
   if (code == "AVX3") return "AVX-512";
-  if (code == "EMU128") return "portable";
+  if (code == "EMU128" || code == "SCALAR") return "portable";
   return code;
 }
 
@@ -31,13 +33,38 @@ std::vector<std::int64_t> usable_targets() {
   return targets;
 }
 
+/// "AVX-512" and "avx512" are the same name.
+std::string plain_name(std::string_view name) {
+  std::string plain;
+  for (const unsigned char letter : name) {
+    if (letter != '-') plain += static_cast<char>(std::tolower(letter));
+  }
+  return plain;
+}
+
+void select_from_environment() {
+  constexpr const char* kVariable = "CONCERTO_INSTRUCTION_SET";
+  const char* const wanted = std::getenv(kVariable);  // NOLINT(concurrency-mt-unsafe)
+  if (wanted == nullptr || *wanted == '\0') return;
+  std::vector<std::string> offered;
+  for (const std::string& code : cpu_instruction_sets()) {
+    offered.push_back(plain_name(readable_name(code)));
+    if (offered.back() == plain_name(wanted)) return select_cpu_instruction_set(code);
+  }
+  throw Error(ErrorCode::kBadInput,
+              fmt::format("this CPU and build do not support '{}'; unset the variable, or use one of {}", wanted,
+                          fmt::join(offered, ", ")),
+              kVariable);
+}
+
 }  // namespace
 
 std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool) {
-  return std::make_unique<cpu::CpuBackend>(pool);
+  return make_cpu_backend(pool, Gather::kFp32);
 }
 
 std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool, Gather gather) {
+  [[maybe_unused]] static const bool kIsSelected = (select_from_environment(), true);
   return std::make_unique<cpu::CpuBackend>(pool, gather);
 }
 
