@@ -6,6 +6,7 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
+#include "als/entry_pass.hpp"
 #include "core/cpu_backend.hpp"
 #include "core/row_kernel.hpp"
 #include "sgd/sgd_grid.hpp"
@@ -40,14 +41,14 @@ std::size_t chunk_places(RowIndex table_rows, RowRange rows) {
 template <class Visit>
 void score_row(const CompressedRows& matrix, RowIndex user, const FactorTable& users, const FactorTable& items,
                double mean, Visit visit) {
-  float products[kSegment];
+  alignas(kCacheLine) float products[kSegment];
   const std::span<const RowIndex> columns = matrix.row_columns(user);
   const EntryIndex row_begin = matrix.offsets[user];
   const double offset = mean + users.bias(user);
   for (std::size_t begin = 0; begin < columns.size(); begin += kSegment) {
     const auto segment = columns.subspan(begin, std::min(kSegment, columns.size() - begin));
-    gathered_products(users.row(user).data(), items.data(), items.stride(), matrix.columns.subspan(row_begin + begin),
-                      segment.size(), products);
+    multiply_entries(users.row(user).data(), items, matrix.columns.subspan(row_begin + begin), segment.size(),
+                     products);
     for (std::size_t k = 0; k < segment.size(); ++k) {
       visit(matrix.value(row_begin + begin + k), products[k] + offset + items.bias(segment[k]));
     }

@@ -21,12 +21,12 @@ namespace {
 
 using cpu::system_step;
 
-/// Both sides' Gram matrices, and tiles on their way to them.
+/// Both sides' Gram matrices, tiles on their way to them, and a preconditioner.
 std::uint64_t gram_bytes(std::uint64_t width, unsigned threads) {
   const std::uint64_t tile = std::min<std::uint64_t>(width, cpu::kGramTile);
   constexpr std::uint64_t kTilesOfTask = 24;  // a buffer a level of the tree, and the sums
   const std::uint64_t panels = 2 * cpu::kGramPanelRows * cpu::kGramTile;
-  return (2 * width * width + threads * (kTilesOfTask * tile * tile + panels)) * sizeof(float);
+  return (3 * width * width + threads * (kTilesOfTask * tile * tile + panels)) * sizeof(float);
 }
 
 /// A thread's matrix, factor inverses and gathered panels, for systems of `width`.
@@ -45,7 +45,7 @@ std::uint64_t copied_bytes(const MemoryShape& shape, std::uint64_t width) {
   const bool is_exact = shape.solver == MemoryShape::Solver::kCholesky;
   const auto turned = [&](RowIndex rows, RowIndex fixed_rows) -> std::uint64_t {
     const bool is_turned = is_exact ? cpu::is_worth_turning(rows, fixed_rows, width)
-                                    : cpu::is_worth_turning_for_cg(rows, fixed_rows, width, 3);
+                                    : cpu::is_worth_turning_for_cg(rows, fixed_rows, width, 3, true);
     return shape.is_implicit && is_turned ? cpu::TurnedTable::bytes(fixed_rows, width) : 0;
   };
   const std::uint64_t rounded =
@@ -80,7 +80,7 @@ std::uint64_t scratch_bytes(const MemoryShape& shape, std::uint64_t width) {
     case MemoryShape::Solver::kCholesky:
       return system_bytes(width) + short_and_batched_bytes(width);
     case MemoryShape::Solver::kCg:
-      return 2 * cpu::CgGroup::bytes(width) + cpu::short_cg_bytes(width) +
+      return 4 * cpu::CgGroup::bytes(width) + 2 * cpu::short_cg_bytes(width) +
              cpu::LongRowSolver::row_bytes(longest, width, shape.biases);
     case MemoryShape::Solver::kSubspace:
       return system_bytes(slice) + (std::max<std::uint64_t>(cpu::kSubspaceEntries, longest + 8) +

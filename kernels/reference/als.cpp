@@ -4,6 +4,7 @@
 // system with its eliminated bias is in row_system.hpp.
 #include "concerto/base/error.hpp"
 
+#include "compute/preconditioner.hpp"
 #include "row_system.hpp"
 
 namespace concerto::reference {
@@ -31,6 +32,8 @@ void ReferenceBackend::solve_rows(const SolveStep& step) {
                     R"(; set solver.inner = "cg" or solver.kind = "subspace")",
                 "solver.inner");
   }
+  const std::vector<double> inverse =
+      gram != nullptr ? inverse_preconditioner(gram->values, target.rank(), step.variant) : std::vector<double>();
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {
     const RowSystem system(matrix, r, fixed, gram, step.objective);
     const std::vector<double> previous = row_as_double(target, r);
@@ -39,9 +42,11 @@ void ReferenceBackend::solve_rows(const SolveStep& step) {
       continue;
     }
     const auto apply = [&](std::span<const double> x) { return system.apply(x); };
-    std::vector<double> x = step.inner == InnerSolver::kCholesky || step.objective.nonnegative
-                                ? solve_exactly(system, step.objective)
-                                : solve_by_cg(apply, system.right(), previous, step.cg_steps, step.cg_tolerance);
+    std::vector<double> x =
+        step.inner == InnerSolver::kCholesky || step.objective.nonnegative
+            ? solve_exactly(system, step.objective)
+            : solve_by_cg(apply, system.right(), previous, step.variant.steps(system.counted(), step.cg_steps),
+                          step.cg_tolerance, inverse);
     double bias = system.bias(x);
     for (std::size_t c = 0; c < x.size(); ++c) x[c] += step.momentum * (x[c] - previous[c]);
     bias += step.momentum * (bias - target.bias(r));

@@ -114,13 +114,19 @@ void solve_symmetric(std::vector<double>& a, std::vector<double>& b) {
 }
 
 std::vector<double> solve_by_cg(const LinearMap& apply, std::span<const double> right, std::vector<double> x,
-                                std::uint32_t steps, double tolerance) {
+                                std::uint32_t steps, double tolerance, std::span<const double> inverse) {
+  const auto precondition = [inverse](const std::vector<double>& r) {
+    std::vector<double> z = r;
+    for (std::size_t c = 0; c < r.size() && !inverse.empty(); ++c)
+      z[c] = dot_double(inverse.subspan(c * r.size(), r.size()), r);
+    return z;
+  };
   std::vector<double> residual(right.begin(), right.end());
   const double negligible = kCgNegligible * square(residual);
   const std::vector<double> start = apply(x);
   for (std::size_t c = 0; c < x.size(); ++c) residual[c] -= start[c];
-  std::vector<double> direction = residual;
-  double norm = square(residual);
+  std::vector<double> direction = precondition(residual);
+  double norm = dot_double(residual, direction);
   const double small_enough = std::max(negligible, tolerance * tolerance * norm);
   for (std::uint32_t step = 0; step < steps && norm > small_enough; ++step) {
     const std::vector<double> image = apply(direction);
@@ -132,8 +138,9 @@ std::vector<double> solve_by_cg(const LinearMap& apply, std::span<const double> 
       x[c] += length * direction[c];
       residual[c] -= length * image[c];
     }
-    const double next = square(residual);
-    for (std::size_t c = 0; c < x.size(); ++c) direction[c] = residual[c] + next / norm * direction[c];
+    const std::vector<double> z = precondition(residual);
+    const double next = dot_double(residual, z);
+    for (std::size_t c = 0; c < x.size(); ++c) direction[c] = z[c] + next / norm * direction[c];
     norm = next;
   }
   return x;

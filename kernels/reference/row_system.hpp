@@ -23,6 +23,7 @@ class RowSystem {
 
   /// Does any entry count? If none does, the row is zero.
   [[nodiscard]] bool has_entries() const noexcept { return count_ > 0; }
+  [[nodiscard]] double counted() const noexcept { return static_cast<double>(count_); }
   /// A x; rank values.
   [[nodiscard]] std::vector<double> apply(std::span<const double> x) const;
   /// The right side.
@@ -57,9 +58,10 @@ void solve_symmetric(std::vector<double>& a, std::vector<double>& b);
 using LinearMap = std::function<std::vector<double>(std::span<const double>)>;
 /// Hestenes and Stiefel's method from `x` for apply(x) = right: at most `steps` steps, none once |residual|^2 is
 /// negligible beside |right|^2, |residual| is at most `tolerance` of the first one, or the direction is not one of
-/// positive curvature.
+/// positive curvature. `inverse` is that of the preconditioner, or empty.
 [[nodiscard]] std::vector<double> solve_by_cg(const LinearMap& apply, std::span<const double> right,
-                                              std::vector<double> x, std::uint32_t steps, double tolerance);
+                                              std::vector<double> x, std::uint32_t steps, double tolerance,
+                                              std::span<const double> inverse);
 
 /// The row of `table` in double.
 [[nodiscard]] std::vector<double> row_as_double(const FactorTable& table, RowIndex row);

@@ -2,20 +2,11 @@
 // those of row_system.hpp.
 #include "concerto/compute/system_checks.hpp"
 
+#include "compute/preconditioner.hpp"
 #include "row_system.hpp"
 
 namespace concerto::reference {
 namespace {
-
-/// The symmetric matrix whose upper triangle lies row by row, row-major.
-std::vector<double> unpacked(std::span<const float> upper, std::uint32_t rank) {
-  std::vector<double> a(std::size_t{rank} * rank);
-  std::size_t k = 0;
-  for (std::size_t i = 0; i < rank; ++i) {
-    for (std::size_t j = i; j < rank; ++j, ++k) a[i * rank + j] = a[j * rank + i] = upper[k];
-  }
-  return a;
-}
 
 std::vector<double> as_double(std::span<const float> values) {
   return {values.begin(), values.end()};
@@ -54,6 +45,8 @@ void ReferenceBackend::solve_systems(const SystemsStep& step) {
   const std::uint32_t rank = target.rank();
   const SystemLayout layout{rank, step.objective.biases};
   check_systems(step, target.shape());
+  const std::vector<double> gram = unpack_symmetric<double>(step.gram, rank);
+  const std::vector<double> inverse = inverse_preconditioner(gram, rank, step.variant);
   for (RowIndex r = step.rows.begin; r < step.rows.end; ++r) {
     const std::vector<double> previous = row_as_double(target, r);
     const auto count = static_cast<double>(step.counts[r - step.rows.begin]);
@@ -62,10 +55,9 @@ void ReferenceBackend::solve_systems(const SystemsStep& step) {
       continue;
     }
     const auto sums = step.systems.subspan((r - step.rows.begin) * layout.floats(), layout.floats());
-    std::vector<double> a = unpacked(sums.first(layout.gram_floats()), rank);
+    std::vector<double> a = unpack_symmetric<double>(sums.first(layout.gram_floats()), rank);
     std::vector<double> right = as_double(sums.subspan(layout.right(), rank));
     if (step.objective.is_implicit()) {
-      const std::vector<double> gram = unpacked(step.gram, rank);
       for (std::size_t k = 0; k < a.size(); ++k) a[k] += step.objective.base_weight() * gram[k];
     }
     for (std::size_t c = 0; c < rank; ++c) a[c * rank + c] += step.objective.penalty(count, step.fixed_rows);
@@ -92,7 +84,7 @@ void ReferenceBackend::solve_systems(const SystemsStep& step) {
         }
         return image;
       };
-      x = solve_by_cg(apply, right, previous, step.cg_steps, step.cg_tolerance);
+      x = solve_by_cg(apply, right, previous, step.variant.steps(count, step.cg_steps), step.cg_tolerance, inverse);
     }
     double bias = residual;
     for (std::size_t c = 0; c < sum.size(); ++c) bias -= sum[c] * x[c];

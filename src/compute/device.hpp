@@ -46,6 +46,7 @@ struct TileProblem {
   double momentum = 0.0;
   const Buffer* negatives = nullptr;  ///< of the softmax loss, among own users
   SoftmaxTerms terms = {};
+  CgVariant variant = {};
 };
 
 /// The kernels behind a TileSolver (train/solvers/tile_solver.hpp), which describes the three steps and their layouts.

@@ -46,6 +46,7 @@ struct SweepCase {
     SolveStep step{ratings.get(), other.get(), prepared.get(), target.get(), {}, objective, inner};
     step.cg_steps = cg_steps;
     step.cg_tolerance = cg_tolerance;
+    step.variant = variant;
     for (RowIndex call = 0; call < calls; ++call) {
       step.rows = {start.rows() * call / calls, start.rows() * (call + 1) / calls};
       backend.solve_rows(step);
@@ -67,6 +68,7 @@ struct SweepCase {
   InnerSolver inner = InnerSolver::kCg;
   std::uint32_t cg_steps = 3;
   double cg_tolerance = 0.0;
+  CgVariant variant;
 };
 
 /// The largest distance between two rows with their biases and padding, relative to 1 plus the length of the second.

@@ -12,6 +12,7 @@
 #pragma once
 
 #include <cstdint>
+#include <limits>
 #include <memory>
 #include <numeric>
 #include <span>
@@ -54,8 +55,27 @@ enum class InnerSolver : std::uint8_t { kCholesky, kCg };
 inline constexpr std::uint32_t kMaxCholeskyRank = 1024;
 
 /// Conjugate gradient stops when |residual|^2 <= kCgNegligible * |right side|^2 (or the first residual's), or when a
-/// direction's curvature is not positive; otherwise after `cg_steps` steps. It is not preconditioned.
+/// direction's curvature is not positive; otherwise after `cg_steps` steps.
 inline constexpr double kCgNegligible = 1e-14;
+
+/// Two ways in which conjugate gradient saves passes over the entries. The default values select neither.
+struct CgVariant {
+  /// All rows share the preconditioner M = I + weight() Y^T Y, and a residual r then has the squared norm r . M^-1 r.
+  /// This must be 0 for an objective without a Gram matrix.
+  double gram_weight = 0.0;
+  /// A row with at least so many counted entries takes only one step.
+  std::uint32_t single_step_entries = std::numeric_limits<std::uint32_t>::max();
+
+  [[nodiscard]] constexpr bool is_preconditioned() const noexcept { return gram_weight > 0.0; }
+  /// Limits the condition number of M, so that its inverse is accurate in fp32. `trace` is that of Y^T Y.
+  [[nodiscard]] constexpr double weight(double trace) const noexcept {
+    constexpr double kHighestCondition = 1e4;
+    return gram_weight * trace > kHighestCondition ? kHighestCondition / trace : gram_weight;
+  }
+  [[nodiscard]] constexpr std::uint32_t steps(double counted, std::uint32_t most) const noexcept {
+    return counted >= single_step_entries && most > 1 ? 1 : most;
+  }
+};
 
 /// One ALS step: solve rows [rows.begin, rows.end) of `target` against `fixed`.
 struct SolveStep {
@@ -76,6 +96,7 @@ struct SolveStep {
   /// Rows and biases are regularized towards these instead of zero. The table is in host memory, has the shape of
   /// `target`, and holds `rows`. Only for steps for which Backend::takes_prior() is true.
   const FactorTable* prior = nullptr;
+  CgVariant variant = {};
 };
 
 /// What entries add to a row's system, packed: the upper triangle of sum_k g_k y_k y_k^T row by row, the right side
@@ -113,6 +134,7 @@ struct SystemsStep {
   std::uint32_t cg_steps = 3;
   double momentum = 0.0;
   double cg_tolerance = 0.0;
+  CgVariant variant = {};
 };
 
 /// What Backend::sum_products computes for a row with the vector v, from its entries k (g and h as in SystemLayout).

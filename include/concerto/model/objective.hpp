@@ -131,6 +131,7 @@ struct Objective {
   [[nodiscard]] double penalty(double count, double other_rows) const noexcept {
     if (is_softmax()) return 0.0;
     const double n = kind == ObjectiveKind::kImplicitUnobserved ? count + unobserved_weight * other_rows : count;
+    if (regularization_exponent == 1.0) return regularization * n;
     return regularization * std::pow(n, regularization_exponent);
   }
   /// lambda_b * n^nu, the bias's penalty; explicit only.

@@ -16,8 +16,8 @@ namespace {
 bool wants_turned_table(const SolveStep& step, const RowStep& view) {
   if (view.gram == nullptr || !step.is_of_half_sweep || step.objective.nonnegative) return false;
   if (step.inner == InnerSolver::kCg) {
-    return step.prior == nullptr &&
-           is_worth_turning_for_cg(view.ratings.rows, view.fixed_rows, view.width, view.cg_steps);
+    return step.prior == nullptr && is_worth_turning_for_cg(view.ratings.rows, view.fixed_rows, view.width,
+                                                            view.cg_steps, step.variant.is_preconditioned());
   }
   if (!is_worth_turning(view.ratings.rows, view.fixed_rows, view.width)) return false;
   RowIndex row = step.rows.begin;
@@ -30,6 +30,14 @@ const TurnedTable& turned_table(ThreadPool& pool, const SolveStep& step, const R
   const bool is_rounded = view.rounded != nullptr && step.inner == InnerSolver::kCg;
   std::optional<TurnedTable>& kept = buffer_as<GramBuffer>(step.gram).turned;
   if (!kept || !kept->serves(view, is_rounded)) kept.emplace(pool, view, is_rounded, memory);
+  return *kept;
+}
+
+const Preconditioner& dense_preconditioner(ThreadPool& pool, const SolveStep& step) {
+  const auto& gram = buffer_as<GramBuffer>(step.gram);
+  std::optional<Preconditioner>& kept = gram.preconditioner;
+  if (!kept || kept->gram_weight != step.variant.gram_weight)
+    kept.emplace(step.variant, gram.values.data(), gram.stride, gram.stride, pool);
   return *kept;
 }
 
@@ -50,6 +58,7 @@ void CpuBackend::solve_rows(const SolveStep& step) {
   view.prior = step.prior;
   view.cg_steps = step.cg_steps;
   view.cg_tolerance = step.cg_tolerance;
+  view.variant = step.variant;
   view.momentum = static_cast<float>(step.momentum);
   if (step.inner == InnerSolver::kCholesky && view.rank > kMaxCholeskyRank) {
     throw Error(ErrorCode::kUnsupported,
@@ -61,10 +70,15 @@ void CpuBackend::solve_rows(const SolveStep& step) {
   if (step.rows.size() == 0) return;
   const TurnedTable* const turned = wants_turned_table(step, view) ? &turned_table(pool_, step, view, spare_) : nullptr;
   if (step.objective.nonnegative || step.inner == InnerSolver::kCholesky) {
-    solve_rows_exactly(pool_, view, step.rows, turned);
-  } else {
-    solve_rows_by_cg(pool_, view, step.rows, turned);
+    return solve_rows_exactly(pool_, view, step.rows, turned);
   }
+  std::optional<Preconditioner> diagonal;
+  if (step.variant.is_preconditioned()) {
+    view.preconditioner = turned != nullptr
+                              ? &diagonal.emplace(step.variant, std::span(turned->eigenvalues(), view.width))
+                              : &dense_preconditioner(pool_, step);
+  }
+  solve_rows_by_cg(pool_, view, step.rows, turned);
 }
 
 }  // namespace concerto::cpu

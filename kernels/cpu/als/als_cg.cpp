@@ -21,11 +21,33 @@ constexpr std::size_t kGroupFloats = 65'536;
 /// The share of the L3 cache that a thread counts on.
 constexpr std::size_t kSharedCacheFloats = 2'097'152;
 
-/// Solves consecutive rows on one thread.
+/// The rows that take the same number of steps. The last step has its own arithmetic, so only they advance together.
+struct RowClass {
+  RowStep step;
+  std::uint32_t most_steps = 0;
+
+  [[nodiscard]] bool has(RowIndex row) const {
+    const bool is_short = step.ratings.count(row) < step.variant.single_step_entries;
+    return step.cg_steps == (is_short ? most_steps : step.variant.steps(step.counted(row), most_steps));
+  }
+};
+
+std::vector<RowClass> classes_of(const RowStep& step) {
+  std::vector<RowClass> classes{{step, step.cg_steps}};
+  if (step.cg_steps > 1 && step.variant.single_step_entries != CgVariant().single_step_entries)
+    classes.emplace_back(RowClass{step, step.cg_steps}).step.cg_steps = 1;
+  return classes;
+}
+
+/// Solves those of some consecutive rows that are of one class, on one thread.
 class RunSolver {
  public:
-  RunSolver(const RowStep& step, const TurnedTable* turned)
-      : step_(step), turned_(turned), group_(CgGroup::make(step, turned)), long_rows_(step, turned, nullptr) {}
+  RunSolver(const RowClass& rows, const TurnedTable* turned)
+      : class_(rows),
+        step_(rows.step),
+        turned_(turned),
+        group_(CgGroup::make(step_, turned)),
+        long_rows_(step_, turned, nullptr) {}
 
   void solve(RowRange run) {
     constexpr RowIndex kSortedRows = 1024;
@@ -33,6 +55,7 @@ class RunSolver {
     while (run.size() > 0) {
       short_rows_.clear();
       for (const RowIndex end = run.begin + std::min(kSortedRows, run.size()); run.begin < end; ++run.begin) {
+        if (!class_.has(run.begin)) continue;
         const EntryIndex count = step_.ratings.count(run.begin);
         if (count != 0 && count <= most_in_lane) {
           short_rows_.push_back(run.begin);
@@ -75,6 +98,7 @@ class RunSolver {
     group_entries_ = 0;
   }
 
+  const RowClass& class_;
   const RowStep& step_;
   const TurnedTable* turned_;
   std::vector<RowIndex> short_rows_;
@@ -111,12 +135,20 @@ void solve_rows_by_cg(ThreadPool& pool, RowStep step, RowRange rows, const Turne
   }
   const WorkModel work{1.0, step.gram == nullptr ? 8.0 : 8.0 + static_cast<double>(step.width) / 4.0};  // in entries
   const EntryIndex most = most_entries_of_thread(step, rows, work, pool.size());
-  LongRowSolver(step, turned, &pool).solve(rows_longer_than(step.ratings, rows, most));
+  const std::vector<RowClass> classes = classes_of(step);
+  for (const RowClass& one : classes) {
+    std::vector<RowIndex> longest = rows_longer_than(step.ratings, rows, most);
+    std::erase_if(longest, [&](RowIndex row) { return !one.has(row); });
+    LongRowSolver(one.step, turned, &pool).solve(longest);
+  }
   const std::vector<RowRange> runs = schedule_rows(step.ratings, rows, work, pool.size(), most);
-  std::vector<std::unique_ptr<RunSolver>> solvers(pool.size());
+  std::vector<std::unique_ptr<RunSolver>> solvers(pool.size() * classes.size());
   pool.parallel_for(runs.size(), 1, [&](std::size_t run, std::size_t, unsigned worker) {
-    if (!solvers[worker]) solvers[worker] = std::make_unique<RunSolver>(step, turned);
-    solvers[worker]->solve(runs[run]);
+    for (std::size_t k = 0; k < classes.size(); ++k) {
+      std::unique_ptr<RunSolver>& solver = solvers[worker * classes.size() + k];
+      if (!solver) solver = std::make_unique<RunSolver>(classes[k], turned);
+      solver->solve(runs[run]);
+    }
   });
 }
 

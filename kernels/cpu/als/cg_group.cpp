@@ -10,6 +10,7 @@
 #include <hwy/highway.h>
 
 #include "als/rows-inl.h"
+#include "core/preconditioner.hpp"
 
 HWY_BEFORE_NAMESPACE();
 namespace concerto::cpu::HWY_NAMESPACE {
@@ -72,13 +73,16 @@ class CgGroupOf final : public CgGroup {
   };
 
   [[nodiscard]] std::size_t width() const { return kWidth != 0 ? kWidth : step_.width; }
-  /// Vectors have a cache line of zeros between them, which a tridiagonal product reads.
+  /// The extra cache line puts the same column of several vectors into different sets.
   [[nodiscard]] std::size_t apart() const { return width() + 16; }
-  float* x(std::size_t u) { return memory_.data() + 16 + u * apart(); }
+  float* x(std::size_t u) { return memory_.data() + u * apart(); }
   float* r(std::size_t u) { return x(kMostRows + u); }
   float* p(std::size_t u) { return x(2 * kMostRows + u); }
   float* product(std::size_t u) { return x(3 * kMostRows + u); }
   float* sum(std::size_t u) { return x(4 * kMostRows + u); }  ///< of the row's y, for an eliminated bias
+  /// M p, which gives Y^T Y p without a dense product. Preconditioned rows have no biases, so it shares their room.
+  float* weighted_p(std::size_t u) { return sum(u); }
+  [[nodiscard]] bool tracks_weighted_p() const { return step_.preconditioner != nullptr && turned_ == nullptr; }
   [[nodiscard]] bool has_biases() const { return step_.target_biases != nullptr; }
 
   /// The best one for the present x.
@@ -117,26 +121,32 @@ class CgGroupOf final : public CgGroup {
     }
   }
 
-  /// out = (base T + penalty) in, where T is Y^T Y in the turned basis.
-  HWY_INLINE void multiply_tridiagonal(const float* HWY_RESTRICT in, float base, float penalty,
-                                       float* HWY_RESTRICT out) const {
+  /// out = (scale diagonal + shift) in
+  HWY_INLINE void multiply_diagonal(const float* HWY_RESTRICT in, const float* diagonal, float scale, float shift,
+                                    float* HWY_RESTRICT out) const {
     const Tag d;
-    const float* const diagonal = turned_->diagonal();
-    const float* const beside = turned_->off_diagonal();
     for (std::size_t j = 0; j < width(); j += kLanes) {
-      const Vec own = hn::Load(d, in + j);
-      Vec total = hn::Mul(hn::Load(d, diagonal + j), own);
-      total = hn::MulAdd(hn::Load(d, beside + j), hn::LoadU(d, in + j - 1), total);
-      total = hn::MulAdd(hn::LoadU(d, beside + j + 1), hn::LoadU(d, in + j + 1), total);
-      hn::Store(hn::MulAdd(hn::Set(d, base), total, hn::Mul(hn::Set(d, penalty), own)), d, out + j);
+      const Vec factor = hn::MulAdd(hn::Set(d, scale), hn::Load(d, diagonal + j), hn::Set(d, shift));
+      hn::Store(hn::Mul(factor, hn::Load(d, in + j)), d, out + j);
     }
+  }
+
+  /// Returns M^-1 r of all rows, which may overwrite the products.
+  HWY_INLINE const float* precondition() {
+    if (step_.preconditioner == nullptr) return r(0);
+    const float* const inverse = step_.preconditioner->inverse.data();
+    if (turned_ == nullptr) multiply(r(0), inverse, false, product(0));
+    for (std::size_t u = 0; u < size_ && turned_ != nullptr; ++u)
+      multiply_diagonal(r(u), inverse, 1.0F, 0.0F, product(u));
+    return product(0);
   }
 
   /// out_u = sign (base Y^T Y + penalty) in_u, or for a curvature a vector with the same product with in_u. The pass
   /// adds the entries to it.
   HWY_NOINLINE void prepare_pass(const float* in, float sign, float* out) {
     const Tag d;
-    const bool is_dense = step_.gram != nullptr && turned_ == nullptr;
+    const bool is_known = tracks_weighted_p() && form_ != ProductForm::kResidual;
+    const bool is_dense = step_.gram != nullptr && turned_ == nullptr && !is_known;
     if (is_dense) multiply(in, step_.gram, form_ == ProductForm::kCurvature, out);
     const float base = sign * static_cast<float>(step_.objective.base_weight());
     for (std::size_t u = 0; u < size_; ++u, in += apart(), out += apart()) {
@@ -144,8 +154,12 @@ class CgGroupOf final : public CgGroup {
       const float penalty = sign * row.penalty;
       if (is_dense) {
         scale_add(penalty, in, base, out, width());
+      } else if (is_known) {
+        const float scale = base / step_.preconditioner->weight;
+        copy_row(weighted_p(u), width(), out);
+        scale_add(penalty - scale, in, scale, out, width());
       } else if (turned_ != nullptr) {
-        multiply_tridiagonal(in, base, penalty, out);
+        multiply_diagonal(in, turned_->eigenvalues(), base, penalty, out);
       } else {
         for (std::size_t j = 0; j < width(); j += kLanes)
           hn::Store(hn::Mul(hn::Set(d, penalty), hn::Load(d, in + j)), d, out + j);
@@ -155,7 +169,7 @@ class CgGroupOf final : public CgGroup {
     }
   }
 
-  /// r = p = right side - A x.
+  /// r = right side - A x, and p = M^-1 r.
   HWY_INLINE void take_residuals() {
     const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
     for (std::size_t u = 0; u < size_; ++u) {
@@ -165,8 +179,13 @@ class CgGroupOf final : public CgGroup {
         row.bias.residuals += pieces_[u].number;
         scale_add(-bias(u), sum(u), 1.0F, r(u), width());
       }
-      copy_row(r(u), width(), p(u));
-      row.squared_residual = dot(r(u), r(u), width());
+    }
+    const float* z = precondition();
+    for (std::size_t u = 0; u < size_; ++u, z += apart()) {
+      Row& row = rows_[u];
+      copy_row(z, width(), p(u));
+      if (tracks_weighted_p()) copy_row(r(u), width(), weighted_p(u));
+      row.squared_residual = dot(r(u), z, width());
       row.small_enough = tolerance * row.squared_residual;
       row.is_active = row.squared_residual > row.small_enough;
     }
@@ -186,18 +205,24 @@ class CgGroupOf final : public CgGroup {
       factors[u] = row.is_active ? static_cast<float>(row.squared_residual / curvature) : 0.0F;
     }
     for (std::size_t u = 0; u < size_; ++u) {
+      if (!rows_[u].is_active) continue;
+      scale_add(factors[u], p(u), 1.0F, x(u), width());
+      if (form_ != ProductForm::kCurvature) scale_add(-factors[u], product(u), 1.0F, r(u), width());
+    }
+    if (form_ == ProductForm::kCurvature) return;
+    const float* const z = precondition();
+    for (std::size_t u = 0; u < size_; ++u) {
       Row& row = rows_[u];
       if (!row.is_active) continue;
-      scale_add(factors[u], p(u), 1.0F, x(u), width());
-      if (form_ == ProductForm::kCurvature) continue;
-      scale_add(-factors[u], product(u), 1.0F, r(u), width());
-      const double squared = dot(r(u), r(u), width());
+      const double squared = dot(r(u), z + u * apart(), width());
       factors[u] = static_cast<float>(squared / row.squared_residual);
       row.squared_residual = squared;
       row.is_active = squared > row.small_enough;
     }
-    for (std::size_t u = 0; u < size_ && form_ != ProductForm::kCurvature; ++u) {
-      if (rows_[u].is_active) scale_add(1.0F, r(u), factors[u], p(u), width());
+    for (std::size_t u = 0; u < size_; ++u) {
+      if (!rows_[u].is_active) continue;
+      scale_add(1.0F, z + u * apart(), factors[u], p(u), width());
+      if (tracks_weighted_p()) scale_add(1.0F, r(u), factors[u], weighted_p(u), width());
     }
   }
 

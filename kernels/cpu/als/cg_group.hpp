@@ -22,7 +22,7 @@ class CgGroup {
   static constexpr std::size_t kMostRows = 8;
   /// The memory that a group of this width takes.
   [[nodiscard]] static constexpr std::size_t bytes(std::size_t width) noexcept {
-    return (5 * kMostRows + 1) * (width + 16) * sizeof(float);
+    return 5 * kMostRows * (width + 16) * sizeof(float);
   }
 
   /// With a turned table, `step` must gather that table's rows. Both outlive the group.

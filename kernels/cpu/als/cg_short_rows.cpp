@@ -11,6 +11,7 @@
 
 #include "als/lanes-inl.h"
 #include "als/rows-inl.h"
+#include "core/preconditioner.hpp"
 #include "core/rows_ahead.hpp"
 
 HWY_BEFORE_NAMESPACE();
@@ -39,11 +40,11 @@ class LaneSolver {
     load_rows(rows);
     find_residuals();
     const Tag d;
-    Vec squared = lane_dot(r(), r(), width_);
+    if (precondition(p()) != p()) copy_row(r(), width_ * kLanes, p());
+    Vec squared = lane_dot(r(), p(), width_);
     const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
     const Vec small_enough = hn::Mul(hn::Set(d, static_cast<float>(tolerance)), squared);
     auto is_active = hn::Gt(squared, small_enough);
-    copy_row(r(), width_ * kLanes, p());
     for (std::uint32_t left = step_.cg_steps; left != 0 && !hn::AllFalse(d, is_active); --left) {
       const Vec curvature = multiply_directions(left == 1);
       is_active = hn::And(is_active, hn::Gt(curvature, hn::Zero(d)));
@@ -51,13 +52,13 @@ class LaneSolver {
       add_lanes(length, p(), x(), width_);
       if (left == 1) break;
       add_lanes(hn::Neg(length), product(), r(), width_);
-      const Vec smaller = lane_dot(r(), r(), width_);
+      const float* const z = precondition(product());
+      const Vec smaller = lane_dot(r(), z, width_);
       is_active = hn::And(is_active, hn::Gt(smaller, small_enough));
       const Vec keep = hn::IfThenElseZero(is_active, hn::Div(smaller, squared));
       float* const direction = p();
-      const float* const residual = r();
       for (std::size_t j = 0, end = width_ * kLanes; j < end; j += kLanes)
-        hn::Store(hn::MulAdd(keep, hn::Load(d, direction + j), hn::Load(d, residual + j)), d, direction + j);
+        hn::Store(hn::MulAdd(keep, hn::Load(d, direction + j), hn::Load(d, z + j)), d, direction + j);
       squared = smaller;
     }
     store(rows);
@@ -173,19 +174,24 @@ class LaneSolver {
         hn::Store(hn::Mul(penalty, hn::Load(d, in + j)), d, out + j);
       return;
     }
-    const float* const diagonal = turned_->diagonal();
-    const float* const beside = turned_->off_diagonal();
-    Vec from_before = hn::Zero(d);
-    Vec own = hn::Load(d, in);
-#pragma GCC unroll 2
+    const float* const eigenvalues = turned_->eigenvalues();
+#pragma GCC unroll 4
     for (std::size_t j = 0; j < width; ++j) {
-      const Vec after = hn::Load(d, in + (j + 1) * kLanes);  // Zeros follow the last column.
-      const Vec coupling = hn::Set(d, beside[j + 1]);
-      const Vec total = hn::MulAdd(coupling, after, hn::MulAdd(hn::Set(d, diagonal[j]), own, from_before));
-      hn::Store(hn::MulAdd(base, total, hn::Mul(penalty, own)), d, out + j * kLanes);
-      from_before = hn::Mul(coupling, own);
-      own = after;
+      const Vec factor = hn::MulAdd(base, hn::Set(d, eigenvalues[j]), penalty);
+      hn::Store(hn::Mul(factor, hn::Load(d, in + j * kLanes)), d, out + j * kLanes);
     }
+  }
+
+  /// Returns M^-1 r, which is in `room` if there is a preconditioner.
+  HWY_INLINE const float* precondition(float* HWY_RESTRICT room) {
+    const Tag d;
+    const float* const residual = r();
+    if (step_.preconditioner == nullptr) return residual;
+    const float* const inverse = step_.preconditioner->inverse.data();
+#pragma GCC unroll 4
+    for (std::size_t j = 0, end = width_; j < end; ++j)
+      hn::Store(hn::Mul(hn::Set(d, inverse[j]), hn::Load(d, residual + j * kLanes)), d, room + j * kLanes);
+    return room;
   }
 
   /// Computes `form` for kCount entries from `first`. Returns `squares` plus their share of the curvature.

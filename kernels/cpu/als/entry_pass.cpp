@@ -105,6 +105,25 @@ void pass_over_pieces(const RowStep& step, ProductForm form, std::span<EntryPiec
   step.rounded != nullptr ? pass_of_kind<true>(step, form, pieces) : pass_of_kind<false>(step, form, pieces);
 }
 
+template <std::size_t kWidth>
+HWY_INLINE void multiply_of_width(const float* x, const FactorTable& table, std::span<const RowIndex> columns,
+                                  std::size_t count, float* products) {
+  RowIndex copy[kMostBlockEntries];
+  for (std::size_t first = 0; first < count; first += kGroup) {
+    const RowIndex* const group = block_columns(columns, first, copy);
+    const EntryBlock<kWidth> block{table.data(), table.stride(), group, kGroup, group + kMostBlockEntries - kGroup};
+    group_products<1>(block, 0, x, products + first);
+  }
+}
+
+void multiply_gathered(const float* x, const FactorTable& table, std::span<const RowIndex> columns, std::size_t count,
+                       float* products) {
+  if constexpr (kLanes >= 8) {
+    if (table.stride() == 64) return multiply_of_width<64>(x, table, columns, count, products);
+  }
+  multiply_of_width<0>(x, table, columns, count, products);
+}
+
 }  // namespace concerto::cpu::HWY_NAMESPACE
 HWY_AFTER_NAMESPACE();
 
@@ -113,6 +132,12 @@ HWY_AFTER_NAMESPACE();
 namespace concerto::cpu {
 
 HWY_EXPORT(pass_over_pieces);
+HWY_EXPORT(multiply_gathered);
+
+void multiply_entries(const float* x, const FactorTable& table, std::span<const RowIndex> columns, std::size_t count,
+                      float* products) {
+  HWY_DYNAMIC_DISPATCH(multiply_gathered)(x, table, columns, count, products);
+}
 
 void pass_over_entries(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces) {
   HWY_DYNAMIC_DISPATCH(pass_over_pieces)(step, form, pieces);

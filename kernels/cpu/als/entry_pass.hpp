@@ -29,4 +29,9 @@ struct EntryPiece {
 /// Computes `form` for each piece, and prefetches each block while it computes the one before.
 void pass_over_entries(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces);
 
+/// The products of `x` with the rows of `table` that the first `count` of the columns name. Further columns are
+/// prefetched. `products` is aligned, and has room for a multiple of eight.
+void multiply_entries(const float* x, const FactorTable& table, std::span<const RowIndex> columns, std::size_t count,
+                      float* products);
+
 }  // namespace concerto::cpu

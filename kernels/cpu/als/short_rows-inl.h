@@ -106,7 +106,10 @@ class ShortRows {
       add_block<0>(EntryBlock<0>{table_, width, columns.data(), columns.size()}, z.data(), sums + u * width);
     }
     if (turned_ == nullptr) return sums;
-    solve_base(rows, sums);
+    for (std::size_t u = 0; u < rows.size(); ++u) {
+const float* scales = turned_->scales(counted(rows[u]));
+for (std::size_t j = 0; j < width; ++j) sums[u * width + j] *= scales[j] * scales[j];
+}
     multiply_rows(rows.size(), sums, width, step_.rank, turned_->back(), width, width, sums + kGroup * width, width);
     return sums + kGroup * width;
   }
@@ -121,7 +124,7 @@ class ShortRows {
     return static_cast<float>(1.0 / step_.objective.penalty(step_.counted(row), step_.fixed_rows));
   }
 
-  /// The panel becomes Y^T, or of a turned table D^-1/2 L^-1 Y^T; zero in the columns without an entry.
+  /// The panel becomes Y^T, or of a turned table B^-1/2 Y^T; zero in the columns without an entry.
   HWY_INLINE void gather_transposed(RowIndex row, std::size_t size) {
     const std::size_t width = step_.width;
     const std::size_t apart = system_step(size);
@@ -141,15 +144,10 @@ class ShortRows {
     }
     if (turned_ == nullptr) return;
     const Tag d;
-    const float* below = turned_->below(counted(row));
     const float* scales = turned_->scales(counted(row));
-    for (std::size_t k = 0; k < size; k += kLanes) {
-      Vec solved = hn::Zero(d);
-      for (std::size_t j = 0; j < width; ++j) {
-        solved = hn::NegMulAdd(hn::Set(d, below[j]), solved, hn::Load(d, panel + j * apart + k));
-        hn::Store(hn::Mul(hn::Set(d, scales[j]), solved), d, panel + j * apart + k);
-      }
-    }
+    for (std::size_t j = 0; j < width; ++j, panel += apart) {
+for (std::size_t k = 0; k < size; k += kLanes) hn::Store(hn::Mul(hn::Set(d, scales[j]), hn::Load(d, panel + k)), d, panel + k);
+}
   }
 
   /// z is what remains of each entry's value, so its sum is the bias times its penalty.
@@ -161,29 +159,6 @@ class ShortRows {
     return bias;
   }
 
-  /// x_u <- (L D L^T)^-1 x_u. Each is a chain, so kGroup of them go in step.
-  HWY_INLINE void solve_base(std::span<const RowIndex> rows, float* HWY_RESTRICT x) const {
-    const hn::CappedTag<float, 1> d;  // fused or not, but alike for all u
-    const std::size_t width = step_.width;
-    const TurnedTable& turned = *turned_;
-    const std::size_t count = rows.size();
-    std::size_t lengths[kGroup] = {};
-    for (std::size_t u = 0; u < count; ++u) lengths[u] = counted(rows[u]);
-    const auto eliminate = [&](std::size_t from, std::size_t to) HWY_ATTR {
-      for (std::size_t u = 0; u < count; ++u) {
-        float* own = x + u * width;
-        hn::Store(hn::NegMulAdd(hn::Load(d, turned.below(lengths[u]) + std::max(from, to)), hn::Load(d, own + from),
-                                hn::Load(d, own + to)),
-                  d, own + to);
-      }
-    };
-    for (std::size_t j = 1; j < width; ++j) eliminate(j - 1, j);
-    for (std::size_t u = 0; u < count; ++u) {
-      const float* scales = turned.scales(lengths[u]);
-      for (std::size_t j = 0; j < width; ++j) x[u * width + j] *= scales[j] * scales[j];
-    }
-    for (std::size_t j = width - 1; j != 0; --j) eliminate(j, j - 1);
-  }
 
   const RowStep& step_;
   const TurnedTable* turned_;

@@ -11,6 +11,7 @@
 #include "als/nonnegative-inl.h"
 #include "als/rows-inl.h"
 #include "als/summed_systems.hpp"
+#include "core/preconditioner.hpp"
 #include "core/row_system.hpp"
 
 HWY_BEFORE_NAMESPACE();
@@ -38,28 +39,35 @@ void sum_run(const RowStep& step, RowRange rows, RowScratch& scratch, float* out
 }
 
 /// Conjugate gradient on a full matrix from `x`; `vectors` holds three rows.
-HWY_INLINE void solve_by_cg(const RowStep& step, const float* system, const float* right, float* vectors, float* x) {
+HWY_INLINE void solve_by_cg(const RowStep& step, std::uint32_t steps, const float* system, const float* right,
+                            float* vectors, float* x) {
   const std::size_t width = step.width;
   const std::size_t apart = system_step(width);
   float* r = vectors;
   float* p = r + width;
   float* product = p + width;
+  const auto precondition = [&]() HWY_ATTR {
+    if (step.preconditioner == nullptr) return r;
+    multiply_rows(1, r, width, width, step.preconditioner->inverse.data(), width, width, product, width);
+    return product;
+  };
   multiply_rows(1, x, width, width, system, apart, width, product, width);
   std::copy(right, right + width, r);
   scale_add(-1.0F, product, 1.0F, r, width);
-  std::copy(r, r + width, p);
-  auto squared = static_cast<double>(dot(r, r, width));
+  std::copy_n(precondition(), width, p);
+  auto squared = static_cast<double>(dot(r, p, width));
   const double negligible = std::max(kCgNegligible * static_cast<double>(dot(right, right, width)),
                                      step.cg_tolerance * step.cg_tolerance * squared);
-  for (std::uint32_t s = 0; s < step.cg_steps && squared > negligible; ++s) {
+  for (std::uint32_t s = 0; s < steps && squared > negligible; ++s) {
     multiply_rows(1, p, width, width, system, apart, width, product, width);
     const auto curvature = static_cast<double>(dot(p, product, width));
     if (!(curvature > 0.0)) return;
     const auto length = static_cast<float>(squared / curvature);
     scale_add(length, p, 1.0F, x, width);
     scale_add(-length, product, 1.0F, r, width);
-    const auto next = static_cast<double>(dot(r, r, width));
-    scale_add(1.0F, r, static_cast<float>(next / squared), p, width);
+    const float* const z = precondition();
+    const auto next = static_cast<double>(dot(r, z, width));
+    scale_add(1.0F, z, static_cast<float>(next / squared), p, width);
     squared = next;
   }
 }
@@ -110,7 +118,7 @@ bool solve_summed(const RowStep& step, const SummedSystems& summed, RowIndex row
     }
     x = sum + width;
     std::copy(step.target + row * width, step.target + (row + 1) * width, x);
-    solve_by_cg(step, system, right, x + width, x);
+    solve_by_cg(step, step.variant.steps(counted, step.cg_steps), system, right, x + width, x);
   }
   const double left = bias.residuals - static_cast<double>(dot(sum, x, width));
   store_row(step, row, x, static_cast<float>(left / bias.weight));
@@ -139,6 +147,7 @@ HWY_AFTER_NAMESPACE();
 #include "concerto/compute/system_checks.hpp"
 
 #include "als/row_work.hpp"
+#include "compute/preconditioner.hpp"
 #include "core/cpu_backend.hpp"
 
 namespace concerto::cpu {
@@ -180,6 +189,12 @@ void CpuBackend::solve_systems(const SystemsStep& step) {
   view.rank = target.rank();
   view.cg_steps = step.cg_steps;
   view.cg_tolerance = step.cg_tolerance;
+  view.variant = step.variant;
+  std::optional<Preconditioner> preconditioner;
+  if (step.variant.is_preconditioned()) {
+    const std::vector<float> gram = unpack_symmetric<float>(step.gram, view.rank);
+    view.preconditioner = &preconditioner.emplace(step.variant, gram.data(), view.rank, view.width, pool_);
+  }
   view.momentum = static_cast<float>(step.momentum);
   const SummedSystems summed{step.systems, step.counts, step.rows.begin,
                              SystemLayout{view.rank, step.objective.biases}.floats(),

@@ -21,6 +21,7 @@
 #include "concerto/data/ratings.hpp"
 #include "concerto/model/factors.hpp"
 
+#include "core/preconditioner.hpp"
 #include "core/turned_table.hpp"
 
 namespace concerto::cpu {
@@ -51,7 +52,8 @@ struct GramBuffer final : Buffer {
   std::size_t stride;
   AlignedVector<float> values;
   RoundedTable rounded;
-  mutable std::optional<TurnedTable> turned;  ///< Y, from the first step on that needs it so
+  mutable std::optional<TurnedTable> turned;             ///< Y, from the first step on that needs it so
+  mutable std::optional<Preconditioner> preconditioner;  ///< Likewise, in the model's basis.
 };
 
 /// The concrete buffer behind a reference or pointer that a caller passed; anything else is the caller's bug.

@@ -1,10 +1,6 @@
 // See row_kernel.hpp.
 #include "core/row_kernel.hpp"
 
-#include <algorithm>
-
-#include <hwy/cache_control.h>
-
 #undef HWY_TARGET_INCLUDE
 #define HWY_TARGET_INCLUDE "core/row_kernel.cpp"
 #include <hwy/foreach_target.h>
@@ -16,8 +12,6 @@ namespace hn = hwy::HWY_NAMESPACE;
 
 using Tag = hn::ScalableTag<float>;
 constexpr std::size_t kLanes = hn::MaxLanes(Tag());
-/// Rows ahead of the present one that are fetched into the cache.
-constexpr std::size_t kPrefetchDistance = 24;
 
 HWY_INLINE float dot(const float* a, const float* b, std::size_t stride) {
   constexpr Tag d;
@@ -36,17 +30,6 @@ float norm(const float* row, std::size_t stride) {
   return dot(row, row, stride);
 }
 
-void gather(const float* x, const float* table, std::size_t stride, std::span<const RowIndex> rows, std::size_t count,
-            float* products) {
-  for (std::size_t k = 0; k < count; ++k) {
-    if (k + kPrefetchDistance < rows.size()) {
-      const float* const next = table + rows[k + kPrefetchDistance] * stride;
-      for (std::size_t c = 0; c < stride; c += kCacheLine / sizeof(float)) hwy::Prefetch(next + c);
-    }
-    products[k] = dot(x, table + rows[k] * stride, stride);
-  }
-}
-
 }  // namespace concerto::cpu::HWY_NAMESPACE
 HWY_AFTER_NAMESPACE();
 
@@ -54,15 +37,9 @@ HWY_AFTER_NAMESPACE();
 namespace concerto::cpu {
 
 HWY_EXPORT(norm);
-HWY_EXPORT(gather);
 
 float squared_norm(const float* row, std::size_t stride) {
   return HWY_DYNAMIC_DISPATCH(norm)(row, stride);
-}
-
-void gathered_products(const float* x, const float* table, std::size_t stride, std::span<const RowIndex> rows,
-                       std::size_t count, float* products) {
-  HWY_DYNAMIC_DISPATCH(gather)(x, table, stride, rows, count, products);
 }
 
 }  // namespace concerto::cpu

@@ -13,6 +13,8 @@
 
 namespace concerto::cpu {
 
+struct Preconditioner;
+
 /// The floats that a row of this width takes in bf16 (see bf16-inl.h): whole cache lines.
 [[nodiscard]] constexpr std::size_t rounded_stride(std::size_t width) noexcept {
   return (width + 31) / 32 * 16;
@@ -34,6 +36,8 @@ struct RowStep {
   std::uint32_t rank = 0;
   std::uint32_t cg_steps = 0;
   double cg_tolerance = 0.0;
+  CgVariant variant;
+  const Preconditioner* preconditioner = nullptr;
   float momentum = 0.0F;
   bool multiplies_pairs = false;  ///< whether products of rounded rows use PairProducts
 

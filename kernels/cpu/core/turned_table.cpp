@@ -1,4 +1,4 @@
-// Householder's reduction of Y^T Y to tridiagonal form, in double, and the table in its basis (see turned_table.hpp).
+// The eigenvectors of Y^T Y in double precision, and the table in their basis (see turned_table.hpp).
 #include "core/turned_table.hpp"
 
 #include <algorithm>
@@ -59,6 +59,59 @@ void tridiagonalize(double* a, std::size_t rank, std::size_t step, double* below
   }
 }
 
+/// One QR step with Wilkinson's shift on rows [first, last] of a tridiagonal matrix (Golub and Van Loan, section 8.3).
+/// Its rotations are also applied to the rows of `vectors`.
+HWY_INLINE void take_qr_step(double* diagonal, double* below, std::size_t first, std::size_t last, double* vectors,
+                             std::size_t width) {
+  const double half = 0.5 * (diagonal[last - 1] - diagonal[last]);
+  const double shift =
+      diagonal[last] - below[last] * below[last] / (half + std::copysign(std::hypot(half, below[last]), half));
+  double kept = diagonal[first] - shift;
+  double bulge = below[first + 1];
+  for (std::size_t k = first; k < last; ++k) {
+    const double length = std::sqrt(kept * kept + bulge * bulge);
+    const double c = length > 0.0 ? kept / length : 1.0;
+    const double s = length > 0.0 ? bulge / length : 0.0;
+    if (k > first) below[k] = length;
+    const double mixed = s * (diagonal[k + 1] - diagonal[k]) + 2.0 * c * below[k + 1];
+    diagonal[k] += s * mixed;
+    diagonal[k + 1] -= s * mixed;
+    kept = below[k + 1] = c * mixed - below[k + 1];
+    if (k + 1 < last) {
+      bulge = s * below[k + 2];
+      below[k + 2] *= c;
+    }
+    double* HWY_RESTRICT const upper = vectors + k * width;
+    double* HWY_RESTRICT const lower = vectors + (k + 1) * width;
+    for (std::size_t j = 0; j < width; ++j) {
+      const double above = upper[j];
+      upper[j] = c * above + s * lower[j];
+      lower[j] = c * lower[j] - s * above;
+    }
+  }
+}
+
+/// Overwrites the symmetric matrix `a`. The rows of `vectors`, which must be zero, become its eigenvectors.
+void diagonalize(double* a, std::size_t rank, std::size_t width, double* values, double* vectors) {
+  std::vector<double> below(rank);
+  tridiagonalize(a, rank, width, below.data(), vectors);
+  for (std::size_t i = 0; i < rank; ++i) {
+    values[i] = a[i * width + i];
+    for (std::size_t j = 0; j < i; ++j) std::swap(vectors[i * width + j], vectors[j * width + i]);
+  }
+  const double negligible = 1e-10 * std::accumulate(values, values + rank, 0.0);
+  // An eigenvalue takes about two steps, so the limit only guards against a loop without end.
+  for (std::size_t last = rank - 1, steps = 0; last > 0 && steps < 64 * rank; ++steps) {
+    std::size_t first = last;
+    while (first > 0 && std::fabs(below[first]) > negligible) --first;
+    if (first == last) {
+      --last;
+    } else {
+      take_qr_step(values, below.data(), first, last, vectors, width);
+    }
+  }
+}
+
 void turn_rows(const RowStep& step, std::size_t begin, std::size_t end, const float* q, bool is_rounded,
                float* turned) {
   const std::size_t width = step.width;
@@ -77,7 +130,7 @@ HWY_AFTER_NAMESPACE();
 
 namespace concerto::cpu {
 
-HWY_EXPORT(tridiagonalize);
+HWY_EXPORT(diagonalize);
 HWY_EXPORT(turn_rows);
 
 TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded, SpareMemory& memory)
@@ -86,32 +139,25 @@ TurnedTable::TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded,
       width_(step.width),
       is_rounded_(is_rounded),
       rows_(memory.take(step.fixed_rows * (is_rounded ? rounded_stride(width_) : width_))),
-      bands_(2 * width_ + 1),
+      eigenvalues_(width_),
       forth_(width_ * width_),
       back_(width_ * width_),
-      factors_(2 * width_ * width_) {
+      scales_(width_ * width_) {
   AlignedVector<double> reduced(step.gram, step.gram + width_ * width_);
-  AlignedVector<double> q(reduced.size());
-  std::vector<double> off_diagonal(width_);
-  HWY_DYNAMIC_DISPATCH(tridiagonalize)(reduced.data(), step.rank, width_, off_diagonal.data(), q.data());
+  AlignedVector<double> vectors(reduced.size());
+  std::vector<double> values(width_);
+  HWY_DYNAMIC_DISPATCH(diagonalize)(reduced.data(), step.rank, width_, values.data(), vectors.data());
   for (std::size_t i = 0; i < width_; ++i) {
-    bands_[i] = static_cast<float>(reduced[i * width_ + i]);
-    bands_[width_ + i] = static_cast<float>(off_diagonal[i]);
+    eigenvalues_[i] = static_cast<float>(values[i]);
     for (std::size_t j = 0; j < width_; ++j) {
-      forth_[i * width_ + j] = back_[j * width_ + i] = static_cast<float>(q[i * width_ + j]);
+      back_[i * width_ + j] = forth_[j * width_ + i] = static_cast<float>(vectors[i * width_ + j]);
     }
   }
-  const double base = objective_.base_weight();
   for (std::size_t counted = 1; counted < width_; ++counted) {
     const double penalty = objective_.penalty(static_cast<double>(counted), step.fixed_rows);
-    float* factors = &factors_[2 * counted * width_];
-    double pivot = 1.0;
-    for (std::size_t j = 0; j < step.rank; ++j) {
-      const double multiplier = base * off_diagonal[j] / pivot;
-      pivot = base * (reduced[j * width_ + j] - multiplier * off_diagonal[j]) + penalty;
-      factors[j] = static_cast<float>(multiplier);
-      factors[width_ + j] = static_cast<float>(1.0 / std::sqrt(pivot));
-    }
+    for (std::size_t j = 0; j < step.rank; ++j)
+      scales_[counted * width_ + j] =
+          static_cast<float>(1.0 / std::sqrt(objective_.base_weight() * values[j] + penalty));
   }
   pool.parallel_for(step.fixed_rows, 128, [&](std::size_t begin, std::size_t end, unsigned) {
     HWY_DYNAMIC_DISPATCH(turn_rows)(step, begin, end, forth_.data(), is_rounded, rows_->data());

@@ -1,8 +1,5 @@
-// The fixed side of an implicit half-sweep in a basis in which what all rows' systems share, base Y^T Y + penalty I, is
-// solved in a few operations a column. Private to kernels/cpu.
-//
-// Y^T Y = Q T Q^T with T tridiagonal. That serves as well as eigenvectors, which would make it diagonal, and takes a
-// third of their work and no iteration: base T + penalty I = L D L^T with L bidiagonal.
+// The fixed side of an implicit half-sweep in the eigenbasis of Y^T Y = Q D Q^T. What all rows' systems share, base Y^T
+// Y + penalty I, is diagonal there. Private to kernels/cpu.
 #pragma once
 
 #include <cstddef>
@@ -23,7 +20,7 @@ namespace concerto::cpu {
 
 class TurnedTable {
  public:
-  /// 4 rank^3 flops by one thread, and 2 rank^2 for each row of Y by all.
+  /// About 9 rank^3 flops by one thread, and 2 rank^2 for each row of Y by all.
   TurnedTable(ThreadPool& pool, const RowStep& step, bool is_rounded, SpareMemory& memory);
   /// The most that one takes while it is made.
   [[nodiscard]] static constexpr std::size_t bytes(std::size_t fixed_rows, std::size_t width) noexcept {
@@ -38,15 +35,13 @@ class TurnedTable {
   [[nodiscard]] bool is_rounded() const noexcept { return is_rounded_; }
   /// Q, width x width.
   [[nodiscard]] const float* forth() const noexcept { return forth_.data(); }
-  /// T(j, j) and T(j, j - 1). Both are zero beyond the rank, and the second has a float more than the width.
-  [[nodiscard]] const float* diagonal() const noexcept { return bands_.data(); }
-  [[nodiscard]] const float* off_diagonal() const noexcept { return &bands_[width_]; }
+  /// The diagonal of D, which is zero beyond the rank.
+  [[nodiscard]] const float* eigenvalues() const noexcept { return eigenvalues_.data(); }
   /// Q^T, width x width: a turned row times it is in the model's basis again.
   [[nodiscard]] const float* back() const noexcept { return back_.data(); }
-  /// For rows with `counted` < width entries, width floats each: L(j, j - 1), and D(j)^-1/2, which is not finite where
-  /// the matrix is not positive definite. Both are zero beyond the rank.
-  [[nodiscard]] const float* below(std::size_t counted) const noexcept { return &factors_[2 * counted * width_]; }
-  [[nodiscard]] const float* scales(std::size_t counted) const noexcept { return below(counted) + width_; }
+  /// The diagonal of (base D + penalty)^-1/2 for rows with `counted` < width entries. It is zero beyond the rank, and
+  /// not finite where the matrix is not positive definite.
+  [[nodiscard]] const float* scales(std::size_t counted) const noexcept { return &scales_[counted * width_]; }
 
  private:
   const float* source_;
@@ -54,10 +49,10 @@ class TurnedTable {
   std::size_t width_;
   bool is_rounded_;
   std::shared_ptr<SpareMemory::Floats> rows_;
-  AlignedVector<float> bands_;
+  AlignedVector<float> eigenvalues_;
   AlignedVector<float> forth_;
   AlignedVector<float> back_;
-  AlignedVector<float> factors_;
+  AlignedVector<float> scales_;
 };
 
 }  // namespace concerto::cpu

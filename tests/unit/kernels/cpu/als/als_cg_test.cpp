@@ -20,12 +20,15 @@ void expect_the_reference_in_any_company(const SweepCase& sweep, RowIndex calls)
 
 TEST(AlsCg, ManyShortRowsInATurnedBasisEqualTheReference) {
   constexpr RowIndex kRows = 18'000, kColumns = 4'500;
-  ASSERT_TRUE(cpu::is_worth_turning_for_cg(kRows, kColumns, 32, 3));
+  ASSERT_TRUE(cpu::is_worth_turning_for_cg(kRows, kColumns, 32, 3, false));
   for (const NamedObjective& named : main_objectives()) {
     SCOPED_TRACE(named.name);
     const auto length = [](RowIndex row) { return row == 77 ? kColumns : row % 100 == 0 ? row % 130 : row % 13; };
-    expect_the_reference_in_any_company({rows_of_lengths(kRows, kColumns, named.values, length), named.objective, 20},
-                                        7);
+    SweepCase sweep(rows_of_lengths(kRows, kColumns, named.values, length), named.objective, 20);
+    expect_the_reference_in_any_company(sweep, 7);
+    sweep.cg_steps = 2;
+    sweep.variant = {named.objective.needs_gram() ? 0.5 : 0.0, named.values == Values::kNone ? 9U : 100U};
+    expect_the_reference_in_any_company(sweep, 7);
   }
 }
 
@@ -36,9 +39,39 @@ TEST(AlsCg, LongRowsEqualTheReferenceAloneAndTogether) {
     const auto length = [](RowIndex row) { return row == 3 ? kColumns : row % 5 == 0 ? 10 * row : 2'049 + 600 * row; };
     SweepCase sweep(rows_of_lengths(kRows, kColumns, named.values, length), named.objective, 64);
     expect_the_reference_in_any_company(sweep, kRows);
+    sweep.variant = {named.objective.needs_gram() ? 0.5 : 0.0, 7'000};
+    expect_the_reference_in_any_company(sweep, kRows);
     sweep.cg_steps = 8;  // The rows now stop after different numbers of steps.
     sweep.cg_tolerance = 0.01;
     EXPECT_TRUE(same_bytes(sweep.solve_on_cpu(1, kRows), sweep.solve_on_cpu(3)));
+  }
+}
+
+// A row that has every column has a multiple of the preconditioner as its matrix.
+TEST(AlsCg, OneStepWithAnExactPreconditionerSolvesTheSystem) {
+  const Objective objective{
+      .kind = ObjectiveKind::kImplicitUnobserved, .regularization = 0.5, .regularization_exponent = 0.0};
+  SweepCase sweep(rows_of_lengths(5, 30, Values::kNone, [](RowIndex) { return 30; }), objective, 20);
+  sweep.inner = InnerSolver::kCholesky;
+  const FactorTable exact = sweep.solve(*make_reference_backend());
+  sweep.inner = InnerSolver::kCg;
+  sweep.variant.single_step_entries = 30;
+  EXPECT_GT(largest_row_error(sweep.solve_on_cpu(1), exact), 0.05);
+  sweep.variant.gram_weight = (1.0 + objective.unobserved_weight) / objective.regularization;
+  EXPECT_LT(largest_row_error(sweep.solve_on_cpu(1), exact), 1e-5);
+  EXPECT_LT(largest_row_error(sweep.solve(*make_reference_backend()), exact), 1e-5);
+}
+
+TEST(AlsCg, ASingularGramMatrixHasAnEigenbasisAndAPreconditioner) {
+  const Objective objective{.kind = ObjectiveKind::kImplicitUnobserved};
+  for (const RowIndex rows : {50U, 9'000U}) {
+    SweepCase sweep(rows_of_lengths(rows, 6, Values::kNone, [](RowIndex row) { return row % 7; }), objective, 32);
+    sweep.cg_steps = 2;
+    sweep.variant.gram_weight = 20.0;
+    expect_the_reference_in_any_company(sweep, 2);
+    sweep.fixed = FactorTable(sweep.fixed.shape());
+    sweep.variant.gram_weight = 1e12;
+    expect_the_reference_in_any_company(sweep, 2);
   }
 }
 
