@@ -63,9 +63,9 @@ std::uint64_t table_bytes(const MemoryShape& shape, RowIndex rows, Gather gather
   return bytes;
 }
 
-/// RowTerms: penalties, and with biases two numbers more; solver and loss have one objective.
+/// RowTerms: counts and penalties, and with biases two numbers more; solver and loss have one objective.
 std::uint64_t terms_bytes(const MemoryShape& shape, RowIndex rows) {
-  return (shape.biases ? 3 : 1) * array_bytes(rows, sizeof(float));
+  return (shape.biases ? 4 : 2) * array_bytes(rows, sizeof(float));
 }
 
 /// Are the systems of this training solved in one fused pass a row?

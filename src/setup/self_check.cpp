@@ -263,6 +263,14 @@ class SolverProblem {
       backend.solve_rows({ratings.get(), &items, gram.get(), &users, rows(), objective_, inner()});
     }
     recorder.record(backend, users, users_.shape());
+    if (kind_.solver == Solver::kCg && kind_.is_implicit) {
+      recorder.begin("solve_rows (preconditioned)");
+      backend.write_rows(users, rows(), users_);
+      SolveStep step{ratings.get(), &items, gram.get(), &users, rows(), objective_, inner(), 2};
+      step.variant = {objective_.unobserved_weight, kind_.longest_row};
+      backend.solve_rows(step);
+      recorder.record(backend, users, users_.shape());
+    }
     if (kind_.sums_systems) solve_from_sums(backend, *ratings, items, recorder);
   }
 

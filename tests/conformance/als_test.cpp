@@ -43,6 +43,11 @@ TEST_P(Als, CgRowsAgree) {
   }
 }
 
+TEST_P(Als, PreconditionedRowsAgree) {
+  for (const std::uint32_t rank : {1U, 7U, 64U, 67U, 257U})
+    compare(problem_for_rank(rank, objective().values), rank, preconditioned(objective().objective));
+}
+
 TEST_P(Als, ManyCgStepsReachTheExactSolution) {
   const Problem problem = awkward_problem(31, 37, 300, objective().values, 4);
   const auto solve = [&](const SolverSettings& settings) {

@@ -94,7 +94,8 @@ class Systems : public ::testing::TestWithParam<ObjectiveCase> {
                         .inner = settings.inner,
                         .cg_steps = settings.cg_steps,
                         .momentum = settings.momentum,
-                        .cg_tolerance = settings.cg_tolerance});
+                        .cg_tolerance = settings.cg_tolerance,
+                        .variant = settings.variant});
     }
     return download(on, *target, shape);
   }
@@ -129,6 +130,11 @@ TEST_P(Systems, SumsOfPartsSolvedByCgAreTheRows) {
   for (const std::uint32_t rank : {1U, 7U, 64U, 67U, 128U}) {
     compare(problem_for_rank(rank, named().values), rank, {.inner = InnerSolver::kCg, .cg_steps = 3});
   }
+}
+
+TEST_P(Systems, PreconditionedStepsAgree) {
+  for (const std::uint32_t rank : {7U, 257U})
+    compare(awkward_problem(9, 17, 50, named().values, 257), rank, preconditioned(named().objective));
 }
 
 TEST_P(Systems, RanksOfManyTilesAgree) {

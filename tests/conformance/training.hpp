@@ -22,14 +22,21 @@ struct SolverSettings {
   double momentum = 0.0;
   std::uint32_t slice = 0;  ///< 0: ALS; else subspace
   double cg_tolerance = 0.0;
+  CgVariant variant = {};
 
   [[nodiscard]] std::string name() const {
     if (slice > 0) return "slice " + std::to_string(slice);
     std::string plain = inner == InnerSolver::kCholesky ? "cholesky" : "cg " + std::to_string(cg_steps);
     if (cg_tolerance > 0.0) plain += " to " + std::to_string(cg_tolerance);
+    plain += " " + std::to_string(variant.gram_weight) + " " + std::to_string(variant.single_step_entries);
     return momentum == 0.0 ? plain : plain + ", momentum " + std::to_string(momentum);
   }
 };
+
+/// Rows with fewer than five entries take two steps, and the others one.
+inline SolverSettings preconditioned(const Objective& objective) {
+  return {.cg_steps = 2, .momentum = 0.5, .variant = {objective.needs_gram() ? 3.0 : 0.0, 5}};
+}
 
 class Training {
  public:
@@ -76,7 +83,8 @@ class Training {
                            .inner = settings.inner,
                            .cg_steps = settings.cg_steps,
                            .momentum = settings.momentum,
-                           .cg_tolerance = settings.cg_tolerance});
+                           .cg_tolerance = settings.cg_tolerance,
+                           .variant = settings.variant});
     }
   }
 

@@ -8,6 +8,7 @@
 #include "als/nonnegative.hpp"
 #include "als/rows/row_solver.cuh"
 #include "als/systems.hpp"
+#include "core/preconditioner.hpp"
 #include "core/row_terms.hpp"
 
 namespace concerto::cuda {
@@ -69,8 +70,8 @@ void CudaBackend::solve_ranges(const SolveStep& step, std::span<const RowRange> 
   SystemArguments a = system_arguments(pool_, stream_, ratings, fixed, gram, target, step.objective);
   a.by_cholesky = exactly;
   if (exactly) a.failed_row = failed_row(RowSystem::kRow, ratings, step.objective);
-  a.cg_steps = step.cg_steps;
-  a.cg_tolerance = static_cast<float>(step.cg_tolerance);
+  a.cg = {step, row_terms(pool_, stream_, ratings, step.objective).counts.data(),
+          preconditioner_of(pool_, stream_, step), target.stride};
   a.momentum = static_cast<float>(step.momentum);
   solve_planned_rows(stream_, pool_, a, !fixed.shadow.empty(), has_equal_weights(ratings, step.objective), plan,
                      partials_);

@@ -14,6 +14,7 @@
 #include "als/rows/row_solver.cuh"
 #include "als/systems.cuh"
 #include "als/systems.hpp"
+#include "core/preconditioner.hpp"
 #include "core/row_terms.hpp"
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
@@ -89,8 +90,6 @@ SystemArguments target_arguments(const SystemsStep& step, TableBuffer& target, c
   a.target_biases = target.biases.empty() ? nullptr : target.biases.data() + step.rows.begin;
   a.target_stride = target.stride;
   a.by_cholesky = step.inner == InnerSolver::kCholesky;
-  a.cg_steps = step.cg_steps;
-  a.cg_tolerance = static_cast<float>(step.cg_tolerance);
   a.momentum = static_cast<float>(step.momentum);
   return a;
 }
@@ -188,6 +187,8 @@ void CudaBackend::solve_systems_from(const SystemsStep& step, const SystemRows& 
   DeviceArray<float> gram(pool_, step.objective.is_implicit() ? target.stride * target.stride : 0, kWhat);
   if (!gram.empty()) unpack_gram(stream_, on_device(step.gram), layout.rank, target.stride, gram.data());
   SystemArguments a = target_arguments(step, target, rows.terms, gram);
+  const DeviceArray<float> inverse = invert_preconditioner(pool_, stream_, gram.data(), target.stride, step.variant);
+  a.cg = {step, rows.terms.counts.data(), inverse.data(), target.stride};
   const std::uint32_t widest = widest_system(facts_);
   const std::uint32_t most = std::min(step.rows.size(), systems_at_a_time(layout.rank, widest));
   float* sums = layout.rank > widest ? nullptr : partials_.at_least(pool_, most * partial_floats(a.width), kWhat);

@@ -71,8 +71,7 @@ __global__ void finish_large_systems(LargeRows a, LargeMatrices m, RowIndex firs
 }
 
 /// From the present x. Shared memory: four vectors and room for reductions.
-__global__ void __launch_bounds__(kSolveBlock)
-    solve_formed_by_cg(LargeRows a, LargeMatrices m, std::uint32_t steps, float tolerance) {
+__global__ void __launch_bounds__(kSolveBlock) solve_formed_by_cg(LargeRows a, LargeMatrices m, CgArguments cg) {
   auto* x = reinterpret_cast<float*>(dynamic_shared());
   float* residual = x + a.rank;
   float* direction = residual + a.rank;
@@ -91,7 +90,8 @@ __global__ void __launch_bounds__(kSolveBlock)
     }
     __syncthreads();
   };
-  solve_by_cg(apply, m.right + blockIdx.x * m.padded, a.rank, steps, tolerance, x, residual, direction, image, scratch);
+  solve_by_cg(apply, m.right + blockIdx.x * m.padded, a.rank, cg, a.rows[blockIdx.x].row, x, residual, direction, image,
+              scratch);
   for (unsigned c = threadIdx.x; c < a.rank; c += blockDim.x) present[c] = x[c];
 }
 
@@ -163,7 +163,7 @@ void solve_large_systems(MemoryPool& pool, const Stream& stream, const SystemArg
          {.grid_x = batch.row_count,
           .block = kSolveBlock,
           .shared_bytes = (4 * a.rank + kReductionFloats) * sizeof(float)},
-         batch, formed, arguments.cg_steps, arguments.cg_tolerance);
+         batch, formed, arguments.cg);
   write_large_rows(stream, batch);
 }
 

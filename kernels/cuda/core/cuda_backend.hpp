@@ -57,9 +57,10 @@ struct TableBuffer final : Buffer {
 /// What a row's penalties are under one objective; kept because they need a power a row.
 struct RowTerms {
   [[nodiscard]] std::uint64_t bytes() const noexcept {
-    return penalties.bytes() + bias_divisors.bytes() + bias_penalties.bytes();
+    return counts.bytes() + penalties.bytes() + bias_divisors.bytes() + bias_penalties.bytes();
   }
   Objective objective;
+  DeviceArray<float> counts;          ///< rows: n
   DeviceArray<float> penalties;       ///< rows: lambda n^nu
   DeviceArray<float> bias_divisors;   ///< rows: n + lambda_b n^nu; empty without biases
   DeviceArray<float> bias_penalties;  ///< rows: lambda_b n^nu; empty without biases
@@ -90,7 +91,9 @@ struct GramBuffer final : Buffer {
   [[nodiscard]] std::uint64_t bytes() const noexcept override { return values.bytes(); }
   std::uint32_t rank = 0;
   std::size_t stride = 0;
-  DeviceArray<float> values;  ///< stride x stride
+  DeviceArray<float> values;           ///< stride x stride
+  mutable DeviceArray<float> inverse;  ///< See preconditioner_of().
+  mutable double inverted_weight = 0.0;
 };
 
 /// What a softmax step keeps for a batch of rows.

@@ -29,6 +29,7 @@ RowTerms make_row_terms(MemoryPool& pool, const Stream& stream, std::span<const 
   }
   RowTerms terms;
   terms.objective = objective;
+  terms.counts = DeviceArray<float>(pool, stream, std::vector<float>(counts.begin(), counts.end()), "row lengths");
   terms.penalties = DeviceArray<float>(pool, stream, penalties, "regularization weights");
   terms.bias_divisors = DeviceArray<float>(pool, stream, divisors, "regularization weights");
   terms.bias_penalties = DeviceArray<float>(pool, stream, bias_penalties, "regularization weights");

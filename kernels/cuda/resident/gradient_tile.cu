@@ -1,7 +1,9 @@
 // Distributed conjugate gradient for a tile of items, with all its vectors on the device. The recurrence and the
-// layouts of sums and results are those of cluster/sync/gradient_solver.cpp, so that GPUs and CPUs can share a job.
+// layouts of sums and results are those of train/solvers/squared/gradient_tiles.cpp, so that GPUs and CPUs can share a
+// job.
 #include "als/systems.cuh"
 #include "core/cuda_backend.hpp"
+#include "core/preconditioner.hpp"
 #include "core/row_terms.hpp"
 #include "core/shadow.hpp"
 #include "device/launch.cuh"
@@ -24,6 +26,8 @@ struct SliceArguments {
   const float* penalties = nullptr;
   const float* divisors = nullptr;  ///< null without biases
   const float* gram = nullptr;      ///< rank x rank; null for explicit ratings
+  const float* inverse = nullptr;   ///< M^-1, rank x rank; or null
+  CgVariant variant;
   RowRange slice;
   std::uint32_t rank = 0;
   ProductForm form = ProductForm::kResidual;
@@ -61,10 +65,21 @@ struct Item {
   __device__ void add(float* to, double scale, const float* values) const {
     for (std::uint32_t c = lane(); c < rank; c += 32) to[c] += static_cast<float>(scale) * values[c];
   }
-  /// The step length, and the residual plus `beta` times the last direction; or no direction if it does not go on.
+  /// Sets the image to M^-1 r, and returns its product with r.
+  [[nodiscard]] __device__ double precondition(const float* inverse) const {
+    __syncwarp();
+    for (std::uint32_t c = lane(); c < rank; c += 32) {
+      float sum = inverse == nullptr ? residual[c] : 0.0F;
+      for (std::uint32_t k = 0; inverse != nullptr && k < rank; ++k)
+        sum += residual[k] * inverse[std::uint64_t{k} * rank + c];
+      image[c] = sum;
+    }
+    return dot(residual, image);
+  }
+  /// The step length, and the image plus `beta` times the last direction; or no direction if it does not go on.
   __device__ void give_direction(float length, bool goes_on, float beta) const {
     if (lane() == 0) result[0] = length;
-    for (std::uint32_t c = lane(); c < rank; c += 32) result[1 + c] = goes_on ? residual[c] + beta * vector[c] : 0.0F;
+    for (std::uint32_t c = lane(); c < rank; c += 32) result[1 + c] = goes_on ? image[c] + beta * vector[c] : 0.0F;
   }
 };
 
@@ -80,25 +95,25 @@ __device__ void apply_rest(const SliceArguments& a, const Item& item, float pena
   if (item.divisor > 0.0) item.add(item.image, -item.dot(item.user_sum, item.vector) / item.divisor, item.user_sum);
 }
 
-__device__ Recurrence first_direction(const Item& item, double tolerance) {
+__device__ Recurrence first_direction(const Item& item, double tolerance, const float* inverse) {
   const double ratings = item.divisor > 0.0 ? item.total[std::size_t{2} * item.rank] : 0.0;
   for (std::uint32_t c = Item::lane(); c < item.rank; c += 32) item.residual[c] = item.total[c] - item.image[c];
   if (item.divisor > 0.0) item.add(item.residual, -ratings / item.divisor, item.user_sum);
-  const double norm = item.dot(item.residual, item.residual);
+  const double norm = item.precondition(inverse);
   const bool goes_on = item.has_entries && norm > tolerance * norm;
   item.give_direction(0.0F, goes_on, 0.0F);
   return {goes_on ? norm : 0.0, tolerance * norm, ratings};
 }
 
 /// Returns the next norm.
-__device__ double next_direction(const Item& item, const Recurrence& state) {
+__device__ double next_direction(const Item& item, const Recurrence& state, const float* inverse, bool is_only_step) {
   item.add(item.image, 1.0, item.total);
   const double curvature = item.dot(item.vector, item.image);
   const bool steps = state.norm > 0.0 && curvature > 0.0;
   const float length = steps ? static_cast<float>(state.norm / curvature) : 0.0F;
   item.add(item.residual, -length, item.image);
-  const double next = item.dot(item.residual, item.residual);
-  const bool goes_on = steps && next > state.small_enough;
+  const double next = item.precondition(inverse);
+  const bool goes_on = steps && !is_only_step && next > state.small_enough;
   item.give_direction(length, goes_on, goes_on ? static_cast<float>(next / state.norm) : 0.0F);
   return goes_on ? next : 0.0;
 }
@@ -145,9 +160,10 @@ __global__ void __launch_bounds__(kTileBlock, 4) advance_items(SliceArguments a)
   }
   apply_rest(a, item, a.penalties[row]);
   if (is_first) {
-    state = first_direction(item, a.tolerance);
+    state = first_direction(item, a.tolerance, a.inverse);
   } else if (a.form == ProductForm::kProduct) {
-    state.norm = next_direction(item, state);
+    state.norm =
+        next_direction(item, state, a.inverse, a.offsets[row + 1] - a.offsets[row] >= a.variant.single_step_entries);
   } else {
     last_step(item, state, a.solutions + at, has_biases);
   }
@@ -223,9 +239,14 @@ class GradientTile final : public DeviceTile {
     a.divisors = terms.bias_divisors.data();
     if (!problem.gram.empty()) {
       float* const gram = gram_.at_least(pool, std::size_t{rank_} * rank_, kTileVectors);
-      if (pass == 0) unpack_gram(stream, problem.gram.data(), rank_, rank_, gram);
+      if (pass == 0) {
+        unpack_gram(stream, problem.gram.data(), rank_, rank_, gram);
+        inverse_ = invert_preconditioner(pool, stream, gram, rank_, problem.variant);
+      }
       a.gram = gram;
+      a.inverse = inverse_.data();
     }
+    a.variant = problem.variant;
     a.slice = slice;
     a.rank = rank_;
     a.form = form_of(problem, pass);
@@ -282,6 +303,7 @@ class GradientTile final : public DeviceTile {
   Scratch<float> directions_;
   Scratch<float> finished_;
   Scratch<float> gram_;
+  DeviceArray<float> inverse_;
   Scratch<Recurrence> recurrences_;
   Scratch<float> residuals_;
   Scratch<float> user_sums_;

@@ -36,7 +36,8 @@ class SystemTile final : public DeviceTile {
                                   .inner = problem.inner,
                                   .cg_steps = problem.cg_steps,
                                   .momentum = problem.momentum,
-                                  .cg_tolerance = problem.cg_tolerance},
+                                  .cg_tolerance = problem.cg_tolerance,
+                                  .variant = problem.variant},
                                  rows, true);
     backend_->pack_rows(*copy, {&in_copy, 1}, false, results.data());
   }

@@ -2,8 +2,8 @@
 //
 // CG never forms a row's matrix. One step of all rows of a batch is a dense product of their directions with Y^T Y
 // (where there is a dense part), the sums over their entries (large_rows.cu), and a block a row that puts the parts
-// together and updates the row's vectors. Sources and stopping rules as in kernels/reference/als.cpp. Nothing is
-// preconditioned.
+// together and updates the row's vectors. Sources and stopping rules as in kernels/reference/als.cpp. A preconditioner
+// takes another dense product.
 #include <algorithm>
 
 #include "concerto/base/error.hpp"
@@ -14,6 +14,7 @@
 #include "als/rows/cg_floor.cuh"
 #include "als/rows/failed_row.hpp"
 #include "als/rows/row_windows.hpp"
+#include "core/preconditioner.hpp"
 #include "core/row_terms.hpp"
 #include "device/launch.cuh"
 
@@ -46,8 +47,9 @@ __device__ __forceinline__ float image_at(const LargeRows& a, const CgVectors& c
   return value;
 }
 
-/// From image, right side (and s) of the present x: residual, first direction and the row's state.
-__global__ void start_rows(LargeRows a, CgVectors cg, float tolerance) {
+/// From image, right side (and s) of the present x: the residual and the row's state, whose norm is that of the right
+/// side until direct_rows.
+__global__ void start_rows(LargeRows a, CgVectors cg) {
   auto* scratch = reinterpret_cast<float*>(dynamic_shared());
   const LargeRow row = a.rows[blockIdx.x];
   const bool is_biased = a.bias_divisors != nullptr;
@@ -69,22 +71,35 @@ __global__ void start_rows(LargeRows a, CgVectors cg, float tolerance) {
     share_of_right = residual_sum / a.bias_divisors[row.row];
   }
   float right_norm = 0.0F;
-  float norm = 0.0F;
   for (std::uint64_t c = threadIdx.x; c < a.stride; c += blockDim.x) {
     const float s = is_biased ? a.sums[base + c] : 0.0F;
     const float right = total_at(a, row, parts, 1, c) - s * share_of_right;
     const float residual = right - (image_at(a, cg, row, parts, penalty, x, c) - s * share_of_x);
     cg.residual[base + c] = residual;
-    cg.direction[base + c] = residual;
     right_norm += right * right;
-    norm += residual * residual;
   }
   right_norm = block_sum(right_norm, scratch);
+  if (threadIdx.x == 0) a.states[blockIdx.x] = {right_norm, 0.0F, residual_sum, 1U};
+}
+
+/// Gives every active row its direction after `done` steps. With a preconditioner, the dense product is M^-1 r.
+__global__ void direct_rows(LargeRows a, CgVectors cg, CgArguments method, std::uint32_t done) {
+  auto* scratch = reinterpret_cast<float*>(dynamic_shared());
+  const RowState state = a.states[blockIdx.x];
+  if (state.is_active == 0) return;
+  const RowIndex row = a.rows[blockIdx.x].row;
+  const float* residual = cg.residual + blockIdx.x * a.stride;
+  const float* z = method.inverse != nullptr ? cg.dense_product + (row - cg.window_begin) * a.stride : residual;
+  float* direction = cg.direction + blockIdx.x * a.stride;
+  float norm = 0.0F;
+  for (std::uint64_t c = threadIdx.x; c < a.stride; c += blockDim.x) norm += residual[c] * z[c];
   norm = block_sum(norm, scratch);
-  if (threadIdx.x == 0) {
-    const float floor = cg_floor(right_norm, norm, tolerance);
-    a.states[blockIdx.x] = {norm, floor, residual_sum, norm > floor ? 1U : 0U};
+  for (std::uint64_t c = threadIdx.x; c < a.stride; c += blockDim.x) {
+    direction[c] = done == 0 ? z[c] : z[c] + norm / state.norm * direction[c];
   }
+  const float floor = done == 0 ? cg_floor(state.norm, norm, method.tolerance) : state.floor;
+  const bool goes_on = norm > floor && done < method.steps(row);
+  if (threadIdx.x == 0) a.states[blockIdx.x] = {norm, floor, state.residual_sum, goes_on ? 1U : 0U};
 }
 
 /// One step of every active row, from the image of its direction.
@@ -95,7 +110,7 @@ __global__ void advance_rows(LargeRows a, CgVectors cg) {
   const LargeRow row = a.rows[blockIdx.x];
   const float penalty = a.penalties[row.row];
   const std::uint64_t base = blockIdx.x * a.stride;
-  float* direction = cg.direction + base;
+  const float* direction = cg.direction + base;
   float share = 0.0F;
   if (a.bias_divisors != nullptr) {
     float product = 0.0F;
@@ -115,19 +130,10 @@ __global__ void advance_rows(LargeRows a, CgVectors cg) {
     return;
   }
   const float length = state.norm / curvature;
-  float next = 0.0F;
   for (std::uint64_t c = threadIdx.x; c < a.stride; c += blockDim.x) {
     a.x[base + c] += length * direction[c];
-    const float residual = cg.residual[base + c] - length * cg.image[base + c];
-    cg.residual[base + c] = residual;
-    next += residual * residual;
+    cg.residual[base + c] -= length * cg.image[base + c];
   }
-  next = block_sum(next, scratch);
-  const float kept = next / state.norm;
-  for (std::uint64_t c = threadIdx.x; c < a.stride; c += blockDim.x) {
-    direction[c] = cg.residual[base + c] + kept * direction[c];
-  }
-  if (threadIdx.x == 0) a.states[blockIdx.x] = {next, state.floor, state.residual_sum, next > state.floor ? 1U : 0U};
 }
 
 void check_step(const SolveStep& step) {
@@ -180,7 +186,7 @@ LargeLimits limits_of(const SolveStep& step, std::uint64_t stride, std::uint32_t
 }
 
 void solve_by_cg(MemoryPool& pool, const Stream& stream, Dense& dense, const BatchMemory& memory, const LargeRows& rows,
-                 const RowWindows& windows, const SolveStep& step) {
+                 const RowWindows& windows, const CgArguments& method) {
   constexpr const char* kWhat = "conjugate gradient vectors";
   const std::uint64_t stride = rows.stride;
   const std::size_t size = memory.plan().most_rows * stride;
@@ -196,18 +202,20 @@ void solve_by_cg(MemoryPool& pool, const Stream& stream, Dense& dense, const Bat
     const RowRange window = windows.of(memory.plan().rows[which.first_row].row);
     const CgVectors cg{residual.data(), direction.data(), image.data(), product.data(), window.begin};
     const LaunchShape shape{.grid_x = batch.row_count, .block = kBlock, .shared_bytes = kReductionBytes};
-    const auto multiply = [&](const float* vectors) {
-      if (batch.gram == nullptr) return;
+    const auto multiply = [&](const float* vectors, const float* matrix) {
+      if (matrix == nullptr) return;
       launch(stream, "place_in_window", place_in_window, shape, batch, vectors, window.begin, image.data());
       dense.product(window.size(), stride, stride, {image.data(), Element::kFp32, stride},
-                    {batch.gram, Element::kFp32, stride}, product.data(), stride);
+                    {matrix, Element::kFp32, stride}, product.data(), stride);
     };
     load_large_rows(stream, batch);
-    multiply(batch.x);
+    multiply(batch.x, batch.gram);
     sum_large_rows(stream, batch, kImage | kRight | (batch.bias_divisors != nullptr ? kSum : 0U), batch.x, false);
-    launch(stream, "start_rows", start_rows, shape, batch, cg, step.cg_tolerance);
-    for (std::uint32_t done = 0; done < step.cg_steps; ++done) {
-      multiply(direction.data());
+    launch(stream, "start_rows", start_rows, shape, batch, cg);
+    for (std::uint32_t done = 0; done < method.most_steps; ++done) {
+      multiply(residual.data(), method.inverse);
+      launch(stream, "direct_rows", direct_rows, shape, batch, cg, method, done);
+      multiply(direction.data(), batch.gram);
       sum_large_rows(stream, batch, kImage, direction.data(), true);
       launch(stream, "advance_rows", advance_rows, shape, batch, cg);
     }
@@ -233,7 +241,8 @@ void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, cons
                       const LargeScratch& scratch) {
   check_step(step);
   const auto& ratings = buffer_as<RatingsBuffer>(step.ratings);
-  LargeRows rows = describe(step, row_terms(pool, stream, ratings, step.objective));
+  const RowTerms& terms = row_terms(pool, stream, ratings, step.objective);
+  LargeRows rows = describe(step, terms);
   const LargeLimits limits = limits_of(step, rows.stride, rows.rank, scratch);
   const LargePlan plan =
       plan_large_rows(ratings.host_offsets, counted_entries(ratings, step.objective), step.rows, limits);
@@ -241,7 +250,8 @@ void solve_rows_large(MemoryPool& pool, const Stream& stream, Dense& dense, cons
   clear_large_rows(stream, rows, empty.data(), empty.size());
   if (plan.batches.empty()) return;
   if (step.inner == InnerSolver::kCg) {
-    solve_by_cg(pool, stream, dense, BatchMemory(pool, stream, plan, rows), rows, {ratings.rows, limits.rows}, step);
+    solve_by_cg(pool, stream, dense, BatchMemory(pool, stream, plan, rows), rows, {ratings.rows, limits.rows},
+                {step, terms.counts.data(), preconditioner_of(pool, stream, step), rows.stride});
     return;
   }
   FailedRow failed(pool, stream);

@@ -23,26 +23,38 @@ __device__ inline float packed_product(const float* matrix, const float* p, unsi
   return low + high;
 }
 
-/// Improves `x` (shared memory, width floats) by at most `steps` steps towards A x = right. `apply(p, out)` writes A p
-/// by the whole block and returns synchronized. residual, direction, image: shared memory, width floats each.
-template <class Apply>
-__device__ void solve_by_cg(const Apply& apply, const float* right, unsigned width, std::uint32_t steps,
-                            float tolerance, float* x, float* residual, float* direction, float* image,
-                            float* scratch) {
-  apply(x, image);
-  float right_norm = 0.0F;
+/// Writes M^-1 r to `out`, and returns its product with r. Each thread writes the columns that it reads afterwards.
+__device__ inline float precondition(const CgArguments& cg, const float* residual, unsigned width, float* out,
+                                     float* scratch) {
+  if (cg.inverse != nullptr) __syncthreads();
   float norm = 0.0F;
   for (unsigned c = threadIdx.x; c < width; c += blockDim.x) {
-    const float value = right[c] - image[c];
-    residual[c] = value;
-    direction[c] = value;
+    float value = residual[c];
+    if (cg.inverse != nullptr) {
+      value = 0.0F;
+      for (unsigned j = 0; j < width; ++j) value += cg.inverse[j * cg.inverse_stride + c] * residual[j];
+    }
+    out[c] = value;
+    norm += value * residual[c];
+  }
+  return block_sum(norm, scratch);
+}
+
+/// Improves `x` (shared memory, width floats) by the row's steps towards A x = right. `apply(p, out)` writes A p
+/// by the whole block and returns synchronized. residual, direction, image: shared memory, width floats each.
+template <class Apply>
+__device__ void solve_by_cg(const Apply& apply, const float* right, unsigned width, const CgArguments& cg, RowIndex row,
+                            float* x, float* residual, float* direction, float* image, float* scratch) {
+  apply(x, image);
+  float right_norm = 0.0F;
+  for (unsigned c = threadIdx.x; c < width; c += blockDim.x) {
+    residual[c] = right[c] - image[c];
     right_norm += right[c] * right[c];
-    norm += value * value;
   }
   right_norm = block_sum(right_norm, scratch);
-  norm = block_sum(norm, scratch);
-  const float floor = cg_floor(right_norm, norm, tolerance);
-  for (std::uint32_t step = 0; step < steps && norm > floor; ++step) {
+  float norm = precondition(cg, residual, width, direction, scratch);
+  const float floor = cg_floor(right_norm, norm, cg.tolerance);
+  for (std::uint32_t left = cg.steps(row); left > 0 && norm > floor; --left) {
     __syncthreads();  // all of the direction is written
     apply(direction, image);
     float curvature = 0.0F;
@@ -50,16 +62,14 @@ __device__ void solve_by_cg(const Apply& apply, const float* right, unsigned wid
     curvature = block_sum(curvature, scratch);
     if (!(curvature > 0.0F)) break;
     const float length = norm / curvature;
-    float next = 0.0F;
     for (unsigned c = threadIdx.x; c < width; c += blockDim.x) {
       x[c] += length * direction[c];
-      const float value = residual[c] - length * image[c];
-      residual[c] = value;
-      next += value * value;
+      residual[c] -= length * image[c];
     }
-    next = block_sum(next, scratch);
+    if (left == 1) break;
+    const float next = precondition(cg, residual, width, image, scratch);
     const float share = next / norm;
-    for (unsigned c = threadIdx.x; c < width; c += blockDim.x) direction[c] = residual[c] + share * direction[c];
+    for (unsigned c = threadIdx.x; c < width; c += blockDim.x) direction[c] = image[c] + share * direction[c];
     norm = next;
   }
   __syncthreads();

@@ -67,7 +67,7 @@ __device__ inline void solve_and_write(const SystemArguments& a, RowIndex row, c
       __syncthreads();
     };
     // The image may stand in the row of the right side: products do not read it.
-    solve_by_cg(apply, system.right, a.width, a.cg_steps, a.cg_tolerance, x, system.second, system.third,
+    solve_by_cg(apply, system.right, a.width, a.cg, row, x, system.second, system.third,
                 system.matrix + packed_floats(a.width), system.scalars + 1);
   }
   float sum_product = 0.0F;
@@ -283,7 +283,7 @@ __global__ void __launch_bounds__(kLightThreads)
     solve_light_row_exactly(a, item.row, light, inverses, x);
   } else {
     const auto apply = [&](const float* p, float* out) { apply_light_row(a, item.row, light, sum, p, out, scalars); };
-    solve_by_cg(apply, right, a.width, a.cg_steps, a.cg_tolerance, x, vectors + 3 * a.width, vectors + 4 * a.width,
+    solve_by_cg(apply, right, a.width, a.cg, item.row, x, vectors + 3 * a.width, vectors + 4 * a.width,
                 vectors + 5 * a.width, scalars);
   }
   float sum_product = 0.0F;

@@ -18,6 +18,7 @@
 #include "concerto/base/ids.hpp"
 #include "concerto/model/objective.hpp"
 
+#include "als/rows/cg_floor.cuh"
 #include "core/bf16.cuh"
 
 namespace concerto::cuda {
@@ -59,8 +60,7 @@ struct SystemArguments {
 
   bool by_cholesky = false;
   std::uint32_t* failed_row = nullptr;  ///< FailedRow::device(), of exact systems; null: nobody asks
-  std::uint32_t cg_steps = 0;
-  float cg_tolerance = 0.0F;
+  CgArguments cg;
   float momentum = 0.0F;
 };
 

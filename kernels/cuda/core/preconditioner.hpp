@@ -1,0 +1,15 @@
+// The preconditioner of conjugate gradient (CgVariant). It is inverted on the device, so the host need not wait.
+#pragma once
+
+#include "core/cuda_backend.hpp"
+
+namespace concerto::cuda {
+
+/// Returns M^-1 for a Gram matrix of size x size floats, or an empty array if the variant has no preconditioner.
+[[nodiscard]] DeviceArray<float> invert_preconditioner(MemoryPool& pool, const Stream& stream, const float* gram,
+                                                       std::size_t size, const CgVariant& variant);
+
+/// Returns M^-1 of a step, or null. It is computed once, and kept with the Gram matrix.
+[[nodiscard]] const float* preconditioner_of(MemoryPool& pool, const Stream& stream, const SolveStep& step);
+
+}  // namespace concerto::cuda
