@@ -16,6 +16,7 @@
 #include "base/storage/remote_directory.hpp"
 #include "base/storage/storage.hpp"
 #include "setup/machine.hpp"
+#include "train/row_store.hpp"
 
 namespace concerto {
 namespace {
@@ -67,7 +68,9 @@ std::uint64_t predict_training_bytes(const MemoryShape& shape, unsigned copies, 
   const std::uint64_t tables = FactorTable::bytes({shape.users, shape.rank, shape.biases}) +
                                FactorTable::bytes({shape.items, shape.rank, shape.biases});
   if (backend == "cuda") return tables * copies + cuda_host_bytes(shape);
-  return tables * (1 + copies) + cpu_working_bytes(shape);
+  const bool saves_copy = backend == "cpu" && side_without_copy(shape.users, shape.items, shape.rank);
+  const RowIndex saved_rows = saves_copy ? std::max(shape.users, shape.items) : 0;
+  return tables * (1 + copies) - FactorTable::bytes({saved_rows, shape.rank, shape.biases}) + cpu_working_bytes(shape);
 }
 
 void require_memory(std::uint64_t more_bytes, const MemoryBudget& budget, const std::string& what,

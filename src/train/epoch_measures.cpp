@@ -38,7 +38,7 @@ bool is_evaluated_epoch(const TrainOptions& options, std::uint32_t epoch) {
 
 MeasurePlan plan_measures(const TrainOptions& options, bool is_evaluated, bool has_test, bool has_validation) {
   MeasurePlan plan;
-  plan.has_loss = is_evaluated || options.momentum > 0.0;
+  plan.has_loss = is_evaluated || options.momentum > 0.0 || options.tolerance > 0.0;
   if (is_evaluated && has_test) plan.test = options.metrics;
   if (is_evaluated && has_validation) plan.validation = options.metrics;
   if (options.stop_after == 0 || !has_validation) return plan;

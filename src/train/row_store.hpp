@@ -1,10 +1,12 @@
 // The rows of one factor matrix, in the backend and on the host. Both trainers keep their matrices in it.
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <vector>
 
@@ -27,6 +29,14 @@ const float* unpack_rows(const float* from, RowRange rows, FactorTable& table, s
 /// backend with memory of its own gets just these rows. One that computes in host memory sees a window of the host's
 /// table, which includes the rows between them; with rates, that is the whole table.
 [[nodiscard]] LocalRows local_numbers(Backend& backend, std::vector<RowRange> own, RowIndex rows, bool has_rates);
+
+/// A single process keeps a second copy of each matrix, so that it can stop within an epoch and return the one before.
+/// This returns the side that is too large for that, if there is one.
+[[nodiscard]] inline std::optional<Side> side_without_copy(RowIndex users, RowIndex items, std::uint32_t rank) {
+  constexpr std::uint64_t kMostCopiedBytes = std::uint64_t{64} << 20U;
+  if (FactorTable::bytes({std::max(users, items), rank, false}) <= kMostCopiedBytes) return std::nullopt;
+  return users >= items ? Side::kUsers : Side::kItems;
+}
 
 /// The host has rows under their global numbers, and the buffer under local ones.
 ///

@@ -3,6 +3,7 @@
 
 #include <algorithm>
 #include <bit>
+#include <cmath>
 #include <limits>
 #include <string>
 
@@ -14,6 +15,7 @@
 #include "concerto/model/first_values.hpp"
 #include "concerto/train/salvage.hpp"
 
+#include "data/dataset/pair_hash.hpp"
 #include "train/solvers/row_solver.hpp"
 #include "train/solvers/support.hpp"
 
@@ -87,6 +89,18 @@ ThreadPool threads_to_draw(const TrainOptions& options, const TableShape& shape)
       static_cast<unsigned>(std::min<std::uint64_t>(FactorTable::bytes(shape) / kBytesOfAThread + 1, most)));
 }
 
+/// Uniform values from 0, with the standard deviation of normal ones. A hash gives four of them.
+void draw_positive(const TrainOptions& options, RowIndex row, std::span<float> values) {
+  constexpr std::uint64_t kIncrement = 0x9e3779b97f4a7c15U;
+  const auto unit = static_cast<float>(options.init_stddev * std::sqrt(12.0 / options.rank) / 65'536.0);
+  const std::uint64_t key = data::mix_bits(data::mix_bits(options.seed) + kIncrement * row);
+  std::uint64_t bits = 0;
+  for (std::size_t c = 0; c < values.size(); ++c, bits >>= 16U) {
+    if (c % 4 == 0) bits = data::mix_bits(key + kIncrement * (c + 1));
+    values[c] = unit * static_cast<float>(static_cast<std::uint16_t>(bits));
+  }
+}
+
 /// An exponent of ones and one more is a carry into the sign: two operations a value, that compilers make vectors of.
 bool all_finite(std::span<const float> values) {
   constexpr std::uint32_t kExponent = 0x7f800000U;
@@ -106,20 +120,23 @@ FactorTable start_values(const TrainOptions& options, Side side, const RowLength
   const bool is_read = side == Side::kUsers && warm.read_users;
   FactorTable table = only ? FactorTable::partial(shape) : FactorTable(shape);
   for (const RowRange rows : only.value_or(std::vector<RowRange>{})) table.hold(rows);
+  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
+  const bool is_positive = given == nullptr && !is_read && solver->starts_positive();
+  if (is_positive && side == Side::kItems) return table;  // The first sweep computes them.
   ThreadPool pool = threads_to_draw(options, shape);
   if (given != nullptr) {
     require_warm_shape(*given, shape);
-  } else {
+  } else if (!is_positive) {
     initialize(table, side, options.seed, options.init_stddev, pool);
     if (is_read) warm.read_users(table);
   }
-  const std::unique_ptr<RowSolver> solver = make_row_solver(options);
   for (const RowRange rows : table.held()) {
     pool.parallel_for(rows.size(), 8192, [&](std::size_t begin, std::size_t end, unsigned) {
       const RowRange part{static_cast<RowIndex>(rows.begin + begin), static_cast<RowIndex>(rows.begin + end)};
       if (given != nullptr) table.copy_rows(*given, part, part.begin);
       for (RowIndex r = part.begin; r < part.end; ++r) {
         if (lengths.count(r) > 0 || options.keeps_empty_rows) {
+          if (is_positive) draw_positive(options, r, table.row(r));
           solver->constrain(side, given != nullptr || is_read, table.row(r));
         } else {
           std::ranges::fill(table.row(r), 0.0F);

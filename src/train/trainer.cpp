@@ -2,6 +2,7 @@
 // after an epoch, and what is kept, is in training.hpp.
 #include "concerto/train/trainer.hpp"
 
+#include <array>
 #include <utility>
 
 #include "concerto/train/state.hpp"
@@ -22,18 +23,20 @@ ShardPlan plan_of_one_process(const Dataset& data, const TrainOptions& options) 
   return plan;
 }
 
-/// False where a stop request was met between two steps. A GPU has no copy of the last epoch to return to, so it
-/// finishes an epoch that it has begun.
+/// False where a stop request was met between two steps. The epoch is finished instead once it has changed rows of
+/// which there is no copy, as on a GPU.
 bool run_epoch(Training& training, LocalWay& way, std::uint32_t epoch, const TrainObserver& observer,
-               const std::stop_token& stop, bool is_on_device) {
+               const std::stop_token& stop, TrainingRun& run) {
+  bool can_return = true;
   const double total = way.steps(Side::kItems) + way.steps(Side::kUsers);
   double done = 0.0;
   for (const Side side : {Side::kItems, Side::kUsers}) {
     training.begin_sweep(epoch, side);
     for (std::uint32_t round = 0; round < way.steps(side); ++round) {
-      if (stop.stop_requested() && !(is_on_device && done > 0.0)) return false;
+      if (stop.stop_requested() && can_return) return false;
       way.run_step({epoch, side, round});
       ++done;
+      if (run.device != nullptr || (epoch > 1 && run.table(side).store.is_shared())) can_return = false;
       if (observer.on_step) observer.on_step(epoch, done / total);
     }
   }
@@ -58,8 +61,10 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
   run.test.own = test;
   run.validation.own = validation;
   const std::unique_ptr<LocalWay> way = make_local_way(run);
-  // A stop within an epoch returns the epoch before, so steps must leave the rows of the host alone.
-  run.create_tables(warm_start, RowStore::HostRows::kSeparate);
+  std::array host{RowStore::HostRows::kSeparate, RowStore::HostRows::kSeparate};
+  if (const auto side = side_without_copy(run.plan.users.rows, run.plan.items.rows, options.rank))
+    host.at(static_cast<std::size_t>(*side)) = RowStore::HostRows::kShared;
+  run.create_tables(warm_start, host);
   Training training(run, *way);
   (void)training.facts();
   training.take_facts();
@@ -67,7 +72,7 @@ TrainResult train(Backend& backend, const Dataset& data, const HeldOut* test, co
 
   for (bool goes_on = true; goes_on && training.next_epoch() <= options.epochs;) {
     const std::uint32_t epoch = training.next_epoch();
-    if (!run_epoch(training, *way, epoch, observer, stop, run.device != nullptr)) {
+    if (!run_epoch(training, *way, epoch, observer, stop, run)) {
       training.stop_within_epoch();
       break;
     }

@@ -13,21 +13,10 @@
 #include "concerto/base/tree_sum.hpp"
 #include "concerto/data/partition.hpp"
 
-#include "train/solvers/support.hpp"
+#include "train/convergence.hpp"
 
 namespace concerto {
 namespace {
-
-/// The momentum that `accelerate` gives an epoch, from 1; none in the first and the last. It needs no guard: the loss
-/// is a parabola on the line from a row to its solution, exact or by cg, so a step past it by less than the way there
-/// still lowers it.
-double accelerating_momentum(const TrainOptions& options, std::uint32_t epoch) {
-  // The first epoch leaves drawn values behind: its step has no direction worth following.
-  if (!options.accelerate || !supports(options.solver, "solver.accelerate") || epoch == 1) return 0.0;
-  // The error that is left after more epochs falls more slowly, and takes more. Toward the end, overshoots must die
-  // out.
-  return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options.epochs - epoch)});
-}
 
 using Clock = std::chrono::steady_clock;
 
@@ -118,8 +107,8 @@ void Training::begin_sweep(std::uint32_t epoch, Side side) {
     has_backend_kept_ = false;
     have_steps_ended_ = false;
     run_.momentum = epoch < run_.options.epochs && !course_.loss_rose ? run_.options.momentum : 0.0;
-    if (run_.options.accelerate) run_.momentum = accelerating_momentum(run_.options, epoch);
   }
+  if (run_.options.accelerate) run_.momentum = run_.solver()->scheduled_momentum(epoch, side);
   const bool changes_users = side == Side::kUsers || !run_.options.traits().solves_rows;
   if (changes_users && !is_aside(Side::kUsers)) std::ranges::fill(run_.users.kept_clocks, kNoClock);
   way_->begin_sweep(side);
@@ -185,14 +174,22 @@ bool Training::decide(std::uint32_t epoch) {
   if (was_stopped_ || phase_ == Phase::kUnmeasured) phase_ = Phase::kOver;
 
   record_.eval_seconds = seconds_between(measure_begin_, Clock::now());
-  if (options.momentum > 0.0) {  // which the loss guards: it is part of the method
+  if (options.momentum > 0.0 || (options.tolerance > 0.0 && !is_evaluated_epoch(options, epoch))) {
+    // The method itself needs the loss.
     record_.seconds += measures_.loss_seconds();
     record_.eval_seconds -= measures_.loss_seconds();
   }
   course_.epochs.push_back(record_);
+  find_last_epoch();
+  if (options.epochs < most_epochs_) record_.last_epoch = options.epochs;
   is_state_deferred_ = measures_.is_state_wanted() && can_defer_state();
   if (!is_state_deferred_ && (was_stopped_ || measures_.is_state_wanted())) show_state();
-  return !was_stopped_ && !stopped_early_;
+  return !was_stopped_ && !stopped_early_ && !has_converged();
+}
+
+void Training::find_last_epoch() {
+  const std::optional<std::uint32_t> converged = converged_epoch(course_.epochs, run_.options.tolerance);
+  run_.options.epochs = converged ? std::min(most_epochs_, std::max(*converged + 1, course_.epoch)) : most_epochs_;
 }
 
 bool Training::has_waited_in_vain() const {
@@ -213,7 +210,7 @@ void Training::show_state() {
 bool Training::can_defer_state() const {
   // Users that are apart are gathered right after the decision, and early stopping has copied the tables already.
   if (run_.device == nullptr || taker_ == nullptr || run_.are_users_apart || stops_early()) return false;
-  return next_epoch() <= run_.options.epochs && !is_adjourned() && (has_others() || EpochStart::fits(run_));
+  return next_epoch() <= most_epochs_ && !is_adjourned() && (has_others() || EpochStart::fits(run_));
 }
 
 void Training::show_deferred_state() {
@@ -252,6 +249,7 @@ void Training::resume(TrainingState state) {
     mine.kept_clocks = mine.clocks_of(state.of(side).best, state.course.best_epoch);
   }
   course_ = std::move(state.course);
+  find_last_epoch();
   if (course_.best_epoch == course_.epoch) {
     keep(course_.epoch, course_.best_score, std::nullopt, std::nullopt);
   } else {
@@ -330,7 +328,7 @@ void Training::take_kept_back() {
 /// one.
 bool Training::is_kept_unsettled() const {
   return kept_.is_mixed || (run_.options.momentum > 0.0 && kept_.epoch < run_.options.epochs) ||
-         accelerating_momentum(run_.options, kept_.epoch) > 0.0;
+         run_.solver()->scheduled_momentum(kept_.epoch, Side::kUsers) > 0.0;
 }
 
 bool Training::restore_kept() {
@@ -397,6 +395,7 @@ TrainResult Training::finish() {
   result.kept_epoch = kept_.epoch;
   result.was_stopped = was_stopped_;
   result.stopped_early = stopped_early_;
+  result.converged = has_converged();
   result.final_test = std::move(kept_.test);
   result.final_validation = std::move(kept_.validation);
   result.users = std::move(run_.users.store.factors());

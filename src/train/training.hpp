@@ -50,7 +50,7 @@ class Training {
   void tie(Continuity continuity);
   /// The epoch that is to be trained next; one after the last where none is.
   [[nodiscard]] std::uint32_t next_epoch() const noexcept {
-    return (stopped_early_ || phase_ == Phase::kOver ? run_.options.epochs : course_.epoch) + 1;
+    return (stopped_early_ || has_converged() || phase_ == Phase::kOver ? most_epochs_ : course_.epoch) + 1;
   }
   /// Of epochs that were trained elsewhere.
   void adopt_records(std::vector<EpochRecord> epochs) { course_.epochs = std::move(epochs); }
@@ -155,6 +155,11 @@ class Training {
   void show_deferred_state();
   void show(std::array<TableView, 2> tables);
   [[nodiscard]] bool has_waited_in_vain() const;
+  /// Once the loss has converged, the options of the run name the next epoch as the last one.
+  void find_last_epoch();
+  [[nodiscard]] bool has_converged() const noexcept {
+    return course_.epoch == run_.options.epochs && course_.epoch < most_epochs_;
+  }
   /// Partitioned users are not copied merely because a worker may be lost. They can be solved again, or have replicas.
   [[nodiscard]] bool can_be_aside(Side side) const { return !run_.is_partitioned(side) || stops_early(); }
   [[nodiscard]] bool is_aside(Side side) const { return kept_.is_aside && can_be_aside(side); }
@@ -184,6 +189,7 @@ class Training {
 
   TrainingRun& run_;
   TrainingWay* way_;
+  std::uint32_t most_epochs_ = run_.options.epochs;
   EpochMeasures measures_;
   std::vector<Metric> stop_metrics_;  ///< the one that decides
   std::vector<std::byte> facts_;

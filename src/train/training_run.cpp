@@ -28,6 +28,7 @@ TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const Sh
         std::make_shared<RowPriors>(data, side, options, rows, std::span<const RowRange>(), [this] { advance(1); });
   }
   if (!supports(options.solver, "solver.momentum")) options.momentum = 0.0;
+  if (!supports(options.solver, "solver.tolerance")) options.tolerance = 0.0;
   if (test_part.is_there()) require_measurable(test.whole, options.metrics, "data.test");
   if (validation_part.is_there()) {
     require_measurable(validation.whole, options.metrics, "data.validation");
@@ -48,7 +49,7 @@ void TrainingRun::create_store(Side side, RowStore::HostRows host) {
   table(side).store = RowStore(backend, shape(side), options.traits().has_row_rates, host, table(side).numbers);
 }
 
-void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, RowStore::HostRows host) {
+void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, std::array<RowStore::HostRows, 2> host) {
   starts_warm = warm_start.has_value();
   for (const Side side : {Side::kUsers, Side::kItems}) {
     TrainedTable& mine = table(side);
@@ -57,7 +58,7 @@ void TrainingRun::create_tables(const std::optional<WarmStart>& warm_start, RowS
       return start_values(options, side, data.lengths(side), warm_start,
                           is_partitioned(side) ? std::optional(mine.own) : std::nullopt);
     });
-    create_store(side, host);
+    create_store(side, host[static_cast<std::size_t>(side)]);
     mine.store.assign(values.get());
     mine.store.upload();
     mine.stamp(mine.all_rows(), 0);

@@ -3,6 +3,7 @@
 // is decided and kept (training.hpp).
 #pragma once
 
+#include <array>
 #include <atomic>
 #include <cstdint>
 #include <functional>
@@ -77,8 +78,8 @@ struct TrainingRun {
   /// Must be called first. `its_plan` says which worker owns which block.
   void take_plan(ShardPlan its_plan);
 
-  /// Makes both tables, with their start values.
-  void create_tables(const std::optional<WarmStart>& warm_start, RowStore::HostRows host);
+  /// Makes both tables, with their start values. `host` is by side.
+  void create_tables(const std::optional<WarmStart>& warm_start, std::array<RowStore::HostRows, 2> host);
   /// Makes the store of one side, which has no rows yet.
   void create_store(Side side, RowStore::HostRows host);
   /// A table of zeros that takes memory only where it is written. It is partial if the side is partitioned.

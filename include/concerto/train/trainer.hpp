@@ -77,6 +77,10 @@ struct TrainOptions {
   std::array<std::shared_ptr<const RowFeatures>, 2> features{};
   double feature_regularization = 2.0;  ///< as in ModelConfig, like the next
   double feature_strength = 0.5;
+  /// ALS preconditions conjugate gradient. With `accelerate`, the number of a row's steps follows a schedule too.
+  bool preconditions = false;
+  /// Once an epoch lowers the loss by less than this share, the next one is the last. With 0, all `epochs` run.
+  double tolerance = 0.0;
 
   [[nodiscard]] constexpr SolverTraits traits() const noexcept { return traits_of(solver); }
 };
@@ -88,7 +92,8 @@ struct EpochRecord {
   std::optional<double> loss;                        ///< the objective, regularization included; where evaluated
   std::vector<std::pair<std::string, double>> test;  ///< by metric name; empty where not evaluated
   std::vector<std::pair<std::string, double>> validation;
-  RowIndex ranked_one_in = 1;  ///< the test part's rankings are of one user in so many
+  RowIndex ranked_one_in = 1;    ///< the test part's rankings are of one user in so many
+  std::uint32_t last_epoch = 0;  ///< The epoch with which training ends, once the tolerance has decided it.
 };
 
 struct TrainResult {
@@ -104,6 +109,7 @@ struct TrainResult {
   std::optional<MetricValues> final_test;  ///< of the kept epoch; of a sample if was_stopped
   std::optional<MetricValues> final_validation;
   std::optional<double> final_loss;  ///< of the kept epoch, if it was measured
+  bool converged = false;            ///< The tolerance ended the training.
 };
 
 /// Called after each step (share of the epoch done, in [0, 1]) and after each epoch. From the training thread.

@@ -165,6 +165,7 @@ void Training::restore(const RecoveryPlan& plan, Rank place, Progress progress) 
   phase_ = static_cast<Phase>(standing.phase);
   if (phase_ != Phase::kUnmeasured) adopted_.reset();  // another member has decided
   course_ = std::move(progress.course);
+  find_last_epoch();
   was_stopped_ = progress.was_stopped;
   run_.are_users_apart = standing.are_users_apart;
   kept_ = {};

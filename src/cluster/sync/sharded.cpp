@@ -147,7 +147,8 @@ ShardedTrainer::Impl::Impl(Backend& backend, const Dataset& data, const SharedHe
   way_ = make_way();
   data.drop_pages();
   release_freed_memory();
-  if (!sharding.only_concludes) run_.create_tables(warm_start, RowStore::HostRows::kShared);
+  if (!sharding.only_concludes)
+    run_.create_tables(warm_start, {RowStore::HostRows::kShared, RowStore::HostRows::kShared});
   data.drop_pages();
   training_.emplace(run_, *way_);
 }

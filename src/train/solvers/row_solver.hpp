@@ -96,6 +96,10 @@ class RowSolver {
   /// `epoch` counts from 1 to TrainOptions::epochs.
   [[nodiscard]] virtual std::unique_ptr<RowSweep> begin(Backend& backend, const FixedSide& fixed,
                                                         std::uint32_t epoch) const = 0;
+  /// Returns the momentum that TrainOptions::accelerate gives the rows of `side` in an epoch.
+  [[nodiscard]] virtual double scheduled_momentum(std::uint32_t /*epoch*/, Side /*side*/) const { return 0.0; }
+  /// Whether training from scratch begins with positive users and zero items, instead of normal values for both.
+  [[nodiscard]] virtual bool starts_positive() const { return false; }
   [[nodiscard]] virtual UpdatePlan update_plan() const = 0;
 
   /// Everything that `items` refers to must outlive the result.

@@ -61,6 +61,7 @@ inline constexpr auto kSupportTable = [] {
       {"solver.inner", {kYes, kIgnored, kIgnored, kNo}},
       {"solver.cg_steps", {kYes, kIgnored, kIgnored, kNo}},
       {"solver.cg_tolerance", {kYes, kNo, kNo, kNo}},
+      {"solver.tolerance", {kYes, kIgnored, kIgnored, kNo}},
       {"solver.momentum", {kYes, kNo, kNo, kNo}},
       {"solver.accelerate", {kYes, kNo, kNo, kNo}},
       {"solver.slice", {kIgnored, kYes, kIgnored, kNo}},

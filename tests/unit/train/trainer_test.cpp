@@ -11,6 +11,8 @@
 #include "recording_backend.hpp"
 #include "small_data.hpp"
 #include "support/same_bytes.hpp"
+#include "train/convergence.hpp"
+#include "train/row_store.hpp"
 
 namespace concerto {
 namespace {
@@ -125,6 +127,44 @@ TEST_F(TrainerTest, AStopRequestKeepsTheLastCompleteEpoch) {
   const TrainResult two = run(data, exact_options(ObjectiveKind::kExplicit, 2));
   EXPECT_TRUE(same_bytes(stopped.users, two.users));
   EXPECT_TRUE(same_bytes(stopped.items, two.items));
+}
+
+TEST_F(TrainerTest, AStopFinishesTheEpochOnceAMatrixWithoutACopyHasChanged) {
+  const Dataset data = test::dataset_of(70'000, 90, test::planted_entries(150, 90, 0.2, 5));
+  TrainOptions options;
+  options.rank = 256;
+  options.steps_per_half_sweep = 2;
+  ASSERT_EQ(side_without_copy(70'000, 90, options.rank), Side::kUsers);
+  for (const double asked_at : {0.1, 0.6}) {
+    std::stop_source source;
+    TrainObserver observer;
+    observer.on_step = [&](std::uint32_t epoch, double share) {
+      if (epoch == 2 && share > asked_at) source.request_stop();
+    };
+    options.epochs = 9;
+    const TrainResult stopped =
+        train(*backend_, data, nullptr, nullptr, options, std::nullopt, observer, source.get_token());
+    options.epochs = asked_at < 0.5 ? 1 : 2;
+    EXPECT_EQ(stopped.kept_epoch, options.epochs);
+    const TrainResult whole = run(data, options);
+    EXPECT_TRUE(same_bytes(stopped.users, whole.users) && same_bytes(stopped.items, whole.items));
+  }
+}
+
+TEST(Convergence, NeedsASmallAndShrinkingChange) {
+  const auto found = [](const std::vector<std::optional<double>>& losses, double tolerance = 0.01) {
+    std::vector<EpochRecord> epochs(losses.size());
+    for (std::uint32_t k = 0; k < losses.size(); ++k) {
+      epochs[k].epoch = k + 1;
+      epochs[k].loss = losses[k];
+    }
+    return converged_epoch(epochs, tolerance).value_or(0);
+  };
+  EXPECT_EQ(found({200, 120, 105, 101, 100.5, 100.4}), 5U);
+  EXPECT_EQ(found({200, 120, 105, 101, 100.5, 100.4}, 0.0), 0U);
+  EXPECT_EQ(found({200, 199.99, 199.9, 199, 150, 149.9}), 6U);
+  EXPECT_EQ(found({200, 120, 105, 110, 104}), 0U);
+  EXPECT_EQ(found({{}, {}, {}, 100, 100, 100}), 6U);
 }
 
 TEST_F(TrainerTest, AStopBeforeTheFirstEpochKeepsNothing) {

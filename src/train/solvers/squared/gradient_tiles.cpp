@@ -12,6 +12,7 @@
 #include <numeric>
 #include <vector>
 
+#include "compute/preconditioner.hpp"
 #include "train/solvers/squared/solver.hpp"
 #include "train/solvers/tile_solver.hpp"
 
@@ -64,13 +65,14 @@ class GradientSolver final : public TileSolver {
       const auto total = totals.subspan(k * sum_floats(pass), sum_floats(pass));
       const auto result = results.subspan(k * result_floats(pass), result_floats(pass));
       if (pass == 0) {
-        first_direction(k, total, result);
+        first_residual(k, total);
       } else if (pass < last_pass_) {
-        next_direction(k, row(vectors, k), total, result);
+        result.front() = take_step(k, row(vectors, k), total);
       } else {
         last_step(k, row(solutions_, first + k), row(vectors, k), total.front(), result);
       }
     }
+    if (pass < last_pass_) give_directions(pass, vectors, results);
   }
 
   std::span<const float> apply(std::uint32_t pass, std::span<const float> results) override {
@@ -90,6 +92,7 @@ class GradientSolver final : public TileSolver {
     double ratings = 0.0;  ///< the sum of h_k
     double norm = 0.0;     ///< of the residual, squared; 0 once the item takes no more steps
     double small_enough = 0.0;
+    std::uint32_t steps = 0;  ///< Becomes 0 if the item stops early.
   };
 
   [[nodiscard]] ProductForm form_of(std::uint32_t pass) const {
@@ -118,17 +121,17 @@ class GradientSolver final : public TileSolver {
       const auto count = static_cast<double>(inputs_->counts[slice.begin + k]);
       items_[k].penalty = objective.penalty(count, inputs_->users);
       items_[k].divisor = count > 0.0 ? count + objective.bias_penalty(count) : 0.0;
+      items_[k].steps = count > 0.0 ? problem_->variant.steps(count, last_pass_) : 0;
       if (!has_biases_) continue;
       const auto total = totals.subspan(k * sum_floats(0), sum_floats(0));
       std::ranges::copy(total.subspan(rank_, rank_), row(user_sums_, k).begin());
       items_[k].ratings = total.back();
     }
-    base_.resize(problem_->gram.empty() ? 0 : std::size_t{rank_} * rank_);
-    for (std::size_t i = 0, k = 0; k < problem_->gram.size(); ++i) {
-      for (std::size_t j = i; j < rank_; ++j, ++k) {
-        base_[i * rank_ + j] = base_[j * rank_ + i] = static_cast<float>(objective.base_weight() * problem_->gram[k]);
-      }
-    }
+    if (std::ranges::equal(problem_->gram, gram_)) return;  // It changes once in a sweep.
+    gram_.assign(problem_->gram.begin(), problem_->gram.end());
+    base_ = unpack_symmetric<float>(gram_, rank_);
+    inverse_ = inverse_preconditioner(base_, rank_, problem_->variant);
+    for (float& value : base_) value = static_cast<float>(objective.base_weight() * value);
   }
 
   /// Leaves R v in `images_` for each vector of the slice.
@@ -143,35 +146,45 @@ class GradientSolver final : public TileSolver {
     }
   }
 
-  void first_direction(std::size_t k, std::span<const float> total, std::span<float> result) {
-    Item& item = items_[k];
-    if (item.divisor == 0.0) return;
+  void first_residual(std::size_t k, std::span<const float> total) {
+    const Item& item = items_[k];
     const auto residual = row(residuals_, k);
     std::ranges::transform(total.first(rank_), row(images_, k), residual.begin(), std::minus{});
-    if (has_biases_) add_scaled(residual, -item.ratings / item.divisor, row(user_sums_, k));
-    const double norm = dot_of(residual, residual);
-    item.small_enough = std::max(kCgNegligible, problem_->cg_tolerance * problem_->cg_tolerance) * norm;
-    if (!(norm > item.small_enough)) return;
-    item.norm = norm;
-    std::ranges::copy(residual, result.begin() + 1);
+    if (has_biases_ && item.divisor > 0.0) add_scaled(residual, -item.ratings / item.divisor, row(user_sums_, k));
   }
 
-  void next_direction(std::size_t k, std::span<const float> direction, std::span<const float> total,
-                      std::span<float> result) {
+  /// Updates the residual, and returns the length of the step.
+  float take_step(std::size_t k, std::span<const float> direction, std::span<const float> total) {
     Item& item = items_[k];
-    const double norm = std::exchange(item.norm, 0.0);
     const auto image = row(images_, k);
     add_scaled(image, 1.0, total);
     const double curvature = dot_of(direction, image);
-    if (norm == 0.0 || !(curvature > 0.0)) return;
-    result.front() = static_cast<float>(norm / curvature);
-    const auto residual = row(residuals_, k);
-    add_scaled(residual, -result.front(), image);
-    const double next = dot_of(residual, residual);
-    if (!(next > item.small_enough)) return;
-    item.norm = next;
-    std::ranges::copy(residual, result.begin() + 1);
-    add_scaled(result.subspan(1), next / norm, direction);
+    if (item.norm == 0.0 || !(curvature > 0.0)) {
+      item.steps = 0;
+      return 0.0F;
+    }
+    const auto length = static_cast<float>(item.norm / curvature);
+    add_scaled(row(residuals_, k), -length, image);
+    return length;
+  }
+
+  /// Writes the next direction of each item that takes another step.
+  void give_directions(std::uint32_t pass, std::span<float> last, std::span<float> results) {
+    if (!inverse_.empty()) inputs_->backend->multiply_vectors(inverse_, rank_, residuals_, images_);
+    for (std::size_t k = 0; k < items_.size(); ++k) {
+      Item& item = items_[k];
+      const double before = std::exchange(item.norm, 0.0);
+      if (pass >= item.steps) continue;
+      const auto preconditioned = row(inverse_.empty() ? residuals_ : images_, k);
+      const double norm = dot_of(row(residuals_, k), preconditioned);
+      if (pass == 0)
+        item.small_enough = std::max(kCgNegligible, problem_->cg_tolerance * problem_->cg_tolerance) * norm;
+      if (!(norm > item.small_enough)) continue;
+      item.norm = norm;
+      const auto direction = results.subspan(k * result_floats(pass) + 1, rank_);
+      std::ranges::copy(preconditioned, direction.begin());
+      if (pass > 0) add_scaled(direction, norm / before, row(last, k));
+    }
   }
 
   void last_step(std::size_t k, std::span<const float> solution, std::span<const float> direction, float total,
@@ -219,7 +232,10 @@ class GradientSolver final : public TileSolver {
   std::vector<float> residuals_;
   std::vector<float> user_sums_;  ///< s, with biases
   std::vector<float> images_;
-  std::vector<float> base_;  ///< base * Gram, in full
+  // Of the sweep.
+  std::vector<float> gram_;
+  std::vector<float> base_;     ///< base * Gram, in full
+  std::vector<float> inverse_;  ///< of the preconditioner, if there is one
 };
 
 }  // namespace

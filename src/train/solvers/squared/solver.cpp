@@ -15,8 +15,8 @@ namespace {
 
 class SquaredSweep final : public RowSweep {
  public:
-  SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed)
-      : backend_(backend), options_(std::move(options)), fixed_(fixed) {
+  SquaredSweep(Backend& backend, TrainOptions options, const FixedSide& fixed, const CgVariant& variant)
+      : backend_(backend), options_(std::move(options)), fixed_(fixed), variant_(variant) {
     if (options_.solver == SolverKind::kAls) {
       gram_ = backend.prepare_fixed(*fixed.table, options_.objective);
     } else if (options_.objective.needs_gram()) {
@@ -42,7 +42,8 @@ class SquaredSweep final : public RowSweep {
                    .momentum = moved.momentum,
                    .cg_tolerance = options_.cg_tolerance,
                    .is_of_half_sweep = moved.is_whole_sweep,
-                   .prior = moved.prior};
+                   .prior = moved.prior,
+                   .variant = is_training ? variant_ : CgVariant()};
     if (!is_training) choose_inner_solver(moved.effort == Effort::kFromScratch, step);
     const bool needs_sums =
         (step.prior != nullptr && !backend_.takes_prior(step)) || (fixed_.cold_rows > 0 && step.objective.needs_gram());
@@ -82,6 +83,7 @@ class SquaredSweep final : public RowSweep {
   Device* device_ = device_of(backend_);
   TrainOptions options_;
   FixedSide fixed_;
+  CgVariant variant_;
   std::unique_ptr<Buffer> gram_;
   std::vector<float> packed_gram_;
 };
@@ -103,11 +105,14 @@ void SquaredSolver::constrain(Side /*side*/, bool is_warm, std::span<float> row)
   for (float& value : row) value = is_warm ? std::max(value, 0.0F) : std::fabs(value);
 }
 
-std::unique_ptr<RowSweep> SquaredSolver::begin(Backend& backend, const FixedSide& fixed,
-                                               std::uint32_t /*epoch*/) const {
+std::unique_ptr<RowSweep> SquaredSolver::begin(Backend& backend, const FixedSide& fixed, std::uint32_t epoch) const {
   TrainOptions options = options_;
   options.objective = constrained_objective();
-  return std::make_unique<SquaredSweep>(backend, std::move(options), fixed);
+  return std::make_unique<SquaredSweep>(backend, std::move(options), fixed, variant_of(epoch, fixed.lengths.rows));
+}
+
+void SquaredSolver::begin_tiles(const FixedSide& /*own_users*/, std::uint32_t epoch, TileInputs& inputs) const {
+  inputs.problem.variant = variant_of(epoch, inputs.users);
 }
 
 std::unique_ptr<TileSolver> SquaredSolver::tiles(const TileInputs& inputs, bool sums_products) const {

@@ -16,6 +16,9 @@ class SquaredSolver final : public RowSolver {
   [[nodiscard]] Explanation explain(const FixedItems& items, const CompressedRows& history, std::span<const float> user,
                                     RowIndex item, ThreadPool& pool) const override;
   [[nodiscard]] std::unique_ptr<TileSolver> tiles(const TileInputs& inputs, bool sums_products) const override;
+  void begin_tiles(const FixedSide& own_users, std::uint32_t epoch, TileInputs& inputs) const override;
+  [[nodiscard]] double scheduled_momentum(std::uint32_t epoch, Side side) const override;
+  [[nodiscard]] bool starts_positive() const override;
   void apply_trend(float trend, float count, std::span<float> item) const override;
   [[nodiscard]] WorkModel work() const override;
   [[nodiscard]] std::string advice_on_quality() const override;
@@ -29,6 +32,7 @@ class SquaredSolver final : public RowSolver {
  private:
   /// Returns the objective with the constraint that SGD keeps in its options.
   [[nodiscard]] Objective constrained_objective() const;
+  [[nodiscard]] CgVariant variant_of(std::uint32_t epoch, RowIndex fixed_rows) const;
 
   TrainOptions options_;
 };

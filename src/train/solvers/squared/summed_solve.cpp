@@ -36,7 +36,7 @@ void solve_from_sums(Backend& backend, const SolveStep& step, const CompressedRo
                 system.subspan(layout.right()), system.back());
     }
     backend.solve_systems({step.target, rows, systems, counts, gram, fixed_rows, objective, step.inner, step.cg_steps,
-                           step.momentum, step.cg_tolerance});
+                           step.momentum, step.cg_tolerance, step.variant});
   }
 }
 

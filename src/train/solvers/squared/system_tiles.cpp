@@ -39,7 +39,8 @@ class SystemSolver final : public TileSolver {
                                      .inner = problem.inner,
                                      .cg_steps = problem.cg_steps,
                                      .momentum = problem.momentum,
-                                     .cg_tolerance = problem.cg_tolerance});
+                                     .cg_tolerance = problem.cg_tolerance,
+                                     .variant = problem.variant});
     inputs_->backend->read_rows(*target, all, rows);
     auto next = results.begin();
     for (RowIndex row = 0; row < all.end; ++row) {

@@ -52,6 +52,9 @@ struct TrainingStates : ::testing::Test {
     all["sgd"].options.decay = 0.1;
     (all["momentum"] = plain).options.momentum = 0.95;
     (all["accelerated"] = plain).options.accelerate = true;
+    (all["converging"] = all["accelerated"]).options.preconditions = true;
+    all["converging"].options.tolerance = 0.05;
+    all["converging"].options.epochs = 20;
     (all["early"] = plain).validation = &held_out;
     all["early"].options.stop_after = 2;
     all["early"].options.epochs = 20;
@@ -72,6 +75,7 @@ struct TrainingStates : ::testing::Test {
     EXPECT_TRUE(test::same_bytes(one.items, other.items));
     EXPECT_EQ(one.kept_epoch, other.kept_epoch);
     EXPECT_EQ(one.mean, other.mean);
+    EXPECT_EQ(one.converged, other.converged);
   }
   /// False where the run has fewer exchanges.
   static bool cut_off(test::Ranks& ranks, int exchanges) {
@@ -108,6 +112,7 @@ TEST_F(TrainingStates, GoOnFromAnyEpochWithTheSameBytes) {
     AllStates taker(c);
     const TrainResult whole = alone(c, {std::nullopt, &taker});
     EXPECT_EQ(whole.stopped_early, name == "early");
+    EXPECT_EQ(whole.converged, name == "converging");
     ASSERT_EQ(taker.states.size(), whole.epochs.size());
     for (const TrainingState& state : taker.states) {
       SCOPED_TRACE(name + " after epoch " + std::to_string(state.course.epoch));

@@ -1,0 +1,31 @@
+// The rule that ends training when the loss has stopped falling. It reads only the losses, which every worker and every
+// checkpoint has, so all of them find the same epoch.
+#pragma once
+
+#include <cmath>
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <span>
+
+#include "concerto/train/trainer.hpp"
+
+namespace concerto {
+
+/// Returns the first epoch that lowered the loss by less than `tolerance` times its value, and by no more than the
+/// epoch before it. The second condition waits out the plateau on which small random factors begin.
+[[nodiscard]] inline std::optional<std::uint32_t> converged_epoch(std::span<const EpochRecord> epochs,
+                                                                  double tolerance) {
+  for (std::size_t k = 3; k < epochs.size() && tolerance > 0.0; ++k) {
+    const std::optional<double> first = epochs[k - 2].loss;
+    const std::optional<double> second = epochs[k - 1].loss;
+    const std::optional<double> third = epochs[k].loss;
+    if (!first || !second || !third) continue;
+    // The loss can rise when a job has lost a worker, which is no sign of convergence.
+    const double change = std::fabs(*second - *third);
+    if (change < tolerance * *third && change <= std::fabs(*first - *second)) return epochs[k].epoch;
+  }
+  return std::nullopt;
+}
+
+}  // namespace concerto

@@ -1,0 +1,43 @@
+// How ALS changes from epoch to epoch: its start, its momentum, and the steps of conjugate gradient. The constants gave
+// the lowest training loss after seven epochs on dense and sparse data, and nearby values do about as well.
+#include <algorithm>
+
+#include "train/solvers/squared/solver.hpp"
+
+namespace concerto {
+
+/// The leading singular vector of implicit feedback is positive, and normal values take up to two epochs to find it. An
+/// asynchronous worker could solve its users from items that are still zero, so it keeps the normal values.
+bool SquaredSolver::starts_positive() const {
+  return options_.preconditions && options_.accelerate && options_.objective.is_implicit();
+}
+
+/// Momentum needs no guard. The loss is a parabola on the line from a row to the result of its steps, so going beyond
+/// that result by less than the way there still lowers the loss.
+double SquaredSolver::scheduled_momentum(std::uint32_t epoch, Side side) const {
+  // The first epoch starts from random values, so its change has no direction that is worth following.
+  if (!options_.accelerate || options_.solver != SolverKind::kAls || epoch <= 1) return 0.0;
+  if (!options_.preconditions) return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options_.epochs - epoch)});
+  // This schedule cannot depend on the number of epochs, which is known only one epoch ahead.
+  if (epoch < options_.epochs) return 0.55;
+  return side == Side::kItems ? 0.25 : 0.0;
+}
+
+CgVariant SquaredSolver::variant_of(std::uint32_t epoch, RowIndex fixed_rows) const {
+  // A row's own entries add to the same directions as the Gram matrix, so that counts several times.
+  constexpr double kGramMultiple = 4.0;
+  constexpr double kLeastPenalty = 1e-12;
+  constexpr std::uint32_t kLongRow = 256;
+  CgVariant variant;
+  if (!options_.preconditions) return variant;
+  const Objective& objective = options_.objective;
+  variant.gram_weight =
+      kGramMultiple * objective.base_weight() / std::max(objective.penalty(1.0, fixed_rows), kLeastPenalty);
+  if (!options_.accelerate || epoch >= options_.epochs) return variant;
+  // Long rows resemble the Gram matrix most. They would still zigzag if they took a single step in every epoch.
+  if (epoch % 2 == 0) variant.single_step_entries = kLongRow;
+  if (epoch == 1 && !options_.is_warm) variant.single_step_entries = 0;
+  return variant;
+}
+
+}  // namespace concerto
