@@ -129,17 +129,17 @@ class Checker {
   void solver() const {
     const SolverConfig& solver = config_.solver;
     if (config_.model.nonnegative && solver.kind != "sgd") nonnegative_als();
-    if (solver.cg_tolerance > 0.0 && solver.inner != "cg") {
+    if (solver.cg_tolerance > 0.0 && solver.inner == "cholesky") {
       fail("solver.cg_tolerance", R"(solver.cg_tolerance needs solver.kind = "als" and solver.inner = "cg")");
     }
     if (solver.accelerate && solver.momentum > 0.0) {
       fail("solver.accelerate", "solver.accelerate chooses the momentum itself; remove solver.momentum");
     }
-    if (solver.kind == "als" && solver.inner == "cholesky" && config_.model.rank > kHighestCholeskyRank) {
+    if (solver.kind == "als" && solver.inner != "cg" && config_.model.rank > kHighestCholeskyRank) {
       fail("solver.inner",
-           fmt::format("solver.inner = \"cholesky\" supports at most {} factors, not {}; use solver.inner = \"cg\" "
+           fmt::format("solver.inner = \"{}\" supports at most {} factors, not {}; use solver.inner = \"cg\" "
                        "or solver.kind = \"subspace\"",
-                       kHighestCholeskyRank, config_.model.rank));
+                       solver.inner, kHighestCholeskyRank, config_.model.rank));
     }
     if (solver.stop_after > 0 && !given("data.validation")) {
       fail("solver.stop_after", "solver.stop_after needs data.validation, a file or a fraction of the training data");

@@ -17,7 +17,7 @@ namespace concerto {
 namespace config {
 namespace {
 
-constexpr std::array<std::string_view, 14> kFitted{
+constexpr std::array<std::string_view, 16> kFitted{
     "solver.kind",
     "model.biases",
     "model.regularization",
@@ -31,8 +31,14 @@ constexpr std::array<std::string_view, 14> kFitted{
     "solver.learning_rate",
     "solver.decay",
     "solver.value_scale",
+    "solver.inner",
     "solver.epochs",
+    "solver.tolerance",
 };
+
+/// Each of these keys selects plain conjugate gradient, unless solver.inner is set.
+constexpr std::array<std::string_view, 4> kOfPlainIteration{"solver.cg_steps", "solver.cg_tolerance", "solver.momentum",
+                                                            "solver.accelerate"};
 
 /// Who gives one of these wants rows solved, not single entries followed.
 constexpr std::array<std::string_view, 7> kOfSolvedRows{
@@ -62,6 +68,7 @@ void note_unnamed(Config& config, const Places& places) {
     const bool is_foreign = std::ranges::count(keys_foreign_to(config.model.loss), key) > 0;
     if (!is_named(key) && is_open && !is_foreign) config.unnamed.emplace_back(key);
   }
+  if (std::ranges::any_of(kOfPlainIteration, is_named)) std::erase(config.unnamed, "solver.inner");
   if (is_fixed || config.model.objective != "explicit") return;
   if (!is_named("model.biases")) config.model.biases = !config.model.nonnegative;
   const bool solves_rows = config.solver.accelerate || std::ranges::any_of(kOfSolvedRows, is_named);
@@ -110,8 +117,7 @@ class Fit {
   }
 
   void implicit_feedback() {
-    const bool has_weights = config_.model.values == "weight" || !config_.model.half_life.empty();
-    const double weight = has_weights && shape_.value_size > 0.0 ? shape_.value_size : 1.0;
+    const double weight = typical_weight();
     if (config_.model.alpha) {
       // Unobserved pairs weigh 1 here, so the penalty grows with the weight of the others; found for 1 to 300 of it.
       const double confidence = std::pow(std::max(1.0, *config_.model.alpha * weight), 0.8);
@@ -125,15 +131,40 @@ class Fit {
     // The more items a user has, the more it means that another item is missing. On large, sparse data, unobserved
     // pairs together must still outweigh the interactions several times.
     const double side = std::sqrt(users_ * items_);
-    const double outweighing =
-        std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8)) * std::clamp(2.0 - 2.0 * length, 0.0, 1.0);
+    const double sparsity = std::clamp(2.0 - 2.0 * length, 0.0, 1.0);
+    // On such data, plain conjugate gradient stops short of the minimum, which does a part of the regularization.
+    const double stronger =
+        config_.solver.inner == "pcg" ? 1.0 + 0.4 * sparsity * std::clamp(side / 15'000.0 - 1.0, 0.0, 1.0) : 1.0;
+    const double outweighing = stronger * std::min(10.0, 4.0 * std::pow(side / 15'000.0, 0.8)) * sparsity;
     set("model.unobserved_weight", config_.model.unobserved_weight,
         weight * std::min(1.0, std::max(per_user_ * per_user_ / (8.0 * items_), outweighing * per_both() / side)));
     const double of_noise = share_of_clicks() * noise_edge();
     const double share = std::min(1.0, std::max(std::pow(length, 1.1), 2.0 * length - 0.6));
-    const double penalty = std::clamp(1.1, share * of_noise, of_noise);
+    const double penalty = std::min(stronger * std::max(1.1, share * of_noise), of_noise);
     set("model.regularization", config_.model.regularization,
         weight * penalty / penalized(per_both() + *config_.model.unobserved_weight * side));
+  }
+
+  /// On ratings, which have no Gram matrix to precondition with, the faster iteration gives a higher test error.
+  void iteration() {
+    constexpr std::uint32_t kMostFactors = 512;  // Inverting the preconditioner takes rank^3 operations.
+    SolverConfig& solver = config_.solver;
+    if (!can_over_relax()) return;
+    if (is_unnamed("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
+      solver.inner = "pcg";
+    if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set("solver.tolerance", solver.tolerance, 1e-3);
+  }
+
+  void first_users() {
+    ModelConfig& model = config_.model;
+    if (!can_over_relax() || config_.solver.inner != "pcg" || !model.warm_start.empty()) return;
+    // ALS corrects an imbalance between the sizes of users and items only slowly. There is little of it if the first
+    // users weigh about as much in an item's system as its penalty does.
+    const double unobserved = (model.alpha ? 1.0 : *model.unobserved_weight) * users_;
+    const double observed = model.alpha.value_or(1.0) * typical_weight() * per_item_;
+    const double penalty = *model.regularization * penalized(model.alpha ? per_item_ : per_item_ + unobserved);
+    set("model.init_stddev", model.init_stddev,
+        std::clamp(3.2 * std::sqrt(penalty / (unobserved + observed)), 0.01, 3.0));
   }
 
   /// Rows with few interactions overfit at a low temperature, and dense data has broader tastes. A large balance helps
@@ -151,6 +182,16 @@ class Fit {
   }
 
  private:
+  [[nodiscard]] bool can_over_relax() const {
+    return config::solver_of(config_).kind == SolverKind::kAls && !config_.model.nonnegative &&
+           !config_.replication.is_asynchronous();
+  }
+
+  [[nodiscard]] double typical_weight() const {
+    const bool has_weights = config_.model.values == "weight" || !config_.model.half_life.empty();
+    return has_weights && shape_.value_size > 0.0 ? shape_.value_size : 1.0;
+  }
+
   /// A little more where items have many entries for each of a user's.
   [[nodiscard]] double share_of_clicks() const { return 0.42 * std::pow(per_item_ / per_user_, 0.05); }
 
@@ -200,7 +241,10 @@ bool takes_part(std::string_view key, const Config& config) {
   const bool is_implicit = config.model.objective == "implicit";
   if (key == "model.rank" || std::ranges::count(config::keys_foreign_to(config.model.loss), key) > 0) return false;
   if (key == "solver.kind") return !is_implicit;
-  if (key == "model.biases" || key == "model.init_stddev") return !is_implicit;
+  if (key == "model.biases") return !is_implicit;
+  if (key == "model.init_stddev") return !is_implicit || config.solver.inner == "pcg";
+  if (key == "solver.inner") return is_implicit && config.solver.kind == "als" && !config.model.nonnegative;
+  if (key == "solver.tolerance") return config.solver.tolerance > 0.0;
   if (key == "model.bias_regularization") return config.model.biases;
   if (key == "model.unobserved_weight") return is_implicit && !config.model.alpha;
   return supports(config::solver_of(config).kind, key);
@@ -232,10 +276,12 @@ Config fit_to_data(Config config, const DataShape& shape) {
   if (config.unnamed.empty() || shape.entries == 0) return config;
   config = resolve_defaults(std::move(config));
   Fit fit(config, shape);
+  fit.iteration();
   if (config.model.loss == "softmax") {
     fit.softmax();
   } else if (config.model.objective == "implicit") {
     fit.implicit_feedback();
+    fit.first_users();
   } else {
     fit.explicit_ratings();
   }
@@ -264,7 +310,8 @@ Config with_loss(Config config, const std::string& loss) {
 Config with_earlier_values(Config config, const std::function<std::optional<double>(std::string_view key)>& earlier) {
   for (const std::string_view key : config::fitted_keys()) {
     const std::optional<double> value = earlier(key);
-    if (!value || *value < 0.0 || key == "solver.epochs" || std::erase(config.unnamed, key) == 0) continue;
+    const bool is_of_length = key == "solver.epochs" || key == "solver.tolerance";
+    if (!value || *value < 0.0 || is_of_length || std::erase(config.unnamed, key) == 0) continue;
     const config::KeyKind& kind = config::find_rule(key)->kind;
     if (const auto* real = std::get_if<config::RealKey>(&kind)) real->at(config) = *value;
     if (const auto* real = std::get_if<config::OptionalRealKey>(&kind)) real->at(config) = value;
@@ -290,6 +337,8 @@ std::optional<Config> with_other_defaults(Config config) {
   reset("solver.learning_rate", &Config::solver, &SolverConfig::learning_rate);
   reset("solver.decay", &Config::solver, &SolverConfig::decay);
   reset("solver.value_scale", &Config::solver, &SolverConfig::value_scale);
+  reset("solver.inner", &Config::solver, &SolverConfig::inner);
+  reset("solver.tolerance", &Config::solver, &SolverConfig::tolerance);
   reset("solver.epochs", &Config::solver, &SolverConfig::epochs);
   config.model.defaults = config.model.defaults == "fixed" ? "auto" : "fixed";
   config.unnamed.clear();

@@ -25,7 +25,7 @@ constexpr std::array<Words, 3> kLosses{"squared", "softmax", "auto"};
 constexpr std::array<Words, 2> kValues{"ignore", "weight"};
 constexpr std::array<Words, 2> kConfidences{"one_plus", "product"};
 constexpr std::array<Words, 3> kSolvers{"als", "subspace", "sgd"};
-constexpr std::array<Words, 2> kInners{"cg", "cholesky"};
+constexpr std::array<Words, 3> kInners{"cg", "pcg", "cholesky"};
 constexpr std::array<Words, 4> kBackends{"auto", "reference", "cpu", "cuda"};
 constexpr std::array<Words, 3> kGathers{"auto", "bf16", "fp32"};
 constexpr std::array<Words, 2> kPrecisions{"int16", "fp32"};
@@ -265,7 +265,7 @@ const std::vector<KeyRule>& rules() {
        "The random seed of the initial factors, the order of SGD updates and the sampled negatives."},
       {"model.init_stddev", RealKey{at<&Config::model, &ModelConfig::init_stddev>, kPositive},
        "The scale of the random initial factors. Their standard deviation is this value divided by sqrt(model.rank). "
-       "The default is chosen from the data for ratings, and is 0.1 otherwise."},
+       "The default is chosen from the data for ratings and for solver.inner = \"pcg\", and is 0.1 otherwise."},
       {"model.warm_start", TextKey{at<&Config::model, &ModelConfig::warm_start>},
        "A model directory whose factors are used as the initial factors."},
       {"model.half_life", TextKey{at<&Config::model, &ModelConfig::half_life>},
@@ -285,8 +285,11 @@ const std::vector<KeyRule>& rules() {
        "gradient descent, which supports only ratings. The default is \"sgd\" for ratings, unless a key that only ALS "
        "uses is set. In all other cases, and as the fixed default, it is \"als\"."},
       {"solver.inner", WordKey{at<&Config::solver, &SolverConfig::inner>, kInners},
-       "How ALS solves the linear system of each user or item: approximately by conjugate gradient (\"cg\"), or "
-       "exactly by Cholesky factorization (\"cholesky\"). Cholesky factorization supports at most 1,024 factors."},
+       "How ALS solves the linear system of each user or item: by one or two over-relaxed steps of preconditioned "
+       "conjugate gradient (\"pcg\"), by plain conjugate gradient (\"cg\"), or exactly by Cholesky factorization "
+       "(\"cholesky\"), which supports at most 1,024 factors. The default is \"pcg\" for synchronous training on "
+       "implicit feedback with up to 512 factors, unless solver.cg_steps, solver.cg_tolerance, solver.momentum or "
+       "solver.accelerate is set. In all other cases, and as the fixed default, it is \"cg\"."},
       {"solver.cg_steps", CountKey{at<&Config::solver, &SolverConfig::cg_steps>, 1, 1000},
        "The number of conjugate gradient steps for each row in each sweep. More steps take longer but come closer to "
        "the exact solution."},
@@ -304,7 +307,12 @@ const std::vector<KeyRule>& rules() {
        "For ALS: applies momentum on an automatic schedule, so that fewer epochs are needed."},
       {"solver.epochs", CountKey{at<&Config::solver, &SolverConfig::epochs>, 1, kMostEpochs},
        "The number of passes over the data. The default is 20 for SGD, 10 for other solvers on ratings, and 15 for "
-       "implicit feedback, or 30 with the softmax loss. The fixed default is 15."},
+       "implicit feedback, or 30 with the softmax loss. The fixed default is 15. With solver.tolerance, training can "
+       "end sooner."},
+      {"solver.tolerance", RealKey{at<&Config::solver, &SolverConfig::tolerance>, kBelowOne},
+       "For synchronous ALS: once an epoch lowers the loss by less than this fraction, the next epoch is the last. The "
+       "default is 0.001 if solver.inner is \"pcg\" and solver.epochs is not set. Otherwise, and as the fixed default, "
+       "it is 0, and all epochs run."},
       {"solver.learning_rate", RealKey{at<&Config::solver, &SolverConfig::learning_rate>, kPositive},
        "The learning rate of SGD in the first epoch. The default is 0.08, or 0.25 for non-negative factors without a "
        "mean or biases. The fixed default is 0.05."},

@@ -81,6 +81,7 @@ class SettingSearch::TrialTrainer {
     std::optional<WarmStart> warm;
     if (before != nullptr) {
       options.epochs -= before->epochs;
+      options.is_warm = true;
       warm = WarmStart{&before->users, &before->items};
     }
     if (!is_affordable(options.epochs)) return std::nullopt;

@@ -166,7 +166,8 @@ class Training {
     hooks.begin = [&](const SharedData&, const HeldOut*, const TrainOptions& options, bool) {
       EpochControl of_epochs;
       of_epochs.observer.on_epoch = [&, epochs = options.epochs](const EpochRecord& record) {
-        if (control.on_epoch && !control.on_epoch(record, epochs)) stops.request_stop();
+        if (control.on_epoch && !control.on_epoch(record, record.last_epoch > 0 ? record.last_epoch : epochs))
+          stops.request_stop();
       };
       return of_epochs;
     };

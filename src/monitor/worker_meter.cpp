@@ -62,7 +62,7 @@ void WorkerMeter::sampled(const ReplicaSketch& sketch) {
   announce();
 }
 
-void WorkerMeter::finished_epoch(EpochPoint point) {
+void WorkerMeter::finished_epoch(EpochPoint point, std::uint32_t last_epoch) {
   const std::scoped_lock lock(mutex_);
   const Clock::time_point now = Clock::now();
   if (point.epoch <= run_.epoch) {  // after a rollback
@@ -75,6 +75,7 @@ void WorkerMeter::finished_epoch(EpochPoint point) {
   if (const auto [first, then] = epoch_ends_.front(); point.epoch > first)
     run_.epoch_seconds = seconds_of(now - then) / (point.epoch - first);
   run_.epoch = point.epoch;
+  if (last_epoch > 0) run_.epochs = last_epoch;
   run_.epoch_time = seconds_since_1970();
   if (point.loss || !point.test.empty() || !point.validation.empty()) {
     if (run_.points.size() == kMostPointsInReport) run_.points.pop_back();

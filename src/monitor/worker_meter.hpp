@@ -28,7 +28,8 @@ class WorkerMeter {
   void sent(std::uint64_t bytes);
   void read_with_staleness(std::uint32_t sweeps);
   void sampled(const ReplicaSketch& sketch);
-  void finished_epoch(EpochPoint point);
+  /// `last_epoch` replaces the planned number of epochs, unless it is 0.
+  void finished_epoch(EpochPoint point, std::uint32_t last_epoch = 0);
 
   /// Always has `run`. The points of epochs are given out once, except for the newest.
   [[nodiscard]] WorkerProgress take();

@@ -139,6 +139,7 @@ class CandidateScorer {
     if (similar != nullptr && options.traits().solves_rows && !loss_of(options.objective).is_annealed) {
       start = WarmStart{&similar->users, &similar->items};
       options.epochs = (options.epochs + 2) / 3;
+      options.is_warm = true;
     }
     require_training_memory(config, memory_shape(options, data_.train, engine_.pool().size()), engine_, false,
                             features_.fitting_bytes(options));

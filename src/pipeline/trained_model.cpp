@@ -71,6 +71,7 @@ void TrainingOutcome::follow(TrainResult first, EntryIndex entries) {
   refit = {result.epochs, entries};
   if (!first.epochs.empty()) result.epochs = std::move(first.epochs);  // A worker that joined later has none.
   result.stopped_early = first.stopped_early;
+  result.converged = first.converged;
   if (!result.was_stopped) result.final_validation = std::move(first.final_validation);
 }
 

@@ -35,9 +35,10 @@ std::string why_unused_by_solver(const std::string& key, const Config& config, b
     return fmt::format(R"(with {} = "{}"{}; it applies to {})", chosen.key, chosen.name, needs_gpu ? " on a CPU" : "",
                        config::solvers_that_support(row));
   }
-  if (key == "solver.cg_steps" && solver.inner == "cholesky") return R"(with solver.inner = "cholesky")";
+  if (key == "solver.cg_steps" && solver.inner != "cg") return fmt::format(R"(with solver.inner = "{}")", solver.inner);
+  if (key == "solver.tolerance" && config.replication.is_asynchronous()) return "in asynchronous training";
   const bool is_of_cg =
-      key == "solver.cg_steps" || key == "solver.cg_tolerance" || (key == "solver.inner" && solver.inner == "cg");
+      key == "solver.cg_steps" || key == "solver.cg_tolerance" || (key == "solver.inner" && solver.inner != "cholesky");
   if (is_of_cg && config.model.nonnegative) return "with model.nonnegative";
   if (key == "model.cold_share" && config.data.item_features.empty()) return "without data.item_features";
   if (key == "data.split.seed" && config.data.split->by == "time") return R"(with data.split.by = "time")";
@@ -107,6 +108,7 @@ TrainingSetup TrainingSetup::for_refit(std::uint32_t epochs) const {
   refit.config.solver.refit = false;
   refit.options.epochs = epochs;
   refit.options.stop_after = 0;
+  refit.options.tolerance = 0.0;
   refit.options.stop_metric.reset();
   return refit;
 }

@@ -67,6 +67,13 @@ TrainOptions train_options(const Config& given) {
   options.cg_steps = config.solver.cg_steps;
   options.cg_tolerance = config.solver.cg_tolerance;
   options.accelerate = config.solver.accelerate;
+  const bool is_synchronous = !config.replication.is_asynchronous();
+  options.preconditions = config.solver.inner == "pcg" && options.solver == SolverKind::kAls && !options.nonnegative;
+  if (options.preconditions) {
+    options.cg_steps = 2;
+    options.accelerate = is_synchronous && config.solver.momentum == 0.0;
+  }
+  options.tolerance = is_synchronous ? config.solver.tolerance : 0.0;
   options.threads = config.compute.threads;
   options.slice = config.solver.slice;
   options.momentum = config.solver.momentum;

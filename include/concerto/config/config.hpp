@@ -102,7 +102,7 @@ struct ModelConfig {
 
 struct SolverConfig {
   std::string kind = "als";  ///< "als", "subspace", "sgd"
-  std::string inner = "cg";  ///< "cg", "cholesky"
+  std::string inner = "cg";  ///< "cg", "pcg", "cholesky"
   std::uint32_t cg_steps = 3;
   std::uint32_t slice = 128;
   double momentum = 0.0;
@@ -116,6 +116,7 @@ struct SolverConfig {
   double cg_tolerance = 0.0;     ///< of a row's first residual; 0: all of cg_steps
   bool accelerate = false;
   std::uint32_t negatives = 512;  ///< softmax only
+  double tolerance = 0.0;         ///< See TrainOptions::tolerance.
 };
 
 struct ComputeConfig {

@@ -57,6 +57,7 @@ void Progress::step(std::uint32_t epoch_number, double share) {
 
 void Progress::epoch(const EpochRecord& record) {
   clear_bar();
+  if (record.last_epoch > 0) epochs_ = record.last_epoch;
   if (first_epoch_ == 0 || record.epoch < first_epoch_) first_epoch_ = record.epoch;
   std::string line = fmt::format("epoch {}/{}  {}  {} updates/s", record.epoch, epochs_, duration_text(record.seconds),
                                  count_text(static_cast<double>(entries_) / std::max(record.seconds, 1e-9)));

@@ -113,6 +113,7 @@ Json final_json(const TrainReport& report) {
   json["loss"] = report.loss ? Json(*report.loss) : Json(nullptr);
   json["kept_epoch"] = report.kept_epoch;
   json["ended"] = report.ended;
+  json["converged"] = report.converged;
   json["train_seconds"] = train_seconds(report.epochs);
   json["seconds_per_epoch"] = per_epoch;
   json["load_seconds"] = report.load_seconds;

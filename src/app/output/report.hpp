@@ -55,6 +55,7 @@ struct TrainReport {
   std::uint32_t kept_epoch = 0;
   std::optional<double> loss;  ///< of that epoch
   std::string ended;           ///< "epochs", "early" or "stopped"
+  bool converged = false;
   std::optional<MetricValues> test;
   std::optional<MetricValues> validation;
   std::optional<MetricValues> popularity;

@@ -41,7 +41,8 @@ std::uint64_t sum_of_row_digests(const CompressedRows& rows, const LocalRows& nu
 bool shapes_the_state(const std::string& key, const Config& config) {
   if (key == "evaluate.clip" || key == "model.repeats")
     return config.solver.stop_after > 0;  // the best score was measured so
-  if (key == "solver.epochs" || key == "solver.refit" || key == "model.warm_start") return false;
+  if (key == "solver.epochs" || key == "solver.tolerance" || key == "solver.refit" || key == "model.warm_start")
+    return false;
   if (key == "model.calibrate" || key.starts_with("model.cold_") || key == "model.trend" || key == "model.recency")
     return false;
   if (key == "model.defaults" || key == "model.auto")

@@ -80,6 +80,12 @@ Config with_warm_shape(Config config) {
   return config;
 }
 
+Config with_iteration_of(Config config, const std::string& json) {
+  const std::string inner = json_text(json, "/solver/inner").value_or("cg");
+  if (inner != "cholesky" && std::erase(config.unnamed, "solver.inner") > 0) config.solver.inner = inner;
+  return config;
+}
+
 Config with_settings_of(Config config, const std::string& json) {
   if (json_text(json, "/model/objective") != config.model.objective) return config;
   const std::string loss = json_text(json, "/model/loss").value_or("squared");
@@ -98,7 +104,7 @@ Config with_settings_of(Config config, const std::string& json) {
   if (std::ranges::count(config.named, "model.center") == 0) {
     config.model.center = json_flag(json, "/model/center").value_or(config.model.center);
   }
-  return with_earlier_values(std::move(config), [&json](std::string_view key) {
+  return with_earlier_values(with_iteration_of(std::move(config), json), [&json](std::string_view key) {
     std::string pointer = "/" + std::string(key);
     std::ranges::replace(pointer, '.', '/');
     return json_number(json, pointer);

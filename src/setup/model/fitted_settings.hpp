@@ -24,6 +24,9 @@ namespace concerto {
 /// The same, with the other unnamed settings chosen for `train`.
 [[nodiscard]] Config fit_settings(Config config, const Dataset& train, std::span<const float> values = {});
 
+/// Unless solver.inner is set, a run keeps the kind of conjugate gradient that its configuration in JSON has.
+[[nodiscard]] Config with_iteration_of(Config config, const std::string& json);
+
 /// Takes the loss, if it is "auto", and the unnamed hyperparameters from the configuration of the same run in JSON. A
 /// configuration of another objective or loss, or an empty string, changes nothing.
 [[nodiscard]] Config with_settings_of(Config config, const std::string& json);

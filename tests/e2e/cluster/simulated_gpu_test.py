@@ -34,6 +34,7 @@ model = "model"
 report = "report.json"
 """
 IMPLICIT = ("model.objective=implicit",)
+PRECONDITIONED = (*IMPLICIT, "solver.inner=pcg")
 REPLICATED = ("replication.layout=replicated", "replication.collective=factors")
 PARTITIONED = ("replication.layout=partitioned",)
 SYSTEMS = ("replication.collective=grams", "solver.inner=cholesky")
@@ -81,7 +82,7 @@ class SimulatedGpuTest(LaunchingTest):
 
     def test_exchanges_in_place_give_the_model_of_one_gpu(self):
         self.make_data()
-        for settings in ((), IMPLICIT, ("solver.kind=subspace", "solver.slice=6")):
+        for settings in ((), PRECONDITIONED, ("solver.kind=subspace", "solver.slice=6")):
             with self.subTest(settings=settings):
                 expected = self.train(1, *settings)
                 self.assertEqual(self.train(3, *settings, *REPLICATED), expected)
@@ -95,7 +96,7 @@ class SimulatedGpuTest(LaunchingTest):
 
     def test_nccl_gives_the_model_of_gloo_and_the_loss_of_cpus(self):
         self.make_data()
-        for settings in ((*PARTITIONED, "model.biases=true"), (*PARTITIONED, *IMPLICIT, "solver.momentum=0.2"),
+        for settings in ((*PARTITIONED, "model.biases=true"), (*PARTITIONED, *PRECONDITIONED),
                          (*SYSTEMS, "model.biases=true"), (*SYSTEMS, *IMPLICIT), SGD):
             with self.subTest(settings=settings):
                 settings = (*settings, "compute.gather=fp32")

@@ -17,9 +17,10 @@ VALUES = {"model.regularization": 0.02, "model.regularization_exponent": 0.5, "m
           "model.feature_strength": 0.9, "model.temperature": 0.3, "model.balance": 0.9, "model.popularity": 0.1,
           "solver.kind": "subspace", "solver.inner": "cholesky", "solver.cg_steps": 1, "solver.cg_tolerance": 0.5,
           "solver.momentum": 0.3, "solver.accelerate": "true", "solver.slice": 2, "solver.learning_rate": 0.01,
+          "solver.tolerance": 0.5,
           "solver.decay": 0.5, "solver.value_scale": 3, "solver.negatives": 32, "replication.users.hot.rows": 0.01}
 NEEDS = {"model.confidence": ["model.alpha=2"], "model.feature_strength": ["data.item_features=items.csv"],
-         "replication.users.hot.rows": ["replication.level=bounded"]}
+         "replication.users.hot.rows": ["replication.level=bounded"], "solver.tolerance": ["solver.epochs=8"]}
 CLICKS = ["data.train=train.csv", "model.objective=implicit"]
 FEATURES = ["data.item_features=items.csv", "data.user_features=users.csv"]
 NONNEGATIVE_SGD = ["solver.kind=sgd", "model.nonnegative=true", "model.center=false"]
@@ -116,6 +117,23 @@ class CombinationsTest(ProgramTest):
                                      alone["data"]["train_entries"] + alone["data"]["validation_entries"])
                     if name in ("ALS with features", "ratings with features"):  # The loss includes the priors.
                         self.assertAlmostEqual(self.report()["final"]["loss"] / alone["final"]["loss"], 1, delta=0.02)
+
+    def test_synchronous_jobs_converge_in_the_epoch_of_one_process(self):
+        weighted = [CLICKS[1], "model.alpha=2"]
+        for kind in (CLICKS, weighted, ["solver.inner=pcg"]):
+            self.train(*kind, "solver.tolerance=0.01")
+            alone = self.report()
+            self.assertTrue(alone["final"]["converged"])
+            for other in ("replication.collective=factors", "replication.collective=grams", *JOBS["partitioned"],
+                          "compute.backend=reference"):
+                with self.subTest(kind=kind, other=other):
+                    self.train(*kind, "solver.tolerance=0.01", other)
+                    self.assertEqual(len(self.report()["epochs"]), len(alone["epochs"]))
+                    for ours, expected in zip(self.report()["epochs"], alone["epochs"], strict=True):
+                        self.assertAlmostEqual(ours["loss"] / expected["loss"], 1, delta=1e-4)
+        said = self.train(*CLICKS, *JOBS["bounded"], "solver.inner=pcg", "solver.tolerance=0.01")
+        self.assertIn("solver.tolerance has no effect", said)
+        self.assert_sound(CLICKS)
 
     def test_fold_in_explanations_updates_and_removal_agree(self):
         rows = [f"u{5004 + group},i{item},{2 + 2 * (item % 12 == group) + item % 2}"

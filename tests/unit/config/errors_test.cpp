@@ -34,10 +34,11 @@ INSTANTIATE_TEST_SUITE_P(
         Case{"Table", "[modle]\nrank = 3\n", "run.toml:5: unknown table [modle]; did you mean [model]?"},
         Case{"SplitKey", "[data.split]\ntset = 0.1\n",
              "run.toml:6: unknown key data.split.tset; did you mean data.split.test?"},
-        Case{"FirstByLine", "[solver]\nzeta = 1\n[compute]\nalpha = 2\n",
-             "run.toml:6: unknown key solver.zeta; the keys of [solver] are kind, inner, cg_steps, cg_tolerance, "
-             "slice, negatives, momentum, accelerate, epochs, learning_rate, decay, value_scale, stop_after, "
-             "stop_metric, refit"},
+        Case{
+            "FirstByLine", "[solver]\nzeta = 1\n[compute]\nalpha = 2\n",
+            "run.toml:6: unknown key solver.zeta; the keys of [solver] are kind, inner, cg_steps, cg_tolerance, "
+            "slice, negatives, momentum, accelerate, epochs, tolerance, learning_rate, decay, value_scale, stop_after, "
+            "stop_metric, refit"},
         Case{"Objective", "[model]\nobjective = \"implict\"\n",
              "run.toml:6: model.objective \"implict\" is not one of explicit, implicit; did you mean \"implicit\"?"},
         Case{"Solver", "[solver]\nkind = \"asl\"\n",

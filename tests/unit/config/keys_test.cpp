@@ -94,7 +94,7 @@ TEST(ConfigToJson, HasEveryKeyWithDefaultsFilledIn) {
       R"("nonnegative": false, "center": true, "seed": 1, "init_stddev": 0.1, )"
       R"("warm_start": null, "half_life": null, "trend": null, "recency": 0.0, "repeats": false}, )"
       R"("solver": {"kind": "als", "inner": "cg", "cg_steps": 3, "cg_tolerance": 0.0, "slice": 128, "negatives": 512, )"
-      R"("momentum": 0.0, "accelerate": false, "epochs": 15, )"
+      R"("momentum": 0.0, "accelerate": false, "epochs": 15, "tolerance": 0.0, )"
       R"("learning_rate": 0.05, "decay": 0.0, "value_scale": 1.0, "stop_after": 0, "stop_metric": null, "refit": false}, )"
       R"("compute": {"backend": "auto", "threads": 0, "deterministic": false, "gather": "auto", )"
       R"("memory_limit_bytes": 0}, )"

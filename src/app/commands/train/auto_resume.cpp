@@ -27,6 +27,7 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
     fresh.config = with_loss(fresh.config, json_text(earlier, "/model/loss").value_or("squared"));
   // The model that the run would start from may be the one that it saved when it was stopped.
   if (json_text(earlier, "/model/warm_start").value_or("").empty()) fresh.config.model.warm_start.clear();
+  fresh.config = with_iteration_of(fresh.config, earlier);
   fresh.settle(train, Log{});
   std::vector<std::string> changes = differing_settings(snapshot, fresh.config);
   if (const auto epochs = json_number(earlier, "/solver/epochs"); epochs != fresh.config.solver.epochs)

@@ -29,7 +29,7 @@ class LocalProgress {
 
   void finished(const EpochRecord& record) {
     meter_.computed(record.seconds + record.eval_seconds);
-    meter_.finished_epoch(point_of(record));
+    meter_.finished_epoch(point_of(record), record.last_epoch);
   }
 
  private:

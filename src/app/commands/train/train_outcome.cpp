@@ -139,6 +139,7 @@ void complete_report(TrainRun& run, const TrainingOutcome& outcome, TrainReport&
   report.kept_epoch = result.kept_epoch;
   report.loss = result.final_loss;
   report.ended = ending(result);
+  report.converged = result.converged;
   report.test = result.final_test;
   report.validation = result.final_validation;
   report.total_seconds = seconds_since_process_start();
