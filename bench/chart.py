@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
-"""Draw one of the README's charts, which compare Concerto with other libraries: epoch times, or recall against time.
+"""Draw one of the README's charts, which compare Concerto with other libraries: time to a loss, or recall over time.
 
-    bench/chart.py SPEED.json > docs/speed.svg
+    bench/chart.py EQUAL_QUALITY.json > docs/speed.svg
     bench/chart.py SOFTMAX.json > docs/images/gowalla.svg
 """
 import argparse
@@ -13,46 +13,32 @@ import re
 import sys
 from typing import Any
 
-ROW = re.compile(r"(ALS epoch, cg|ALS epoch, cholesky|SGD updates), [fk]=(\d+), (.+), against (\w+)")
-SOLVERS = {"ALS epoch, cg": "ALS, conjugate gradient", "ALS epoch, cholesky": "ALS, exact", "SGD updates": "SGD"}
-DATA = {"ml-1m-rank": "MovieLens 1M clicks", "ml-1m": "MovieLens 1M", "synthetic 9M": "9M interactions",
-        "synthetic 90M": "90M interactions", "synthetic sparse": "4M users, 36M clicks"}
-WIDTH, LEFT, LONGEST, BAR = 760, 250, 400, 15
-
-Cases = dict[str, dict[str, dict[str, float]]]  # by solver, data and program
-
-
-def cases_of(rows: list[dict[str, Any]]) -> Cases:
-    cases: Cases = {}
-    for row in rows:
-        if match := ROW.fullmatch(row["name"]):
-            solver, rank, data, peer = match.groups()
-            of_solver = cases.setdefault(SOLVERS[solver], {})
-            label = f"{DATA.get(data, data)}, {rank} factors"
-            of_solver.setdefault(label, {"Concerto": 1.0})[peer] = row["times_better"]
-    return cases
+ROW = re.compile(r"ALS to equal loss, f=64, (.+), against (\w+)")
+DATA = {"ml-1m-rank": "MovieLens 1M clicks", "synthetic 90M": "90M interactions (generated)",
+        "synthetic sparse": "4M users, 36M clicks (generated)"}
+WIDTH, LEFT, LONGEST, BAR = 760, 230, 340, 15
 
 
 def text(x: float, y: float, words: str, weight: str = "normal") -> str:
     return f'<text x="{x:.0f}" y="{y:.0f}" font-weight="{weight}">{html.escape(words)}</text>'
 
 
-def chart(cases: Cases, threads: int) -> str:
-    scale = LONGEST / max(max(times.values()) for of_solver in cases.values() for times in of_solver.values())
-    parts = [text(16, 26, f"Time per epoch relative to Concerto ({threads} threads; shorter is better)", "bold")]
-    y = 36
-    for solver, of_solver in cases.items():
-        parts.append(text(16, y + 16, solver, "bold"))
-        y += 24
-        for case, times in of_solver.items():
-            parts.append(text(16, y + 11, case))
-            for program, time in sorted(times.items(), key=lambda pair: pair[1]):
-                color = "#0b62c4" if program == "Concerto" else "#a9b1ba"
-                parts.append(f'<rect x="{LEFT}" y="{y}" width="{time * scale:.0f}" height="{BAR - 2}" fill="{color}"/>')
-                parts.append(text(LEFT + time * scale + 6, y + 11, f"{program}: {time:.1f}x"))
-                y += BAR
-            y += 8
-    return picture(parts, y + 6)
+def chart(rows: list[dict[str, Any]], threads: int) -> str:
+    cases = [(match[1], match[2], row) for row in rows if (match := ROW.fullmatch(row["name"]))]
+    scale = LONGEST / max(row["times_better"] for _, _, row in cases)
+    parts = [text(16, 26, f"Training time to the loss of the other library's 15 epochs (64 factors, {threads} threads)",
+                  "bold")]
+    y = 44
+    for data, peer, row in cases:
+        parts.append(text(16, y + 11, DATA.get(data, data)))
+        ratio = row["times_better"]
+        for length, color, label in ((1.0, "#0b62c4", f"Concerto: {row['ours']:.2g} s"),
+                                     (ratio, "#a9b1ba", f"{peer}: {ratio:.0f} times as long")):
+            parts.append(f'<rect x="{LEFT}" y="{y}" width="{length * scale:.0f}" height="{BAR - 2}" fill="{color}"/>')
+            parts.append(text(LEFT + length * scale + 6, y + 11, label))
+            y += BAR
+        y += 12
+    return picture(parts, y + 2)
 
 
 def recall_chart(curves: dict[str, Any]) -> str:
@@ -84,16 +70,16 @@ def picture(parts: list[str], height: int) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("result", type=pathlib.Path, help="result of `bench/run speed sgd` or `bench/softmax curves`")
+    parser.add_argument("result", type=pathlib.Path, help="result of `bench/run equal_quality` or `bench/softmax curves`")
     path = parser.parse_args().result
     try:
         result = json.loads(path.read_text())
         print(recall_chart(result["curves"]) if "curves" in result
-              else chart(cases_of(result["rows"]), result["threads"]))
+              else chart(result["rows"], result["threads"]))
     except OSError as error:
         sys.exit(f"bench/chart.py: {error}")
     except (ValueError, KeyError, TypeError):
-        sys.exit(f"bench/chart.py: {path} has no epochs beside a peer; make it by `bench/run speed --out FILE`")
+        sys.exit(f"bench/chart.py: {path} has no comparison; make it with `bench/run equal_quality --out FILE`")
 
 
 if __name__ == "__main__":

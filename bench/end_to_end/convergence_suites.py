@@ -70,7 +70,7 @@ def ndcg(bench: Bench) -> Iterator[Row]:
 
 def trained(bench: Bench, settings: Settings, epochs: int) -> tuple[float, float]:
     """Seconds of all epochs, and the last loss."""
-    everything = {"solver.kind": "als", "evaluate.every": 0, **settings, "solver.epochs": epochs}
+    everything = {"solver.kind": "als", "solver.inner": "cg", "evaluate.every": 0, **settings, "solver.epochs": epochs}
     _, report = bench.concerto.train(bench.work / "acceleration", everything)
     return sum(epoch_seconds(report)), report["epochs"][-1]["loss"]
 

@@ -8,6 +8,7 @@ import json
 from als_suite import als, speed
 from cluster_suites import channel, network, ranks
 from convergence_suites import acceleration, ndcg
+from equal_quality_suite import against_baseline, equal_quality
 from many_cores_suite import many_cores
 from measure import comparison, in_turn, single, steady_median
 from package_suite import python, queries
@@ -148,4 +149,4 @@ def pandas(bench):
 
 SUITES = {suite.__name__: suite
           for suite in (speed, als, ndcg, acceleration, python, queries, sgd, target, start, many_cores, spill, memory,
-                        large_memory, reader, pandas, ranks, network, channel)}
+                        large_memory, reader, pandas, ranks, network, channel, equal_quality, against_baseline)}
