@@ -6,6 +6,7 @@
 #include <cmath>
 #include <ctime>
 #include <optional>
+#include <set>
 #include <system_error>
 #include <utility>
 
@@ -185,6 +186,7 @@ class Runner::Impl {
     append(all, of.settings);
     append(all, level.settings);
     append(all, options_.overrides);
+    if (plain_levels_.contains({of.name, level.name})) all.emplace_back("solver.inner=cg");
     all.emplace_back("evaluate.every=0");  // measured afterwards, of all levels alike
     return all;
   }
@@ -234,6 +236,17 @@ class Runner::Impl {
     }
   }
 
+  /// Only synchronous levels have the preconditioned iteration as their default, which would distort a comparison.
+  void keep_one_iteration(const SweepCase& of, const std::vector<Config>& configs) {
+    if (std::ranges::none_of(configs, &ReplicationConfig::is_asynchronous, &Config::replication)) return;
+    for (std::size_t k = 0; k < configs.size(); ++k) {
+      const Config& config = configs[k];
+      if (config.model.objective == "implicit" && config.model.loss == "squared" &&
+          std::ranges::count(config.unnamed, "solver.inner") > 0)
+        plain_levels_.emplace(of.name, of.levels[k].name);
+    }
+  }
+
   void add_case(const SweepCase& of) {
     check_overrides(of);
     std::vector<Config> configs;
@@ -250,6 +263,7 @@ class Runner::Impl {
       if (config.replication.level == "bounded") one.max_lag = config.replication.max_lag;
       if (level.name == of.baseline) describe(config, record);
     }
+    keep_one_iteration(of, configs);
     for (std::size_t k = 0; k < configs.size(); ++k) {
       if (metric_of(configs[k]).name == record.metric) continue;
       throw Error(ErrorCode::kBadInput, "the first metric in evaluate.metrics must be the same as the baseline's",
@@ -457,7 +471,8 @@ class Runner::Impl {
   fs::path program_;
   fs::path launcher_;
   Results results_;
-  std::vector<std::vector<Config>> configs_;  ///< by case and level
+  std::set<std::pair<std::string, std::string>> plain_levels_;  // by the names of the case and the level
+  std::vector<std::vector<Config>> configs_;                    ///< by case and level
   std::unique_ptr<Judge> judge_;
   std::string judge_key_;
 };
