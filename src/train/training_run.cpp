@@ -9,6 +9,23 @@
 #include "train/solvers/support.hpp"
 
 namespace concerto {
+namespace {
+
+/// The random users serve only the first sweep. Over-relaxation would keep a trace of them, which the loss does not
+/// show, but which outweighs the solution of a user with tiny weights. Exact zeros would mark a user without
+/// interactions.
+void forget_start(Backend& backend, const TrainedTable& users, RowRange rows) {
+  constexpr float kNearlyZero = 1e-12F;
+  auto* const in_host = dynamic_cast<HostTable*>(&users.store.buffer());
+  FactorTable staged;
+  if (in_host == nullptr) staged = FactorTable::partial({users.entries.rows, users.store.shape().rank, false});
+  FactorTable& table = in_host != nullptr ? in_host->factors : staged;
+  table.hold(rows);
+  for (RowIndex row = rows.begin; row < rows.end; ++row) std::ranges::fill(table.row(row), kNearlyZero);
+  if (in_host == nullptr) backend.write_rows(users.store.buffer(), rows, staged);
+}
+
+}  // namespace
 
 TrainingRun::TrainingRun(Backend& its_backend, const Dataset& its_data, const SharedHeldOut& test_part,
                          const SharedHeldOut& validation_part, const TrainOptions& its_options,
@@ -92,6 +109,9 @@ std::unique_ptr<RowSweep> TrainingRun::begin_sweep(Side side) {
 
 void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ranges, double step_momentum) {
   const TrainedTable& mine = table(side);
+  if (side == Side::kUsers && epoch == 1 && !starts_warm && !options.is_warm && solver()->starts_positive()) {
+    for (const RowRange rows : mine.local(ranges)) forget_start(backend, mine, rows);
+  }
   const FactorTable* const prior = priors(side).of(mine.own, mine.numbers);
   sweep.solve({&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true}, mine.local(ranges));
 }

@@ -37,10 +37,20 @@ class ConvergenceTest(ProgramTest):
     def test_settings_of_the_plain_iteration_keep_it(self):
         for setting in ("solver.cg_steps=3", "solver.cg_tolerance=0", "solver.momentum=0", "solver.accelerate=false",
                         "model.regularization=0.01", "replication.level=eventual"):
-            report = self.train(setting)
+            report = self.train(setting, "model.defaults=fixed")
             self.assertEqual((report["config"]["solver"]["inner"], len(report["epochs"])), ("cg", 15), setting)
         chosen = self.train("model.regularization=0.01", "model.defaults=auto")
         self.assertEqual(chosen["config"]["solver"]["inner"], "pcg")
+
+    def test_users_with_tiny_weights_get_the_lists_of_an_exact_solution(self):
+        pairs = [line.split() for line in (self.scratch / TRAIN[1]).read_text().splitlines()]
+        lines = [f"{user} {item} {1e-8 if int(user) < 50 else 1}\n" for user, item in pairs]
+        self.write(TRAIN[1], "".join(lines))
+        self.write("faint.txt", "".join(line for line in lines if "e" in line))
+        self.train("model.values=weight")
+        trained, exact = ({tuple(line.split()[:2]) for line in self.run_well("recommend", "m", *whom).splitlines()}
+                          for whom in (("--users", ",".join(map(str, range(50)))), ("--history", "faint.txt")))
+        self.assertGreater(len(trained & exact), 0.9 * len(exact))
 
     def test_a_resumed_run_keeps_its_iteration_and_its_last_epoch(self):
         for settings in ((), ("solver.inner=cg",)):
