@@ -56,7 +56,7 @@ class Factorization(Answers, FittedModel):
     rank : int or None, default=64
         The number of factors. If None, `fit` uses 64, and `tune` may try larger values.
     epochs : int or None, default=None
-        The number of passes over the data. None selects 10 to 30, depending on the objective, loss and solver.
+        The number of passes over the data. None selects 5 to 30, depending on the objective, loss and solver.
     regularization : float or None, default=None
         The L2 penalty on the factors. If None, it is chosen from the data.
     alpha : float or None, default=None

@@ -150,7 +150,10 @@ class Fit {
     constexpr std::uint32_t kMostFactors = 512;  // Inverting the preconditioner takes rank^3 operations.
     SolverConfig& solver = config_.solver;
     if (!can_over_relax()) return;
-    if (is_unnamed("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
+    // The first over-relaxed epochs can be worse on the validation set.
+    const bool is_impatient = solver.stop_after == 1 || solver.stop_after == 2;
+    if (is_unnamed("solver.inner") && !is_impatient && config_.model.objective == "implicit" &&
+        config_.model.rank <= kMostFactors)
       solver.inner = "pcg";
     if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set("solver.tolerance", solver.tolerance, 1e-3);
   }

@@ -285,11 +285,9 @@ const std::vector<KeyRule>& rules() {
        "gradient descent, which supports only ratings. The default is \"sgd\" for ratings, unless a key that only ALS "
        "uses is set. In all other cases, and as the fixed default, it is \"als\"."},
       {"solver.inner", WordKey{at<&Config::solver, &SolverConfig::inner>, kInners},
-       "How ALS solves the linear system of each user or item: by one or two over-relaxed steps of preconditioned "
-       "conjugate gradient (\"pcg\"), by plain conjugate gradient (\"cg\"), or exactly by Cholesky factorization "
-       "(\"cholesky\"), which supports at most 1,024 factors. The default is \"pcg\" for synchronous training on "
-       "implicit feedback with up to 512 factors, unless solver.cg_steps, solver.cg_tolerance, solver.momentum or "
-       "solver.accelerate is set. In all other cases, and as the fixed default, it is \"cg\"."},
+       "How ALS solves the system of each user or item: by preconditioned (\"pcg\") or plain (\"cg\") conjugate "
+       "gradient, or exactly (\"cholesky\"). Only \"cg\" supports more than 1,024 factors. Most synchronous runs on "
+       "implicit feedback default to \"pcg\". Otherwise, and as the fixed default, it is \"cg\"."},
       {"solver.cg_steps", CountKey{at<&Config::solver, &SolverConfig::cg_steps>, 1, 1000},
        "The number of conjugate gradient steps for each row in each sweep. More steps take longer but come closer to "
        "the exact solution."},

@@ -96,7 +96,7 @@ class SettingSearch::TrialTrainer {
       const double score = score_of(result, config, options, features_);
       const double seconds = std::chrono::duration<double>(Clock::now() - begin).count();
       epochs_ += options.epochs;
-      seconds_per_epoch_ = seconds / options.epochs;
+      seconds_per_epoch_ = seconds / static_cast<double>(result.epochs.size());
       keep(point, epochs, options, result);
       return tune::Trial{point, epochs, score, seconds};
     } catch (const Error& error) {

@@ -71,7 +71,8 @@ TrainOptions train_options(const Config& given) {
   options.preconditions = config.solver.inner == "pcg" && options.solver == SolverKind::kAls && !options.nonnegative;
   if (options.preconditions) {
     options.cg_steps = 2;
-    options.accelerate = is_synchronous && config.solver.momentum == 0.0;
+    const bool is_turned_off = !config.solver.accelerate && std::ranges::count(config.named, "solver.accelerate") > 0;
+    options.accelerate = is_synchronous && !is_turned_off && config.solver.momentum == 0.0;
   }
   options.tolerance = is_synchronous ? config.solver.tolerance : 0.0;
   options.threads = config.compute.threads;

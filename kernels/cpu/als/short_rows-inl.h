@@ -107,9 +107,9 @@ class ShortRows {
     }
     if (turned_ == nullptr) return sums;
     for (std::size_t u = 0; u < rows.size(); ++u) {
-const float* scales = turned_->scales(counted(rows[u]));
-for (std::size_t j = 0; j < width; ++j) sums[u * width + j] *= scales[j] * scales[j];
-}
+      const float* scales = turned_->scales(counted(rows[u]));
+      for (std::size_t j = 0; j < width; ++j) sums[u * width + j] *= scales[j] * scales[j];
+    }
     multiply_rows(rows.size(), sums, width, step_.rank, turned_->back(), width, width, sums + kGroup * width, width);
     return sums + kGroup * width;
   }
@@ -146,8 +146,9 @@ for (std::size_t j = 0; j < width; ++j) sums[u * width + j] *= scales[j] * scale
     const Tag d;
     const float* scales = turned_->scales(counted(row));
     for (std::size_t j = 0; j < width; ++j, panel += apart) {
-for (std::size_t k = 0; k < size; k += kLanes) hn::Store(hn::Mul(hn::Set(d, scales[j]), hn::Load(d, panel + k)), d, panel + k);
-}
+      for (std::size_t k = 0; k < size; k += kLanes)
+        hn::Store(hn::Mul(hn::Set(d, scales[j]), hn::Load(d, panel + k)), d, panel + k);
+    }
   }
 
   /// z is what remains of each entry's value, so its sum is the bias times its penalty.
@@ -158,7 +159,6 @@ for (std::size_t k = 0; k < size; k += kLanes) hn::Store(hn::Mul(hn::Set(d, scal
     for (std::size_t k = 0; k < z.size(); ++k) z[k] -= bias * of_ones[k];
     return bias;
   }
-
 
   const RowStep& step_;
   const TurnedTable* turned_;

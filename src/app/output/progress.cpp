@@ -70,6 +70,7 @@ void Progress::epoch(const EpochRecord& record) {
     line += "  validation:";
     for (const auto& [name, value] : record.validation) line += fmt::format(" {} {:.4f}", name, value);
   }
+  if (record.last_epoch > record.epoch) line += "  converged";
   events::Fields fields = {{"epoch", std::uint64_t{record.epoch}},
                            {"epochs", std::uint64_t{epochs_}},
                            {"seconds", record.seconds},

@@ -109,7 +109,13 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
       duration_text(train_seconds(report.epochs)), duration_text(seconds_per_epoch(report.epochs)),
       count_text(static_cast<double>(report.data.train_entries) / std::max(seconds_per_epoch(report.epochs), 1e-9)));
   if (report.ended == "stopped") out << fmt::format("stopped on request; epoch {} is kept\n", report.kept_epoch);
-  if (report.converged) out << "the loss has converged; to train for longer, pass --epochs\n";
+  if (report.converged && report.kept_epoch < report.epochs.size()) {
+    out << fmt::format("the loss has converged; the best epoch, {}, is kept\n", report.kept_epoch);
+  } else if (report.converged) {
+    const bool is_set = std::ranges::count(config.named, "solver.tolerance") > 0;
+    out << fmt::format("the loss has converged; to train for longer, {}\n",
+                       is_set ? "lower solver.tolerance" : "pass --epochs");
+  }
   if (report.ended == "early") out << fmt::format("stopped early; the best epoch, {}, is kept\n", report.kept_epoch);
   if (report.membership && !report.membership->changes.empty()) {
     const MembershipFacts& facts = *report.membership;

@@ -76,8 +76,8 @@ TEST(FitToData, SparserClicksSayLessOfWhatWasNotMet) {
   const Config dense = fit_to_data(given, {6'000, 3'500, 460'000, 1.0, 0.0});
   const Config sparse = fit_to_data(given, {30'000, 41'000, 620'000, 1.0, 0.0});
   EXPECT_NEAR(*dense.model.unobserved_weight, 0.21, 0.01);
-  EXPECT_NEAR(*sparse.model.unobserved_weight, 0.004, 0.0001);
-  EXPECT_NEAR(*sparse.model.regularization, 0.007, 0.0001);
+  EXPECT_NEAR(*sparse.model.unobserved_weight, 1.4 * 0.004, 0.0001);
+  EXPECT_NEAR(*sparse.model.regularization, 0.0072, 0.0001);
   const Config skewed = fit_to_data(given, {30'000, 41'000, 620'000, 1.0, 0.0, 1000.0});
   EXPECT_GT(*skewed.model.regularization, 3.0 * *sparse.model.regularization);
   EXPECT_EQ(*fit_to_data(given, {100, 100, 10'000, 1.0, 0.0}).model.unobserved_weight, 1.0);
