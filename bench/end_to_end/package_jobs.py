@@ -98,6 +98,16 @@ def recommend(users: int, items: int, rank: int, top: int, liked: int, threads: 
     return {**seconds, "same_items": shared / (len(few) * top)}
 
 
+def rank_all(model: str, threads: int) -> dict[str, Any]:
+    """Seconds for opening a model, and for computing the lists of all its users as arrays."""
+    package = importlib.import_module("concerto_mf")
+    begin = time.perf_counter()
+    loaded = package.Factorization.load(model).set_params(threads=threads)
+    opened = time.perf_counter()
+    loaded.recommend(loaded.user_ids_, 10)
+    return {"opening": opened - begin, "ranking": time.perf_counter() - opened}
+
+
 def seconds_of_call(call: Callable[[], Any]) -> float:
     """The mean over at least 20 ms, after a pause in which the other library's idle threads stop spinning."""
     time.sleep(0.02)
@@ -143,4 +153,4 @@ def calls(items: int, rank: int, threads: int, rounds: int) -> dict[str, Any]:
 
 
 if __name__ == "__main__":
-    run_job(fit, keep_matrix, fit_memory, recommend, calls)
+    run_job(fit, keep_matrix, fit_memory, recommend, rank_all, calls)

@@ -35,13 +35,28 @@ def queries(bench: Bench) -> Iterator[Row]:
 
 
 def python(bench: Bench) -> Iterator[Row]:
-    """Rows about training, recommending, importing and memory, from a wheel in an environment with implicit."""
+    """Rows about recommending, importing and memory, from a wheel in an environment with implicit."""
     interpreter = interpreter_with_package(bench)
     jobs = PythonJobs(interpreter, bench.threads, "package_jobs.py")
     yield from imports(interpreter)
     yield from recommending(bench, jobs)
     yield from memory_of_fit(bench, jobs)
+
+
+def front_ends(bench: Bench) -> Iterator[Row]:
+    """What Python adds to an epoch, and what writing text adds to opening a model and ranking for all users."""
+    jobs = PythonJobs(interpreter_with_package(bench), bench.threads, "package_jobs.py")
     yield from training(bench, jobs)
+    folder = bench.work / "lists"
+    bench.concerto.train(folder, {"data.train": str(bench.netflix_shaped(implicit=True)), "model.objective": "implicit",
+                                  "output.keep_seen": True})
+    words = ("--users", "all", "--top", 10, "--threads", bench.threads, "--out", folder / "lists.tsv")
+    command, arrays = in_turn(
+        bench.rounds, lambda: {"seconds": bench.concerto.run("recommend", folder / "model", *words).seconds},
+        lambda: jobs.run("rank_all", model=str(folder / "model"), threads=bench.threads))
+    yield comparison("recommend for all users into a file, against arrays in Python", "seconds",
+                     [run["seconds"] for run in command], [run["opening"] + run["ranking"] for run in arrays], True,
+                     ranking_seconds=[run["ranking"] for run in arrays])
 
 
 def training(bench: Bench, jobs: PythonJobs) -> Iterator[Row]:

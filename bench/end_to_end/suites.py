@@ -11,7 +11,7 @@ from convergence_suites import acceleration, ndcg
 from equal_quality_suite import against_baseline, equal_quality
 from many_cores_suite import many_cores
 from measure import comparison, in_turn, single, steady_median
-from package_suite import python, queries
+from package_suite import front_ends, python, queries
 from programs import epoch_seconds, run_process
 from skip import Skip
 from start_suites import spill, start
@@ -149,4 +149,5 @@ def pandas(bench):
 
 SUITES = {suite.__name__: suite
           for suite in (speed, als, ndcg, acceleration, python, queries, sgd, target, start, many_cores, spill, memory,
-                        large_memory, reader, pandas, ranks, network, channel, equal_quality, against_baseline)}
+                        large_memory, reader, pandas, ranks, network, channel, equal_quality, against_baseline,
+                        front_ends)}
