@@ -70,7 +70,7 @@ def picture(parts: list[str], height: int) -> str:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("result", type=pathlib.Path, help="result of `bench/run equal_quality` or `bench/softmax curves`")
+    parser.add_argument("result", type=pathlib.Path, help="from `bench/run equal_quality` or `bench/softmax curves`")
     path = parser.parse_args().result
     try:
         result = json.loads(path.read_text())

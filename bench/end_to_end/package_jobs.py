@@ -102,7 +102,7 @@ def rank_all(model: str, threads: int) -> dict[str, Any]:
     """Seconds for opening a model, and for computing the lists of all its users as arrays."""
     package = importlib.import_module("concerto_mf")
     begin = time.perf_counter()
-    loaded = package.Factorization.load(model).set_params(threads=threads)
+    loaded = package.Factorization.open(model, threads=threads)
     opened = time.perf_counter()
     loaded.recommend(loaded.user_ids_, 10)
     return {"opening": opened - begin, "ranking": time.perf_counter() - opened}

@@ -152,9 +152,10 @@ def test_a_callback_stops_training_at_its_epoch():
         seen.append((epoch, threading.current_thread()))
         return epoch["epoch"] == 2
 
-    model = Factorization("implicit", rank=4).fit(tastes(), callback=watch)
+    plain = {"rank": 4, "settings": {"solver.inner": "cg"}}  # Its last epoch is like the others.
+    model = Factorization("implicit", **plain).fit(tastes(), callback=watch)
     assert seen == [(epoch, threading.current_thread()) for epoch in model.history_] and len(seen) == 2
-    assert np.array_equal(model.item_factors_, Factorization("implicit", rank=4, epochs=2).fit(tastes()).item_factors_)
+    assert np.array_equal(model.item_factors_, Factorization("implicit", epochs=2, **plain).fit(tastes()).item_factors_)
     with pytest.raises(ZeroDivisionError):
         model.fit(tastes(), callback=lambda _: 1 / 0)
     assert len(model.history_) == 2

@@ -150,10 +150,7 @@ class Fit {
     constexpr std::uint32_t kMostFactors = 512;  // Inverting the preconditioner takes rank^3 operations.
     SolverConfig& solver = config_.solver;
     if (!can_over_relax()) return;
-    // The first over-relaxed epochs can be worse on the validation set.
-    const bool is_impatient = solver.stop_after == 1 || solver.stop_after == 2;
-    if (is_unnamed("solver.inner") && !is_impatient && config_.model.objective == "implicit" &&
-        config_.model.rank <= kMostFactors)
+    if (is_unnamed("solver.inner") && config_.model.objective == "implicit" && config_.model.rank <= kMostFactors)
       solver.inner = "pcg";
     if (solver.inner == "pcg" && is_unnamed("solver.epochs")) set("solver.tolerance", solver.tolerance, 1e-3);
   }
@@ -354,6 +351,7 @@ std::string describe_differences(const Config& config, const Config& other) {
   for (const std::string_view key : config::fitted_keys()) {
     const std::string own = config::toml_text(*config::find_rule(key), config);
     const std::string others = config::toml_text(*config::find_rule(key), other);
+    if (key == "solver.inner" && config.model.defaults == "auto") continue;  // It leads to the same minimum, sooner.
     if (own == others || !takes_part(key, config) || !takes_part(key, other)) continue;
     text += fmt::format("{}{} = {} instead of {}", text.empty() ? "" : ", ", key, own, others);
   }

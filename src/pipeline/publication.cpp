@@ -180,7 +180,7 @@ Publication decide_publication(const OutputConfig& output, const TrainedFacts& f
 }
 
 void review_model(const Model& model, const TrainingOutcome& outcome, const Log& log) {
-  constexpr float kVanishing = 1e-6F;
+  constexpr float kVanishing = 3e-3F;  // Training converges before such factors reach zero.
   if (const std::optional<MetricValues>& test = outcome.result.final_test) {
     warn_of_unranked_users(*test, log);
     if (!outcome.result.was_stopped) warn_of_recent_popularity(model, *test, outcome.recent_popularity, log);

@@ -18,6 +18,8 @@ double SquaredSolver::scheduled_momentum(std::uint32_t epoch, Side side) const {
   // The first epoch starts from random values, so its change has no direction that is worth following.
   if (!options_.accelerate || options_.solver != SolverKind::kAls || epoch <= 1) return 0.0;
   if (!options_.preconditions) return std::min({0.2 + 0.05 * epoch, 0.75, 0.2 * (options_.epochs - epoch)});
+  // With early stopping, any epoch may become the model, and must be validated as it would be saved.
+  if (side == Side::kUsers && options_.stop_after > 0) return 0.0;
   // This schedule cannot depend on the number of epochs, which is known only one epoch ahead.
   if (epoch < options_.epochs) return 0.55;
   return side == Side::kItems ? 0.25 : 0.0;
