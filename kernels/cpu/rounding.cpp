@@ -37,8 +37,8 @@ bool can_multiply_pairs([[maybe_unused]] bool may_imitate) {
 #else
   if (!may_imitate) return false;
 #endif
-  static const bool kIsRight = are_pair_products_right();
-  return kIsRight;
+  static const bool is_right = are_pair_products_right();
+  return is_right;
 }
 
 }  // namespace concerto::cpu::HWY_NAMESPACE

@@ -64,7 +64,7 @@ std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool) {
 }
 
 std::unique_ptr<Backend> make_cpu_backend(ThreadPool& pool, Gather gather) {
-  [[maybe_unused]] static const bool kIsSelected = (select_from_environment(), true);
+  [[maybe_unused]] static const bool is_selected = (select_from_environment(), true);
   return std::make_unique<cpu::CpuBackend>(pool, gather);
 }
 

@@ -283,8 +283,9 @@ __global__ void __launch_bounds__(kLightThreads)
     solve_light_row_exactly(a, item.row, light, inverses, x);
   } else {
     const auto apply = [&](const float* p, float* out) { apply_light_row(a, item.row, light, sum, p, out, scalars); };
-    solve_by_cg(apply, right, a.width, a.cg, item.row, x, vectors + 3 * a.width, vectors + 4 * a.width,
-                vectors + 5 * a.width, scalars);
+    const std::size_t width = a.width;
+    solve_by_cg(apply, right, a.width, a.cg, item.row, x, vectors + 3 * width, vectors + 4 * width, vectors + 5 * width,
+                scalars);
   }
   float sum_product = 0.0F;
   if (a.bias_divisors != nullptr) {
