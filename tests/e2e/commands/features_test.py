@@ -81,7 +81,12 @@ class FeaturesTest(ProgramTest):
                         self.run_well("recommend", model, "--history", "history.csv", "--items-file", "warm.txt"))
             self.train(*IMPLICIT, "--loss", loss, "--item-features", "items.csv", out="all")
             self.train(*IMPLICIT, "--loss", loss, "--item-features", "old.csv", "--threads", 1)
-            self.assertEqual(answers("m"), answers("all"))
+            (known, folded), (expected, folded_with_cold) = answers("m"), answers("all")
+            self.assertEqual(known, expected)
+            # With cold items, fold-in sums the Gram matrix in another order, so the last digit may differ.
+            for line, other in zip(folded.splitlines(), folded_with_cold.splitlines(), strict=True):
+                self.assertEqual(line.split()[:2], other.split()[:2])
+                self.assertAlmostEqual(float(line.split()[2]), float(other.split()[2]), delta=2e-6)
             self.run_well("add", "m", "--item-features", "new.csv")
             self.assertEqual(answers("m"), answers("all"))
             self.assertEqual(self.lists("u1", "--top", ITEMS), self.lists("u1", "--top", ITEMS, model="all"))
