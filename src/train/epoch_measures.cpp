@@ -24,6 +24,7 @@ constexpr std::uint64_t kNotFinite = 2;
 constexpr std::uint64_t kStateIsDue = 4;
 constexpr std::uint64_t kTakerIsBusy = 8;
 constexpr std::uint64_t kAdjourns = 16;
+constexpr std::uint64_t kIsSwept = 32;  // The worker's losses include the squared scores of its users.
 
 bool ranks_items(const TrainOptions& options) {
   return std::ranges::any_of(options.metrics, &Metric::is_ranking) ||
@@ -97,23 +98,33 @@ void EpochMeasures::measure(MeasurePlan plan, bool stop, StateWish wish, bool ad
     for (const TrainedTable* table : compared()) layout_.digests += table->shards->blocks.size();
   }
   sums_.assign(layout_.bytes(), std::byte{0});
+  is_swept_ = plan_.has_loss && can_use_swept_loss();
   if (plan_.has_loss) {
     measure_loss();
     add_priors_to_loss();
   }
+  run_.swept_loss = {};
   std::size_t at = layout_.segment(run_.sharding.rank);
   put_word(sums_, at,
            (stop ? kStops : 0) | (are_own_finite() ? 0 : kNotFinite) | (wish.is_due ? kStateIsDue : 0) |
-               (wish.is_busy ? kTakerIsBusy : 0) | (adjourn ? kAdjourns : 0));
+               (wish.is_busy ? kTakerIsBusy : 0) | (adjourn ? kAdjourns : 0) | (is_swept_ ? kIsSwept : 0));
   at += sizeof(std::uint64_t);
   if (test) test->write(std::span(sums_).subspan(at, layout_.test_bytes));
   at += layout_.test_bytes;
   if (validation) validation->write(std::span(sums_).subspan(at, layout_.validation_bytes));
   if (plan_.has_digests) write_digests(at + layout_.validation_bytes);
-  if (layout_.gram_bytes > 0 && run_.device == nullptr) {
+  if (layout_.gram_bytes > 0 && run_.device == nullptr && !is_swept_) {
     const std::vector<float>& gram = run_.measured_gram = run_.own_users_gram->of(run_.users.store.buffer());
     std::memcpy(sums_.data() + layout_.gram(run_.sharding.rank), gram.data(), layout_.gram_bytes);
   }
+}
+
+/// The swept loss is a difference of terms in fp32, so it is not accurate if it is tiny compared with them.
+bool EpochMeasures::can_use_swept_loss() const {
+  constexpr double kLeastShare = 1e-3;
+  double sum = 0.0;
+  for (const RowRange rows : run_.users.own) sum += run_.swept_loss.of(rows);
+  return sum > kLeastShare * plan_.heaviest_entry * static_cast<double>(run_.users.entries.entries());
 }
 
 /// Only one process streams its data, and it measures all rows at once.
@@ -191,7 +202,8 @@ void EpochMeasures::measure_loss() {
     for (const RowRange rows : summed_rows(mine)) {
       const std::size_t place = rows.begin / size * sizeof(double);
       if (side == Side::kUsers) {
-        put_double(sums_, layout_.losses() + place, entry_loss(rows));
+        put_double(sums_, layout_.losses() + place, is_swept_ ? run_.swept_loss.of(rows) : entry_loss(rows));
+        if (is_swept_) continue;
       }
       const bool has_entries = side == Side::kUsers || !run_.sharding.is_partitioned;
       put_double(
@@ -315,10 +327,22 @@ std::vector<GatherBlock> EpochMeasures::blocks() const {
   return blocks;
 }
 
-/// The sum of (x.y)^2 over all pairs.
+/// The sum of (x.y)^2 over all pairs, without the users whose swept loss includes it.
 double EpochMeasures::squared_scores() {
   const Stopwatch watch(loss_seconds_);
   Backend& backend = run_.backend;
+  const TableShards& shards = run_.plan.users;
+  std::vector<RowRange> lacking;
+  for (std::size_t b = 0; b < shards.blocks.size(); ++b) {
+    if ((word_at(sums_, layout_.segment(shards.owners[b])) & kIsSwept) == 0) lacking.push_back(shards.blocks[b]);
+  }
+  if (lacking.empty()) return 0.0;
+  if (layout_.gram_bytes == 0 && lacking.size() < shards.blocks.size()) {
+    const auto gram = [&](Side side, const std::vector<RowRange>& rows) {
+      return PackedGram(backend, run_.shape(side), rows).of(run_.table(side).store.buffer());
+    };
+    return inner_product(gram(Side::kUsers, lacking), gram(Side::kItems, {run_.items.all_rows()}), run_.options.rank);
+  }
   if (layout_.gram_bytes == 0 && run_.device != nullptr) return gram_product_;
   if (layout_.gram_bytes == 0) {
     return backend.inner_product(*backend.gram(run_.users.store.buffer()), *backend.gram(run_.items.store.buffer()));

@@ -114,6 +114,8 @@ class RowStore {
 
   /// A checksum of these rows on the host, with their rates.
   [[nodiscard]] std::uint64_t digest(RowRange rows) const;
+  /// Visits parts that cover `rows`, on the threads of the backend if it has some and there is enough to do.
+  void for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const;
 
  private:
   [[nodiscard]] FactorTable& host_table() const noexcept { return is_in_buffer() ? shared_->factors : factors_; }
@@ -123,8 +125,6 @@ class RowStore {
     if (!stale_.empty()) fetch_stale();
   }
   void fetch_stale() const;
-  /// Visits parts that cover `rows`, on the threads of the backend if it has some and there is enough to do.
-  void for_each_part(RowRange rows, const std::function<void(RowRange)>& visit) const;
   [[nodiscard]] bool is_in_buffer() const noexcept { return is_shared() && local_rows_ == shape_.rows; }
   void create_buffer();
   /// The window of the host's table in which the global `row` has its local number.

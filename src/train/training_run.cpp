@@ -21,7 +21,9 @@ void forget_start(Backend& backend, const TrainedTable& users, RowRange rows) {
   if (in_host == nullptr) staged = FactorTable::partial({users.entries.rows, users.store.shape().rank, false});
   FactorTable& table = in_host != nullptr ? in_host->factors : staged;
   table.hold(rows);
-  for (RowIndex row = rows.begin; row < rows.end; ++row) std::ranges::fill(table.row(row), kNearlyZero);
+  users.store.for_each_part(rows, [&](RowRange part) {
+    for (RowIndex row = part.begin; row < part.end; ++row) std::ranges::fill(table.row(row), kNearlyZero);
+  });
   if (in_host == nullptr) backend.write_rows(users.store.buffer(), rows, staged);
 }
 
@@ -113,7 +115,16 @@ void TrainingRun::solve(RowSweep& sweep, Side side, std::span<const RowRange> ra
     for (const RowRange rows : mine.local(ranges)) forget_start(backend, mine, rows);
   }
   const FactorTable* const prior = priors(side).of(mine.own, mine.numbers);
-  sweep.solve({&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true}, mine.local(ranges));
+  MovedSide moved{&mine.store.buffer(), mine.ratings.get(), mine.entries, prior, step_momentum, true};
+  // The loss of the last epoch is measured on the model itself.
+  if (side == Side::kItems || device != nullptr || !options.preconditions || epoch >= options.epochs)
+    return sweep.solve(moved, mine.local(ranges));
+  for (const RowRange& rows : ranges) {
+    std::vector<float> losses(rows.size(), SweptLoss::kUnknown);
+    moved.losses = losses;
+    sweep.solve(moved, mine.local({&rows, 1}));
+    swept_loss.note(plan.users.rows, rows, losses);
+  }
 }
 
 void TrainingRun::pace(double work) {

@@ -21,6 +21,7 @@
 #include "train/solvers/row_solver.hpp"
 #include "train/start.hpp"
 #include "train/sums/packed_gram.hpp"
+#include "train/sums/swept_loss.hpp"
 
 namespace concerto {
 
@@ -146,6 +147,7 @@ struct TrainingRun {
   std::optional<PackedGram> own_users_gram;
   std::optional<PackedGram> items_gram;
   std::vector<float> measured_gram;  ///< of own users, from the last loss until the next sweep takes it
+  SweptLoss swept_loss;              ///< of own users, from their sweep until the epoch is measured
   /// Where users are partitioned: counted_entries() of own items, whose entries are not kept.
   std::vector<EntryIndex> item_counts;
   std::unique_ptr<Buffer> item_counts_on_device;

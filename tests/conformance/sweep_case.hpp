@@ -36,7 +36,7 @@ struct SweepCase {
         start(random_table({matrix.rows, rank, objective.biases}, 1)),
         fixed(random_table({matrix.column_count, rank, objective.biases}, 2)) {}
 
-  FactorTable solve(Backend& backend, RowIndex calls = 1) const {
+  FactorTable solve(Backend& backend, RowIndex calls = 1, std::span<float> losses = {}) const {
     const auto target = backend.create_table(start.shape());
     const auto other = backend.create_table(fixed.shape());
     backend.write_rows(*target, {0, start.rows()}, start);
@@ -47,8 +47,10 @@ struct SweepCase {
     step.cg_steps = cg_steps;
     step.cg_tolerance = cg_tolerance;
     step.variant = variant;
+    step.momentum = momentum;
     for (RowIndex call = 0; call < calls; ++call) {
       step.rows = {start.rows() * call / calls, start.rows() * (call + 1) / calls};
+      if (!losses.empty()) step.losses = losses.subspan(step.rows.begin, step.rows.size());
       backend.solve_rows(step);
     }
     FactorTable solved(start.shape());
@@ -69,6 +71,7 @@ struct SweepCase {
   std::uint32_t cg_steps = 3;
   double cg_tolerance = 0.0;
   CgVariant variant;
+  double momentum = 0.0;
 };
 
 /// The largest distance between two rows with their biases and padding, relative to 1 plus the length of the second.

@@ -97,6 +97,9 @@ struct SolveStep {
   /// `target`, and holds `rows`. Only for steps for which Backend::takes_prior() is true.
   const FactorTable* prior = nullptr;
   CgVariant variant = {};
+  /// If it is not empty, this has a place for each of `rows`. A backend that learns it while solving writes each new
+  /// row's share of the loss: its entries, its squared scores over all pairs, and its penalty. Others write nothing.
+  std::span<float> losses = {};
 };
 
 /// What entries add to a row's system, packed: the upper triangle of sum_k g_k y_k y_k^T row by row, the right side

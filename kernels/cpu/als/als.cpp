@@ -77,6 +77,9 @@ void CpuBackend::solve_rows(const SolveStep& step) {
     view.preconditioner = turned != nullptr
                               ? &diagonal.emplace(step.variant, std::span(turned->eigenvalues(), view.width))
                               : &dense_preconditioner(pool_, step);
+    // The loss is defined by the rows in fp32, and the caller accounts for a prior.
+    if (view.rounded == nullptr && step.prior == nullptr) view.losses = step.losses;
+    view.first_row = step.rows.begin;
   }
   solve_rows_by_cg(pool_, view, step.rows, turned);
 }

@@ -69,6 +69,8 @@ class CgGroupOf final : public CgGroup {
     BiasSums bias;
     double squared_residual = 0.0;
     double small_enough = 0.0;  ///< a squared residual
+    double first_loss = 0.0;
+    double decrease = 0.0;  ///< of the loss
     bool is_active = true;
   };
 
@@ -174,6 +176,7 @@ class CgGroupOf final : public CgGroup {
     const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
     for (std::size_t u = 0; u < size_; ++u) {
       Row& row = rows_[u];
+      if (!step_.losses.empty()) row.first_loss = pieces_[u].number - dot(x(u), r(u), width());
       if (step_.prior != nullptr) scale_add(row.penalty, step_.prior->row(row.row).data(), 1.0F, r(u), width());
       if (has_biases()) {
         row.bias.residuals += pieces_[u].number;
@@ -203,6 +206,7 @@ class CgGroupOf final : public CgGroup {
       const double curvature = pieces_[u].number + dot(p(u), product(u), width());
       row.is_active = curvature > 0.0;
       factors[u] = row.is_active ? static_cast<float>(row.squared_residual / curvature) : 0.0F;
+      row.decrease += factors[u] * row.squared_residual;
     }
     for (std::size_t u = 0; u < size_; ++u) {
       if (!rows_[u].is_active) continue;
@@ -230,6 +234,7 @@ class CgGroupOf final : public CgGroup {
     if (turned_ != nullptr) multiply(x(0), turned_->back(), false, r(0));
     for (std::size_t u = 0; u < size_; ++u) {
       store_row(step_, rows_[u].row, turned_ != nullptr ? r(u) : x(u), has_biases() ? bias(u) : 0.0F);
+      step_.note_loss(rows_[u].row, rows_[u].first_loss, rows_[u].decrease);
     }
     size_ = 0;
   }

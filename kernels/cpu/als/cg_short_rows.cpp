@@ -45,11 +45,13 @@ class LaneSolver {
     const double tolerance = std::max(kCgNegligible, step_.cg_tolerance * step_.cg_tolerance);
     const Vec small_enough = hn::Mul(hn::Set(d, static_cast<float>(tolerance)), squared);
     auto is_active = hn::Gt(squared, small_enough);
+    Vec decrease = hn::Zero(d);
     for (std::uint32_t left = step_.cg_steps; left != 0 && !hn::AllFalse(d, is_active); --left) {
       const Vec curvature = multiply_directions(left == 1);
       is_active = hn::And(is_active, hn::Gt(curvature, hn::Zero(d)));
       const Vec length = hn::IfThenElseZero(is_active, hn::Div(squared, curvature));
       add_lanes(length, p(), x(), width_);
+      decrease = hn::MulAdd(length, squared, decrease);
       if (left == 1) break;
       add_lanes(hn::Neg(length), product(), r(), width_);
       const float* const z = precondition(product());
@@ -61,6 +63,7 @@ class LaneSolver {
         hn::Store(hn::MulAdd(keep, hn::Load(d, direction + j), hn::Load(d, z + j)), d, direction + j);
       squared = smaller;
     }
+    hn::Store(decrease, d, decreases_);
     store(rows);
   }
 
@@ -93,6 +96,7 @@ class LaneSolver {
       if (is_empty_[u]) continue;
       columns[u] = step_.ratings.row_columns(rows[u]);
       entries_ = std::max(entries_, columns[u].size());
+      right_sums_[u] = static_cast<float>(counted) * rights_[u];
       if (!step_.ratings.values.empty() || has_biases()) weigh(u, rows[u], counted);
     }
     const float* const table = step_.gathered();
@@ -142,6 +146,7 @@ class LaneSolver {
       weights_[k * kLanes + u] = of_row_[k];
       residuals += rights_[k * kLanes + u] = of_row_[count + k];
     }
+    right_sums_[u] = static_cast<float>(residuals);
     if (!has_biases()) return;
     const double bias_penalty = step_.objective.bias_penalty(counted);
     if (step_.prior != nullptr) residuals += bias_penalty * step_.prior->bias(row);
@@ -194,9 +199,10 @@ class LaneSolver {
     return room;
   }
 
-  /// Computes `form` for kCount entries from `first`. Returns `squares` plus their share of the curvature.
+  /// Computes `form` for kCount entries from `first`. Returns `total` plus their share of the curvature, or for a
+  /// residual the products of their scores and right sides.
   template <std::size_t kCount>
-  HWY_NOINLINE Vec pass_over_tile(ProductForm form, std::size_t first, const float* in, float* out, Vec squares) {
+  HWY_NOINLINE Vec pass_over_tile(ProductForm form, std::size_t first, const float* in, float* out, Vec total) {
     const Tag d;
     Vec scores[kCount];
     lane_dots(panel(first), apart_, in, width_, scores);
@@ -204,23 +210,27 @@ class LaneSolver {
 #pragma GCC unroll 8
     for (std::size_t k = 0; k < kCount; ++k) {
       const Vec weight = hn::Load(d, weights_ + (first + k) * kLanes);
-      factors[k] = hn::Mul(weight, scores[k]);
-      squares = hn::MulAdd(factors[k], scores[k], squares);
-      if (form == ProductForm::kResidual)
-        factors[k] = hn::NegMulAdd(weight, scores[k], hn::Load(d, rights_ + (first + k) * kLanes));
+      if (form == ProductForm::kResidual) {
+        const Vec right = hn::Load(d, rights_ + (first + k) * kLanes);
+        factors[k] = hn::NegMulAdd(weight, scores[k], right);
+        total = hn::MulAdd(right, scores[k], total);
+      } else {
+        factors[k] = hn::Mul(weight, scores[k]);
+        total = hn::MulAdd(factors[k], scores[k], total);
+      }
     }
     if (form != ProductForm::kCurvature) add_lane_rows(panel(first), apart_, factors, width_, out);
-    return squares;
+    return total;
   }
 
   template <std::size_t kCount = kTileEntries>
-  HWY_INLINE Vec pass_over_entries(ProductForm form, std::size_t first, const float* in, float* out, Vec squares) {
+  HWY_INLINE Vec pass_over_entries(ProductForm form, std::size_t first, const float* in, float* out, Vec total) {
     for (; first + kCount <= entries_; first += kCount) {
       ahead_.fetch(ahead_.per_tile);
-      squares = pass_over_tile<kCount>(form, first, in, out, squares);
+      total = pass_over_tile<kCount>(form, first, in, out, total);
     }
-    if constexpr (kCount > 1) return pass_over_entries<kCount - 1>(form, first, in, out, squares);
-    return squares;
+    if constexpr (kCount > 1) return pass_over_entries<kCount - 1>(form, first, in, out, total);
+    return total;
   }
 
   /// The best ones for the present x.
@@ -233,7 +243,9 @@ class LaneSolver {
   HWY_NOINLINE void find_residuals() {
     const Tag d;
     multiply_base(x(), -1.0F, r());
-    (void)pass_over_entries(ProductForm::kResidual, 0, x(), r(), hn::Zero(d));
+    const Vec scores = pass_over_entries(ProductForm::kResidual, 0, x(), r(), hn::Zero(d));
+    if (!step_.losses.empty())
+      hn::Store(hn::Sub(hn::Sub(hn::Load(d, right_sums_), scores), lane_dot(x(), r(), width_)), d, first_losses_);
     if (step_.prior != nullptr) add_lanes(hn::Load(d, penalties_), p(), r(), width_);
     if (!has_biases()) return;
     fill(sum(), width_ * kLanes, 0.0F);
@@ -261,6 +273,7 @@ class LaneSolver {
     lanes_to_rows(x(), width_, turned_ != nullptr ? r() : solved);
     if (turned_ != nullptr) turn(r(), turned_->back(), solved);
     for (std::size_t u = 0; u < rows.size(); ++u) {
+      step_.note_loss(rows[u], first_losses_[u], decreases_[u]);
       is_empty_[u] ? clear_row(step_, rows[u]) : store_row(step_, rows[u], solved + u * width_, found[u]);
     }
   }
@@ -268,6 +281,9 @@ class LaneSolver {
   HWY_ALIGN float penalties_[kLanes] = {};
   HWY_ALIGN float bias_weights_[kLanes] = {};  ///< as in BiasSums
   HWY_ALIGN float bias_residuals_[kLanes] = {};
+  HWY_ALIGN float right_sums_[kLanes] = {};
+  HWY_ALIGN float first_losses_[kLanes] = {};
+  HWY_ALIGN float decreases_[kLanes] = {};  ///< of the losses
   bool is_empty_[kLanes] = {};
   const RowStep& step_;
   const TurnedTable* turned_;

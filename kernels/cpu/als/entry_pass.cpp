@@ -25,7 +25,7 @@ HWY_INLINE const RowIndex* block_columns(std::span<const RowIndex> columns, Entr
 
 template <class Block>
 HWY_INLINE void pass_over_block(const Block& block, ProductForm form, const float* weights, const float* rights,
-                                EntryPiece& piece) {
+                                bool sums_errors, EntryPiece& piece) {
   const Tag8 d;
   HWY_ALIGN float dots[kMostBlockEntries];
   for (std::size_t k = 0; k < block.count; k += kGroup) {
@@ -42,6 +42,15 @@ HWY_INLINE void pass_over_block(const Block& block, ProductForm form, const floa
     piece.number += hn::GetLane(hn::SumOfLanes(d, squares));
     return;
   }
+  if (sums_errors) {
+    Vec8 errors = hn::Zero(d);
+    for (std::size_t k = 0; k < block.count; k += hn::Lanes(d)) {
+      const Vec8 right = hn::Load(d, rights + k);
+      const Vec8 error = hn::NegMulAdd(right, hn::Load(d, dots + k), right);
+      errors = hn::Add(errors, hn::IfThenElseZero(hn::FirstN(d, block.count - k), error));
+    }
+    piece.number += hn::GetLane(hn::SumOfLanes(d, errors));
+  }
   for (std::size_t k = 0; k < block.count; k += hn::Lanes(d)) {
     const Vec8 weight = hn::Load(d, weights + k);
     const Vec8 score = hn::Load(d, dots + k);
@@ -57,6 +66,7 @@ HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span
   const std::span<const RowIndex> columns = step.ratings.columns;
   const std::size_t most = block_entries(kWidth != 0 ? kWidth : step.width);
   const bool has_biases = form == ProductForm::kResidual && step.objective.biases;
+  const bool sums_errors = form == ProductForm::kResidual && !step.losses.empty();
   const bool weighs =
       form == ProductForm::kResidual ? !step.ratings.values.empty() || has_biases : !step.uniform_weights();
   HWY_ALIGN float weights[kMostBlockEntries];
@@ -83,7 +93,7 @@ HWY_NOINLINE void pass_of_width(const RowStep& step, ProductForm form, std::span
       for (std::size_t e = block.count; e < most && k + 1 < pieces.size(); ++e)
         prefetch_row(block.row(block.next[e]), block.stride());
       if (weighs) weigh_entries(step, first, block.count, weights, rights);
-      pass_over_block(block, form, weights, rights, piece);
+      pass_over_block(block, form, weights, rights, sums_errors, piece);
       if (!has_biases) continue;
       add_block<0>(block, weights, piece.plain_sum);  // Explicit weights are all 1.
       piece.number += std::accumulate(rights, rights + block.count, 0.0);

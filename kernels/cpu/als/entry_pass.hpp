@@ -26,7 +26,8 @@ struct EntryPiece {
   double number = 0.0;         ///< The form's single number is added to it.
 };
 
-/// Computes `form` for each piece, and prefetches each block while it computes the one before.
+/// Computes `form` for each piece, and prefetches each block while it computes the one before. If the step notes
+/// losses, the number of a residual is the sum over entries that RowStep::note_loss describes.
 void pass_over_entries(const RowStep& step, ProductForm form, std::span<EntryPiece> pieces);
 
 /// The products of `x` with the rows of `table` that the first `count` of the columns name. Further columns are

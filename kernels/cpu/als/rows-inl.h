@@ -173,6 +173,7 @@ HWY_INLINE void store_row(const RowStep& step, RowIndex row, const float* solved
 HWY_INLINE void clear_row(const RowStep& step, RowIndex row) {
   fill(step.target + row * step.width, step.width, 0.0F);
   if (step.target_biases != nullptr) step.target_biases[row] = 0.0F;
+  step.note_loss(row, 0.0, 0.0);
 }
 
 /// What the entries of a row with an eliminated bias b add up to; b = (residuals - sum . x) / weight.

@@ -4,6 +4,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <span>
 
 #include "concerto/base/aligned.hpp"
 #include "concerto/base/ids.hpp"
@@ -40,6 +41,15 @@ struct RowStep {
   const Preconditioner* preconditioner = nullptr;
   float momentum = 0.0F;
   bool multiplies_pairs = false;  ///< whether products of rounded rows use PairProducts
+  std::span<float> losses;        ///< as in SolveStep, or empty
+  RowIndex first_row = 0;         ///< of `losses`
+
+  /// With the residual r and the right sides h_k of an implicit objective, the loss of a row x is
+  /// sum_k h_k (1 - x . y_k) - x . r. Each step of conjugate gradient lowers it by its length times r . M^-1 r. The
+  /// steps end at the lowest point of a parabola, which momentum climbs again.
+  void note_loss(RowIndex row, double before, double decrease) const noexcept {
+    if (!losses.empty()) losses[row - first_row] = static_cast<float>(before - (1.0 - momentum * momentum) * decrease);
+  }
 
   /// The rows that passes over entries read.
   [[nodiscard]] const float* gathered() const noexcept { return rounded != nullptr ? rounded : fixed; }

@@ -100,6 +100,7 @@ void Training::suspend() {
   if (is_suspended_) return;
   leave_epoch();
   run_.measured_gram.clear();
+  run_.swept_loss = {};
   suspend(Side::kUsers);
   suspend(Side::kItems);
   kept_.is_aside = false;

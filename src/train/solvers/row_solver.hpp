@@ -46,6 +46,7 @@ struct MovedSide {
   double momentum = 0.0;
   bool is_whole_sweep = false;  ///< See SolveStep::is_of_half_sweep.
   Effort effort = Effort::kEpoch;
+  std::span<float> losses = {};  ///< See SolveStep::losses. It needs a single range of rows.
 };
 
 /// Holds what all steps against one fixed matrix share, such as its Gram matrix or the sampled negatives.

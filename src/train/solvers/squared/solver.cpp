@@ -43,7 +43,8 @@ class SquaredSweep final : public RowSweep {
                    .cg_tolerance = options_.cg_tolerance,
                    .is_of_half_sweep = moved.is_whole_sweep,
                    .prior = moved.prior,
-                   .variant = is_training ? variant_ : CgVariant()};
+                   .variant = is_training ? variant_ : CgVariant(),
+                   .losses = moved.losses};
     if (!is_training) choose_inner_solver(moved.effort == Effort::kFromScratch, step);
     const bool needs_sums =
         (step.prior != nullptr && !backend_.takes_prior(step)) || (fixed_.cold_rows > 0 && step.objective.needs_gram());

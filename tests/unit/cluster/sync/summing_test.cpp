@@ -71,6 +71,31 @@ TEST(Summing, LossAndMetricsAreThoseOfOneProcess) {
   }
 }
 
+// The CPU backend learns the loss in its sweep, and the reference backend measures it.
+TEST(Summing, WorkersAgreeOnTheLossHoweverEachFindsItsShare) {
+  const Dataset data = planted_data(700, 90, 0.1, false);
+  TrainOptions options = als(ObjectiveKind::kImplicitUnobserved, InnerSolver::kCg);
+  options.preconditions = options.accelerate = true;
+  options.cg_steps = 2;
+  const TrainResult measured = train(*make_reference_backend(), data, nullptr, nullptr, options, std::nullopt, {}, {});
+  ThreadPool pool(1);
+  for (const int layout : {0, 1, 2}) {
+    for (const Rank sweeping : {1U, 3U}) {
+      Case c{&data, nullptr, nullptr, options, 1, layout == 0 ? Collective::kFactors : Collective::kGrams};
+      c.is_partitioned = layout == 2;
+      c.backend = [&](Rank rank) { return rank < sweeping ? make_cpu_backend(pool) : make_reference_backend(); };
+      Ranks run(c, 3);
+      run.run();
+      for (const Rank rank : {0U, 2U}) {
+        for (const EpochRecord& epoch : measured.epochs) {
+          EXPECT_NEAR(run.member(rank).epochs[epoch.epoch - 1].loss.value() / epoch.loss.value(), 1.0, 1e-4)
+              << "layout " << layout << ", " << sweeping << " CPU workers, epoch " << epoch.epoch;
+        }
+      }
+    }
+  }
+}
+
 TEST(Summing, MomentumEarlyStoppingAndSettlingAreThoseOfOneProcess) {
   const Dataset data = planted_data(150, 90);
   const HeldOut held_out = planted_test(data);

@@ -1,6 +1,8 @@
 // The methods of conjugate gradient that only shapes larger than those of the conformance suite reach.
 #include "als/als_cg.hpp"
 
+#include <numeric>
+
 #include "als/row_work.hpp"
 #include "conformance/sweep_case.hpp"
 #include "support/same_bytes.hpp"
@@ -72,6 +74,46 @@ TEST(AlsCg, ASingularGramMatrixHasAnEigenbasisAndAPreconditioner) {
     sweep.fixed = FactorTable(sweep.fixed.shape());
     sweep.variant.gram_weight = 1e12;
     expect_the_reference_in_any_company(sweep, 2);
+  }
+}
+
+double loss_of_row(const SweepCase& sweep, const FactorTable& solved, RowIndex row) {
+  const auto times = [&](std::span<const float> y) {
+    return std::inner_product(y.begin(), y.end(), solved.row(row).begin(), 0.0);
+  };
+  const CompressedRows entries = sweep.matrix.view();
+  double loss = 0.0, counted = 0.0;
+  for (EntryIndex e = entries.offsets[row]; e < entries.offsets[row + 1]; ++e) {
+    loss += sweep.objective.entry_loss(entries.value(e), times(sweep.fixed.row(entries.columns[e])));
+    counted += sweep.objective.counts(entries.value(e)) ? 1 : 0;
+  }
+  for (RowIndex column = 0; column < sweep.fixed.rows(); ++column)
+    loss += sweep.objective.base_weight() * std::pow(times(sweep.fixed.row(column)), 2);
+  return loss + sweep.objective.penalty(counted, sweep.fixed.rows()) * times(solved.row(row));
+}
+
+TEST(AlsCg, PreconditionedStepsReportTheLossOfEachNewRow) {
+  constexpr RowIndex kColumns = 4'500, kChecked = 80;
+  ThreadPool one(1), three(3);
+  for (const NamedObjective& named : main_objectives()) {
+    if (!named.objective.needs_gram()) continue;
+    for (const RowIndex rows : {kChecked, 18'000U}) {  // Only the larger matrix is solved in the eigenbasis.
+      const auto length = [](RowIndex row) { return row == 77 ? kColumns : row % 10 == 0 ? row % 130 : row % 13; };
+      SweepCase sweep(rows_of_lengths(rows, kColumns, named.values, length), named.objective, 20);
+      sweep.cg_steps = 2;
+      sweep.variant = {0.5, 50};
+      sweep.momentum = 0.55;
+      on_each_instruction_set([&] {
+        std::vector<float> losses(rows, -1.0F), again = losses;
+        const FactorTable solved = sweep.solve(*make_cpu_backend(one), 1, losses);
+        sweep.solve(*make_cpu_backend(three), 7, again);
+        EXPECT_EQ(losses, again);
+        for (RowIndex row = 0; row < kChecked; ++row) {
+          const double expected = loss_of_row(sweep, solved, row);
+          ASSERT_NEAR(losses[row], expected, 1e-5 * expected) << named.name << ", row " << row << " of " << rows;
+        }
+      });
+    }
   }
 }
 

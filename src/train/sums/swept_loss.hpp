@@ -1,0 +1,43 @@
+// The users' share of the loss, as a by-product of their sweep. It saves a pass over the entries and a Gram matrix.
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <limits>
+#include <numeric>
+#include <span>
+#include <vector>
+
+#include "concerto/base/tree_sum.hpp"
+#include "concerto/data/partition.hpp"
+
+namespace concerto {
+
+/// Keeps a sum for each chunk, so that the total depends neither on threads nor on workers.
+class SweptLoss {
+ public:
+  static constexpr float kUnknown = std::numeric_limits<float>::quiet_NaN();
+
+  /// Takes the losses of `rows`, which are whole chunks of a table with `table_rows` rows.
+  void note(RowIndex table_rows, RowRange rows, std::span<const float> losses) {
+    chunk_rows_ = chunk_rows(table_rows);
+    sums_.resize(chunk_count(table_rows), kUnknown);
+    for (std::size_t chunk = rows.begin / chunk_rows_; !losses.empty(); ++chunk) {
+      const std::span<const float> part = losses.first(std::min(chunk_rows_, losses.size()));
+      sums_[chunk] = std::accumulate(part.begin(), part.end(), 0.0);
+      losses = losses.subspan(part.size());
+    }
+  }
+
+  /// The sum over whole chunks, or NaN if the loss of one of their rows is unknown.
+  [[nodiscard]] double of(RowRange rows) const {
+    if (sums_.empty()) return kUnknown;
+    return tree_sum(std::span(sums_).subspan(rows.begin / chunk_rows_, (rows.size() + chunk_rows_ - 1) / chunk_rows_));
+  }
+
+ private:
+  std::size_t chunk_rows_ = 1;
+  std::vector<double> sums_;
+};
+
+}  // namespace concerto
