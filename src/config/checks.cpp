@@ -130,7 +130,7 @@ class Checker {
     const SolverConfig& solver = config_.solver;
     if (config_.model.nonnegative && solver.kind != "sgd") nonnegative_als();
     if (solver.cg_tolerance > 0.0 && solver.inner == "cholesky") {
-      fail("solver.cg_tolerance", R"(solver.cg_tolerance needs solver.kind = "als" and solver.inner = "cg")");
+      fail("solver.cg_tolerance", R"(solver.cg_tolerance needs solver.kind = "als" and solver.inner = "cg" or "pcg")");
     }
     if (solver.accelerate && solver.momentum > 0.0) {
       fail("solver.accelerate", "solver.accelerate chooses the momentum itself; remove solver.momentum");

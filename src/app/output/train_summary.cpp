@@ -136,7 +136,8 @@ void print_summary(const Config& config, const TrainReport& report, Console& con
                   {{"popularity", report.popularity ? &*report.popularity : nullptr},
                    {"recent popularity", report.recent_popularity ? &*report.recent_popularity : nullptr, false},
                    {"item-to-item", report.item_to_item ? &*report.item_to_item : nullptr},
-                   {"previous", report.publication.previous ? &*report.publication.previous : nullptr}});
+                   {"previous", report.publication.previous ? &*report.publication.previous : nullptr}},
+                  report.ended == "stopped");
   }
   print_parts(out, report.parts);
   if (report.validation) {

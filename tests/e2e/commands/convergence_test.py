@@ -64,6 +64,21 @@ class ConvergenceTest(ProgramTest):
                 self.assertEqual(self.digests("m"), expected)
             shutil.rmtree(self.scratch / "snapshots")
 
+    def test_another_tolerance_starts_a_new_run(self):
+        self.train(*CHECKPOINTS)
+        for later in sorted((self.scratch / "snapshots").glob("*-epoch-*"))[1:]:
+            shutil.rmtree(later)
+        report = self.train(*CHECKPOINTS, "solver.tolerance=0.01", "--auto-resume")
+        self.assertFalse(report["snapshots"]["resumed_epoch"])
+
+    def test_the_loss_from_the_sweep_is_the_measured_one(self):
+        # Without acceleration, a shorter run is the start of a longer one, and it measures its last loss directly.
+        plain = ("solver.inner=pcg", "solver.accelerate=false")
+        for objective in ((), ("model.alpha=40",), ("model.alpha=1e7",), ("compute.gather=bf16",)):
+            swept, measured = (self.train(*plain, *objective, f"solver.epochs={epochs}")["epochs"][2]["loss"]
+                               for epochs in (4, 3))
+            self.assertAlmostEqual(swept / measured, 1, delta=2e-6, msg=objective)
+
     def test_the_environment_selects_the_instruction_set(self):
         def attempt(name):
             return subprocess.run([PROGRAM, *TRAIN, "--epochs", "1"], cwd=self.scratch, text=True, capture_output=True,

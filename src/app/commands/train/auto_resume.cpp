@@ -30,9 +30,12 @@ std::vector<std::string> changed_settings(TrainingSetup fresh, const Dataset& tr
   fresh.config = with_iteration_of(fresh.config, earlier);
   fresh.settle(train, Log{});
   std::vector<std::string> changes = differing_settings(snapshot, fresh.config);
-  if (const auto epochs = json_number(earlier, "/solver/epochs"); epochs != fresh.config.solver.epochs)
-    changes.push_back(
-        fmt::format("solver.epochs was {} and is now {}", epochs.value_or(0), fresh.config.solver.epochs));
+  const auto compare = [&](const std::string& key, double now) {
+    const double before = json_number(earlier, "/solver/" + key).value_or(0.0);
+    if (before != now) changes.push_back(fmt::format("solver.{} was {} and is now {}", key, before, now));
+  };
+  compare("epochs", fresh.config.solver.epochs);
+  compare("tolerance", fresh.config.solver.tolerance);
   return changes;
 }
 
